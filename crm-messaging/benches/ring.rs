@@ -45,6 +45,8 @@ fn rings(dir: &std::path::Path) -> Vec<(Handle, Events)> {
                 quorum_options: QuorumOptions::default(),
                 list: ListId::default(),
                 every_link: false,
+                multicast: [].into(),
+                last_ring: 0,
                 timing: Timing::default(),
                 mtu: 1500,
                 state_dir: dir.join(id.to_string()),

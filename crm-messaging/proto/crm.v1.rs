@@ -421,6 +421,9 @@ pub struct LinkState {
     pub asked: u64,
     #[prost(uint64, tag = "4")]
     pub lost: u64,
+    /// Messages reach the peer by multicast or broadcast.
+    #[prost(bool, tag = "5")]
+    pub multicast: bool,
 }
 /// Both work, and the one does not hear the other.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

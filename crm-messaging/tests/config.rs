@@ -256,6 +256,28 @@ fn links_carry_everything_if_the_file_says_so_by_either_name() {
 }
 
 #[test]
+fn multicast_is_used_where_corosync_would_use_it() {
+    for (transport, interface, address, remarks) in [
+        ("", "", None, 0),
+        ("", "mcastaddr: 239.1.2.3", Some("239.1.2.3"), 0),
+        ("", "broadcast: yes", Some("255.255.255.255"), 0),
+        ("transport: udp", "ttl: 3", Some("239.192."), 0),
+        ("transport: udp", "mcastaddr: 10.0.0.1", Some("239.192."), 1),
+        ("transport: udpu", "mcastaddr: 239.1.2.3", None, 1),
+    ] {
+        let text = format!(
+            "totem {{\n{transport}\ninterface {{\n{interface}\n}}\n}}\n\
+             nodelist {{\nnode {{\nnodeid: 1\nring0_addr: a\n}}\n}}\n"
+        );
+        let conf = ClusterConf::parse("f", &text).unwrap();
+        let used =
+            conf.totem.multicast.get(&0).map(|m| m.address([10, 0, 0, 1].into()).to_string());
+        assert_eq!((used.is_some(), conf.warnings.len()), (address.is_some(), remarks), "{text}");
+        assert!(used.unwrap_or_default().starts_with(address.unwrap_or_default()), "{text}");
+    }
+}
+
+#[test]
 fn the_reference_is_that_of_the_table() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/cluster-conf.md");
     if std::env::var_os("WRITE_REFERENCE").is_some() {

@@ -154,6 +154,7 @@ fn needing_restart(old: &ClusterConf, new: &ClusterConf) -> Vec<String> {
     differs("totem.ip_version", old.totem.ip_version != new.totem.ip_version, sockets);
     let links = old.totem.every_link != new.totem.every_link;
     differs("totem.link_mode", links, "the ring's thread was started with it");
+    differs("the multicast address of a link", old.totem.multicast != new.totem.multicast, sockets);
     differs("totem.netmtu", old.totem.netmtu != new.totem.netmtu, sockets);
     let votes = "members that count votes differently could have two quorums";
     for node in &new.nodes {

@@ -18,6 +18,7 @@ pub fn add(state: &mut StateReply, stats: &Stats) {
             round_trip_us: link.round_trip.map(micros),
             asked: link.asked,
             lost: link.lost,
+            multicast: peer.multicast.get(number) == Some(&true),
         });
         PeerState {
             id: node.0,

@@ -239,6 +239,7 @@ fn start(carried: Carried, link: Guardian) -> Result<End, String> {
     };
     let mut ring =
         EngineConfig::new(&conf, local.id, key, places.state.clone()).map_err(|e| e.to_string())?;
+    ring.last_ring = replica.mark().era.seq;
     let running = Running::new(places.run.join("running"), settings.boot.clone());
     if running.had_quorum() || replica.mark().is_last() {
         // A node that was fenced may not know what the others do. This one was not since it had quorum, or it was

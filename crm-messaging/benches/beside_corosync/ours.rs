@@ -39,6 +39,8 @@ fn config(id: u32, dir: &str) -> EngineConfig {
         quorum_options: QuorumOptions::default(),
         list: ListId::default(),
         every_link: false,
+        multicast: [].into(),
+        last_ring: 0,
         timing: Timing::default(),
         mtu: 1500,
         state_dir: Path::new(dir).join(format!("state{id}")),

@@ -69,7 +69,6 @@ const TIMES: &str = "the ring derives it from `token` or `profile`";
 const FLOW: &str = "the ring adapts what is under way to the sockets' buffers and the load";
 const ENCRYPTED: &str = "every packet is encrypted and authenticated with AES-256-GCM";
 const REDUNDANT: &str = "all links are watched all the time, and a broken one is left at once";
-const UNICAST: &str = "packets go to the addresses of the node list";
 const NOT_IPC: &str =
     "clients use the socket in /run/crm, and rights come from the ACLs of the CIB";
 
@@ -114,7 +113,11 @@ const TOTEM: Kind = Kind {
         works("ip_version", "`ipv6-4` (default), `ipv4-6`, `ipv4`, `ipv6`: what names resolve to"),
         works("mcastport", "the UDP port of link 0, 5405 by default; link N has this port plus N"),
         always("version", &["2"], "the file is read as version 2"),
-        always("transport", &["knet", "udpu"], "the ring has one transport, encrypted UDP"),
+        works(
+            "transport",
+            "`udp`: messages go by multicast to the nodes that it reaches, and by unicast to the \
+             others; `knet`, `udpu` and all else: by unicast. All are encrypted",
+        ),
         works(
             "link_mode",
             "`passive` (default): the first link that works carries the messages; `active`: all of \
@@ -163,15 +166,22 @@ const TOTEM: Kind = Kind {
     ],
     sections: &[Kind {
         name: "interface",
-        about: "One link. Only needed for another port.",
+        about: "One link. Only needed for another port, or for multicast.",
         keys: &[
             works("linknumber", "which link, 0 to 7"),
             works("ringnumber", "the older name of `linknumber`"),
             works("mcastport", "the UDP port of this link"),
             none("bindnetaddr", "the node's address in the node list is bound"),
-            none("broadcast", UNICAST),
-            none("mcastaddr", UNICAST),
-            none("ttl", UNICAST),
+            works("broadcast", "`yes`: messages go by IPv4 broadcast instead of multicast"),
+            works(
+                "mcastaddr",
+                "the multicast address, IPv4 or IPv6; it implies `transport: udp`, with which the \
+                 default is made of the cluster's name, in 239.192.0.0/16 or ff15::/112",
+            ),
+            works(
+                "ttl",
+                "the time to live of multicast packets; with the default 1 they pass no router",
+            ),
             none("member", "list the nodes in `nodelist`"),
             always("knet_transport", &["udp"], "the ring has one transport, encrypted UDP"),
             none("knet_link_priority", "the link with the lowest number that works is used"),

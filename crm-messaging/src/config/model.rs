@@ -74,7 +74,8 @@ impl ClusterConf {
         };
         let mut reader = Reader::default();
         check::check(&root, &mut reader.remarks);
-        let totem = reader.totem(&root);
+        let mut totem = reader.totem(&root);
+        totem.multicast = reader.multicast(&root, totem.first_name());
         let nodes = reader.nodes(&root);
         let list = reader.list_id(&root);
         let (mut quorum, mut quorum_options) = reader.quorum(&root, &nodes);

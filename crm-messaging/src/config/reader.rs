@@ -120,17 +120,19 @@ impl Reader {
                 }
             }
             for interface in section.named("interface") {
-                let last = MAX_LINKS as u32 - 1;
-                let link = self
-                    .number(interface, "linknumber", 0..=last)
-                    .or_else(|| self.number(interface, "ringnumber", 0..=last))
-                    .unwrap_or(0);
+                let link = self.link_number(interface);
                 if let Some(port) = self.number(interface, "mcastport", 1..=65535) {
-                    totem.ports[link as usize] = port as u16;
+                    totem.ports[link] = port as u16;
                 }
             }
         }
         totem
+    }
+
+    /// Which link a section `interface` is about.
+    pub(super) fn link_number(&mut self, interface: &Section) -> usize {
+        let number = |key| self.number(interface, key, 0..=MAX_LINKS as u32 - 1);
+        ["linknumber", "ringnumber"].into_iter().find_map(number).unwrap_or(0) as usize
     }
 
     /// The first release knew no profiles and took every value.

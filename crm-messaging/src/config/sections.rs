@@ -1,6 +1,8 @@
 //! What sections of the file say, as types. They know nothing of how it is read: the ring and the quorum are
 //! made from them.
 
+use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -30,6 +32,32 @@ pub struct TotemConf {
     pub ip_version: IpVersion,
     /// The port of every link.
     pub ports: [u16; MAX_LINKS],
+    /// The links that carry messages by multicast or broadcast.
+    pub multicast: BTreeMap<usize, Multicast>,
+}
+
+/// How one packet reaches all nodes of a link.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Multicast {
+    /// `mcastaddr`, or the broadcast address.
+    pub(super) written: Option<IpAddr>,
+    /// Made of the cluster's name: the end of the address if none is written.
+    pub(super) cluster: [u8; 2],
+    /// A packet passes one router less than this.
+    pub ttl: u32,
+}
+
+impl Multicast {
+    /// Where packets go on a link on which this node has the address `own`.
+    pub fn address(&self, own: IpAddr) -> IpAddr {
+        let [high, low] = self.cluster;
+        self.written.unwrap_or(match own {
+            IpAddr::V4(_) => Ipv4Addr::new(239, 192, high, low).into(),
+            IpAddr::V6(_) => {
+                Ipv6Addr::new(0xff15, 0, 0, 0, 0, 0, 0, u16::from_be_bytes(self.cluster)).into()
+            }
+        })
+    }
 }
 
 impl TotemConf {

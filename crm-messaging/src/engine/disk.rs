@@ -9,7 +9,7 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use super::StartError;
 use super::handle::Shared;
@@ -36,12 +36,17 @@ pub(super) struct Disk {
     orders: Sender<Order>,
 }
 
-/// The numbers this start may use: from the first, below the second.
-pub(super) fn load(state_dir: &Path) -> Result<(u64, u64), StartError> {
+/// The numbers this start may use: from the first, below the second. `last_ring` is one that this node is known to
+/// have been in, or 0.
+pub(super) fn load(
+    state_dir: &Path,
+    last_ring: u64,
+    now: SystemTime,
+) -> Result<(u64, u64), StartError> {
     let path = state_dir.join(NUMBER);
     let failed = |source| StartError::State { path: path.clone(), source };
     fs::create_dir_all(state_dir).map_err(failed)?;
-    let first = match fs::read_to_string(&path) {
+    let stored = match fs::read_to_string(&path) {
         Ok(text) => text.trim().parse::<u64>().map_err(|_| {
             failed(std::io::Error::other(
                 "it holds no number; if the disk was damaged, remove the file while the whole \
@@ -50,6 +55,14 @@ pub(super) fn load(state_dir: &Path) -> Result<(u64, u64), StartError> {
         })?,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => 1,
         Err(error) => return Err(failed(error)),
+    };
+    let first = if stored > last_ring {
+        stored
+    } else {
+        // The file was lost, or is from a backup. No cluster forms a ring every millisecond, so the
+        // clock is ahead of every number that was used.
+        let millis = now.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
+        u64::try_from(millis).unwrap_or(0).max(last_ring + RESERVE)
     };
     let upto = first + RESERVE;
     store(state_dir, NUMBER, &format!("{upto}\n")).map_err(failed)?;
@@ -143,9 +156,26 @@ mod tests {
     #[test]
     fn no_number_is_given_twice() {
         let dir = tempfile::tempdir().unwrap();
-        let (first, upto) = load(dir.path()).unwrap();
+        let (first, upto) = load(dir.path(), 0, UNIX_EPOCH).unwrap();
         assert_eq!((first, upto), (1, 1 + RESERVE));
-        assert_eq!(load(dir.path()).unwrap().0, upto);
+        assert_eq!(load(dir.path(), 0, UNIX_EPOCH).unwrap().0, upto);
+    }
+
+    #[test]
+    fn a_file_that_is_lost_again_and_again_repeats_no_number() {
+        let dir = tempfile::tempdir().unwrap();
+        let day = |day: u64| UNIX_EPOCH + Duration::from_secs(day * 86_400);
+        let mut used = 0;
+        for today in 20_000..20_003 {
+            // Only the first of the rings since then has left a trace elsewhere.
+            for _ in 0..5 {
+                let (first, upto) = load(dir.path(), used.min(1), day(today)).unwrap();
+                assert!(first >= used, "{first} after {used}");
+                used = upto;
+            }
+            fs::remove_file(dir.path().join(NUMBER)).unwrap();
+        }
+        assert!(load(dir.path(), used, day(0)).unwrap().0 > used, "with a clock that is not set");
     }
 
     #[test]
@@ -178,7 +208,7 @@ mod tests {
     fn a_damaged_file_is_no_zero() {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join(NUMBER), "").unwrap();
-        assert!(load(dir.path()).is_err());
+        assert!(load(dir.path(), 0, UNIX_EPOCH).is_err());
         assert!(load_electorates(dir.path()).unwrap().is_none());
         fs::write(dir.path().join(ELECTORATES), "").unwrap();
         assert!(load_electorates(dir.path()).is_err());

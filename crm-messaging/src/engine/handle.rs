@@ -78,6 +78,24 @@ pub(super) struct Work {
     pub(super) failure: Option<String>,
 }
 
+impl Inbox {
+    fn queue(&mut self, data: Bytes) -> Result<(), SendError> {
+        if data.len() > MAX_MESSAGE {
+            return Err(SendError::TooLarge);
+        }
+        if self.stopped || self.leaving {
+            return Err(SendError::Stopped);
+        }
+        if self.count >= MAX_QUEUED || self.bytes + data.len() > MAX_QUEUED_BYTES {
+            return Err(SendError::Full);
+        }
+        self.count += 1;
+        self.bytes += data.len();
+        self.messages.push_back(data);
+        Ok(())
+    }
+}
+
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     // Every critical section here leaves its data whole, so a panic elsewhere spoils nothing.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
@@ -181,26 +199,34 @@ impl Handle {
     /// # Errors
     /// Nothing was queued: see [`SendError`].
     pub fn multicast(&self, data: Bytes) -> Result<(), SendError> {
-        if data.len() > MAX_MESSAGE {
-            return Err(SendError::TooLarge);
-        }
+        self.fill(|inbox| inbox.queue(data))
+    }
+
+    /// Takes messages from the front of a queue as [`Handle::multicast`] does, so that they share packets.
+    ///
+    /// # Errors
+    /// Why the first of those that are left was not taken.
+    pub fn multicast_all(&self, messages: &mut VecDeque<Bytes>) -> Result<(), SendError> {
+        self.fill(|inbox| {
+            while let Some(message) = messages.front() {
+                inbox.queue(message.clone())?;
+                messages.pop_front();
+            }
+            Ok(())
+        })
+    }
+
+    /// Whoever puts the first message in wakes the thread; it takes all at once.
+    fn fill<T>(&self, queue: impl FnOnce(&mut Inbox) -> T) -> T {
         let mut inbox = lock(&self.shared.inbox);
-        if inbox.stopped || inbox.leaving {
-            return Err(SendError::Stopped);
-        }
-        if inbox.count >= MAX_QUEUED || inbox.bytes + data.len() > MAX_QUEUED_BYTES {
-            return Err(SendError::Full);
-        }
-        inbox.count += 1;
-        inbox.bytes += data.len();
-        // Whoever puts the first message in wakes the thread; it takes all at once.
-        let first = inbox.messages.is_empty();
-        inbox.messages.push_back(data);
+        let was_empty = inbox.messages.is_empty();
+        let outcome = queue(&mut inbox);
+        let first = was_empty && !inbox.messages.is_empty();
         drop(inbox);
         if first {
             self.shared.wake();
         }
-        Ok(())
+        outcome
     }
 
     /// As [`Handle::multicast`], waiting while the queue is full.

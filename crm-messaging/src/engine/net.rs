@@ -1,7 +1,8 @@
-//! The sockets: one for each link, bound to this node's address there.
+//! The sockets: one for each link, bound to this node's address there, and a second one for a link with a
+//! multicast or broadcast address.
 
 use std::io::{IoSlice, IoSliceMut};
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv6Addr, SocketAddr, SocketAddrV6};
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd};
 
 use nix::errno::Errno;
@@ -15,6 +16,7 @@ use nix::sys::socket::{
 use socket2::{Domain, Protocol, Socket, Type};
 
 use super::station::BATCH;
+use crate::config::Multicast;
 
 const MAX_SEGMENTS: usize = 64;
 const BUFFER: usize = 4 << 20;
@@ -39,11 +41,58 @@ pub(super) struct Received {
     pub(super) segment: usize,
 }
 
+/// A multicast group that a link has joined, or its broadcast address.
+#[derive(Debug)]
+pub(super) struct Group {
+    /// Where the link's own socket sends to.
+    pub(super) address: SockaddrStorage,
+    /// Gets what others have sent there.
+    pub(super) receiver: Link,
+}
+
 impl Link {
     /// Opens the socket of a link.
     pub(super) fn open(address: SocketAddr) -> std::io::Result<Link> {
+        Link::bind(address, false)
+    }
+
+    /// Joins a group on the interface that has `own`, the address of this link.
+    pub(super) fn join(&self, own: SocketAddr, multicast: &Multicast) -> std::io::Result<Group> {
+        let mut address = SocketAddr::new(multicast.address(own.ip()), own.port());
+        let receiver = match (address.ip(), own.ip()) {
+            (IpAddr::V4(group), IpAddr::V4(_)) if group.is_broadcast() => {
+                // The kernel sends it on the interface whose address the socket is bound to.
+                self.socket.set_broadcast(true)?;
+                Link::bind(address, true)?
+            }
+            (IpAddr::V4(group), IpAddr::V4(own)) => {
+                self.socket.set_multicast_if_v4(&own)?;
+                self.socket.set_multicast_ttl_v4(multicast.ttl)?;
+                self.socket.set_multicast_loop_v4(false)?;
+                let receiver = Link::bind(address, true)?;
+                receiver.socket.join_multicast_v4(&group, &own)?;
+                receiver
+            }
+            (IpAddr::V6(group), IpAddr::V6(own)) => {
+                let interface = interface_with(own)?;
+                address = SocketAddrV6::new(group, address.port(), 0, interface).into();
+                self.socket.set_multicast_if_v6(interface)?;
+                self.socket.set_multicast_hops_v6(multicast.ttl)?;
+                self.socket.set_multicast_loop_v6(false)?;
+                let receiver = Link::bind(address, true)?;
+                receiver.socket.join_multicast_v6(&group, interface)?;
+                receiver
+            }
+            _ => return Err(std::io::Error::other("the link has another IP version")),
+        };
+        Ok(Group { address: address.into(), receiver })
+    }
+
+    /// `shared`: other sockets of this machine may have the same address.
+    fn bind(address: SocketAddr, shared: bool) -> std::io::Result<Link> {
         let socket = Socket::new(Domain::for_address(address), Type::DGRAM, Some(Protocol::UDP))?;
         socket.set_nonblocking(true)?;
+        socket.set_reuse_address(shared)?;
         if address.is_ipv6() {
             socket.set_only_v6(true)?;
         }
@@ -185,6 +234,14 @@ impl Link {
         }
         None
     }
+}
+
+/// The index of the interface that has an address.
+fn interface_with(address: Ipv6Addr) -> std::io::Result<u32> {
+    let is_it = |own: &SockaddrStorage| to_std(own).is_some_and(|own| own.ip() == address);
+    let found = nix::ifaddrs::getifaddrs()?.find(|entry| entry.address.as_ref().is_some_and(is_it));
+    let name = found.ok_or(Errno::EADDRNOTAVAIL)?.interface_name;
+    Ok(nix::net::if_::if_nametoindex(name.as_str())?)
 }
 
 fn to_std(address: &SockaddrStorage) -> Option<SocketAddr> {

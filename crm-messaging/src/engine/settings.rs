@@ -1,10 +1,10 @@
 //! What the engine needs to know, from cluster.conf and this machine.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _};
 use std::path::PathBuf;
 
-use crate::config::{AuthKey, ClusterConf, IpVersion};
+use crate::config::{AuthKey, ClusterConf, IpVersion, Multicast};
 use crate::group::{ListId, NodeId};
 use crate::quorum::{NodeList, QuorumConfig, QuorumOptions};
 use crate::totem::Timing;
@@ -52,6 +52,11 @@ pub struct EngineConfig {
     pub timing: Timing,
     /// Every packet goes over all links, not only over the first that works.
     pub every_link: bool,
+    /// The links that carry messages by multicast or broadcast.
+    pub multicast: BTreeMap<usize, Multicast>,
+    /// The number of a ring that this node has been in, as far as the layer above knows, or 0. It shows whether
+    /// the ring's own file was lost.
+    pub last_ring: u64,
     /// Largest IP packet to send.
     pub mtu: u16,
     /// Where the ring's number is kept.
@@ -158,6 +163,8 @@ impl EngineConfig {
             timing: Timing::from_conf(&conf.totem, nodes.len()),
             nodes,
             every_link: conf.totem.every_link,
+            multicast: conf.totem.multicast.clone(),
+            last_ring: 0,
             mtu: conf.totem.netmtu.unwrap_or(1500),
             state_dir,
             realtime: conf.realtime,

@@ -12,12 +12,12 @@ use std::time::Duration;
 use bytes::Bytes;
 
 pub(super) use self::batch::BATCH;
-use self::batch::Batch;
+use self::batch::{Batch, Route};
 use super::clock::Clock;
 use super::stats::PeerStats;
 use super::troubles::Trouble;
 use crate::group::{ListId, NodeId};
-use crate::link::{ASK_EVERY, Content, Echoes, Paths, Reject, Sessions};
+use crate::link::{ASK_EVERY, Content, Echoes, Listeners, Paths, Reject, Sessions};
 use crate::quorum::Register;
 use crate::totem::wire::Packet;
 use crate::totem::{Effect, Incarnation, Ring, RingConfig, Target, Time};
@@ -29,6 +29,10 @@ const PROBES_MISSED: u32 = 4;
 pub trait Outside {
     /// Sends sealed packets to a node over a link. Each has `segment` bytes, the last maybe fewer.
     fn send(&mut self, to: NodeId, link: usize, packets: &[u8], segment: usize);
+    /// Sends them to the multicast or broadcast address of a link.
+    fn multicast(&mut self, link: usize, packets: &[u8], segment: usize);
+    /// This node's memory was restored from a snapshot. No peer will listen to it before it has started anew.
+    fn restored(&mut self);
     /// Does what the ring asks for; [`Effect::Send`] never comes here.
     fn effect(&mut self, effect: Effect);
     /// Stores who counts for quorum. When that is done, the ring's register is to be told.
@@ -71,6 +75,8 @@ pub struct Wiring {
     pub peers: Vec<(NodeId, usize)>,
     /// Every packet goes over all links, not only over the first that works.
     pub every_link: bool,
+    /// The links that have a multicast or broadcast address.
+    pub multicast: Vec<usize>,
 }
 
 /// See the module.
@@ -87,6 +93,8 @@ pub struct Station {
     echoes: Echoes,
     links: usize,
     every_link: bool,
+    multicast: Vec<usize>,
+    listeners: Listeners,
     batch: Batch,
     /// When the thread woke up last.
     now: Time,
@@ -110,7 +118,7 @@ impl Station {
         sessions: Sessions,
         wiring: Wiring,
     ) -> Station {
-        let Wiring { links, peers, every_link } = wiring;
+        let Wiring { links, peers, every_link, multicast } = wiring;
         let timing = ring.timing;
         Station {
             counts_by: register.counts(),
@@ -123,6 +131,8 @@ impl Station {
             echoes: Echoes::default(),
             links,
             every_link,
+            multicast,
+            listeners: Listeners::default(),
             batch: Batch::default(),
             now: Time::default(),
             tell_at: Time::default(),
@@ -145,6 +155,7 @@ impl Station {
         let hello_at = self.sessions.tick(self.now);
         self.send_hellos(out);
         self.perform(out);
+        self.tell_who_counts(out);
         let tell_at = (self.links > 1).then_some(self.tell_at);
         // Links are measured when the thread is awake for something else, such as the next probe.
         let others = hello_at.into_iter().chain(tell_at);
@@ -176,6 +187,26 @@ impl Station {
         }
     }
 
+    /// As [`Station::receive`], for what has come to the multicast or broadcast address of a link.
+    pub fn receive_multicast(&mut self, link: usize, packets: &mut [u8], segment: usize) {
+        for packet in packets.chunks_mut(segment.max(1)) {
+            // Own packets come back here, and other clusters may use the address: that is no trouble.
+            let Ok(Some(opened)) = self.sessions.open(packet, self.now) else { continue };
+            self.counts.packets_in += 1;
+            self.counts.opened += 1;
+            match opened.content {
+                Content::Beacon(listed) => {
+                    self.listeners.beacon(opened.from, link, listed, self.now)
+                }
+                Content::Ring(body) => {
+                    let taken = self.ring.multicast_packet(Bytes::copy_from_slice(body));
+                    self.counts.malformed += u64::from(taken.is_err());
+                }
+                Content::Links(_) | Content::Ask(_) | Content::Answer(_) | Content::Restored => {}
+            }
+        }
+    }
+
     /// Does what is due by now, and all that the ring has asked for meanwhile.
     pub fn turn(&mut self, out: &mut dyn Outside) {
         self.follow_timing();
@@ -195,12 +226,19 @@ impl Station {
 
     /// Does all of this, in its order.
     pub fn carry_out(&mut self, effects: Vec<Effect>, out: &mut dyn Outside) {
+        if effects.iter().any(|effect| matches!(effect, Effect::Send { .. })) {
+            self.sessions.draw_salt();
+        }
         for effect in effects {
             match effect {
                 Effect::Send { to, body } => self.enqueue(&to, &body, out),
                 effect => out.effect(effect),
             }
         }
+        self.flush(out);
+    }
+
+    fn tell_who_counts(&mut self, out: &mut dyn Outside) {
         if let Some(electorates) = self.ring.register().to_store() {
             out.store(electorates);
         }
@@ -209,7 +247,6 @@ impl Station {
             self.counts_by = counts;
             out.counts(counts);
         }
-        self.flush(out);
     }
 
     // --- what is known and set from outside ---
@@ -251,6 +288,7 @@ impl Station {
         PeerStats {
             silent_for: self.ring.silence(node, self.now),
             links_up: self.paths.up(node, self.now),
+            multicast: (0..self.links).map(|link| self.listeners.has(node, link)).collect(),
             links: (0..self.links).map(|link| self.echoes.quality(node, link)).collect(),
         }
     }
@@ -304,6 +342,9 @@ impl Station {
                     Content::Links(links) => self.paths.report(from, links),
                     Content::Ask(number) => self.send_echo(from, link, true, number, out),
                     Content::Answer(number) => self.echoes.answered(from, link, number, now),
+                    Content::Restored => out.restored(),
+                    // It proves something only if it has come by multicast.
+                    Content::Beacon(_) => {}
                     // It says how things stood before those that came already.
                     Content::Ring(body) if self.is_old_probe(from, incarnation, number, body) => {}
                     Content::Ring(body) => {
@@ -358,13 +399,17 @@ impl Station {
 
     /// Seals a packet into the batch; sends the batch first if it does not fit there.
     fn enqueue(&mut self, to: &Target, body: &[u8], out: &mut dyn Outside) {
-        let everywhere = matches!(to, Target::All);
-        if !self.batch.takes(receivers(&self.peers, to), everywhere, body.len()) {
+        let route = match to {
+            Target::All => Route::EveryLink,
+            Target::Together(_) if !self.multicast.is_empty() => Route::Multicast,
+            Target::Together(_) | Target::Each(_) | Target::One(_) => Route::Unicast,
+        };
+        if !self.batch.takes(receivers(&self.peers, to), route, body.len()) {
             self.flush(out);
         }
         let receivers = receivers(&self.peers, to);
         let single = if let [one] = receivers { Some(*one) } else { None };
-        let packets = self.batch.begin(receivers, everywhere, body.len());
+        let packets = self.batch.begin(receivers, route, body.len());
         self.sessions.seal(single, body, packets);
         self.counts.packets_out += 1;
     }
@@ -373,30 +418,28 @@ impl Station {
         if self.batch.packets.is_empty() {
             return;
         }
-        let mut batch = std::mem::take(&mut self.batch);
-        for node in &batch.to {
-            self.transmit(*node, &batch.packets, batch.segment, batch.everywhere, out);
+        let Batch { to, route, segment, packets } = &self.batch;
+        for link in 0..self.links {
+            let mut multicast = false;
+            for node in to.iter().filter(|node| self.uses(**node, link, *route)) {
+                if *route == Route::Multicast && self.listeners.has(*node, link) {
+                    multicast = true;
+                } else {
+                    out.send(*node, link, packets, *segment);
+                }
+            }
+            if multicast {
+                out.multicast(link, packets, *segment);
+            }
         }
-        // Its memory is used again.
-        batch.packets.clear();
-        self.batch = batch;
+        self.batch.packets.clear();
     }
 
-    /// Sends to one node: what all shall hear over every link, the rest over the first that
-    /// works, or over all of them while none is known to.
-    fn transmit(
-        &self,
-        node: NodeId,
-        packets: &[u8],
-        segment: usize,
-        everywhere: bool,
-        out: &mut dyn Outside,
-    ) {
-        let best =
-            if everywhere || self.every_link { None } else { self.paths.best(node, self.now) };
-        for link in (0..self.links).filter(|link| best.is_none_or(|best| best == *link)) {
-            out.send(node, link, packets, segment);
-        }
+    /// Whether packets for a node go over a link: over the first that works, or over all of them while none is
+    /// known to.
+    fn uses(&self, node: NodeId, link: usize, route: Route) -> bool {
+        let all = self.links == 1 || self.every_link || route == Route::EveryLink;
+        all || self.paths.best(node, self.now).is_none_or(|best| best == link)
     }
 
     /// Tells every peer on which links it is heard, on each link by a packet of its own, so that
@@ -406,19 +449,17 @@ impl Station {
             return;
         }
         self.tell_at = self.now + self.ring.timing().probe;
-        let mut packet = Vec::new();
         for node in &self.peers {
             let heard = self.paths.heard_on(*node, self.now);
             for link in 0..self.links {
-                packet.clear();
-                self.sessions.seal_links(*node, heard, &mut packet);
+                let packet = self.sessions.seal_links(*node, heard);
                 self.counts.packets_out += 1;
                 out.send(*node, link, &packet, packet.len());
             }
         }
     }
 
-    /// Finds out how long packets take on each link.
+    /// Once a second, finds out how long packets take on each link, and whom multicast reaches.
     fn ask_peers(&mut self, out: &mut dyn Outside) {
         if self.now < self.ask_at {
             return;
@@ -432,6 +473,19 @@ impl Station {
                 let number = self.echoes.ask(node, link, self.now);
                 self.send_echo(node, link, false, number, out);
             }
+            if !self.hears(node) {
+                self.sessions.tell_counter(node);
+            }
+        }
+        self.send_beacons(out);
+    }
+
+    fn send_beacons(&mut self, out: &mut dyn Outside) {
+        self.listeners.expire(self.now);
+        for link in self.multicast.iter().copied().filter(|link| *link < self.links) {
+            let packet = self.sessions.seal_beacon(self.listeners.heard(link));
+            self.counts.packets_out += 1;
+            out.multicast(link, &packet, packet.len());
         }
     }
 
@@ -443,8 +497,7 @@ impl Station {
         number: u32,
         out: &mut dyn Outside,
     ) {
-        let mut packet = Vec::new();
-        self.sessions.seal_echo(to, answer, number, &mut packet);
+        let packet = self.sessions.seal_echo(to, answer, number);
         self.counts.packets_out += 1;
         out.send(to, link, &packet, packet.len());
     }
@@ -452,7 +505,7 @@ impl Station {
     fn send_hellos(&mut self, out: &mut dyn Outside) {
         for (node, packet) in self.sessions.take_hellos() {
             self.counts.packets_out += 1;
-            self.transmit(node, &packet, packet.len(), true, out);
+            (0..self.links).for_each(|link| out.send(node, link, &packet, packet.len()));
         }
     }
 }
@@ -460,7 +513,7 @@ impl Station {
 fn receivers<'a>(peers: &'a [NodeId], to: &'a Target) -> &'a [NodeId] {
     match to {
         Target::All => peers,
-        Target::Each(nodes) => nodes,
+        Target::Each(nodes) | Target::Together(nodes) => nodes,
         Target::One(node) => std::slice::from_ref(node),
     }
 }

@@ -63,6 +63,8 @@ pub struct PeerStats {
     pub silent_for: Option<Duration>,
     /// Which links carry packets from it.
     pub links_up: Vec<bool>,
+    /// On which links it gets messages by multicast or broadcast.
+    pub multicast: Vec<bool>,
     /// What each link is worth.
     pub links: Vec<Quality>,
 }

@@ -4,14 +4,16 @@ mod device;
 mod report;
 mod wires;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::{Duration, SystemTime};
 
 use nix::poll::{PollFd, PollFlags, ppoll};
 use nix::sys::time::TimeSpec;
+use nix::time::ClockId;
 
-use self::wires::Wires;
+use self::wires::{Socket, Wires};
 use super::backlog::{Backlog, Pace, STUCK};
 use super::disk::{self, Disk};
 use super::events::EventSender;
@@ -38,7 +40,8 @@ pub(super) struct Driver {
     station: Station,
     wires: Wires,
     local: NodeId,
-    start: Instant,
+    /// The [`uptime`] at which the ring began.
+    start: Duration,
     realtime: bool,
     stats_at: Time,
     troubles: Troubles,
@@ -67,7 +70,8 @@ impl Driver {
         let name = &config.cluster_name;
         let sessions =
             Sessions::new(config.local, name, config.key, ids.into_iter(), system_random())?;
-        let (first_ring, reserved) = disk::load(&config.state_dir)?;
+        let (first_ring, reserved) =
+            disk::load(&config.state_dir, config.last_ring, SystemTime::now())?;
         let known = disk::load_electorates(&config.state_dir)?;
         let register = Register::with_list(config.local, list, known);
         let headers = if own.iter().any(std::net::SocketAddr::is_ipv6) { 48 } else { 28 };
@@ -87,14 +91,25 @@ impl Driver {
             links: links.len(),
             peers: peers.links().collect(),
             every_link: config.every_link,
+            multicast: config.multicast.keys().copied().collect(),
         };
         let disk = Disk::start(config.state_dir, Arc::clone(&shared), disk::RETRY)?;
         Ok(Driver {
             station: Station::new(ring, register, sessions, wiring),
-            wires: Wires { links, own, peers, disk, events, shared: Arc::clone(&shared), up: true },
+            wires: Wires {
+                links,
+                own,
+                multicast: config.multicast,
+                groups: BTreeMap::new(),
+                peers,
+                disk,
+                events,
+                shared: Arc::clone(&shared),
+                up: true,
+            },
             shared,
             local: config.local,
-            start: Instant::now(),
+            start: uptime(),
             realtime: config.realtime,
             stats_at: Time::default(),
             troubles: Troubles::default(),
@@ -109,24 +124,24 @@ impl Driver {
             let locked = sys::lock_memory();
             tracing::debug!(priority, locked, "real-time priority and locked memory");
         }
+        self.join_groups();
         let mut buffer = vec![0; 1 << 16];
         while self.wires.up {
             let rest = self.station.rest(self.claim_left(), &mut self.wires);
-            let ready = self.wait(rest);
-            if self.station.wake(self.start.elapsed()) {
-                self.wires.links.iter().for_each(|link| link.discard(&mut buffer));
+            let (ready, has_work) = self.wait(rest);
+            if self.station.wake(uptime().saturating_sub(self.start)) {
+                self.wires.sockets().for_each(|(_, socket)| socket.discard(&mut buffer));
             }
             self.end_claim();
-            let (links, work) = ready.split_at(self.wires.links.len());
-            for (link, flags) in links.iter().enumerate() {
-                if flags.contains(PollFlags::POLLERR) {
+            for (socket, flags) in ready {
+                if let (Socket::Own(link), true) = (socket, flags.contains(PollFlags::POLLERR)) {
                     self.refusals(link);
                 }
                 if flags.contains(PollFlags::POLLIN) {
-                    self.receive(link, &mut buffer);
+                    self.receive(socket, &mut buffer);
                 }
             }
-            if work.iter().any(|flags| !flags.is_empty()) {
+            if has_work {
                 self.work();
             }
             self.station.turn(&mut self.wires);
@@ -145,26 +160,39 @@ impl Driver {
         self.publish();
     }
 
-    /// Sleeps until there is something to do; what each link's socket has, and then the layer above.
-    fn wait(&self, time: Duration) -> Vec<PollFlags> {
-        let wanted = PollFlags::POLLIN;
-        let links = &self.wires.links;
-        let mut fds: Vec<PollFd<'_>> =
-            links.iter().map(|link| PollFd::new(link.fd(), wanted)).collect();
-        fds.push(PollFd::new(self.shared.wake_fd(), wanted));
+    /// Sleeps until there is something to do. Returns what each socket has, and whether the layer above has work.
+    fn wait(&self, time: Duration) -> (Vec<(Socket, PollFlags)>, bool) {
+        let fds =
+            self.wires.sockets().map(|(_, socket)| socket.fd()).chain([self.shared.wake_fd()]);
+        let mut fds: Vec<PollFd<'_>> = fds.map(|fd| PollFd::new(fd, PollFlags::POLLIN)).collect();
         // An interruption is as good as a result: everything is looked at again.
         let _ = ppoll(&mut fds, Some(TimeSpec::from_duration(time)), None);
-        fds.iter().map(|fd| fd.revents().unwrap_or(PollFlags::empty())).collect()
+        let mut flags = fds.iter().map(|fd| fd.revents().unwrap_or(PollFlags::empty()));
+        let has_work = flags.next_back().is_some_and(|flags| !flags.is_empty());
+        (self.wires.sockets().map(|(name, _)| name).zip(flags).collect(), has_work)
     }
 
-    fn receive(&mut self, link: usize, buffer: &mut [u8]) {
+    fn join_groups(&mut self) {
+        for trouble in self.wires.join_groups() {
+            self.trouble(trouble);
+        }
+    }
+
+    fn receive(&mut self, name: Socket, buffer: &mut [u8]) {
         for read in 0..READS {
-            let Some(received) = self.wires.links[link].receive(buffer) else { return };
-            let packets = &mut buffer[..received.bytes];
-            self.station.receive(link, packets, received.segment, &mut self.wires);
+            let socket = self.wires.sockets().find(|(other, _)| *other == name);
+            let Some(received) = socket.and_then(|(_, socket)| socket.receive(buffer)) else {
+                return;
+            };
+            let (packets, segment) = (&mut buffer[..received.bytes], received.segment);
+            match name {
+                Socket::Own(link) => self.station.receive(link, packets, segment, &mut self.wires),
+                Socket::Group(link) => self.station.receive_multicast(link, packets, segment),
+            }
             self.station.perform(&mut self.wires);
             // Nearly always there is nothing behind a packet that came alone: the next poll tells.
-            if read == 0 && received.bytes <= received.segment {
+            // A group is read to its end, so that the token does not overtake what lies there.
+            if read == 0 && received.bytes <= segment && matches!(name, Socket::Own(_)) {
                 return;
             }
         }
@@ -189,6 +217,7 @@ impl Driver {
             if let Err(trouble) = self.wires.bind(&me.addresses) {
                 self.trouble(trouble);
             }
+            self.join_groups();
             self.station.set_links(self.wires.links.len());
         }
         let now = self.station.now();
@@ -266,4 +295,9 @@ impl Wires {
         self.events.send(Event::Failed(why));
         self.up = false;
     }
+}
+
+/// The time since the machine has booted. Unlike `Instant` it goes on during a suspend, which is a pause like any other.
+fn uptime() -> Duration {
+    ClockId::CLOCK_BOOTTIME.now().map_or(Duration::ZERO, Duration::from)
 }

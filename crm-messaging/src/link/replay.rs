@@ -34,6 +34,11 @@ impl ReplayWindow {
         }
     }
 
+    /// The highest number that was accepted.
+    pub(super) fn highest(&self) -> u64 {
+        self.highest
+    }
+
     /// Time passes: what is late becomes too old.
     pub(super) fn age(&mut self, now: Time) {
         let (at, highest) = self.mark;

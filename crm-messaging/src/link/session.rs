@@ -1,40 +1,27 @@
 //! Sealing, and knowing that a packet is of this start of its sender and of now.
 //!
-//! Every start of a daemon draws a random session of 16 bytes. Its key is
+//! Every start of a daemon draws a random session. Its key is
 //! HKDF-SHA256(salt: session, secret: authkey, info: protocol, cluster name, sender), its nonces
-//! are a counter: no key and nonce ever come together twice. Packets are sealed with AES-256-GCM;
-//! the whole header is authenticated with them.
+//! are a counter with a random salt: no key and nonce ever come together twice. Packets are sealed with
+//! AES-256-GCM; the whole header is authenticated with them.
 //!
 //! A receiver takes packets of a session only after the session's owner has answered a challenge
 //! that the receiver drew at random for it and uses once. So recorded packets of an earlier
 //! start, of either side, are refused; recorded packets of this start by their counter.
-//!
-//! ```text
-//! 0  "cR", version, kind    4  cluster   8  sender    12  target (0: all)
-//! 16 session (16 bytes)     32 counter   40 content, tag (16 bytes)
-//! ```
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use ring::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
-use ring::hkdf::{HKDF_SHA256, Salt};
+use ring::aead::{AES_256_GCM, Aad, LessSafeKey, UnboundKey};
+use ring::hkdf::{self, HKDF_SHA256};
 use ring::rand::{SecureRandom, SystemRandom};
 
+use super::header::{ClusterTag, HEADER, Header, Kind, Reject, Salt, SessionId, TAG, field};
 use super::replay::ReplayWindow;
 use crate::config::AuthKey;
 use crate::group::NodeId;
 use crate::totem::{Incarnation, Time};
 
-pub(super) const HEADER: usize = 40;
-pub(super) const TAG: usize = 16;
-const MAGIC: [u8; 2] = *b"cR";
-const VERSION: u8 = 1;
-const DATA: u8 = 0;
-const HELLO: u8 = 1;
-const LINKS: u8 = 2;
-/// Releases before this drop these.
-const ECHO: u8 = 3;
 /// A hello's content: whether there is a challenge and an answer, and both.
 const HELLO_CONTENT: usize = 2 + 2 * NONCE;
 const NONCE: usize = 16;
@@ -52,25 +39,15 @@ pub type Random = Box<dyn FnMut(&mut [u8]) -> std::io::Result<()> + Send>;
 
 /// The random bytes of the system.
 pub fn system_random() -> Random {
-    let random = SystemRandom::new();
-    Box::new(move |bytes| random.fill(bytes).map_err(|_| std::io::Error::other("no random bytes")))
-}
-
-/// Why a packet was dropped.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Reject {
-    /// It is none of this protocol.
-    Foreign,
-    /// Another version of it.
-    Version(NodeId, u8),
-    /// Another cluster's name.
-    Cluster(NodeId),
-    /// From a node that is not in the list, or for another node.
-    Unlisted,
-    /// It does not authenticate.
-    Unauthentic(NodeId),
-    /// It was seen before, or is of a session that has not proved to be of now.
-    Replayed,
+    let (random, start) = (SystemRandom::new(), Instant::now());
+    Box::new(move |bytes| {
+        random.fill(bytes).map_err(|_| std::io::Error::other("no random bytes"))?;
+        // A kernel that is not told that its snapshot was restored repeats its random bytes for a while. The
+        // nanosecond at which they are asked for differs even then.
+        let time = start.elapsed().as_nanos().to_le_bytes();
+        bytes.iter_mut().zip(time).for_each(|(byte, time)| *byte ^= time);
+        Ok(())
+    })
 }
 
 /// A packet that was opened, in place.
@@ -97,17 +74,24 @@ pub enum Content<'a> {
     Ask(u32),
     /// The answer.
     Answer(u32),
+    /// Was sent by multicast, and says whether the multicast packets of this node arrive at the sender.
+    Beacon(bool),
+    /// The sender has had packets of this session that this node has not sent yet: its memory was restored from a
+    /// snapshot.
+    Restored,
 }
 
 struct Session {
-    id: Secret,
+    id: SessionId,
     key: LessSafeKey,
     window: ReplayWindow,
 }
 
 struct Peer {
     /// Sessions that a newer one has replaced. They are over, whoever still speaks in one.
-    past: VecDeque<Secret>,
+    past: VecDeque<SessionId>,
+    /// The last of these that has proved to be alive.
+    twin: Option<SessionId>,
     /// What this peer must answer before a session of it is accepted.
     challenge: Secret,
     accepted: Option<Session>,
@@ -124,10 +108,15 @@ pub struct Sessions {
     me: NodeId,
     secret: AuthKey,
     cluster: String,
-    tag: [u8; 4],
-    id: Secret,
+    tag: ClusterTag,
+    id: SessionId,
     key: LessSafeKey,
     counter: u64,
+    salt: Salt,
+    /// A peer is of a release that knows no salt.
+    among_older: bool,
+    /// When the next peer that is not known yet is to be asked.
+    next_ask: Option<Time>,
     random: Random,
     peers: BTreeMap<NodeId, Peer>,
     /// Sealed handshake packets that wait to be sent.
@@ -143,13 +132,6 @@ impl std::fmt::Debug for Sessions {
     }
 }
 
-struct Header {
-    kind: u8,
-    from: NodeId,
-    session: Secret,
-    counter: u64,
-}
-
 impl Sessions {
     /// A new session of this node.
     ///
@@ -162,12 +144,11 @@ impl Sessions {
         peers: impl Iterator<Item = NodeId>,
         mut random: Random,
     ) -> std::io::Result<Sessions> {
-        let id = draw(&mut random)?;
+        let id = SessionId::marked(draw(&mut random)?);
         let key = derive(&secret, cluster, me, &id)
             .ok_or_else(|| std::io::Error::other("the key for packets cannot be derived"))?;
         let digest = ring::digest::digest(&ring::digest::SHA256, cluster.as_bytes());
-        let mut tag = [0; 4];
-        tag.copy_from_slice(&digest.as_ref()[..4]);
+        let tag = field(digest.as_ref(), 0);
         let mut sessions = Sessions {
             me,
             secret,
@@ -176,6 +157,9 @@ impl Sessions {
             id,
             key,
             counter: 0,
+            salt: Salt::default(),
+            among_older: false,
+            next_ask: None,
             random,
             peers: BTreeMap::new(),
             hellos: Vec::new(),
@@ -196,6 +180,7 @@ impl Sessions {
         for node in nodes.iter().filter(|n| **n != self.me && !self.peers.contains_key(n)) {
             let peer = Peer {
                 past: VecDeque::new(),
+                twin: None,
                 challenge: draw(&mut self.random)?,
                 accepted: None,
                 ask_at: Time::default(),
@@ -206,7 +191,16 @@ impl Sessions {
         }
         self.peers.retain(|node, _| nodes.contains(node));
         self.peers.append(&mut new);
+        self.survey_peers();
         Ok(())
+    }
+
+    /// Works out what would otherwise be asked of all peers for every packet.
+    fn survey_peers(&mut self) {
+        let mut accepted = self.peers.values().filter_map(|peer| peer.accepted.as_ref());
+        self.among_older = accepted.any(|session| !session.id.takes_salt());
+        let unknown = self.peers.values().filter(|peer| peer.accepted.is_none());
+        self.next_ask = unknown.map(|peer| peer.ask_at).min();
     }
 
     /// What this start of the node is called in the ring.
@@ -219,36 +213,74 @@ impl Sessions {
         self.peers.get(&node).is_some_and(|peer| peer.accepted.is_some())
     }
 
-    /// Appends a sealed packet to `out`.
+    /// Draws the salt for the next packets of the ring. Their contents must be fixed by now: then a snapshot that
+    /// is taken before they are sealed can only repeat the very same packets.
+    pub fn draw_salt(&mut self) {
+        // Without random bytes the counter still keeps the nonces apart.
+        self.salt = draw(&mut self.random).unwrap_or(self.salt);
+    }
+
+    /// Appends a sealed packet of the ring to `out`; see [`Sessions::draw_salt`].
     pub fn seal(&mut self, to: Option<NodeId>, body: &[u8], out: &mut Vec<u8>) {
-        self.seal_kind(DATA, to, body, out);
+        self.seal_kind(Kind::Data, to, !self.among_older, body, out);
     }
 
-    /// Appends a sealed packet that says on which links a peer is heard.
-    pub fn seal_links(&mut self, to: NodeId, links: u8, out: &mut Vec<u8>) {
-        self.seal_kind(LINKS, Some(to), &[links], out);
+    /// A sealed packet that says on which links a peer is heard.
+    pub fn seal_links(&mut self, to: NodeId, links: u8) -> Vec<u8> {
+        self.single(Kind::Links, Some(to), !self.among_older, &[links])
     }
 
-    /// Appends a sealed question, or the answer to one.
-    pub fn seal_echo(&mut self, to: NodeId, answer: bool, number: u32, out: &mut Vec<u8>) {
+    /// A sealed question, or the answer to one.
+    pub fn seal_echo(&mut self, to: NodeId, answer: bool, number: u32) -> Vec<u8> {
         let [a, b, c, d] = number.to_le_bytes();
-        self.seal_kind(ECHO, Some(to), &[u8::from(answer), a, b, c, d], out);
+        self.single(Kind::Echo, Some(to), !self.among_older, &[u8::from(answer), a, b, c, d])
     }
 
-    fn seal_kind(&mut self, kind: u8, to: Option<NodeId>, body: &[u8], out: &mut Vec<u8>) {
+    /// A sealed packet that says whose multicast packets arrive here.
+    pub fn seal_beacon(&mut self, heard: impl Iterator<Item = NodeId>) -> Vec<u8> {
+        let body: Vec<u8> = heard.flat_map(|node| node.0.to_le_bytes()).collect();
+        self.single(Kind::Beacon, None, true, &body)
+    }
+
+    /// Tells a peer that is not heard how far it has counted. If it was restored from a snapshot, all that it sends
+    /// looks like a recording, and only in this way can it find that out.
+    pub fn tell_counter(&mut self, node: NodeId) {
+        let Some(peer) = self.peers.get_mut(&node) else { return };
+        let accepted = peer.accepted.as_ref().map(|session| (session.id, session.window.highest()));
+        // A session that has been replaced is over, whatever its counter.
+        let replaced = peer.twin.take().map(|id| (id, u64::MAX));
+        for (id, highest) in accepted.into_iter().chain(replaced) {
+            let body = [id.0.as_slice(), &highest.to_le_bytes()].concat();
+            let packet = self.single(Kind::Counted, Some(node), true, &body);
+            self.hellos.push((node, packet));
+        }
+    }
+
+    /// A sealed packet with a salt of its own.
+    fn single(&mut self, kind: Kind, to: Option<NodeId>, salted: bool, body: &[u8]) -> Vec<u8> {
+        self.draw_salt();
+        let mut packet = Vec::with_capacity(HEADER + body.len() + TAG);
+        self.seal_kind(kind, to, salted, body, &mut packet);
+        packet
+    }
+
+    fn seal_kind(
+        &mut self,
+        kind: Kind,
+        to: Option<NodeId>,
+        salted: bool,
+        body: &[u8],
+        out: &mut Vec<u8>,
+    ) {
         self.counter += 1;
+        let salt = (salted && self.id.takes_salt()).then_some(self.salt);
+        let header =
+            Header { kind, from: self.me, to, session: self.id, salt, counter: self.counter };
         let start = out.len();
-        out.extend_from_slice(&MAGIC);
-        out.extend_from_slice(&[VERSION, kind]);
-        out.extend_from_slice(&self.tag);
-        out.extend_from_slice(&self.me.0.to_le_bytes());
-        out.extend_from_slice(&to.map_or(0, |node| node.0).to_le_bytes());
-        out.extend_from_slice(&self.id);
-        out.extend_from_slice(&self.counter.to_le_bytes());
+        out.extend_from_slice(&header.bytes(self.tag));
         out.extend_from_slice(body);
         let (head, content) = out[start..].split_at_mut(HEADER);
-        let sealed =
-            self.key.seal_in_place_separate_tag(nonce(self.counter), Aad::from(head), content);
+        let sealed = self.key.seal_in_place_separate_tag(header.nonce(), Aad::from(head), content);
         match sealed {
             Ok(tag) => out.extend_from_slice(tag.as_ref()),
             // Only a content of 64 GiB is too long; nothing unsealed may get out.
@@ -265,7 +297,10 @@ impl Sessions {
         packet: &'a mut [u8],
         now: Time,
     ) -> Result<Option<Opened<'a>>, Reject> {
-        let header = self.header(packet)?;
+        let header = Header::read(packet, self.tag)?;
+        if header.to.is_some_and(|to| to != self.me) {
+            return Err(Reject::Unlisted);
+        }
         let Some(peer) = self.peers.get_mut(&header.from) else { return Err(Reject::Unlisted) };
         let (head, content) = packet.split_at_mut(HEADER);
         let aad = Aad::from(&*head);
@@ -274,61 +309,47 @@ impl Sessions {
             if !session.window.is_new(header.counter) {
                 return Err(Reject::Replayed);
             }
-            let opened = session.key.open_in_place(nonce(header.counter), aad, content);
+            let opened = session.key.open_in_place(header.nonce(), aad, content);
             let Ok(body) = opened else { return Err(Reject::Unauthentic(header.from)) };
             session.window.accept(header.counter);
-            if header.kind == HELLO {
+            if header.kind == Kind::Hello {
                 self.on_hello(&header, body, None, now);
                 return Ok(None);
             }
-            let content = match (header.kind, &*body) {
-                (LINKS, [links]) => Content::Links(*links),
-                (ECHO, [0, a, b, c, d]) => Content::Ask(u32::from_le_bytes([*a, *b, *c, *d])),
-                (ECHO, [_, a, b, c, d]) => Content::Answer(u32::from_le_bytes([*a, *b, *c, *d])),
-                _ => Content::Ring(body),
-            };
+            let Some(content) = self.content(header.kind, body) else { return Ok(None) };
             let incarnation = incarnation(&header.session);
             let (from, number) = (header.from, header.counter);
             return Ok(Some(Opened { from, incarnation, number, content }));
         }
         let key = derive(&self.secret, &self.cluster, header.from, &header.session)
             .ok_or(Reject::Unauthentic(header.from))?;
-        let Ok(body) = key.open_in_place(nonce(header.counter), aad, content) else {
+        let Ok(body) = key.open_in_place(header.nonce(), aad, content) else {
             return Err(Reject::Unauthentic(header.from));
         };
-        if header.kind == HELLO {
+        if header.kind == Kind::Hello {
             self.on_hello(&header, body, Some(key), now);
             return Ok(None);
         }
         // A peer that has started anew, or a recording: it may prove which.
-        self.prompt(header.from, now);
+        self.prompt(&header, now);
         Err(Reject::Replayed)
     }
 
-    fn header(&self, packet: &[u8]) -> Result<Header, Reject> {
-        if packet.len() < HEADER + TAG || packet[..2] != MAGIC {
-            return Err(Reject::Foreign);
-        }
-        let word = |at: usize| {
-            let mut bytes = [0; 4];
-            bytes.copy_from_slice(&packet[at..at + 4]);
-            u32::from_le_bytes(bytes)
-        };
-        let from = NodeId(word(8));
-        if packet[2] != VERSION {
-            return Err(Reject::Version(from, packet[2]));
-        }
-        if packet[4..8] != self.tag {
-            return Err(Reject::Cluster(from));
-        }
-        let to = word(12);
-        if from == self.me || (to != 0 && to != self.me.0) || packet[3] > ECHO {
-            return Err(Reject::Unlisted);
-        }
-        let mut session = [0; NONCE];
-        session.copy_from_slice(&packet[16..32]);
-        let counter = u64::from(word(32)) | u64::from(word(36)) << 32;
-        Ok(Header { kind: packet[3], from, session, counter })
+    /// What an authentic packet has to say, if anything.
+    fn content<'a>(&self, kind: Kind, body: &'a [u8]) -> Option<Content<'a>> {
+        Some(match (kind, body) {
+            (Kind::Links, [links]) => Content::Links(*links),
+            (Kind::Echo, [0, _, _, _, _]) => Content::Ask(u32::from_le_bytes(field(body, 1))),
+            (Kind::Echo, [_, _, _, _, _]) => Content::Answer(u32::from_le_bytes(field(body, 1))),
+            (Kind::Beacon, _) => {
+                Content::Beacon(body.as_chunks().0.contains(&self.me.0.to_le_bytes()))
+            }
+            (Kind::Counted, _) => {
+                let highest = body.strip_prefix(&self.id.0)?.try_into().ok()?;
+                return (u64::from_le_bytes(highest) > self.counter).then_some(Content::Restored);
+            }
+            _ => Content::Ring(body),
+        })
     }
 
     /// An authentic hello; `key` is its session's, if that is not accepted yet.
@@ -336,19 +357,16 @@ impl Sessions {
         if body.len() != HELLO_CONTENT {
             return;
         }
-        let secret = |flag: usize, at: usize| {
-            let mut secret = [0; NONCE];
-            secret.copy_from_slice(&body[at..at + NONCE]);
-            (body[flag] == 1).then_some(secret)
-        };
+        let secret = |flag: usize, at: usize| (body[flag] == 1).then(|| field::<NONCE>(body, at));
         let (theirs, answer) = (secret(0, 2), secret(1, 2 + NONCE));
         let Some(peer) = self.peers.get_mut(&header.from) else { return };
         if peer.past.contains(&header.session) {
             // It answers a challenge of now: this is no recording.
             if answer == Some(peer.challenge) {
                 self.twins.insert(header.from);
+                peer.twin = Some(header.session);
             }
-            self.prompt(header.from, now);
+            self.prompt(header, now);
             return;
         }
         if let (Some(key), Some(answer)) = (key, answer)
@@ -369,21 +387,22 @@ impl Sessions {
             let soon = |at: Time| now.since(at) < ANSWER_EVERY;
             if accepted || !peer.answered_at.is_some_and(soon) {
                 peer.answered_at = Some(now);
-                self.hello(header.from, !accepted, Some(theirs));
+                self.hello(header.from, header.session.takes_salt(), !accepted, Some(theirs));
             }
         }
+        self.survey_peers();
     }
 
-    /// Asks a peer to prove itself, not too often.
-    fn prompt(&mut self, node: NodeId, now: Time) {
-        let Some(peer) = self.peers.get_mut(&node) else { return };
+    /// Asks the sender of a packet to prove itself, not too often.
+    fn prompt(&mut self, header: &Header, now: Time) {
+        let Some(peer) = self.peers.get_mut(&header.from) else { return };
         if peer.prompted_at.is_none_or(|at| now.since(at) >= ANSWER_EVERY) {
             peer.prompted_at = Some(now);
-            self.hello(node, true, None);
+            self.hello(header.from, header.session.takes_salt(), true, None);
         }
     }
 
-    fn hello(&mut self, to: NodeId, ask: bool, theirs: Option<Secret>) {
+    fn hello(&mut self, to: NodeId, salted: bool, ask: bool, theirs: Option<Secret>) {
         let Some(peer) = self.peers.get(&to) else { return };
         let mut content = [0; HELLO_CONTENT];
         if ask {
@@ -394,13 +413,15 @@ impl Sessions {
             content[1] = 1;
             content[2 + NONCE..].copy_from_slice(&theirs);
         }
-        let mut packet = Vec::with_capacity(HEADER + HELLO_CONTENT + TAG);
-        self.seal_kind(HELLO, Some(to), &content, &mut packet);
+        let packet = self.single(Kind::Hello, Some(to), salted, &content);
         self.hellos.push((to, packet));
     }
 
     /// Asks those that are not known yet; when it must be called again.
     pub fn tick(&mut self, now: Time) -> Option<Time> {
+        if self.next_ask.is_none_or(|at| now < at) {
+            return self.next_ask;
+        }
         let due: Vec<NodeId> = self
             .peers
             .iter_mut()
@@ -411,9 +432,11 @@ impl Sessions {
             })
             .collect();
         for node in due {
-            self.hello(node, true, None);
+            // An older release drops this. It is asked in its own form as soon as it says anything.
+            self.hello(node, true, true, None);
         }
-        self.peers.values().filter(|peer| peer.accepted.is_none()).map(|peer| peer.ask_at).min()
+        self.survey_peers();
+        self.next_ask
     }
 
     /// Whether a session was accepted since this was last asked.
@@ -433,35 +456,27 @@ impl Sessions {
     }
 }
 
-fn incarnation(session: &Secret) -> Incarnation {
-    let mut bytes = [0; 8];
-    bytes.copy_from_slice(&session[..8]);
+fn incarnation(session: &SessionId) -> Incarnation {
     // Zero means: none was heard.
-    Incarnation(u64::from_le_bytes(bytes).max(1))
+    Incarnation(u64::from_le_bytes(field(&session.0, 0)).max(1))
 }
 
-fn draw(random: &mut Random) -> std::io::Result<Secret> {
-    let mut secret = [0; NONCE];
-    random(&mut secret)?;
-    Ok(secret)
-}
-
-fn nonce(counter: u64) -> Nonce {
-    let mut bytes = [0; 12];
-    bytes[4..].copy_from_slice(&counter.to_le_bytes());
-    Nonce::assume_unique_for_key(bytes)
+fn draw<const N: usize>(random: &mut Random) -> std::io::Result<[u8; N]> {
+    let mut bytes = [0; N];
+    random(&mut bytes)?;
+    Ok(bytes)
 }
 
 fn derive(
     secret: &AuthKey,
     cluster: &str,
     sender: NodeId,
-    session: &Secret,
+    session: &SessionId,
 ) -> Option<LessSafeKey> {
     let length = (cluster.len() as u64).to_le_bytes();
     let sender = sender.0.to_le_bytes();
     let info = [b"crm ring 1".as_slice(), &length, cluster.as_bytes(), &sender];
-    let root = Salt::new(HKDF_SHA256, session).extract(secret.bytes());
+    let root = hkdf::Salt::new(HKDF_SHA256, &session.0).extract(secret.bytes());
     let key = root.expand(&info, &AES_256_GCM).ok()?;
     Some(LessSafeKey::new(UnboundKey::from(key)))
 }

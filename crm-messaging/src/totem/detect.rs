@@ -28,6 +28,10 @@ const REFUSALS: u32 = 2;
 /// The longest time in which one contact counts as one of now, however long `token` is.
 const LONGEST_FRESH: Duration = Duration::from_millis(800);
 
+fn fresh_by(timing: &Timing) -> Duration {
+    (timing.dead_after / 3).min(LONGEST_FRESH).max(timing.probe * 4)
+}
+
 fn wait(losses: u32) -> Duration {
     match losses {
         0 | 1 => Duration::ZERO,
@@ -94,6 +98,8 @@ pub struct Standing {
 pub struct Detector {
     me: usize,
     timing: Timing,
+    /// See [`Detector::fresh`].
+    fresh: Duration,
     roster: Roster,
     votes: Vec<u32>,
     /// By place in the roster; this node's own entry stays empty.
@@ -110,7 +116,16 @@ impl Detector {
         let fresh = || Peer { hears: vec![None; roster.len()], ..Peer::default() };
         let peers = (0..roster.len()).map(|_| fresh()).collect();
         let wanted = NodeSet::default();
-        Detector { me, timing, roster, votes, peers, pauses: Duration::ZERO, wanted }
+        Detector {
+            me,
+            timing,
+            fresh: fresh_by(&timing),
+            roster,
+            votes,
+            peers,
+            pauses: Duration::ZERO,
+            wanted,
+        }
     }
 
     /// The node list has changed; this node's own place is `me` now.
@@ -129,7 +144,7 @@ impl Detector {
 
     /// Judges by other times from now on.
     pub fn set_timing(&mut self, timing: Timing) {
-        self.timing = timing;
+        (self.timing, self.fresh) = (timing, fresh_by(&timing));
     }
 
     fn peer(&self, node: NodeId) -> Option<&Peer> {
@@ -169,21 +184,20 @@ impl Detector {
     /// Takes over what a probe says. `common`: the ring that this node shares with the sender, if
     /// it does; what was said before that is out of date.
     pub fn report(&mut self, node: NodeId, probe: &Probe, common: Option<RingId>, now: Time) {
-        let set = |pick: fn(&Heard) -> bool| {
-            let picked = probe.heard.iter().filter(|heard| pick(heard));
-            self.roster.set(picked.map(|heard| &heard.node))
-        };
-        let (wants, refused_by) = (set(|heard| heard.wanted), set(|heard| heard.refused));
-        let members = self.roster.set(&probe.members);
-        let ages: Vec<(usize, Time)> = probe
-            .heard
-            .iter()
-            .filter(|heard| heard.age < Heard::NEVER)
-            .filter_map(|heard| Some((self.roster.place(heard.node)?, now.before(heard.age))))
-            .collect();
-        let Some(peer) = self.peer_mut(node) else { return };
-        for (place, time) in ages {
-            peer.hears[place] = Some(time);
+        let Some(place) = self.roster.place(node).filter(|place| *place != self.me) else { return };
+        let peer = &mut self.peers[place];
+        let (mut wants, mut refused_by) = (NodeSet::default(), NodeSet::default());
+        for heard in &probe.heard {
+            let Some(other) = self.roster.place(heard.node) else { continue };
+            if heard.age < Heard::NEVER {
+                peer.hears[other] = Some(now.before(heard.age));
+            }
+            if heard.wanted {
+                wants = wants.with(other);
+            }
+            if heard.refused {
+                refused_by = refused_by.with(other);
+            }
         }
         if probe.padding > 0 {
             peer.heard_full = Some(now);
@@ -193,7 +207,7 @@ impl Detector {
             peer.wants = wants;
             peer.ring = probe.ring.seq;
             peer.operational = probe.operational;
-            peer.members = members;
+            peer.members = self.roster.set(&probe.members);
         }
     }
 
@@ -291,7 +305,7 @@ impl Detector {
 
     /// A contact this old is one of now: a few probes may get lost.
     pub fn fresh(&self) -> Duration {
-        (self.timing.dead_after / 3).min(LONGEST_FRESH).max(self.timing.probe * 4)
+        self.fresh
     }
 
     /// This node and those that it has heard within that time.
@@ -326,7 +340,7 @@ impl Detector {
 
     /// Whether `by` has heard `node` within that time.
     fn hears(&self, by: usize, node: usize, within: Duration, now: Time) -> bool {
-        self.hearing(by, node).is_some_and(|last| now.since(last) <= within)
+        self.hearing(by, node).is_some_and(|last| last >= now.before(within))
     }
 
     fn alive(&self, node: usize, now: Time) -> bool {
@@ -367,11 +381,11 @@ impl Detector {
         now: Time,
     ) -> NodeSet {
         let survivors: NodeSet = members.iter().filter(|node| self.alive(*node, now)).collect();
-        let doubted = |node: usize| members.iter().any(|by| doubts[by].contains(node));
+        let doubted = members.iter().fold(NodeSet::default(), |all, by| all | doubts[by]);
         let lost = |node: &usize| {
             *node != self.me
                 && (self.peers[*node].gone
-                    || self.silent(*node, survivors, since(*node), doubted(*node), now))
+                    || self.silent(*node, survivors, since(*node), doubted.contains(*node), now))
         };
         members - members.iter().filter(lost).collect()
     }
@@ -381,7 +395,7 @@ impl Detector {
         let begun = |node: usize| self.peers[node].begun;
         let last = self.contact(a, b).unwrap_or_default().max(since).max(begun(a)).max(begun(b));
         let limit = self.timing.dead_after + self.timing.settle;
-        now.since(last) > if doubted { self.fresh() } else { limit }
+        last < now.before(if doubted { self.fresh() } else { limit })
     }
 
     // --- who could be with whom ---

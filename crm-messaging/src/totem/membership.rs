@@ -26,7 +26,7 @@ impl Ring {
         let mut probe = Probe {
             ring: self.circle.id,
             operational: standing.operational,
-            members: self.circle.members.clone(),
+            members: self.circle.members.iter().copied().collect(),
             heard: self.detector.hearsay(standing.members, standing.restarted, now),
             padding: 0,
             statement: Bytes::new(),

@@ -58,7 +58,13 @@ impl Roster {
 
     /// A node's place, if it is listed.
     pub fn place(&self, node: NodeId) -> Option<usize> {
-        self.0.binary_search(&node).ok()
+        // Nearly all clusters number their nodes from 1 without gaps.
+        let usual = (node.0 as usize).wrapping_sub(1);
+        if self.0.get(usual) == Some(&node) {
+            Some(usual)
+        } else {
+            self.0.binary_search(&node).ok()
+        }
     }
 
     /// The node at a place.
@@ -78,7 +84,7 @@ impl Roster {
 
     /// Every listed node.
     pub fn all(&self) -> NodeSet {
-        (0..self.0.len()).collect()
+        NodeSet(!u128::MAX.unbounded_shl(self.0.len() as u32))
     }
 }
 

@@ -15,6 +15,8 @@ const LAST: u8 = 2;
 const LEAVE: u8 = 4;
 const HEADER: usize = 3;
 const TOTAL: usize = 4;
+/// A larger message begins only when the receivers have room for it; see [`Reassembly::has_room`].
+const LARGE: usize = 1 << 20;
 
 /// What a chunk's end completes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -65,8 +67,17 @@ impl Outbox {
         self.queue.is_empty() && (!self.leave || self.left)
     }
 
+    /// Whether the next message is a large one that has not begun.
+    pub fn needs_room(&self) -> bool {
+        self.begun == 0 && self.queue.front().is_some_and(|message| message.len() > LARGE)
+    }
+
     /// About how many packets of that payload wait.
     pub fn packets(&self, size: usize) -> u32 {
+        if self.needs_room() {
+            // It must not take a share of the window from the messages that it waits for.
+            return 1;
+        }
         let bytes = self.bytes - self.begun + self.queue.len() * HEADER;
         let leave = usize::from(self.leave && !self.left);
         u32::try_from(bytes.div_ceil(size.max(1)).max(leave)).unwrap_or(u32::MAX)
@@ -79,7 +90,8 @@ impl Outbox {
         self.left = false;
     }
 
-    /// Fills the next payload, at most `size` bytes.
+    /// Fills the next payload, at most `size` bytes. A large message begins only at the start of a payload, so
+    /// the caller decides about it by looking at [`Outbox::needs_room`] first.
     pub fn pack(&mut self, size: usize) -> Option<Packed> {
         if self.is_empty() {
             return None;
@@ -87,6 +99,9 @@ impl Outbox {
         let mut payload = BytesMut::with_capacity(size);
         let (mut messages, mut bytes) = (0, 0);
         while let Some(message) = self.queue.front() {
+            if self.needs_room() && !payload.is_empty() {
+                break;
+            }
             let room = size - payload.len();
             let rest = message.len() - self.begun;
             let whole = self.begun == 0 && HEADER + rest <= room;
@@ -128,21 +143,37 @@ impl Outbox {
 /// Messages on their way out of packets.
 #[derive(Debug)]
 pub struct Reassembly {
-    partial: BTreeMap<NodeId, BytesMut>,
-    totals: BTreeMap<NodeId, usize>,
+    partial: BTreeMap<NodeId, Partial>,
     limit: usize,
+}
+
+/// A message whose end has not come yet.
+#[derive(Debug)]
+struct Partial {
+    bytes: BytesMut,
+    total: usize,
 }
 
 impl Reassembly {
     /// Accepts messages of at most that size.
     pub fn new(limit: usize) -> Reassembly {
-        Reassembly { partial: BTreeMap::new(), totals: BTreeMap::new(), limit }
+        Reassembly { partial: BTreeMap::new(), limit }
     }
 
     /// After a change of members: whoever has begun a message begins again.
     pub fn clear(&mut self) {
         self.partial.clear();
-        self.totals.clear();
+    }
+
+    /// The bytes that are set aside for the unfinished messages of all senders.
+    pub fn reserved(&self) -> usize {
+        self.partial.values().map(|partial| partial.total).sum()
+    }
+
+    /// Whether another large message may begin at this place of the order. All members have the same unfinished
+    /// messages there, so a sender that asks its own copy bounds the memory of everybody.
+    pub fn has_room(&self) -> bool {
+        self.reserved() < self.limit
     }
 
     /// Reads the chunks of a payload in order. What makes no sense ends it; what came before stays.
@@ -160,10 +191,11 @@ impl Reassembly {
             }
             if first && !last {
                 let Ok(total) = payload.try_get_u32_le() else { return };
-                self.totals.insert(sender, total as usize);
-                self.partial.insert(sender, BytesMut::new());
-                if total as usize > self.limit {
-                    self.partial.remove(&sender);
+                let total = total as usize;
+                self.partial.remove(&sender);
+                if total <= self.limit {
+                    let bytes = BytesMut::with_capacity(total);
+                    self.partial.insert(sender, Partial { bytes, total });
                 }
             }
             if payload.len() < length {
@@ -180,21 +212,17 @@ impl Reassembly {
 
     fn append(&mut self, sender: NodeId, chunk: &[u8], last: bool, out: &mut Vec<Unpacked>) {
         // Without a begin it is the rest of something that was dropped.
-        let Some(buffer) = self.partial.get_mut(&sender) else { return };
-        let total = self.totals.get(&sender).copied().unwrap_or(0);
-        if buffer.is_empty() {
-            buffer.reserve(total);
-        }
-        if buffer.len() + chunk.len() > total {
+        let Some(Partial { bytes, total }) = self.partial.get_mut(&sender) else { return };
+        if bytes.len() + chunk.len() > *total {
             self.partial.remove(&sender);
             return;
         }
-        buffer.extend_from_slice(chunk);
+        bytes.extend_from_slice(chunk);
         if last
-            && let Some(buffer) = self.partial.remove(&sender)
-            && buffer.len() == total
+            && let Some(Partial { bytes, total }) = self.partial.remove(&sender)
+            && bytes.len() == total
         {
-            out.push(Unpacked::Message(buffer.freeze()));
+            out.push(Unpacked::Message(bytes.freeze()));
         }
     }
 }

@@ -259,6 +259,20 @@ impl Ring {
         Ok(())
     }
 
+    /// A packet came by multicast. It does not count as a sign of life: the token needs unicast, so only that may
+    /// decide who is a member.
+    ///
+    /// # Errors
+    /// It is no packet; nothing changed.
+    pub fn multicast_packet(&mut self, body: Bytes) -> Result<(), WireError> {
+        if let Packet::Data(data) = Packet::decode(body)?
+            && !self.stopped
+        {
+            self.on_data(data);
+        }
+        Ok(())
+    }
+
     /// Somebody new is there: says at once what it must know to come together with this node.
     pub fn hurry(&mut self, now: Time) {
         self.next_probe = now;
@@ -499,6 +513,11 @@ impl Ring {
     /// Messages waiting in the outbox keep the driver from taking more than a window's worth.
     pub fn backlog(&self) -> u32 {
         self.outbox.packets(self.payload())
+    }
+
+    /// The memory that the unfinished messages of all senders take, in bytes.
+    pub fn unfinished(&self) -> usize {
+        self.reassembly.reserved()
     }
 
     /// Who counts for quorum: the driver stores what it wants to keep.

@@ -158,7 +158,10 @@ impl Ring {
         let budget = circle.size.saturating_sub(others);
         let again = self.send_again(circle, &mut token, budget);
         ask(circle, &mut token);
-        if self.congested {
+        // Whether there is room for a large message is known only to a member that has delivered everything.
+        let catches_up =
+            recovery.is_none() && self.outbox.needs_room() && self.delivered < token.seq;
+        if self.congested || catches_up {
             token.congested = Some(me);
         } else if token.congested == Some(me) {
             token.congested = None;
@@ -185,7 +188,8 @@ impl Ring {
                 Some(slot) if again < budget => {
                     again += 1;
                     let slot = slot.clone();
-                    self.send_slot(circle, seq, slot);
+                    // To each by itself: multicast may be the reason why it is missed.
+                    self.send_slot(Target::Each(Arc::clone(&circle.others)), circle.id, seq, slot);
                 }
                 _ => token.missing.push(seq),
             }
@@ -213,7 +217,9 @@ impl Ring {
             allowed = 0;
         }
         let mut sent = 0;
+        // A large message begins only with a visit, so that members that wait for room take turns.
         while sent < allowed
+            && (!self.outbox.needs_room() || (sent == 0 && self.reassembly.has_room()))
             && let Some(packed) = self.outbox.pack(self.payload())
         {
             sent += 1;
@@ -251,13 +257,12 @@ impl Ring {
     fn order(&mut self, circle: &mut Circle, token: &mut Token, slot: Slot) {
         token.seq = token.seq.next();
         circle.window.insert(token.seq, slot.clone());
-        self.send_slot(circle, token.seq, slot);
+        self.send_slot(Target::Together(Arc::clone(&circle.others)), circle.id, token.seq, slot);
     }
 
-    fn send_slot(&mut self, circle: &Circle, seq: Seq, slot: Slot) {
+    fn send_slot(&mut self, to: Target, ring: RingId, seq: Seq, slot: Slot) {
         let Slot { sender, recovered, payload } = slot;
-        let data = Data { ring: circle.id, seq, sender, recovered, payload };
-        self.send(Target::Each(Arc::clone(&circle.others)), &Packet::Data(data));
+        self.send(to, &Packet::Data(Data { ring, seq, sender, recovered, payload }));
     }
 
     /// Sends the token to the next member.

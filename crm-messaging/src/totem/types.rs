@@ -14,25 +14,29 @@ use crate::quorum::QuorumConfig;
 /// A point of the driver's clock: time since its start in which this process could run.
 ///
 /// The driver leaves out the time in which it was stopped or starved: a node that did not listen
-/// cannot judge who was silent.
+/// cannot judge who was silent. It counts nanoseconds, which the detector compares for every pair of nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Time(Duration);
+pub struct Time(u64);
+
+fn nanoseconds(time: Duration) -> u64 {
+    time.as_secs().saturating_mul(1_000_000_000).saturating_add(time.subsec_nanos().into())
+}
 
 impl Time {
     /// This long after the start.
     pub fn since_start(elapsed: Duration) -> Time {
-        Time(elapsed)
+        Time(nanoseconds(elapsed))
     }
 
     /// How long ago `earlier` was; zero if it is later.
     pub fn since(self, earlier: Time) -> Duration {
-        self.0.saturating_sub(earlier.0)
+        Duration::from_nanos(self.0.saturating_sub(earlier.0))
     }
 
     /// This much before, but not before the start.
     #[must_use]
     pub fn before(self, time: Duration) -> Time {
-        Time(self.0.saturating_sub(time))
+        Time(self.0.saturating_sub(nanoseconds(time)))
     }
 }
 
@@ -40,7 +44,7 @@ impl Add<Duration> for Time {
     type Output = Time;
 
     fn add(self, time: Duration) -> Time {
-        Time(self.0 + time)
+        Time(self.0.saturating_add(nanoseconds(time)))
     }
 }
 
@@ -67,6 +71,8 @@ pub enum Target {
     All,
     /// These nodes.
     Each(Arc<[NodeId]>),
+    /// These nodes, by multicast where that works. Others may get it, too.
+    Together(Arc<[NodeId]>),
     /// One node.
     One(NodeId),
 }

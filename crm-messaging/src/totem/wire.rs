@@ -51,7 +51,7 @@ pub struct Probe {
     /// It works (the sender is not forming another one).
     pub operational: bool,
     /// The members of that ring.
-    pub members: BTreeSet<NodeId>,
+    pub members: Vec<NodeId>,
     /// What the sender knows about the others.
     pub heard: Vec<Heard>,
     /// Bytes after these that make the packet as large as packets get.
@@ -230,7 +230,8 @@ impl Packet {
                 out.put_u8(1);
                 put_ring(&mut out, probe.ring);
                 out.put_u8(u8::from(probe.operational));
-                put_set(&mut out, &probe.members);
+                put_count(&mut out, probe.members.len());
+                probe.members.iter().for_each(|node| out.put_u32_le(node.0));
                 put_count(&mut out, probe.heard.len());
                 for heard in &probe.heard {
                     out.put_u32_le(heard.node.0);
@@ -328,7 +329,7 @@ impl Packet {
 fn get_probe(input: &mut Bytes) -> Result<Probe, WireError> {
     let ring = get_ring(input)?;
     let operational = get_bool(input)?;
-    let members = get_set(input)?;
+    let members = get_list(input, MAX_NODES, |input| Ok(NodeId(input.try_get_u32_le()?)))?;
     let heard = get_list(input, MAX_NODES, |input| {
         Ok(Heard {
             node: NodeId(input.try_get_u32_le()?),
@@ -510,7 +511,11 @@ fn get_list<T>(
     if count > limit {
         return Err(WireError::Value);
     }
-    (0..count).map(|_| get(input)).collect()
+    let mut list = Vec::with_capacity(count);
+    for _ in 0..count {
+        list.push(get(input)?);
+    }
+    Ok(list)
 }
 
 fn put_set(out: &mut BytesMut, set: &BTreeSet<NodeId>) {

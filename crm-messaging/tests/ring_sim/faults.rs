@@ -15,7 +15,7 @@ const LATE: Duration = Duration::from_millis(500);
 fn random_fault(world: &mut World) {
     let ids = world.ids();
     let node = ids[world.rng.below(ids.len() as u64) as usize];
-    match world.rng.below(18) {
+    match world.rng.below(20) {
         0..=1 => {
             let side: Vec<NodeId> = ids.iter().copied().filter(|_| world.rng.percent(50)).collect();
             let other = ids.iter().copied().filter(|id| !side.contains(id)).collect();
@@ -50,6 +50,8 @@ fn random_fault(world: &mut World) {
             let link = world.rng.below(world.links as u64) as usize;
             world.network.broken.insert((link, node, other));
         }
+        16 => drop(world.network.no_multicast.insert(node)),
+        17 => world.network.damage = world.rng.below(3),
         _ => {
             world.crash(node);
             world.start(node);
@@ -113,6 +115,8 @@ fn run_seed(seed: u64) {
     let mut world =
         World::with_links(seed, [5, 3, 5, 7, 2][seed as usize % 5], 1 + seed as usize / 5 % 2);
     world.record.late = Some(LATE);
+    // Nodes that have started already go on with unicast, as those of an older release would.
+    world.multicast = world.rng.percent(40);
     if world.rng.percent(30) {
         world.ahead = 1 + world.rng.below(40);
         world.restart_with(Timing::default());
@@ -143,6 +147,7 @@ fn peace(world: &mut World) {
     world.network.loss = 0;
     world.network.duplicates = 0;
     world.network.replays = 0;
+    world.network.damage = 0;
     world.network.broken.clear();
     world.network.delay = (50, 150);
     world.slow_disk = (NodeId(0), Duration::ZERO);

@@ -426,3 +426,22 @@ fn one_message_after_another_takes_a_round_each() {
         }
     }
 }
+
+#[test]
+fn large_messages_of_many_senders_share_one_bound() {
+    const SIZE: usize = 33 << 20;
+    let mut world = World::new(1, 4);
+    world.max_packet = 30_000;
+    world.restart_with(Timing::default());
+    let ids = world.ids();
+    world.until_together(&ids, Duration::from_secs(2));
+    world.network.loss = 5;
+    ids.iter().for_each(|id| world.submit(*id, SIZE));
+    let mut most = 0;
+    while world.record.delivered < 16 {
+        assert!(world.now < Duration::from_secs(30), "{}", world.picture());
+        world.run(ms(1));
+        most = ids.iter().map(|id| world.ring(*id).unfinished()).fold(most, usize::max);
+    }
+    assert_eq!(most / SIZE, 2, "a third one waits while 64 MiB are unfinished");
+}

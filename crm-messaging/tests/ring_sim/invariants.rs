@@ -62,6 +62,7 @@ pub struct Record {
     pub latest: Duration,
     /// A view has changed since the last check.
     changed: bool,
+    somebody_is_overtaken: bool,
     pub delivered: u64,
 }
 
@@ -168,7 +169,7 @@ impl Record {
     }
 
     pub fn effects(&mut self, at: NodeId, effects: &[Effect], now: Duration) {
-        if self.off {
+        if self.off || effects.is_empty() {
             return;
         }
         let moves = effects.iter().rposition(|effect| matches!(effect, Effect::View(_)));
@@ -186,7 +187,7 @@ impl Record {
                 }
             }
         }
-        self.invariant_one_order(at);
+        self.invariant_one_order(at, effects.len());
     }
 
     fn delivered(&mut self, at: NodeId, from: NodeId, data: &Bytes) {
@@ -266,13 +267,13 @@ impl Record {
     }
 
     /// In a ring that works, everybody delivers the same from the begin without gaps.
-    fn invariant_one_order(&mut self, at: NodeId) {
+    fn invariant_one_order(&mut self, at: NodeId, new: usize) {
         let history = &self.nodes[&at];
         let Some(view) = &history.view else { return };
         let order = self.orders.entry(view.ring).or_default();
         let known = order.len().min(history.here.len());
         // What was compared before is not compared again.
-        let from = known.saturating_sub(64);
+        let from = known.saturating_sub(new);
         assert_eq!(order[from..known], history.here[from..known], "{at:?} in {:?}", view.ring);
         if history.here.len() > known {
             order.extend(&history.here[known..]);
@@ -314,11 +315,14 @@ impl Record {
     pub fn check(&mut self, now: Duration) {
         if std::mem::take(&mut self.changed) {
             self.invariant_one_quorate_partition();
+        } else if !self.somebody_is_overtaken {
+            return;
         }
         let overtaken = |(id, history): (&NodeId, &History)| {
             (history.running && history.overtaken.is_some()).then_some(*id)
         };
         let overtaken: Vec<NodeId> = self.nodes.iter().filter_map(overtaken).collect();
+        self.somebody_is_overtaken = !overtaken.is_empty();
         overtaken.into_iter().for_each(|id| self.invariant_no_late_verdict(id, now));
     }
 

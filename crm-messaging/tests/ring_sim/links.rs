@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crm_messaging::group::NodeId;
+use crm_messaging::totem::Timing;
 
 use super::seeds::each_seed;
 use super::world::{World, ms};
@@ -78,5 +79,34 @@ fn recorded_and_changed_packets_do_nothing() {
         let views = world.record.views_installed;
         world.run(Duration::from_secs(3));
         assert_eq!(world.record.views_installed, views, "{}", world.picture());
+    });
+}
+
+#[test]
+fn multicast_sends_a_message_once_and_its_failure_changes_no_view() {
+    const SIZE: usize = 500_000;
+    each_seed(4, |seed| {
+        let mut world = World::with_links(seed, 5, 1 + seed as usize % 2);
+        world.multicast = true;
+        world.restart_with(Timing::default());
+        world.run(Duration::from_secs(3));
+        let views = world.record.views_installed;
+        // How often a message that all five deliver has been put on the network.
+        let copies = |world: &mut World| {
+            let (bytes, delivered) = (world.network.bytes, world.record.delivered);
+            world.submit(NodeId(2), SIZE);
+            world.run(ms(100));
+            assert_eq!(world.record.delivered - delivered, 5, "{}", world.picture());
+            (world.network.bytes - bytes) / SIZE
+        };
+        assert_eq!(copies(&mut world), 1);
+        world.network.no_multicast.insert(NodeId(4));
+        assert!(copies(&mut world) > 2, "what is missed is sent again by unicast");
+        world.run(Duration::from_secs(5));
+        assert_eq!(copies(&mut world), 2, "one node gets its own copy");
+        world.network.no_multicast.clear();
+        world.run(Duration::from_secs(3));
+        assert_eq!(copies(&mut world), 1);
+        assert_eq!(world.record.views_installed, views);
     });
 }

@@ -1,6 +1,7 @@
 //! What happens to packets between nodes, each sealed as on a real network.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::cmp::Reverse;
+use std::collections::{BTreeSet, BinaryHeap};
 use std::time::Duration;
 
 use crm_messaging::group::NodeId;
@@ -8,11 +9,12 @@ use crm_messaging::link::OVERHEAD;
 
 use super::world::{Rng, ms};
 
-#[derive(Clone)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Packet {
     pub to: NodeId,
     pub from: NodeId,
     pub link: usize,
+    pub multicast: bool,
     /// Copies have the number of their original.
     pub number: u64,
     /// There are others with this number.
@@ -28,6 +30,10 @@ pub struct Network {
     pub cut: BTreeSet<(NodeId, NodeId)>,
     /// The same on single links.
     pub broken: BTreeSet<(usize, NodeId, NodeId)>,
+    /// Nodes to which the switch forwards no multicast.
+    pub no_multicast: BTreeSet<NodeId>,
+    /// What has left all nodes together, in bytes; a multicast counts once.
+    pub bytes: usize,
     /// Percent of packets of which one byte is another on arrival.
     pub damage: u64,
     /// Percent of packets that somebody has recorded and sends again within ten seconds.
@@ -38,7 +44,8 @@ pub struct Network {
     pub mtu: usize,
     /// To and from that node everything takes so much longer.
     pub slow: (NodeId, Duration),
-    wire: BTreeMap<(Duration, u64), Packet>,
+    /// By the nanosecond of their arrival, and then in the order in which they were sent.
+    wire: BinaryHeap<Reverse<(u64, u64, Box<Packet>)>>,
     sent: u64,
 }
 
@@ -50,12 +57,14 @@ impl Default for Network {
             delay: (50, 150),
             cut: BTreeSet::new(),
             broken: BTreeSet::new(),
+            no_multicast: BTreeSet::new(),
+            bytes: 0,
             damage: 0,
             replays: 0,
             largest: (NodeId(0), 0),
             mtu: usize::MAX,
             slow: (NodeId(0), Duration::ZERO),
-            wire: BTreeMap::new(),
+            wire: BinaryHeap::new(),
             sent: 0,
         }
     }
@@ -66,7 +75,8 @@ impl Network {
     pub fn carry(&mut self, mut packet: Packet, now: Duration, rng: &mut Rng) {
         let size = packet.bytes.len() - OVERHEAD;
         let stuck = packet.from == self.largest.0 && size > self.largest.1;
-        if stuck || size > self.mtu {
+        let dropped = packet.multicast && self.no_multicast.contains(&packet.to);
+        if stuck || dropped || size > self.mtu {
             return;
         }
         self.sent += 1;
@@ -98,25 +108,22 @@ impl Network {
             packet.bytes[place] ^= 1 << rng.below(8);
         }
         self.sent += 1;
-        self.wire.insert((now + delay, self.sent), packet);
+        self.wire.push(Reverse(((now + delay).as_nanos() as u64, self.sent, Box::new(packet))));
     }
 
     /// When the next packet arrives somewhere.
     pub fn next(&self) -> Option<Duration> {
-        self.wire.first_key_value().map(|((time, _), _)| *time)
+        self.wire.peek().map(|Reverse((time, ..))| Duration::from_nanos(*time))
     }
 
     /// A packet that arrives now.
     pub fn arrival(&mut self, now: Duration) -> Option<Packet> {
-        while let Some(entry) = self.wire.first_entry() {
-            if entry.key().0 > now {
-                return None;
-            }
-            let packet = entry.remove();
+        while self.next()? <= now {
+            let Reverse((_, _, packet)) = self.wire.pop()?;
             let (from, to) = (packet.from, packet.to);
             let broken = &self.broken;
             if !self.cut.contains(&(from, to)) && !broken.contains(&(packet.link, from, to)) {
-                return Some(packet);
+                return Some(*packet);
             }
         }
         None

@@ -19,7 +19,8 @@ const DATAGRAM: usize = 1 << 16;
 /// What a node did in one turn.
 #[derive(Default)]
 pub struct Done {
-    pub sent: Vec<(NodeId, usize, Vec<u8>)>,
+    /// Receiver, link and packet; without a receiver it goes by multicast.
+    pub sent: Vec<(Option<NodeId>, usize, Vec<u8>)>,
     pub effects: Vec<Effect>,
     /// Who counts for quorum, to be stored.
     pub texts: Vec<String>,
@@ -27,7 +28,15 @@ pub struct Done {
 
 impl Outside for Done {
     fn send(&mut self, to: NodeId, link: usize, packets: &[u8], segment: usize) {
-        self.sent.extend(packets.chunks(segment).map(|packet| (to, link, packet.to_vec())));
+        self.sent.extend(packets.chunks(segment).map(|packet| (Some(to), link, packet.to_vec())));
+    }
+
+    fn multicast(&mut self, link: usize, packets: &[u8], segment: usize) {
+        self.sent.extend(packets.chunks(segment).map(|packet| (None, link, packet.to_vec())));
+    }
+
+    fn restored(&mut self) {
+        panic!("a node believes that it was restored from a snapshot");
     }
 
     fn effect(&mut self, effect: Effect) {
@@ -146,6 +155,10 @@ impl Node {
         let socket = &mut self.sockets[link];
         let Some(first) = socket.pop_front() else { return false };
         let (segment, mut bytes) = (first.bytes.len(), first.bytes);
+        if first.multicast {
+            self.station.receive_multicast(link, &mut bytes, segment);
+            return true;
+        }
         if first.copied {
             let before = self.station.counts.opened;
             self.station.receive(link, &mut bytes, segment, out);
@@ -158,6 +171,7 @@ impl Node {
             && let Some(next) = socket.front()
             && next.from == first.from
             && !next.copied
+            && !next.multicast
             && next.bytes.len() <= segment
             && bytes.len() + segment <= DATAGRAM
         {

@@ -307,12 +307,16 @@ struct Link<'a> {
     round_trip_ms: Option<f64>,
     asked: u64,
     lost: u64,
+    multicast: bool,
 }
 
 impl std::fmt::Display for Link<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let state = if self.up { "hears it" } else { "silent" };
         write!(f, "{} to {}: {state}", self.link, self.node)?;
+        if self.multicast {
+            write!(f, ", multicast works")?;
+        }
         if let Some(ms) = self.round_trip_ms.filter(|_| self.up) {
             write!(f, ", {ms:.2} ms there and back")?;
         }
@@ -332,6 +336,7 @@ fn links(state: &StateReply) -> impl Iterator<Item = Link<'_>> {
             up: link.up,
             round_trip_ms: link.round_trip_us.map(|us| us as f64 / 1000.0),
             asked: link.asked,
+            multicast: link.multicast,
             // A node of an older release answers none: that is no loss.
             lost: if link.round_trip_us.is_some() { link.lost } else { 0 },
         })

@@ -195,7 +195,8 @@ mod tests {
 
     #[test]
     fn every_value_has_its_labels_and_is_described() {
-        let link = LinkState { up: true, round_trip_us: Some(250), asked: 9, lost: 1 };
+        let link =
+            LinkState { up: true, round_trip_us: Some(250), asked: 9, lost: 1, multicast: false };
         let peer = PeerState {
             name: "a\"b".into(),
             silent_ms: Some(40),

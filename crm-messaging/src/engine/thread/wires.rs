@@ -1,5 +1,6 @@
 //! What the ring's thread acts on: sockets, disk and the layer above.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -8,17 +9,30 @@ use super::super::StartError;
 use super::super::disk::Disk;
 use super::super::events::EventSender;
 use super::super::handle::Shared;
-use super::super::net::Link;
+use super::super::net::{Group, Link};
 use super::super::peers::Peers;
 use super::super::station::Outside;
+use crate::config::Multicast;
 use crate::group::{Event, ListId, NodeId};
 use crate::totem::Effect;
+
+/// Names a socket of the link with that number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Socket {
+    /// That of this node's address.
+    Own(usize),
+    /// That of the multicast or broadcast address.
+    Group(usize),
+}
 
 #[derive(Debug)]
 pub(super) struct Wires {
     pub(super) links: Vec<Link>,
     /// What these are bound to.
     pub(super) own: Vec<SocketAddr>,
+    /// What cluster.conf says about multicast, and the groups that are joined, by link.
+    pub(super) multicast: BTreeMap<usize, Multicast>,
+    pub(super) groups: BTreeMap<usize, Group>,
     pub(super) peers: Peers,
     pub(super) disk: Disk,
     pub(super) events: EventSender,
@@ -33,6 +47,18 @@ impl Outside for Wires {
         for address in self.peers.routes(to, link) {
             socket.send(address, packets, segment);
         }
+    }
+
+    fn multicast(&mut self, link: usize, packets: &[u8], segment: usize) {
+        if let (Some(socket), Some(group)) = (self.links.get_mut(link), self.groups.get(&link)) {
+            socket.send(&group.address, packets, segment);
+        }
+    }
+
+    fn restored(&mut self) {
+        let why = "this machine was restored from a snapshot, so what the daemon has in memory is out of \
+                   date; the node rejoins when the daemon is started again";
+        self.give_up(why.to_owned());
     }
 
     fn effect(&mut self, effect: Effect) {
@@ -70,6 +96,32 @@ impl Wires {
         addresses.iter().map(|address| Link::open(*address).map_err(failed(*address))).collect()
     }
 
+    /// Joins the groups of the links that have not done so yet. Returns what has failed, in words.
+    pub(super) fn join_groups(&mut self) -> Vec<String> {
+        let mut troubles = Vec::new();
+        for (index, (link, own)) in self.links.iter().zip(&self.own).enumerate() {
+            let wanted = self.multicast.get(&index).filter(|_| !self.groups.contains_key(&index));
+            let Some(multicast) = wanted else { continue };
+            match link.join(*own, multicast) {
+                Ok(group) => drop(self.groups.insert(index, group)),
+                Err(error) => troubles.push(format!(
+                    "link {index} cannot use {}: {error}; it uses unicast until `mcastaddr` or \
+                     `broadcast` in cluster.conf is corrected",
+                    multicast.address(own.ip())
+                )),
+            }
+        }
+        troubles
+    }
+
+    /// Every socket that receives. Groups come first, because messages are sent before the token that counts them.
+    pub(super) fn sockets(&self) -> impl Iterator<Item = (Socket, &Link)> {
+        let groups =
+            self.groups.iter().map(|(link, group)| (Socket::Group(*link), &group.receiver));
+        groups
+            .chain(self.links.iter().enumerate().map(|(link, socket)| (Socket::Own(link), socket)))
+    }
+
     /// Opens the sockets of addresses that are new. One that cannot be bound leaves the old one.
     pub(super) fn bind(&mut self, addresses: &[SocketAddr]) -> Result<(), String> {
         for (index, address) in addresses.iter().enumerate() {
@@ -79,6 +131,7 @@ impl Wires {
             match Link::open(*address) {
                 Ok(link) if index < self.links.len() => {
                     self.links[index] = link;
+                    self.groups.remove(&index);
                     self.own[index] = *address;
                 }
                 Ok(link) => {
@@ -96,6 +149,7 @@ impl Wires {
         }
         self.links.truncate(addresses.len());
         self.own.truncate(addresses.len());
+        self.groups.retain(|link, _| *link < addresses.len());
         Ok(())
     }
 }

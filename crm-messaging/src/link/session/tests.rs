@@ -13,6 +13,7 @@ fn at(millis: u64) -> Time {
 
 fn sealed(from: &mut Sessions, body: &[u8]) -> Vec<u8> {
     let mut out = Vec::new();
+    from.draw_salt();
     from.seal(None, body, &mut out);
     out
 }
@@ -120,6 +121,55 @@ fn two_machines_with_one_number_are_noticed_and_the_newer_one_stays() {
     assert_eq!(b.take_twins(), BTreeSet::from([NodeId(1)]));
     let mut packet = sealed(&mut clone, b"x");
     assert!(b.open(&mut packet, at(900)).unwrap().is_some());
+}
+
+/// Whether `a` learns from `b` that it was restored from a snapshot.
+fn is_told_of_restore(a: &mut Sessions, b: &mut Sessions, now: Time) -> bool {
+    b.tell_counter(a.me);
+    b.take_hellos().into_iter().any(|(_, mut packet)| {
+        matches!(a.open(&mut packet, now), Ok(Some(Opened { content: Content::Restored, .. })))
+    })
+}
+
+#[test]
+fn a_restored_snapshot_repeats_no_nonce_and_learns_what_has_happened() {
+    let (mut a, mut b) = (node(1, "c", 1), node(2, "c", 1));
+    talk(&mut a, &mut b, at(0));
+    let snapshot = (a.counter, a.salt);
+    let first: Vec<Vec<u8>> = (0..100).map(|_| sealed(&mut a, &[0; 16])).collect();
+    first.iter().for_each(|packet| assert!(b.open(&mut packet.clone(), at(1)).is_ok()));
+    assert!(!is_told_of_restore(&mut a, &mut b, at(1)));
+    (a.counter, a.salt) = snapshot;
+    for before in &first[..50] {
+        let again = sealed(&mut a, &[0; 16]);
+        assert_eq!(again[32..HEADER], before[32..HEADER], "the counter is the same");
+        assert_ne!(again[HEADER..][..16], before[HEADER..][..16], "the key stream is not");
+    }
+    assert!(is_told_of_restore(&mut a, &mut b, at(2)));
+}
+
+#[test]
+fn a_snapshot_of_an_earlier_start_learns_it_too() {
+    let (mut a, mut b, mut later) = (node(1, "c", 1), node(2, "c", 1), node(1, "c", 1));
+    talk(&mut a, &mut b, at(0));
+    talk(&mut later, &mut b, at(100));
+    assert_eq!(b.open(&mut sealed(&mut a, b"x"), at(200)), Err(Reject::Replayed));
+    talk(&mut a, &mut b, at(200));
+    assert!(is_told_of_restore(&mut a, &mut b, at(300)));
+    assert!(!is_told_of_restore(&mut later, &mut b, at(300)));
+}
+
+#[test]
+fn packets_have_no_salt_until_the_last_older_peer_is_upgraded() {
+    let (mut a, mut older) = (node(1, "c", 1), node(2, "c", 1));
+    older.id = SessionId([7; 16]);
+    older.key = derive(&older.secret, "c", older.me, &older.id).unwrap();
+    let is_salted =
+        |a: &mut Sessions| Header::read(&sealed(a, b"x"), a.tag).unwrap().salt.is_some();
+    talk(&mut a, &mut older, at(0));
+    assert!(!is_salted(&mut a));
+    talk(&mut a, &mut node(2, "c", 1), at(100));
+    assert!(is_salted(&mut a));
 }
 
 #[test]

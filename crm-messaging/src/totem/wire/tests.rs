@@ -29,7 +29,14 @@ fn packet() -> impl Strategy<Value = Packet> {
     prop_oneof![
         (ring(), any::<bool>(), set(), heard).prop_map(|(ring, operational, members, heard)| {
             let statement = if operational { Bytes::from("five!") } else { Bytes::new() };
-            Packet::Probe(Probe { ring, operational, members, heard, padding: 7, statement })
+            Packet::Probe(Probe {
+                ring,
+                operational,
+                members: Vec::from_iter(members),
+                heard,
+                padding: 7,
+                statement,
+            })
         }),
         (ring(), count(), proptest::option::of(any::<u32>())).prop_map(|(ring, n, id)| {
             let aru_by = id.filter(|id| *id != 0).map(NodeId);
@@ -104,7 +111,7 @@ fn what_older_versions_send_means_what_it_meant() {
     assert_eq!(Packet::decode(bytes(old)), Ok(Packet::Join(join)));
     let heard =
         Heard { node: NodeId(2), age: Duration::from_millis(7), wanted: true, refused: false };
-    let (members, heard) = (nodes(&[1]), vec![heard]);
+    let (members, heard) = (vec![NodeId(1)], vec![heard]);
     let statement = Bytes::new();
     let probe = Probe { ring, operational: true, members, heard, padding: 3, statement };
     let old = "01 0900000000000000 01000000 01 01 01000000 01 02000000 07000000 01 00 000000";

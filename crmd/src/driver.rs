@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::future::pending;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::mpsc::{SyncSender, TrySendError, sync_channel};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -24,6 +25,7 @@ use crm_witness::Report;
 use tokio::signal::unix::Signal;
 use tokio::sync::{mpsc, oneshot, watch};
 
+use crate::controller::replica::Replica;
 use crate::controller::{
     AlertNews, Controller, Durable, Effect, FenceTask, FenceVerdict, Input, Now, Planned, Reply,
     RequestId, watchdog_wait,
@@ -67,7 +69,7 @@ pub struct Surroundings {
     /// Its results.
     pub results: mpsc::Receiver<OperationResult>,
     /// To the disk.
-    pub storage: std::sync::mpsc::Sender<Job>,
+    pub storage: std::sync::mpsc::Sender<Vec<Job>>,
     /// From the disk.
     pub stored: mpsc::UnboundedReceiver<Result<Durable, String>>,
     /// From local clients.
@@ -124,6 +126,9 @@ struct Driver {
     alerts: Alerts,
     started: Instant,
     outbox: VecDeque<Bytes>,
+    /// What the present step has for the disk, and the one copy of the replica that all of it shares.
+    jobs: Vec<Job>,
+    copy: Option<Arc<Replica>>,
     replies: BTreeMap<RequestId, oneshot::Sender<Reply>>,
     next_request: u64,
     background: mpsc::UnboundedSender<Background>,
@@ -159,6 +164,8 @@ pub async fn run(controller: Controller, around: Surroundings) -> End {
         around,
         started: Instant::now(),
         outbox: VecDeque::new(),
+        jobs: Vec::new(),
+        copy: None,
         replies: BTreeMap::new(),
         next_request: 0,
         background,
@@ -265,6 +272,7 @@ pub async fn run(controller: Controller, around: Surroundings) -> End {
         for effect in driver.controller.handle_all(now, inputs) {
             driver.perform(effect);
         }
+        driver.flush();
         let now = driver.controller.health();
         if std::mem::replace(&mut health, now) != now {
             driver.around.guardian.alive(now);
@@ -352,6 +360,12 @@ impl Driver {
                     let request = self.around.requests.try_recv().ok();
                     request.map(|request| self.accept(request))
                 }
+                Some(Input::Operation(_)) => self
+                    .around
+                    .results
+                    .try_recv()
+                    .ok()
+                    .map(|result| Input::Operation(Box::new(result))),
                 _ => None,
             };
             let Some(next) = next else { break };
@@ -379,7 +393,7 @@ impl Driver {
 
     fn perform(&mut self, effect: Effect) {
         match effect {
-            Effect::Send(message) => self.send(message),
+            Effect::Send(message) => self.outbox.push_back(message),
             Effect::Execute(operation) => {
                 self.around.lrm.execute(*operation);
             }
@@ -407,20 +421,10 @@ impl Driver {
                 });
             }
             Effect::DeclareDead(node) => self.around.ring.declare_dead(node),
-            Effect::Store(entry) => {
-                let replica = Box::new(self.controller.replica().clone());
-                self.around.door.follow(replica.cib());
-                self.store(Job::Append(entry, replica));
-            }
+            Effect::Store(entry) => self.store(|replica| Job::Append(entry, replica)),
+            Effect::Snapshot => self.store(Job::Snapshot),
+            Effect::Mark(mark, version) => self.store(|replica| Job::Mark(mark, version, replica)),
             Effect::Guard { stop_after } => self.around.guardian.instruct(stop_after),
-            Effect::Snapshot => {
-                self.around.door.follow(self.controller.replica().cib());
-                self.store(Job::Snapshot(Box::new(self.controller.replica().clone())));
-            }
-            Effect::Mark(mark, version) => {
-                let replica = Box::new(self.controller.replica().clone());
-                self.store(Job::Mark(mark, version, replica));
-            }
             Effect::KeepSecret(secret) => {
                 if let Err(TrySendError::Full(secret) | TrySendError::Disconnected(secret)) =
                     self.secrets.try_send(secret)
@@ -479,6 +483,7 @@ impl Driver {
                 self.gave_up = Some(reason);
             }
             Effect::Leave => {
+                self.flush();
                 self.leaving = true;
                 self.around.guardian.leaves(self.controller.back_within());
                 self.around.lrm.stop_all();
@@ -497,22 +502,23 @@ impl Driver {
         }
     }
 
-    fn send(&mut self, message: Bytes) {
-        if self.outbox.is_empty() {
-            match self.around.ring.multicast(message.clone()) {
-                Ok(()) | Err(SendError::Stopped) => return,
-                Err(SendError::TooLarge) => {
-                    return tracing::error!("a message was too large for the ring");
-                }
-                Err(SendError::Full) => {}
-            }
-        }
-        self.outbox.push_back(message);
+    fn store(&mut self, job: impl FnOnce(Arc<Replica>) -> Job) {
+        let copy = self.copy.get_or_insert_with(|| Arc::new(self.controller.replica().clone()));
+        self.jobs.push(job(Arc::clone(copy)));
     }
 
-    fn store(&self, job: Job) {
-        if self.around.storage.send(job).is_err() {
-            tracing::error!("the storage thread has ended");
+    /// Hands over what the effects of one step have for the ring and the disk. Their threads are woken once, so
+    /// messages share packets and commits share an `fdatasync`.
+    fn flush(&mut self) {
+        if let Err(SendError::TooLarge) = self.around.ring.multicast_all(&mut self.outbox) {
+            self.outbox.pop_front();
+            tracing::error!("a message was too large for the ring and was dropped");
+        }
+        if let Some(replica) = self.copy.take() {
+            self.around.door.follow(replica.cib());
+            if self.around.storage.send(std::mem::take(&mut self.jobs)).is_err() {
+                tracing::error!("the storage thread has ended");
+            }
         }
     }
 

@@ -1,49 +1,33 @@
 //! Messages for people: to the logfile of the configuration, or to standard error.
 
+mod sink;
+
 use std::fs::{File, OpenOptions};
 use std::io::Write;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use crm_messaging::config::LoggingConf;
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 use tracing_subscriber::{EnvFilter, Registry, reload};
 
+use sink::Sink;
+
+/// That of this process.
+static SINK: OnceLock<Arc<Sink>> = OnceLock::new();
+
 /// Where our own messages come from.
 const OURS: [&str; 4] = ["crmd", "crm_core", "crm_messaging", "crm_lrm"];
 
-/// Where messages go now.
-#[derive(Clone, Debug)]
-struct Sink(Arc<Mutex<Option<File>>>);
-
-impl Sink {
-    fn lock(&self) -> MutexGuard<'_, Option<File>> {
-        // Whoever panicked left a file or none, and both are good.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-impl Write for Sink {
-    fn write(&mut self, data: &[u8]) -> std::io::Result<usize> {
-        match &mut *self.lock() {
-            Some(file) => file.write(data),
-            None => std::io::stderr().write(data),
-        }
-    }
-
-    fn flush(&mut self) -> std::io::Result<()> {
-        match &mut *self.lock() {
-            Some(file) => file.flush(),
-            None => std::io::stderr().flush(),
-        }
-    }
-}
+/// After a write the log and the history wait so long for more, instead of being woken for every line.
+pub(crate) const GATHER: Duration = Duration::from_millis(5);
 
 /// Changes what is logged, and where, while the daemon runs.
 #[derive(Clone, Debug)]
 pub struct Log {
-    sink: Sink,
+    sink: Arc<Sink>,
     filter: reload::Handle<EnvFilter, Registry>,
 }
 
@@ -53,8 +37,7 @@ impl Log {
     /// # Errors
     /// The logfile cannot be opened; everything stays as it was.
     pub fn change(&self, conf: &LoggingConf) -> Result<(), String> {
-        let file = open(conf.logfile.as_ref())?;
-        *self.sink.lock() = file;
+        self.sink.switch_to(open(conf.logfile.as_ref())?);
         self.filter
             .reload(EnvFilter::new(directives(conf)))
             .map_err(|e| format!("what is logged cannot be changed: {e}"))
@@ -98,17 +81,33 @@ pub fn for_agents(conf: &LoggingConf) -> Vec<(String, String)> {
     variables.into_iter().map(|(name, value)| (name.to_string(), value)).collect()
 }
 
-fn open(path: Option<&PathBuf>) -> Result<Option<File>, String> {
-    let Some(path) = path else { return Ok(None) };
+fn open(path: Option<&PathBuf>) -> Result<sink::Output, String> {
+    let Some(path) = path else { return Ok(Box::new(std::io::stderr())) };
     // It may have belonged to a package that is gone, as /var/log/cluster does. If it cannot be made, the next step
     // says why.
     let _ = path.parent().map(std::fs::create_dir_all);
-    OpenOptions::new()
-        .create(true)
-        .append(true)
-        .open(path)
-        .map(Some)
-        .map_err(|e| format!("cannot write the log {}: {e}", path.display()))
+    let logfile = Logfile(path.clone());
+    logfile.open().map_err(|e| format!("cannot write the log {}: {e}", path.display()))?;
+    Ok(Box::new(logfile))
+}
+
+/// Is opened by its name for each batch of lines, so that logrotate may move it away.
+struct Logfile(PathBuf);
+
+impl Logfile {
+    fn open(&self) -> std::io::Result<File> {
+        OpenOptions::new().create(true).append(true).open(&self.0)
+    }
+}
+
+impl Write for Logfile {
+    fn write(&mut self, lines: &[u8]) -> std::io::Result<usize> {
+        self.open()?.write(lines)
+    }
+
+    fn flush(&mut self) -> std::io::Result<()> {
+        Ok(())
+    }
 }
 
 /// Starts logging. `CRM_LOG` overrides what is logged (`info`, `crmd=debug`, ...).
@@ -116,16 +115,24 @@ fn open(path: Option<&PathBuf>) -> Result<Option<File>, String> {
 /// # Errors
 /// The logfile cannot be opened.
 pub fn start(conf: &LoggingConf) -> Result<Log, String> {
-    let sink = Sink(Arc::new(Mutex::new(open(conf.logfile.as_ref())?)));
+    let sink = Sink::start(open(conf.logfile.as_ref())?)
+        .map_err(|e| format!("no thread for the log: {e}"))?;
+    SINK.get_or_init(|| Arc::clone(&sink));
     let (layer, filter) = reload::Layer::new(EnvFilter::new(directives(conf)));
-    let writer = sink.clone();
     let text = tracing_subscriber::fmt::layer()
-        .with_writer(move || writer.clone())
+        .with_writer(Arc::clone(&sink))
         .with_ansi(false)
         .with_target(false);
     // Only a second start in one process could fail here, and then logging works already.
     let _ = tracing_subscriber::registry().with(layer).with(text).try_init();
     Ok(Log { sink, filter })
+}
+
+/// Gives the last lines a moment to be written before the process ends.
+pub fn finish() {
+    if let Some(sink) = SINK.get() {
+        sink.drain(Duration::from_millis(200));
+    }
 }
 
 /// Says something on standard error, before and beside the log.

@@ -28,6 +28,8 @@ const MOST_ON_TRIAL: usize = 4 * MOST;
 pub struct Revisions {
     all: VecDeque<Arc<Revision>>,
     bytes: usize,
+    /// How many of them were made on trial: as a rule none, and then nobody has to look for them.
+    tried: usize,
 }
 
 /// Why the configuration at a revision is not known.
@@ -59,6 +61,10 @@ fn wire_version(v: Version) -> proto::Version {
     proto::Version { admin_epoch: v.admin_epoch, epoch: v.epoch, num_updates: v.num_updates }
 }
 
+fn was_tried(revision: &Revision) -> bool {
+    revision.commit.as_ref().is_some_and(|commit| commit.trial_s > 0)
+}
+
 fn chain_of(link: Option<&Link>) -> &[u8] {
     link.map_or(&[], |l| &l.chain)
 }
@@ -85,6 +91,7 @@ impl Revisions {
     /// Remembers a commit that has just been made.
     pub fn add(&mut self, revision: Revision) {
         self.bytes += revision.encoded_len();
+        self.tried += usize::from(was_tried(&revision));
         self.all.push_front(Arc::new(revision));
         while self.all.len() > MOST || (self.bytes > MOST_BYTES && self.all.len() > 1) {
             let oldest = self.all.back().map(|r| version_of(r.made.as_ref()));
@@ -92,8 +99,9 @@ impl Revisions {
             if on_trial && self.all.len() < MOST_ON_TRIAL {
                 break;
             }
-            let gone = self.all.pop_back().map_or(0, |r| r.encoded_len());
-            self.bytes = self.bytes.saturating_sub(gone);
+            let Some(gone) = self.all.pop_back() else { break };
+            self.bytes -= gone.encoded_len();
+            self.tried -= usize::from(was_tried(&gone));
         }
     }
 
@@ -104,18 +112,18 @@ impl Revisions {
             None => self.all.clear(),
         }
         self.bytes = self.all.iter().map(|r| r.encoded_len()).sum();
+        self.tried = self.all.iter().filter(|r| was_tried(r)).count();
     }
 
     /// Commits on trial that nobody has confirmed or taken back, newest first.
     pub fn trials(&self) -> impl Iterator<Item = &Revision> {
         let mut settled = BTreeSet::new();
-        self.all.iter().map(|r| &**r).filter(move |revision| {
+        self.all.iter().take_while(|_| self.tried > 0).map(|r| &**r).filter(move |revision| {
             let commit = revision.commit.as_ref();
             if let Some(link) = commit.and_then(|c| c.settles.as_ref()) {
                 settled.insert(version_of(Some(link)));
             }
-            let tried = commit.is_some_and(|c| c.trial_s > 0);
-            tried && !settled.contains(&version_of(revision.made.as_ref()))
+            was_tried(revision) && !settled.contains(&version_of(revision.made.as_ref()))
         })
     }
 

@@ -114,8 +114,7 @@ pub fn start(
         .http2_keepalive_interval(Some(Duration::from_secs(30)))
         .http2_keepalive_timeout(Some(Duration::from_secs(20)))
         .max_concurrent_streams(Some(256))
-        .add_service(service)
-        .serve_with_incoming(connections::accept(listener, connections::raise_limit()));
+        .serve_with_incoming(service, connections::accept(listener, connections::raise_limit()));
     tokio::spawn(async move {
         if let Err(error) = server.await {
             tracing::error!("the local socket is closed: {error}");

@@ -102,7 +102,7 @@ pub fn run(arguments: &[String], carried: Carried) -> ExitCode {
             return ExitCode::from(64);
         }
     };
-    match start(carried, link) {
+    let code = match start(carried, link) {
         Ok(End::Clean) => ExitCode::SUCCESS,
         Ok(End::Failed(reason)) => {
             tracing::error!("{reason}");
@@ -113,7 +113,9 @@ pub fn run(arguments: &[String], carried: Carried) -> ExitCode {
             say(&format!("crmd: {error}"));
             ExitCode::FAILURE
         }
-    }
+    };
+    logging::finish();
+    code
 }
 
 /// Takes what was written for Corosync, unless this node has its files in places of its own, or a daemon uses them.

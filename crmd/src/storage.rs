@@ -18,6 +18,7 @@ mod revisions;
 mod snapshot;
 
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::Duration;
 
@@ -45,11 +46,11 @@ const LEAST_BYTES: u64 = 64 << 10;
 #[derive(Debug)]
 pub enum Job {
     /// Append a commit; the replica is as it is after it, or later.
-    Append(Box<LogEntry>, Box<Replica>),
+    Append(Box<LogEntry>, Arc<Replica>),
     /// Put a new mark on what is on disk, which has this version; the replica is as it is then, or later.
-    Mark(Mark, Version, Box<Replica>),
+    Mark(Mark, Version, Arc<Replica>),
     /// Replace everything.
-    Snapshot(Box<Replica>),
+    Snapshot(Arc<Replica>),
 }
 
 impl Job {
@@ -74,7 +75,7 @@ impl Job {
 pub fn start(
     files: impl Files + Send + 'static,
     report: impl Fn(Result<Durable, String>) + Send + 'static,
-) -> std::io::Result<Sender<Job>> {
+) -> std::io::Result<Sender<Vec<Job>>> {
     let (sender, jobs) = channel();
     let mut writer = Writer::open(files)?;
     std::thread::Builder::new().name("storage".into()).spawn(move || writer.run(&jobs, &report))?;
@@ -107,7 +108,7 @@ impl Writer {
         Ok(Writer { files: Box::new(files), log, gap, covered: Version::default(), away: None })
     }
 
-    fn run(&mut self, jobs: &Receiver<Job>, report: &impl Fn(Result<Durable, String>)) {
+    fn run(&mut self, jobs: &Receiver<Vec<Job>>, report: &impl Fn(Result<Durable, String>)) {
         let mut was_full = false;
         loop {
             let first = match jobs.recv_timeout(LOOK) {
@@ -123,7 +124,7 @@ impl Writer {
                     continue;
                 }
             };
-            let batch: Vec<Job> = std::iter::once(first).chain(jobs.try_iter()).collect();
+            let batch: Vec<Job> = std::iter::once(first).chain(jobs.try_iter()).flatten().collect();
             match self.write(batch) {
                 Ok(Some(version)) => report(Ok(version)),
                 Ok(None) => {}

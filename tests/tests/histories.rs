@@ -50,10 +50,24 @@ esac
 fn main() -> ExitCode {
     stage::main(SCENES, || -> Result<Stage, LabError> {
         let file: PathBuf = "/etc/init.d/ticker".into();
-        let stage = Stage::with_files(&[&HOSTS], &[(file, 0o755, TICKER.as_bytes().to_vec())])?;
+        let mut files =
+            vec![(file, 0o755, TICKER.into()), ("/srv/clock".into(), 0o644, "+0".into())];
+        files.extend(with_own_clock().map(|daemon| ("/srv/daemon".into(), 0o644, daemon.into())));
+        let stage = Stage::with_files(&[&HOSTS], &files)?;
         HOSTS.iter().try_for_each(|host| stage.lab.give_disk(host, "/var/lib/crm", 16 << 20))?;
         Ok(stage)
     })
+}
+
+/// The command for a daemon whose wall clock is off by what `/srv/clock` says, if libfaketime is installed. Hosts in
+/// namespaces share the real one.
+fn with_own_clock() -> Option<String> {
+    let library =
+        format!("/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1", std::env::consts::ARCH);
+    let settings = "FAKETIME_TIMESTAMP_FILE=/srv/clock FAKETIME_CACHE_DURATION=1 FAKETIME_DONT_FAKE_MONOTONIC=1";
+    std::fs::exists(&library)
+        .ok()?
+        .then(|| format!("env LD_PRELOAD=/.machine{library} {settings} crm"))
 }
 
 /// What clients were told.
@@ -122,7 +136,15 @@ impl Play<'_> {
             drop(daemon.map(kill));
         };
         let what =
-            match self.below(7) {
+            match self.below(8) {
+                7 if with_own_clock().is_some() => {
+                    let jump = ["+1h", "-1h", "+10y", "-10y", "-2", "+0"][self.below(6)];
+                    drop(
+                        self.stage
+                            .sh(host, &format!("echo {jump} > /srv/new && mv /srv/new /srv/clock")),
+                    );
+                    "clock set"
+                }
                 0 => {
                     signal("KILL");
                     "daemon killed"

@@ -59,6 +59,18 @@ pub fn set_attribute(cib: &mut Element, change: &AttributeChange<'_>) -> bool {
     true
 }
 
+/// True only if a change gives another value to a transient attribute that is there.
+pub fn replaces_transient(cib: &Element, change: &AttributeChange<'_>) -> bool {
+    let old = || {
+        let id = node_id(cib, change.node)?;
+        let state =
+            cib.child("status")?.children_named("node_state").find(|s| s.id() == Some(&id))?;
+        value_of(state.child("transient_attributes")?, change.name)
+    };
+    let is_plain = change.transient && change.delta.is_none() && change.set.is_empty();
+    is_plain && old().is_some_and(|old| Some(old) != change.value)
+}
+
 /// Which name-value pair of an owner is meant, and what it is called where it has to be made.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PairName<'a> {

@@ -54,11 +54,13 @@ impl Element {
     }
 
     /// The value of an attribute.
+    #[inline]
     pub fn attr(&self, name: &str) -> Option<&str> {
         self.attributes.iter().find(|(n, _)| &**n == name).map(|(_, v)| &**v)
     }
 
     /// The `id` attribute.
+    #[inline]
     pub fn id(&self) -> Option<&str> {
         self.attr("id")
     }
@@ -72,6 +74,7 @@ impl Element {
     pub fn set_attr(&mut self, name: &str, value: impl AsRef<str>) {
         let value = value.as_ref();
         match self.attributes.iter_mut().find(|(n, _)| &**n == name) {
+            Some((_, old)) if **old == *value => {}
             Some((_, old)) => *old = value.into(),
             None => self.attributes.push((name.into(), value.into())),
         }
@@ -118,6 +121,7 @@ impl Element {
     }
 
     /// The first nested element with this tag.
+    #[inline]
     pub fn child(&self, name: &str) -> Option<&Element> {
         self.children().find(|c| c.name() == name)
     }
@@ -205,6 +209,16 @@ impl Element {
     /// This element and everything below it, in document order.
     pub fn descendants(&self) -> Descendants<'_> {
         Descendants { stack: vec![self] }
+    }
+
+    /// Where the contents of two elements differ: the index of the first difference in [`nodes`](Element::nodes), and
+    /// what each has from there to the last one. Unchanged parts of a copy are shared, so this compares pointers.
+    pub(super) fn differing<'a>(&'a self, other: &'a Element) -> (usize, &'a [Child], &'a [Child]) {
+        let (a, b) = (self.nodes(), other.nodes());
+        let head = a.iter().zip(b).take_while(|(x, y)| x == y).count();
+        let rest = a[head..].iter().rev().zip(b[head..].iter().rev());
+        let tail = rest.take_while(|(x, y)| x == y).count();
+        (head, &a[head..a.len() - tail], &b[head..b.len() - tail])
     }
 
     pub(super) fn with_parts(name: Arc<str>, attributes: Vec<(Arc<str>, Box<str>)>) -> Element {

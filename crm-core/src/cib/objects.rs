@@ -34,13 +34,8 @@ pub fn changed_objects(old: &Element, new: &Element) -> Vec<String> {
 
 /// Compares the elements inside of two.
 fn compare(old: &Element, new: &Element, names: &mut Vec<String>) {
-    let (a, b) = (old.nodes(), new.nodes());
-    // Unchanged parts of two documents are shared, so that this compares pointers.
-    let head = a.iter().zip(b).take_while(|(x, y)| x == y).count();
-    let rest = a[head..].iter().rev().zip(b[head..].iter().rev());
-    let tail = rest.take_while(|(x, y)| x == y).count();
-    let before = by_name(&a[head..a.len() - tail]);
-    let after = by_name(&b[head..b.len() - tail]);
+    let (_, before, after) = old.differing(new);
+    let (before, after) = (by_name(before), by_name(after));
     for (name, element) in &after {
         match before.get(name) {
             None => appeared('+', element, name, names),

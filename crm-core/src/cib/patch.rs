@@ -118,6 +118,14 @@ pub enum Change {
     },
 }
 
+impl Change {
+    /// Whether every path means the same element afterwards, and no attribute loses its place.
+    fn only_sets_values(&self) -> bool {
+        let sets = |(name, value): &(String, Option<String>)| name != "id" && value.is_some();
+        matches!(self, Change::Modify { attributes, .. } if attributes.iter().all(sets))
+    }
+}
+
 /// Why a patch was refused. The document is unchanged.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PatchError {
@@ -180,7 +188,8 @@ impl Patch {
         let back = Patch { changes };
         // Where a path fits several elements, or an attribute comes back in another place, the way back is
         // looked for anew.
-        let leads_back = back.apply(&out).is_ok_and(|before| before == *document);
+        let leads_back = self.changes.iter().all(Change::only_sets_values)
+            || back.apply(&out).is_ok_and(|before| before == *document);
         let back = if leads_back { back } else { Patch::between(&out, document) };
         Ok((out, back))
     }
@@ -224,9 +233,10 @@ impl Patch {
         }
         let (old, new): (Vec<_>, Vec<_>) = (old.children().collect(), new.children().collect());
         // Only what lies between the first and the last difference is looked at one by one.
-        let head = old.iter().zip(&new).take_while(|(a, b)| a == b).count();
+        let same = |(a, b): &(&&Element, &&Element)| std::ptr::eq(**a, **b) || a == b;
+        let head = old.iter().zip(&new).take_while(same).count();
         let rest = old[head..].iter().rev().zip(new[head..].iter().rev());
-        let tail = rest.take_while(|(a, b)| a == b).count();
+        let tail = rest.take_while(same).count();
         let (old, new) = (&old[head..old.len() - tail], &new[head..new.len() - tail]);
         let known: BTreeMap<Step, &Element> = old.iter().map(|c| (Step::of(c), *c)).collect();
         let kept: BTreeSet<Step> = new.iter().map(|c| Step::of(c)).collect();
@@ -462,6 +472,15 @@ fn addressable(parent: &Element) -> bool {
 /// Whether the children of one can become those of the other one by one. What stands between
 /// comments or text keeps its place only if none of the elements is inserted, moved or replaced.
 fn in_parts(old: &Element, new: &Element) -> bool {
+    // The usual case, in which only the one child that has changed needs an address.
+    if let (_, [Child::Element(was)], [Child::Element(is)]) = old.differing(new) {
+        let step = Step::of(was);
+        let is_unique = old.children().filter(|child| step.matches(child)).count() == 1;
+        let fits = is.id().is_none_or(|id| !id.contains('\''));
+        if is_unique && fits && step == Step::of(is) && odds(old).is_empty() {
+            return true;
+        }
+    }
     if !addressable(old) || !addressable(new) || odds(old) != odds(new) {
         return false;
     }

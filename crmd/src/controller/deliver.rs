@@ -124,19 +124,15 @@ impl Controller {
                 .update_status(|cib| known = private_attributes::set(cib, node, name, true, value));
             return (known, false);
         }
-        let changed = self.replica.update_status(|cib| {
-            known = set_attribute(
-                cib,
-                &AttributeChange {
-                    node: &change.node,
-                    name: &change.name,
-                    value: change.value.as_deref(),
-                    delta: change.delta,
-                    transient: true,
-                    set: &change.set,
-                },
-            );
-        });
+        let (node, delta, set) = (&change.node, change.delta, &change.set);
+        let wanted = AttributeChange { node, name, value, delta, transient: true, set };
+        let change_it = |cib: &mut Element| known = set_attribute(cib, &wanted);
+        let changed = if attributes::replaces_transient(cib, &wanted) {
+            self.replica.change_status(change_it);
+            true
+        } else {
+            self.replica.update_status(change_it)
+        };
         if changed {
             let value = change.value.as_deref().unwrap_or("(deleted)");
             let text = format!("{} of {} is {value}", change.name, change.node);
@@ -178,7 +174,11 @@ impl Controller {
             // Its daemon ends before it could watch over the agent.
             return self.order_refused(&order.key);
         }
-        self.replica.update_status(|cib| history::record_order(cib, node, &name, &order));
+        if history::is_recorded(&order.operation) && order.agent.is_some() {
+            // No two orders have the same key.
+            self.replica
+                .change_status(|cib| history::record_order(cib, node, &name, &order, self.alike));
+        }
         if history::ends_recurring(&order) {
             let reason = format!("{} ends what recurs", order.operation_key);
             self.recurring_ended(node, &order.resource, &reason);

@@ -100,7 +100,16 @@ pub fn pending(cib: &Element, node: NodeId) -> impl Iterator<Item = (&str, &Elem
 }
 
 /// Notes that an operation has been ordered (`record-pending`, which is on by default).
-pub fn record_order(cib: &mut Element, node: NodeId, name: &str, order: &Order) {
+///
+/// `keep_monitors`: a stop leaves the last successful monitors on record, as in Pacemaker. The first release does not,
+/// and all members have to write the same.
+pub fn record_order(
+    cib: &mut Element,
+    node: NodeId,
+    name: &str,
+    order: &Order,
+    keep_monitors: bool,
+) {
     if !is_recorded(&order.operation) {
         return;
     }
@@ -112,7 +121,11 @@ pub fn record_order(cib: &mut Element, node: NodeId, name: &str, order: &Order) 
         resource.remove_attr("shutdown-lock");
     }
     if ends_recurring(order) {
-        resource.retain(|op| op.attr("interval").is_none_or(|i| i == "0") || is_last_failure(op));
+        let stays = |op: &Element| {
+            let succeeded = op.attr("op-status") == Some("0") && op.attr("rc-code") == Some("0");
+            keep_monitors && order.operation == "stop" && succeeded
+        };
+        resource.retain(|op| !recurs(op) || stays(op));
     }
     let id = match order.interval_ms {
         0 if matches!(order.operation.as_str(), "migrate_to" | "migrate_from") => {
@@ -204,12 +217,21 @@ pub fn record_result(cib: &mut Element, node: NodeId, name: &str, result: &OpRes
     true
 }
 
-/// Whether the history has an entry that the order behind `result` made.
+/// Whether the history has an entry that the order behind `result` made, and no stop has ended it since.
 fn is_current(cib: &Element, node: NodeId, result: &OpResult) -> bool {
-    resources(cib, node)
-        .filter(|r| r.id() == Some(&result.resource))
-        .flat_map(|r| r.children_named("lrm_rsc_op"))
-        .any(|op| !is_last_failure(op) && op.attr("transition-key") == Some(&result.key))
+    let Some(resource) = resources(cib, node).find(|r| r.id() == Some(&result.resource)) else {
+        return false;
+    };
+    let entries = || resource.children_named("lrm_rsc_op").filter(|op| !is_last_failure(op));
+    // What is pending has no number yet, and comes last.
+    let call = |op: &Element| op.attr("call-id").and_then(|id| id.parse().ok()).unwrap_or(u64::MAX);
+    let stop = entries().find(|op| op.attr("operation") == Some("stop")).map_or(0, call);
+    entries().any(|op| op.attr("transition-key") == Some(&result.key) && call(op) >= stop)
+}
+
+/// Whether this is the entry of a recurring operation itself, not of its last failure.
+fn recurs(op: &Element) -> bool {
+    op.attr("interval").is_some_and(|interval| interval != "0") && !is_last_failure(op)
 }
 
 fn is_pending(resource: &Element, id: &str) -> bool {
@@ -232,7 +254,7 @@ pub fn forget_recurring(cib: &mut Element, node: NodeId, resource: &str, key: &s
 pub fn forget_all_recurring(cib: &mut Element, node: NodeId) {
     let Some(resources) = resources_if_any(cib, node) else { return };
     for r in resources.children_mut() {
-        r.retain(|op| op.attr("interval").is_none_or(|i| i == "0") || is_last_failure(op));
+        r.retain(|op| !recurs(op));
     }
 }
 
@@ -501,7 +523,7 @@ mod tests {
     fn an_operation_is_pending_and_then_done() {
         let mut c = cib();
         let start = order("start", 0, "5:1:0:dc");
-        record_order(&mut c, N, "n1", &start);
+        record_order(&mut c, N, "n1", &start, true);
         assert_eq!(ops(&c), ["ip_last_0 -1:193;5:1:0:dc"]);
         assert_eq!(pending(&c, N).count(), 1);
         assert!(record_result(&mut c, N, "n1", &result(&start, 3, 0)));
@@ -523,7 +545,7 @@ mod tests {
     fn a_failed_monitor_is_kept_beside_the_good_one_and_a_stop_ends_it() {
         let mut c = cib();
         let monitor = order("monitor", 10, "6:1:0:dc");
-        record_order(&mut c, N, "n1", &monitor);
+        record_order(&mut c, N, "n1", &monitor, true);
         record_result(&mut c, N, "n1", &result(&monitor, 4, 0));
         let failed = OpResult { count: "++".into(), ..result(&monitor, 4, 7) };
         assert!(record_result(&mut c, N, "n1", &failed));
@@ -543,9 +565,13 @@ mod tests {
         assert_eq!(count.attr("value"), Some("2"));
         assert!(has_failure(&c, N, &resources(&c, N).next().unwrap().clone()));
         let stop = order("stop", 0, "7:2:0:dc");
-        record_order(&mut c, N, "n1", &stop);
-        assert_eq!(ops(&c), ["ip_last_failure_0 0:7;6:1:0:dc", "ip_last_0 -1:193;7:2:0:dc"]);
+        record_order(&mut c, N, "n1", &stop, true);
+        assert_eq!(ops(&c), [bad, good, "ip_last_0 -1:193;7:2:0:dc"]);
         assert!(!record_result(&mut c, N, "n1", &failed), "the monitor has been superseded");
+        record_result(&mut c, N, "n1", &result(&stop, 5, 0));
+        assert!(!record_result(&mut c, N, "n1", &failed), "and stays so");
+        record_order(&mut c, N, "n1", &order("start", 0, "8:2:0:dc"), true);
+        assert_eq!(ops(&c), [bad, "ip_last_0 -1:193;8:2:0:dc"]);
         assert!(forget_counts(&mut c, N, &Forget::default(), "ip"));
         forget_last_failure(&mut c, N, "ip", "", None);
         assert!(!has_failure(&c, N, &resources(&c, N).next().unwrap().clone()));

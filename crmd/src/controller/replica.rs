@@ -59,7 +59,8 @@ impl Chain {
 
 impl std::fmt::Display for Chain {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        self.0.iter().try_for_each(|b| write!(f, "{b:02x}"))
+        let mut halves = self.0.as_chunks().0.iter();
+        halves.try_for_each(|half| write!(f, "{:032x}", u128::from_be_bytes(*half)))
     }
 }
 
@@ -278,8 +279,19 @@ impl Replica {
         if self.cib == before {
             return false;
         }
-        Version::of(&before).next_update().write(&mut self.cib);
+        self.count_update();
         true
+    }
+
+    /// As [`Replica::update_status`], for a change that is known to make a difference. It is made in place: to
+    /// compare, the way to it would have to be copied, with a list of all resources of a node.
+    pub fn change_status(&mut self, change: impl FnOnce(&mut Element)) {
+        change(&mut self.cib);
+        self.count_update();
+    }
+
+    fn count_update(&mut self) {
+        self.cib.set_attr("num_updates", self.version().next_update().num_updates.to_string());
     }
 
     /// The status has been changed so often at least.
@@ -343,10 +355,9 @@ impl Replica {
     /// Goes on to the document that a commit has made; `back` takes it back.
     fn advance(&mut self, entry: &LogEntry, new: Element, back: &Patch) {
         let empty = Element::new("configuration");
-        let configuration = |cib: &Element| cib.child("configuration").cloned();
-        let (before, after) = (configuration(&self.cib), configuration(&new));
-        let objects =
-            changed_objects(before.as_ref().unwrap_or(&empty), after.as_ref().unwrap_or(&empty));
+        let [before, after] =
+            [&self.cib, &new].map(|cib| cib.child("configuration").unwrap_or(&empty));
+        let objects = changed_objects(before, after);
         let back = back.to_xml(entry.version, self.version().configuration()).to_string();
         self.revisions.add(peer::Revision {
             made: Some(peer::Link {

@@ -24,6 +24,7 @@ use crm_core::cib::Element;
 use crm_messaging::proto::{Event, EventQuery, InputInfo};
 
 use crate::controller::Series;
+use crate::logging::GATHER;
 
 /// Jobs that may wait for the disk.
 const QUEUE: usize = 4096;
@@ -250,6 +251,7 @@ impl Writer {
                 }
                 Err(_) => {}
             }
+            std::thread::sleep(GATHER);
         }
     }
 

@@ -27,7 +27,7 @@ fn main() {
     if !hosts::is_inside() {
         return hosts::isolate();
     }
-    let parts = ["changes", "commits", "attributes", "resources", "memory", "many"];
+    let parts = ["changes", "commits", "attributes", "resources", "memory", "many", "large"];
     let all = !words.iter().any(|word| parts.contains(&word.as_str()));
     let wanted = |part: &str| all || words.iter().any(|word| word == part);
     let count = words.iter().find_map(|word| word.parse().ok()).unwrap_or(RESOURCES);
@@ -35,6 +35,9 @@ fn main() {
     println!("load of the machine: {}", load.trim());
     if wanted("many") {
         many();
+    }
+    if wanted("large") {
+        large();
     }
     if !all && !parts[..5].iter().copied().any(wanted) {
         return;
@@ -74,6 +77,52 @@ fn many() {
         hosts.formed.as_secs_f64(),
         memory / 1024.0
     );
+}
+
+/// What a change of one line costs in a small configuration, and in one of 20 MB.
+fn large() {
+    let hosts = Hosts::start(Stack::Ours, 3);
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let mut client = runtime.block_on(connect(hosts.all[0].socket()));
+    let mut patch = |changes: String| {
+        let patch = format!("<diff format='2'>{changes}</diff>");
+        let change = Some(proto::commit_request::Change::Patch(patch));
+        let request = proto::CommitRequest { change, ..Default::default() };
+        let begin = Instant::now();
+        runtime.block_on(client.commit(request)).unwrap();
+        begin.elapsed()
+    };
+    // Templates, so that no agent has to run.
+    let template = |number: usize| {
+        let value = "x".repeat(200);
+        let pair = |i| format!("<nvpair id='t{number}-p{i}' name='p{i}' value='{value}'/>");
+        format!(
+            "<change operation='create' path='/cib/configuration/resources' position='{number}'>\
+             <template id='t{number}' class='ocf' provider='crm' type='Dummy'>\
+             <instance_attributes id='t{number}-p'>{}</instance_attributes></template></change>",
+            (0..40).map(pair).collect::<String>()
+        )
+    };
+    for templates in [0..1, 1..2000] {
+        patch(templates.map(template).collect());
+        hosts.settle();
+        let size = hosts.all[0].run("cibadmin -Q").0.len();
+        let commit = |value: usize| {
+            patch(format!(
+                "<change operation='modify' \
+                 path=\"/cib/configuration/resources/template[@id='t0']\"><change-list>\
+                 <change-attr name='description' operation='set' value='{value}'/>\
+                 </change-list></change>"
+            ))
+        };
+        let mut times: Vec<Duration> = (0..200).map(commit).collect();
+        times.sort_unstable();
+        println!(
+            "Ours: one line of {} kB is committed in {:.1?} (median)",
+            size / 1000,
+            times[100]
+        );
+    }
 }
 
 /// A node's share of what it uses, with the services of a small cluster.

@@ -194,28 +194,31 @@ impl<'a> Check<'a> {
         if shape.open {
             return true;
         }
-        let Some(form) = self.form(shape, new) else { return false };
-        let is_alike = self.form(shape, old).is_some_and(|before| std::ptr::eq(before, form));
-        if !is_alike || old.id() != new.id() {
-            return false;
-        }
+        let (_, was, is) = old.differing(new);
+        // Most elements only lie on the way to a change: they fit as they did before.
+        let on_the_way = matches!((was, is), ([Child::Element(a)], [Child::Element(b)]) if a.name() == b.name())
+            && old.attrs().eq(new.attrs());
+        let mut forms = shape.forms.iter().filter(|f| f.span.contains(self.schema));
+        let form = match (forms.next(), forms.next()) {
+            (Some(only), None) if on_the_way => Some(only),
+            _ => self.form(shape, new).filter(|form| {
+                self.form(shape, old).is_some_and(|before| std::ptr::eq(before, *form))
+            }),
+        };
+        let Some(form) = form.filter(|_| old.id() == new.id()) else { return false };
         for (name, value) in new.attrs().filter(|(name, value)| old.attr(name) != Some(value)) {
             if let Some(Kind::IdRef) = kind_of(shape, form, name, self.schema) {
                 self.references.push((value, None, new));
             }
         }
-        let (a, b) = (old.nodes(), new.nodes());
-        let head = a.iter().zip(b).take_while(|(x, y)| x == y).count();
-        let rest = a[head..].iter().rev().zip(b[head..].iter().rev());
-        let tail = rest.take_while(|(x, y)| x == y).count();
         let mut before = BTreeMap::new();
-        for node in &a[head..a.len() - tail] {
+        for node in was {
             let Child::Element(child) = node else { return false };
             if before.insert((child.name(), child.id()), child).is_some() {
                 return false;
             }
         }
-        for node in &b[head..b.len() - tail] {
+        for node in is {
             let Child::Element(child) = node else { return false };
             let Some(shape) = place(form, child, self.schema) else { return false };
             match before.remove(&(child.name(), child.id())) {

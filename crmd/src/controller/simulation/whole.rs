@@ -44,7 +44,7 @@ fn cluster(seed: u64) -> (World, u32) {
 fn work(w: &mut World, count: u32, clients: &mut Clients) {
     let Some(node) = w.any_up() else { return };
     let about = format!("n{}", any(w, count));
-    match w.random(9) {
+    match w.random(10) {
         0..=2 => {
             let name = format!("k{}", clients.asked.len());
             clients.asked.push((w.set_permanent(node, &name), name));
@@ -73,6 +73,7 @@ fn work(w: &mut World, count: u32, clients: &mut Clients) {
             _ = w.change(node, |configuration| parameter(configuration, &value));
         }
         7 => w.clean_up(node, "", true),
+        8 => w.reload(node),
         // Upgrades a node: its daemon is back in a moment.
         _ => w.announce_restart(node),
     }
@@ -112,7 +113,13 @@ fn parameter(configuration: &mut Element, value: &str) {
 /// One more fault, or the end of one.
 fn fault(w: &mut World, count: u32, seed: u64) {
     let node = any(w, count);
-    match w.random(9) {
+    match w.random(11) {
+        9 => {
+            let time = w.random(8_000);
+            w.stall_disk(node, time);
+        }
+        10 if w.random(2) == 0 => w.broken_start = w.broken_start.xor(Some("c")),
+        10 => w.lying_monitor = w.lying_monitor.xor(Some("a")),
         // An agent cannot stop its service. Without fencing nobody else can.
         8 if fences(seed) => w.broken_stop = if w.broken_stop.is_some() { None } else { Some("b") },
         0 => {
@@ -152,6 +159,7 @@ fn progresses(w: &mut World) {
 pub fn life(seed: u64) {
     let (mut w, count) = cluster(seed);
     w.is_harsh = true;
+    w.clocks_jump = w.random(4) == 0;
     let mut clients = Clients::default();
     for round in 0..10 {
         work(&mut w, count, &mut clients);

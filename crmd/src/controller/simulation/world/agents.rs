@@ -82,7 +82,7 @@ impl World {
                     self.left_over.push(place.1.clone());
                 }
                 self.active.insert(place);
-                0
+                i32::from(self.broken_start == Some(&op.resource))
             }
             "stop" if self.broken_stop == Some(&op.resource) && self.active.contains(&place) => 1,
             "stop" => {
@@ -105,7 +105,8 @@ impl World {
     }
 
     pub(super) fn recur(&mut self, node: NodeId, op: Box<Operation>, call: u64) {
-        let rc = if self.sees(node, &op) { 0 } else { 7 };
+        let lies = self.lying_monitor == Some(&op.resource) && self.random(2) == 0;
+        let rc = if self.sees(node, &op) && !lies { 0 } else { 7 };
         let Some(n) = self.nodes.get_mut(&node) else { return };
         let key = (op.resource.clone(), op.action.clone(), op.interval);
         let Some((current, last)) = n.recurring.get_mut(&key) else { return };

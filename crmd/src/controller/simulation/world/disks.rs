@@ -224,7 +224,7 @@ impl World {
         if self.hung_disk.contains(&node) {
             return;
         }
-        let replica = Box::new(self.nodes[&node].controller.replica().clone());
+        let replica = Arc::new(self.nodes[&node].controller.replica().clone());
         let job = match effect {
             Effect::Store(entry) => Job::Append(entry, replica),
             Effect::Mark(mark, version) => Job::Mark(mark, version, replica),
@@ -234,6 +234,16 @@ impl World {
         let last = self.disk_busy.get(&node).copied().unwrap_or(0).max(self.now + delay);
         self.disk_busy.insert(node, last);
         self.schedule_at(node, last - self.now, Later::Write(Box::new(job)));
+    }
+
+    /// What the disk is given in the next time takes until the end of it.
+    pub fn stall_disk(&mut self, node: NodeId, time: Ms) {
+        let busy = self.disk_busy.entry(node).or_default();
+        *busy = (*busy).max(self.now + time);
+    }
+
+    pub(super) fn disk_is_busy(&self, node: NodeId) -> bool {
+        self.disk_busy.get(&node).is_some_and(|until| *until > self.now + 20)
     }
 
     pub(super) fn written(&mut self, node: NodeId, job: Job) {

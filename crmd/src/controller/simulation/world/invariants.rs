@@ -2,52 +2,55 @@
 
 use super::*;
 
+/// Whether two elements are equal, given two earlier versions that were. Only what has changed since is compared.
+fn still_equal(a: &Element, b: &Element, before: Option<(&Element, &Element)>) -> bool {
+    let Some((old_a, old_b)) = before else { return a == b };
+    if std::ptr::eq(a, old_a) && std::ptr::eq(b, old_b) {
+        return true;
+    }
+    let mut old = old_a.children().zip(old_b.children());
+    a.name() == b.name()
+        && a.attrs().eq(b.attrs())
+        && a.nodes().len() == b.nodes().len()
+        && a.children().zip(b.children()).all(|(a, b)| still_equal(a, b, old.next()))
+}
+
 impl World {
     pub(super) fn check(&mut self) {
-        self.steps += 1;
-        if self.steps.is_multiple_of(7) {
-            self.replicas_are_equal();
+        for node in std::mem::take(&mut self.touched) {
+            self.version_does_not_go_back(node);
+            self.agrees_with_others(node);
         }
-        self.one_coordinator_at_a_time();
-        self.versions_do_not_go_back();
     }
 
     /// C2: while a daemon runs, the count of the status does not go back in one configuration.
-    fn versions_do_not_go_back(&mut self) {
-        if !self.before_eras.is_empty() {
-            return;
-        }
-        for (&id, n) in &self.nodes {
-            let (now, life) =
-                (n.controller.replica().version(), &n.controller.settings.incarnation);
-            let before = self.shown.insert(id, (life.clone(), now));
-            let known = before.filter(|(old, version)| {
-                old == life && version.configuration() == now.configuration()
-            });
-            assert!(known.is_none_or(|(_, version)| version <= now), "C2: {id} goes back to {now}");
-        }
+    fn version_does_not_go_back(&mut self, id: NodeId) {
+        let Some(n) = self.nodes.get_mut(&id) else { return };
+        let now = n.controller.replica().version();
+        let before = std::mem::replace(&mut n.shown, now);
+        let goes_back = before.configuration() == now.configuration() && now < before;
+        assert!(!goes_back || !self.before_eras.is_empty(), "C2: {id} goes back to {now}");
     }
 
-    /// C3: members that have applied the same messages have the same document.
-    pub(super) fn replicas_are_equal(&self) {
-        let mut seen: BTreeMap<(RingId, u64), (NodeId, &Element)> = BTreeMap::new();
-        for (&id, n) in self.nodes.iter().filter(|(_, n)| n.controller.is_in_step()) {
-            let Some(position) = n.controller.position else { continue };
-            let cib = n.controller.replica().cib();
-            if let Some((other, theirs)) = seen.insert(position, (id, cib)) {
-                assert!(cib == theirs, "C3: {id} and {other} at {position:?}:\n{cib}\n{theirs}");
-            }
-        }
-    }
-
-    /// D1: at every place of a ring's order one member has the duty, and it is the one that the others name.
-    pub(super) fn one_coordinator_at_a_time(&self) {
-        let mut named: BTreeMap<(RingId, u64), NodeId> = BTreeMap::new();
-        for (id, n) in self.nodes.iter().filter(|(_, n)| n.controller.is_in_step()) {
-            assert_eq!(n.controller.duty.is_some(), n.controller.coordinator() == Some(*id));
-            if let Some((dc, place)) = n.controller.coordinator().zip(n.controller.position) {
-                assert_eq!(*named.entry(place).or_insert(dc), dc, "D1: {id} at {place:?}");
-            }
+    /// Members that have applied the same messages have the same document (C3) and name the same coordinator, which
+    /// alone has the duty (D1).
+    fn agrees_with_others(&mut self, id: NodeId) {
+        let Some(n) = self.nodes.get(&id).filter(|n| n.controller.is_in_step()) else { return };
+        let (cib, dc) = (n.controller.replica().cib(), n.controller.coordinator());
+        assert_eq!(n.controller.duty.is_some(), dc == Some(id), "D1: the duty of {id}");
+        let at = n.controller.position;
+        let is_there = |(other, m): &(&NodeId, &Node)| {
+            **other != id && m.controller.is_in_step() && m.controller.position == at
+        };
+        let Some((other, m)) = self.nodes.iter().find(is_there) else { return };
+        assert_eq!(m.controller.coordinator(), dc, "D1: {id} and {other} at {at:?}");
+        let theirs = m.controller.replica().cib();
+        let pair = (id.min(*other), id.max(*other));
+        let (a, b) = if id < *other { (cib, theirs) } else { (theirs, cib) };
+        let before = self.agreed.get(&pair).map(|(a, b)| (a, b));
+        if before != Some((a, b)) {
+            assert!(still_equal(a, b, before), "C3: {id} and {other} at {at:?}:\n{cib}\n{theirs}");
+            self.agreed.insert(pair, (a.clone(), b.clone()));
         }
     }
 

@@ -63,7 +63,8 @@ impl World {
     /// Everything is repaired, and stays so. What has been begun comes to its end.
     pub fn heal(&mut self) {
         self.fencing_works = true;
-        (self.slow, self.broken_stop) = (None, None);
+        (self.slow, self.broken_stop, self.broken_start, self.lying_monitor) =
+            (None, None, None, None);
         self.full_disk.clear();
         self.disturb(0, 0, 150);
         self.merge_all();
@@ -74,7 +75,8 @@ impl World {
                 let ends = n.controller.stopping.is_some() || n.controller.restart.within.is_some();
                 ends || !n.controller.diskless.is_empty()
             };
-            let calm = self.frozen.is_empty() && self.stopped.is_empty();
+            let stalls = self.nodes.keys().any(|node| self.disk_is_busy(*node));
+            let calm = self.frozen.is_empty() && self.stopped.is_empty() && !stalls;
             if calm && self.nodes.len() == self.count as usize && !self.nodes.values().any(stops) {
                 return;
             }
@@ -87,7 +89,7 @@ impl World {
         let runs = |n: &NodeId| {
             let stops = self.nodes[n].controller.stopping.is_some();
             let hangs = self.frozen.contains(n) || self.stopped.contains_key(n);
-            !stops && !hangs && !self.full_disk.contains(n)
+            !stops && !hangs && !self.full_disk.contains(n) && !self.disk_is_busy(*n)
         };
         let able: Vec<NodeId> = self.nodes.keys().copied().filter(runs).collect();
         let disturbed = self.wires.as_ref().is_some_and(|rings| rings.network.loss > 0);

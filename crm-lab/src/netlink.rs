@@ -3,32 +3,26 @@
 use std::net::{IpAddr, Ipv4Addr};
 use std::os::fd::{AsRawFd, BorrowedFd};
 
-use netlink_packet_core::{
-    NLM_F_ACK, NLM_F_CREATE, NLM_F_DUMP, NLM_F_EXCL, NLM_F_REQUEST, NetlinkHeader, NetlinkMessage,
-    NetlinkPayload,
-};
+use crm_netlink::{Connection, NETLINK_ROUTE};
+use netlink_packet_core::{NLM_F_ACK, NLM_F_CREATE, NLM_F_DUMP, NLM_F_EXCL};
 use netlink_packet_route::address::{AddressAttribute, AddressMessage};
 use netlink_packet_route::link::{
     InfoData, InfoKind, InfoVeth, LinkAttribute, LinkFlags, LinkInfo, LinkMessage,
 };
 use netlink_packet_route::{AddressFamily, RouteNetlinkMessage};
-use netlink_sys::protocols::NETLINK_ROUTE;
-use netlink_sys::{Socket, SocketAddr};
 
 use crate::{Doing, LabError, Result};
 
 /// A conversation with the network of the namespace in which it was opened.
 pub(crate) struct Netlink {
-    socket: Socket,
-    sequence: u32,
+    connection: Connection,
 }
 
 impl Netlink {
     pub(crate) fn open() -> Result<Netlink> {
-        let mut socket = Socket::new(NETLINK_ROUTE).doing("opening a netlink socket")?;
-        socket.bind_auto().doing("binding a netlink socket")?;
-        socket.connect(&SocketAddr::new(0, 0)).doing("connecting a netlink socket")?;
-        Ok(Netlink { socket, sequence: 0 })
+        Ok(Netlink {
+            connection: Connection::open(NETLINK_ROUTE).doing("opening a netlink socket")?,
+        })
     }
 
     /// Creates a bridge and switches it on.
@@ -159,38 +153,9 @@ impl Netlink {
         message: RouteNetlinkMessage,
         flags: u16,
         what: &str,
-        mut each: impl FnMut(RouteNetlinkMessage),
+        each: impl FnMut(RouteNetlinkMessage),
     ) -> Result<()> {
-        self.sequence += 1;
-        let mut header = NetlinkHeader::default();
-        header.flags = NLM_F_REQUEST | flags;
-        header.sequence_number = self.sequence;
-        let mut request = NetlinkMessage::new(header, NetlinkPayload::from(message));
-        request.finalize();
-        let mut bytes = vec![0; request.buffer_len()];
-        request.serialize(&mut bytes);
-        self.socket.send(&bytes, 0).doing(what)?;
-        let failed = |reason: String| LabError::Netlink { what: what.into(), reason };
-        loop {
-            let (packet, _) = self.socket.recv_from_full().doing(what)?;
-            let mut rest = &packet[..];
-            while !rest.is_empty() {
-                let answer = NetlinkMessage::<RouteNetlinkMessage>::deserialize(rest)
-                    .map_err(|e| failed(e.to_string()))?;
-                let length = usize::try_from(answer.header.length).unwrap_or(usize::MAX);
-                rest = rest.get(length.next_multiple_of(4).min(rest.len())..).unwrap_or_default();
-                match answer.payload {
-                    NetlinkPayload::Error(e) if e.code.is_some() => {
-                        return Err(failed(e.to_io().to_string()));
-                    }
-                    NetlinkPayload::Error(_) | NetlinkPayload::Done(_) => return Ok(()),
-                    NetlinkPayload::InnerMessage(inner) => each(inner),
-                    _ => {}
-                }
-                if length == 0 {
-                    return Err(failed("the kernel's answer is malformed".into()));
-                }
-            }
-        }
+        let outcome = self.connection.exchange(message, flags, each);
+        outcome.map_err(|error| LabError::Netlink { what: what.into(), reason: error.to_string() })
     }
 }

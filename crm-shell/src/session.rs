@@ -14,6 +14,7 @@ use crate::editor::Editor;
 use crate::history::History;
 use crate::level::Level;
 use crate::printer::Printer;
+use crate::what_if::Snapshot;
 use crate::what_if::Trial;
 
 pub use crate::command::Call;
@@ -78,6 +79,8 @@ pub struct Session {
     pub levels: Vec<Level>,
     /// The configuration that is being edited.
     pub editor: Option<Editor>,
+    /// The CIB that `why` or `simulate` was last asked about.
+    pub asked_about: Option<Snapshot>,
     /// The line that is carried out, without secrets; empty between two lines.
     pub line: String,
     /// Errors in this batch so far; a batch with errors commits nothing.
@@ -109,6 +112,7 @@ impl Session {
             attended: false,
             levels: vec![Level::Root],
             editor: None,
+            asked_about: None,
             line: String::new(),
             failed: 0,
             shadow: None,

@@ -120,9 +120,9 @@ pub struct Trial {
     pub changes: Vec<String>,
 }
 
-fn decide(cib: &Element, recorded: Option<&Recorded>) -> scheduler::Schedule {
+fn decide(cib: &Element, recorded: &Recorded) -> scheduler::Schedule {
     let input = Input {
-        recorded,
+        recorded: Some(recorded),
         record: true,
         show_scores: false,
         ..Input::new(cib, Moment { epoch: now(), offset: 0 })
@@ -181,7 +181,7 @@ pub fn of_change(base: &Snapshot, new: &Configuration) -> Result<Vec<Effect>, Fa
     let old = old.unwrap_or_else(|| Element::new("configuration"));
     let foreseen = |configuration: &Element| {
         let cib = document(base, configuration)?;
-        Ok::<_, Failure>(effects(&decide(&cib, Some(base.recorded())).plan))
+        Ok::<_, Failure>(effects(&decide(&cib, base.recorded()).plan))
     };
     let (before, mut after) = (foreseen(&old)?, foreseen(new.root())?);
     after.retain(|effect| !before.iter().any(|other| other.is_like(effect)));
@@ -218,16 +218,16 @@ pub struct Outcome {
 ///
 /// # Errors
 /// A node or resource that nobody knows.
-pub fn pretend(base: &Element, event: &Event) -> Result<Outcome, Failure> {
+pub fn pretend(base: &Snapshot, event: &Event) -> Result<Outcome, Failure> {
     let configuration = base.child("configuration").cloned();
     let configuration = configuration.unwrap_or_else(|| Element::new("configuration"));
     let mut cib = document(base, &configuration)?;
     let at = now();
     // An event changes the histories of few nodes. The others are read once.
-    let recorded = Recorded::of(&cib);
+    let recorded = base.recorded();
     let as_it_is = |cib: &Element| {
         let moment = Moment { epoch: at, offset: 0 };
-        let input = Input { recorded: Some(&recorded), ..Input::new(cib, moment) };
+        let input = Input { recorded: Some(recorded), ..Input::new(cib, moment) };
         placement(&scheduler::status(&input))
     };
     let before = as_it_is(&cib);
@@ -245,7 +245,7 @@ pub fn pretend(base: &Element, event: &Event) -> Result<Outcome, Failure> {
     let agent_of = |id: &str| agents.iter().find(|(n, _)| n == id).map(|(_, a)| a.clone());
     inject(&mut cib, &injections, &agent_of, at)
         .map_err(|e| Failure::from(format!("simulate: {e}")))?;
-    let schedule = decide(&cib, Some(&recorded));
+    let schedule = decide(&cib, recorded);
     let effects = effects(&schedule.plan);
     let missing = injections.missing();
     let known = |name: &str| schedule.plan.named(name).is_some();
@@ -307,7 +307,7 @@ fn placement(cluster: &Cluster) -> Placement {
 /// # Errors
 /// Nobody knows the name; see [`document`].
 pub fn why(
-    base: &Element,
+    base: &Snapshot,
     name: &str,
     on: Option<&str>,
     of_node: bool,
@@ -315,7 +315,7 @@ pub fn why(
     let configuration = base.child("configuration").cloned();
     let configuration = configuration.unwrap_or_else(|| Element::new("configuration"));
     let cib = document(base, &configuration)?;
-    let plan = decide(&cib, None).plan;
+    let plan = decide(&cib, base.recorded()).plan;
     let json = |r: Result<serde_json::Value, serde_json::Error>| r.unwrap_or_default();
     if let Some(rsc) = find_resource(&plan, name).filter(|_| !of_node) {
         let mut report = explain::resource(&plan, rsc);

@@ -382,40 +382,15 @@ fn settings_do_what_they_say() {
     }
 }
 
-/// The commands of crmsh by level, from the description of its surface.
-fn surface(text: &str) -> Vec<(String, String)> {
-    let mut level = String::new();
-    let mut out = Vec::new();
-    for line in text.lines() {
-        if let Some(path) = line.strip_prefix("### Level `crm") {
-            level = path.trim_end_matches('`').trim().rsplit(' ').next().unwrap_or("").to_string();
-        } else if let Some(rest) = line.strip_prefix("- **")
-            && let Some((name, rest)) = rest.split_once("**")
-        {
-            out.push((level.clone(), name.to_string()));
-            let alias = rest.split_once("(alias: ").and_then(|(_, r)| r.split_once(')'));
-            let aliases = alias.map(|(a, _)| a.split(',')).into_iter().flatten();
-            out.extend(aliases.map(|a| (level.clone(), a.trim().to_string())));
-        }
-    }
-    out
-}
-
 #[test]
 fn every_command_of_crmsh_exists_or_says_why_not() {
-    let path =
-        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/reference/crmsh-surface.md");
-    let Ok(text) = std::fs::read_to_string(&path) else {
-        let text = format!("ignored: {} is not there\n", path.display());
-        return std::io::stderr().write_all(text.as_bytes()).unwrap();
-    };
-    let all = surface(&text);
-    assert!(all.len() > 150, "{} commands", all.len());
-    let missing: Vec<String> = all
-        .into_iter()
+    // The commands of crmsh 4.4 with their aliases, by level.
+    let levels = include_str!("crmsh-commands.txt").lines().map(|l| l.split_once(": ").unwrap());
+    let missing: Vec<String> = levels
+        .flat_map(|(level, names)| names.split(' ').map(move |name| (level, name)))
         .filter(|(level, name)| {
-            let level = match level.as_str() {
-                "" => Some(crate::table::Level::Root),
+            let level = match *level {
+                "root" => Some(crate::table::Level::Root),
                 name => crate::table::Level::from_name(name),
             };
             let known = |l| {
@@ -424,7 +399,7 @@ fn every_command_of_crmsh_exists_or_says_why_not() {
                     crate::table::Found::Exact(_) | crate::table::Found::Old(_)
                 )
             };
-            !level.is_some_and(known) && !name.starts_with('-')
+            !level.is_some_and(known)
         })
         .map(|(level, name)| format!("{level} {name}"))
         .collect();

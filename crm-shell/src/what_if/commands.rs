@@ -8,7 +8,7 @@ use crate::editor::{self, open};
 use crate::failure::{Failure, Outcome};
 use crate::places::Places;
 use crate::session::Session;
-use crate::what_if::{self, Event, Outcome as Foreseen};
+use crate::what_if::{self, Event, Outcome as Foreseen, Snapshot};
 
 /// `why`
 pub fn why(session: &mut Session, call: &Call<'_>) -> Outcome {
@@ -24,9 +24,9 @@ fn explain(session: &mut Session, call: &Call<'_>, of_node: bool) -> Outcome {
     editor::settle(session)?;
     session.editor = None;
     let name = call.arguments[0].text.clone();
-    let base = session.access.cib()?;
+    let base = current(session)?;
     let on = call.arguments.get(1).map(|a| a.text.as_str());
-    let (text, json) = what_if::why(&base, &name, on, of_node).map_err(|f| match f {
+    let (text, json) = what_if::why(base, &name, on, of_node).map_err(|f| match f {
         Failure::Message(m) if m.place.is_none() => Failure::from(m.at(call.place(0))),
         said => said,
     })?;
@@ -35,6 +35,13 @@ fn explain(session: &mut Session, call: &Call<'_>, of_node: bool) -> Outcome {
     }
     session.printer.print(&text);
     Ok(())
+}
+
+/// The CIB as it is now. While it stays the same, further questions reuse what was read of it.
+fn current(session: &mut Session) -> Result<&Snapshot, Failure> {
+    let cib = session.access.cib()?;
+    session.asked_about.take_if(|known| **known != cib);
+    Ok(session.asked_about.get_or_insert_with(|| Snapshot::new(cib)))
 }
 
 /// `simulate`
@@ -66,8 +73,8 @@ pub fn simulate(session: &mut Session, call: &Call<'_>) -> Outcome {
         }
         _ => return Err(call.usage()),
     };
-    let base = session.access.cib()?;
-    let outcome = what_if::pretend(&base, &event)?;
+    let base = current(session)?;
+    let outcome = what_if::pretend(base, &event)?;
     session.editor = None;
     print_outcome(session, &outcome)
 }

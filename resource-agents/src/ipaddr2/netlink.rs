@@ -3,9 +3,9 @@
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
+use crm_netlink::{Connection, NETLINK_ROUTE, Raw};
 use netlink_packet_core::{
-    NLM_F_ACK, NLM_F_CREATE, NLM_F_DUMP, NLM_F_REPLACE, NLM_F_REQUEST, NetlinkHeader,
-    NetlinkMessage, NetlinkPayload,
+    NLM_F_ACK, NLM_F_CREATE, NLM_F_DUMP, NLM_F_REPLACE, NetlinkSerializable,
 };
 use netlink_packet_route::address::{
     AddressAttribute, AddressFlags, AddressMessage, AddressScope, CacheInfo,
@@ -15,13 +15,10 @@ use netlink_packet_route::route::{
     RouteAddress, RouteAttribute, RouteHeader, RouteMessage, RouteScope, RouteType,
 };
 use netlink_packet_route::{AddressFamily, RouteNetlinkMessage};
-use netlink_sys::protocols::NETLINK_ROUTE;
-use netlink_sys::{Socket, SocketAddr};
 
 /// A conversation with the kernel.
 pub struct Netlink {
-    socket: Socket,
-    sequence: u32,
+    connection: Connection,
 }
 
 /// An address that is there.
@@ -115,10 +112,7 @@ pub struct Connected {
 impl Netlink {
     /// Opens one.
     pub fn open() -> io::Result<Self> {
-        let mut socket = Socket::new(NETLINK_ROUTE)?;
-        socket.bind_auto()?;
-        socket.connect(&SocketAddr::new(0, 0))?;
-        Ok(Self { socket, sequence: 0 })
+        Ok(Self { connection: Connection::open(NETLINK_ROUTE)? })
     }
 
     /// All addresses of the family of `like`.
@@ -234,14 +228,7 @@ impl Netlink {
         const RTM_DELADDRLABEL: u16 = 73;
         let kind = if add { RTM_NEWADDRLABEL } else { RTM_DELADDRLABEL };
         let create = if add { NLM_F_CREATE } else { 0 };
-        self.sequence += 1;
         let mut bytes = Vec::new();
-        // Header: length, type, flags, sequence, sender.
-        bytes.extend(56_u32.to_ne_bytes());
-        bytes.extend(kind.to_ne_bytes());
-        bytes.extend((NLM_F_REQUEST | NLM_F_ACK | create).to_ne_bytes());
-        bytes.extend(self.sequence.to_ne_bytes());
-        bytes.extend([0; 4]);
         // Family IPv6, a whole address, any interface.
         bytes.extend([10, 0, 128, 0]);
         bytes.extend([0; 8]);
@@ -250,65 +237,17 @@ impl Netlink {
         bytes.extend(ip.octets());
         bytes.extend([8_u16.to_ne_bytes(), 2_u16.to_ne_bytes()].concat());
         bytes.extend(label.to_ne_bytes());
-        self.socket.send(&bytes, 0)?;
-        let (answer, _) = self.socket.recv_from_full()?;
-        let code = answer.get(16..20).and_then(|code| code.first_chunk::<4>());
-        match code.map(|code| i32::from_ne_bytes(*code)) {
-            Some(0) => Ok(()),
-            Some(code) => Err(io::Error::from_raw_os_error(-code)),
-            None => Err(io::Error::new(io::ErrorKind::InvalidData, "a netlink message is cut off")),
-        }
+        self.exchange(Raw(kind, bytes), NLM_F_ACK | create, |_| {})
     }
 
-    /// One request and its answers, until the kernel says that it is through.
     fn exchange(
         &mut self,
-        message: RouteNetlinkMessage,
+        request: impl NetlinkSerializable,
         flags: u16,
-        mut answer: impl FnMut(RouteNetlinkMessage),
+        answer: impl FnMut(RouteNetlinkMessage),
     ) -> io::Result<()> {
-        self.sequence += 1;
-        let mut header = NetlinkHeader::default();
-        header.flags = NLM_F_REQUEST | flags;
-        header.sequence_number = self.sequence;
-        let mut request = NetlinkMessage::new(header, NetlinkPayload::from(message));
-        request.finalize();
-        let mut bytes = vec![0; request.buffer_len()];
-        request.serialize(&mut bytes);
-        self.socket.send(&bytes, 0)?;
-        loop {
-            let (answers, _) = self.socket.recv_from_full()?;
-            let mut rest = answers.as_slice();
-            while !rest.is_empty() {
-                let garbled =
-                    |error| io::Error::new(io::ErrorKind::InvalidData, format!("{error}"));
-                let length = length_of(rest)?;
-                let packet = NetlinkMessage::<RouteNetlinkMessage>::deserialize(&rest[..length]);
-                let packet = packet.map_err(garbled)?;
-                rest = &rest[length.next_multiple_of(4).min(rest.len())..];
-                if packet.header.sequence_number != self.sequence {
-                    continue;
-                }
-                match packet.payload {
-                    NetlinkPayload::Done(_) => return Ok(()),
-                    NetlinkPayload::Error(error) => {
-                        return if error.code.is_none() { Ok(()) } else { Err(error.to_io()) };
-                    }
-                    NetlinkPayload::InnerMessage(inner) => answer(inner),
-                    _ => {}
-                }
-            }
-        }
+        self.connection.exchange(request, flags, answer)
     }
-}
-
-/// The length of the first message, which has to lie within the bytes.
-fn length_of(bytes: &[u8]) -> io::Result<usize> {
-    let first = bytes.first_chunk().map(|chunk| u32::from_ne_bytes(*chunk));
-    let length = first.and_then(|length| usize::try_from(length).ok());
-    length
-        .filter(|length| (16..=bytes.len()).contains(length))
-        .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "a netlink message is cut off"))
 }
 
 fn family(ip: IpAddr) -> AddressFamily {

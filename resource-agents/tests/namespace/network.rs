@@ -2,16 +2,12 @@
 
 use std::net::IpAddr;
 
-use netlink_packet_core::{
-    NLM_F_ACK, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REQUEST, NetlinkHeader, NetlinkMessage,
-    NetlinkPayload,
-};
+use crm_netlink::{Connection, NETLINK_ROUTE};
+use netlink_packet_core::{NLM_F_ACK, NLM_F_CREATE, NLM_F_EXCL};
 use netlink_packet_route::RouteNetlinkMessage;
 use netlink_packet_route::link::{
     InfoData, InfoKind, InfoVeth, LinkAttribute, LinkFlags, LinkInfo, LinkMessage,
 };
-use netlink_sys::protocols::NETLINK_ROUTE;
-use netlink_sys::{Socket, SocketAddr};
 use nix::ifaddrs::getifaddrs;
 
 /// Two interfaces that are connected by a cable, both switched on.
@@ -41,22 +37,10 @@ pub fn up(name: &str) {
 }
 
 fn request(message: RouteNetlinkMessage, flags: u16) {
-    let mut socket = Socket::new(NETLINK_ROUTE).expect("netlink");
-    socket.bind_auto().expect("netlink");
-    socket.connect(&SocketAddr::new(0, 0)).expect("netlink");
-    let mut header = NetlinkHeader::default();
-    header.flags = NLM_F_REQUEST | NLM_F_ACK | flags;
-    let mut message = NetlinkMessage::new(header, NetlinkPayload::from(message));
-    message.finalize();
-    let mut bytes = vec![0; message.buffer_len()];
-    message.serialize(&mut bytes);
-    socket.send(&bytes, 0).expect("the kernel takes it");
-    let (answer, _) = socket.recv_from_full().expect("the kernel answers");
-    let answer = NetlinkMessage::<RouteNetlinkMessage>::deserialize(&answer).expect("an answer");
-    match answer.payload {
-        NetlinkPayload::Error(error) if error.code.is_some() => panic!("{}", error.to_io()),
-        _ => {}
-    }
+    let mut connection = Connection::open(NETLINK_ROUTE).expect("netlink");
+    connection
+        .exchange(message, NLM_F_ACK | flags, |_: RouteNetlinkMessage| {})
+        .expect("the kernel takes it");
 }
 
 /// Every address as `NIC ADDRESS/PREFIX BROADCAST`, link-local ones left out; sorted.

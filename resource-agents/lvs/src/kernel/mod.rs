@@ -3,11 +3,8 @@
 use std::io;
 use std::process::{Command, Stdio};
 
-use netlink_packet_core::{
-    NLM_F_ACK, NLM_F_DUMP, NLM_F_REQUEST, NetlinkHeader, NetlinkMessage, NetlinkPayload,
-};
-use netlink_sys::protocols::NETLINK_GENERIC;
-use netlink_sys::{Socket, SocketAddr};
+use crm_netlink::{Connection, NETLINK_GENERIC};
+use netlink_packet_core::{NLM_F_ACK, NLM_F_DUMP};
 use nix::libc::{ENOENT, ESRCH};
 
 use crate::table::{Change, Pool, Table};
@@ -33,9 +30,8 @@ const EXPIRE: &str = "/proc/sys/net/ipv4/vs/expire_quiescent_template";
 
 /// A conversation with ipvs.
 pub struct Kernel {
-    socket: Socket,
+    connection: Connection,
     family: u16,
-    sequence: u32,
 }
 
 impl Kernel {
@@ -51,10 +47,7 @@ impl Kernel {
 
     /// Opens one if the kernel has ipvs just now.
     pub fn find() -> io::Result<Option<Self>> {
-        let mut socket = Socket::new(NETLINK_GENERIC)?;
-        socket.bind_auto()?;
-        socket.connect(&SocketAddr::new(0, 0))?;
-        let mut kernel = Self { socket, family: CONTROL, sequence: 0 };
+        let mut kernel = Self { connection: Connection::open(NETLINK_GENERIC)?, family: CONTROL };
         match kernel.find_family("IPVS") {
             Err(error) if error.raw_os_error() == Some(ENOENT) => Ok(None),
             found => {
@@ -174,51 +167,15 @@ impl Kernel {
         flags: u16,
         mut answer: impl FnMut(Reader<'_>) -> io::Result<()>,
     ) -> io::Result<()> {
-        self.sequence += 1;
-        let mut header = NetlinkHeader::default();
-        header.flags = NLM_F_REQUEST | flags;
-        header.sequence_number = self.sequence;
-        let message = Message { family: self.family, command, attributes: attributes.bytes() };
-        let mut request = NetlinkMessage::new(header, NetlinkPayload::InnerMessage(message));
-        request.finalize();
-        let mut bytes = vec![0; request.buffer_len()];
-        request.serialize(&mut bytes);
-        self.socket.send(&bytes, 0)?;
+        let request = Message { family: self.family, command, attributes: attributes.bytes() };
         let mut outcome = Ok(());
-        loop {
-            let (answers, _) = self.socket.recv_from_full()?;
-            let mut rest = answers.as_slice();
-            while !rest.is_empty() {
-                let length = length_of(rest)?;
-                let packet = NetlinkMessage::<Message>::deserialize(&rest[..length])
-                    .map_err(|error| garbled(&error.to_string()))?;
-                rest = &rest[length.next_multiple_of(4).min(rest.len())..];
-                if packet.header.sequence_number != self.sequence {
-                    continue;
-                }
-                match packet.payload {
-                    NetlinkPayload::Done(_) => return outcome,
-                    NetlinkPayload::Error(error) => {
-                        return if error.code.is_none() { outcome } else { Err(error.to_io()) };
-                    }
-                    // The rest is read in any case: it would be taken for answers to the next question.
-                    NetlinkPayload::InnerMessage(inner) if outcome.is_ok() => {
-                        outcome = Reader::new(&inner.attributes).and_then(&mut answer);
-                    }
-                    _ => {}
-                }
+        self.connection.exchange(request, flags, |message: Message| {
+            if outcome.is_ok() {
+                outcome = Reader::new(&message.attributes).and_then(&mut answer);
             }
-        }
+        })?;
+        outcome
     }
-}
-
-/// The length of the first message, which has to lie within the bytes.
-fn length_of(bytes: &[u8]) -> io::Result<usize> {
-    let first = bytes.first_chunk().map(|chunk| u32::from_ne_bytes(*chunk));
-    let length = first.and_then(|length| usize::try_from(length).ok());
-    length
-        .filter(|length| (16..=bytes.len()).contains(length))
-        .ok_or_else(|| garbled("a message is cut off"))
 }
 
 fn unless_gone(outcome: io::Result<()>) -> io::Result<()> {

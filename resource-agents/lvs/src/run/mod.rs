@@ -132,6 +132,8 @@ struct Running<B> {
     place: PathBuf,
     source: Source,
     role: Role,
+    /// Whether the services are in the kernel.
+    has_table: bool,
     /// Taken out by the configuration of the cluster, and by files of maintenance.
     out: [Vec<Selector>; 2],
     sync: Option<(String, u8)>,
@@ -161,6 +163,7 @@ impl<B: Balancer> Running<B> {
             place,
             source,
             role,
+            has_table: false,
             out: [out, Vec::new()],
             sync,
             director,
@@ -262,7 +265,7 @@ impl<B: Balancer> Running<B> {
     /// Brings the kernel up to date.
     fn put(&mut self) {
         let wanted = self.director.changes(Instant::now());
-        if self.role == Role::Director && !wanted.is_empty() {
+        if self.has_table && !wanted.is_empty() {
             let problems = self.keeper.put(&wanted);
             problems.iter().for_each(|problem| self.log.write_once(problem));
         }
@@ -278,15 +281,12 @@ impl<B: Balancer> Running<B> {
 
     fn take_role(&mut self, role: Role) -> Result<(), String> {
         self.role = role;
-        match role {
-            Role::Director => {
-                let ids: BTreeSet<_> =
-                    self.director.config().services.iter().map(|s| s.id).collect();
-                self.keeper.own(ids)?;
-                self.director.doubt_all();
-            }
-            Role::Backup => self.keeper.own(BTreeSet::new())?,
-        }
+        let config = self.director.config();
+        self.has_table =
+            role == Role::Director || (self.sync.is_some() && backup_needs_table(config));
+        let services = config.services.iter().filter(|_| self.has_table);
+        self.keeper.own(services.map(|service| service.id).collect())?;
+        self.director.doubt_all();
         if let Some((interface, id)) = &self.sync {
             let role = match role {
                 Role::Director => SyncRole::Director,
@@ -417,6 +417,14 @@ impl<B: Balancer> Running<B> {
             }
         }
     }
+}
+
+/// Persistent clients and tunnelled connections survive a failover only if the kernel knew their servers when it learned
+/// of them. But a backup that is a real server itself would distribute again what the director sends to it.
+fn backup_needs_table(config: &Config) -> bool {
+    let mut servers = config.services.iter().flat_map(|service| &service.servers).peekable();
+    let is_local = |address| std::net::UdpSocket::bind((address, 0)).is_ok();
+    servers.peek().is_some() && !servers.any(|server| is_local(server.at.ip()))
 }
 
 /// Asks everything that a check consists of.

@@ -131,7 +131,12 @@ fn links(arguments: &[String]) -> ExitCode {
     let target = target.map_err(|e| (PathBuf::from("/proc/self/exe"), e));
     // A package takes corosync's place.
     let corosync = arguments.len() == 1 && uses_corosync();
-    let wanted = |name: &str| !(corosync && name.starts_with("corosync-"));
+    // cluster-glue, which the package resource-agents needs, has an ha_logger that does as well as ours.
+    let glue = Path::new(directory).join("ha_logger").symlink_metadata().is_ok_and(|m| m.is_file());
+    let wanted = |name: &str| match name {
+        "ha_logger" => !glue,
+        _ => !(corosync && name.starts_with("corosync-")),
+    };
     match target.and_then(|target| make_links(&target, Path::new(directory), wanted)) {
         Ok(()) => ExitCode::SUCCESS,
         Err((path, error)) => {

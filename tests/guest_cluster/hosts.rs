@@ -14,7 +14,7 @@ use crate::power::PowerSwitch;
 /// Networks of this lab, so that another lab may be up beside it.
 pub const NET: &str = "10.79";
 /// Far beyond what any phase takes; only what hangs reaches it.
-pub const LIMIT: Duration = Duration::from_secs(900);
+pub const LIMIT: Duration = Duration::from_secs(240);
 /// How often something is looked for. A process costs a guest much: 90 ms of processor time.
 pub const LOOK: Duration = Duration::from_secs(1);
 /// What a guest needs before its daemon starts.
@@ -46,6 +46,8 @@ impl Lab {
             .env("LABVM_RUN", &self.run)
             .env("LABVM_SHARE", &self.share)
             .env("LABVM_NET", NET)
+            .env("LABVM_NICS", "3")
+            .env("LABVM_DATA_MB", "256")
             .env("LABVM_INIT", "plain");
         command
     }
@@ -73,16 +75,14 @@ impl Lab {
     }
 }
 
-/// Where the guest lab's commands are: CONTRIBUTING.md says which.
 fn scripts() -> PathBuf {
-    let beside = || Path::new(env!("CARGO_MANIFEST_DIR")).join("../shared/lab/vm");
-    std::env::var_os("CRM_GUEST_LAB").map_or_else(beside, PathBuf::from)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/guests")
 }
 
 /// Why there can be no guests, if so.
 pub fn unavailable() -> Option<String> {
-    if !scripts().join("up").exists() {
-        return Some("there is no guest lab (CRM_GUEST_LAB, see CONTRIBUTING.md)".into());
+    if !Path::new("/dev/net/tun").exists() {
+        return Some("guests need /dev/net/tun".into());
     }
     let Some(cache) = std::env::var_os("LABVM_CACHE") else {
         return Some("LABVM_CACHE does not say where the guest lab's image is".into());
@@ -97,8 +97,8 @@ fn number(host: &str) -> &str {
 }
 
 impl Hosts {
-    /// Starts the guests and their daemons.
-    pub fn boot() -> Result<Hosts, String> {
+    /// Starts the nodes with their daemons, and so many further guests without one.
+    pub fn boot(further: usize) -> Result<Hosts, String> {
         let text = |e: std::io::Error| e.to_string();
         // Not in memory: the guests' disks are there.
         let files = TempDir::with_prefix_in("crm-guests-", "/var/tmp").map_err(text)?.keep();
@@ -108,7 +108,7 @@ impl Hosts {
         let executable = executable.unwrap_or_else(|| env!("CARGO_BIN_EXE_crm").into());
         fs::copy(executable, lab.share.join("crm")).map_err(text)?;
         let guardian = Mutex::new(guardian(&lab, &files)?);
-        lab.run("up", &[&NODES.len().to_string()])?;
+        lab.run("up", &[&(NODES.len() + further).to_string()])?;
         let power = PowerSwitch::start(&lab, &format!("{NET}.0.1"))?;
         let hosts = Hosts { lab, power, guardian };
         for name in NODES {

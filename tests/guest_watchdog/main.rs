@@ -102,11 +102,7 @@ impl Drop for Lab {
 
 impl Lab {
     fn new(kind: &'static Kind) -> Result<Lab, String> {
-        let hosts = Hosts::boot()?;
-        // A bridge has the address of one of its ports. With that one cut off, nobody would find the witness for a
-        // while, and it would still hear the node.
-        let address = ["net", "ip", "link", "set", "br1", "address", "02:00:00:00:01:fe"];
-        hosts.lab.run("ctl", &address)?;
+        let hosts = Hosts::boot(0)?;
         let beats = Beats::listen(&hosts.lab, &format!("{NET}.0.1"))?;
         let files = tempfile::tempdir().map_err(|e| e.to_string())?;
         let executable = std::env::var_os("CRM_BIN");

@@ -1,7 +1,7 @@
 //! The systemd class and the unit of the daemon against a real systemd, in the guest lab (see CONTRIBUTING.md).
 //!
 //! Needs a guest that is up with systemd and shows a directory of this machine as `/share`:
-//! `LABVM_INIT=systemd LABVM_SHARE=DIR $CRM_GUEST_LAB/up 1`. With the same `LABVM_SHARE` this
+//! `LABVM_INIT=systemd LABVM_SHARE=DIR tests/guests/up 1`. With the same `LABVM_SHARE` this
 //! program copies itself there and runs in the guest with `--in-guest`. The unit is tested with the executable that
 //! `CRM_BIN` names, or the one that was built last.
 
@@ -41,15 +41,11 @@ fn main() -> ExitCode {
 }
 
 fn lab() -> PathBuf {
-    let beside = || Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/lab/vm");
-    std::env::var_os("CRM_GUEST_LAB").map_or_else(beside, PathBuf::from).join("exec")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("guests/exec")
 }
 
 /// Why there is no guest to test on, if there is none.
 fn unavailable() -> Option<String> {
-    if !lab().exists() {
-        return Some("there is no guest lab (CRM_GUEST_LAB, see CONTRIBUTING.md)".into());
-    }
     if std::env::var_os("LABVM_SHARE").is_none() {
         return Some("LABVM_SHARE does not say which directory the guests see".into());
     }

@@ -1,9 +1,6 @@
 //! The guide (docs/guide) is true: its commands are carried out on a cluster of three nodes, page by page,
 //! and print what the page says.
 //!
-//! A page has them in blocks of the kind `console`. `node1# COMMAND` is run on that host; a line that ends
-//! in a backslash goes on, and `<<END` takes the lines up to `END` along. Lines below a command must appear
-//! in its output, in this order; `...` stands for lines that do not matter, and for any text within a line.
 //! A command that prints a line with `ERROR` there has to fail, and one with a `WARNING` may. `GUIDE_PRINT=1` shows what the commands print.
 //!
 //! `TOKEN` is the one-time token that was printed last, and addresses of the network 192.0.2.0/24, which is kept for
@@ -13,6 +10,7 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use crm_tests::page::{Command, commands, missing};
 use crm_tests::stage::{self, Scene, Stage};
 use libtest_mimic::Failed;
 
@@ -33,6 +31,7 @@ const SCENES: &[Scene] = &[
     page("sizing.md", |stage| play(stage, "sizing.md")),
     page("undo.md", |stage| play(stage, "undo.md")),
     page("services.md", |stage| play(stage, "services.md")),
+    page("layouts.md", |stage| play(stage, "layouts.md")),
     page("changes.md", |stage| play(stage, "changes.md")),
     page("what-happened.md", |stage| play(stage, "what-happened.md")),
     page("symptoms.md", |stage| play(stage, "symptoms.md")),
@@ -43,8 +42,8 @@ const SCENES: &[Scene] = &[
     page("from-pacemaker.md", from_pacemaker),
 ];
 
-/// Pages with commands that another test carries out, with what that needs.
-const ELSEWHERE: &[&str] = &["lvs.md", "mysql-drbd.md"];
+/// Pages that need kernels of their own: the suite `guest_cluster` carries out their commands.
+const ELSEWHERE: &[&str] = &["lvs.md", "mysql-drbd.md", "mysql-replication.md"];
 
 /// What every page begins with, as docs/guide/README.md says.
 const BEGIN: &str = "\
@@ -85,68 +84,6 @@ fn all_are_here(_: &Stage) -> Result<(), Failed> {
         }
     }
     Ok(())
-}
-
-/// A command of a page, and what it must print.
-#[derive(Debug, PartialEq)]
-struct Command {
-    host: String,
-    text: String,
-    output: Vec<String>,
-}
-
-fn commands(page: &str) -> Result<Vec<Command>, String> {
-    let mut all: Vec<Command> = Vec::new();
-    let mut lines = page.lines();
-    while let Some(line) = lines.next() {
-        if line != "```console" {
-            continue;
-        }
-        let mut block = lines.by_ref().take_while(|l| *l != "```");
-        let mut in_block = false;
-        while let Some(line) = block.next() {
-            let is_host = |name: &str| NODES.contains(&name) || name == NEW;
-            let Some((host, first)) = line.split_once("# ").filter(|(h, _)| is_host(h)) else {
-                let last = all.last_mut().filter(|_| in_block);
-                last.ok_or_else(|| format!("no command before '{line}'"))?.output.push(line.into());
-                continue;
-            };
-            in_block = true;
-            let mut text = first.to_string();
-            while text.ends_with('\\') {
-                text += "\n";
-                text += block.next().ok_or("the last line goes on")?;
-            }
-            if first.ends_with("<<END") {
-                for more in block.by_ref() {
-                    text += "\n";
-                    text += more;
-                    if more == "END" {
-                        break;
-                    }
-                }
-            }
-            all.push(Command { host: host.into(), text, output: Vec::new() });
-        }
-    }
-    Ok(all)
-}
-
-/// The first wanted line that does not come in its turn.
-fn missing<'a>(output: &str, wanted: &'a [String]) -> Option<&'a str> {
-    let mut lines = output.lines();
-    let fits = |line: &str, pattern: &str| {
-        let mut rest = line.trim();
-        pattern.trim().split("...").all(|part| match rest.find(part.trim()) {
-            Some(at) => {
-                rest = &rest[at + part.trim().len()..];
-                true
-            }
-            None => false,
-        })
-    };
-    let wanted = wanted.iter().map(String::as_str).filter(|w| !matches!(w.trim(), "" | "..."));
-    wanted.into_iter().find(|w| !lines.any(|line| fits(line, w)))
 }
 
 /// The cluster that every page begins with.

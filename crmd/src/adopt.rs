@@ -1,12 +1,13 @@
 //! Takes over what was set up for Corosync on a machine where this program has its place.
 //!
 //! `pcs cluster setup` and playbooks write corosync.conf and a key to every node, and then start the units `corosync`
-//! and `pacemaker`, which are other names of ours there. The files become cluster.conf and its key. The daemon leaves
-//! links in their places later, so that tools go on reading and writing the files that count.
+//! and `pacemaker`, which are other names of ours there. The files stay where they are, so that a playbook that runs again
+//! finds nothing to change: cluster.conf becomes a symbolic link, and our key a hard link. Unlike a symbolic one, that
+//! still has the old key after the cluster was destroyed, so that a new cluster is known to be one.
 
 use std::fs::{self, Permissions};
 use std::io;
-use std::os::unix::fs::PermissionsExt as _;
+use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 
 use crm_messaging::config::{AuthKey, ClusterConf};
@@ -37,11 +38,13 @@ pub(crate) struct Own<'a> {
 /// be set aside by then, but it never comes into the new one.
 pub(crate) fn adopt(root: &Path, own: &Own<'_>) -> Result<Option<String>, String> {
     let (conf, key) = (root.join(CONF), root.join(KEY));
-    if root.join(PROGRAM).exists() || root.join(CIB).exists() || !is_newer(&conf, own.config) {
+    let is_linked = is_file(&conf) && fs::read_link(own.config).is_ok_and(|to| to == conf);
+    let has_news =
+        if is_linked { is_newer(&key, own.authkey) } else { is_newer(&conf, own.config) };
+    if !has_news || root.join(PROGRAM).exists() || pacemaker_has_run(&root.join(CIB)) {
         return Ok(None);
     }
     ClusterConf::load(&conf)?;
-    let content = files::read_own(&conf)?.content;
     let failed = |path: &Path| {
         let path = path.display().to_string();
         move |error: io::Error| format!("{path}: {error}")
@@ -56,15 +59,29 @@ pub(crate) fn adopt(root: &Path, own: &Own<'_>) -> Result<Option<String>, String
             running::forget_quorum(own.run);
             anew = "; what the cluster before it had is set aside";
         }
-        files::put(own.authkey, &new, Permissions::from_mode(0o400))
+        // No hard link leads to another file system.
+        link(own.authkey, |new| fs::hard_link(&key, new))
+            .or_else(|_| files::put(own.authkey, &new, Permissions::from_mode(0o400)))
             .map_err(failed(own.authkey))?;
     }
-    files::put(own.config, &content, Permissions::from_mode(0o644)).map_err(failed(own.config))?;
-    for path in [&conf, &key].into_iter().filter(|path| is_file(path)) {
-        fs::remove_file(path).map_err(failed(path))?;
-    }
+    link(own.config, |new| symlink(&conf, new)).map_err(failed(own.config))?;
     let (conf, config) = (conf.display(), own.config.display());
-    Ok(Some(format!("{conf} was written for this node: it is {config} now{anew}")))
+    Ok(Some(format!("{conf} was written for this node: {config} is a link to it now{anew}")))
+}
+
+/// Playbooks put a property into a CIB of their own making before the first start. Only Pacemaker's has nodes.
+fn pacemaker_has_run(cib: &Path) -> bool {
+    let has_nothing = |text: String| !text.contains("<node ") && !text.contains("<primitive ");
+    cib.exists() && !fs::read_to_string(cib).is_ok_and(has_nothing)
+}
+
+/// Replaces `path` in one step by the link that `make` makes.
+fn link(path: &Path, make: impl FnMut(&Path) -> io::Result<()>) -> io::Result<()> {
+    let directory = path.parent().unwrap_or(Path::new("/"));
+    // Dropped, it removes the name that a rename between two links of one file leaves.
+    let new = tempfile::Builder::new().make_in(directory, make)?;
+    fs::rename(new.path(), path)?;
+    fs::File::open(directory)?.sync_all()
 }
 
 fn is_file(path: &Path) -> bool {
@@ -109,7 +126,9 @@ mod tests {
     impl Machine {
         fn new() -> Machine {
             let machine = Machine(tempfile::tempdir().unwrap());
-            for directory in ["etc/corosync", "etc/crm", "usr/sbin", "state/cib", "run"] {
+            for directory in
+                ["etc/corosync", "etc/crm", "usr/sbin", "state/cib", "run", "var/lib/pacemaker/cib"]
+            {
                 fs::create_dir_all(machine.path(directory)).unwrap();
             }
             machine
@@ -143,13 +162,15 @@ mod tests {
         assert_eq!(machine.adopt(), Ok(None));
         machine.write(CONF, TEXT, 1);
         machine.write(KEY, [1; 256], 1);
+        machine.write(CIB, "<cib><nodes/></cib>", 1);
         assert!(machine.adopt().unwrap().unwrap().contains("was written for this node"));
         assert_eq!(fs::read_to_string(machine.path("etc/crm/cluster.conf")).unwrap(), TEXT);
-        assert!(!machine.path(CONF).exists() && !machine.path(KEY).exists());
+        assert!(is_file(&machine.path(CONF)) && is_file(&machine.path(KEY)));
         assert_eq!(machine.adopt(), Ok(None));
         // The same cluster with another file, in which the node keeps what it has.
         let later = u64::from(u32::MAX);
         machine.write(CONF, TEXT.replace("web", "shop"), later);
+        assert!(fs::read_to_string(machine.path("etc/crm/cluster.conf")).unwrap().contains("shop"));
         machine.write(KEY, [1; 256], later);
         assert!(!machine.adopt().unwrap().unwrap().contains("aside"));
         assert!(machine.path("state/cib").exists());
@@ -173,7 +194,7 @@ mod tests {
         for owner in [PROGRAM, CIB] {
             let machine = Machine::new();
             machine.write(CONF, TEXT, 1);
-            fs::create_dir_all(machine.path(owner)).unwrap();
+            machine.write(owner, "<cib><nodes><node id='1'/></nodes></cib>", 1);
             assert_eq!(stays(&machine), Ok(None), "{owner}");
         }
         let machine = Machine::new();

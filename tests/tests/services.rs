@@ -19,6 +19,12 @@ const SCENES: &[Scene] = &[
         play: alerts,
     },
     Scene {
+        name: "pacemakers_sample_agents_send_traps_and_mails",
+        needs: &[DUMMY, ALERT, "/usr/bin/snmptrap", "/usr/bin/python3"],
+        users: false,
+        play: traps_and_mails,
+    },
+    Scene {
         name: "fencing_is_told_and_a_fabric_lets_nodes_in_again",
         needs: &[DUMMY, ALERT],
         users: false,
@@ -96,7 +102,7 @@ fn make() -> Result<Stage, LabError> {
         ("/var/lib/mysql/.keep", 0o644, ""),
         ("/srv/fence_fabric", 0o755, FABRIC),
     ];
-    Stage::new(&[&["solo"], &THREE, &PAIR, &FENCED], &files)
+    Stage::new(&[&["solo"], &THREE, &PAIR, &FENCED, &["watched"]], &files)
 }
 
 fn expect(so: bool, what: impl Into<String>) -> Result<(), Failed> {
@@ -536,4 +542,31 @@ fn reload(s: &Stage) -> Result<(), Failed> {
     s.rest(&["solo"])?;
     let after = actions()[before.len()..].join(" ");
     expect(after == "stop start monitor", after)
+}
+
+/// The traps go to a socket of the host, the mails to a `sendmail` that keeps them.
+fn traps_and_mails(stage: &Stage) -> Result<(), Failed> {
+    const RECEIVERS: &str = r#"
+        printf '#!/bin/sh\ncat >> /run/mails\n' > /run/crm/bin/sendmail && chmod 755 /run/crm/bin/sendmail
+        mkdir -p /srv/mibs
+        echo 'SNMPv2-SMI DEFINITIONS ::= BEGIN enterprises OBJECT IDENTIFIER ::= { iso 3 6 1 4 1 } END' > /srv/mibs/smi
+        echo 'SNMP-FRAMEWORK-MIB DEFINITIONS ::= BEGIN SnmpAdminString ::= OCTET STRING END' > /srv/mibs/framework
+        for kind in snmp smtp; do install /usr/share/pacemaker/alerts/alert_$kind.sh.sample /srv/$kind; done
+        python3 -c 'import socket
+s = socket.socket(type=socket.SOCK_DGRAM); s.bind(("127.0.0.1", 1162)); traps = open("/run/traps", "wb", 0)
+while True: traps.write(s.recv(9999))' > /dev/null 2>&1 &"#;
+    stage.up(&["watched"])?;
+    stage.sh("watched", RECEIVERS)?;
+    let until = |script: &str| stage.until(script, || stage.sh("watched", script).is_ok());
+    until("[ -e /run/traps ]")?;
+    // Debian has no standard MIBs: those in /srv/mibs have what Pacemaker's own needs.
+    stage.configure(
+        "watched",
+        "property stonith-enabled=false\n\
+         alert trap /srv/snmp attributes trap_options='-Ir -M+/srv/mibs' trap_add_hires_timestamp_oid=false to 127.0.0.1:1162\n\
+         alert mail /srv/smtp to admin@example.com\n\
+         primitive noticed ocf:pacemaker:Dummy",
+    )?;
+    until("grep -q \"^Subject: .*'start' for 'noticed' on 'watched'\" /run/mails")?;
+    until("grep -qa noticed /run/traps")
 }

@@ -159,9 +159,11 @@ pub struct Installed {
     providers: BTreeMap<String, Vec<String>>,
 }
 
-const UNITS: &[&str] = &[
+/// Where systemd looks for units.
+pub const UNITS: &[&str] = &[
     "/etc/systemd/system",
     "/run/systemd/system",
+    "/usr/local/lib/systemd/system",
     "/lib/systemd/system",
     "/usr/lib/systemd/system",
 ];

@@ -34,8 +34,8 @@ pub fn idle_within(session: &mut Session, limit: Duration) -> Outcome {
         let left = limit.saturating_sub(begin.elapsed());
         match session.access.state(Some(left.min(Duration::from_millis(300)))) {
             Err(AccessError::TimedOut(_)) if crm_tools::sys::interrupted() => {
-                let text = "not waited for any longer; the cluster goes on with it";
-                return Err(Message::error(text).help("'status' shows how far it is").into());
+                let text = "stopped waiting; the cluster is still working on it";
+                return Err(Message::error(text).help("'status' shows the progress").into());
             }
             Err(AccessError::TimedOut(_)) if begin.elapsed() < limit => {}
             outcome => return Ok(outcome.map(drop)?),
@@ -83,7 +83,7 @@ pub fn start_here(session: &mut Session) -> Outcome {
 
 /// Whether the system's service manager has a unit for us.
 pub fn has_unit() -> bool {
-    ["/etc/systemd/system", "/lib/systemd/system"]
+    crm_language::agents::UNITS
         .iter()
         .any(|d| std::path::Path::new(d).join("crm.service").is_file())
 }

@@ -25,10 +25,11 @@ use crm_witness::Report;
 use tokio::signal::unix::Signal;
 use tokio::sync::{mpsc, oneshot, watch};
 
+use crate::batching::Batch;
 use crate::controller::replica::Replica;
 use crate::controller::{
     AlertNews, Controller, Durable, Effect, FenceTask, FenceVerdict, Input, Now, Planned, Reply,
-    RequestId, watchdog_wait,
+    Request, RequestId, watchdog_wait,
 };
 use crate::guardian::{Guardian, reported};
 use crate::journal::Journal;
@@ -130,6 +131,7 @@ struct Driver {
     jobs: Vec<Job>,
     copy: Option<Arc<Replica>>,
     replies: BTreeMap<RequestId, oneshot::Sender<Reply>>,
+    batch: Batch,
     next_request: u64,
     background: mpsc::UnboundedSender<Background>,
     /// To the thread that writes secrets: a disk may take its time, and the controller may not.
@@ -167,6 +169,7 @@ pub async fn run(controller: Controller, around: Surroundings) -> End {
         jobs: Vec::new(),
         copy: None,
         replies: BTreeMap::new(),
+        batch: Batch::default(),
         next_request: 0,
         background,
         secrets,
@@ -182,12 +185,15 @@ pub async fn run(controller: Controller, around: Surroundings) -> End {
     let mut sign_of_life = tokio::time::interval(SIGN_OF_LIFE);
     let mut words = match driver.around.guardian.words() {
         Ok(words) => words,
-        Err(error) => return End::Failed(format!("the guardian cannot be heard: {error}")),
+        Err(error) => {
+            return End::Failed(format!("cannot read from the guardian process: {error}"));
+        }
     };
     tokio::spawn(driver.around.guardian.clone().beat(driver.around.ring.clone()));
     let mut health = driver.controller.health();
     loop {
-        let wake = driver.controller.wake_at();
+        let held = driver.batch.holds_until(driver.started.elapsed());
+        let wake = driver.controller.wake_at().into_iter().chain(held).min();
         let timer = sleep_until(wake.map(|at| driver.started + at));
         let around = &mut driver.around;
         let [terminate, interrupt] = &mut around.signals;
@@ -254,7 +260,7 @@ pub async fn run(controller: Controller, around: Surroundings) -> End {
                     Input::News(conf)
                 }
             },
-            Some(request) = around.requests.recv() => driver.accept(request),
+            Some(request) = around.requests.recv(), if held.is_none() => driver.accept(request),
             _ = terminate.recv() => Input::Stop,
             _ = interrupt.recv() => Input::Stop,
             Ok(Some(line)) = words.next_line() => match reported(&line) {
@@ -281,7 +287,7 @@ pub async fn run(controller: Controller, around: Surroundings) -> End {
             return End::Failed(reason);
         }
         if driver.outbox.len() > MAX_OUTBOX {
-            return End::Failed("the ring takes no messages".into());
+            return End::Failed("too many messages are waiting to be sent to the cluster".into());
         }
     }
 }
@@ -386,6 +392,9 @@ impl Driver {
                 self.next_request += 1;
                 let id = RequestId(self.next_request);
                 self.replies.insert(id, reply);
+                if matches!(request, Request::Commit(_) | Request::UpdateAttribute(_)) {
+                    self.batch.add(id, self.started.elapsed());
+                }
                 Input::Client { id, request }
             }
         }
@@ -449,6 +458,7 @@ impl Driver {
                 }
             }
             Effect::Reply(id, mut reply) => {
+                self.batch.answered(id);
                 if let Reply::State(state) = &mut reply {
                     ringstate::add(state, &self.around.ring.stats());
                 }
@@ -593,7 +603,7 @@ impl Driver {
                 }
                 Some(inquiry::What::Command(_)) | None => {
                     finding.trouble =
-                        "this version of the daemon does not know the question".into();
+                        "this version of the daemon does not support the request".into();
                     Background::Found(finding)
                 }
             };

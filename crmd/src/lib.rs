@@ -2,6 +2,7 @@
 
 mod adopt;
 mod alerts;
+mod batching;
 mod clock;
 mod connections;
 pub mod controller;

@@ -11,7 +11,7 @@ use crm_core::rules::Moment;
 use crm_language::check::{self, About, Finding};
 use crm_language::configuration::{Configuration, Consequence, merge};
 use crm_language::message::{Message, Place, Severity, Source};
-use crm_language::{Notes, Statement, Word, World, parse};
+use crm_language::{Notes, Reference, SchemaVersion, Statement, Word, World, legacy, parse};
 use crm_tools::access::AccessError;
 use crm_tools::render::status::duration;
 
@@ -65,7 +65,7 @@ impl World for SessionWorld<'_> {
         self.configuration.node_names()
     }
 
-    fn schema(&self) -> crm_language::SchemaVersion {
+    fn schema(&self) -> SchemaVersion {
         self.configuration.schema()
     }
 }
@@ -112,6 +112,7 @@ pub fn define(session: &mut Session, words: &[Word], source: &Rc<Source>) -> Out
         session.warn(format!("'{old}' is the old notation; write \"{better}\""));
     }
     normalize(session, &mut statement);
+    convert_pasted_dump(session, &mut statement)?;
     // At the prompt and on the command line a name that nothing has is a slip.
     refuse_missing(session, &statement, source, source.name.is_none())?;
     let editor = open(session)?;
@@ -134,6 +135,24 @@ pub fn define(session: &mut Session, words: &[Word], source: &Rc<Source>) -> Out
     say_consequences(session, &added.consequences);
     unmask(session, &added.id)?;
     check_object(session, &added.id)
+}
+
+/// Properties with a `dc-version` were printed by a cluster, not typed. Those that today's schema refuses are converted
+/// as `load` does it, and each is named. A batch fails instead, as it does in crmsh, and is told of `load`.
+fn convert_pasted_dump(session: &mut Session, statement: &mut Statement) -> Outcome {
+    let is_dump = statement.element.children().any(|pair| pair.attr("name") == Some("dc-version"));
+    if !session.interactive || !is_dump || open(session)?.now.schema() < SchemaVersion(3, 0) {
+        return Ok(());
+    }
+    let (defaults, changes) = legacy::todays_properties(std::iter::once(statement));
+    changes.into_iter().for_each(|change| session.note(change));
+    for (kind, name, value) in defaults {
+        let pair = Element::new("nvpair").with("name", name).with("value", value);
+        let mut set = Statement::new(kind, Element::new(kind.tag()).with_child(pair));
+        set.id = kind.default_id().map(Reference::unplaced);
+        open(session)?.now.add(set).map_err(|e| e.to_string())?;
+    }
+    Ok(())
 }
 
 /// Refuses a container some of whose members do not exist, where crmsh makes it without them. A batch may
@@ -405,7 +424,9 @@ fn write(session: &mut Session, pending: &Configuration) -> Outcome {
         let who = conflict::others(session.access.as_mut(), &base);
         let same_schema = theirs.schema_name() == pending.schema_name();
         if same_schema && theirs.root() == pending.root() {
-            session.note("an earlier commit of this, which was not answered, is in force");
+            session.note(
+                "the earlier commit of these changes has succeeded, although it was not answered",
+            );
             return Ok(());
         }
         let hidden = session.options.hidden();
@@ -436,7 +457,7 @@ fn write(session: &mut Session, pending: &Configuration) -> Outcome {
         }
         base = fresh;
     }
-    Err("not committed: others commit all the time; try again".into())
+    Err("not committed: other commits keep getting in between; try again".into())
 }
 
 /// What to say if it is not known whether a commit took place, and how to go on.
@@ -444,7 +465,7 @@ fn not_known(session: &Session, error: &AccessError) -> Option<Failure> {
     if !matches!(error, AccessError::Lost(_) | AccessError::TimedOut(_)) {
         return None;
     }
-    let whole = "a commit is there as a whole or not at all";
+    let whole = "a commit is applied completely or not at all";
     let help = if !session.interactive {
         format!(
             "{whole}: once the daemon answers, look with 'crm configure show', and if it is not, run this again"

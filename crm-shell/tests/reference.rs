@@ -1,16 +1,35 @@
-//! The reference page is what the table of commands says.
+//! The reference pages are what the tables of the program say.
+//!
+//! Write them anew with `CRM_UPDATE_REFERENCE=1 cargo test -p crm-shell --test reference`.
 
 use crm_shell::help;
+use crm_tools::exit::Exit;
 
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/commands.md");
-
-/// Write the page anew with `CRM_UPDATE_REFERENCE=1 cargo test -p crm-shell --test reference`.
-#[test]
-fn the_reference_page_is_up_to_date() {
-    let wanted = help::reference();
+fn is_up_to_date(name: &str, wanted: &str) {
+    let page = format!("{}/../docs/reference/{name}", env!("CARGO_MANIFEST_DIR"));
     if std::env::var_os("CRM_UPDATE_REFERENCE").is_some() {
-        std::fs::write(PAGE, &wanted).unwrap();
+        assert!(std::fs::write(&page, wanted).is_ok(), "{page} cannot be written");
     }
-    let found = std::fs::read_to_string(PAGE).unwrap_or_default();
-    assert!(found == wanted, "docs/reference/commands.md is not what the table of commands says");
+    let found = std::fs::read_to_string(page).unwrap_or_default();
+    assert!(found == wanted, "docs/reference/{name} is not what the program's table says");
+}
+
+#[test]
+fn the_page_of_commands_is_up_to_date() {
+    is_up_to_date("commands.md", &help::reference());
+}
+
+#[test]
+fn the_page_of_exit_statuses_is_up_to_date() {
+    let mut page = String::from(
+        "# Exit statuses\n\n\
+         Of `crm_mon`, `cibadmin` and the other commands by Pacemaker's names. `crm` itself ends with\n\
+         [0, 1 or 2](json.md#exit-status-of-crm). Any other status above 128 is 128 and the number of a signal.\n\n\
+         | status | meaning |\n| --- | --- |\n",
+    );
+    let unnamed = [Exit(10).text(), Exit::ABORTED.text()];
+    for exit in (0..=u8::MAX).map(Exit).filter(|exit| !unnamed.contains(&exit.text())) {
+        page += &format!("| {} | {} |\n", exit.0, exit.text());
+    }
+    is_up_to_date("exit-statuses.md", &page);
 }

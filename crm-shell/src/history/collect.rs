@@ -65,7 +65,7 @@ pub fn collect(
         Err(e) => remarks.push(format!("no configuration: {e}")),
     }
     past(session, &writer, wanted, &mut remarks)?;
-    match std::fs::read_to_string(&wanted.config) {
+    match crm_tools::files::read_cluster_conf(&wanted.config) {
         Ok(text) => {
             writer.write("cluster.conf", &without_key(&text))?;
             log(&writer, &text, &mut remarks)?;

@@ -1,5 +1,6 @@
 //! The past: events and transition inputs, from the daemon or from reports.
 
+pub mod agents;
 pub mod collect;
 mod period;
 pub mod report;

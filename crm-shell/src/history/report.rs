@@ -69,9 +69,14 @@ pub(super) fn without_key(text: &str) -> String {
 /// # Errors
 /// In words, why there is none.
 pub fn log_of(config: &str) -> Result<String, String> {
+    log_with(config, &["-t", "crmd", "-t", "crm"])
+}
+
+/// The same, with other options by which `journalctl` chooses lines.
+pub(super) fn log_with(config: &str, in_journal: &[&str]) -> Result<String, String> {
     let file = ClusterConf::parse("cluster.conf", config).ok().and_then(|c| c.logging.logfile);
     let Some(file) = file else {
-        let of_us = ["-t", "crmd", "-t", "crm", "--no-pager", "-n", "20000"];
+        let of_us = [in_journal, &["--no-pager", "-n", "20000"]].concat();
         return output("journalctl", &of_us)
             .ok_or_else(|| "no log: cluster.conf names no file and there is no journal".into());
     };

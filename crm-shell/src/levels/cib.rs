@@ -34,11 +34,11 @@ pub const COMMANDS: &[Command] = &[
         SHADOW,
         Action::Run(use_shadow),
     ),
-    Command::new("list", "list", "the copies there are", (0, Some(0)), &[], Action::Run(list)),
+    Command::new("list", "list", "list the shadow copies", (0, Some(0)), &[], Action::Run(list)),
     Command::new(
         "diff",
         "diff",
-        "what the copy in use changes",
+        "compare the shadow copy with the cluster",
         (0, Some(0)),
         &[],
         Action::Run(diff),
@@ -46,7 +46,7 @@ pub const COMMANDS: &[Command] = &[
     Command::new(
         "commit",
         "commit [<name>]",
-        "put a copy in force",
+        "commit a shadow copy to the cluster",
         (0, Some(1)),
         SHADOW,
         Action::Run(commit),
@@ -119,7 +119,7 @@ fn write(file: &Path, cib: &Element) -> Outcome {
 /// There is none, or it cannot be read.
 pub fn stored(name: &str) -> Result<Element, Failure> {
     let file = path(name)?;
-    let text = std::fs::read_to_string(&file)
+    let text = crm_tools::files::read_saved(&file)
         .map_err(|e| Failure::from(format!("could not open {}: {e}", file.display())))?;
     cib::parse(&text).map_err(|e| format!("{}: {e}", file.display()).into())
 }
@@ -211,7 +211,7 @@ fn commit(session: &mut Session, call: &Call<'_>) -> Outcome {
     };
     let file = existing(call, &name)?;
     editor::settle(session)?;
-    let text = std::fs::read_to_string(&file)
+    let text = crm_tools::files::read_saved(&file)
         .map_err(|e| Failure::from(format!("could not open {}: {e}", file.display())))?;
     let shadow =
         cib::parse(&text).map_err(|e| Failure::from(format!("{}: {e}", file.display())))?;
@@ -260,7 +260,7 @@ fn import(session: &mut Session, call: &Call<'_>) -> Outcome {
         let name = store(call.get(1).unwrap_or(&transition), &cib)?;
         return switch(session, Some(&name));
     }
-    let text = std::fs::read_to_string(source)
+    let text = crm_tools::files::read_saved(source)
         .map_err(|e| Message::error(format!("could not open {source}: {e}")).at(call.place(0)))?;
     let cib = cib::parse(&text).map_err(|e| Failure::from(format!("{source}: {e}")))?;
     let stem = Path::new(source).file_stem().and_then(|s| s.to_str()).unwrap_or("import");

@@ -78,7 +78,7 @@ fn load(session: &mut Session, call: &Call<'_>) -> Outcome {
             Some(name) => crate::levels::cib::stored(name)?,
             None => {
                 let wrong = |e: String| Failure::from(format!("could not open {other}: {e}"));
-                let text = std::fs::read_to_string(other).map_err(|e| wrong(e.to_string()))?;
+                let text = crm_tools::files::read_saved(other).map_err(|e| wrong(e.to_string()))?;
                 parse(&text).map_err(|e| wrong(e.to_string()))?
             }
         },
@@ -175,13 +175,13 @@ fn op(session: &mut Session, call: &Call<'_>) -> Outcome {
     let wrong = |at: usize, text: String| Failure::from(Message::error(text).at(call.place(at)));
     if !OPERATIONS.contains(&operation) {
         let known = OPERATIONS.join(", ");
-        return Err(wrong(0, format!("'{operation}' is no operation; expected {known}")));
+        return Err(wrong(0, format!("'{operation}' is not an operation; expected {known}")));
     }
     let resource = words[1].clone();
     let rc = match words[2].parse::<i32>() {
         Ok(rc) => rc,
         Err(_) => code(&words[2]).ok_or_else(|| {
-            wrong(2, format!("'{}' is no exit code; expected {}", words[2], CODES.join(", ")))
+            wrong(2, format!("'{}' is not an exit code; expected {}", words[2], CODES.join(", ")))
         })?,
     };
     let editor = open(session)?;
@@ -192,7 +192,7 @@ fn op(session: &mut Session, call: &Call<'_>) -> Outcome {
         ("", "monitor") => monitor_interval(object.element).unwrap_or(0),
         ("", _) => 0,
         (text, _) => milliseconds(text)
-            .ok_or_else(|| wrong(0, format!("'{text}' is no interval (10s, 500ms)")))?,
+            .ok_or_else(|| wrong(0, format!("'{text}' is not an interval (10s, 500ms)")))?,
     };
     let places = Places::of(&editor.base).running(object.id);
     let mut rest: Vec<usize> = (3..words.len()).collect();

@@ -15,7 +15,7 @@ use crate::session::{Failure, Outcome, Session};
 /// It cannot be read.
 pub fn read_config() -> Result<String, Failure> {
     let path = paths::cluster_conf();
-    std::fs::read_to_string(&path)
+    crm_tools::files::read_cluster_conf(&path)
         .map_err(|e| format!("could not open {}: {e}", path.display()).into())
 }
 

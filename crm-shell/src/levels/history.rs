@@ -28,6 +28,7 @@ pub const COMMANDS: &[Command] = &[
     Command::new("log", "log [<node> ...]", "every event, of all nodes or of some", (0, None), &[Argument::Node], Action::Run(log)),
     Command::new("node", "node <node> [<node> ...]", "what happened to nodes", (1, None), &[Argument::Node], Action::Run(node)),
     Command::new("resource", "resource <rsc> [<rsc> ...]", "what happened to resources", (1, None), &[Argument::Resource], Action::Run(resource)),
+    Command::new("agents", "agents [<rsc> ...]", "what agents have logged on this node, whatever the period", (0, None), &[Argument::Resource], Action::Run(history::agents::show)),
     Command::new("transitions", "transitions", "every transition, with what it did", (0, Some(0)), &[], Action::Run(transitions)),
     Command::new("transition", "transition [log|tags|showdot|save] [<number>|<index>|<file>] [nograph] [scores] [utilization] [actions]", "what a transition did and why: the scheduler on its input again", (0, None), &[Argument::OneOf(&["log", "tags", "showdot", "save", "scores", "utilization", "actions"])], Action::Run(transition))
         .help("Without a name: the last one. 0 is the last, -1 the one before; a positive number is the transition's own.\n'transition log' prints the events of it, 'tags' the resources and nodes it was about, 'showdot' its graph,\nand 'save <name>' makes a shadow CIB of its input, to try things on ('cib use <name>')."),
@@ -277,7 +278,7 @@ fn explain(session: &mut Session, call: &Call<'_>, words: &[&str]) -> Outcome {
             "nograph" | "actions" => {}
             v if v.chars().all(|c| c == 'v') => arguments.push("-V".into()),
             other if which.is_none() => which = Some(other.to_string()),
-            _ => return Err(Message::error("one transition is enough").at(call.place(at)).into()),
+            _ => return Err(Message::error("name only one transition").at(call.place(at)).into()),
         }
     }
     let cib = past(session, |h, a| h.document(a, which.as_deref()))?;

@@ -163,7 +163,7 @@ fn list(session: &mut Session, call: &Call<'_>) -> Outcome {
 
 /// What comes of a configuration: every wizard in it with its values.
 fn process(session: &mut Session, name: &str) -> Result<String, Failure> {
-    let text = std::fs::read_to_string(file(name)?).map_err(|_| missing(name))?;
+    let text = crm_tools::files::read_saved(file(name)?).map_err(|_| missing(name))?;
     let mut parts: Vec<(String, BTreeMap<String, String>)> = Vec::new();
     for (at, line) in text.lines().enumerate() {
         let line = line.trim();

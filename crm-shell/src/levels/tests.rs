@@ -2,9 +2,6 @@
 
 mod files;
 
-use std::io::Write as _;
-use std::path::Path;
-
 use crm_language::agents::Installed;
 use crm_language::agents::fake::Described;
 use crm_language::message::Source;
@@ -439,4 +436,16 @@ fn keywords_are_shown_in_capitals() {
     let wanted = "PRIMITIVE a Dummy \\\n\tPARAMS fake=1 \\\n\tOP monitor interval=10s\n\
                   PROPERTY cib-bootstrap-options: \\\n\tstonith-enabled=false\n";
     assert_eq!(said, wanted);
+}
+
+#[test]
+fn the_pasted_properties_of_an_old_cluster_are_converted() {
+    let mut shell = Shell::new();
+    shell.session.interactive = true;
+    let said = shell.good(
+        "configure\nproperty dc-version=1.1.10 expected-quorum-votes=2 default-resource-stickiness=7\ncommit\n",
+    );
+    assert!(said.contains("expected-quorum-votes=2 is left out"), "{said}");
+    let shown = shell.good("configure show");
+    assert!(shown.contains("\tresource-stickiness=7") && !shown.contains("votes"), "{shown}");
 }

@@ -32,13 +32,36 @@ fn open_bounded(path: &Path) -> std::io::Result<Vec<u8>> {
 /// A document as text, from a file or from standard input.
 ///
 /// # Errors
-/// See [`read_bounded`]; or it is no UTF-8.
+/// See [`read_bounded`]; or it is neither UTF-8 nor UTF-16.
 pub fn read_document(path: Option<&str>) -> std::io::Result<String> {
     let bytes = match path {
         Some(path) => open_bounded(Path::new(path))?,
         None => read_bounded(std::io::stdin().lock(), None)?,
     };
-    String::from_utf8(bytes).map_err(|_| ErrorKind::InvalidData.into())
+    document(bytes)
+}
+
+/// The text of a file that a person may have saved, with any editor.
+///
+/// # Errors
+/// See [`read_document`].
+pub fn read_saved(path: impl AsRef<Path>) -> std::io::Result<String> {
+    document(open_bounded(path.as_ref())?)
+}
+
+fn document(bytes: Vec<u8>) -> std::io::Result<String> {
+    decode(bytes).map_err(|line| {
+        let text = format!("it is not UTF-8 text from line {line} on; iconv can convert it");
+        std::io::Error::new(ErrorKind::InvalidData, text)
+    })
+}
+
+/// The text of a cluster.conf, as the daemon reads it.
+///
+/// # Errors
+/// It cannot be read, or is not text.
+pub fn read_cluster_conf(path: &Path) -> std::io::Result<String> {
+    crm_messaging::config::decode(&open_bounded(path)?).map_err(std::io::Error::other)
 }
 
 /// The text of a file, or of standard input for `-`. A mark of the byte order at its start says
@@ -57,8 +80,13 @@ pub fn read_text(file: &str) -> Result<String, String> {
     })
 }
 
-/// The text, or the line with the first byte that is none.
-fn decode(mut bytes: Vec<u8>) -> Result<String, usize> {
+/// The text, or the line of the first byte that is not text. Carriage returns end lines where nothing else does.
+fn decode(bytes: Vec<u8>) -> Result<String, usize> {
+    let text = characters(bytes)?;
+    Ok(if text.contains('\n') || !text.contains('\r') { text } else { text.replace('\r', "\n") })
+}
+
+fn characters(mut bytes: Vec<u8>) -> Result<String, usize> {
     let unit: Option<fn([u8; 2]) -> u16> = match *bytes {
         [0xff, 0xfe, ..] => Some(u16::from_le_bytes),
         [0xfe, 0xff, ..] => Some(u16::from_be_bytes),
@@ -159,7 +187,7 @@ pub fn read_whole(path: &Path) -> std::io::Result<String> {
         let _ = file.lock_shared();
     }
     let bytes = read_bounded(file, Some(about.len()))?;
-    String::from_utf8(bytes).map_err(|_| std::io::Error::from(ErrorKind::InvalidData))
+    document(bytes)
 }
 
 #[cfg(test)]
@@ -185,6 +213,7 @@ mod tests {
         assert_eq!(utf16(u16::to_be_bytes).as_deref(), Ok("a ü"));
         assert_eq!(decode("\u{feff}a ü".into()).as_deref(), Ok("a ü"));
         assert_eq!(decode(b"one\ntwo \xfc\n".to_vec()), Err(2), "Latin-1");
+        assert_eq!(document(b"\xff\xfea\0\r\0b\0".to_vec()).unwrap(), "a\nb");
         assert_eq!(decode(Vec::new()).as_deref(), Ok(""));
     }
 

@@ -3,6 +3,7 @@
 use std::fmt::Display;
 use std::fs::File;
 use std::io::Read;
+use std::os::unix::fs::FileExt as _;
 
 use crm_core::cib::schema::{Schema, validate};
 use crm_core::cib::{self, CURRENT_SCHEMA, Element, ParseLimits, upgrade};
@@ -50,7 +51,15 @@ pub fn read(source: &Source, whole: bool, release: Option<Release>) -> Result<Sn
             if size >= LARGE {
                 sys::expect_allocations(size.saturating_mul(GROWTH));
             }
-            document(path, file, whole, release)?
+            let mut first = [0];
+            if file.read_exact_at(&mut first, 0).is_ok() && first[0] >= 0xfe {
+                // The byte order mark of UTF-16.
+                let text =
+                    crate::files::read_saved(path).map_err(|error| unreadable(path, &error))?;
+                document(path, text.as_bytes(), whole, release)?
+            } else {
+                document(path, file, whole, release)?
+            }
         }
         Source::Pipe => document("standard input", std::io::stdin().lock(), whole, release)?,
     };
@@ -124,7 +133,7 @@ pub fn clock(cib: &Element, set: Option<&str>, wall: i64) -> Result<Clock, Refus
     let wall = Moment { epoch: wall, offset: 0 };
     if let Some(text) = set {
         let now = Moment::parse(text, wall)
-            .ok_or_else(|| (format!("'{text}' is no time of ISO 8601"), Exit::USAGE))?;
+            .ok_or_else(|| (format!("'{text}' is not a time of ISO 8601"), Exit::USAGE))?;
         let line = Some(format!("Setting effective cluster time: {text}"));
         return Ok(Clock { now, line });
     }

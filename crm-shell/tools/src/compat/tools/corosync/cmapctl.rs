@@ -84,7 +84,7 @@ fn show(run: &mut Run<'_>) -> Done {
 fn keys(run: &mut Run<'_>) -> Result<BTreeMap<String, Entry>, Failure> {
     let path = paths::cluster_conf();
     let wrong = |e| Failure::new(Exit::NO_INPUT, format!("{}: {e}", path.display()));
-    let text = std::fs::read_to_string(&path).map_err(wrong)?;
+    let text = crate::files::read_cluster_conf(&path).map_err(wrong)?;
     let kind = |value: &str| if value.parse::<u32>().is_ok() { "u32" } else { "str" };
     let typed = |(key, value): (String, String)| match key.rsplit('.').next() {
         Some("name" | "cluster_name") => (key, ("str", value)),

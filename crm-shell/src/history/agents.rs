@@ -1,0 +1,58 @@
+//! What agents have logged on this node. They write to the log themselves, so the daemon has no events of it.
+
+use super::report::{conceal, log_with};
+use crate::command::Call;
+use crate::failure::Outcome;
+use crate::session::Session;
+
+/// `history agents`.
+///
+/// # Errors
+/// The log cannot be read.
+pub fn show(session: &mut Session, call: &Call<'_>) -> Outcome {
+    if session.history.source != super::Source::Live {
+        return Err("this reads the log of this node; a report has its log as a file"
+            .to_owned()
+            .into());
+    }
+    let path = crm_tools::paths::cluster_conf();
+    let conf = crm_tools::files::read_cluster_conf(&path)
+        .map_err(|e| format!("{}: {e}", path.display()))?;
+    let log = log_with(&conf, &["--facility=daemon"])?;
+    let log = session.history.secrets.as_ref().map_or(log.as_str().into(), |s| conceal(s, &log));
+    let wanted = call.texts();
+    let is_wanted = |id: &str| wanted.is_empty() || wanted.iter().any(|name| name == id);
+    let lines: Vec<String> = log
+        .lines()
+        .filter(|line| resource_of(line).is_some_and(is_wanted))
+        .map(|line| line.replace(char::is_control, " "))
+        .collect();
+    if session.printer.json {
+        return session.printer.print_json(&serde_json::json!(lines));
+    }
+    if lines.is_empty() {
+        session.note("the log of this node has no lines of these agents".to_owned());
+    } else {
+        session.page(&(lines.join("\n") + "\n"));
+    }
+    Ok(())
+}
+
+/// The resource in the tag `AGENT(RESOURCE)[PID]:` that `ocf_log` writes.
+fn resource_of(line: &str) -> Option<&str> {
+    let tag = line.split_whitespace().find(|word| word.ends_with(':'))?;
+    let (instance, _) = tag.split_once('(')?.1.split_once(")[")?;
+    instance.split(':').next()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::resource_of;
+
+    #[test]
+    fn lines_of_agents_are_told_from_those_that_quote_one() {
+        assert_eq!(resource_of("Dec 25 11:10:05  IPaddr(vip)[900]:    ERROR: no"), Some("vip"));
+        assert_eq!(resource_of("Dec 25 11:10:05 node1 drbd(r0:1)[9]: INFO: up"), Some("r0"));
+        assert_eq!(resource_of("Dec 25 11:10:05 node1 crmd[7]: said IPaddr(vip)[900]: no"), None);
+    }
+}

@@ -32,7 +32,7 @@ kinds! {
     /// The quorum device does not help.
     QuorumDevice: "quorum device {}", None;
     /// Others have waited for this daemon in vain.
-    TooSlow: "this daemon was too slow to come into step: it takes no part yet", None;
+    TooSlow: "this daemon was too slow to synchronize with the cluster: it takes no part yet", None;
     /// This node has commits that the others do not have.
     ForkedHere: "this node's configuration has a history that the cluster does not share: it takes no part. Save \
                  /var/lib/crm, remove its cib directory and start the daemon again", None;
@@ -74,14 +74,14 @@ kinds! {
     FencingOffAlone: "fencing is off: a lost node may still run what is started elsewhere", DEFINE_DEVICE;
     /// No device has done it.
     CannotBeFenced: "{} cannot be fenced: {}",
-        Some("mend the device; or switch the node off yourself and say so: 'crm node clearstate NODE'");
+        Some("repair the device, or switch the node off yourself and confirm that: 'crm node clearstate NODE'");
     /// Only a human can say that the node is off.
     Unconfirmed: "{} is lost, and nothing says that it is off: what it ran is not started here. Make sure that it is \
                   off, then say so: 'crm node clearstate {}'", None;
     /// Its services end by themselves.
     Leased: "{} is lost: waiting for the end of its lease", None;
     /// Fencing is due or at work.
-    NotYetFenced: "{} is lost and not yet fenced", Some("'crm history latest' shows how far that is");
+    NotYetFenced: "{} is lost and not yet fenced", Some("'crm history latest' shows the progress");
     /// Only a part of the cluster with quorum may fence.
     NotFenced: "{} is lost, and without quorum it is not fenced", START_OTHERS;
     /// It said that it would be back.
@@ -97,7 +97,7 @@ kinds! {
     NoWatchdog: "{} has no watchdog that works, so a lost node does not count as reset by its own; 'crm status' on \
                  {} says why", None;
     /// Each of two nodes has quorum alone.
-    IdleWatchdogs: "stonith-watchdog-timeout does nothing with two_node: both nodes have quorum alone, and neither \
+    IdleWatchdogs: "stonith-watchdog-timeout has no effect with two_node: both nodes have quorum alone, and neither \
                     would be reset. A third vote changes that", None;
 }
 

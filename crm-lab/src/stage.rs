@@ -30,7 +30,7 @@ pub fn run_stage(arguments: &[String]) -> ExitCode {
         ["enter", pid, "--", program @ ..] => enter(pid, program),
         ["web", directory, port] => match port.parse() {
             Ok(port) => web::serve(Path::new(directory), port).map(|()| ExitCode::SUCCESS),
-            Err(_) => Err(LabError::Host(format!("'{port}' is no port"))),
+            Err(_) => Err(LabError::Host(format!("'{port}' is not a port"))),
         },
         ["wait", pid] => wait_for_end(pid),
         ["power", switch, verb, node @ ..] => ask_power(switch, verb, node),
@@ -45,7 +45,7 @@ pub fn run_stage(arguments: &[String]) -> ExitCode {
 
 /// Returns when the process is gone, for scripts that have no other way to wait.
 fn wait_for_end(pid: &str) -> Result<ExitCode> {
-    let pid = pid.parse().map_err(|_| LabError::Host(format!("'{pid}' is no process")))?;
+    let pid = pid.parse().map_err(|_| LabError::Host(format!("'{pid}' is not a process")))?;
     while kill(Pid::from_raw(pid), None).is_ok() {
         std::thread::sleep(Duration::from_millis(2));
     }
@@ -53,8 +53,9 @@ fn wait_for_end(pid: &str) -> Result<ExitCode> {
 }
 
 fn ask_power(switch: &str, verb: &str, node: &[&str]) -> Result<ExitCode> {
-    let switch: SocketAddr =
-        switch.parse().map_err(|_| LabError::Host(format!("'{switch}' is no address and port")))?;
+    let switch: SocketAddr = switch
+        .parse()
+        .map_err(|_| LabError::Host(format!("'{switch}' is not an address and port")))?;
     let line = [&[verb], node].concat().join(" ");
     let answer = power::request(switch, &line, Duration::from_secs(600)).map_err(LabError::Host)?;
     let _ = writeln!(std::io::stdout(), "{answer}");
@@ -100,7 +101,7 @@ fn init(name: &str, root: &Path, program: &Path, boot_id: &str, rest: &[&str]) -
     network.set_up("lo", true)?;
     for interface in &rest[..split] {
         let (interface, address, prefix) = parse_interface(interface)
-            .ok_or_else(|| LabError::Host(format!("'{interface}' is no interface")))?;
+            .ok_or_else(|| LabError::Host(format!("'{interface}' is not an interface")))?;
         network.add_address(interface, address, prefix)?;
         network.set_up(interface, true)?;
     }

@@ -129,7 +129,7 @@ pub enum AgentError {
     BadName(AgentName),
     /// The class is none that is known.
     #[error(
-        "`{0}` is no class of agents; there are ocf, lsb, systemd, service, heartbeat, stonith"
+        "`{0}` is not a class of agents; there are ocf, lsb, systemd, service, heartbeat, stonith"
     )]
     UnknownClass(String),
     /// Somebody else could have put anything into the file.

@@ -241,7 +241,7 @@ fn not_started(error: &io::Error) -> (ExecutionStatus, ExitCode, String) {
         _ => {
             let text = match error.raw_os_error() {
                 Some(nix::libc::ENOEXEC) => {
-                    "the agent is no program: its first line names no interpreter".to_owned()
+                    "the agent is not executable: its first line names no interpreter".to_owned()
                 }
                 _ => format!("the agent could not be started: {error}"),
             };

@@ -42,7 +42,7 @@ pub(crate) fn write(note: &Path, pid: u32, timeout: Duration) {
     let Some(started) = i32::try_from(pid).ok().and_then(start_of) else { return };
     let text = format!("{pid} {started} {}\n", timeout.as_millis());
     if let Err(error) = fs::write(note, text) {
-        tracing::debug!(%error, note = %note.display(), "no note of an agent");
+        tracing::debug!(%error, note = %note.display(), "cannot record a running agent");
     }
 }
 

@@ -391,7 +391,7 @@ async fn drive(
 fn hold_leftovers(shared: &Shared) -> Vec<Leftover> {
     let Some(directory) = &shared.in_flight else { return Vec::new() };
     if let Err(error) = std::fs::create_dir_all(directory) {
-        tracing::warn!(%error, path = %directory.display(), "agents at work cannot be noted");
+        tracing::warn!(%error, path = %directory.display(), "cannot record which agents are running");
     }
     let leftovers = leftover::find(directory);
     for left in &leftovers {

@@ -414,7 +414,7 @@ impl Drop for Run {
     fn drop(&mut self) {
         if let Ok(None) = self.child.try_wait() {
             let pid = rustix::process::Pid::from_child(&self.child);
-            tracing::warn!(pid = self.child.id(), "an agent outlives its run");
+            tracing::warn!(pid = self.child.id(), "an agent is still running after it was killed");
             let wait =
                 move || rustix::process::waitpid(Some(pid), rustix::process::WaitOptions::empty());
             // Without a thread it stays a zombie until the daemon ends: harmless.

@@ -157,7 +157,7 @@ impl Trial<'_> {
     async fn life(&mut self, metadata: &Metadata) {
         self.without_programs("meta-data where its programs are missing", "meta-data", &[0]).await;
         self.step("validate-all", "validate-all", &[0]).await;
-        self.step("an action that there is not", "no-such-action", &[3]).await;
+        self.step("an unknown action", "no-such-action", &[3]).await;
         if !self.step("monitor of what does not run", "monitor", &[7]).await {
             // Going on would stop somebody's service.
             return;

@@ -196,7 +196,7 @@ impl Systemd {
             None => Path::new("/run/systemd/system"),
         };
         if !sign.exists() {
-            let reason = "this node is not run by systemd".to_owned();
+            let reason = "systemd is not running on this node".to_owned();
             let (status, exit) = (ExecutionStatus::NotInstalled, ExitCode::NOT_INSTALLED);
             return Err(Trouble::Lasting(status, exit, reason));
         }

@@ -84,7 +84,7 @@ async fn each_mistake_is_found() {
     for (spoil, wanted) in [
         ("[ $1 = stop ] && [ ! -e $s ] && exit 1", "stop of what does not run"),
         ("[ $1 = start ] && [ -e $s ] && exit 1", "start of what runs"),
-        ("[ $1 = no-such-action ] && exit 0", "an action that there is not"),
+        ("[ $1 = no-such-action ] && exit 0", "an unknown action"),
         (
             "[ $1 = monitor ] && [ $(cat $s 2>/dev/null)0 = 80 ] && exit 0",
             "monitor of what is promoted",

@@ -107,7 +107,7 @@ fn plan(arguments: &[String]) -> Result<Plan, String> {
             unknown if unknown.starts_with('-') => {
                 return Err(format!("no such option: {unknown}"));
             }
-            _ if name.is_some() => return Err(format!("one destination is enough: {word}")),
+            _ if name.is_some() => return Err(format!("name only one destination: {word}")),
             destination => name = Some(destination.to_string()),
         }
     }

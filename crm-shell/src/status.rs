@@ -259,7 +259,7 @@ fn score_values(cib: &Element) -> Result<Vec<ScoreValue>, Failure> {
     if exit.0 != 0 {
         return Err(sink.err.trim().into());
     }
-    let document = parse(&sink.out).map_err(|e| format!("the scores are no XML: {e}"))?;
+    let document = parse(&sink.out).map_err(|e| format!("the scores are not XML: {e}"))?;
     let all = document.child("allocations").into_iter().flat_map(Element::children);
     let value = |e: &Element| {
         let kind = match e.name() {

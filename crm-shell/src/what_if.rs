@@ -360,6 +360,7 @@ mod tests {
              </resources><constraints/></configuration><status/></cib>",
         )
         .unwrap();
+        let cib = Snapshot { cib, recorded: None };
         for name in ["c", "g", "d"] {
             let (text, _) = why(&cib, name, None, false).unwrap();
             assert!(text.starts_with("c: "), "{name}: {text}");

@@ -72,7 +72,7 @@ impl Doorman {
                 let (own, count) = (Arc::clone(&own), Arc::clone(&busy));
                 let done = std::thread::Builder::new().name("door".into()).spawn(move || {
                     if let Err(error) = own.serve(&stream) {
-                        tracing::debug!("a caller was not let in: {error}");
+                        tracing::debug!("a request to join was refused: {error}");
                     }
                     count.fetch_sub(1, Ordering::Relaxed);
                 });

@@ -59,7 +59,7 @@ pub fn may_be_shown(path: &str) -> Result<(), String> {
     let path = Path::new(path);
     let plain = |c: Component<'_>| matches!(c, Component::RootDir | Component::Normal(_));
     if !path.is_absolute() || !path.components().all(plain) {
-        return Err(format!("{}: the whole path is wanted, without '..'", path.display()));
+        return Err(format!("{}: an absolute path is needed, without '..'", path.display()));
     }
     let name = path.file_name().and_then(|n| n.to_str()).unwrap_or_default();
     if name.contains("authkey") || name.ends_with(".key") || name.ends_with(".pem") {

@@ -105,8 +105,9 @@ impl Gate {
     pub async fn caller<T>(&self, request: &Request<T>) -> Result<Caller, Status> {
         let peer = request.extensions().get::<UdsConnectInfo>().and_then(|i| i.peer_cred);
         let uid = peer.map(|c| c.uid());
-        let uid =
-            uid.ok_or_else(|| Status::permission_denied("the socket does not say who asks"))?;
+        let uid = uid.ok_or_else(|| {
+            Status::permission_denied("the user of the connection cannot be determined")
+        })?;
         let other = request.metadata().get(FOR).map(|name| name.to_str().map(str::to_string));
         let caller = match uid {
             0 => Caller { name: "root".into(), exempt: true, ..Caller::default() },

@@ -27,7 +27,7 @@ impl Read {
         let shown = files::read_own(path)?;
         if !sha1.is_empty() && sha1 != shown.sha1 {
             return Err(format!(
-                "{} is another one here (see 'corosync diff'); nothing was changed",
+                "{} differs on this node (see 'corosync diff'); nothing was changed",
                 path.display()
             ));
         }
@@ -145,20 +145,20 @@ fn needing_restart(old: &ClusterConf, new: &ClusterConf) -> Vec<String> {
             all.push(format!("{what} needs a restart of the cluster: {why}"));
         }
     };
-    let identity = "the members prove by it who they are";
+    let identity = "the keys of the members are derived from it";
     let name = old.totem.first_name() != new.totem.first_name();
     differs("totem.cluster_name", name, identity);
-    let sockets = "the node's sockets are made for it";
+    let sockets = "the sockets are opened only at the start";
     let ports = old.totem.ports != new.totem.ports;
     differs("the port of a link (mcastport)", ports, sockets);
     differs("totem.ip_version", old.totem.ip_version != new.totem.ip_version, sockets);
     let links = old.totem.every_link != new.totem.every_link;
-    differs("totem.link_mode", links, "the ring's thread was started with it");
+    differs("totem.link_mode", links, "it is read only at the start");
     differs("the multicast address of a link", old.totem.multicast != new.totem.multicast, sockets);
     differs("totem.netmtu", old.totem.netmtu != new.totem.netmtu, sockets);
     let votes = "members that count votes differently could have two quorums";
     for node in &new.nodes {
-        let what = format!("the node list ({} is another one there)", node.name);
+        let what = format!("the node list ({} has changed)", node.name);
         match old.node(node.id) {
             None => differs(&format!("the node list ({} is new)", node.name), true, votes),
             Some(known) => differs(&what, known != node, votes),

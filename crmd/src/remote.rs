@@ -85,9 +85,7 @@ pub fn write(given: &FileGiven, own: &Path) -> Result<(), String> {
             let read = |bytes: &[u8]| ClusterConf::from_bytes(&given.path, bytes);
             let (old, new) = (read(&files::read_own(own)?.content)?, read(&given.content)?);
             if (&old.nodes, old.list) != (&new.nodes, new.list) {
-                return Err(
-                    "its node list is another one: let 'crm corosync reload' change that".into()
-                );
+                return Err("its node list differs: let 'crm corosync reload' change that".into());
             }
         }
     }

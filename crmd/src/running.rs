@@ -95,7 +95,10 @@ impl Running {
         let agent = agent.map(|a| [a.class, a.provider, a.kind]);
         let kept = Kept { boot: self.boot.clone(), parameters, agent };
         if let Err(error) = self.write(&path, &kept) {
-            tracing::warn!("what {resource} runs with is not kept in {}: {error}", path.display());
+            tracing::warn!(
+                "the parameters of the running {resource} cannot be saved in {}: {error}",
+                path.display()
+            );
         }
     }
 

@@ -133,7 +133,7 @@ struct Service {
 }
 
 /// The document that a request is judged by.
-struct Ground {
+struct CurrentCib {
     cib: Element,
     version: Version,
     quorate: bool,
@@ -146,7 +146,7 @@ impl Service {
         match caller.is_member() {
             true => Ok(caller),
             false => Err(Status::permission_denied(format!(
-                "{} may not do that: it takes the group {GROUP}; ask root",
+                "{} may not do that: it requires the group {GROUP}; ask root",
                 caller.name
             ))),
         }
@@ -155,15 +155,15 @@ impl Service {
     /// For what everybody may know where the status is open.
     async fn onlooker<T>(&self, request: &Request<T>) -> Result<(), Status> {
         let caller = self.gate.caller(request).await?;
-        if !caller.is_member() && !gate::is_open(&self.ground().await?.cib) {
+        if !caller.is_member() && !gate::is_open(&self.current_cib().await?.cib) {
             return Err(Status::permission_denied(closed(&caller)));
         }
         Ok(())
     }
 
-    async fn ground(&self) -> Result<Ground, Status> {
+    async fn current_cib(&self) -> Result<CurrentCib, Status> {
         match self.ask(Wanted::QueryCib { section: String::new() }, REQUEST_TIMEOUT).await? {
-            Reply::Cib { cib, version, quorate } => Ok(Ground { cib, version, quorate }),
+            Reply::Cib { cib, version, quorate } => Ok(CurrentCib { cib, version, quorate }),
             other => Err(unexpected(&other)),
         }
     }
@@ -177,7 +177,7 @@ impl Service {
         if caller.is_exempt() {
             return Ok(());
         }
-        let (caller, Ground { cib, .. }) = (caller.clone(), self.ground().await?);
+        let (caller, CurrentCib { cib, .. }) = (caller.clone(), self.current_cib().await?);
         let judge = move || caller.policy(&cib).map_or(Ok(()), |policy| allowed(&policy, &cib));
         aside(judge).await?.map_err(Status::permission_denied)
     }
@@ -186,7 +186,7 @@ impl Service {
     async fn administrator<T>(&self, request: &Request<T>) -> Result<(), Status> {
         let caller = self.member(request).await?;
         let text = format!(
-            "{} may not do that: it takes the right to write the whole CIB (see 'configure role')",
+            "{} may not do that: it requires the right to write the whole CIB (see 'configure role')",
             caller.name
         );
         self.check(&caller, |policy, cib| policy.changes_all(cib).then_some(()).ok_or(text)).await
@@ -196,7 +196,7 @@ impl Service {
     async fn reader<T>(&self, request: &Request<T>) -> Result<(), Status> {
         let caller = self.member(request).await?;
         let text = format!(
-            "{} may not see that: it takes the right to read the whole CIB (see 'configure role')",
+            "{} may not see that: it requires the right to read the whole CIB (see 'configure role')",
             caller.name
         );
         self.check(&caller, |policy, cib| policy.sees_all(cib).then_some(()).ok_or(text)).await
@@ -227,7 +227,7 @@ impl Service {
     ) -> Result<Reply, Status> {
         let mut tries = 0;
         loop {
-            let Ground { cib, version, .. } = self.ground().await?;
+            let CurrentCib { cib, version, .. } = self.current_cib().await?;
             let base = proto::Version {
                 admin_epoch: version.admin_epoch,
                 epoch: version.epoch,
@@ -296,7 +296,7 @@ async fn aside<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> 
 
 fn closed(caller: &Caller) -> String {
     format!(
-        "{} may not see the cluster: that takes the group {GROUP}, or the property status-for-everyone=true",
+        "{} may not see the cluster: that requires the group {GROUP}, or the property status-for-everyone=true",
         caller.name
     )
 }
@@ -413,7 +413,7 @@ impl Cluster for Service {
                 other => Err(unexpected(&other)),
             };
         }
-        let Ground { cib, version, quorate } = self.ground().await?;
+        let CurrentCib { cib, version, quorate } = self.current_cib().await?;
         let seen = aside(move || {
             let cib = seen_by(&caller, &cib)?;
             let part = match section.as_str() {

@@ -281,7 +281,7 @@ fn by_ntp(address: SocketAddr, limit: Duration) -> io::Result<f64> {
         || reply[0] >> 6 == 3
         || reply[24..32] != packet[40..48]
     {
-        return Err(io::Error::other("the answer is of no use"));
+        return Err(io::Error::other("the answer is malformed"));
     }
     Ok(((from_ntp(&reply[32..40]) - sent) + (from_ntp(&reply[40..48]) - back)) / 2.0)
 }

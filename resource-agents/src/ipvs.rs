@@ -154,7 +154,7 @@ pub const AGENT: Agent = Agent {
         ),
         text(
             "fallback",
-            "Who says sorry",
+            "Fallback server",
             "The address of a server that answers while all others are down, for example 127.0.0.1.",
         ),
         OUT,
@@ -162,7 +162,7 @@ pub const AGENT: Agent = Agent {
             reloadable: false,
             ..text(
                 "sync_interface",
-                "Interface for telling connections",
+                "Interface for connection synchronization",
                 "Directors tell each other by multicast there which client is where, so that connections outlive a failover.",
             )
         },
@@ -242,7 +242,7 @@ impl<'a> Service<'a> {
         if self.context.text("virtual").is_none() {
             return Source::File(self.context.text("configfile").unwrap_or(FILE).into());
         }
-        // What the original does at the first failure is too nervous for a default of ours.
+        // ldirectord removes a server at its first failure, which is too hasty for a default.
         let defaults = [("failurecount", "3"), ("checkinterval", "5"), ("retryinterval", "1")];
         let mut all: BTreeMap<String, String> =
             defaults.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
@@ -272,7 +272,7 @@ impl<'a> Service<'a> {
         source.read().map_err(wrong)?;
         let interface = self.context.text("sync_interface");
         if let Some(name) = interface.filter(|name| !sync_interface_fits(name)) {
-            let why = format!("\"sync_interface\" is \"{name}\", which is no interface");
+            let why = format!("\"sync_interface\" is \"{name}\", which is not an interface");
             return Err(Failure::new(Code::NotConfigured, why));
         }
         let id = u8::try_from(self.context.integer("sync_id")).unwrap_or_default();

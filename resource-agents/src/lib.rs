@@ -68,7 +68,7 @@ pub fn run(provider: &str, kind: &str, action: &str) -> u8 {
     let Some(agent) = AGENTS.iter().find(answers) else {
         return say(&Failure::new(
             Code::NotInstalled,
-            format!("this program carries no agent ocf:{provider}:{kind}"),
+            format!("there is no built-in agent ocf:{provider}:{kind}"),
         ));
     };
     if action == "meta-data" {

@@ -59,7 +59,7 @@ fn run(context: &Context, action: &str) -> Outcome {
 fn addresses(text: &str) -> Result<BTreeSet<IpAddr>, Failure> {
     let all = text.split_whitespace().map(|word| {
         let ip = word.parse().ok().filter(|ip| netlink::is_usable(*ip));
-        let why = || format!("\"ip\" names \"{word}\", which is no address of a service");
+        let why = || format!("\"ip\" names \"{word}\", which is not an address of a service");
         ip.ok_or_else(|| Failure::new(Code::NotConfigured, why()))
     });
     all.collect()
@@ -79,7 +79,7 @@ fn doing<T>(result: std::io::Result<T>, what: &str) -> Result<T, Failure> {
 }
 
 fn start(context: &Context, holders: &Holders, addresses: &BTreeSet<IpAddr>) -> Outcome {
-    doing(holders.take(context.instance()), "telling the kernel to keep quiet about addresses")?;
+    doing(holders.take(context.instance()), "setting arp_ignore and arp_announce")?;
     let mut netlink = doing(Netlink::open(), "no access to netlink")?;
     for ip in addresses {
         if !doing(there(&mut netlink, *ip), "listing addresses")?.is_empty() {
@@ -109,7 +109,7 @@ fn stop(context: &Context, holders: &Holders, addresses: &BTreeSet<IpAddr>) -> O
             doing(netlink.delete_address(address), &format!("taking {ip} from lo"))?;
         }
     }
-    doing(holders.give_back(context.instance()), "putting the kernel's switches back")?;
+    doing(holders.give_back(context.instance()), "restoring arp_ignore and arp_announce")?;
     Ok(Code::Ok)
 }
 

@@ -55,7 +55,7 @@ fn recipients(text: &str) -> Result<Vec<String>, Failure> {
     // An address that looks like an option or a header must not become one.
     match list.iter().find(|word| word.starts_with('-') || word.contains(['\n', '\r', '<'])) {
         Some(odd) => {
-            let reason = format!("\"email\" holds \"{odd}\", which is no mail address");
+            let reason = format!("\"email\" holds \"{odd}\", which is not a mail address");
             Err(Failure::new(Code::NotConfigured, reason))
         }
         None => Ok(list),

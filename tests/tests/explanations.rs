@@ -217,7 +217,7 @@ fn check(
                 Origin::Cib { id } if ids.contains(&**id) => {}
                 Origin::Cib { id } => complain(format!("{name}: '{id}' is not in the document")),
                 Origin::Rule { rule } if rule.starts_with(['P', 'I']) => {}
-                Origin::Rule { rule } => complain(format!("{name}: '{rule}' is no rule")),
+                Origin::Rule { rule } => complain(format!("{name}: '{rule}' is not a rule")),
                 other => complain(format!("{name}: a score cannot come from {other:?}")),
             }
         }

@@ -34,7 +34,7 @@ fn main() -> ExitCode {
     libtest_mimic::run(&arguments, trials).exit_code()
 }
 
-/// Graphs of the suite that break a rule, and why the reference is right.
+/// Graphs of the suite that break a rule, and why Pacemaker is right.
 const EXCEPTIONS: [(&str, Rule, &str); 1] = [(
     "bug-rh-1097457",
     Rule::Ordered,
@@ -89,7 +89,7 @@ fn close_circle(cib: &mut Element) {
     }
 }
 
-/// The input of a case and the graph that the reference made of it.
+/// The input of a case and the graph that Pacemaker made of it.
 fn read(suite: &Suite, case: &Case) -> Option<(Element, Element)> {
     let text = std::fs::read_to_string(suite.input(case)).ok()?;
     let cib = upgrade(&parse(&text).ok()?).ok()?;

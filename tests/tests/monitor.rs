@@ -142,7 +142,7 @@ fn documents() -> Result<PathBuf, String> {
     let version = Command::new(real).arg("--version").output().map_err(|e| e.to_string())?;
     let version = String::from_utf8_lossy(&version.stdout).into_owned();
     if !version.starts_with("Pacemaker 2.1.5") {
-        return Err(format!("the reference is no 2.1.5: {version}"));
+        return Err(format!("Pacemaker is no 2.1.5: {version}"));
     }
     crm_tests::conformance::data("scheduler").map(|suite| suite.join("xml"))
 }

@@ -1,5 +1,5 @@
 //! Random clusters, and inputs of the regression suite with random changes, through our scheduler
-//! and through the reference's.
+//! and through Pacemaker's.
 //!
 //! `CRM_SEEDS=FROM..TO` picks the seeds of both. A seed on which the two differ is made smaller as long as
 //! they differ, and printed with the command line, the document and the differences. The test
@@ -38,7 +38,7 @@ fn main() -> ExitCode {
             let (again, range) = (reference.clone(), seeds.clone());
             let random = move || {
                 let tally = run(&again, range, &sample);
-                // The generator makes what the reference accepts.
+                // The generator makes what Pacemaker accepts.
                 let good = tally.refused.is_empty() && tally.is_known() && tally.rare().is_empty();
                 tally.verdict(good)
             };
@@ -82,9 +82,9 @@ fn recorded_answers() -> Result<(), Failed> {
 /// What came of one document.
 enum Outcome {
     Agree,
-    /// The reference does not accept the document: nothing can be said.
+    /// Pacemaker does not accept the document: nothing can be said.
     Refused(String),
-    /// The reference never ends on it, or crashes: nothing can be said either. How.
+    /// Pacemaker never ends on it, or crashes: nothing can be said either. How.
     Broken(&'static str),
     Differ(Vec<String>),
 }
@@ -238,13 +238,13 @@ impl Tally {
 
     fn verdict(&self, good: bool) -> Result<(), Failed> {
         let mut text = format!(
-            "{} clusters, {} differ, {} refused by the reference\n",
+            "{} clusters, {} differ, {} refused by Pacemaker\n",
             self.count,
             self.differ.len(),
             self.refused.len(),
         );
         for (how, seeds) in &self.broken {
-            text.push_str(&format!("the reference {how} on {}: {seeds:?}\n", seeds.len()));
+            text.push_str(&format!("Pacemaker {how} on {}: {seeds:?}\n", seeds.len()));
         }
         for (feature, times) in &self.features {
             text.push_str(&format!("{times:7} {feature}\n"));

@@ -544,6 +544,10 @@ fn cluster_mon(stage: &Stage) -> Result<(), Failed> {
     stage.until("the page shows the agent", || read("/run/mon.html").contains("watcher"))?;
     stage.sh("w1", "crm configure primitive later ocf:heartbeat:Dummy")?;
     stage.until("the program is told", || read("/run/told").contains("later start 0"))?;
+    // Delay logs what it finds, with `ocf_log`.
+    let talks = "crm -w configure primitive talks ocf:heartbeat:Delay params startdelay=0 stopdelay=0 mondelay=0 && \
+        crm -w resource stop talks && crm history agents talks | grep 'Delay(talks)' && crm configure delete talks";
+    stage.sh("w1", talks)?;
     stage.sh("w1", "crm -w resource stop watcher")?;
     let left = stage.processes("w1", "crm_mon");
     stage.sh("w1", "crm -w resource stop later && crm configure delete watcher later")?;

@@ -1,4 +1,4 @@
-//! The simulator executes the reference's graphs in the reference's order.
+//! The simulator executes Pacemaker's graphs in Pacemaker's order.
 
 use std::process::ExitCode;
 

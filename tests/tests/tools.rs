@@ -225,7 +225,7 @@ fn reference_is_here() -> Result<(), String> {
     let version = Command::new(real).arg("--version").output().map_err(|e| e.to_string())?;
     let version = String::from_utf8_lossy(&version.stdout).into_owned();
     let is_2_1_5 = version.starts_with("Pacemaker 2.1.5");
-    if is_2_1_5 { Ok(()) } else { Err(format!("the reference is no 2.1.5: {version}")) }
+    if is_2_1_5 { Ok(()) } else { Err(format!("Pacemaker is no 2.1.5: {version}")) }
 }
 
 /// Everything that a run leaves behind.
@@ -284,7 +284,7 @@ fn run(line: &str, tools: &Path) -> Result<Trace, Error> {
     })
 }
 
-/// The reference prints the whole document, with numbers before the lines, and what libxml says
+/// Pacemaker prints the whole document, with numbers before the lines, and what libxml says
 /// about it before it refuses a change.
 fn is_debugging(line: &str) -> bool {
     let numbered = line.trim_start().split_once(' ');

@@ -230,7 +230,7 @@ impl Builder<'_> {
             Event::End(tag) => {
                 let name = tag.name().into_inner();
                 match self.innermost() {
-                    None => return Err(format!("</{name}> ends what never began")),
+                    None => return Err(format!("</{name}> has no start tag")),
                     Some(open) if open != name => {
                         return Err(format!("</{name}> stands where <{open}> has to end"));
                     }
@@ -254,7 +254,7 @@ impl Builder<'_> {
         let (tag, names) = self.next_tag();
         let read = tag.read(text.as_bytes(), most, names)?;
         if read != (End::Open, text.len()) || tag.name() != name {
-            return Err(format!("'{text}' is no tag"));
+            return Err(format!("'{text}' is not a tag"));
         }
         self.open()
     }

@@ -304,7 +304,7 @@ impl Patch {
     pub fn from_xml(diff: &Element) -> Result<Patch, PatchError> {
         let bad = |m: String| PatchError::Malformed(m);
         if diff.name() != "diff" || diff.attr("format") != Some("2") {
-            return Err(bad("it is no <diff format=\"2\">".into()));
+            return Err(bad("it is not a <diff format=\"2\">".into()));
         }
         let changes = diff.children_named("change").map(change_from_xml).collect::<Result<_, _>>();
         Ok(Patch { changes: changes.map_err(bad)? })
@@ -344,7 +344,7 @@ fn change_from_xml(e: &Element) -> Result<Change, String> {
     let path = Path::parse(text).ok_or_else(|| format!("the path '{text}' cannot be read"))?;
     let position = match e.attr("position") {
         None => usize::MAX,
-        Some(p) => p.parse().map_err(|_| format!("the position '{p}' is no number"))?,
+        Some(p) => p.parse().map_err(|_| format!("the position '{p}' is not a number"))?,
     };
     Ok(match e.attr("operation").unwrap_or("") {
         "create" => {

@@ -161,7 +161,7 @@ impl Tag {
         if self.alike {
             return Ok(1 + length);
         }
-        let length = (0..rest.len()).find(ends).ok_or("a tag does not end")?;
+        let length = (0..rest.len()).find(ends).ok_or("a tag is not closed")?;
         let name = std::str::from_utf8(&rest[..length]).map_err(|error| error.to_string())?;
         check_name(name)?;
         self.name = names.share(name);
@@ -247,7 +247,7 @@ fn split(text: &[u8]) -> Result<(&str, Range<usize>), &'static str> {
     }
     let open = memchr2(b'"', b'\'', text).ok_or("an attribute has no value in quotes")?;
     let length = memchr(text[open], &text[open + 1..]);
-    let end = open + 1 + length.ok_or("the value of an attribute does not end")?;
+    let end = open + 1 + length.ok_or("the value of an attribute has no closing quote")?;
     let name = std::str::from_utf8(&text[..open]).ok();
     let name = name.and_then(|name| trim(name).strip_suffix('=')).map(trim);
     let name = name.filter(|name| !name.is_empty() && !name.bytes().any(ends_name));
@@ -275,7 +275,7 @@ fn check_name(name: &str) -> Result<(), String> {
     if name.as_bytes().first().is_some_and(begins) && name.bytes().all(fits) {
         return Ok(());
     }
-    Err(format!("'{name}' is no name of an element or attribute"))
+    Err(format!("'{name}' is not a name of an element or attribute"))
 }
 
 /// How much two texts have in common from their beginning.

@@ -30,7 +30,7 @@ fn tokens(text: &str) -> Result<Vec<Token>, String> {
         } else if first.is_ascii_digit() {
             let end = rest.find(|c: char| !(c.is_ascii_digit() || c == '.'));
             let digits = &rest[..end.unwrap_or(rest.len())];
-            let number = digits.parse().map_err(|_| format!("'{digits}' is no number"))?;
+            let number = digits.parse().map_err(|_| format!("'{digits}' is not a number"))?;
             (Token::Number(number), digits.len())
         } else if first == '*' {
             (Token::Symbol("*"), 1)
@@ -54,7 +54,7 @@ pub(super) fn expression(text: &str) -> Result<Expression, String> {
     let parsed = parser.binary(0)?;
     match parser.tokens.get(parser.at) {
         None => Ok(parsed),
-        Some(token) => Err(format!("{token:?} is too much in '{text}'")),
+        Some(token) => Err(format!("{token:?} is unexpected in '{text}'")),
     }
 }
 

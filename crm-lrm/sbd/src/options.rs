@@ -68,7 +68,7 @@ pub struct Options {
     /// The cluster's health counts, too; given twice, it does not.
     #[arg(short = 'P', action = ArgAction::Count, hide = true)]
     pub with_cluster: u8,
-    /// Options of the original that change nothing here.
+    /// Options of sbd's own program that change nothing here.
     #[arg(
         short = 'D',
         short_aliases = ['c', 'z', 'R', 'Z', 'v'],

@@ -97,7 +97,7 @@ impl Tool<'_> {
             }
             (_, count) if count > MOST_DISKS => format!("more than {MOST_DISKS} disks are named"),
             (["allocate" | "ping", node] | ["message", node, _], _) if !is_name(&named(node)) => {
-                format!("'{node}' is no name: it may have {LONGEST_NAME} bytes and no blanks")
+                format!("'{node}' is not a name: it may have {LONGEST_NAME} bytes and no blanks")
             }
             (["create"], _) => return self.create(&paths, options, patience),
             // fence_sbd says "list None" and "dump None", and sbd looks at the first word only.
@@ -110,10 +110,13 @@ impl Tool<'_> {
                     return self.message(&paths, &named(node), message, &local, patience);
                 }
                 None => format!(
-                    "'{word}' is no message: there are test, reset, off, crashdump, exit and clear"
+                    "'{word}' is not a message: there are test, reset, off, crashdump, exit and clear"
                 ),
             },
-            _ => format!("'{}' is no command, or lacks or has too many words", words.join(" ")),
+            _ => format!(
+                "'{}' is not a command, or has the wrong number of arguments",
+                words.join(" ")
+            ),
         };
         self.complain(&format!("{problem} (see --help)"));
         false
@@ -245,7 +248,9 @@ impl Tool<'_> {
         let Err(errors) = told else { return true };
         errors.iter().for_each(|error| self.complain(&error.to_string()));
         let word = message.as_str();
-        self.complain(&format!("{node} was not told '{word}': most of the disks have to take it"));
+        self.complain(&format!(
+            "{node} was not told '{word}': the message must be written to a majority of the disks"
+        ));
         false
     }
 
@@ -337,7 +342,7 @@ impl Tool<'_> {
             });
         }
         if found.is_empty() {
-            self.say("\nWithout one in hardware, 'modprobe softdog' makes the kernel play one.");
+            self.say("\nWithout one in hardware, 'modprobe softdog' provides one in software.");
         }
     }
 }

@@ -34,7 +34,7 @@ pub enum WatchdogError {
         source: io::Error,
     },
     /// It is something else.
-    #[error("{} is no watchdog; SBD_WATCHDOG_DEV names it, and 'crm sbd query-watchdog' shows what there is", .0.display())]
+    #[error("{} is not a watchdog; SBD_WATCHDOG_DEV names it, and 'crm sbd query-watchdog' shows what there is", .0.display())]
     Other(PathBuf),
     /// It would not reset the machine in time.
     #[error("the time-out of the watchdog {} cannot be set to {} s: {reason}", path.display(), timeout.as_secs())]
@@ -141,7 +141,7 @@ impl Watchdog {
                     dog.timeout = set;
                     return dog.feed().map(|()| dog).map_err(closed);
                 }
-                Ok(set) => format!("it makes {} s of it", set.as_secs()),
+                Ok(set) => format!("the device uses {} s instead", set.as_secs()),
                 Err(error) => error.to_string(),
             };
             // The reason counts more than what becomes of this.

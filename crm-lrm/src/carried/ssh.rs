@@ -20,7 +20,7 @@ pub(super) fn reboot(call: &Call<'_>, remote: Remote<'_>, pause: Pause<'_>) -> R
     let address = call.get("plug").unwrap_or(call.host);
     // Neither of them may be taken for an option.
     if address.starts_with('-') {
-        return Err(format!("'{address}' is no address"));
+        return Err(format!("'{address}' is not an address"));
     }
     let address = format!("{}@{address}", call.get("user").unwrap_or("root"));
     let host = call.host;

@@ -22,7 +22,7 @@ pub enum MetadataError {
     #[error(transparent)]
     Agent(#[from] crate::agents::AgentError),
     /// The agent ran and failed.
-    #[error("`{name}` does not say what it is: {reason}")]
+    #[error("`{name}` has no usable meta-data: {reason}")]
     Failed {
         /// Who.
         name: AgentName,

@@ -121,7 +121,7 @@ impl ClusterConf {
             let notes = notes.join("\n  ");
             all.push((
                 Severity::Note,
-                format!("{} says more than is needed\n  {notes}", self.path),
+                format!("{} has settings without effect\n  {notes}", self.path),
             ));
         }
         all

@@ -69,7 +69,9 @@ impl Reader {
     /// Goes on in spite of errors since then; see [`Reader::lenient`].
     pub(super) fn forgive(&mut self, before: usize) {
         let forgiven = self.errors.drain(before..);
-        self.remarks.extend(forgiven.map(|error| error.help("until then the default holds")));
+        self.remarks.extend(
+            forgiven.map(|error| error.help("the default is used until this is corrected")),
+        );
     }
 
     /// Corosync's words for yes and no, which are fewer than the CIB's.

@@ -15,7 +15,7 @@ pub fn decode(bytes: &[u8]) -> Result<String, &'static str> {
         },
     };
     if text.contains('\0') {
-        return Err("it has zero bytes, so it is no text (UTF-16 needs a byte order mark)");
+        return Err("it has zero bytes, so it is not text (UTF-16 needs a byte order mark)");
     }
     Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
 }

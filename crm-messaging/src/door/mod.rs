@@ -45,7 +45,7 @@ pub enum DoorError {
     #[error("the connection broke: {0}")]
     Connection(#[from] std::io::Error),
     /// The other side is no cluster member of this kind.
-    #[error("what answers there is no member of a cluster that lets others join")]
+    #[error("the program at that address is not a crm daemon that accepts new nodes")]
     Foreign,
     /// The member knows no such secret.
     #[error(
@@ -60,7 +60,7 @@ pub enum DoorError {
     #[error("the other side has another secret")]
     Unauthentic,
     /// A content is larger than any that makes sense.
-    #[error("the other side wants to send too much")]
+    #[error("the message of the other side is too large")]
     TooLarge,
 }
 

@@ -49,8 +49,7 @@ pub(super) fn load(
     let stored = match fs::read_to_string(&path) {
         Ok(text) => text.trim().parse::<u64>().map_err(|_| {
             failed(std::io::Error::other(
-                "it holds no number; if the disk was damaged, remove the file while the whole \
-                 cluster is stopped",
+                "it holds no number; if the disk was damaged, remove the file and start the daemon again",
             ))
         })?,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => 1,

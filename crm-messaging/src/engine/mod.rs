@@ -53,7 +53,7 @@ pub enum StartError {
     },
     /// Who counts for quorum cannot be read.
     #[error(
-        "cannot read who counts for quorum from {path}: {why}\nif the disk was damaged, remove the \
+        "cannot read the list of voting nodes from {path}: {why}\nif the disk was damaged, remove the \
          file and start this node while a majority of the cluster runs"
     )]
     Electorates {
@@ -63,7 +63,7 @@ pub enum StartError {
         why: String,
     },
     /// A thread, an event descriptor or random bytes were refused.
-    #[error("the system refuses what the ring needs: {0}")]
+    #[error("cannot start the ring: {0}")]
     System(#[from] std::io::Error),
 }
 

@@ -275,7 +275,7 @@ impl Driver {
         self.station.ring.set_congested(pace != Pace::Enough, now);
         if pace == Pace::Stuck {
             self.wires.give_up(format!(
-                "the daemon has not taken within {} seconds what the ring had delivered",
+                "the daemon has not processed the cluster's messages for {} seconds",
                 STUCK.as_secs()
             ));
         }

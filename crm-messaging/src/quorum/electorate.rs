@@ -131,7 +131,7 @@ impl Electorates {
 
 /// A text is none of [`Electorates`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("it does not say who counts for quorum")]
+#[error("it is not a list of voting nodes")]
 pub struct Malformed;
 
 impl fmt::Display for Electorates {

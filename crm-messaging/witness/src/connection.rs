@@ -29,7 +29,7 @@ pub(crate) enum Broken {
     Io(#[from] io::Error),
     #[error(transparent)]
     Nonsense(#[from] WireError),
-    #[error("TLS was to begin, but there is more in clear text")]
+    #[error("unencrypted data came after the request to start TLS")]
     Injected,
 }
 

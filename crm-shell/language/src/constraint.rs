@@ -344,7 +344,7 @@ impl SetBuilder<'_> {
             "require-all" => &mut self.require_all,
             _ => {
                 return Err(format!(
-                    "'{key}' is no attribute of a set; expected sequential= or require-all="
+                    "'{key}' is not an attribute of a set; expected sequential= or require-all="
                 ));
             }
         };

@@ -54,7 +54,7 @@ fn fits_a_document(statement: &Statement, words: &[Word]) -> Result<(), Fault> {
     let Some(word) = words.iter().find(|w| w.text.starts_with(bad)).or(words.last()) else {
         return Ok(());
     };
-    refused(word, format!("'{bad}' is no name of an attribute"))
+    refused(word, format!("'{bad}' is not a name of an attribute"))
 }
 
 fn dispatch<'a>(input: Input<'a>, refs: &References) -> Res<'a, Statement> {

@@ -8,7 +8,7 @@ use crate::{Kind, Statement};
 const DROPPED: &[(&str, &str)] = &[
     ("dc-version", "the cluster writes it"),
     ("cluster-infrastructure", "the cluster writes it"),
-    ("cluster-name", "it stands in cluster.conf"),
+    ("cluster-name", "it is set in cluster.conf"),
     ("last-lrm-refresh", "the cluster writes it"),
     ("have-watchdog", "the cluster writes it"),
     ("stop-all-resources-on-quorum-loss", "use no-quorum-policy"),
@@ -120,9 +120,9 @@ pub fn today(name: &str, value: &str) -> Option<String> {
         Fate::ToOperations(new) => format!("it is 'op_defaults {new}={value}' now"),
         Fate::Drop => match name {
             "cluster-infrastructure" => "the cluster writes it itself".into(),
-            "expected-quorum-votes" => "votes stand in cluster.conf now".into(),
+            "expected-quorum-votes" => "votes are set in cluster.conf now".into(),
             "notification-agent" | "notification-recipient" => "use 'alert'".into(),
-            _ => "nothing reads it any more".into(),
+            _ => "it has no effect any more".into(),
         },
     })
 }

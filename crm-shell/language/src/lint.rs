@@ -140,7 +140,7 @@ fn monitors(configuration: &Configuration, object: &Object<'_>, out: &mut Vec<Fi
         out.push(finding(
             "no-monitor",
             object.id,
-            "nothing looks whether it still runs",
+            "it has no monitor, so a failure is not noticed",
             "add: op monitor interval=10s timeout=20s",
         ));
     }
@@ -194,7 +194,7 @@ fn timeouts(
             out.push(finding(
                 "short-stop",
                 object.id,
-                format!("a stop may take {own}, and the agent advises {advised}; a stop that is cut off fences the node"),
+                format!("a stop may take {own}, and the agent advises {advised}; a stop that times out fences the node"),
                 "'configure default-timeouts' sets what the agents advise",
             ));
         }
@@ -237,8 +237,7 @@ fn fencing(
             "slow-fencing",
             object.id,
             format!(
-                "the device may need {} s to {action} a node, and {from} gives it {given}: it is cut \
-                 off, and the node stays unclean",
+                "the device may need {} s to {action} a node, and {from} gives it {given}: the fencing times out, and the node stays unclean",
                 needed / 1000
             ),
             "raise stonith-timeout, or the pcmk_..._timeout of the device",
@@ -335,7 +334,7 @@ fn promotable(configuration: &Configuration, object: &Object<'_>, out: &mut Vec<
             out.push(finding(
                 "no-promoted-monitor",
                 member.id().unwrap_or_default(),
-                "nothing looks at the promoted instance: a monitor without a role watches only the others",
+                "the promoted instance is not monitored: a monitor without a role watches only the others",
                 "add: op monitor role=Promoted interval=9s",
             ));
         }
@@ -400,7 +399,7 @@ fn grouped(configuration: &Configuration, object: &Object<'_>, out: &mut Vec<Fin
                 "member-constrained",
                 object.id,
                 format!(
-                    "{id} is inside {}; the rest of it is dragged along",
+                    "{id} is inside {}; the constraint affects all of that",
                     parent.id().unwrap_or_default()
                 ),
                 "name the container in the constraint",

@@ -25,7 +25,7 @@ pub const RESOURCE: &[Property] = &[
     m("failure-timeout", Kind::Time, "0", "failures are forgotten after this time; 0: never"),
     m("interval-origin", Kind::Text, "", "the moment from which intervals of operations count"),
     m("is-managed", Kind::Boolean, "true", "the cluster may start and stop it"),
-    m("maintenance", Kind::Boolean, "false", "leave it alone, monitors too"),
+    m("maintenance", Kind::Boolean, "false", "do not start, stop or monitor it"),
     m(
         "migration-threshold",
         Kind::Score,
@@ -38,14 +38,19 @@ pub const RESOURCE: &[Property] = &[
         "stop_start",
         "what happens if it is found running on several nodes",
     ),
-    m("priority", Kind::Integer, "0", "if not everything can run, higher ones do"),
+    m(
+        "priority",
+        Kind::Integer,
+        "0",
+        "if not everything can run, resources with a higher priority are preferred",
+    ),
     m(
         "provides",
         Kind::Text,
         "",
         "unfencing: the device has to switch nodes on before they run anything",
     ),
-    m("remote-addr", Kind::Text, "", "address of the remote node that it makes"),
+    m("remote-addr", Kind::Text, "", "address of the guest node that it provides"),
     m(
         "remote-allow-migrate",
         Kind::Boolean,
@@ -58,13 +63,13 @@ pub const RESOURCE: &[Property] = &[
         "60s",
         "how long connecting to its remote node may take",
     ),
-    m("remote-node", Kind::Text, "", "name of the remote node that it makes"),
-    m("remote-port", Kind::Integer, "3121", "port of the remote node that it makes"),
+    m("remote-node", Kind::Text, "", "name of the guest node that it provides"),
+    m("remote-port", Kind::Integer, "3121", "port of the guest node that it provides"),
     m(
         "requires",
         Kind::OneOf(REQUIRED),
         "fencing",
-        "what must be sure before it starts; quorum if fencing is off, and for fencing devices",
+        "what it requires before it starts; quorum if fencing is off, and for fencing devices",
     ),
     m(
         "resource-stickiness",

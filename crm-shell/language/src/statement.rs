@@ -155,5 +155,5 @@ pub fn unfit(text: &str) -> Option<String> {
             || matches!(c, '\u{fffe}' | '\u{ffff}')
     };
     let c = text.chars().find(bad)?;
-    Some(format!("the character U+{:04X} cannot stand in a configuration", u32::from(c)))
+    Some(format!("the character U+{:04X} is not allowed in a configuration", u32::from(c)))
 }

@@ -24,7 +24,9 @@ fn primitive(session: &mut Session, call: &Call<'_>, at: usize) -> Result<Elemen
     let editor = open(session)?;
     match editor.now.find_resource(name) {
         Some(o) if o.kind == Kind::Primitive => Ok(o.element.clone()),
-        Some(_) => Err(Message::error(format!("{name} is no primitive")).at(call.place(at)).into()),
+        Some(_) => {
+            Err(Message::error(format!("{name} is not a primitive")).at(call.place(at)).into())
+        }
         None => {
             let text = format!("resource {name} does not exist");
             Err(Message::error(text).at(call.place(at)).into())

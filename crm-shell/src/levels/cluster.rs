@@ -71,7 +71,7 @@ pub const COMMANDS: &[Command] = &[
     Command::new(
         "wait",
         "wait [<seconds>]",
-        "wait until nothing is going on",
+        "wait until the cluster is idle",
         (0, Some(1)),
         &[],
         Action::Run(wait),
@@ -79,7 +79,7 @@ pub const COMMANDS: &[Command] = &[
     Command::new(
         "health",
         "health",
-        "what would be in the way of the cluster's work",
+        "check the cluster for problems",
         (0, Some(0)),
         &[],
         Action::Run(crate::levels::health::health),
@@ -356,7 +356,7 @@ fn only_here(session: &mut Session, call: &Call<'_>) -> Outcome {
         let known = [own.unwrap_or_default(), host.unwrap_or_default(), "localhost".into()];
         if !known.contains(word) {
             let name = call.command.name;
-            let text = format!("{name}: only this node can be meant, not '{word}'");
+            let text = format!("{name}: works only on this node, not on '{word}'");
             return Err(Message::error(text)
                 .at(call.place(at))
                 .help(format!("run it on each: ssh NODE crm cluster {name}"))
@@ -391,8 +391,10 @@ fn stop(session: &mut Session, call: &Call<'_>) -> Outcome {
     if has_ended(session, &before.incarnation, STOP_WITHIN) {
         return Ok(());
     }
-    let text = "the cluster has not stopped here yet: resources are still on their way";
-    Err(Message::error(text).help("it goes on with it; 'crm status' shows how far it is").into())
+    let text = "the cluster has not stopped here yet: resources are still being moved away";
+    Err(Message::error(text)
+        .help("the cluster is still working on it; 'crm status' shows the progress")
+        .into())
 }
 
 /// Whether the members that stay when this one goes lose the quorum, and mind.

@@ -168,7 +168,8 @@ pub fn reload(session: &mut Session, _call: &Call<'_>) -> Outcome {
         return Ok(());
     }
     if !other.is_empty() {
-        let text = format!("cluster.conf of {} is another one than here", other.join(", "));
+        let text =
+            format!("cluster.conf of {} differs from the one on this node", other.join(", "));
         return Err(Message::error(text)
             .help("'corosync diff' shows where; copy it to all nodes first")
             .into());

@@ -76,7 +76,7 @@ pub const COMMANDS: &[Command] = &[
     Command::new("verify", "verify", "check everything", (0, Some(0)), &[], Action::Run(verify)),
     Command::new("validate-all", "validate-all <rsc>", "let the agent check the parameters of a resource", (1, Some(1)), &[Argument::Resource], Action::Run(validate_all)).aliases(&["validate_all"]),
     Command::new("diff", "diff", "what was changed and is not committed", (0, Some(0)), &[], Action::Run(diff)),
-    Command::new("commit", "commit [force] [replace] [confirmed <time>] [--reason <text>] [--dry-run]", "put the changes in force", (0, Some(7)), &[Argument::OneOf(&["force", "replace", "confirmed", "--reason", "--dry-run"])], Action::Run(do_commit))
+    Command::new("commit", "commit [force] [replace] [confirmed <time>] [--reason <text>] [--dry-run]", "apply the changes to the cluster", (0, Some(7)), &[Argument::OneOf(&["force", "replace", "confirmed", "--reason", "--dry-run"])], Action::Run(do_commit))
         .help("force: in spite of errors that the checks found. replace: what others committed meanwhile goes; without it both are kept.\nconfirmed 5m: the cluster takes it back after five minutes, unless 'confirm' comes before: for changes that may cut you off.\n--reason (or -m): why, for the history. --dry-run: show what would come of it, and commit nothing."),
     Command::new("confirm", "confirm [--reason <text>]", "keep what was committed with 'commit confirmed'", (0, Some(2)), &[Argument::OneOf(&["--reason"])], Action::Run(revisions::confirm)),
     Command::new("undo", "undo [<revision>] [--reason <text>] [--dry-run]", "take the last commit back, or another one", (0, Some(4)), &[Argument::OneOf(&["--reason", "--dry-run"])], Action::Run(revisions::undo))

@@ -19,9 +19,11 @@ const LONGEST: usize = 8 << 10;
 /// Answers until the process is ended.
 pub(super) fn listen(session: &mut Session, place: &str) -> Outcome {
     let whole = if place.contains(':') { place.to_string() } else { format!("127.0.0.1:{place}") };
-    let address: SocketAddr = whole
-        .parse()
-        .map_err(|_| format!("'{place}' is no place to listen: 9664, 0.0.0.0:9664 or [::]:9664"))?;
+    let address: SocketAddr = whole.parse().map_err(|_| {
+        format!(
+            "'{place}' is not an address to listen on; expected 9664, 0.0.0.0:9664 or [::]:9664"
+        )
+    })?;
     let listener =
         TcpListener::bind(address).map_err(|e| format!("cannot listen on {address}: {e}"))?;
     let address = listener.local_addr().unwrap_or(address);
@@ -46,7 +48,7 @@ fn serve(session: &mut Session, reader: &mut TcpStream) -> std::io::Result<()> {
     };
     let (status, text) = match wanted(&request) {
         Some("/metrics" | "/") => page(session),
-        Some(_) => ("404 Not Found", "the numbers are at /metrics\n".into()),
+        Some(_) => ("404 Not Found", "the metrics are at /metrics\n".into()),
         None => ("400 Bad Request", "GET /metrics is understood\n".into()),
     };
     write!(

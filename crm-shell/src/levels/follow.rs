@@ -28,7 +28,7 @@ pub fn follow(session: &mut Session, call: &Call<'_>) -> Outcome {
             .rsplit_once(':')
             .and_then(|(of, number)| Some((of, number.parse::<u64>().ok()?)))
             .ok_or_else(|| {
-                let help = "it stands in the field 'resume' of each event with --json";
+                let help = "it is in the field 'resume' of each event with --json";
                 wrong(format!("'{token}' names no event"), help)
             })?;
         if of != node {

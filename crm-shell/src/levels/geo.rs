@@ -44,7 +44,9 @@ fn wanted(call: &Call<'_>) -> Result<Wanted, Failure> {
     let mut out = Wanted::default();
     let address = |text: &str, at: usize| {
         text.parse::<IpAddr>().map_err(|_| {
-            Failure::from(Message::error(format!("'{text}' is no IP address")).at(call.place(at)))
+            Failure::from(
+                Message::error(format!("'{text}' is not an IP address")).at(call.place(at)),
+            )
         })
     };
     let mut words = call.arguments.iter().enumerate();

@@ -14,7 +14,7 @@ pub fn health(session: &mut Session, _call: &Call<'_>) -> Outcome {
     if session.printer.json {
         session.printer.print_json(&json!({ "healthy": healthy, "findings": findings }))?;
     } else if healthy {
-        session.printer.print("nothing is in the way");
+        session.printer.print("no problems found");
     }
     findings.into_iter().for_each(|finding| session.warn(finding));
     if healthy { Ok(()) } else { Err(Failure::Said) }

@@ -37,7 +37,8 @@ fn wanted(call: &Call<'_>) -> Result<Wanted, Failure> {
             Some(("address", value)) => {
                 out.address = Some(value.parse().map_err(|_| {
                     Failure::from(
-                        Message::error(format!("'{value}' is no IP address")).at(call.place(at)),
+                        Message::error(format!("'{value}' is not an IP address"))
+                            .at(call.place(at)),
                     )
                 })?);
             }

@@ -176,7 +176,7 @@ pub fn remove(session: &mut Session, call: &Call<'_>) -> Outcome {
     }
     let state = session.access.state(None)?;
     if state.local_node == *name {
-        return Err(Message::error(format!("{name} is this node, and cannot say how it ended"))
+        return Err(Message::error(format!("{name} is this node, which cannot remove itself"))
             .at(call.place(0))
             .help(format!("run 'crm cluster remove {name}' on another member"))
             .into());
@@ -201,7 +201,9 @@ fn wait_until_gone(session: &mut Session, name: &str) -> Outcome {
             let text =
                 format!("{name} has no vote any more, but has not handed over its services yet");
             return Err(Message::error(text)
-                .help(format!("it goes on with it; run 'crm node delete {name}' after that"))
+                .help(format!(
+                    "the cluster is still working on it; run 'crm node delete {name}' after that"
+                ))
                 .into());
         }
         std::thread::sleep(Duration::from_millis(50));

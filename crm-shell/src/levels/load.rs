@@ -304,7 +304,7 @@ fn from_xml(session: &mut Session, text: &str, file: &str) -> Result<Vec<Loaded>
     if modern && needs_upgrade(&wrapped) {
         let schema = wrapped.attr("validate-with").unwrap_or_default().to_string();
         wrapped = upgrade(&wrapped).map_err(|e| Failure::from(format!("{file}: {e}")))?;
-        session.note(format!("{file} has the schema {schema}; it is brought to today's"));
+        session.note(format!("{file} has the schema {schema}; it is upgraded to the current one"));
     }
     let configuration = Configuration::new(&wrapped);
     let source = Rc::new(Source { name: Some(file.to_string()), text: String::new() });

@@ -121,7 +121,7 @@ fn read_cib(path: &Path) -> Result<Element, Failure> {
         |e: cib::ParseError| format!("{}:{}:{}: {}", path.display(), e.line, e.column, e.message);
     let mut document = cib::parse(&text).map_err(|e| Failure::from(wrong(e)))?;
     if document.name() != "cib" || document.child("configuration").is_none() {
-        return Err(format!("{}: it is no CIB", path.display()).into());
+        return Err(format!("{}: it is not a CIB", path.display()).into());
     }
     document.retain(|part| part.name() != "status");
     Ok(document)
@@ -225,8 +225,10 @@ fn bring(session: &mut Session, mut document: Element, from: &Path) -> Outcome {
     if needs_upgrade(&document) {
         let schema = document.attr("validate-with").unwrap_or_default().to_string();
         document = upgrade(&document).map_err(|e| format!("{}: {e}", from.display()))?;
-        session
-            .note(format!("{} has the schema {schema}; it is brought to today's", from.display()));
+        session.note(format!(
+            "{} has the schema {schema}; it is upgraded to the current one",
+            from.display()
+        ));
     }
     let maintenance = PairName {
         tag: "cluster_property_set",

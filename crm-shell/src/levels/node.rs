@@ -113,7 +113,7 @@ pub const COMMANDS: &[Command] = &[
     Command::new(
         "utilization",
         "utilization <node> {set <name> <value> | delete <name> | show <name>}",
-        "what a node has to offer",
+        "the capacity of a node",
         (3, Some(4)),
         VALUE,
         Action::Run(utilization),
@@ -337,7 +337,7 @@ fn fence(session: &mut Session, call: &Call<'_>) -> Outcome {
     if !session.ask(&format!("Fence {node}, without a clean stop of what runs there")) {
         if !session.attended && session.options.answer.is_none() {
             return Err(Message::error("fence: not done without a confirmation")
-                .help("say so with -F or -y")
+                .help("confirm with -F or -y")
                 .into());
         }
         return Ok(());

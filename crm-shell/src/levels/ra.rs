@@ -179,7 +179,7 @@ fn info(session: &mut Session, call: &Call<'_>) -> Outcome {
         if let Ok(answer) = answer {
             let why = session.agents.why_silent(&agent).map(|why| format!(": {why}"));
             let why = why.unwrap_or_default();
-            let text = format!("{name}: {} says nothing of itself{why}", place(&answer));
+            let text = format!("{name}: {} has no meta-data{why}", place(&answer));
             return Err(Message::error(text).at(call.place(0)).into());
         }
         let all = session.agents.list(&class, None);

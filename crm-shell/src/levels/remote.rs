@@ -114,7 +114,7 @@ pub fn address(session: &mut Session, call: &Call<'_>) -> Outcome {
     };
     if node.addresses.len() != addresses.len() {
         let text = format!(
-            "{name} has {} links, and {} addresses were said",
+            "{name} has {} links, and {} addresses were given",
             node.addresses.len(),
             addresses.len()
         );

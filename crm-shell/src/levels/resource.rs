@@ -38,8 +38,8 @@ pub const COMMANDS: &[Command] = &[
     Command::new("promote", "promote <rsc>", "let a promotable clone have promoted instances", (1, Some(1)), RSC, Action::Run(promote)),
     Command::new("demote", "demote <rsc>", "demote all instances of a promotable clone", (1, Some(1)), RSC, Action::Run(demote)),
     Command::new("manage", "manage <rsc>", "let the cluster manage a resource again", (1, Some(1)), RSC, Action::Run(manage)),
-    Command::new("unmanage", "unmanage <rsc>", "leave a resource as it is", (1, Some(1)), RSC, Action::Run(unmanage)),
-    Command::new("maintenance", "maintenance <rsc> [on|off]", "leave a resource alone, monitors too", (1, Some(2)), &[Argument::Resource, Argument::OneOf(&["on", "off"])], Action::Run(maintenance)),
+    Command::new("unmanage", "unmanage <rsc>", "keep monitoring a resource, but do not start or stop it", (1, Some(1)), RSC, Action::Run(unmanage)),
+    Command::new("maintenance", "maintenance <rsc> [on|off]", "do not start, stop or monitor a resource", (1, Some(2)), &[Argument::Resource, Argument::OneOf(&["on", "off"])], Action::Run(maintenance)),
     Command::new("move", "move <rsc> [<node>] [<lifetime>] [force] [--wait]", "move a resource to another node", (1, Some(5)), RSC_NODE, Action::Run(do_move))
         .old(&["migrate"])
         .help("Leaves a constraint (cli-prefer-... or cli-ban-...) until 'clear'. With a lifetime, such as 10m, 2h or PT10M, the cluster removes it when its time is over. --wait waits until the resource runs there and takes the constraint away, unless it would move again without it."),
@@ -47,7 +47,7 @@ pub const COMMANDS: &[Command] = &[
         .help("Until 'clear', or for a lifetime as in 'move'."),
     Command::new("clear", "clear <rsc> [<node>]", "remove what move and ban left behind", (1, Some(2)), RSC_NODE, Action::Run(clear)).aliases(&["unban"]).old(&["unmove", "unmigrate"]),
     Command::new("cleanup", "cleanup [<rsc>] [<node>] [force]", "forget failures", (0, Some(3)), RSC_NODE, Action::Run(cleanup)),
-    Command::new("refresh", "refresh [<rsc>] [<node>] [force]", "forget failures and look again what runs", (0, Some(3)), RSC_NODE, Action::Run(refresh)).old(&["reprobe"]),
+    Command::new("refresh", "refresh [<rsc>] [<node>] [force]", "forget failures and probe the resource again", (0, Some(3)), RSC_NODE, Action::Run(refresh)).old(&["reprobe"]),
     Command::new("failcount", "failcount <rsc> {set <node> <value> | delete <node> | show <node>}", "the number of failures on a node", (3, Some(6)), &[Argument::Resource, Argument::OneOf(SHOW_SET), Argument::Node], Action::Run(failcount)),
     Command::new("meta", "meta <rsc> {set <name> <value> | delete <name> | show <name>}", "meta attributes", (3, Some(4)), META, Action::Run(meta)),
     Command::new("param", "param <rsc> {set <name> <value> | delete <name> | show <name>}", "parameters", (3, Some(4)), PARAMETER, Action::Run(param)),
@@ -294,7 +294,7 @@ fn expiry(text: &str) -> Result<String, Failure> {
     }
     let span: jiff::Span = text
         .parse()
-        .map_err(|e| Failure::from(format!("'{text}' is no duration such as PT10M: {e}")))?;
+        .map_err(|e| Failure::from(format!("'{text}' is not a duration such as PT10M: {e}")))?;
     end_after(span).map_err(|e| Failure::from(format!("'{text}': {e}")))
 }
 

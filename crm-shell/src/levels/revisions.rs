@@ -59,7 +59,7 @@ pub fn trial(text: Option<&str>) -> Result<Duration, Failure> {
 
 fn named(call: &Call<'_>, word: &str) -> Result<Version, Failure> {
     version(word).ok_or_else(|| {
-        let text = format!("{}: '{word}' is no revision", call.command.name);
+        let text = format!("{}: '{word}' is not a revision", call.command.name);
         let at = call.texts().iter().position(|w| w == word).unwrap_or(0);
         Message::error(text)
             .at(call.place(at))

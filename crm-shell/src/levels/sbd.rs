@@ -21,7 +21,8 @@ use crate::session::Session;
 
 /// How long a disk may take to answer.
 const PATIENCE: Duration = Duration::from_secs(3);
-const NEXT: &str = "it counts on a node when its cluster is restarted there: 'crm cluster restart'";
+const NEXT: &str =
+    "it takes effect on each node when the cluster is restarted there: 'crm cluster restart'";
 /// Settings, with the variable of the file or the option with which disks are made.
 const VARIABLES: [(&str, &str); 2] =
     [("watchdog-timeout", "SBD_WATCHDOG_TIMEOUT"), ("watchdog-device", "SBD_WATCHDOG_DEV")];
@@ -153,7 +154,7 @@ fn status(session: &mut Session, _call: &Call<'_>) -> Outcome {
         lines.push(format!("watchdog {} ({name}): {word}", dog.device.display()));
     }
     if found.is_empty() {
-        lines.push("no watchdog: 'modprobe softdog' makes the kernel play one".into());
+        lines.push("no watchdog: 'modprobe softdog' provides one in software".into());
     }
     for (path, disk) in &disks {
         let path = path.display();

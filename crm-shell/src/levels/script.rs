@@ -18,7 +18,7 @@ pub const COMMANDS: &[Command] = &[
     Command::new(
         "list",
         "list [all|names] [<category>]",
-        "the wizards there are",
+        "list the wizards",
         (0, Some(2)),
         &[Argument::OneOf(&["all", "names"])],
         Action::Run(list),

@@ -96,7 +96,7 @@ fn change(session: &mut Session, action: &str, name: String, all: &[Element]) ->
     };
     if danger.is_some_and(|question| !session.ask(&question)) {
         return Err(Message::error(format!("site: {action}: not done without a confirmation"))
-            .help("say so with -F or -y")
+            .help("confirm with -F or -y")
             .into());
     }
     let set = |attribute: &str, value: &str| TicketUpdate {

@@ -66,7 +66,7 @@ pub fn troubles(
             } else {
                 "fencing is switched off, so it stays so until it is back"
             };
-            let help = format!("'crm why {name}' has the whole story");
+            let help = format!("'crm why {name}' has the details");
             add(format!("{name} is UNCLEAN: {why}; {held}"), Some(help));
         } else if !known
             && !cluster[ix].unclean
@@ -104,10 +104,10 @@ pub fn troubles(
         if cluster[rsc].is_primitive() && cluster[rsc].blocked {
             let text =
                 format!("{id} is blocked: after a failure the cluster does nothing more with it");
-            add(text, Some(format!("mend it, then 'crm resource cleanup {id}'")));
+            add(text, Some(format!("repair it, then 'crm resource cleanup {id}'")));
         } else if wanted(cluster, decided, rsc) {
             let text = format!("{id} does not run: {}", why_stopped(decided, rsc));
-            add(text, Some(format!("'crm why {id}' has the whole story")));
+            add(text, Some(format!("'crm why {id}' has the details")));
         } else if let Some(node) = coming(cluster, decided, rsc) {
             let text = format!("{id} is not up yet: it is to start on {node}");
             add(text, Some("'crm status --watch' shows when it is up".into()));
@@ -116,14 +116,14 @@ pub fn troubles(
     for &top in &cluster.top {
         if runs_nowhere(cluster, decided, top) {
             let id = printable_id(&cluster[top]);
-            let help = format!("'crm why {id}' has the whole story");
+            let help = format!("'crm why {id}' has the details");
             add(format!("{id} runs nowhere"), Some(help));
         }
     }
     for part in failure_items(cluster, &View::default(), false) {
         let text = line(&part);
         let id = text.split(' ').next().unwrap_or_default().to_string();
-        let help = format!("mend the cause, then 'crm resource cleanup {id}'");
+        let help = format!("fix the cause, then 'crm resource cleanup {id}'");
         add(text, Some(help));
     }
     if cluster.options.maintenance {
@@ -150,8 +150,8 @@ fn absence(cluster: &Cluster, ix: NodeIx) -> Option<(String, String)> {
         return None;
     }
     if node.is_remote() {
-        let help = format!("'crm why {name}' has the whole story");
-        return Some((format!("{name} is away: nothing is connected to it"), help));
+        let help = format!("'crm why {name}' has the details");
+        return Some((format!("{name} is away: its remote connection is not running"), help));
     }
     let help = format!(
         "'crm cluster start' on {name}; 'crm cluster remove {name}' if it is gone for good"

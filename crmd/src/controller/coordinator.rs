@@ -493,7 +493,7 @@ impl Controller {
             if first.is_some_and(|f| now.saturating_sub(f) < FLAP_TIME) {
                 duty.worked.clear();
                 self.hold_until = Some(now + FLAP_PAUSE);
-                let text = "one plan follows the other without an end in sight: pausing";
+                let text = "transitions keep following each other without the cluster coming to rest: pausing";
                 self.out.push(Effect::Warn(text.into()));
             }
         }

@@ -249,7 +249,7 @@ impl Controller {
                 let text = format!("{name} is in the cluster: it is not off");
                 return self.send(Body::Answer(refuse(text)));
             }
-            let message = "a human says that it is off".to_string();
+            let message = "an operator has confirmed that it is off".to_string();
             self.send(Body::Fenced(self.record(&name, "off", HUMAN, "", true, message, 0)));
             return self.send(Body::Answer(Answer { success: true, ..refuse(String::new()) }));
         }

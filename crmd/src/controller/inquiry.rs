@@ -100,7 +100,7 @@ impl Controller {
         }
         let open = self.waiting.values().filter(|w| matches!(w, Waiting::Inquiry(_))).count();
         if open >= MAX_OPEN {
-            let text = "too many such questions are under way: try again".into();
+            let text = "too many such requests are in progress: try again".into();
             return self.refuse(id, Refusal::NotNow, text);
         }
         if nodes.is_empty() {

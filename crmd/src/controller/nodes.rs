@@ -19,7 +19,7 @@ use crm_messaging::proto::peer::{Answer, ListedNode, NodeList, ask};
 use super::replica::version_at;
 use super::{Controller, Effect, Listing, Refusal, Reply, RequestId};
 
-const OLDER: &str = "a member has an older release, or this node is not in step with the others yet: \
+const OLDER: &str = "a member has an older release, or this node has not synchronized with the others yet: \
                      the node list cannot change while the cluster runs";
 
 /// The node list as this member knows it.
@@ -301,7 +301,12 @@ impl Controller {
         if let Some(view) = &mut self.view {
             view.expected_votes = votes;
         }
-        self.event("membership", "", "", format!("the node list {list} counts ({votes} votes)"));
+        self.event(
+            "membership",
+            "",
+            "",
+            format!("the node list {list} is in effect ({votes} votes)"),
+        );
         self.answer_nodes();
         for id in std::mem::take(&mut self.roster.clients) {
             self.answer_when_settled(id);

@@ -128,7 +128,9 @@ impl Controller {
         }
         for node in &out {
             let name = self.name_of(*node);
-            let text = format!("{name} does not come into step: the others go on without it");
+            let text = format!(
+                "{name} does not synchronize with the cluster: the others go on without it"
+            );
             self.tell("membership", &name, "", text, true);
         }
         hellos.retain(|node, _| !out.contains(node));

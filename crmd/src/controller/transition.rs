@@ -331,7 +331,7 @@ impl Controller {
     /// An order was not taken: the plan behind it is out of date.
     pub(super) fn order_refused(&mut self, key: &str) {
         self.finish_at(key, Ending::Failed);
-        self.replan("a node takes no orders");
+        self.replan("the daemon of a node is restarting");
         // Nothing has been done that could take time: the next plan would follow at once.
         self.watch_for_loops();
     }

@@ -139,7 +139,7 @@ impl Controller {
     pub(super) fn end_by_watchdog(&mut self, job: u64) {
         self.watchdogs.is_condemned = true;
         let node = self.name_of(self.settings.local);
-        let message = format!("{node} has to be fenced, and ends by its own watchdog");
+        let message = format!("{node} has to be fenced, and is reset by its own watchdog");
         self.tell("fencing", &node, WATCHDOG, message.clone(), true);
         // Only who has said this is believed to have heard it.
         let device = WATCHDOG.to_string();

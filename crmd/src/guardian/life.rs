@@ -164,7 +164,7 @@ impl Life {
                     2 * dog.timeout().as_secs()
                 ));
                 if self.trials.result(dog.identity()) == Tried::Never {
-                    say("crmd: nobody has tried yet whether it does: see 'crm sbd test-watchdog'");
+                    say("crmd: the watchdog has not been tested yet: see 'crm sbd test-watchdog'");
                 }
                 crm_sbd::feed_in_time();
                 let disks = self.settings.devices.len();
@@ -194,10 +194,10 @@ impl Life {
     /// watchdog does it, for nobody feeds it any more.
     fn end(&mut self, fate: Fate, reason: &str) -> bool {
         if let Some((dog, _)) = self.armed.take() {
-            say(&format!("crmd: this machine ends ({fate:?}): {reason}"));
+            say(&format!("crmd: this machine fences itself ({fate:?}): {reason}"));
             self.refused = Some("it has been told to end this machine".into());
             if let Err(error) = dog.end(fate) {
-                say(&format!("crmd: the watchdog has to end it: {error}"));
+                say(&format!("crmd: that has failed, so the watchdog will reset it: {error}"));
             }
         }
         false

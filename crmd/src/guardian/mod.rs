@@ -61,7 +61,7 @@ pub(crate) fn run(run_directory: &Path, node: &str) -> ExitCode {
     match guard(run_directory, node) {
         Ok(status) => ExitCode::from(status),
         Err(error) => {
-            crate::logging::say(&format!("crmd: the daemon cannot be watched over: {error}"));
+            crate::logging::say(&format!("crmd: the daemon cannot be supervised: {error}"));
             ExitCode::FAILURE
         }
     }
@@ -169,7 +169,7 @@ fn guard(run_directory: &Path, node: &str) -> std::io::Result<u8> {
                     life.leave(back_within);
                 } else if let Some(timeout) = life.timeout() {
                     crate::logging::say(&format!(
-                        "crmd: nobody watches over this node any more: its watchdog resets it in {} s",
+                        "crmd: the cluster has stopped uncleanly on this node: its watchdog resets it in {} s",
                         timeout.as_secs()
                     ));
                 }

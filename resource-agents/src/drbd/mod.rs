@@ -235,7 +235,7 @@ impl<'a> Device<'a> {
             |text: &str| text.chars().all(|c| c.is_ascii_alphanumeric() || "-%+./:=@_".contains(c));
         for name in ["drbd_resource", "drbdconf"] {
             if !self.context.text(name).is_none_or(plain) {
-                return wrong(format!("\"{name}\" has characters that DRBD does not take"));
+                return wrong(format!("\"{name}\" has characters that DRBD does not allow"));
             }
         }
         let file = self.context.text("drbdconf").unwrap_or_default();

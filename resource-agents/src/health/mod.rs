@@ -80,7 +80,7 @@ fn act(
     let (yellow, red) = (context.integer("yellow_limit"), context.integer("red_limit"));
     if (bad == Bad::Below && red > yellow) || (bad == Bad::Above && red < yellow) {
         let reason = format!("it would be red ({red}) before it is yellow ({yellow})");
-        // Odd, and the original takes it.
+        // This is odd, but Pacemaker's agent accepts it.
         let _ = writeln!(std::io::stderr(), "WARNING: {reason}");
     }
     let file = StateFile::new(context, agent);

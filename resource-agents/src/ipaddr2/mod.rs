@@ -233,7 +233,7 @@ fn enter(name: &str) -> Result<(), Failure> {
     let wrong =
         |why: String| Failure::new(Code::Args, format!("the network namespace \"{name}\": {why}"));
     if name.contains('/') {
-        return Err(wrong("this is no name".to_owned()));
+        return Err(wrong("this is not a valid name".to_owned()));
     }
     let file = std::fs::File::open(Path::new("/run/netns").join(name))
         .map_err(|error| wrong(error.to_string()))?;

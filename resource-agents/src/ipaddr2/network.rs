@@ -66,9 +66,11 @@ impl Wanted {
         if let Some(nic) = nic
             && (nic.is_empty() || nic.len() > NAME_MAX || nic.contains(['/', ' ']))
         {
-            return Err(wrong(format!("\"nic\" is \"{nic}\", which no interface can be called")));
+            return Err(wrong(format!(
+                "\"nic\" is \"{nic}\", which is not a valid interface name"
+            )));
         }
-        // The name of an earlier release of the original.
+        // The name of an earlier release of heartbeat's IPaddr2.
         let mask = context.text("cidr_netmask").or(context.variable("OCF_RESKEY_netmask"));
         let prefix = match mask {
             Some(text) => Some(prefix(text, ip).ok_or_else(|| {
@@ -85,7 +87,7 @@ impl Wanted {
             Some("+") => Broadcast::OfNetwork,
             Some("-") => Broadcast::None,
             Some(text) => Broadcast::This(text.parse().map_err(|_| {
-                wrong(format!("\"broadcast\" is \"{text}\", which is no IPv4 address"))
+                wrong(format!("\"broadcast\" is \"{text}\", which is not an IPv4 address"))
             })?),
         };
         let preferred = match context.text("preferred_lft") {
@@ -183,7 +185,7 @@ impl Wanted {
     }
 }
 
-/// How neighbours are told of an IPv4 address: as the programs would that the original calls.
+/// How neighbours are told of an IPv4 address: as the programs would that heartbeat's IPaddr2 calls.
 fn packets(context: &Context) -> Result<Packets, Failure> {
     let wrong = |reason: String| Failure::new(Code::NotConfigured, reason);
     let mut packets = match context.text("arp_sender") {
@@ -200,7 +202,7 @@ fn packets(context: &Context) -> Result<Packets, Failure> {
             "-A" => Packets::Replies,
             "-U" => Packets::Requests,
             _ => {
-                let why = "no program announces here, so it has no such option";
+                let why = "this agent sends ARP itself and does not have that option";
                 return Err(wrong(format!("\"send_arp_opts\" has \"{word}\": {why}")));
             }
         };

@@ -93,7 +93,7 @@ impl<'a> Replication<'a> {
         let text = self.value(&format!("SELECT @@global.{name}"))?;
         match Position::read(&text) {
             Some(position) => Ok((text, position)),
-            None => Err(Self::failure(&format!("\"{text}\" is no position: is gtid_mode on?"))),
+            None => Err(Self::failure(&format!("\"{text}\" is not a position: is gtid_mode on?"))),
         }
     }
 

@@ -53,7 +53,7 @@ impl Test {
                 "client_opts" => found.client_options = Some(value.to_owned()),
                 "end" => break,
                 key if key.is_empty() || key.starts_with('#') => {}
-                key => return Err(format!("line {number}: \"{key}\" is no keyword of a test")),
+                key => return Err(format!("line {number}: \"{key}\" is not a keyword of a test")),
             }
         }
         let which = name.map_or(String::new(), |name| format!(" \"{name}\""));
@@ -95,7 +95,7 @@ impl Test {
 
     fn fetch(&self, text: &str, limit: Duration) -> Result<Vec<u8>, Failure> {
         let url = Url::parse(text).ok_or_else(|| {
-            Failure::new(Code::NotConfigured, format!("\"{text}\" is no URL of a web server"))
+            Failure::new(Code::NotConfigured, format!("\"{text}\" is not a URL of a web server"))
         })?;
         if url.tls || self.client.is_some() || self.client_options.is_some() {
             return self.fetch_by_program(text);

@@ -82,7 +82,7 @@ pub fn get(url: &Url, user: Option<(&str, &str)>, limit: Duration) -> io::Result
             None => return Ok(page),
         }
     }
-    Err(io::Error::other("it is redirected in a circle"))
+    Err(io::Error::other("the redirects form a loop"))
 }
 
 /// Whether a server answers at all, whatever it says.

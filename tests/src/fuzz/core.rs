@@ -17,7 +17,11 @@ pub fn loader(bytes: &[u8]) {
     let Ok(document) = cib::parse(text) else { return };
     let written = document.to_string();
     let again = cib::parse(&written);
-    assert_eq!(again.as_ref(), Ok(&document), "what was written is not what was read: {written}");
+    assert_eq!(
+        again.as_ref(),
+        Ok(&document),
+        "what was written has changed since it was read: {written}"
+    );
     let _ = cib::schema::validate(&document);
     let _ = Schema::CURRENT.check(&document);
     if let Ok(today) = cib::upgrade(&document) {

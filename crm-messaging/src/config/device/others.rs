@@ -121,7 +121,7 @@ impl Reader {
             match word.parse() {
                 Ok(address) => addresses.push(address),
                 // Whether a name can be resolved may depend on what is asked.
-                Err(_) => self.error(setting, format!("`{word}` is no IP address")),
+                Err(_) => self.error(setting, format!("`{word}` is not an IP address")),
             }
         }
         addresses

@@ -89,7 +89,7 @@ fn show(device: &Path) -> Result<String, String> {
     let wrong = |error: std::io::Error| format!("{}: {error}", device.display());
     let disk = Disk::open(device).map_err(wrong)?;
     let name = owner(&disk.read(0).map_err(wrong)?);
-    let name = name.ok_or_else(|| format!("{} is no quorum disk", device.display()))?;
+    let name = name.ok_or_else(|| format!("{} is not a quorum disk", device.display()))?;
     let mut text = format!("quorum disk of the cluster {name}\n");
     for place in 1..=PLACES {
         let Block { beat, lease, stand, members } =

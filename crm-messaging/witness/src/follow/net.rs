@@ -146,8 +146,8 @@ impl Follower {
         let config = config.map_err(|error| format!("it wants TLS, but {error}"))?;
         match timeout(net.connect_timeout, connection.connect(config)).await {
             Ok(Ok(connection)) => Ok(connection),
-            Ok(Err(error)) => Err(format!("TLS does not come about: {error}")),
-            Err(_) => Err("TLS does not come about: it does not answer".to_owned()),
+            Ok(Err(error)) => Err(format!("the TLS handshake failed: {error}")),
+            Err(_) => Err("the TLS handshake failed: it does not answer".to_owned()),
         }
     }
 }

@@ -117,7 +117,7 @@ impl Follower {
         let (mut v4, mut v6) = match (open(true), open(false)) {
             (Ok(v4), Ok(v6)) => (v4, v6),
             (Err(error), _) | (_, Err(error)) => {
-                return self.say(&format!("nobody can be asked: {error}"), true);
+                return self.say(&format!("the ping nodes cannot be pinged: {error}"), true);
             }
         };
         let mut heard: BTreeMap<IpAddr, Instant> = BTreeMap::new();

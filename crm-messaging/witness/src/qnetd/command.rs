@@ -221,14 +221,14 @@ fn listener(addresses: &[IpAddr], port: u16) -> Result<TcpListener, String> {
             Err(error) => why = format!("cannot listen on {at}: {error}"),
         }
     }
-    Err(why + "; does another one run here?")
+    Err(why + "; is another qnetd running here?")
 }
 
 /// Answers whoever connects to the socket with the status.
 fn answer(socket: &Path) -> Result<mpsc::Receiver<oneshot::Sender<Vec<ClusterStatus>>>, String> {
     let failed = |error: std::io::Error| format!("{}: {error}", socket.display());
     if UnixStream::connect(socket).is_ok() {
-        return Err(format!("another one answers on {}", socket.display()));
+        return Err(format!("another qnetd is running on {}", socket.display()));
     }
     if let Some(directory) = socket.parent() {
         std::fs::create_dir_all(directory).map_err(failed)?;

@@ -165,7 +165,7 @@ async fn attend(
                     let (secured, certificate) = match accepted {
                         Ok(Ok(accepted)) => accepted,
                         Ok(Err(error)) => {
-                            tracing::info!("client {}: TLS does not come about: {error}", id.0);
+                            tracing::info!("client {}: the TLS handshake failed: {error}", id.0);
                             drop(events.send(Event::Gone(id)).await);
                             return;
                         }

@@ -29,7 +29,7 @@ pub enum AuthorityError {
     },
     /// The directory has certificates of somebody else.
     #[error(
-        "{0} has no ca.key: who has made its certificates has to sign others. To begin anew, remove \
+        "{0} has no ca.key: new certificates must be signed where the existing ones were made. To begin anew, remove \
          the directory and give every cluster a new certificate"
     )]
     NoKey(PathBuf),

@@ -68,8 +68,7 @@ fn unknown_names(id: &str, set: &Element, known: &[&[Property]], what: &str) -> 
         .map(|n| {
             let near = nearest(n, known.iter().flat_map(|k| k.iter().map(|p| p.name)));
             let near = near.map(|c| format!("; did you mean '{c}'?")).unwrap_or_default();
-            Finding::warning(format!("{id}: '{n}' is no {what} that anything reads{near}"))
-                .about_attribute(n)
+            Finding::warning(format!("{id}: '{n}' is not a known {what}{near}")).about_attribute(n)
         })
         .collect()
 }
@@ -222,7 +221,7 @@ fn values(id: &str, resolved: &Element, agent: &str, metadata: &Metadata, out: &
         let (Some(name), Some(value)) = (pair.attr("name"), pair.attr("value")) else { continue };
         let address = name == "ip" && matches!(agent, "IPaddr" | "IPaddr2" | "IPsrcaddr");
         if address && value.parse::<IpAddr>().is_err() {
-            let text = format!("{id}: {name}: '{value}' is no IP address");
+            let text = format!("{id}: {name}: '{value}' is not an IP address");
             out.push(
                 Finding::error(text)
                     .about_attribute(name)
@@ -260,7 +259,7 @@ fn operations(id: &str, resolved: &Element, metadata: &Metadata, out: &mut Vec<F
                 && value != "INFINITY"
             {
                 out.push(
-                    Finding::warning(format!("{id}: {key} '{value}' of {name} is no duration"))
+                    Finding::warning(format!("{id}: {key} '{value}' of {name} is not a duration"))
                         .about_operation(at, key),
                 );
             }
@@ -409,7 +408,7 @@ fn fencing(configuration: &Configuration, object: &Object<'_>) -> Vec<Finding> {
                         .about(device),
                 ),
                 Some(o) if o.element.attr("class").is_some_and(|c| c != "stonith") => out.push(
-                    Finding::warning(format!("fencing_topology: {device} is no fencing device"))
+                    Finding::warning(format!("fencing_topology: {device} is not a fencing device"))
                         .about(device),
                 ),
                 Some(_) => {}

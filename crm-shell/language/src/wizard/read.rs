@@ -94,7 +94,7 @@ fn parameter(text: &str) -> Result<Parameter, String> {
         several if several.contains('|') => {
             Kind::OneOf(several.split('|').map(str::to_string).collect())
         }
-        other => return Err(format!("'{other}' is no type of a parameter")),
+        other => return Err(format!("'{other}' is not a type of a parameter")),
     };
     let required = match words.next() {
         None => false,

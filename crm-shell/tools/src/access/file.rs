@@ -145,7 +145,7 @@ impl Access for FileAccess {
         let mut current = self.cib()?;
         if current.child("configuration") != base.child("configuration") {
             return Err(AccessError::Stale(format!(
-                "{} is not what was read",
+                "{} has changed since it was read",
                 self.path.display()
             )));
         }
@@ -162,7 +162,7 @@ impl Access for FileAccess {
         let current = self.cib()?;
         if current != *base {
             return Err(AccessError::Stale(format!(
-                "{} is not what was read",
+                "{} has changed since it was read",
                 self.path.display()
             )));
         }

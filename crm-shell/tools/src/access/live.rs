@@ -108,7 +108,7 @@ impl LiveAccess {
             .map_err(|e| self.no_daemon(e))?;
         let user = self.user.as_ref().map(|name| name.parse()).transpose();
         let user =
-            user.map_err(|_| AccessError::Invalid("CIB_user is no name of a user".into()))?;
+            user.map_err(|_| AccessError::Invalid("CIB_user is not a valid user name".into()))?;
         let client = ClusterClient::with_interceptor(channel, For(user))
             .max_decoding_message_size(MESSAGE_LIMIT)
             .max_encoding_message_size(MESSAGE_LIMIT);

@@ -122,10 +122,10 @@ impl Controller {
         match (is_here, seen.back) {
             // It may have had its quorum back in time.
             (true, true) => Some("it came back before its watchdog had reset it"),
-            (true, false) => Some("its watchdog has not ended it"),
+            (true, false) => Some("its watchdog has not reset it"),
             // Its time counts from its loss.
             (false, _) if seen.was_here && !seen.heeded => {
-                Some("it was lost before it heard that it had to end")
+                Some("it was lost before it got the order to reset itself")
             }
             (false, _) => None,
         }

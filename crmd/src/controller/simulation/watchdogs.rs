@@ -74,7 +74,7 @@ fn a_watchdog_that_does_not_bite_is_no_fencing() {
     w.ask_fencing(NodeId(3));
     w.run_for(15_000);
     let told = w.troubles();
-    assert!(told.iter().any(|t| t.contains("its watchdog has not ended it")), "{told:?}");
+    assert!(told.iter().any(|t| t.contains("its watchdog has not reset it")), "{told:?}");
     w.all_run_once(&["a", "b", "c", "d"]);
 }
 

@@ -27,7 +27,7 @@ pub fn change(servers: &[Selector], out: bool) -> Result<String, String> {
     for server in servers {
         let all = reports.iter().flat_map(|report| &report.services);
         if !all.flat_map(|service| &service.servers).any(|known| server.matches(known.server)) {
-            return Err(format!("{server} is no real server here: \"crm lvs\" lists them"));
+            return Err(format!("{server} is not a real server here: \"crm lvs\" lists them"));
         }
     }
     for report in &reports {

@@ -237,7 +237,7 @@ pub fn plan(config: &Config) -> String {
             let _ = writeln!(text, ", down after {}, back after {}", check.fall, check.rise);
         }
         if let Some((at, _)) = service.fallback {
-            let _ = writeln!(text, "  {at}  answers when nobody serves");
+            let _ = writeln!(text, "  {at}  is the fallback while all real servers are down");
         }
     }
     text

@@ -22,7 +22,7 @@ const RANGE: u32 = 4096;
 const IDLE: &[(&str, &str)] = &[
     ("callback", "nothing is called when the file changes: keep it the same on all nodes yourself"),
     ("execute", "start a resource for that file"),
-    ("fork", "every check is on its own already"),
+    ("fork", "checks always run in parallel"),
     ("supervised", "the cluster supervises"),
     ("readdquiescent", "a server that is missing in the kernel is put back"),
     ("emailalert", "no mail is sent: changes are in the log"),
@@ -31,7 +31,7 @@ const IDLE: &[(&str, &str)] = &[
     ("emailalertstatus", "no mail is sent: changes are in the log"),
     ("smtp", "no mail is sent: changes are in the log"),
     ("monitorfile", "changes are in the log, single checks are not"),
-    ("load", "nothing is known of it"),
+    ("load", "it is not a known option"),
 ];
 
 /// Everything that can be said of a virtual service, or of all.
@@ -124,7 +124,7 @@ impl Options {
                     return Err(place.note(if elsewhere {
                         format!("\"{key}\" belongs to a virtual service: indent it below one")
                     } else {
-                        format!("\"{key}\" is no option that is known")
+                        format!("\"{key}\" is not a known option")
                     }));
                 };
                 self.texts.insert(key, (place, value.to_owned()));
@@ -312,8 +312,9 @@ impl Block {
             name => name,
         };
         let place = |key| say.place(key, self.place);
-        let scheduler = Name::new(scheduler)
-            .ok_or_else(|| place("scheduler").note(format!("\"{scheduler}\" is no scheduler")))?;
+        let scheduler = Name::new(scheduler).ok_or_else(|| {
+            place("scheduler").note(format!("\"{scheduler}\" is not a scheduler"))
+        })?;
         let netmask = match say.text("netmask") {
             "" => id.family().bits(),
             text => prefix(text, id.family()).map_err(|text| place("netmask").note(text))?,
@@ -379,7 +380,8 @@ impl Block {
         let method = line.next().map_or_else(|| "gate".to_owned(), |word| word.text);
         let forwarding = forwarding(&method)?;
         let number = |text: &str| {
-            text.parse::<u32>().map_err(|_| format!("\"{text}\" is not a number that fits here"))
+            text.parse::<u32>()
+                .map_err(|_| format!("\"{text}\" is not a number in the allowed range"))
         };
         let weight = line.next_if(|word| !word.quoted && word.text.parse::<u32>().is_ok());
         let weight = weight.map_or(Ok(1), |word| number(&word.text))?;
@@ -460,7 +462,7 @@ fn range(first: IpAddr, last: IpAddr) -> Result<Vec<IpAddr>, String> {
     };
     let (a, b) = (u32::from(a), u32::from(b));
     if a > b || b - a >= RANGE {
-        return Err(format!("{first}->{last} is no range with up to {RANGE} addresses"));
+        return Err(format!("{first}->{last} is not a range with up to {RANGE} addresses"));
     }
     Ok((a..=b).map(|ip| IpAddr::V4(Ipv4Addr::from(ip))).collect())
 }

@@ -88,7 +88,7 @@ fn parse(text: &str) -> Result<Vec<Node>, Note> {
             rest = &rest[end..];
             if let Some(after) = rest.strip_prefix('{') {
                 if open.len() > DEPTH || open.last().is_none_or(Vec::is_empty) {
-                    return Err(place.note("this brace opens nothing that is known"));
+                    return Err(place.note("this brace does not open a known block"));
                 }
                 open.push(Vec::new());
                 last = place;
@@ -136,8 +136,9 @@ impl Node {
 
     fn number<T: std::str::FromStr>(&self, names: &[&str]) -> Result<Option<T>, Note> {
         let Some(node) = self.find(names) else { return Ok(None) };
-        let wrong =
-            |_| node.place.note(format!("\"{}\" is not a number that fits here", node.word(1)));
+        let wrong = |_| {
+            node.place.note(format!("\"{}\" is not a number in the allowed range", node.word(1)))
+        };
         node.word(1).parse().map(Some).map_err(wrong)
     }
 
@@ -195,7 +196,7 @@ impl<'a> Reader<'a> {
             "TCP" => Protocol::Tcp,
             "UDP" => Protocol::Udp,
             "SCTP" => Protocol::Sctp,
-            other => return Err(node.place.note(format!("{other} is no protocol that is known"))),
+            other => return Err(node.place.note(format!("{other} is not a known protocol"))),
         };
         let six = node.text(&["ip_family"]) == Some("inet6");
         let family = if six { Family::V6 } else { Family::V4 };
@@ -229,7 +230,7 @@ impl<'a> Reader<'a> {
         let name = node.text(&["lb_algo", "lvs_sched"]).unwrap_or("wlc");
         let scheduler = Name::new(name);
         let scheduler =
-            scheduler.ok_or_else(|| node.place.note(format!("\"{name}\" is no scheduler")))?;
+            scheduler.ok_or_else(|| node.place.note(format!("\"{name}\" is not a scheduler")))?;
         let seconds = node.find(&["persistence_timeout"]).map(|line| match line.word(1) {
             "" => Ok(360),
             text => text.parse().map_err(|_| line.place.note("this must be a number of seconds")),
@@ -387,14 +388,14 @@ fn pages(service: &Node, checker: &Node) -> Result<Vec<Probe>, Note> {
                 let (first, last) = text.split_once('-').unwrap_or((text, text));
                 let both = first.parse().ok().zip(last.parse().ok());
                 let (first, last) =
-                    both.ok_or_else(|| wrong(format!("\"{text}\" is no status")))?;
+                    both.ok_or_else(|| wrong(format!("\"{text}\" is not a status")))?;
                 first..=last
             }
         };
         let digest = url.text(&["digest"]).map(|text| {
             let digest = u128::from_str_radix(text, 16).ok().filter(|_| text.len() == 32);
             let digest = digest.map(u128::to_be_bytes);
-            digest.ok_or_else(|| wrong(format!("\"{text}\" is no MD5 digest")))
+            digest.ok_or_else(|| wrong(format!("\"{text}\" is not a MD5 digest")))
         });
         pages.push(Probe::Http(Http {
             tls: checker.name() == "SSL_GET",

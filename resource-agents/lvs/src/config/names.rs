@@ -57,7 +57,7 @@ impl Names {
             named.then(|| number.split('/').next()?.parse().ok()).flatten()
         };
         let found = self.services.lines().find_map(line);
-        found.ok_or_else(|| format!("\"{text}\" is no port and no service in /etc/services"))
+        found.ok_or_else(|| format!("\"{text}\" is not a port and no service in /etc/services"))
     }
 }
 

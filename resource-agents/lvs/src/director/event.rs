@@ -43,7 +43,9 @@ impl fmt::Display for Event {
             Change::Out => write!(f, "{service}: {server} was taken out by hand"),
             Change::In => write!(f, "{service}: {server} is no longer taken out"),
             Change::Sorry => write!(f, "{service}: nobody serves, {server} answers instead"),
-            Change::NotSorry => write!(f, "{service}: somebody serves again, not {server}"),
+            Change::NotSorry => {
+                write!(f, "{service}: a real server is back, so the fallback {server} is removed")
+            }
         }
     }
 }

@@ -81,7 +81,7 @@ impl Dns {
     }
 
     fn judge(&self, answer: &[u8], id: u16) -> Outcome {
-        let garbled = || "the answer makes no sense".to_owned();
+        let garbled = || "the answer is malformed".to_owned();
         let mut answers = read(answer, id).ok_or_else(garbled)??;
         let Some(wanted) = &self.answer else {
             let some = !answers.is_empty();

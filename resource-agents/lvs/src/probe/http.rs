@@ -108,7 +108,7 @@ impl Http {
         if let Some(text) = self.text.as_ref().filter(|text| !text.is_match(&body)) {
             let mut why = format!("\"{text}\" is not in the page");
             if let Some(place) = &head.location {
-                why += &format!(", which only points to {place}: ask for that one");
+                why += &format!(", which redirects to {place}: request that page instead");
             }
             return Err(why);
         }

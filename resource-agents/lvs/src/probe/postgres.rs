@@ -77,7 +77,7 @@ async fn log_in(stream: &mut TcpStream, user: &str, password: &str) -> Outcome {
                 scram = Some(first);
             }
             11 => {
-                let scram = scram.as_ref().ok_or("the server is ahead of us")?;
+                let scram = scram.as_ref().ok_or("the server has skipped a step of the login")?;
                 let answer = scram.answer(password, &String::from_utf8_lossy(rest))?;
                 write(stream, b'p', answer.as_bytes()).await?;
             }
@@ -123,7 +123,7 @@ impl Scram {
 
     fn answer(&self, password: &str, challenge: &str) -> Result<String, String> {
         let part = |name: &str| challenge.split(',').find_map(|part| part.strip_prefix(name));
-        let wrong = || "the server's challenge makes no sense".to_owned();
+        let wrong = || "the server's challenge is malformed".to_owned();
         let nonce = part("r=").filter(|nonce| nonce.starts_with(&self.nonce)).ok_or_else(wrong)?;
         let salt = part("s=").and_then(|salt| STANDARD.decode(salt).ok()).ok_or_else(wrong)?;
         let rounds = part("i=").and_then(|rounds| rounds.parse().ok());

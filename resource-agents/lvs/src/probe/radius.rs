@@ -75,7 +75,11 @@ impl Radius {
         if Md5::digest(signed)[..] != head[4..] {
             return Err("the answer is signed with another secret".to_owned());
         }
-        if head[0] == ACCEPT { Ok(()) } else { Err(format!("{} is not let in", self.user)) }
+        if head[0] == ACCEPT {
+            Ok(())
+        } else {
+            Err(format!("the login of {} is refused", self.user))
+        }
     }
 }
 

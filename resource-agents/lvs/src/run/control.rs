@@ -97,7 +97,7 @@ async fn converse(mut stream: UnixStream, tell: mpsc::Sender<Message>) -> Option
     let mut line = String::new();
     tokio::io::BufReader::new(read.take(QUESTION)).read_line(&mut line).await.ok()?;
     let answer = match serde_json::from_str(&line) {
-        Err(error) => Answer::Refused(format!("this is no question: {error}")),
+        Err(error) => Answer::Refused(format!("the request is malformed: {error}")),
         Ok(request) => {
             let (say, said) = oneshot::channel();
             tell.send(Message::Asked(request, say)).await.ok()?;

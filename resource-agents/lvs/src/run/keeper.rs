@@ -112,7 +112,8 @@ impl<B: Balancer> Keeper<B> {
 
     /// Tells connections to others, or learns them.
     pub fn sync(&mut self, wanted: &SyncDaemon) -> Result<(), String> {
-        let failed = |error| format!("telling connections by {}: {error}", wanted.interface);
+        let failed =
+            |error| format!("synchronizing connections over {}: {error}", wanted.interface);
         let there = self.balancer.sync_daemons().map_err(failed)?;
         for other in there.iter().filter(|there| *there != wanted) {
             self.balancer.stop_sync(other.role).map_err(failed)?;

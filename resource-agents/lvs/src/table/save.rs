@@ -206,7 +206,7 @@ impl<'a> Line<'a> {
                 "-w" | "--weight" => line.weight = Some(number(value()?)?),
                 "-x" | "--u-threshold" => line.upper = number(value()?)?,
                 "-y" | "--l-threshold" => line.lower = number(value()?)?,
-                _ => return Err(format!("\"{option}\" is no option that is known here")),
+                _ => return Err(format!("\"{option}\" is not a known option")),
             }
         }
         Ok(line)
@@ -226,7 +226,7 @@ impl<'a> Line<'a> {
     }
 
     fn options(&self, family: Family) -> Result<Service, String> {
-        let name = |text: &str| Name::new(text).ok_or_else(|| format!("\"{text}\" is no name"));
+        let name = |text: &str| Name::new(text).ok_or_else(|| format!("\"{text}\" is not a name"));
         let prefix = self.mask.map_or(Ok(family.bits()), |text| prefix(text, family))?;
         Ok(Service {
             scheduler: name(self.scheduler.unwrap_or("wlc"))?,
@@ -254,7 +254,7 @@ impl<'a> Line<'a> {
 }
 
 fn number<T: std::str::FromStr>(text: &str) -> Result<T, String> {
-    text.parse().map_err(|_| format!("\"{text}\" is not a number that fits here"))
+    text.parse().map_err(|_| format!("\"{text}\" is not a number in the allowed range"))
 }
 
 fn tunnel(text: &str) -> Result<TunnelKind, String> {
@@ -270,7 +270,7 @@ fn tunnel(text: &str) -> Result<TunnelKind, String> {
 pub(crate) fn scheduler_flags(text: &str) -> Result<u8, String> {
     text.split(',').try_fold(0, |all, word| {
         let flag = FLAGS.iter().find(|(name, _)| *name == word);
-        flag.map(|(_, bit)| all | bit).ok_or_else(|| format!("\"{word}\" is no scheduler flag"))
+        flag.map(|(_, bit)| all | bit).ok_or_else(|| format!("\"{word}\" is not a scheduler flag"))
     })
 }
 
@@ -278,13 +278,15 @@ pub(crate) fn scheduler_flags(text: &str) -> Result<u8, String> {
 fn address(text: &str, port: u16) -> Result<SocketAddr, String> {
     let alone = || text.trim_matches(['[', ']']).parse::<IpAddr>();
     text.parse().or_else(|_| alone().map(|ip| SocketAddr::new(ip, port))).map_err(|_| {
-        format!("\"{text}\" is no address with a port; save the table with numbers (ipvsadm -S -n)")
+        format!(
+            "\"{text}\" is not an address with a port; save the table with numbers (ipvsadm -S -n)"
+        )
     })
 }
 
 /// The length of a netmask: as a mask for IPv4, as a number for IPv6.
 pub(crate) fn prefix(text: &str, family: Family) -> Result<u8, String> {
-    let wrong = || format!("\"{text}\" is no netmask");
+    let wrong = || format!("\"{text}\" is not a netmask");
     if let Ok(prefix) = text.parse::<u8>() {
         return if (1..=family.bits()).contains(&prefix) { Ok(prefix) } else { Err(wrong()) };
     }

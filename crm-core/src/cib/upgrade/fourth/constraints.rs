@@ -88,11 +88,11 @@ impl Upgrade<'_> {
         let id = constraint.id().unwrap_or_default();
         self.lost.push(match holds {
             true => format!(
-                "constraint '{id}' held for a time only, which can no longer be said: it holds until you \
+                "constraint '{id}' had a lifetime, which schema 4.0 does not support: it holds until you \
                  remove it"
             ),
             false => format!(
-                "constraint '{id}' does not hold at this time, which can no longer be said: it is removed"
+                "constraint '{id}' is outside of its lifetime, which schema 4.0 does not support: it is removed"
             ),
         });
         constraint.retain(|child| child.name() != "lifetime");
@@ -110,7 +110,7 @@ impl Upgrade<'_> {
         if element.name() == "date_spec" && element.remove_attr("moon").is_some() {
             let id = element.id().unwrap_or_default();
             self.lost.push(format!(
-                "date '{id}' depends on the phase of the moon, which can no longer be said: it never holds \
+                "date '{id}' depends on the phase of the moon, which schema 4.0 does not support: it never holds \
                  from now on"
             ));
             element.set_attr("years", "1");

@@ -40,7 +40,7 @@ fn fate(set: &str, parent: &str, name: &str) -> Fate {
             "restart-type",
         ) => Fate::Drop("an order that is to restart what follows needs kind=Mandatory"),
         ("meta_attributes", "op" | "op_defaults", "can_fail" | "role_after_failure") => {
-            Fate::Drop("what a failure leads to is said by on-fail")
+            Fate::Drop("use on-fail instead")
         }
         _ => Fate::Keep,
     }

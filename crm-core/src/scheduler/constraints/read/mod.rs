@@ -59,7 +59,7 @@ impl Reader<'_, '_> {
         let score = constraints.options.readable_score(text);
         if score.is_none() && constraints.release.constraints_must_be_readable() {
             let id = self.id;
-            complain(constraints, format!("Ignoring constraint '{id}': '{text}' is no score"));
+            complain(constraints, format!("Ignoring constraint '{id}': '{text}' is not a score"));
             return None;
         }
         Some(score.unwrap_or_default())

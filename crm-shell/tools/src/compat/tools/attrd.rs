@@ -108,7 +108,7 @@ fn attrd(run: &mut Run<'_>) -> Done {
     }
     let delay_ms = said.as_deref().and_then(milliseconds);
     if let (Some(said), None) = (&said, delay_ms) {
-        run.out.log(&format!("{NAME}: '{said}' is no time for --delay"));
+        run.out.log(&format!("{NAME}: '{said}' is not a time for --delay"));
     }
     let (value, delay_only) = match command {
         Command::Query | Command::Refresh => return attrd_query(run, &name),

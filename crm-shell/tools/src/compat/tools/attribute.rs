@@ -310,7 +310,7 @@ impl Target {
             })?)
         } else if let Some(pattern) = run.options.last("pattern") {
             let pattern = Regex::new(pattern)
-                .map_err(|e| usage(NAME, &format!("'{pattern}' is no pattern: {e}")))?;
+                .map_err(|e| usage(NAME, &format!("'{pattern}' is not a pattern: {e}")))?;
             Which::Matching(pattern)
         } else {
             text("name").map_or(Which::Any, Which::Named)

@@ -69,7 +69,7 @@ const CIBADMIN: Tool = Tool {
     body: |run| {
         let live = run.access.is_live();
         work(run).map_err(|mut failure| {
-            // Against a cluster the original names the call that failed.
+            // Against a cluster Pacemaker names the call that failed.
             if let Some(why) = failure.text.strip_prefix("Call failed: ").filter(|_| live) {
                 failure.text = format!("Call cib_{} failed: {why}", call(run));
             }
@@ -78,7 +78,7 @@ const CIBADMIN: Tool = Tool {
     },
 };
 
-/// The name of the original's call behind the command.
+/// The name of Pacemaker's call behind the command.
 fn call(run: &Run<'_>) -> &'static str {
     let calls = ["create", "modify", "replace", "delete", "erase", "upgrade", "bump"];
     let others = [("patch", "apply_diff"), ("delete-all", "delete")];
@@ -279,7 +279,7 @@ fn document(run: &Run<'_>) -> Result<Element, Failure> {
         (Err(_), None) => Err(unreadable(from)),
         (Err(error), Some(mended)) => {
             let text = format!(
-                "warning: the input {from} is no XML ({error}); it was read as far as it makes sense"
+                "warning: the input {from} is not an XML ({error}); it was read as far as it makes sense"
             );
             let _ = writeln!(std::io::stderr(), "{text}");
             parse(&mended).map_err(|_| unreadable(from))
@@ -434,7 +434,8 @@ fn selected(path: &str, cib: &Element) -> Result<Vec<Vec<usize>>, Failure> {
     match XPath::parse(path) {
         Ok(parsed) => Ok(parsed.select(cib)),
         Err(why) => {
-            let text = format!("No such device or address\ncibadmin: '{path}' is no path: {why}");
+            let text =
+                format!("No such device or address\ncibadmin: '{path}' is not a path: {why}");
             Err(failed(Exit::NO_SUCH, &text))
         }
     }
@@ -595,7 +596,7 @@ fn delete(run: &mut Run<'_>, cib: &mut Element) -> Result<(), Failure> {
     let is_known = |scope: &str| {
         ["all", "configuration", "status"].contains(&scope) || SECTIONS.contains(&scope)
     };
-    // The object says where it is; the original overlooks a section that does not exist.
+    // The object says where it is; Pacemaker overlooks a section that does not exist.
     let part = match run.options.last("scope").is_none_or(is_known) {
         true => scoped(run, cib)?,
         false => cib,

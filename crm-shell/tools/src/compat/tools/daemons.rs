@@ -68,7 +68,7 @@ fn pacemaker(run: &mut Run<'_>) -> Done {
         let text = "pacemakerd: the daemon is called crmd; 'crm cluster start' starts it";
         return Err(Failure::new(Exit::USAGE, text));
     }
-    // Without an option the original becomes the daemon, or says that one is running.
+    // Without an option Pacemaker becomes the daemon, or says that one is running.
     run.access.state(None)?;
     let now = now().epoch;
     run.say(&health::line(now));

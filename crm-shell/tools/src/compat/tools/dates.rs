@@ -298,7 +298,7 @@ fn check(run: &mut Run<'_>) -> Done {
     Ok(exit)
 }
 
-/// What the original can judge: rules of constraints with one expression on dates, whose specification,
+/// What Pacemaker can judge: rules of constraints with one expression on dates, whose specification,
 /// if it is one, names years.
 fn verdict(cib: &Element, id: &str, date: Moment) -> Result<Verdict, (Exit, &'static str)> {
     const UNSUPPORTED: Exit = Exit(3);

@@ -266,7 +266,7 @@ impl Tool {
         run.out.finish(asked, exit)
     }
 
-    /// What users may not do in the original's words; `verbose`, also what exactly that was.
+    /// What users may not do in Pacemaker's words; `verbose`, also what exactly that was.
     fn denied(&self, text: &str, verbose: bool) -> String {
         let head = match self.name {
             "cibadmin" => format!("Call failed: {NO_RIGHT}"),
@@ -327,7 +327,7 @@ impl Run<'_> {
         }
     }
 
-    /// The refusal of an invalid configuration: in the original's words, then what is wrong.
+    /// The refusal of an invalid configuration: in Pacemaker's words, then what is wrong.
     fn invalid(&self, why: &str) -> Failure {
         let head = match self.name {
             "cibadmin" => {

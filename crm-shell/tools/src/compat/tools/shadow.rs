@@ -25,7 +25,7 @@ const CRM_SHADOW: Tool = Tool {
                 opt('w', "which", Value::None, "Show which copy is in use"),
                 opt('p', "display", Value::None, "Show the copy in use"),
                 opt('E', "edit", Value::None, "Edit the copy in use with $EDITOR"),
-                opt('d', "diff", Value::None, "Show what the copy in use changes"),
+                opt('d', "diff", Value::None, "Show compare the shadow copy with the cluster"),
                 opt('F', "file", Value::None, "Show where the copy in use is kept"),
             ],
         },

@@ -154,7 +154,7 @@ fn verify(run: &mut Run<'_>) -> Done {
     Ok(refuse(run, release, verdict))
 }
 
-/// A line as the original's library logs it, with the function that would have. Tools show these lines
+/// A line as Pacemaker's library logs it, with the function that would have. Tools show these lines
 /// as they are; of sentences that are ours alone the program is named.
 fn log(run: &mut Run<'_>, level: &str, text: &str) {
     const UNPACK_RESOURCES: [&str; 3] =

@@ -44,7 +44,7 @@ pub(super) fn cleanup(run: &mut Run<'_>) -> Done {
     Ok(Exit::OK)
 }
 
-/// What the original says of a running cluster: a line for every place where the state of an instance
+/// What Pacemaker says of a running cluster: a line for every place where the state of an instance
 /// is known, whether or not something was forgotten there, then how many histories went.
 fn tell(run: &mut Run<'_>, cib: &Element, node: Option<&str>, forgotten: usize) -> Done {
     let refreshes = run.options.has("refresh");
@@ -78,7 +78,7 @@ fn tell(run: &mut Run<'_>, cib: &Element, node: Option<&str>, forgotten: usize) 
     Ok(Exit::OK)
 }
 
-/// The online nodes where the state of an instance is known, in the original's order; or the one that
+/// The online nodes where the state of an instance is known, in Pacemaker's order; or the one that
 /// was asked for.
 fn places(cluster: &Cluster, leaf: RscIx, node: Option<&str>) -> Vec<String> {
     if let Some(node) = node {

@@ -174,7 +174,7 @@ fn work(run: &mut Run<'_>) -> Done {
         let list: String = numbered.collect();
         return Err(usage(NAME, &format!("non-option ARGV-elements:\n{list}")));
     }
-    // As with the original, the last of several commands is the one.
+    // As with Pacemaker, the last of several commands is the one.
     let asked = run.options.options.iter().rev();
     let command = asked.filter_map(|(o, _)| COMMANDS.iter().find(|(name, _)| name == o)).next();
     if ["class", "provider", "agent"].iter().any(|option| run.options.has(option)) {

@@ -130,7 +130,7 @@ fn place(run: &mut Run<'_>, name: &str, node: &str, ban: bool) -> Done {
     let steps: &[&dyn Fn(&mut Element)] = if ban { &[&add] } else { &[&prefers, &bans, &add] };
     let verb = if ban { "ban" } else { "move" };
     let command = format!("crm_resource --{verb} -r {name} -N {node}");
-    // In a copy each step is a change of its own, as the original counts them. A cluster never sees half of it.
+    // In a copy each step is a change of its own, as Pacemaker counts them. A cluster never sees half of it.
     let at_once = if run.access.is_live() { steps.len() } else { 1 };
     for steps in steps.chunks(at_once) {
         let change = |configuration: &mut Element| {

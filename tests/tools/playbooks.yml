@@ -10,7 +10,6 @@
     __ha_cluster_services: [corosync, pacemaker]
     ha_cluster_fence_agent_packages: []
     ha_cluster_enable_repos: false
-    ha_cluster_qnetd: null
     ha_cluster_cluster_name: web
     ha_cluster_hacluster_password: secret
     ha_cluster_cluster_properties:

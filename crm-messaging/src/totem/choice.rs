@@ -22,7 +22,7 @@ pub struct Outlook {
     pub links: Vec<NodeSet>,
     /// The ring in which each node works now; the node alone if there is none.
     pub rings: Vec<NodeSet>,
-    /// This node's ring is quorate and whole: it grows, but nobody is given up for others.
+    /// This node's ring, or what is left of it, is quorate: it grows, but nobody is given up for others.
     pub keep: bool,
 }
 

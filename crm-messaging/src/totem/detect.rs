@@ -48,6 +48,8 @@ struct Peer {
     /// packets through is none.
     heard: Option<Time>,
     heard_full: Option<Time>,
+    /// When it was last seen to come out of a pause.
+    woke: Option<Time>,
     /// This node's pauses up to the last packet.
     pauses: Duration,
     /// When it last heard each node, as far as its probes tell.
@@ -85,8 +87,11 @@ pub struct Standing {
     pub operational: bool,
     /// Its view may act for the cluster.
     pub quorate: bool,
-    /// This node can enter another ring.
-    pub open: bool,
+    /// The ring is left, and its survivors wait for nobody else any more.
+    pub impatient: bool,
+    /// This node can enter another ring with those whose ring numbers are below this one. The high number of one
+    /// node must not close it to all others while the disk stores more.
+    pub open_below: u64,
     /// For each node those that it leaves out, though it may only be early in missing them.
     pub doubts: Vec<NodeSet>,
     /// For each node those that it will not be with in the ring to come.
@@ -102,7 +107,7 @@ pub struct Detector {
     fresh: Duration,
     roster: Roster,
     votes: Vec<u32>,
-    /// By place in the roster; this node's own entry stays empty.
+    /// By place in the roster; this node's own entry has only `woke`.
     peers: Vec<Peer>,
     /// Time in which this process did not run, in long pauses.
     pauses: Duration,
@@ -161,7 +166,7 @@ impl Detector {
     /// A packet of that start of a node came in. `true`: it was not heard before, or was silent
     /// so long that others should be told at once that it is back.
     pub fn heard(&mut self, node: NodeId, incarnation: Incarnation, now: Time) -> bool {
-        let silence = self.timing.dead_after;
+        let (silence, fresh) = (self.timing.dead_after, self.fresh);
         let (pauses, listed) = (self.pauses, self.roster.len());
         let Some(peer) = self.peer_mut(node) else { return false };
         let back = peer.heard.is_none_or(|heard| now.since(heard) > silence);
@@ -173,6 +178,9 @@ impl Detector {
         }
         if peer.gone {
             return false;
+        }
+        if peer.heard.is_some_and(|heard| now.since(heard) > fresh) {
+            peer.woke = Some(now);
         }
         peer.heard = Some(now);
         peer.pauses = pauses;
@@ -190,7 +198,11 @@ impl Detector {
         for heard in &probe.heard {
             let Some(other) = self.roster.place(heard.node) else { continue };
             if heard.age < Heard::NEVER {
-                peer.hears[other] = Some(now.before(heard.age));
+                let last = now.before(heard.age);
+                // A contact that ages by leaps shows a jump of the sender's clock, which is a pause to it.
+                if peer.hears[other].replace(last).is_some_and(|known| known > last + self.fresh) {
+                    peer.woke = Some(now);
+                }
             }
             if heard.wanted {
                 wants = wants.with(other);
@@ -253,6 +265,11 @@ impl Detector {
             peer.heard = None;
             peer.hears.fill(None);
         }
+    }
+
+    /// This process runs again after a pause.
+    pub fn woke(&mut self, now: Time) {
+        self.peers[self.me].woke = Some(now);
     }
 
     /// This process did not run for so long. What it heard before is as old as that for others.
@@ -347,6 +364,11 @@ impl Detector {
         node == self.me || self.hears(self.me, node, self.timing.dead_after, now)
     }
 
+    /// Whether a node has come out of a pause so lately that it cannot have heard everybody since.
+    fn is_waking(&self, node: usize, now: Time) -> bool {
+        self.peers[node].woke.is_some_and(|woke| now.since(woke) <= self.fresh())
+    }
+
     /// Whether a node that was lost again and again must still prove itself.
     fn on_probation(&self, node: usize, now: Time) -> bool {
         let peer = &self.peers[node];
@@ -395,6 +417,7 @@ impl Detector {
         let begun = |node: usize| self.peers[node].begun;
         let last = self.contact(a, b).unwrap_or_default().max(since).max(begun(a)).max(begun(b));
         let limit = self.timing.dead_after + self.timing.settle;
+        let doubted = doubted && !self.is_waking(a, now) && !self.is_waking(b, now);
         last < now.before(if doubted { self.fresh() } else { limit })
     }
 
@@ -407,7 +430,9 @@ impl Detector {
     }
 
     fn would_have(&self, node: usize, own: &Standing, now: Time) -> bool {
-        if !own.open || self.peers[node].gone || (own.quorate && self.on_probation(node, now)) {
+        let peer = &self.peers[node];
+        if peer.ring >= own.open_below || peer.gone || (own.quorate && self.on_probation(node, now))
+        {
             return false;
         }
         // Who was wanted stays so while a few more packets get lost.
@@ -434,15 +459,62 @@ impl Detector {
     /// whole: all its members are still in it and hear each other.
     pub fn outlook(&self, own: &Standing, now: Time) -> (Outlook, bool) {
         let me = self.me;
-        let since = |_: usize| own.since;
-        let moved = |node: &usize| *node != me && self.peers[*node].ring > own.ring.seq;
-        let stayed = own.members - own.restarted;
+        let missed = self.missed_ring(own);
+        let (latest, stayed) = missed.unwrap_or((own.ring.seq, own.members - own.restarted));
+        let moved = |node: &usize| *node != me && self.peers[*node].ring > latest;
         let stayed = stayed - stayed.iter().filter(moved).collect();
-        let fellows = self.sound(stayed, since, &own.doubts, now);
-        // One that has just started anew could not say yet whom it hears.
+        let fellows = self.survivors(stayed, own, now);
+        let links = self.links(fellows, stayed - fellows, own, now);
+        let united = fellows.iter().all(|node| fellows.without(node).within(links[node]));
+        let whole = united && fellows == own.members;
+        let works = whole && own.operational;
+        let may_act = own.quorate || missed.is_some();
+        if may_act && !works && (own.impatient || !united) {
+            let among_fellows = Outlook {
+                me,
+                votes: self.votes.clone(),
+                links: links.iter().map(|others| *others & fellows).collect(),
+                rings: (0..links.len()).map(NodeSet::one).collect(),
+                keep: false,
+            };
+            if self.is_majority(among_fellows.choose()) {
+                return (among_fellows, whole);
+            }
+        }
+        // Survivors that are still a majority give up none of themselves for one that is back.
+        let keep = may_act && (works || (united && self.is_majority(fellows)));
+        let ring = |node: usize| match &self.peers[node] {
+            _ if fellows.contains(node) && (works || keep) => fellows,
+            _ if node == me || fellows.contains(node) => NodeSet::one(node),
+            peer if peer.operational => peer.members.with(node),
+            _ => NodeSet::one(node),
+        };
+        let rings: Vec<NodeSet> = (0..links.len()).map(ring).collect();
+        let links = self.open_links(&links, &rings);
+        (Outlook { me, votes: self.votes.clone(), links, rings, keep }, whole)
+    }
+
+    /// The members that can go on. If one that has just woken up misses another one that hears it, that is its own fault: the
+    /// other one must not be the one to go.
+    fn survivors(&self, members: NodeSet, own: &Standing, now: Time) -> NodeSet {
+        let sound = self.sound(members, |_| own.since, &own.doubts, now);
+        let waking: NodeSet = sound.iter().filter(|node| self.is_waking(*node, now)).collect();
+        let misses = |node: usize, other: usize| {
+            self.apart(node, other, own.since, false, now)
+                && self.hears(other, node, self.timing.dead_after, now)
+        };
+        let has_overslept =
+            |node: &usize| (sound - waking).iter().any(|other| misses(*node, other));
+        sound - waking.without(self.me).iter().filter(has_overslept).collect()
+    }
+
+    /// For each node those that it could be in a ring with.
+    fn links(&self, fellows: NodeSet, lost: NodeSet, own: &Standing, now: Time) -> Vec<NodeSet> {
+        // One that has just started anew could not say yet whom it hears. It is taken on trust unless a member objects.
         let begins = |node: &usize| {
             let peer = &self.peers[*node];
             !peer.gone
+                && !fellows.iter().any(|fellow| own.doubts[fellow].contains(*node))
                 && now.since(peer.begun) <= self.timing.settle
                 && !(own.quorate && self.on_probation(*node, now))
         };
@@ -461,7 +533,6 @@ impl Detector {
             }
         };
         let listed = self.roster.len();
-        let lost = stayed - fellows;
         let mut links = vec![NodeSet::default(); listed];
         for a in (0..listed).filter(|a| !lost.contains(*a)) {
             for b in (a + 1..listed).filter(|b| !lost.contains(*b)) {
@@ -471,33 +542,28 @@ impl Detector {
                 }
             }
         }
-        let whole = fellows == own.members
-            && fellows.iter().all(|node| fellows.without(node).within(links[node]));
-        let works = whole && own.operational;
-        let ring = |node: usize| match &self.peers[node] {
-            _ if node == me || fellows.contains(node) => {
-                if works {
-                    own.members
-                } else {
-                    NodeSet::one(node)
-                }
-            }
-            peer if peer.operational => peer.members.with(node),
-            _ => NodeSet::one(node),
-        };
-        let rings: Vec<NodeSet> = (0..listed).map(ring).collect();
-        let keep = works && own.quorate;
-        let links = self.open_links(&links, &rings);
-        (Outlook { me, votes: self.votes.clone(), links, rings, keep }, whole)
+        links
+    }
+
+    /// The number and the members of a ring that this node has given up while others have installed it. They are
+    /// about to leave it again, and all must start from the same ring to choose the same next one.
+    fn missed_ring(&self, own: &Standing) -> Option<(u64, NodeSet)> {
+        let is_in_it = |peer: &&Peer| peer.ring > own.ring.seq && peer.members.contains(self.me);
+        let installed = self.peers.iter().filter(|_| !own.operational).filter(is_in_it);
+        let latest = installed.max_by_key(|peer| (peer.ring, peer.heard))?;
+        Some((latest.ring, latest.members))
+    }
+
+    fn is_majority(&self, nodes: NodeSet) -> bool {
+        let weight = |set: NodeSet| set.iter().map(|node| u64::from(self.votes[node])).sum::<u64>();
+        weight(nodes) > weight(self.roster.all() - nodes)
     }
 
     /// Without links that lead nowhere. A ring with a majority gives up none of its members, so it takes in only whom
     /// all of them would have: some may want a node earlier than others, since each counts for itself how often that
     /// was lost. Whoever hoped for a ring with some of them would miss the one that is possible.
     fn open_links(&self, links: &[NodeSet], rings: &[NodeSet]) -> Vec<NodeSet> {
-        let weight = |set: NodeSet| set.iter().map(|node| u64::from(self.votes[node])).sum::<u64>();
-        let all = weight(self.roster.all());
-        let closed: Vec<bool> = rings.iter().map(|ring| 2 * weight(*ring) > all).collect();
+        let closed: Vec<bool> = rings.iter().map(|ring| self.is_majority(*ring)).collect();
         let refuses = |node: usize, other: usize| {
             closed[node] && !rings[node].contains(other) && !rings[node].within(links[other])
         };

@@ -28,6 +28,9 @@ const SILENCE: Duration = Duration::from_millis(400);
 #[derive(Debug)]
 pub(super) struct Gather {
     since: Time,
+    /// Until then survivors that have a majority wait for others, so that a node that is back at once costs one view
+    /// and not two. Nothing is delivered meanwhile.
+    pub(super) patient_until: Time,
     /// With whom it does not come to an agreement.
     unwilling: NodeSet,
 }
@@ -41,7 +44,18 @@ pub(super) struct Choice {
     pub(super) resend_at: Time,
     /// When the wait for the others ends.
     pub(super) deadline: Time,
-    agreed: bool,
+    awaits: Awaited,
+}
+
+/// What a choice waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Awaited {
+    /// That the others choose the same.
+    Agreement,
+    /// That this node's disk covers the number of the ring.
+    Disk,
+    /// That the lowest member forms the ring.
+    Commit,
 }
 
 /// What another node has said last.
@@ -78,23 +92,28 @@ impl Opinion {
 }
 
 impl Ring {
+    /// The nodes that this one has chosen as its next ring, while it wants another one.
+    pub fn chosen(&self) -> Option<BTreeSet<NodeId>> {
+        self.choice.as_ref().map(|choice| self.roster.nodes(choice.members))
+    }
+
     /// Leaves the installed ring and looks for the next one.
     pub(super) fn gather(&mut self, now: Time) {
-        self.gather_without(NodeSet::default(), now);
+        self.gather_without(NodeSet::default(), now + self.config.timing.settle * 2, now);
     }
 
     /// Packets of others do not reach this node well enough: it holds them back no longer.
     pub(super) fn give_up(&mut self, now: Time) {
-        self.gather_without(self.roster.all().without(self.me), now);
+        self.gather_without(self.roster.all().without(self.me), now, now);
     }
 
-    fn gather_without(&mut self, unwilling: NodeSet, now: Time) {
+    fn gather_without(&mut self, unwilling: NodeSet, patient_until: Time, now: Time) {
         self.counters.gathers += 1;
         self.circle.held = None;
         self.circle.resend = None;
         self.merge_since = None;
         self.choice = None;
-        self.state = State::Gather(Gather { since: now, unwilling });
+        self.state = State::Gather(Gather { since: now, patient_until, unwilling });
         self.choose_again(now);
     }
 
@@ -193,7 +212,8 @@ impl Ring {
         if !self.choice.as_ref().is_some_and(same) {
             let deadline = now + self.config.timing.consensus;
             let resend_at = now + self.config.timing.join;
-            self.choice = Some(Choice { members, failed, resend_at, deadline, agreed: false });
+            let awaits = Awaited::Agreement;
+            self.choice = Some(Choice { members, failed, resend_at, deadline, awaits });
             if !quietly {
                 self.attempt += 1;
                 self.say_choice(now);
@@ -283,7 +303,12 @@ impl Ring {
             State::Operational | State::Gather(_) => self.check_agreement(now),
             State::Commit(_) | State::Recovery(_) => {
                 let Some((ring, members)) = self.forming() else { return };
-                // Who knows of such a number has left this ring already, or can never enter it.
+                // A member may be in the new ring already, and propose a larger one.
+                let recovers = matches!(self.state, State::Recovery(_));
+                if recovers && !left && join.ring_seq == ring.seq {
+                    return;
+                }
+                // Who else knows of such a number has left this ring already, or can never enter it.
                 let is_beyond = join.ring_seq >= ring.seq;
                 if members.contains(place) && (is_beyond || (news && chosen != members)) {
                     self.abandon(now);
@@ -368,13 +393,12 @@ impl Ring {
             }
             return;
         }
-        let (members, agreed) = (choice.members, choice.agreed);
-        let late: NodeSet = if agreed {
-            // Everybody wanted it, and the one that should have formed it did not.
-            members.first().filter(|first| *first != self.me).into_iter().collect()
-        } else {
-            let silent = |node: &usize| *node != self.me && !self.agrees(*node, members, now);
-            members.iter().filter(silent).collect()
+        let others = choice.members.without(self.me);
+        let late: NodeSet = match choice.awaits {
+            Awaited::Agreement => self.dissenters(choice.members, now),
+            // This node is the one that cannot go along.
+            Awaited::Disk => others,
+            Awaited::Commit => others & choice.members.first().into_iter().collect(),
         };
         match &mut self.state {
             State::Gather(gather) => {
@@ -389,12 +413,25 @@ impl Ring {
         }
     }
 
+    /// Those of the chosen members who keep them from an agreement.
+    fn dissenters(&self, members: NodeSet, now: Time) -> NodeSet {
+        let differs = |node: &usize| !self.agrees(*node, members, now);
+        let differing: NodeSet = members.without(self.me).iter().filter(differs).collect();
+        // Some may have stopped waiting for the others a moment earlier: they are not to blame.
+        let is_ahead = |node: &usize| {
+            let chosen = self.opinions[*node].chosen;
+            chosen.contains(self.me) && chosen.within(members) && self.agrees(*node, chosen, now)
+        };
+        let blamed = differing - differing.iter().filter(is_ahead).collect();
+        if blamed.is_empty() { differing } else { blamed }
+    }
+
     /// The ring that was to be does not come about.
     pub(super) fn abandon(&mut self, now: Time) {
         if self.quorate {
             self.put_off(self.concerned(), now);
         }
-        self.gather(now);
+        self.gather_without(NodeSet::default(), now, now);
     }
 
     /// Newcomers with whom no ring came about have to wait before they are let in again.
@@ -414,19 +451,20 @@ impl Ring {
         let members = choice.members;
         let others = members.without(self.me);
         let agreed = others.iter().all(|node| self.agrees(node, members, now));
-        let token = self.config.timing.token;
-        if let Some(choice) = &mut self.choice {
-            if agreed && !choice.agreed {
-                choice.deadline = now + token;
-            }
-            choice.agreed = agreed;
-        }
-        if !agreed || members.first() != Some(self.me) {
-            return;
-        }
         let known = others.iter().map(|node| self.opinions[node].ring_seq).max().unwrap_or(0);
         let seq = known.max(self.max_ring) + 1;
-        if !self.may_use(seq) {
+        let token = self.config.timing.token;
+        // A node whose disk hangs must give up before the others do, who cannot know whom they wait for.
+        let (awaits, limit) = match agreed {
+            false => (Awaited::Agreement, None),
+            true if self.may_use(seq) => (Awaited::Commit, Some(token)),
+            true => (Awaited::Disk, Some(token * 3 / 4)),
+        };
+        if let Some(choice) = self.choice.as_mut().filter(|choice| choice.awaits != awaits) {
+            choice.awaits = awaits;
+            choice.deadline = limit.map_or(choice.deadline, |limit| now + limit);
+        }
+        if awaits != Awaited::Commit || members.first() != Some(self.me) {
             return;
         }
         self.max_ring = seq;
@@ -463,9 +501,8 @@ impl Ring {
         if !open || !lowest || commit.ring.seq <= self.max_ring {
             return;
         }
-        let chosen = self.choice.as_ref().map(|choice| self.roster.nodes(choice.members));
         let nodes = || commit.entries.iter().map(|entry| entry.node);
-        if !chosen.is_some_and(|chosen| same(&chosen, nodes())) {
+        if !self.chosen().is_some_and(|chosen| same(&chosen, nodes())) {
             // The others should not wait for a ring that will not come about.
             if self.choice.is_none() {
                 self.attempt += 1;

@@ -26,7 +26,8 @@ impl Ring {
         let mut probe = Probe {
             ring: self.circle.id,
             operational: standing.operational,
-            members: self.circle.members.iter().copied().collect(),
+            // Whether this node would have a member that has started anew, it says as of any stranger.
+            members: self.roster.nodes(standing.members - standing.restarted).into_iter().collect(),
             heard: self.detector.hearsay(standing.members, standing.restarted, now),
             padding: 0,
             statement: Bytes::new(),
@@ -79,8 +80,9 @@ impl Ring {
     }
 
     fn standing(&mut self, now: Time) -> Standing {
-        let ahead = self.known_ring.max(self.max_ring) + NUMBERS_AHEAD;
-        let open = self.may_use(ahead) && self.leaving.is_none();
+        self.may_use(self.known_ring.max(self.max_ring) + NUMBERS_AHEAD);
+        let stored = self.reserved.saturating_sub(NUMBERS_AHEAD);
+        let open = self.max_ring < stored && self.leaving.is_none();
         Standing {
             ring: self.circle.id,
             members: self.roster.set(&self.circle.members),
@@ -88,7 +90,8 @@ impl Ring {
             since: self.since,
             operational: matches!(self.state, State::Operational),
             quorate: self.quorate,
-            open,
+            impatient: matches!(&self.state, State::Gather(gather) if now >= gather.patient_until),
+            open_below: if open { stored } else { 0 },
             doubts: self.doubts(now),
             refusals: self.refusals(now),
         }

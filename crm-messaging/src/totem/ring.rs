@@ -331,6 +331,7 @@ impl Ring {
     /// meanwhile is out of date and must not be handed over.
     pub fn resumed(&mut self, pause: Duration, now: Time) -> bool {
         self.hurry(now);
+        self.detector.woke(now);
         let (fresh, dead_after) = (self.detector.fresh(), self.config.timing.dead_after);
         // On a starved machine shorter ones come in rows, and must not add up.
         let long = pause >= dead_after / 2;

@@ -87,6 +87,8 @@ pub struct Node {
     pub station: Station,
     pub incarnation: Incarnation,
     pub begun: Duration,
+    /// How far its clock has jumped ahead since then.
+    pub jumped: Duration,
     pub paused_until: Option<Duration>,
     /// What lies in the socket of each link.
     pub sockets: Vec<VecDeque<Packet>>,
@@ -120,7 +122,7 @@ impl Node {
         act: impl FnOnce(&mut Ring, Time),
     ) -> Done {
         let mut out = Done::default();
-        if self.station.wake(now - self.begun) {
+        if self.station.wake(now - self.begun + self.jumped) {
             self.sockets.iter_mut().for_each(VecDeque::clear);
         }
         for link in 0..self.sockets.len() {

@@ -71,6 +71,18 @@ fn a_pause_of_any_length_is_seen_as_one_departure_and_one_return() {
 }
 
 #[test]
+fn a_pause_of_an_hour_is_no_different() {
+    let mut world = together(1, 4);
+    let views = world.record.views_of(NodeId(1));
+    world.pause(NodeId(4), Duration::from_secs(3600));
+    world.run(Duration::from_secs(3600));
+    let ids = world.ids();
+    world.until_together(&ids, Duration::from_secs(2));
+    world.run(Duration::from_secs(2));
+    assert_eq!(world.record.views_of(NodeId(1)), views + 2, "{}", world.picture());
+}
+
+#[test]
 fn a_stopped_member_does_nothing_in_its_old_view() {
     each_seed(60, |seed| {
         let mut world = together(seed, 3);

@@ -11,13 +11,13 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 
-use crate::tls::Begun;
+use crate::tls::Renamed;
 use crate::wire::{Inbox, Message, WireError};
 
 #[derive(Debug)]
 enum Stream {
     Clear(TcpStream),
-    Secured(Box<TlsStream<Begun>>),
+    Secured(Box<TlsStream<Renamed>>),
 }
 
 /// Why there are no more messages.
@@ -83,7 +83,7 @@ impl Connection {
         }
     }
 
-    fn secured(stream: TlsStream<Begun>, largest: usize) -> Connection {
+    fn secured(stream: TlsStream<Renamed>, largest: usize) -> Connection {
         Connection { stream: Stream::Secured(Box::new(stream)), inbox: Inbox::new(largest) }
     }
 
@@ -92,7 +92,7 @@ impl Connection {
         let (stream, largest) = self.clear()?;
         // The certificate is checked for what it says, not for a host's name.
         let name = ServerName::try_from("qnetd").map_err(io::Error::other)?;
-        let stream = TlsConnector::from(config).connect(name, Begun::new(stream)).await?;
+        let stream = TlsConnector::from(config).connect(name, Renamed::new(stream)).await?;
         Ok(Connection::secured(stream.into(), largest))
     }
 
@@ -102,7 +102,7 @@ impl Connection {
         config: Arc<ServerConfig>,
     ) -> Result<(Connection, Option<CertificateDer<'static>>), Broken> {
         let (stream, largest) = self.clear()?;
-        let stream = TlsAcceptor::from(config).accept(Begun::greeted(stream).await?).await?;
+        let stream = TlsAcceptor::from(config).accept(Renamed::new(stream)).await?;
         let certificates = stream.get_ref().1.peer_certificates();
         let first = certificates.and_then(|all| all.first()).map(|c| c.clone().into_owned());
         Ok((Connection::secured(stream.into(), largest), first))

@@ -9,7 +9,7 @@ use std::borrow::Cow;
 use std::io;
 use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
-use std::task::{Context as Task, Poll};
+use std::task::{Context as Task, Poll, ready};
 
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::hash::{Context, Hash, HashAlgorithm, Output};
@@ -19,7 +19,7 @@ use rustls::{
     CipherSuiteCommon, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme,
     SupportedCipherSuite, Tls12CipherSuite, Tls13CipherSuite,
 };
-use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
 /// A name of the kind of hosts with its length, as it is sent and as rustls reads it.
@@ -27,6 +27,9 @@ const SENT: &[u8] = b"\0\0\x0cQnetd Server";
 const READ: &[u8] = b"\0\0\x0cQnetd-Server";
 /// Kind, version and length begin a record.
 const HEADER: usize = 5;
+/// The kind of a record, and of the message in it, with which a client greets.
+const HANDSHAKE: u8 = 22;
+const CLIENT_HELLO: u8 = 1;
 
 fn replaced<'a>(bytes: &'a [u8], from: &[u8], to: &[u8]) -> Cow<'a, [u8]> {
     match bytes.windows(from.len()).position(|window| window == from) {
@@ -43,50 +46,65 @@ fn as_sent(bytes: &[u8]) -> Cow<'_, [u8]> {
     replaced(bytes, READ, SENT)
 }
 
-/// A connection of which the begin was read already.
+/// A connection that is read record by record, with the other name in every greeting of a client. There are two of
+/// these if the server asks for another key exchange than the client has begun.
 #[derive(Debug)]
-pub(crate) struct Begun {
-    begin: Vec<u8>,
+pub(crate) struct Renamed {
+    record: Vec<u8>,
+    /// How much of the record has arrived, and how much of it was handed on.
+    arrived: usize,
     read: usize,
     stream: TcpStream,
 }
 
-impl Begun {
-    /// This side speaks first.
-    pub(crate) fn new(stream: TcpStream) -> Begun {
-        Begun { begin: Vec::new(), read: 0, stream }
+impl Renamed {
+    pub(crate) fn new(stream: TcpStream) -> Renamed {
+        Renamed { record: vec![0; HEADER], arrived: 0, read: 0, stream }
     }
 
-    /// Reads the first record, which names the server.
-    pub(crate) async fn greeted(mut stream: TcpStream) -> io::Result<Begun> {
-        let mut begin = vec![0; HEADER];
-        stream.read_exact(&mut begin).await?;
-        let length = u16::from_be_bytes([begin[3], begin[4]]);
-        begin.resize(HEADER + usize::from(length), 0);
-        stream.read_exact(&mut begin[HEADER..]).await?;
-        let begin = replaced(&begin, SENT, READ).into_owned();
-        Ok(Begun { begin, read: 0, stream })
+    /// Waits for the rest of the record; `false` if the connection ends before it.
+    fn poll_record(&mut self, task: &mut Task<'_>) -> Poll<io::Result<bool>> {
+        while self.arrived < self.record.len() {
+            let mut rest = ReadBuf::new(&mut self.record[self.arrived..]);
+            ready!(Pin::new(&mut self.stream).poll_read(task, &mut rest))?;
+            if rest.filled().is_empty() {
+                return Poll::Ready(Ok(false));
+            }
+            self.arrived += rest.filled().len();
+            if self.arrived == HEADER {
+                let length = u16::from_be_bytes([self.record[3], self.record[4]]);
+                self.record.resize(HEADER + usize::from(length), 0);
+            } else if self.arrived == self.record.len()
+                && matches!(self.record[..], [HANDSHAKE, _, _, _, _, CLIENT_HELLO, ..])
+            {
+                self.record = replaced(&self.record, SENT, READ).into_owned();
+            }
+        }
+        Poll::Ready(Ok(true))
     }
 }
 
-impl AsyncRead for Begun {
+impl AsyncRead for Renamed {
     fn poll_read(
         mut self: Pin<&mut Self>,
         task: &mut Task<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let left = self.begin.len() - self.read;
-        if left == 0 {
-            return Pin::new(&mut self.stream).poll_read(task, buffer);
+        if ready!(self.poll_record(task))? {
+            let rest = &self.record[self.read..];
+            let length = rest.len().min(buffer.remaining());
+            buffer.put_slice(&rest[..length]);
+            self.read += length;
+            if self.read == self.record.len() {
+                self.record.truncate(HEADER);
+                (self.arrived, self.read) = (0, 0);
+            }
         }
-        let (from, length) = (self.read, left.min(buffer.remaining()));
-        buffer.put_slice(&self.begin[from..from + length]);
-        self.read += length;
         Poll::Ready(Ok(()))
     }
 }
 
-impl AsyncWrite for Begun {
+impl AsyncWrite for Renamed {
     fn poll_write(
         mut self: Pin<&mut Self>,
         task: &mut Task<'_>,
@@ -234,12 +252,14 @@ mod tests {
         let read = |name: &str| std::fs::read(directory.path().join(name)).unwrap();
         let text = [read("ca.pem"), read("server.pem")].concat();
         let config = Identity::from_pem(&text).unwrap().server(true).unwrap();
-        for version in ["-tls1_2", "-tls1_3"] {
+        // The server does not have the first group of the last client, which then greets once more.
+        let clients = [("-tls1_2", "P-384"), ("-tls1_3", "X25519"), ("-tls1_3", "P-521:X25519")];
+        for (version, groups) in clients {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             let address = listener.local_addr().unwrap().to_string();
             let mut client = Command::new("openssl");
             client.args(["s_client", "-connect", &address, "-servername", "Qnetd Server", version]);
-            client.args(["-verify_return_error", "-quiet", "-CAfile"]);
+            client.args(["-groups", groups, "-verify_return_error", "-quiet", "-CAfile"]);
             client.arg(directory.path().join("ca.pem"));
             client.arg("-cert").arg(&bundle).arg("-key").arg(&bundle);
             client.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());

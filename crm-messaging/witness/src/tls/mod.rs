@@ -25,7 +25,7 @@ use rustls::{
 };
 
 pub use authority::{Authority, AuthorityError};
-pub(crate) use blank::Begun;
+pub(crate) use blank::Renamed;
 
 /// The name in the certificates of all such servers.
 pub const SERVER: &str = "Qnetd Server";

@@ -99,6 +99,10 @@ kinds! {
     /// Each of two nodes has quorum alone.
     IdleWatchdogs: "stonith-watchdog-timeout has no effect with two_node: both nodes have quorum alone, and neither \
                     would be reset. A third vote changes that", None;
+    /// The daemon has no connection to machines that are not members.
+    RemoteNode: "{} makes a remote or guest node, which this cluster cannot run: that node is ignored",
+        Some("remove the connection, the attribute remote-node or the bundle; a machine becomes a node by 'crm cluster \
+              join'");
 }
 
 /// What older releases say in other words, by a part of it that is in no other trouble.

@@ -360,7 +360,7 @@ mod tests {
              </resources><constraints/></configuration><status/></cib>",
         )
         .unwrap();
-        let cib = Snapshot { cib, recorded: None };
+        let cib = Snapshot { cib, recorded: OnceCell::new() };
         for name in ["c", "g", "d"] {
             let (text, _) = why(&cib, name, None, false).unwrap();
             assert!(text.starts_with("c: "), "{name}: {text}");

@@ -11,6 +11,7 @@ mod merge;
 mod objects;
 mod parse;
 mod patch;
+pub mod remote;
 pub mod requests;
 pub mod schema;
 mod tag;

@@ -13,6 +13,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use crm_core::cib::Element;
+use crm_core::cib::remote::remove_remote_nodes;
 use crm_core::rules::Moment;
 use crm_core::scheduler::model::{Cluster, History, NodeIx, Role, RscIx, Task, Variant, View as _};
 use crm_core::scheduler::{self, Input};
@@ -207,6 +208,11 @@ pub struct Seen {
 pub fn overview(cib: &Element, seen: &Seen, now: i64) -> Overview {
     let state = seen.state.as_ref();
     let events = &seen.events;
+    let mut cib = cib.clone();
+    if state.is_some() {
+        remove_remote_nodes(&mut cib);
+    }
+    let cib = &cib;
     let moment = Moment { epoch: now, offset: 0 };
     let input = Input { record: true, show_scores: false, ..Input::new(cib, moment) };
     // The document as it is, and beside it what the scheduler makes of it.

@@ -1,5 +1,6 @@
 //! Commands about what would happen, and why things are as they are.
 
+use crm_core::cib::remote::remove_remote_nodes;
 use crm_language::is_member;
 use crm_language::message::Message;
 
@@ -24,22 +25,40 @@ fn explain(session: &mut Session, call: &Call<'_>, of_node: bool) -> Outcome {
     editor::settle(session)?;
     session.editor = None;
     let name = call.arguments[0].text.clone();
-    let base = current(session)?;
     let on = call.arguments.get(1).map(|a| a.text.as_str());
-    let (text, json) = what_if::why(base, &name, on, of_node).map_err(|f| match f {
-        Failure::Message(m) if m.place.is_none() => Failure::from(m.at(call.place(0))),
-        said => said,
-    })?;
+    let report = what_if::why(current(session)?, &name, on, of_node);
+    let troubles = troubles_about(session, &name);
+    let (mut text, mut json) = match report {
+        Ok(report) => report,
+        // The daemon knows of nodes that have never come into the cluster, and of resources that it ignores.
+        Err(_) if on.is_none() && !troubles.is_empty() => (String::new(), serde_json::json!({})),
+        Err(Failure::Message(m)) if m.place.is_none() => return Err(m.at(call.place(0)).into()),
+        Err(failure) => return Err(failure),
+    };
     if session.printer.json {
+        if let Some(fields) = json.as_object_mut() {
+            fields.insert("troubles".into(), troubles.into());
+        }
         return session.printer.print_json(&json);
     }
+    text.extend(troubles.iter().map(|trouble| format!("The daemon reports: {trouble}\n")));
     session.printer.print(&text);
     Ok(())
 }
 
+/// What the daemon reports about a node or resource, such as a wrong key; none of that is in the CIB.
+fn troubles_about(session: &mut Session, name: &str) -> Vec<String> {
+    let mut troubles = session.access.state(None).map(|state| state.troubles).unwrap_or_default();
+    troubles.retain(|text| text.split([' ', ',', ':']).any(|word| word == name));
+    troubles
+}
+
 /// The CIB as it is now. While it stays the same, further questions reuse what was read of it.
 fn current(session: &mut Session) -> Result<&Snapshot, Failure> {
-    let cib = session.access.cib()?;
+    let mut cib = session.access.cib()?;
+    if session.access.is_live() {
+        remove_remote_nodes(&mut cib);
+    }
     session.asked_about.take_if(|known| **known != cib);
     Ok(session.asked_about.get_or_insert_with(|| Snapshot::new(cib)))
 }

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use crm_core::cib::remote::remove_remote_nodes;
 use crm_core::cib::{Element, Patch};
 use crm_messaging::group::NodeId;
 
@@ -23,6 +24,7 @@ pub(super) fn planning_view(
     nodes: &BTreeMap<NodeId, String>,
 ) -> Element {
     let mut view = private_attributes::published(cib);
+    remove_remote_nodes(&mut view);
     for (&node, name) in nodes {
         let standing = status::standing(cib, node);
         if standing == Some(Standing::Away) {

@@ -1,5 +1,6 @@
 //! What the controller says about itself.
 
+use crm_core::cib::remote::remote_resources;
 use crm_core::trouble::Kind as Trouble;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::{FencingUnderWay, Result as OpResult};
@@ -145,6 +146,8 @@ impl Controller {
         }
         troubles.extend(self.commit_trouble());
         troubles.extend(self.watchdog_troubles());
+        let remote = cib.child("configuration").map(remote_resources).unwrap_or_default();
+        troubles.extend(remote.iter().map(|id| Trouble::RemoteNode.text(&[id])));
         let late: Vec<&str> = self.lease.overrun().collect();
         if !late.is_empty() {
             troubles.push(Trouble::NotStopped.text(&[&late.join(", ")]));

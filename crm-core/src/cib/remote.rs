@@ -1,0 +1,126 @@
+//! Remote and guest nodes: machines without a daemon of their own, which Pacemaker drives over a connection.
+//!
+//! The scheduler knows them, so that it can judge Pacemaker's documents. The daemon has no such connection. It plans
+//! without them, since the scheduler would fence a machine whose connection cannot be started.
+
+use super::Element;
+
+/// The meta attribute that makes a virtual machine a guest node.
+const GUEST: &str = "remote-node";
+
+fn names_connection(agent: &Element) -> bool {
+    let is = |name, value: &str| agent.attr(name).is_some_and(|v| v.eq_ignore_ascii_case(value));
+    is("type", "remote") && is("class", "ocf") && is("provider", "pacemaker")
+}
+
+/// Whether a resource is nothing without a remote node: a connection, or a bundle with a resource inside.
+fn is_remote(resource: &Element, resources: &Element) -> bool {
+    let template = |id| resources.children_named("template").find(|t| t.id() == Some(id));
+    match resource.name() {
+        "primitive" => {
+            names_connection(resource.attr("template").and_then(template).unwrap_or(resource))
+        }
+        "bundle" => resource.child("primitive").is_some(),
+        _ => false,
+    }
+}
+
+fn makes_guest(pair: &Element) -> bool {
+    pair.attr("name") == Some(GUEST)
+}
+
+fn is_guest(resource: &Element) -> bool {
+    let mut pairs = resource.children_named("meta_attributes").flat_map(Element::children);
+    resource.name() == "primitive" && pairs.any(makes_guest)
+}
+
+fn is_parent(resource: &Element) -> bool {
+    matches!(resource.name(), "group" | "clone" | "master")
+}
+
+/// The ids of the resources that make a remote or guest node, in the order of the `configuration` element.
+pub fn remote_resources(configuration: &Element) -> Vec<&str> {
+    fn collect<'a>(parent: &'a Element, resources: &Element, found: &mut Vec<&'a str>) {
+        for child in parent.children() {
+            if is_parent(child) {
+                collect(child, resources, found);
+            } else if is_remote(child, resources) || is_guest(child) {
+                found.extend(child.id());
+            }
+        }
+    }
+    let mut found = Vec::new();
+    if let Some(resources) = configuration.child("resources") {
+        collect(resources, resources, &mut found);
+    }
+    found
+}
+
+fn remove_from(parent: &mut Element, resources: &Element) {
+    parent.retain(|child| !is_remote(child, resources));
+    for child in parent.children_mut() {
+        if is_parent(child) {
+            remove_from(child, resources);
+        } else if is_guest(child) {
+            let sets = child.children_mut().filter(|set| set.name() == "meta_attributes");
+            sets.for_each(|set| set.retain(|pair| !makes_guest(pair)));
+        }
+    }
+}
+
+/// Takes remote and guest nodes out of a `cib` element, with their connections and the histories of these. The virtual
+/// machine of a guest node stays, as an ordinary resource.
+pub fn remove_remote_nodes(cib: &mut Element) {
+    if cib.child("configuration").is_some_and(|all| !remote_resources(all).is_empty())
+        && let Some(resources) = cib.at_mut(&["configuration", "resources"])
+    {
+        remove_from(resources, &resources.clone());
+    }
+    if let Some(nodes) = cib.at_mut(&["configuration", "nodes"]) {
+        nodes.retain(|node| node.attr("type") != Some("remote"));
+    }
+    let Some(status) = cib.child_mut("status") else { return };
+    status.retain(|state| state.attr("remote_node").is_none());
+    // Searched first and changed then, so that all other histories stay shared with the original.
+    const HISTORIES: [&str; 2] = ["lrm", "lrm_resources"];
+    let has_connection = |state: &Element| {
+        state.at(&HISTORIES).is_some_and(|all| all.children().any(names_connection))
+    };
+    while let Some(all) = status.find_child_mut(has_connection).and_then(|s| s.at_mut(&HISTORIES)) {
+        all.retain(|history| !names_connection(history));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cib::parse;
+
+    /// A document with this in the place of each `@`.
+    fn document(parts: [&str; 5]) -> Element {
+        let text = "<cib><configuration><nodes><node id='1'/>@</nodes><resources>\
+            <template id='t' class='ocf' provider='pacemaker' type='remote'/>@\
+            <group id='g'><primitive id='vm' class='ocf' provider='heartbeat' type='VirtualDomain'>\
+            <meta_attributes id='m'>@</meta_attributes></primitive></group>\
+            <bundle id='plain'><podman image='x'/></bundle></resources></configuration><status>\
+            <node_state id='1'><lrm><lrm_resources><lrm_resource id='vm' type='VirtualDomain'/>@\
+            </lrm_resources></lrm></node_state>@</status></cib>";
+        parse(&parts.iter().fold(text.to_string(), |text, part| text.replacen('@', part, 1)))
+            .unwrap()
+    }
+
+    #[test]
+    fn every_way_to_a_remote_node_is_found_and_removed() {
+        let mut cib = document([
+            "<node id='r1' type='remote'/>",
+            "<primitive id='r1' class='ocf' provider='pacemaker' type='remote'/>\
+             <primitive id='r2' template='t'/><bundle id='b'><primitive id='inside'/></bundle>",
+            "<nvpair id='n' name='remote-node' value='guest'/>",
+            "<lrm_resource id='r1' class='ocf' provider='pacemaker' type='remote'/>",
+            "<node_state id='r1' remote_node='true'/>",
+        ]);
+        assert_eq!(remote_resources(cib.child("configuration").unwrap()), ["r1", "r2", "b", "vm"]);
+        remove_remote_nodes(&mut cib);
+        assert_eq!(cib, document([""; 5]));
+    }
+}

@@ -51,6 +51,7 @@ impl Interner {
             let slots = (4 * self.lately.len()).max(Interner::SLOTS);
             self.lately.clear();
             self.lately.resize(slots, None);
+            self.known.reserve(slots / 8);
         }
         let slot = place(text) & (self.lately.len() - 1);
         if let Some(at) = self.lately[slot].filter(|at| *self.all[*at] == *text) {

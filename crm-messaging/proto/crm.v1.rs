@@ -804,6 +804,31 @@ pub mod cluster_client {
                 .insert(GrpcMethod::new("crm.v1.Cluster", "UpdateAttribute"));
             self.inner.unary(req, path, codec).await
         }
+        /// The same for many, in their order, with one answer each. The first that is refused ends the call.
+        pub async fn update_attributes(
+            &mut self,
+            request: impl tonic::IntoStreamingRequest<Message = super::AttributeUpdate>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::AttributeReply>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/crm.v1.Cluster/UpdateAttributes",
+            );
+            let mut req = request.into_streaming_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("crm.v1.Cluster", "UpdateAttributes"));
+            self.inner.streaming(req, path, codec).await
+        }
         /// Sets or deletes attributes of a ticket, or forgets it.
         pub async fn update_ticket(
             &mut self,
@@ -1202,6 +1227,20 @@ pub mod cluster_server {
             &self,
             request: tonic::Request<super::AttributeUpdate>,
         ) -> std::result::Result<tonic::Response<super::AttributeReply>, tonic::Status>;
+        /// Server streaming response type for the UpdateAttributes method.
+        type UpdateAttributesStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::AttributeReply, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// The same for many, in their order, with one answer each. The first that is refused ends the call.
+        async fn update_attributes(
+            &self,
+            request: tonic::Request<tonic::Streaming<super::AttributeUpdate>>,
+        ) -> std::result::Result<
+            tonic::Response<Self::UpdateAttributesStream>,
+            tonic::Status,
+        >;
         /// Sets or deletes attributes of a ticket, or forgets it.
         async fn update_ticket(
             &self,
@@ -1550,6 +1589,54 @@ pub mod cluster_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/crm.v1.Cluster/UpdateAttributes" => {
+                    #[allow(non_camel_case_types)]
+                    struct UpdateAttributesSvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::StreamingService<super::AttributeUpdate>
+                    for UpdateAttributesSvc<T> {
+                        type Response = super::AttributeReply;
+                        type ResponseStream = T::UpdateAttributesStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<
+                                tonic::Streaming<super::AttributeUpdate>,
+                            >,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::update_attributes(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = UpdateAttributesSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.streaming(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)

@@ -36,6 +36,7 @@ use crate::journal::Journal;
 use crate::nodelist::{self, Prepared};
 use crate::reload::{InForce, Read};
 use crate::running::Running;
+use crate::scores::ScoreFile;
 use crate::server::{Door, ToController, Watchers};
 use crate::storage::Job;
 use crate::{alerts, doorman, fence_test, files, remote, ringstate};
@@ -77,6 +78,8 @@ pub struct Surroundings {
     pub requests: mpsc::Receiver<ToController>,
     /// Where it is kept what resources run with.
     pub running: Running,
+    /// Where agents find their promotion scores.
+    pub scores: ScoreFile,
     /// Where state is kept.
     pub state: PathBuf,
     /// The cluster's key, and where the doors of other nodes are.
@@ -202,6 +205,7 @@ pub async fn run(controller: Controller, around: Surroundings) -> End {
             // First, for a busy loop is a living one. It is due once a second only.
             _ = sign_of_life.tick() => {
                 around.guardian.alive(health);
+                around.scores.follow(driver.controller.replica().cib());
                 driver.ask_for_news();
                 let Some((percent, cores)) = load() else { continue };
                 Input::Load { percent, cores }
@@ -392,8 +396,11 @@ impl Driver {
                 self.next_request += 1;
                 let id = RequestId(self.next_request);
                 self.replies.insert(id, reply);
-                if matches!(request, Request::Commit(_) | Request::UpdateAttribute(_)) {
-                    self.batch.add(id, self.started.elapsed());
+                let now = self.started.elapsed();
+                match &request {
+                    Request::Commit(_) => self.batch.add(id, true, now),
+                    Request::UpdateAttribute(update) => self.batch.add(id, !update.transient, now),
+                    _ => {}
                 }
                 Input::Client { id, request }
             }
@@ -458,7 +465,7 @@ impl Driver {
                 }
             }
             Effect::Reply(id, mut reply) => {
-                self.batch.answered(id);
+                self.batch.answered(id, self.started.elapsed());
                 if let Reply::State(state) = &mut reply {
                     ringstate::add(state, &self.around.ring.stats());
                 }

@@ -23,6 +23,7 @@ mod replication;
 mod revisions;
 mod ringstate;
 mod running;
+mod scores;
 mod server;
 mod start;
 mod storage;

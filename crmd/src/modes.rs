@@ -4,12 +4,19 @@ use std::fs::{DirBuilder, Permissions, symlink_metadata};
 use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _, chown};
 use std::path::Path;
 
+use nix::sys::stat::{Mode, umask};
 use nix::unistd::Group;
 
 use crate::gate::GROUP;
 
 /// How deep directories of the administrator are looked at.
 const DEPTH: usize = 3;
+
+/// What the daemon and its agents make from now on cannot be written by others, whatever umask it was started with.
+pub fn restrict_umask() {
+    let others_write = Mode::S_IWGRP | Mode::S_IWOTH;
+    umask(umask(others_write) | others_write);
+}
 
 /// The state of the node: for the daemon's user alone, with all that is directly in it.
 ///

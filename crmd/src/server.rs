@@ -1,11 +1,12 @@
 //! The gRPC service on the local socket: requests go to the controller, its answers come back.
 
+mod attributes;
+
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::time::Duration;
 
 use crm_core::acl::Policy;
-use crm_core::cib::attributes::{AttributeChange, set_attribute};
 use crm_core::cib::tickets::{TicketChange, change_ticket};
 use crm_core::cib::{Element, Patch, Version, parse};
 use crm_messaging::proto::cluster_server::{Cluster, ClusterServer};
@@ -15,7 +16,7 @@ use tokio::sync::{broadcast, mpsc, oneshot};
 use tokio_stream::wrappers::BroadcastStream;
 use tokio_stream::{Stream, StreamExt as _};
 use tonic::transport::Server;
-use tonic::{Code, Request, Response, Status};
+use tonic::{Code, Request, Response, Status, Streaming};
 
 use crate::connections;
 use crate::controller::{Refusal, Reply, Request as Wanted};
@@ -123,6 +124,7 @@ pub fn start(
     Ok(())
 }
 
+#[derive(Clone)]
 struct Service {
     requests: mpsc::Sender<ToController>,
     watchers: Watchers,
@@ -252,24 +254,15 @@ impl Service {
         }
     }
 
-    async fn ask(&self, wanted: Wanted, limit: Duration) -> Result<Reply, Status> {
+    /// Hands a request to the controller, without waiting for its answer.
+    async fn submit(&self, wanted: Wanted) -> Result<oneshot::Receiver<Reply>, Status> {
         let (sender, receiver) = oneshot::channel();
-        let gone = || Status::unavailable("the daemon is stopping");
-        self.requests.send(ToController::Request(wanted, sender)).await.map_err(|_| gone())?;
-        match tokio::time::timeout(limit, receiver).await {
-            Err(_) => Err(Status::deadline_exceeded(
-                "the cluster has not answered in time (is there a coordinator and quorum?)",
-            )),
-            Ok(Err(_)) => Err(gone()),
-            Ok(Ok(Reply::Refused(why, text))) => Err(match why {
-                Refusal::Stale => Status::aborted(text),
-                Refusal::NotNow => Status::failed_precondition(text),
-                Refusal::Unknown => Status::deadline_exceeded(text),
-                Refusal::Invalid => Status::invalid_argument(text),
-                Refusal::NotFound => Status::not_found(text),
-            }),
-            Ok(Ok(reply)) => Ok(reply),
-        }
+        self.requests.send(ToController::Request(wanted, sender)).await.map_err(|_| stopping())?;
+        Ok(receiver)
+    }
+
+    async fn ask(&self, wanted: Wanted, limit: Duration) -> Result<Reply, Status> {
+        answer(self.submit(wanted).await?, limit).await
     }
 
     /// Reads what is on disk, where it holds up nobody.
@@ -286,6 +279,28 @@ impl Service {
     async fn done(&self, wanted: Wanted) -> Result<(), Status> {
         self.ask(wanted, REQUEST_TIMEOUT).await.map(drop)
     }
+}
+
+/// Waits for what the controller says to a request.
+async fn answer(reply: oneshot::Receiver<Reply>, limit: Duration) -> Result<Reply, Status> {
+    match tokio::time::timeout(limit, reply).await {
+        Err(_) => Err(Status::deadline_exceeded(
+            "the cluster has not answered in time (is there a coordinator and quorum?)",
+        )),
+        Ok(Err(_)) => Err(stopping()),
+        Ok(Ok(Reply::Refused(why, text))) => Err(match why {
+            Refusal::Stale => Status::aborted(text),
+            Refusal::NotNow => Status::failed_precondition(text),
+            Refusal::Unknown => Status::deadline_exceeded(text),
+            Refusal::Invalid => Status::invalid_argument(text),
+            Refusal::NotFound => Status::not_found(text),
+        }),
+        Ok(Ok(reply)) => Ok(reply),
+    }
+}
+
+fn stopping() -> Status {
+    Status::unavailable("the daemon is stopping")
 }
 
 /// Does work that takes processor time where it holds up nobody.
@@ -471,25 +486,21 @@ impl Cluster for Service {
         &self,
         request: Request<proto::AttributeUpdate>,
     ) -> Result<Response<proto::AttributeReply>, Status> {
-        let wanted = request.get_ref().clone();
-        let change = move |cib: &mut Element| {
-            let change = AttributeChange {
-                node: &wanted.node,
-                name: &wanted.name,
-                value: wanted.value.as_deref(),
-                delta: wanted.delta,
-                transient: wanted.transient,
-                set: &wanted.set,
-            };
-            // Of a node that nobody knows the controller says so.
-            set_attribute(cib, &change);
-        };
-        let caller = self.changes(&request, change).await?;
-        let mut update = request.into_inner();
-        update.author = caller.name;
-        cut(&mut update.command);
-        self.done(Wanted::UpdateAttribute(update)).await?;
+        let reply = self.submit_update(&request, request.get_ref().clone()).await?;
+        answer(reply, REQUEST_TIMEOUT).await?;
         Ok(Response::new(proto::AttributeReply::default()))
+    }
+
+    type UpdateAttributesStream = attributes::Answers;
+
+    async fn update_attributes(
+        &self,
+        request: Request<Streaming<proto::AttributeUpdate>>,
+    ) -> Result<Response<attributes::Answers>, Status> {
+        let (metadata, extensions, updates) = request.into_parts();
+        let request = Request::from_parts(metadata, extensions, ());
+        self.member(&request).await?;
+        Ok(Response::new(self.clone().update_all(request, updates)))
     }
 
     async fn update_ticket(
@@ -716,12 +727,11 @@ impl Cluster for Service {
         request: Request<proto::ShutdownRequest>,
     ) -> Result<Response<proto::Empty>, Status> {
         self.administrator(&request).await?;
-        let gone = |_| Status::unavailable("the daemon is stopping");
         let order = match request.into_inner().back_within_ms {
             0 => ToController::Stop,
             ms => ToController::Restart(Duration::from_millis(ms)),
         };
-        self.requests.send(order).await.map_err(gone)?;
+        self.requests.send(order).await.map_err(|_| stopping())?;
         Ok(Response::new(proto::Empty {}))
     }
 }

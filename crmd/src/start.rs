@@ -71,6 +71,7 @@ impl Places {
 pub fn run(arguments: &[String], carried: Carried) -> ExitCode {
     let link = match arguments {
         [] => {
+            modes::restrict_umask();
             let places = Places::from_environment();
             take_over(&places);
             let node = node_name(&places).unwrap_or_default();
@@ -341,6 +342,7 @@ async fn serve(
         door: server::Door::new(socket.clone(), open),
         guardian,
         running,
+        scores: crate::scores::ScoreFile::new(&places.run, node),
         state: places.state.clone(),
         key,
         doors,

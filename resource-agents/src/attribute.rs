@@ -56,6 +56,9 @@ fn tell(context: &Context, name: &str, arguments: &[&str]) {
 
 /// Says how much this instance wants to be promoted; `None`: it must not be.
 pub fn promotion(context: &Context, score: Option<u32>) {
+    if score.is_some_and(|score| is_repeated(context, score)) {
+        return;
+    }
     let score = score.map(|score| score.to_string());
     let arguments = score.as_deref().map_or(vec!["-D"], |score| vec!["-v", score]);
     let status = Command::new(directory(context).join("crm_master"))
@@ -69,6 +72,16 @@ pub fn promotion(context: &Context, score: Option<u32>) {
     if !status.is_ok_and(|status| status.success()) {
         let _ = writeln!(io::stderr(), "WARNING: the promotion score could not be set");
     }
+}
+
+/// Whether a recurring monitor states the score that the daemon has already. The daemon's file may be a moment late,
+/// which only an operation that recurs can afford.
+fn is_repeated(context: &Context, score: u32) -> bool {
+    let recurs = context.meta("interval").is_some_and(|interval| interval != "0");
+    let Some(run) = context.variable("CRM_RUN_DIR").filter(|_| recurs) else { return false };
+    let known = std::fs::read_to_string(Path::new(run).join("promotion-scores"));
+    let own = format!("{} {score}\n", context.instance());
+    known.is_ok_and(|known| known.split_inclusive('\n').any(|line| line == own))
 }
 
 /// Where the commands of the cluster are.

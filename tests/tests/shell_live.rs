@@ -79,6 +79,14 @@ const SCENES: &[Scene] = &[
         play: background,
     },
     Scene { name: "settings_of_sbd_are_those_of_all_nodes", needs: &[], users: false, play: sbd },
+    Scene { name: "a_remote_node_is_refused_or_ignored", needs: &[], users: false, play: remote },
+    Scene {
+        name: "why_knows_of_a_node_with_another_key",
+        needs: &[],
+        users: false,
+        play: wrong_key,
+    },
+    Scene { name: "attributes_are_set_from_a_pipe", needs: &[], users: false, play: piped },
     Scene {
         name: "cluster_mon_writes_its_page_and_calls_its_program",
         needs: &[DUMMY, "/usr/lib/ocf/resource.d/pacemaker/ClusterMon"],
@@ -103,7 +111,8 @@ esac
 ";
 
 fn main() -> ExitCode {
-    const HOSTS: [&[&str]; 5] = [&["solo"], &["p1", "p2"], &["w1"], &["l1"], &["m1", "m2", "m3"]];
+    const HOSTS: [&[&str]; 6] =
+        [&["solo"], &["p1", "p2"], &["i1", "i2"], &["w1"], &["l1"], &["m1", "m2", "m3"]];
     stage::main(SCENES, || Stage::new(&HOSTS, &[("/etc/init.d/waits", 0o755, WAITS)]))
 }
 
@@ -177,7 +186,7 @@ fn hangs(stage: &Stage) -> Result<(), Failed> {
     t.line("commit")?;
     t.expect("This will cause:")?;
     let said = t.prompt("configure*1# ")?;
-    if !said.contains("no answer within 30 s") || !said.contains("still here") {
+    if !["still waiting", "no answer within 30 s", "still here"].iter().all(|s| said.contains(s)) {
         return Err(said.into());
     }
     daemon(stage, "solo", Signal::SIGCONT)?;
@@ -530,6 +539,62 @@ fn sbd(stage: &Stage) -> Result<(), Failed> {
     let left = stage.sh("p2", "cat /etc/sysconfig/sbd")?;
     check(!left.contains("SBD_DEVICE") && left.contains("SBD_WATCHDOG_DEV=\"/dev/null\""), &left)?;
     stage.sh("p1", "crm cluster run 'rm -r /etc/sysconfig'").map(|_| ())
+}
+
+fn remote(stage: &Stage) -> Result<(), Failed> {
+    stage.up(&["i1", "i2"])?;
+    stage.configure("i1", "property stonith-enabled=false")?;
+    let define = "configure primitive far ocf:pacemaker:remote params server=192.0.2.9 2>&1";
+    let ignored = "far makes a remote or guest node";
+    assert!(stage.sh("i1", &format!("! crm {define}"))?.contains(ignored));
+    stage.sh("i1", &format!("! crm configure show far && crm -F {define}"))?;
+    stage.rest(&["i1", "i2"])?;
+    for command in ["crm status", "crm why far"] {
+        let said = stage.sh("i2", &format!("{command}; true"))?;
+        assert!(said.contains(ignored) && !said.contains("is not up yet"), "{said}");
+    }
+    stage
+        .sh("i1", "! crm cibadmin -Q -o status | grep '\"far\"' && crm configure delete far")
+        .map(drop)
+}
+
+fn wrong_key(stage: &Stage) -> Result<(), Failed> {
+    stage.up(&["i1", "i2"])?;
+    let change_key = |command: &str| {
+        stage.sh("i2", &format!("cd /etc/crm && {command}"))?;
+        stage.lab.power_off("i2")?;
+        stage.lab.power_on("i2").map_err(Failed::from)
+    };
+    change_key("cp -p authkey /srv/key && head -c 128 /dev/urandom > authkey")?;
+    for (host, other) in [("i1", "i2"), ("i2", "i1")] {
+        for command in ["crm status".to_owned(), format!("crm why {other}")] {
+            let said = || stage.sh(host, &format!("{command}; true")).unwrap_or_default();
+            stage.until(&command, || said().contains(&format!("{other} uses another key")))?;
+        }
+    }
+    change_key("cp -p /srv/key authkey")?;
+    stage.rest(&["i1", "i2"])
+}
+
+fn piped(stage: &Stage) -> Result<(), Failed> {
+    stage.up(&["i1", "i2"])?;
+    let has = |value: &str| {
+        let shown = || stage.sh("i2", "crm attrd_updater -Q -N i1 -n load").unwrap_or_default();
+        stage.until(value, || shown().contains(&format!("value=\"{value}\"")))
+    };
+    stage.sh("i1", "seq -f load=%g 3000 | crm attrd_updater --from-stdin")?;
+    has("3000")?;
+    let bad = r"! printf 'load=a=b\r\n\nload\nload=c\n' | crm attrd_updater --from-stdin 2>&1";
+    let said = stage.sh("i1", bad)?;
+    assert!(said.contains("line 3: expected NAME=VALUE"), "{said}");
+    has("a=b")?;
+    let said = stage.sh("i1", "! yes load=1 | crm attrd_updater --from-stdin -N nobody 2>&1")?;
+    assert!(said.contains("'nobody' is not known"), "{said}");
+    // A line takes effect while its pipe stays open.
+    let open = "echo load=open > /run/values; \
+        { tail -f /run/values | crm attrd_updater --from-stdin; } > /dev/null 2>&1 &";
+    stage.sh("i1", open)?;
+    has("open")
 }
 
 /// Pacemaker's agent runs crm_mon, which writes a page and tells a program what happens.

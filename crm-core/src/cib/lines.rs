@@ -57,11 +57,12 @@ enum Mark {
 }
 
 impl<R> Lines<R> {
-    /// How much is read at a time, in bytes.
+    /// How much is read at a time, in bytes. The first piece is small, since most documents are patches of a line.
+    const FIRST_PIECE: usize = 1000;
     const PIECE: usize = 1 << 16;
 
     pub(super) fn new(source: R) -> Lines<R> {
-        let piece = vec![0; Self::PIECE].into_boxed_slice();
+        let piece = vec![0; Self::FIRST_PIECE].into_boxed_slice();
         Lines { source, piece, rest: 0..0, begin: Place::START, mark: Mark::At(0) }
     }
 
@@ -97,6 +98,9 @@ impl<R: Read> BufRead for Lines<R> {
                 counted = at;
             }
             self.begin = self.begin.behind(&self.piece[counted..self.rest.end]);
+            if self.rest.end == Self::FIRST_PIECE && self.piece.len() < Self::PIECE {
+                self.piece = vec![0; Self::PIECE].into_boxed_slice();
+            }
             self.rest = 0..0;
             self.rest = loop {
                 match self.source.read(&mut self.piece) {

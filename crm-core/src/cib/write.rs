@@ -1,5 +1,6 @@
 //! Tree to text.
 
+use std::borrow::Cow;
 use std::fmt::{self, Write};
 
 use quick_xml::escape::partial_escape as escape;
@@ -22,9 +23,10 @@ impl Element {
         };
         let newline = if indent.is_some() { "\n" } else { "" };
         pad(out, 0)?;
-        write!(out, "<{}", self.name())?;
+        ["<", self.name()].iter().try_for_each(|part| out.write_str(part))?;
         for (name, value) in self.attrs() {
-            write!(out, " {name}=\"{}\"", attribute_value(value))?;
+            let value = attribute_value(value);
+            [" ", name, "=\"", &value, "\""].iter().try_for_each(|part| out.write_str(part))?;
         }
         if self.nodes().is_empty() {
             return write!(out, "/>{newline}");
@@ -53,13 +55,13 @@ impl Element {
 }
 
 /// Escapes a value so that reading it back gives the same characters, line ends included.
-fn attribute_value(value: &str) -> String {
+fn attribute_value(value: &str) -> Cow<'_, str> {
     let escaped = escape(value);
     if escaped.contains(['"', '\n', '\t', '\r']) {
         let escaped = escaped.replace('"', "&quot;").replace('\n', "&#10;");
-        escaped.replace('\t', "&#9;").replace('\r', "&#13;")
+        escaped.replace('\t', "&#9;").replace('\r', "&#13;").into()
     } else {
-        escaped.into_owned()
+        escaped
     }
 }
 

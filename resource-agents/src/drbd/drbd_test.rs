@@ -61,6 +61,8 @@ impl Stand {
             base.iter().chain(pairs).map(|(k, v)| (format!("OCF_RESKEY_{k}"), (*v).to_owned()));
         let mut all: std::collections::BTreeMap<_, _> = all.collect();
         all.insert("PATH".into(), format!("{tools}:/usr/bin:/bin"));
+        all.insert("OCF_RESOURCE_INSTANCE".into(), "data".into());
+        all.insert("CRM_RUN_DIR".into(), tools.clone());
         all.insert("HA_SBIN_DIR".into(), tools);
         let context = Context::new(&AGENT, all)?;
         Device::new(&context, path("module")).run(action)
@@ -123,5 +125,20 @@ fn mistakes_are_named() {
         let failure = stand.call("start", pairs).unwrap_err();
         assert_eq!(failure.code, code, "{}", failure.reason);
         assert!(failure.reason.contains(words), "{}", failure.reason);
+    }
+}
+
+#[test]
+fn only_a_recurring_monitor_keeps_quiet_about_a_score_that_the_cluster_has() {
+    for (known, interval, told) in [
+        ("data 10000\n", "10000", ""),
+        ("data 1000\nother 10000\n", "10000", "-Q -l reboot -v 10000"),
+        ("data 10000\n", "0", "-Q -l reboot -v 10000"),
+    ] {
+        let stand = Stand::new();
+        stand.state("Secondary Connected Secondary UpToDate UpToDate\n");
+        fs::write(stand.place.path().join("promotion-scores"), known).unwrap();
+        assert_eq!(stand.call("monitor", &[("CRM_meta_interval", interval)]), Ok(Code::Ok));
+        assert_eq!(stand.last_score(), told, "{known}, every {interval} ms");
     }
 }

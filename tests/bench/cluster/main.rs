@@ -13,6 +13,7 @@ use crm_messaging::proto;
 use crm_messaging::proto::cluster_client::ClusterClient;
 use hosts::{Host, Hosts, Stack};
 use hyper_util::rt::TokioIo;
+use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::{Channel, Endpoint};
 
 /// Resources that are started and recovered, unless a number is among the words.
@@ -176,38 +177,65 @@ async fn connect(socket: PathBuf) -> ClusterClient<Channel> {
 /// Changes that clients of the daemon get confirmed, each the next one after its answer.
 fn changes(hosts: &Hosts, transient: bool) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    for clients in [1, 64, 256] {
-        let done = runtime.block_on(async {
+    let what = if transient { "transient attributes" } else { "durable commits" };
+    for (streams, how) in [(false, "a call for each"), (true, "one stream a client")] {
+        for (clients, nodes) in [(1, 1), (64, 1), (64, hosts.all.len())] {
             let end = Instant::now() + WORK;
             let work = (0..clients).map(|number| {
-                let host: &Host = &hosts.all[number % hosts.all.len()];
-                let (node, socket) = (host.name.clone(), host.socket());
-                tokio::spawn(async move {
-                    let (mut client, mut done) = (connect(socket).await, 0);
-                    while Instant::now() < end {
-                        let update = proto::AttributeUpdate {
-                            node: node.clone(),
-                            name: format!("bench{number}"),
-                            value: Some((done + 1).to_string()),
-                            transient,
-                            ..proto::AttributeUpdate::default()
-                        };
-                        // Who was not fast enough tries again.
-                        done += u32::from(client.update_attribute(update).await.is_ok());
-                    }
-                    done
-                })
+                let host: &Host = &hosts.all[number % nodes];
+                let (node, name) = (host.name.clone(), format!("bench{number}"));
+                let update = proto::AttributeUpdate { node, name, transient, ..Default::default() };
+                runtime.spawn(count_up(host.socket(), update, streams, end))
             });
-            let mut sum = 0;
-            for client in work.collect::<Vec<_>>() {
-                sum += client.await.unwrap();
-            }
-            sum
-        });
-        let what = if transient { "transient attributes" } else { "durable commits" };
-        let rate = f64::from(done) / WORK.as_secs_f64();
-        println!("Ours: {what}, {clients} clients: {rate:.0}/s");
+            let work: Vec<_> = work.collect();
+            let done: u32 = work.into_iter().map(|client| runtime.block_on(client).unwrap()).sum();
+            let rate = f64::from(done) / WORK.as_secs_f64();
+            println!("Ours: {what}, {clients} clients on {nodes} nodes, {how}: {rate:.0}/s");
+        }
     }
+    if transient {
+        piped(hosts);
+    }
+}
+
+/// One client that gives an attribute one value after the other. Returns how many were confirmed.
+async fn count_up(
+    socket: PathBuf,
+    update: proto::AttributeUpdate,
+    streams: bool,
+    end: Instant,
+) -> u32 {
+    let (mut client, mut done) = (connect(socket).await, 0);
+    let next =
+        |done: u32| proto::AttributeUpdate { value: Some(done.to_string()), ..update.clone() };
+    // Who is refused because others were faster tries again.
+    while Instant::now() < end {
+        if !streams {
+            done += u32::from(client.update_attribute(next(done)).await.is_ok());
+            continue;
+        }
+        let (sender, updates) = tokio::sync::mpsc::channel(1);
+        let mut answers = client.update_attributes(ReceiverStream::new(updates)).await.unwrap();
+        while Instant::now() < end
+            && sender.send(next(done)).await.is_ok()
+            && matches!(answers.get_mut().message().await, Ok(Some(_)))
+        {
+            done += 1;
+        }
+    }
+    done
+}
+
+/// Transient attributes from one command, which does not wait for each answer.
+fn piped(hosts: &Hosts) {
+    const LINES: u32 = 100_000;
+    let lines = format!("seq {LINES} | awk '{{ print \"piped\" $1 % 20 \"=\" $1 }}'");
+    let begin = Instant::now();
+    assert!(hosts.all[0].run(&format!("{lines} | attrd_updater --from-stdin")).1);
+    let last = hosts.all[2].run("attrd_updater --query --node n1 --name piped0").0;
+    assert!(last.contains(&LINES.to_string()), "{last}");
+    let rate = f64::from(LINES) / begin.elapsed().as_secs_f64();
+    println!("Ours: transient attributes, attrd_updater --from-stdin: {rate:.0}/s");
 }
 
 /// Starts many resources, then takes the power from a node that has a third of them.

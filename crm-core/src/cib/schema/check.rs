@@ -180,7 +180,11 @@ impl<'a> Check<'a> {
     /// The form that an element has, if nothing is wrong with it.
     fn form(&self, shape: &'static Shape, e: &'a Element) -> Option<&'static Form> {
         let mut forms = shape.forms.iter().filter(|f| f.span.contains(self.schema));
-        forms.find(|form| self.fit(shape, form, e).wrong.is_empty())
+        // Attributes are few, and tell most forms apart without a look at the children.
+        let has_its_attributes = |form: &Form| {
+            e.attrs().all(|(name, _)| kind_of(shape, form, name, self.schema).is_some())
+        };
+        forms.find(|form| has_its_attributes(form) && self.fit(shape, form, e).wrong.is_empty())
     }
 
     /// Checks what is different in `new`. False: too much is.

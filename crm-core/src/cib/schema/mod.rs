@@ -98,7 +98,10 @@ impl Schema {
             "pacemaker-next" => return Some(Schema::Next),
             _ => {}
         }
-        Schema::releases().find(|schema| schema.to_string() == name)
+        let (major, minor) = name.strip_prefix("pacemaker-")?.split_once('.')?;
+        let named = Schema::Release(major.parse().ok()?, minor.parse().ok()?);
+        // Numbers can be written in other ways, too, which name no schema.
+        Schema::releases().find(|schema| *schema == named && schema.to_string() == name)
     }
 
     /// All numbered ones, oldest first.

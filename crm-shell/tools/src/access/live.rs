@@ -1,23 +1,26 @@
 //! The CIB of the running cluster, through the daemon's socket.
 
+use std::io::{IsTerminal as _, Write as _};
 use std::os::fd::AsFd as _;
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
+use std::pin::pin;
 use std::time::Duration;
 
-use crm_core::cib::{Element, Version, parse};
+use crm_core::cib::{Element, Patch, Version, parse};
 use crm_language::without_secrets;
 use crm_messaging::proto::{self, cluster_client::ClusterClient};
 use hyper_util::rt::TokioIo;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use tokio::runtime::Runtime;
+use tokio_stream::wrappers::ReceiverStream;
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::service::Interceptor;
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Status};
 
-use super::{Access, AccessError, Note, Result, refuse_unfit, user_in_use};
+use super::{Access, AccessError, Note, Result, Updates, refuse_unfit, user_in_use};
 
 /// How long a request may take that does not wait for the cluster.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
@@ -25,6 +28,10 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 const FOR_EVER: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
 /// A CIB is tens of megabytes at most.
 const MESSAGE_LIMIT: usize = 512 << 20;
+/// After this time a person is told what a command waits for.
+const SILENT_WAIT: Duration = Duration::from_secs(4);
+/// Updates that have been read and wait for the socket.
+const READ_AHEAD: usize = 1024;
 
 /// The daemon on this node. Connects at the first request and stays connected.
 pub struct LiveAccess {
@@ -32,6 +39,8 @@ pub struct LiveAccess {
     connection: Option<Connection>,
     /// For whom everything is asked, if that is somebody else.
     user: Option<String>,
+    /// The configuration that was read last, in its `cib` element.
+    last_read: Option<Element>,
 }
 
 /// What speaks to the daemon.
@@ -69,7 +78,7 @@ impl Connection {
 impl LiveAccess {
     /// Nothing is connected before the first request.
     pub fn new(socket: PathBuf) -> LiveAccess {
-        LiveAccess { socket, connection: None, user: user_in_use() }
+        LiveAccess { socket, connection: None, user: user_in_use(), last_read: None }
     }
 
     fn no_daemon(&self, reason: impl ToString) -> AccessError {
@@ -115,6 +124,17 @@ impl LiveAccess {
         Ok(Connection { runtime, client, socket })
     }
 
+    /// The patch that gives `base` this configuration, if it is known what the daemon has of that version. Other
+    /// users than root may have been shown only a part of it.
+    fn patch(&self, base: &Element, configuration: &Element) -> Option<String> {
+        let sees_all = self.user.is_none() && nix::unistd::geteuid().is_root();
+        let old = self.last_read.as_ref().filter(|old| sees_all && old.attrs().eq(base.attrs()))?;
+        let mut new = old.clone();
+        *new.child_mut("configuration")? = configuration.clone();
+        let version = Version::of(old);
+        Some(Patch::between(old, &new).to_xml(version, version.next_epoch()).to_string())
+    }
+
     /// Runs one request, with a bound on how long it may take.
     ///
     /// # Errors
@@ -129,9 +149,17 @@ impl LiveAccess {
             None => self.connect()?,
         };
         let client = &mut connection.client;
-        let outcome = connection
-            .runtime
-            .block_on(async { tokio::time::timeout(limit, request(client)).await });
+        let outcome = connection.runtime.block_on(async {
+            let mut answer = pin!(tokio::time::timeout(limit, request(client)));
+            // Who sets another limit waits for the cluster on purpose, and says so itself.
+            if limit == REQUEST_TIMEOUT && std::io::stderr().is_terminal() {
+                match tokio::time::timeout(SILENT_WAIT, &mut answer).await {
+                    Ok(answer) => return answer,
+                    Err(_) => say_what_is_awaited(),
+                }
+            }
+            answer.await
+        });
         let outcome = match outcome {
             Ok(Ok(answer)) => Ok(answer),
             Ok(Err(status)) => Err(from_status(&status, limit)),
@@ -142,6 +170,16 @@ impl LiveAccess {
         }
         outcome
     }
+}
+
+fn say_what_is_awaited() {
+    let seconds = REQUEST_TIMEOUT.as_secs();
+    // The answer matters more than this line.
+    let _ = writeln!(
+        std::io::stderr(),
+        "INFO: still waiting for the daemon of this node, for {seconds} s at most. It may be waiting for the \
+         coordinator, or for the disks of a majority; 'crm status' on another node shows who is missing"
+    );
 }
 
 fn from_status(status: &Status, limit: Duration) -> AccessError {
@@ -192,6 +230,16 @@ fn typed(command: &str) -> String {
     command_line(std::env::args()).filter(is_it).unwrap_or_else(|| command.to_string())
 }
 
+/// An update as it is sent: without control characters, and with the command that a permanent one is recorded by.
+fn checked(mut update: proto::AttributeUpdate) -> Result<proto::AttributeUpdate> {
+    refuse_unfit(&update.name)?;
+    refuse_unfit(update.value.as_deref().unwrap_or_default())?;
+    if !update.transient {
+        update.command = command_line(std::env::args()).unwrap_or_default();
+    }
+    Ok(update)
+}
+
 fn version_of(cib: &Element) -> proto::Version {
     let Version { admin_epoch, epoch, num_updates } = Version::of(cib);
     proto::Version { admin_epoch, epoch, num_updates }
@@ -205,14 +253,17 @@ impl Access for LiveAccess {
     fn act_as(&mut self, user: &str) {
         self.user = Some(user.to_string()).filter(|name| !name.is_empty());
         self.connection = None;
+        self.last_read = None;
     }
 
     fn cib(&mut self) -> Result<Element> {
         let query = proto::CibQuery::default();
         let reply =
             self.call(REQUEST_TIMEOUT, async |c| Ok(c.query_cib(query).await?.into_inner()))?;
-        parse(&reply.xml)
-            .map_err(|source| AccessError::Malformed { path: self.socket.clone(), source })
+        let cib = parse(&reply.xml)
+            .map_err(|source| AccessError::Malformed { path: self.socket.clone(), source })?;
+        self.last_read.insert(cib.clone()).retain(|section| section.name() == "configuration");
+        Ok(cib)
     }
 
     fn commit(&mut self, base: &Element, configuration: &Element, command: &str) -> Result<()> {
@@ -221,11 +272,14 @@ impl Access for LiveAccess {
     }
 
     fn commit_noted(&mut self, base: &Element, configuration: &Element, note: &Note) -> Result<()> {
-        let configuration = configuration.to_string();
-        refuse_unfit(&configuration)?;
+        use proto::commit_request::Change;
+        let whole = || Change::Configuration(configuration.to_string());
+        let change = self.patch(base, configuration).map_or_else(whole, Change::Patch);
+        let (Change::Patch(text) | Change::Configuration(text)) = &change;
+        refuse_unfit(text)?;
         let request = proto::CommitRequest {
             base: Some(version_of(base)),
-            change: Some(proto::commit_request::Change::Configuration(configuration)),
+            change: Some(change),
             schema: base.attr("validate-with").unwrap_or_default().into(),
             ..request(note)
         };
@@ -250,13 +304,31 @@ impl Access for LiveAccess {
     }
 
     fn update_attribute(&mut self, update: &proto::AttributeUpdate) -> Result<()> {
-        refuse_unfit(&update.name)?;
-        refuse_unfit(update.value.as_deref().unwrap_or_default())?;
-        let mut update = update.clone();
-        if !update.transient {
-            update.command = command_line(std::env::args()).unwrap_or_default();
-        }
+        let update = checked(update.clone())?;
         self.call(REQUEST_TIMEOUT, async |c| c.update_attribute(update).await.map(drop))
+    }
+
+    fn update_attributes(&mut self, updates: Updates) -> Result<()> {
+        let (sender, receiver) = tokio::sync::mpsc::channel(READ_AHEAD);
+        let reader = std::thread::spawn(move || {
+            for update in updates {
+                if sender.blocking_send(checked(update?)?).is_err() {
+                    break;
+                }
+            }
+            Ok(())
+        });
+        let outcome = self.call(FOR_EVER, async |c| {
+            let mut answers = c.update_attributes(ReceiverStream::new(receiver)).await?;
+            while answers.get_mut().message().await?.is_some() {}
+            Ok(())
+        });
+        match outcome {
+            Ok(()) => reader.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)),
+            // The limit is the daemon's, for one update.
+            Err(AccessError::TimedOut(_)) => Err(AccessError::TimedOut(REQUEST_TIMEOUT)),
+            Err(error) => Err(error),
+        }
     }
 
     fn transient(&mut self, name: &str) -> Result<Vec<proto::Attribute>> {

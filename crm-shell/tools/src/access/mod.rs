@@ -175,6 +175,14 @@ pub trait Access {
     /// [`AccessError::NotFound`] for an unknown node; see [`AccessError`].
     fn update_attribute(&mut self, update: &proto::AttributeUpdate) -> Result<()>;
 
+    /// Makes updates in their order, as they come, up to the first error.
+    ///
+    /// # Errors
+    /// Those of `updates`, and of [`Access::update_attribute`].
+    fn update_attributes(&mut self, mut updates: Updates) -> Result<()> {
+        updates.try_for_each(|update| self.update_attribute(&update?))
+    }
+
     /// The values of a transient attribute on every node that has or had it. A cluster knows more
     /// than its CIB has: private attributes, values that wait, and what was deleted (empty).
     ///
@@ -312,6 +320,9 @@ pub trait Access {
 fn refuse_unfit(text: &str) -> Result<()> {
     crm_language::unfit(text).map_or(Ok(()), |why| Err(AccessError::Invalid(why)))
 }
+
+/// Updates of attributes from a source that may take its time.
+pub type Updates = Box<dyn Iterator<Item = Result<proto::AttributeUpdate>> + Send>;
 
 /// What the environment says: the copy that `CIB_shadow` names, or else the [`origin`]. Nothing is
 /// opened yet; a copy that does not exist is an error at the first request, and never the cluster.

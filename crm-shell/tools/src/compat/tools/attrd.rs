@@ -1,5 +1,6 @@
 //! `attrd_updater` (O-188).
 
+use std::io::{BufRead as _, Read as _};
 use std::process::ExitCode;
 
 use crm_core::cib::Element;
@@ -10,10 +11,13 @@ use crm_messaging::proto::{Attribute, AttributeUpdate};
 use super::super::options::{COMMON, Group, Parsed, Value, opt};
 use super::attribute::arithmetic;
 use super::{Done, Failure, Run, Tool, usage};
+use crate::access::AccessError;
 use crate::exit::Exit;
 use crate::render::report::Style;
 
 const NAME: &str = "attrd_updater";
+/// The longest line of `--from-stdin`, in bytes.
+const LONGEST_LINE: u64 = 64 << 10;
 const ATTRD_UPDATER: Tool = Tool {
     name: NAME,
     purpose: "Query or change transient node attributes",
@@ -26,6 +30,12 @@ const ATTRD_UPDATER: Tool = Tool {
                 opt('B', "update-both", Value::Required("VALUE"), "Set value and delay (-d)"),
                 opt('Y', "update-delay", Value::None, "Set the delay alone"),
                 opt('D', "delete", Value::None, "Take the value away"),
+                opt(
+                    'I',
+                    "from-stdin",
+                    Value::None,
+                    "Set a value for each line NAME=VALUE of the input",
+                ),
                 opt('Q', "query", Value::None, "Show the value"),
                 opt('A', "all", Value::None, "On all nodes"),
                 opt('N', "node", Value::Required("NODE"), "The node (default: this one)"),
@@ -91,6 +101,9 @@ fn attrd(run: &mut Run<'_>) -> Done {
     if let Some(other) = ends.into_iter().find(|l| !known.contains(l)) {
         return Err(usage(NAME, &format!("Unknown value for --lifetime: {other}")));
     }
+    if run.options.has("from-stdin") {
+        return update_from_stdin(run);
+    }
     let command = Command::of(&run.options);
     if matches!(command, Command::Refresh) {
         return Ok(Exit::OK);
@@ -134,6 +147,53 @@ fn attrd(run: &mut Run<'_>) -> Done {
         ..AttributeUpdate::default()
     })?;
     Ok(Exit::OK)
+}
+
+/// Sets values as their lines arrive, over one connection: for a program that measures all the time.
+fn update_from_stdin(run: &mut Run<'_>) -> Done {
+    let single = ["name", "update", "value", "update-both", "update-delay", "delete", "query"];
+    if let Some(option) = single.iter().find(|option| run.options.has(option)) {
+        return Err(usage(NAME, &format!("--from-stdin cannot be used with --{option}")));
+    }
+    let delay = run.options.last("delay").map(|said| {
+        milliseconds(said)
+            .ok_or_else(|| usage(NAME, &format!("'{said}' is not a time for --delay")))
+    });
+    let common = AttributeUpdate {
+        delay_ms: delay.transpose()?,
+        node: run.node()?,
+        transient: true,
+        set: run.options.last("set").unwrap_or_default().to_string(),
+        private: run.options.has("private"),
+        ..AttributeUpdate::default()
+    };
+    let lines = (1_u64..).zip(std::iter::from_fn(|| next_line().transpose()));
+    let filled = lines.filter(|(_, line)| !line.as_ref().is_ok_and(String::is_empty));
+    let updates = filled.map(move |(number, line)| {
+        let wrong = |why: &str| {
+            AccessError::Invalid(format!("line {number}: {why}; the lines before it are set"))
+        };
+        let line = line.map_err(|error| wrong(&error.to_string()))?;
+        let pair = line.split_once('=').filter(|(name, _)| !name.is_empty());
+        let (name, value) = pair.ok_or_else(|| wrong("expected NAME=VALUE"))?;
+        let (name, value) = (name.trim_end().into(), Some(value.trim_start().into()));
+        Ok(AttributeUpdate { name, value, ..common.clone() })
+    });
+    run.access.update_attributes(Box::new(updates))?;
+    Ok(Exit::OK)
+}
+
+/// The next line of the standard input, without blanks around it.
+fn next_line() -> std::io::Result<Option<String>> {
+    let mut line = String::new();
+    let mut input = std::io::stdin().lock().take(LONGEST_LINE);
+    if input.read_line(&mut line)? == 0 {
+        return Ok(None);
+    }
+    if input.limit() == 0 && !line.ends_with('\n') {
+        return Err(std::io::Error::other(format!("it is longer than {LONGEST_LINE} bytes")));
+    }
+    Ok(Some(line.trim_start_matches('\u{feff}').trim().to_string()))
 }
 
 /// What is to be set: `value++` and `value+=N` count, and here infinity is a number, too.

@@ -1,0 +1,87 @@
+//! Updates of node attributes, single ones and streams of them.
+
+use std::collections::VecDeque;
+
+use crm_core::cib::Element;
+use crm_core::cib::attributes::{AttributeChange, set_attribute};
+use crm_messaging::proto::{AttributeReply, AttributeUpdate};
+use tokio::sync::{mpsc, oneshot};
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::{Request, Status, Streaming};
+
+use super::{OPEN_REQUESTS, REQUEST_TIMEOUT, Service, answer, cut};
+use crate::controller::{Reply, Request as Wanted};
+
+/// One answer for each update of a stream.
+pub(super) type Answers = ReceiverStream<Result<AttributeReply, Status>>;
+
+impl Service {
+    /// Hands an update to the controller, if the sender of `request` may make it.
+    pub(super) async fn submit_update<T>(
+        &self,
+        request: &Request<T>,
+        mut update: AttributeUpdate,
+    ) -> Result<oneshot::Receiver<Reply>, Status> {
+        let wanted = update.clone();
+        let change = move |cib: &mut Element| {
+            let change = AttributeChange {
+                node: &wanted.node,
+                name: &wanted.name,
+                value: wanted.value.as_deref(),
+                delta: wanted.delta,
+                transient: wanted.transient,
+                set: &wanted.set,
+            };
+            // An unknown node is reported by the controller.
+            set_attribute(cib, &change);
+        };
+        update.author = self.changes(request, change).await?.name;
+        cut(&mut update.command);
+        self.submit(Wanted::UpdateAttribute(update)).await
+    }
+
+    /// Makes the updates of a stream in their order. Rights are checked for each one: a stream may last for days.
+    pub(super) fn update_all(
+        self,
+        request: Request<()>,
+        mut updates: Streaming<AttributeUpdate>,
+    ) -> Answers {
+        let (answers, stream) = mpsc::channel(OPEN_REQUESTS);
+        tokio::spawn(async move {
+            let mut open = VecDeque::new();
+            while let Some(first) = updates.message().await.transpose() {
+                let mut next = Some(first);
+                // What has arrived meanwhile goes along, and shares a message of the ring.
+                while let Some(update) = next.take() {
+                    // A permanent attribute is a commit. It may have to be made again, and would be overtaken.
+                    let is_transient = update.as_ref().is_ok_and(|update| update.transient);
+                    let reply = async { self.submit_update(&request, update?).await }.await;
+                    if is_transient && reply.is_ok() && open.len() + 1 < OPEN_REQUESTS {
+                        next = arrived(&mut updates).await;
+                    }
+                    open.push_back(reply);
+                }
+                while let Some(reply) = open.pop_front() {
+                    let outcome = async { answer(reply?, REQUEST_TIMEOUT).await }.await;
+                    let is_refused = outcome.is_err();
+                    let sent = answers.send(outcome.map(|_| AttributeReply::default())).await;
+                    if is_refused || sent.is_err() {
+                        return;
+                    }
+                }
+            }
+        });
+        ReceiverStream::new(stream)
+    }
+}
+
+/// The next update, if there is no need to wait for it.
+async fn arrived(
+    updates: &mut Streaming<AttributeUpdate>,
+) -> Option<Result<AttributeUpdate, Status>> {
+    tokio::select! {
+        biased;
+        update = updates.message() => update.transpose(),
+        () = std::future::ready(()) => None,
+    }
+}

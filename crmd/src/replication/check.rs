@@ -321,8 +321,9 @@ impl Cluster {
         let members = self.rings[&running.ring].members.clone();
         let view = Electorate {
             era: running.ring,
-            // As with `two_node`.
-            quorate: self.nodes == 2 || members.len() * 2 > self.nodes as usize,
+            // More than any option allows: each half, as with `two_node`, and every side with the tie-breaker, as
+            // after `last_man_standing`.
+            quorate: members.len() * 2 >= self.nodes as usize || members.contains(&NodeId(1)),
             members,
             expected: self.nodes,
         };

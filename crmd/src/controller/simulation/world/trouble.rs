@@ -77,7 +77,12 @@ impl World {
             };
             let stalls = self.nodes.keys().any(|node| self.disk_is_busy(*node));
             let calm = self.frozen.is_empty() && self.stopped.is_empty() && !stalls;
-            if calm && self.nodes.len() == self.count as usize && !self.nodes.values().any(stops) {
+            // The ring lets a node wait that it has lost again and again.
+            let sees_all = |n: &&Node| {
+                n.controller.view.as_ref().is_some_and(|v| v.members.len() == self.count as usize)
+            };
+            let together = self.nodes.values().filter(sees_all).count() == self.count as usize;
+            if calm && together && !self.nodes.values().any(stops) {
                 return;
             }
         }

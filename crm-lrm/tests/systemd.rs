@@ -265,7 +265,7 @@ async fn a_host_without_systemd_says_so() {
     });
     let (status, exit, reason) = once(&mut bench, "systemd:web", "start").await;
     assert_eq!((status, ExitCode(exit)), (ExecutionStatus::NotInstalled, ExitCode::NOT_INSTALLED));
-    assert!(reason.contains("not run by systemd"), "{reason}");
+    assert!(reason.contains("systemd is not running"), "{reason}");
 }
 
 #[tokio::test]

@@ -244,7 +244,7 @@ mod tests {
         let sha1 = files::read_own(&path).unwrap().sha1;
         assert!(Read::from_file(&path, "").is_ok());
         assert!(Read::from_file(&path, &sha1).is_ok());
-        assert!(Read::from_file(&path, "0123").unwrap_err().contains("another one"));
+        assert!(Read::from_file(&path, "0123").unwrap_err().contains("differs on this node"));
         std::fs::write(&path, "nodelist {").unwrap();
         assert!(Read::from_file(&path, "").is_err());
     }

@@ -58,7 +58,7 @@ fn judge_all(suite: &Suite) -> Result<(), Failed> {
             tally.judge(&case.name, &cib, &graph);
         }
     }
-    // A circle of configured orders gives a graph that does not come to its end, as the peers' does:
+    // A circle of configured orders gives a graph that does not come to its end, as Pacemaker's does:
     // for random clusters only the other rules are judged.
     for seed in 0..SEEDS + CIRCLES {
         let mut cib = sample(seed).cib;

@@ -421,7 +421,7 @@ mod tests {
         assert_eq!(crate::watchdog::told(&mut reader), b"\0V");
         assert!(sbd(&format!("-n nobody {line}")).1.contains("nothing was done"));
         assert_eq!(crate::watchdog::told(&mut reader), b"");
-        assert!(sbd("-w /dev/null test-watchdog").1.contains("is no watchdog"));
+        assert!(sbd("-w /dev/null test-watchdog").1.contains("is not a watchdog"));
     }
 
     #[test]
@@ -435,9 +435,9 @@ mod tests {
                 "/nonexistent/disk cannot be opened",
             ),
             (format!("-d {path} -d {path} -d {path} -d {path} list"), "more than 3 disks"),
-            (format!("-d {path} message n1 explode"), "'explode' is no message"),
-            (format!("-d {path} message n1"), "is no command"),
-            (format!("-d {path} allocate {}", "n".repeat(64)), "is no name"),
+            (format!("-d {path} message n1 explode"), "'explode' is not a message"),
+            (format!("-d {path} message n1"), "is not a command"),
+            (format!("-d {path} allocate {}", "n".repeat(64)), "is not a name"),
             (format!("-d {path} watch"), "crmd, reads the disks"),
         ] {
             let (_, said, good) = sbd(&line);

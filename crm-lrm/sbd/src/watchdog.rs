@@ -283,7 +283,7 @@ mod tests {
         let why = |path: &Path| Watchdog::arm(path, TIMEOUT, true).unwrap_err().to_string();
         assert!(why(file.path()).contains("query-watchdog"));
         assert_eq!(std::fs::read(file.path()).unwrap(), b"");
-        assert!(why(Path::new("/dev/null")).contains("is no watchdog"));
+        assert!(why(Path::new("/dev/null")).contains("is not a watchdog"));
         assert!(why(Path::new("/nonexistent/watchdog")).contains("modprobe softdog"));
         // A pipe that nobody reads would protect nobody.
         let (_directory, path, reader) = played();

@@ -437,7 +437,7 @@ mod tests {
             ("device {\nmodel: disk\n}", "`device`"),
             ("device {\nmodel: disk\ndisk {\ndevice: sdb\n}\n}", "whole path"),
             ("device {\nmodel: ping\n}", "`ping {`"),
-            ("device {\nmodel: ping\nping {\nping: router\n}\n}", "no IP address"),
+            ("device {\nmodel: ping\nping {\nping: router\n}\n}", "not an IP address"),
             ("last_man_standing: 1\ndevice {\nmodel: ping\nping {\nping: ::1\n}\n}", "no vote"),
         ] {
             let conf = conf(section);

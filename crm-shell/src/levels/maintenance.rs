@@ -112,7 +112,7 @@ fn action(session: &mut Session, call: &Call<'_>) -> Outcome {
     let cluster = crate::what_if::as_it_is(&base)?;
     let found = cluster.resource(&id);
     let Some(rsc) = found.filter(|&rsc| cluster[rsc].is_primitive()) else {
-        let what = if found.is_some() { "is no primitive" } else { "does not exist" };
+        let what = if found.is_some() { "is not a primitive" } else { "does not exist" };
         return Err(Message::error(format!("resource {id} {what}")).at(call.place(0)).into());
     };
     if cluster[rsc].managed && !force {

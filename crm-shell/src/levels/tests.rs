@@ -446,6 +446,6 @@ fn the_pasted_properties_of_an_old_cluster_are_converted() {
         "configure\nproperty dc-version=1.1.10 expected-quorum-votes=2 default-resource-stickiness=7\ncommit\n",
     );
     assert!(said.contains("expected-quorum-votes=2 is left out"), "{said}");
-    let shown = shell.good("configure show");
+    let shown = shell.good("show");
     assert!(shown.contains("\tresource-stickiness=7") && !shown.contains("votes"), "{shown}");
 }

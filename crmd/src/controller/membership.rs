@@ -16,7 +16,7 @@ use super::wire::{ring_from_wire, ring_to_wire};
 use super::{Controller, Effect};
 use crate::replication::Word;
 
-/// Messages held while coming into step; more than this and the peers are not sane.
+/// Messages held while coming into step; with more than this something is wrong with the others.
 const MAX_HELD: usize = 100_000;
 
 /// Bytes of document and revisions up to which the latter are told: what a message of the ring takes for sure.

@@ -67,7 +67,7 @@ pub const AGENT: Agent = Agent {
         text(
             "wfc_timeout",
             "Seconds to wait for the peers at the start",
-            "Default: 5. Anything that is no number: do not wait.",
+            "Default: 5. With anything but a number it does not wait.",
         ),
         Parameter {
             default: Some("false"),

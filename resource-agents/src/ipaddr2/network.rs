@@ -294,8 +294,8 @@ mod tests {
             (vec![("ip", "10.0.0.3/24")], "neither an IPv4 nor an IPv6"),
             (vec![("ip", "10.0.0.3"), ("cidr_netmask", "40")], "from 0 to 32"),
             (vec![("ip", "::1"), ("cidr_netmask", "140")], "from 0 to 128"),
-            (vec![("ip", "10.0.0.3"), ("nic", "much-too-long-a-name")], "no interface can be"),
-            (vec![("ip", "10.0.0.3"), ("broadcast", "x")], "no IPv4 address"),
+            (vec![("ip", "10.0.0.3"), ("nic", "much-too-long-a-name")], "not a valid interface"),
+            (vec![("ip", "10.0.0.3"), ("broadcast", "x")], "not an IPv4 address"),
             (vec![("ip", "10.0.0.3"), ("preferred_lft", "long")], "seconds or"),
         ] {
             let failure = wanted(&pairs).expect_err(words);

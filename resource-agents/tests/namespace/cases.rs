@@ -200,7 +200,7 @@ fn mistakes_are_explained() {
         (service("fd00::9").param("lvs_support", "true"), 6, "IPv4 only"),
         (service("10.91.0.9").param("lvs_ipv6_addrlabel", "true"), 6, "IPv6 only"),
         (service("10.91.0.9").param("arp_sender", "pigeon"), 6, "one of"),
-        (service("10.91.0.9").param("send_arp_opts", "-q"), 6, "no such option"),
+        (service("10.91.0.9").param("send_arp_opts", "-q"), 6, "does not have that option"),
         (service("10.91.0.9").param("arp_sender", "ipoibarping"), 6, "InfiniBand"),
         (service("10.91.0.9").param("network_namespace", "none"), 2, "network namespace"),
         (service("10.91.0.9").param("arp_count", "many"), 6, "from 0 to 100"),

@@ -517,7 +517,7 @@ fn instances_within_limits(facts: &Facts, plan: &Plan, report: &mut Report, each
     let mut running: BTreeMap<&str, usize> = BTreeMap::new();
     let mut promoted: BTreeSet<&str> = BTreeSet::new();
     for (node, state) in recorded {
-        // What is left alone on a node in maintenance is not counted by the peers either.
+        // What is left alone on a node in maintenance is not counted by Pacemaker either.
         let up = facts.online.contains(node);
         let ended = ends(facts, plan, node).next().is_some();
         if state != State::Stopped && up && !ended && !fenced.contains_key(node) {

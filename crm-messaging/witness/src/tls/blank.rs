@@ -253,7 +253,11 @@ mod tests {
         let text = [read("ca.pem"), read("server.pem")].concat();
         let config = Identity::from_pem(&text).unwrap().server(true).unwrap();
         // The server does not have the first group of the last client, which then greets once more.
-        let clients = [("-tls1_2", "P-384"), ("-tls1_3", "X25519"), ("-tls1_3", "P-521:X25519")];
+        let clients = [
+            ("-tls1_2", "secp384r1:X25519"),
+            ("-tls1_3", "X25519"),
+            ("-tls1_3", "secp521r1:X25519"),
+        ];
         for (version, groups) in clients {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             let address = listener.local_addr().unwrap().to_string();

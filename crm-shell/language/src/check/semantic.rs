@@ -95,7 +95,7 @@ pub fn unknown_properties(id: &str, set: &Element) -> Vec<Finding> {
                 let near = properties::names().find(|k| distance(k, name) == 1);
                 out.push(match near {
                     Some(near) => Finding::error(format!(
-                        "{id}: property '{name}' is no such option; did you mean '{near}'?"
+                        "{id}: there is no property '{name}'; did you mean '{near}'?"
                     ))
                     .about_attribute(name),
                     None => {

@@ -36,7 +36,7 @@ fn blanks_options_and_conditions_are_filled_in() {
 fn faults_of_a_wizard_are_told_with_their_line() {
     let cases = [
         ("about x", "needs 'about' and 'configure'"),
-        ("about x\nparameter a what : b\nconfigure\ny", "line 2: 'what' is no type"),
+        ("about x\nparameter a what : b\nconfigure\ny", "line 2: 'what' is not a type"),
         ("about x\nparameter a text\nconfigure\ny", "line 2: expected ': '"),
         ("about x\nconfigure\nprimitive %{a}", "no parameter 'a'"),
         ("about x\nparameter a text : b\nconfigure\nprimitive %[%{a}", "%[ without %]"),

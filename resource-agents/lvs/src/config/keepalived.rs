@@ -395,7 +395,7 @@ fn pages(service: &Node, checker: &Node) -> Result<Vec<Probe>, Note> {
         let digest = url.text(&["digest"]).map(|text| {
             let digest = u128::from_str_radix(text, 16).ok().filter(|_| text.len() == 32);
             let digest = digest.map(u128::to_be_bytes);
-            digest.ok_or_else(|| wrong(format!("\"{text}\" is not a MD5 digest")))
+            digest.ok_or_else(|| wrong(format!("\"{text}\" is not an MD5 digest")))
         });
         pages.push(Probe::Http(Http {
             tls: checker.name() == "SSL_GET",

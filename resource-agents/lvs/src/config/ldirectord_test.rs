@@ -166,10 +166,10 @@ fn mistakes_are_named_with_their_line() {
         ("virtual=10.0.0.1:80\n\treal=10.0.0.11:80 gate 1 x:3", "line 2: \"x:3\" has no meaning"),
         (
             "virtual=10.0.0.1:80\n\treal=10.0.0.9->10.0.0.1 gate",
-            "line 2: 10.0.0.9->10.0.0.1 is no range",
+            "line 2: 10.0.0.9->10.0.0.1 is not a range",
         ),
         ("virtual=10.0.0.1", "line 1: \"10.0.0.1\" has no port"),
-        ("virtual=[fd00::1]:80", "line 1: fd00::1 is no IPv4 address"),
+        ("virtual=[fd00::1]:80", "line 1: fd00::1 is not an IPv4 address"),
         ("virtual=10.0.0.1:80\n\tchecktype=guess", "line 2: \"guess\" is none of connect"),
         ("virtual=10.0.0.1:80\n\tservice=gopher", "line 2: \"gopher\" is none of ftp"),
         ("virtual=10.0.0.1:80\n\tquiescent=perhaps", "line 2: quiescent is \"perhaps\""),
@@ -180,7 +180,7 @@ fn mistakes_are_named_with_their_line() {
         ("virtual=10.0.0.1:80\n\nvirtual=10.0.0.1:80", "line 3: tcp 10.0.0.1:80 is there twice"),
         ("checktimeout=soon\nvirtual=10.0.0.1:80", "line 1: checktimeout is \"soon\""),
         ("checktimeout=5\nreceive=\"x\"", "line 2: \"receive\" belongs to a virtual service"),
-        ("colour=red", "line 1: \"colour\" is no option"),
+        ("colour=red", "line 1: \"colour\" is not a known option"),
         ("virtual=10.0.0.1:80\n\tops=yes", "line 2: only UDP"),
     ] {
         let note = read(text, &names()).expect_err(text).to_string();

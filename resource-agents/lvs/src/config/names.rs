@@ -34,7 +34,7 @@ impl Names {
         let fits = |ip: &IpAddr| Family::of(*ip) == family;
         let kind = if family == Family::V4 { "IPv4" } else { "IPv6" };
         if let Ok(ip) = bare.parse::<IpAddr>() {
-            return if fits(&ip) { Ok(ip) } else { Err(format!("{ip} is no {kind} address")) };
+            return if fits(&ip) { Ok(ip) } else { Err(format!("{ip} is not an {kind} address")) };
         }
         let found = (self.resolve)(bare).into_iter().find(fits);
         found.ok_or_else(|| format!("no {kind} address is known for \"{bare}\""))
@@ -57,7 +57,7 @@ impl Names {
             named.then(|| number.split('/').next()?.parse().ok()).flatten()
         };
         let found = self.services.lines().find_map(line);
-        found.ok_or_else(|| format!("\"{text}\" is not a port and no service in /etc/services"))
+        found.ok_or_else(|| format!("\"{text}\" is neither a port nor a service in /etc/services"))
     }
 }
 
@@ -79,7 +79,7 @@ mod tests {
         assert!(names.port("WorldWideWeb").is_err() && names.port("70000").is_err());
         assert_eq!(names.host("web", Family::V4), Ok("10.0.0.1".parse().unwrap()));
         assert_eq!(names.host("[fd00::2]", Family::V6), Ok("fd00::2".parse().unwrap()));
-        assert!(names.host("10.0.0.1", Family::V6).unwrap_err().contains("no IPv6"));
+        assert!(names.host("10.0.0.1", Family::V6).unwrap_err().contains("not an IPv6"));
         assert!(names.host("nobody", Family::V4).unwrap_err().contains("nobody"));
     }
 }

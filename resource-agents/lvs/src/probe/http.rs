@@ -202,7 +202,7 @@ mod tests {
         assert_eq!(status, "the status is 503 Service Unavailable");
         let moved = "HTTP/1.1 302 Found\r\nLocation: /login\r\n\r\n";
         let anywhere = Http { status: 200..=399, ..wanted("healthy") };
-        assert!(ask(&anywhere, moved).await.unwrap_err().contains("points to /login"));
+        assert!(ask(&anywhere, moved).await.unwrap_err().contains("redirects to /login"));
         for nonsense in ["SSH-2.0-OpenSSH\r\n", "HTTP/1.1 huh\r\n\r\n", ""] {
             assert!(ask(&Http::default(), nonsense).await.is_err(), "{nonsense}");
         }

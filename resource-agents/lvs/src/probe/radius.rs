@@ -110,7 +110,7 @@ mod tests {
         };
         assert_eq!(user().ask(server(2, b"xyzzy5461").await).await, Ok(()));
         let no = user().ask(server(3, b"xyzzy5461").await).await;
-        assert_eq!(no, Err("nemo is not let in".to_owned()));
+        assert_eq!(no, Err("the login of nemo is refused".to_owned()));
         assert!(user().ask(server(2, b"guess").await).await.unwrap_err().contains("secret"));
     }
 }

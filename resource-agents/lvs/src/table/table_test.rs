@@ -41,13 +41,13 @@ fn other_spellings_of_ipvsadm_are_understood() {
 #[test]
 fn mistakes_are_named_with_their_line() {
     for (text, words) in [
-        ("-A -t www:http", "no address"),
+        ("-A -t www:http", "not an address"),
         ("-A -s rr", "names no service"),
         ("-a -t 10.0.0.1:80 -r 10.0.0.2:80", "before this one"),
         ("-A -t 10.0.0.1:80 -s", "needs a value"),
         ("-A -f 0", "greater than 0"),
-        ("-A -t 10.0.0.1:80 -p 9 -M 255.0.255.0", "no netmask"),
-        ("-A -t 10.0.0.1:80 -s name-that-is-too-long", "no name"),
+        ("-A -t 10.0.0.1:80 -p 9 -M 255.0.255.0", "not a netmask"),
+        ("-A -t 10.0.0.1:80 -s name-that-is-too-long", "not a name"),
         ("-C", "names no service"),
     ] {
         let why = read(&format!("\n{text}\n")).unwrap_err();

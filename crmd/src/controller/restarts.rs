@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crm_core::cib::parse;
-use crm_messaging::group::NodeId;
+use crm_messaging::group::{NodeId, RingId};
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Away, Hello};
 
@@ -28,6 +28,8 @@ pub(super) struct Restart {
     pub(super) within: Option<Duration>,
     /// The others know it.
     pub(super) is_known: bool,
+    /// The ring in which they were told last.
+    told_in: Option<RingId>,
     /// Members that have it on disk.
     promised: BTreeSet<NodeId>,
     /// Until when more of them are waited for.
@@ -71,6 +73,7 @@ impl Controller {
         self.event("membership", &name, "", text);
         if from == self.settings.local {
             self.restart.is_known = true;
+            self.restart.told_in = Some(self.ring());
             self.restart.wait_until = self.now.mono + PATIENCE;
         }
         self.write_mark();
@@ -85,9 +88,18 @@ impl Controller {
     }
 
     /// Ends this daemon once it has been announced, no agent is at work, and the others keep their promise on disk.
+    ///
+    /// Whoever sees a member leave without the announcement takes that for a clean stop, and starts what runs here. So
+    /// every member must have been told, and a node that is by itself waits: it may have just started, or just been
+    /// cut off, and still be a member for the others.
     pub(super) fn restart(&mut self) {
-        let is_ready = self.restart.is_known && !self.is_busy();
-        if is_ready && (self.now.mono >= self.restart.wait_until || self.forgetful().is_empty()) {
+        let is_told =
+            self.restart.told_in == Some(self.ring()) || matches!(self.phase, Phase::Refused);
+        let company = self.view.as_ref().map_or(1, |view| view.members.len());
+        let is_with_others = self.quorate && company >= self.settings.nodes.len().min(2);
+        let is_promised = is_with_others && self.forgetful().is_empty();
+        let is_ready = self.restart.is_known && is_told && !self.is_busy();
+        if is_ready && (is_promised || self.now.mono >= self.restart.wait_until) {
             self.leave();
         }
     }

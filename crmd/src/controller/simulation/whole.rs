@@ -194,6 +194,21 @@ pub fn life(seed: u64) {
     assert!(lost.is_empty(), "C1: acknowledged and lost: {lost:?}");
 }
 
+/// The others still count the daemon before it as a member, and must not take its leave for a clean stop of the node.
+#[test]
+fn a_daemon_that_has_just_started_may_restart_again() {
+    for seed in 0..8 {
+        let (mut w, _) = cluster(seed);
+        let node = w.location("b");
+        w.restart_alone(node);
+        w.run_for(seed);
+        w.announce_restart(node);
+        w.heal();
+        w.rest();
+        w.all_run_once(&["a", "b", "c", "d"]);
+    }
+}
+
 /// `SEED_FROM` and `SEED_TO` choose other seeds, `SIM_SECONDS` fresh ones; `SIM_TRACE` tells what happens.
 #[test]
 fn whole_clusters_survive_whatever_happens() {

@@ -91,8 +91,17 @@ impl Controller {
 
     pub(super) fn on_gap(&mut self) {
         match self.is_in_step() {
-            true => self.protocol.gap(),
+            true => self.deliver_gap(),
             false => self.held.push(super::membership::Delivered::Gap),
+        }
+    }
+
+    /// What follows a missed message differs from side to side, so a count of messages no longer tells what a replica
+    /// has. This one gets a position that no other node has.
+    pub(super) fn deliver_gap(&mut self) {
+        self.protocol.gap();
+        if let Some((_, applied)) = &mut self.position {
+            *applied |= 1 << 63 | u64::from(self.settings.local.0) << 31;
         }
     }
 

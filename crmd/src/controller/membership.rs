@@ -521,7 +521,7 @@ impl Controller {
         for delivered in std::mem::take(&mut self.held) {
             match delivered {
                 Delivered::Message(from, body) => self.deliver(from, *body),
-                Delivered::Gap => self.protocol.gap(),
+                Delivered::Gap => self.deliver_gap(),
             }
         }
     }

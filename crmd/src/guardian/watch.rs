@@ -17,7 +17,7 @@ pub const PULSES: Duration = Duration::from_millis(100);
 const STILL: Duration = Duration::from_millis(600);
 /// The main loop has not noticed for so long that the quorum is lost.
 const UNAWARE: Duration = Duration::from_millis(400);
-/// What is left to the next daemon then.
+/// What is left to the next daemon in both cases: the node may have been cut off before, and its lease half over.
 const HARDLY: Duration = Duration::from_millis(200);
 /// A daemon that has lived so long has not died of its start.
 const HEALTHY: Duration = Duration::from_secs(10);
@@ -214,11 +214,10 @@ impl Watch {
         self.pulse = self.pulse.map(|at| at + late);
         self.unaware = self.unaware.map(|at| at + late);
         let is_over = |since: Option<Duration>, time| since.is_some_and(|at| now >= at + time);
-        if is_over(self.unaware, UNAWARE) {
-            self.stop_after = self.stop_after.map(|after| after.min(HARDLY));
-        } else if !is_over(self.pulse, self.patience) {
+        if !is_over(self.unaware, UNAWARE) && !is_over(self.pulse, self.patience) {
             return false;
         }
+        self.stop_after = self.stop_after.map(|after| after.min(HARDLY));
         (self.pulse, self.unaware) = (None, None);
         true
     }

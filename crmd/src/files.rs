@@ -51,6 +51,16 @@ pub struct Shown {
     pub sha1: String,
 }
 
+/// Keys by the usual names, and all of an NSS database, in which corosync's quorum device keeps its keys and their
+/// password.
+fn may_hold_a_key(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy().to_ascii_lowercase();
+    let extension = name.rsplit_once('.').map_or("", |(_, extension)| extension);
+    name.contains("authkey")
+        || matches!(extension, "key" | "pem" | "p12" | "pfx" | "db")
+        || path.components().any(|part| part.as_os_str() == "nssdb")
+}
+
 /// Whether the rules allow to show a file of this name.
 ///
 /// # Errors
@@ -61,8 +71,7 @@ pub fn may_be_shown(path: &str) -> Result<(), String> {
     if !path.is_absolute() || !path.components().all(plain) {
         return Err(format!("{}: an absolute path is needed, without '..'", path.display()));
     }
-    let name = path.file_name().and_then(|n| n.to_str()).unwrap_or_default();
-    if name.contains("authkey") || name.ends_with(".key") || name.ends_with(".pem") {
+    if may_hold_a_key(path) {
         return Err(format!("{}: keys are not shown to other nodes", path.display()));
     }
     let listed = FILES.iter().any(|f| path == Path::new(f))
@@ -174,6 +183,9 @@ mod tests {
             "/etc/crm",
             "/etc/crm/authkey",
             "/etc/booth/booth.key",
+            "/etc/corosync/key4.db",
+            "/etc/corosync/node.P12",
+            "/etc/corosync/qdevice/net/nssdb/pwdfile.txt",
             "/etc/crm/../shadow",
             "/etc/crmx/file",
             "/etc/hosts/x",

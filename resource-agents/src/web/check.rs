@@ -1,12 +1,15 @@
 //! Tests of pages: which one, and what must be in it.
 
+use std::fs::File;
+use std::os::unix::fs::FileExt as _;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::time::Duration;
 
 use super::http::{self, Url};
 use crate::declare::{Code, Context, Failure};
 use crate::sys;
+use nix::sys::memfd::{MFdFlags, memfd_create};
 
 /// Options that make curl and wget do what our own client does.
 const CURL: &[&str] = &["-o", "-", "-sS", "-L", "--interface", "lo"];
@@ -121,22 +124,28 @@ impl Test {
         let mut words = client.split_whitespace();
         let program = words.next().unwrap_or_default();
         let mut command = Command::new(program);
-        command.args(words).stdin(Stdio::null());
+        command.args(words);
         match program {
             "curl" => command.args(CURL),
             "wget" => command.args(WGET),
             _ => &mut command,
         };
         let user = self.user.as_deref().zip(self.password.as_deref());
-        match (program, user) {
-            ("curl", Some((name, password))) => command.args(["-u", &format!("{name}:{password}")]),
-            ("wget", Some((name, password))) => {
-                command.args([format!("--http-user={name}"), format!("--http-password={password}")])
+        // Every user can see the arguments of a process, so a password comes as a file of settings on standard input.
+        let settings = match (program, user) {
+            ("curl", Some((name, password))) => {
+                command.args(["--config", "-"]);
+                let user = format!("{name}:{password}").replace('\\', r"\\").replace('"', r#"\""#);
+                format!("user = \"{user}\"\n")
             }
-            _ => &mut command,
+            ("wget", Some((name, password))) => {
+                command.arg("--config=/dev/stdin");
+                format!("http_user = {name}\nhttp_password = {password}\n")
+            }
+            _ => String::new(),
         };
         command.args(self.client_options.as_deref().unwrap_or_default().split_whitespace());
-        let output = command.arg(url).output();
+        let output = in_memory(&settings).and_then(|file| command.arg(url).stdin(file).output());
         let output = output.map_err(|error| {
             Failure::new(Code::NotInstalled, format!("\"{program}\" cannot be started: {error}"))
         })?;
@@ -172,9 +181,48 @@ pub fn extended(
     Ok(Test { url: text(url), regex: text(regex), client, ..Test::default() })
 }
 
+/// A file without a name that holds `text`. wget does not take its settings from a pipe.
+fn in_memory(text: &str) -> std::io::Result<File> {
+    let file = File::from(memfd_create("settings", MFdFlags::MFD_CLOEXEC)?);
+    file.write_all_at(text.as_bytes(), 0)?;
+    Ok(file)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn programs_get_the_password_by_another_way_than_their_arguments() {
+        use std::io::{BufRead as _, BufReader, Write as _};
+        for program in ["curl", "wget"].into_iter().filter(|program| installed(program)) {
+            let server = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+            let url = format!("http://{}/", server.local_addr().unwrap());
+            // The page is the request's authorization and what `ps` would show meanwhile.
+            let address = url.clone();
+            std::thread::spawn(move || {
+                let (mut stream, _) = server.accept().unwrap();
+                let lines = BufReader::new(&stream).lines().map_while(Result::ok);
+                let request: String = lines.take_while(|line| !line.is_empty()).collect();
+                let processes = std::fs::read_dir("/proc").unwrap().flatten();
+                let arguments = processes
+                    .filter_map(|p| std::fs::read_to_string(p.path().join("cmdline")).ok());
+                let shown: String = arguments.filter(|line| line.contains(&address)).collect();
+                write!(stream, "HTTP/1.0 200 OK\r\n\r\n{request}\n{shown}").unwrap();
+            });
+            let options = if program == "wget" { "--auth-no-challenge" } else { "--noproxy *" };
+            let test = Test {
+                user: Some("me".into()),
+                password: Some(r#"se\"cret"#.into()),
+                client: Some(program.into()),
+                client_options: Some(options.into()),
+                ..Test::default()
+            };
+            let page = String::from_utf8(test.fetch_by_program(&url).unwrap()).unwrap();
+            assert!(page.contains("Basic bWU6c2VcImNyZXQ="), "{page}");
+            assert!(page.contains(&url) && !page.contains("cret"), "{page}");
+        }
+    }
 
     #[test]
     fn tests_are_read_from_files() {

@@ -47,6 +47,8 @@ pub fn vip_ipvs(cluster: &Cluster) -> Result<(), String> {
     let own = |node: &str| format!("{NET}.1.1{}", node.trim_start_matches("node"));
     cluster.must(first, &format!("crm lvs out {}", own(second)))?;
     answers(&[first])?;
+    let out = format!("^crm_lvs_server_state.*server=.{}:80.,state=.out.. 1$", own(second));
+    cluster.must(first, &format!("crm metrics | grep '{out}'"))?;
     cluster.must(first, &format!("crm lvs in {}", own(second)))?;
     answers(&NODES)?;
     say(start, "a real server was taken out by hand and brought back");

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use crm_core::cib::Element;
 use crm_messaging::proto::{LinkState, PeerState, RingState, StateReply};
 
-use super::exporter;
+use super::{exporter, lvs_metrics};
 use crate::command::Call;
 use crate::failure::{Failure, Outcome};
 use crate::overview::Overview;
@@ -34,6 +34,9 @@ pub(super) fn page(session: &mut Session) -> Result<String, Failure> {
     let overview = status::look_at(session)?;
     let mut text = text(&state);
     text.push_str(&services(&overview, &session.access.cib()?));
+    if crm_lvs::command::has_director() {
+        text.push_str(&lvs_metrics::text(crm_lvs::command::look().ok().as_ref()));
+    }
     Ok(text)
 }
 
@@ -84,15 +87,15 @@ fn services(overview: &Overview, cib: &Element) -> String {
 }
 
 /// The text format, version 0.0.4.
-struct Page(String);
+pub(super) struct Page(pub String);
 
 impl Page {
-    fn metric(&mut self, name: &str, kind: &str, help: &str) {
+    pub fn metric(&mut self, name: &str, kind: &str, help: &str) {
         // Writing to a string does not fail.
         let _ = writeln!(self.0, "# HELP {name} {help}\n# TYPE {name} {kind}");
     }
 
-    fn value(&mut self, name: &str, labels: &[(&str, &str)], value: impl std::fmt::Display) {
+    pub fn value(&mut self, name: &str, labels: &[(&str, &str)], value: impl std::fmt::Display) {
         let quoted =
             |text: &str| text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
         let labels: Vec<String> =
@@ -102,7 +105,7 @@ impl Page {
         let _ = writeln!(self.0, "{name}{labels} {value}");
     }
 
-    fn single(&mut self, name: &str, kind: &str, help: &str, value: impl std::fmt::Display) {
+    pub fn single(&mut self, name: &str, kind: &str, help: &str, value: impl std::fmt::Display) {
         self.metric(name, kind, help);
         self.value(name, &[], value);
     }

@@ -22,6 +22,7 @@ pub mod join;
 pub mod links;
 pub mod listing;
 pub mod load;
+mod lvs_metrics;
 pub mod maintenance;
 pub mod metrics;
 pub mod migrate;

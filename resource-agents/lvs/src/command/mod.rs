@@ -11,7 +11,7 @@ use crate::run::control::{self, Answer, PLACE, Report, Request};
 use crate::table;
 
 mod out;
-mod view;
+pub mod view;
 
 const USAGE: &str = "\
 Usage: crm lvs [--json]              services, real servers, connections, and why one is out
@@ -93,11 +93,21 @@ fn reports() -> Result<Vec<Report>, String> {
     Ok(reports)
 }
 
-fn status(json: bool) -> Result<String, String> {
+/// Whether a director has been started on this node. Asking the kernel instead would load its module.
+pub fn has_director() -> bool {
+    !control::names(Path::new(PLACE)).is_empty()
+}
+
+/// What the kernel and the directors of this node say now.
+pub fn look() -> Result<view::View, String> {
     let reports = reports()?;
     let kernel = Kernel::find().map_err(text)?;
     let state = kernel.map_or_else(|| Ok(Vec::new()), |mut kernel| kernel.state()).map_err(text)?;
-    let view = view::View::new(&reports, &state);
+    Ok(view::View::new(&reports, &state))
+}
+
+fn status(json: bool) -> Result<String, String> {
+    let view = look()?;
     if json {
         let text = serde_json::to_string(&view).map_err(|error| error.to_string())?;
         return Ok(text + "\n");

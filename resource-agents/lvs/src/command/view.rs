@@ -24,44 +24,62 @@ pub struct View {
 /// A director.
 #[derive(Debug, PartialEq, Eq, Serialize)]
 pub struct DirectorView {
-    name: String,
-    role: Role,
-    file: Option<String>,
-    problem: Option<String>,
+    /// The name of its resource.
+    pub name: String,
+    /// Whether it distributes or waits.
+    pub role: Role,
+    /// The file that it reads.
+    pub file: Option<String>,
+    /// What is wrong with that file; then an older one is in force.
+    pub problem: Option<String>,
 }
 
 /// A service.
 #[derive(Debug, Default, PartialEq, Eq, Serialize)]
 pub struct ServiceView {
-    service: String,
+    /// What clients connect to.
+    pub service: String,
     /// The director that looks after it.
-    director: Option<String>,
+    pub director: Option<String>,
     /// Absent if the kernel does not distribute it.
-    scheduler: Option<String>,
-    persistent: Option<u32>,
+    pub scheduler: Option<String>,
+    /// For so many seconds a client stays with its server.
+    pub persistent: Option<u32>,
     /// The fallback server answers.
-    fallback: Option<SocketAddr>,
-    connections: u64,
-    connections_per_second: u64,
-    bytes_in_per_second: u64,
-    bytes_out_per_second: u64,
-    servers: Vec<ServerView>,
+    pub fallback: Option<SocketAddr>,
+    /// Connections so far.
+    pub connections: u64,
+    /// New connections a second.
+    pub connections_per_second: u64,
+    /// Bytes from clients a second.
+    pub bytes_in_per_second: u64,
+    /// Bytes to clients a second.
+    pub bytes_out_per_second: u64,
+    /// Its real servers.
+    pub servers: Vec<ServerView>,
 }
 
 /// A real server.
 #[derive(Debug, PartialEq, Eq, Serialize)]
 pub struct ServerView {
-    server: SocketAddr,
+    /// Its address.
+    pub server: SocketAddr,
     /// Absent if no director checks it.
-    state: Option<State>,
-    reason: Option<String>,
-    seconds: Option<u64>,
+    pub state: Option<State>,
+    /// Why its last check failed.
+    pub reason: Option<String>,
+    /// For so many seconds it has been in this state.
+    pub seconds: Option<u64>,
     /// What the kernel goes by; absent if it has no such server.
-    weight: Option<u32>,
-    active: u32,
-    inactive: u32,
-    connections: u64,
-    connections_per_second: u64,
+    pub weight: Option<u32>,
+    /// Connections in which both sides talk.
+    pub active: u32,
+    /// Connections that begin or end.
+    pub inactive: u32,
+    /// Connections so far.
+    pub connections: u64,
+    /// New connections a second.
+    pub connections_per_second: u64,
 }
 
 impl View {

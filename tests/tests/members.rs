@@ -142,11 +142,14 @@ fn changes(stage: &Stage) -> Result<(), Failed> {
     stage.until("d has lost e", || {
         !stage.sh("d", "crm cluster status").unwrap_or_default().contains("members: d, e\n")
     })?;
-    let token = stage.sh("d", "crm cluster token 2> /dev/null")?;
-    let join = format!("crm cluster join 10.94.0.14 --token {token} name=e");
+    // The token comes over ssh, for which a script stands in.
+    let token = stage.sh("d", "crm --json cluster token")?;
+    let ssh = format!("[ \"$*\" = '-- 10.94.0.14 crm --json cluster token' ] && echo '{token}'");
+    stage.sh("f", &format!("cat > /srv/ssh <<'END'\n#!/bin/sh\n{ssh}\nEND\nchmod +x /srv/ssh"))?;
+    let join = "env PATH=/srv:$PATH crm cluster join 10.94.0.14:5405 name=e";
     has(&stage.sh("f", &format!("! {join} 2>&1"))?, "clearstate e")?;
     stage.sh("d", "crm -F node clearstate e")?;
-    stage.sh("f", &join)?;
+    stage.sh("f", join)?;
     for host in ["d", "f"] {
         stage.until(&format!("{host} has both members"), || {
             let said = stage.sh(host, "crm cluster status").unwrap_or_default();

@@ -1,6 +1,7 @@
 //! Machines become nodes of a running cluster, and nodes leave it for good.
 
-use std::net::{SocketAddr, ToSocketAddrs as _};
+use std::net::{Ipv6Addr, SocketAddr, ToSocketAddrs as _};
+use std::process::{Command, Output, Stdio};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use crm_language::message::Message;
@@ -54,7 +55,7 @@ pub fn token(session: &mut Session, _call: &Call<'_>) -> Outcome {
 
 struct Wanted {
     member: String,
-    token: Token,
+    token: Option<Token>,
     name: String,
     addresses: Vec<String>,
 }
@@ -83,7 +84,7 @@ fn wanted(call: &Call<'_>) -> Result<Wanted, Failure> {
     }
     let host = nix::unistd::gethostname().map_err(|e| Failure::from(format!("host name: {e}")))?;
     let host = host.to_string_lossy().into_owned();
-    let (Some(member), Some(token)) = (member, token) else { return Err(call.usage()) };
+    let Some(member) = member else { return Err(call.usage()) };
     Ok(Wanted { member, token, name: name.unwrap_or(host), addresses })
 }
 
@@ -97,7 +98,26 @@ fn resolve(member: &str) -> Result<SocketAddr, Failure> {
     found.ok_or_else(|| format!("{member} has no address").into())
 }
 
-/// `cluster join <member> --token <token> [name=<name>] [address=<ip>,...]`
+/// Has the member make a token, over ssh; that may ask for a password.
+fn token_by_ssh(member: &str) -> Result<Token, Failure> {
+    let with_port = member.rsplit_once(':').filter(|_| member.parse::<Ipv6Addr>().is_err());
+    let host = with_port.map_or(member, |(host, _)| host.trim_matches(['[', ']']));
+    let mut ssh = Command::new("ssh");
+    ssh.args(["--", host, "crm --json cluster token"])
+        .stdin(Stdio::inherit())
+        .stderr(Stdio::inherit());
+    let token = |output: Output| {
+        let answer: serde_json::Value = serde_json::from_slice(&output.stdout).ok()?;
+        answer["token"].as_str()?.parse().ok()
+    };
+    ssh.output().ok().and_then(token).ok_or_else(|| {
+        Message::error(format!("no token was given, and ssh did not get one from {host}"))
+            .help(format!("run 'crm cluster token' on {host}, and give it here with --token"))
+            .into()
+    })
+}
+
+/// `cluster join <member> [--token <token>] [name=<name>] [address=<ip>,...]`
 pub fn join(session: &mut Session, call: &Call<'_>) -> Outcome {
     let Wanted { member, token, name, addresses } = wanted(call)?;
     init::belongs_to_none()?;
@@ -108,6 +128,7 @@ pub fn join(session: &mut Session, call: &Call<'_>) -> Outcome {
             .into());
     }
     let address = resolve(&member)?;
+    let token = token.map_or_else(|| token_by_ssh(&member), Ok)?;
     let line = Progress::begin(&session.printer, format!("asking {member}"));
     let failed = |error: DoorError| {
         let text = format!("{member} did not let this machine in: {error}");

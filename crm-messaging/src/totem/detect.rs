@@ -513,8 +513,9 @@ impl Detector {
         // One that has just started anew could not say yet whom it hears. It is taken on trust unless a member objects.
         let begins = |node: &usize| {
             let peer = &self.peers[*node];
+            let nobody_objects = fellows.iter().all(|fellow| !own.doubts[fellow].contains(*node));
             !peer.gone
-                && !fellows.iter().any(|fellow| own.doubts[fellow].contains(*node))
+                && nobody_objects
                 && now.since(peer.begun) <= self.timing.settle
                 && !(own.quorate && self.on_probation(*node, now))
         };

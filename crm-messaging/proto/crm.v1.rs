@@ -349,6 +349,9 @@ pub struct StateReply {
     /// The ring as the daemon that was asked sees it.
     #[prost(message, optional, tag = "31")]
     pub ring: ::core::option::Option<RingState>,
+    /// Without the daemon that was asked the others would lose their quorum. Older daemons do not say.
+    #[prost(bool, optional, tag = "32")]
+    pub needed_for_quorum: ::core::option::Option<bool>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CommitTrial {

@@ -468,6 +468,8 @@ impl Driver {
                 self.batch.answered(id, self.started.elapsed());
                 if let Reply::State(state) = &mut reply {
                     ringstate::add(state, &self.around.ring.stats());
+                    state.needed_for_quorum =
+                        Some(self.around.in_force.conf().needs_for_quorum(state));
                 }
                 if let Some(sender) = self.replies.remove(&id) {
                     // A client that has gone away needs no answer.

@@ -58,6 +58,11 @@ impl InForce {
         InForce { path, conf, log }
     }
 
+    /// The settings.
+    pub fn conf(&self) -> &ClusterConf {
+        &self.conf
+    }
+
     /// The file.
     pub fn path(&self) -> &Path {
         &self.path

@@ -374,6 +374,12 @@ fn files(s: &Stage) -> Result<(), Failed> {
             expect(said.contains(&format!("{host}: {wanted}")), said.clone())?;
         }
     }
+    // Votes are counted as the daemon has them, whatever the file says by now.
+    s.sh(
+        "p2",
+        "cd /etc/crm && cp cluster.conf /srv/kept && sed -i 's/name: p1/&\\nquorum_votes: 5/' cluster.conf && \
+         crm cluster restart 2>&1 | grep 'would have no quorum' && cp /srv/kept cluster.conf",
+    )?;
     // The details of a change of members, in the log of a daemon that was not restarted.
     s.sh("p2", "crm -F cluster restart")?;
     s.rest(&PAIR)?;

@@ -13,6 +13,7 @@ mod keys;
 mod local;
 mod model;
 mod multicast;
+mod needed;
 mod quorum;
 mod reader;
 mod reference;

@@ -1,13 +1,11 @@
 //! The cluster as a whole, on this node.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crm_language::configuration::Configuration;
 use crm_language::message::Message;
-use crm_messaging::config::{ClusterConf, NodeConf};
+use crm_messaging::config::ClusterConf;
 use crm_messaging::proto::{Deaf, StateReply};
-use crm_messaging::quorum::{self, Ballot};
 use crm_tools::access::AccessError;
 use crm_tools::render::status::ctime;
 use serde::Serialize;
@@ -102,13 +100,13 @@ pub const COMMANDS: &[Command] = &[
     ),
     Command::new(
         "join",
-        "join <member>[:<port>] --token <token> [name=<name>] [address=<ip>[,<ip>]]",
+        "join <member>[:<port>] [--token <token>] [name=<name>] [address=<ip>[,<ip>]]",
         "make this machine a node of a running cluster",
         (1, Some(5)),
         &[],
         Action::Run(crate::levels::join::join),
     )
-    .help("'crm cluster token' on the member makes the token, which is good once and for half an hour. The member\ngives cluster.conf and the key, sealed with it; no ssh is needed, but the TCP port of the first link (5405)."),
+    .help("'crm cluster token' on the member makes the token, which is good once and for half an hour. The member\ngives cluster.conf and the key, sealed with it; no ssh is needed, but the TCP port of the first link (5405).\nWithout --token, the token is fetched from the member with ssh."),
     Command::new(
         "delete",
         "delete <node>",
@@ -399,24 +397,12 @@ fn stop(session: &mut Session, call: &Call<'_>) -> Outcome {
 
 /// Whether the members that stay when this one goes lose the quorum, and mind.
 fn takes_the_quorum(session: &mut Session, state: &StateReply) -> Result<bool, Failure> {
-    let text = read_config().unwrap_or_default();
-    let Ok(config) = ClusterConf::parse("cluster.conf", &text) else { return Ok(false) };
-    let stays = |node: &&NodeConf| {
-        let online = state.members.iter().any(|m| m.name == node.name && m.online);
-        online && node.name != state.local_node
+    // The file may have been changed since the daemon has read it, so it is only asked if the daemon does not say.
+    let by_file = || {
+        let config = ClusterConf::parse("cluster.conf", &read_config().ok()?).ok()?;
+        Some(config.needs_for_quorum(state))
     };
-    // A quorum device that works gives its votes to those who stay.
-    let device = config.device.as_ref().map_or(0, |device| device.votes);
-    let works = state.device.as_ref().is_some_and(|device| !device.in_trouble);
-    let mut counted = config.quorum;
-    counted.expected_votes += device;
-    let ballot = |n: &NodeConf| Ballot { votes: n.votes, config: counted, seen_all: true };
-    let mut others: BTreeMap<_, _> =
-        config.nodes.iter().filter(stays).map(|n| (n.id, ballot(n))).collect();
-    if let Some(first) = others.values_mut().next().filter(|_| works) {
-        first.votes += device;
-    }
-    if !state.quorate || others.is_empty() || quorum::count(&others).quorate {
+    if state.needed_for_quorum.or_else(by_file) != Some(true) {
         return Ok(false);
     }
     let cib = session.access.cib()?;

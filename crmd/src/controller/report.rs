@@ -66,6 +66,7 @@ impl Controller {
             incarnation: self.settings.incarnation.clone(),
             trials: self.trials(),
             ring: None,
+            needed_for_quorum: None,
         }
     }
 

@@ -3,7 +3,7 @@
 use crm_lvs::command::view::{ServerView, ServiceView, View};
 use crm_lvs::run::Role;
 
-use super::metrics::Page;
+use super::prometheus::Page;
 
 /// A metric's name, kind and help, and how its value is found.
 type Metric<Of> = (&'static str, &'static str, &'static str, fn(&Of) -> u64);

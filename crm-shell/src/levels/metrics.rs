@@ -1,10 +1,9 @@
 //! `metrics`: the cluster and this node's ring in numbers, as text for Prometheus.
 
-use std::fmt::Write as _;
-
 use crm_core::cib::Element;
 use crm_messaging::proto::{LinkState, PeerState, RingState, StateReply};
 
+use super::prometheus::Page;
 use super::{exporter, lvs_metrics};
 use crate::command::Call;
 use crate::failure::{Failure, Outcome};
@@ -84,31 +83,6 @@ fn services(overview: &Overview, cib: &Element) -> String {
         }
     }
     page.0
-}
-
-/// The text format, version 0.0.4.
-pub(super) struct Page(pub String);
-
-impl Page {
-    pub fn metric(&mut self, name: &str, kind: &str, help: &str) {
-        // Writing to a string does not fail.
-        let _ = writeln!(self.0, "# HELP {name} {help}\n# TYPE {name} {kind}");
-    }
-
-    pub fn value(&mut self, name: &str, labels: &[(&str, &str)], value: impl std::fmt::Display) {
-        let quoted =
-            |text: &str| text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
-        let labels: Vec<String> =
-            labels.iter().map(|(key, text)| format!("{key}=\"{}\"", quoted(text))).collect();
-        let labels =
-            if labels.is_empty() { String::new() } else { format!("{{{}}}", labels.join(",")) };
-        let _ = writeln!(self.0, "{name}{labels} {value}");
-    }
-
-    pub fn single(&mut self, name: &str, kind: &str, help: &str, value: impl std::fmt::Display) {
-        self.metric(name, kind, help);
-        self.value(name, &[], value);
-    }
 }
 
 fn seconds(micros: u64) -> f64 {

@@ -29,6 +29,7 @@ pub mod migrate;
 pub mod navigate;
 pub mod node;
 pub mod options;
+mod prometheus;
 pub mod ra;
 pub mod remote;
 pub mod report;

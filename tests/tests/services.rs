@@ -428,12 +428,9 @@ fn adoption(s: &Stage) -> Result<(), Failed> {
     let daemon = || s.processes("n2", "crm crmd");
     let ring = daemon();
 
-    // Killed and restarted before anybody can know: while the cable is out, nothing tells the
-    // others that the daemon is gone, and they wait for a silent node much longer than this takes.
-    s.lab.set_cut("n2", true)?;
+    // Killed and restarted before anybody can know: the others wait for a silent node much longer than this takes.
     s.sh("n2", &format!("kill -9 {}", ring[0]))?;
     s.until("the daemon is back", || daemon() != ring && s.sh("n2", "crm cluster status").is_ok())?;
-    s.lab.set_cut("n2", false)?;
     s.until("n2 is back in step", || s.rest(&THREE).is_ok())?;
     expect(services(s, "n2") == before, format!("{:?} became {:?}", before, services(s, "n2")))?;
 

@@ -28,9 +28,6 @@ const SILENCE: Duration = Duration::from_millis(400);
 #[derive(Debug)]
 pub(super) struct Gather {
     since: Time,
-    /// Until then survivors that have a majority wait for others, so that a node that is back at once costs one view
-    /// and not two. Nothing is delivered meanwhile.
-    pub(super) patient_until: Time,
     /// With whom it does not come to an agreement.
     unwilling: NodeSet,
 }
@@ -113,7 +110,8 @@ impl Ring {
         self.circle.resend = None;
         self.merge_since = None;
         self.choice = None;
-        self.state = State::Gather(Gather { since: now, patient_until, unwilling });
+        self.patient_until = patient_until;
+        self.state = State::Gather(Gather { since: now, unwilling });
         self.choose_again(now);
     }
 
@@ -381,6 +379,7 @@ impl Ring {
     pub(super) fn settle_opinions(&mut self, members: NodeSet) {
         self.choice = None;
         self.merge_since = None;
+        self.patient_until = Time::default();
         members.iter().for_each(|node| self.opinions[node].settle());
     }
 
@@ -431,7 +430,14 @@ impl Ring {
         if self.quorate {
             self.put_off(self.concerned(), now);
         }
-        self.gather_without(NodeSet::default(), now, now);
+        // A node that has just started may change its mind while it gets to know the others. Going on without it
+        // would have it fenced, so the wait goes on; it does not begin anew.
+        let is_early = matches!(self.state, State::Commit(_));
+        self.gather_without(
+            NodeSet::default(),
+            if is_early { self.patient_until } else { now },
+            now,
+        );
     }
 
     /// Newcomers with whom no ring came about have to wait before they are let in again.

@@ -90,7 +90,7 @@ impl Ring {
             since: self.since,
             operational: matches!(self.state, State::Operational),
             quorate: self.quorate,
-            impatient: matches!(&self.state, State::Gather(gather) if now >= gather.patient_until),
+            impatient: matches!(self.state, State::Gather(_)) && now >= self.patient_until,
             open_below: if open { stored } else { 0 },
             doubts: self.doubts(now),
             refusals: self.refusals(now),

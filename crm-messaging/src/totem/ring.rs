@@ -125,6 +125,9 @@ pub struct Ring {
     pub(super) next_judgement: Time,
     /// Since when there is somebody to merge with.
     pub(super) merge_since: Option<Time>,
+    /// Until then survivors that have a majority wait for others, so that a node that is back at once costs one view
+    /// and not two. Nothing is delivered meanwhile.
+    pub(super) patient_until: Time,
     pub(super) wake_at: Option<Time>,
     /// This node leaves: when it goes without waiting for the others any longer, and the place of
     /// its word in the order.
@@ -185,6 +188,7 @@ impl Ring {
             small_probes: 0,
             next_judgement: now,
             merge_since: None,
+            patient_until: Time::default(),
             wake_at: None,
             leaving: None,
             leave_at: None,

@@ -212,6 +212,33 @@ fn a_restart_faster_than_detection_is_one_view() {
     }
 }
 
+/// The first packets of a new process do not reach all at the same moment.
+#[test]
+fn a_restart_that_one_member_hears_of_later_is_one_view() {
+    let pairs = ALL.into_iter().flat_map(|victim| ALL.map(|late| (victim, late)));
+    for (victim, late) in pairs.filter(|(victim, late)| victim != late) {
+        for (seed, timing) in
+            (0..40).zip([Timing::default(), Timing::tolerating(ms(8000))].repeat(20))
+        {
+            let mut world = World::new(seed, 3);
+            world.restart_with(timing);
+            world.until_together(&ALL, Duration::from_secs(5));
+            world.run(ms(2000 + seed * 7));
+            world.crash(victim);
+            world.run(ms(20));
+            world.network.cut.insert((victim, late));
+            world.start(victim);
+            world.run(ms(seed));
+            world.heal();
+            world.run(ms(1500));
+            let view = world.record.view(late).unwrap();
+            let case = format!("seed {seed}, {late:?} hears {victim:?} late: {view:?}");
+            assert_eq!(view.members, BTreeSet::from(ALL), "{case}");
+            assert_eq!(view.departed, [(victim, Departure::Lost)], "{case}");
+        }
+    }
+}
+
 #[test]
 fn a_partition_heals_soon() {
     let mut world = three();

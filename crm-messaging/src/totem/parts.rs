@@ -1,10 +1,13 @@
 //! An agreement of many nodes is larger than a packet: it travels in parts, so that no path has to
 //! carry IP fragments.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 
+use super::types::Incarnation;
 use super::wire::{Commit, CommitEntry, Packet, Part};
-use crate::group::RingId;
+use crate::group::{NodeId, RingId};
 
 /// The packets that carry an agreement, none larger than `limit` if that is possible at all.
 pub(super) fn split(commit: &Commit, limit: usize) -> Vec<Bytes> {
@@ -25,16 +28,33 @@ pub(super) fn split(commit: &Commit, limit: usize) -> Vec<Bytes> {
     Vec::new()
 }
 
-/// Puts the parts of the newest agreement together.
+/// Puts agreements together, those of each sender apart.
+///
+/// Only the agreements of one start of one node have rising numbers. A node that has just started offers a number far
+/// above the others', and if its ring does not come about, theirs must still be heard.
 #[derive(Debug, Default)]
-pub(super) struct Assembly {
+pub(super) struct Assemblies(BTreeMap<NodeId, (Incarnation, Assembly)>);
+
+impl Assemblies {
+    /// Takes a part; the agreement, when it is complete.
+    pub(super) fn add(&mut self, from: NodeId, start: Incarnation, part: Part) -> Option<Commit> {
+        let (known, assembly) = self.0.entry(from).or_default();
+        if std::mem::replace(known, start) != start {
+            *assembly = Assembly::default();
+        }
+        assembly.add(part)
+    }
+}
+
+/// Puts the parts of a sender's newest agreement together.
+#[derive(Debug, Default)]
+struct Assembly {
     newest: Option<(RingId, u32)>,
     parts: Vec<Option<Vec<CommitEntry>>>,
 }
 
 impl Assembly {
-    /// Takes a part; the agreement, when it is complete.
-    pub(super) fn add(&mut self, part: Part) -> Option<Commit> {
+    fn add(&mut self, part: Part) -> Option<Commit> {
         let Part { index, count, commit: Commit { ring, hop, entries } } = part;
         if self.newest.is_some_and(|newest| newest > (ring, hop)) {
             return None;
@@ -57,7 +77,6 @@ impl Assembly {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::group::NodeId;
 
     fn commit(hop: u32, nodes: u32) -> Commit {
         let ring = RingId { seq: 7, representative: NodeId(1) };
@@ -86,6 +105,21 @@ mod tests {
             assert_eq!(assembly.add(part), None);
         }
         assert_eq!(assembly.add(last), Some(whole));
+    }
+
+    #[test]
+    fn a_high_number_of_another_sender_or_start_hides_no_agreement() {
+        let low = commit(3, 40);
+        let high = Commit { ring: RingId { seq: 1002, ..low.ring }, ..low.clone() };
+        for (from, start) in [(2, 1), (1, 2)] {
+            let mut all = Assemblies::default();
+            let mut take = |from, start, commit: &Commit| {
+                let add = |part| all.add(NodeId(from), Incarnation(start), part);
+                parts(commit).into_iter().filter_map(add).last()
+            };
+            assert_eq!(take(1, 1, &high).as_ref(), Some(&high));
+            assert_eq!(take(from, start, &low).as_ref(), Some(&low));
+        }
     }
 
     #[test]

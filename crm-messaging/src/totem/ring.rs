@@ -13,7 +13,7 @@ use super::detect::Detector;
 use super::gather::{Choice, Gather, Opinion};
 use super::nodeset::{NodeSet, Roster};
 use super::pack::{Outbox, Reassembly};
-use super::parts::Assembly;
+use super::parts::Assemblies;
 use super::recovery::{Forming, Recovery};
 use super::timing::Timing;
 use super::types::{Effect, Incarnation, RingConfig, Seq, Target, Time};
@@ -104,7 +104,7 @@ pub struct Ring {
     /// What the others have said, by their places.
     pub(super) opinions: Vec<Opinion>,
     /// The agreement on its way round, and whether all its members take it in parts.
-    pub(super) assembly: Assembly,
+    pub(super) assemblies: Assemblies,
     pub(super) in_parts: bool,
     /// The highest ring number heard of.
     pub(super) known_ring: u64,
@@ -160,7 +160,7 @@ impl Ring {
             me: place,
             choice: None,
             opinions: (0..roster.len()).map(|_| Opinion::default()).collect(),
-            assembly: Assembly::default(),
+            assemblies: Assemblies::default(),
             in_parts: false,
             known_ring: 0,
             roster,
@@ -248,7 +248,7 @@ impl Ring {
                 self.on_commit(commit, now);
             }
             Packet::Part(part) => {
-                if let Some(commit) = self.assembly.add(part) {
+                if let Some(commit) = self.assemblies.add(from, incarnation, part) {
                     self.in_parts = true;
                     self.on_commit(commit, now);
                 }

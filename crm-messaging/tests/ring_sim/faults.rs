@@ -218,20 +218,28 @@ fn who_enters_a_ring_first_may_vanish() {
     });
 }
 
-/// Rings as large as clusters get.
+/// A ring as large as clusters get.
+fn run_large_seed(seed: u64) {
+    let mut world = World::new(seed, 16 + (seed * 7 % 17) as u32);
+    for _ in 0..6 {
+        let wait = world.rng.below(800);
+        world.run(ms(wait));
+        traffic(&mut world);
+        random_fault(&mut world);
+        random_fault(&mut world);
+    }
+    peace(&mut world);
+}
+
 #[test]
 fn large_rings_survive_random_faults() {
-    each_seed(1, |seed| {
-        let mut world = World::new(seed, 16 + (seed * 7 % 17) as u32);
-        for _ in 0..6 {
-            let wait = world.rng.below(800);
-            world.run(ms(wait));
-            traffic(&mut world);
-            random_fault(&mut world);
-            random_fault(&mut world);
-        }
-        peace(&mut world);
-    });
+    each_seed(1, run_large_seed);
+}
+
+/// In this run a restarted node sends the parts of an agreement with a high number, and that ring does not come about.
+#[test]
+fn a_large_agreement_that_fails_does_not_hide_later_ones() {
+    run_large_seed(100_764);
 }
 
 /// Members are trusted with the order, but not with this process's life.

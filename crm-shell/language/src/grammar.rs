@@ -41,7 +41,15 @@ pub fn parse<'a>(
 /// Refuses what no XML document can hold: control characters, and attributes whose name is none.
 fn fits_a_document(statement: &Statement, words: &[Word]) -> Result<(), Fault> {
     let refused = |word: &Word, message: String| {
-        Err(with_context(Fault { span: word.span.clone(), message, candidates: Vec::new() }, words))
+        Err(with_context(
+            Fault {
+                names_statement: false,
+                span: word.span.clone(),
+                message,
+                candidates: Vec::new(),
+            },
+            words,
+        ))
     };
     if let Some((word, why)) = words.iter().find_map(|w| Some((w, unfit(&w.text)?))) {
         return refused(word, why);
@@ -154,6 +162,7 @@ fn arity<'a>(kind: Kind, input: &Input<'a>) -> Result<(), nom::Err<Box<Fault>>> 
     let end = input.rest().last().map_or(0, |w| w.span.end);
     let plural = if least == 1 { "argument" } else { "arguments" };
     Err(nom::Err::Failure(Box::new(Fault {
+        names_statement: true,
         span: end..end,
         message: format!("{} takes at least {least} {plural}: {}", kind.keyword(), synopsis(kind)),
         candidates: Vec::new(),
@@ -161,7 +170,7 @@ fn arity<'a>(kind: Kind, input: &Input<'a>) -> Result<(), nom::Err<Box<Fault>>> 
 }
 
 fn with_context(mut fault: Fault, words: &[Word]) -> Fault {
-    if !fault.message.contains(" takes at least ") {
+    if !fault.names_statement {
         let context = words.first().map_or("statement", |w| &w.text);
         fault.message = format!("syntax in {context}: {}", fault.message);
     }
@@ -176,6 +185,7 @@ fn unexpected(span: Range<usize>, words: &[Word], notes: &Notes) -> Fault {
         let near = nearest(found, Kind::all().map(Kind::keyword));
         let near = near.map(|n| format!("; did you mean '{n}'?")).unwrap_or_default();
         return Fault {
+            names_statement: true,
             span,
             message: format!("syntax: Unknown command '{found}'{near}"),
             candidates: Vec::new(),
@@ -184,6 +194,7 @@ fn unexpected(span: Range<usize>, words: &[Word], notes: &Notes) -> Fault {
     let found = words.get(index).map_or("the end of the line".into(), |w| format!("'{}'", w.text));
     with_context(
         Fault {
+            names_statement: false,
             span,
             message: format!("expected {}, found {found}", list(&expected)),
             candidates: Vec::new(),
@@ -205,6 +216,7 @@ fn leftover(rest: &Input<'_>, words: &[Word]) -> Fault {
     let near = nearest(found, keywords).map(|n| format!(" (did you mean '{n}'?)"));
     with_context(
         Fault {
+            names_statement: false,
             span: rest.here(),
             message: format!(
                 "unexpected '{found}'{}; expected {}",

@@ -292,13 +292,20 @@ pub struct Fault {
     pub span: Range<usize>,
     /// What is wrong, without the place.
     pub message: String,
+    /// The message says which statement it is about.
+    pub names_statement: bool,
     /// Words that would have been right here.
     pub candidates: Vec<String>,
 }
 
 impl<'a> nom::error::ParseError<Input<'a>> for Box<Fault> {
     fn from_error_kind(input: Input<'a>, _kind: nom::error::ErrorKind) -> Self {
-        Box::new(Fault { span: input.here(), message: String::new(), candidates: Vec::new() })
+        Box::new(Fault {
+            names_statement: false,
+            span: input.here(),
+            message: String::new(),
+            candidates: Vec::new(),
+        })
     }
 
     fn append(_input: Input<'a>, _kind: nom::error::ErrorKind, other: Self) -> Self {
@@ -312,6 +319,7 @@ pub type Res<'a, T> = IResult<Input<'a>, T, Box<Fault>>;
 /// The recoverable "not this".
 pub fn no<T>(input: Input<'_>) -> Res<'_, T> {
     Err(nom::Err::Error(Box::new(Fault {
+        names_statement: false,
         span: input.here(),
         message: String::new(),
         candidates: Vec::new(),
@@ -329,7 +337,12 @@ pub fn fail_at<'a, T>(
     message: impl Into<String>,
     candidates: Vec<String>,
 ) -> Res<'a, T> {
-    Err(nom::Err::Failure(Box::new(Fault { span, message: message.into(), candidates })))
+    Err(nom::Err::Failure(Box::new(Fault {
+        names_statement: false,
+        span,
+        message: message.into(),
+        candidates,
+    })))
 }
 
 /// Takes the next word if `read` makes something of it.

@@ -10,7 +10,7 @@ use super::attributes::{
     NODE_SECTIONS, Sections, description, id_spec, rules, sections, valued_pairs,
 };
 use super::input::{
-    Class, Expect, Input, Res, SchemaVersion, fail, fail_at, keyword, must, no, word,
+    Class, Expect, Fault, Input, Res, SchemaVersion, fail, fail_at, keyword, must, no, word,
 };
 use super::statement::{References, Statement, is_object_id, is_reference_name, new_id, reference};
 use super::token::Word;
@@ -334,7 +334,13 @@ fn defaults_kind(set: &Element) -> Kind {
 pub fn xml(input: Input<'_>) -> Res<'_, Statement> {
     if input.rest().is_empty() {
         let message = "xml takes at least 1 argument: xml '<element .../>'";
-        return fail(input, message);
+        let fault = Fault {
+            names_statement: true,
+            span: input.here(),
+            message: message.into(),
+            candidates: Vec::new(),
+        };
+        return Err(nom::Err::Failure(Box::new(fault)));
     }
     let text = input.rest().iter().map(|w| w.text.as_str()).collect::<Vec<_>>().join(" ");
     let first = input.here();

@@ -55,6 +55,9 @@ pub struct NodeRow {
     pub coordinator: bool,
     /// It can run resources.
     pub available: bool,
+    /// It has to be fenced. In JSON, `state` says so.
+    #[serde(skip)]
+    pub unclean: bool,
     /// When it last joined or left, in seconds of the epoch.
     pub since: Option<i64>,
     /// It was there when the daemon that was asked came back: it is there for longer.
@@ -305,6 +308,7 @@ fn nodes(
             since: since.map(|(time, _)| time),
             found: since.is_some_and(|(_, found)| found),
             available: node.online && !node.standby && !node.pending && !node.unclean,
+            unclean: node.unclean,
             runs,
         }
     };

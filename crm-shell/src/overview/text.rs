@@ -105,7 +105,7 @@ fn nodes(overview: &Overview, look: Look, out: &mut String) {
         let why = node.why.as_ref().map_or(String::new(), |w| format!(": {w}"));
         let dc = if node.coordinator { " (coordinator)" } else { "" };
         let colour = match () {
-            () if node.state.contains("UNCLEAN") => Color::Red,
+            () if node.unclean => Color::Red,
             () if node.available => Color::Green,
             () => Color::Yellow,
         };

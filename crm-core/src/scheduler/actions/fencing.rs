@@ -7,7 +7,7 @@ use crate::scheduler::input::demands::devices;
 use crate::scheduler::input::fencing::{self as nodes, can_fence};
 use crate::scheduler::model::{
     ActionIx, Devices, Key, Marks, Needs, Node, NodeFact, NodeIx, NodeKind, OrderFlags, OrderRule,
-    Reason, RscIx, Severity, Task, View,
+    Reason, RscIx, Severity, Subject, Task, View,
 };
 
 use super::orderings::link_by;
@@ -145,7 +145,8 @@ pub(super) fn plan(plan: &mut Plan) {
             let ix = fence_op(plan, node, None, false, Some("node is unclean"), false);
             plan.run.journal.needed(ix, Reason::Node(node, NodeFact::Unclean));
             let text = format!("Node {} has to be fenced", plan[node].name);
-            plan.run.say(Severity::Warning, text);
+            let subject = Subject::object(&plan[node].name);
+            plan.run.say(Severity::Warning, subject, text);
             order_resources(plan, node, ix);
             if plan[node].is_dc {
                 dc_down = Some(ix);
@@ -165,12 +166,13 @@ pub(super) fn plan(plan: &mut Plan) {
         if plan[node].unclean {
             out_of_reach = true;
             let text = format!("Node {} is unclean, and cannot be fenced", plan[node].name);
-            plan.run.say(Severity::Warning, text);
+            let subject = Subject::object(&plan[node].name);
+            plan.run.say(Severity::Warning, subject, text);
         }
     }
     if out_of_reach && !plan.options.fencing {
         let text = "Without fencing, what runs on unclean nodes may run elsewhere as well";
-        plan.run.say(Severity::Warning, text);
+        plan.run.say(Severity::Warning, Subject::Cluster, text);
     }
     if let Some(dc) = dc_down {
         order_dc_last(plan, dc, &fencings, &shutdowns);

@@ -3,7 +3,7 @@
 
 use crate::scheduler::model::{
     ActionIx, Fact, Key, Marks, NodeFact, NodeIx, OrderFlags, OrderRule, OrderSide, Reason,
-    Relation, Role, RscIx, Severity, Task,
+    Relation, Role, RscIx, Severity, Subject, Task,
 };
 
 use super::Plan;
@@ -59,7 +59,8 @@ fn configured(plan: &mut Plan, rsc: RscIx) -> Vec<Recurring> {
                  interval",
                 candidate.id, plan[rsc].id
             );
-            plan.run.say(Severity::ConfigError, text);
+            let subject = Subject::object(&plan[rsc].xml_id);
+            plan.run.say(Severity::ConfigError, subject, text);
             continue;
         }
         let never = matches!(
@@ -77,7 +78,8 @@ fn configured(plan: &mut Plan, rsc: RscIx) -> Vec<Recurring> {
                 "Ignoring {} because {} action cannot be recurring",
                 candidate.id, candidate.name
             );
-            plan.run.say(Severity::ConfigError, text);
+            let subject = Subject::object(&plan[rsc].xml_id);
+            plan.run.say(Severity::ConfigError, subject, text);
         } else if candidate.enabled {
             found.push(Recurring {
                 task: candidate.name.clone(),

@@ -8,7 +8,7 @@ use crate::scheduler::input::demands::{fence_if_lost, reach};
 use crate::scheduler::input::ops;
 use crate::scheduler::model::{
     Action, ActionIx, Fact, Key, Marks, NO_QUORUM, Needs, NodeFact, NodeIx, QuorumPolicy, Reach,
-    Reason, Requires, Role, RscIx, Severity, Task,
+    Reason, Requires, Role, RscIx, Severity, Subject, Task,
 };
 
 /// The priority in the graph of what follows completed work.
@@ -154,7 +154,8 @@ fn create(
     }
     if let (Some(rsc), Key::Op(_, interval)) = (rsc, &key) {
         for text in ops::complaints(plan, rsc, &task, *interval) {
-            plan.run.say_once(Severity::ConfigError, &text);
+            let subject = Subject::object(&plan[rsc].xml_id);
+            plan.run.say_once(Severity::ConfigError, subject, &text);
         }
     }
     let needs = rsc.map_or(Needs::Nothing, |rsc| needs_of(plan, rsc, &task));

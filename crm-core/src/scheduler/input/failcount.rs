@@ -5,7 +5,9 @@ use std::ops::Bound;
 
 use crate::Score;
 use crate::scalar::{compare_versions, parse_int};
-use crate::scheduler::model::{Cluster, HistoryIx, HistoryOp, NodeIx, RscIx, Severity, View};
+use crate::scheduler::model::{
+    Cluster, HistoryIx, HistoryOp, NodeIx, RscIx, Severity, Subject, View,
+};
 
 /// Failures recorded for a resource on a node.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -102,7 +104,8 @@ pub fn effective(
             "Ignoring the failure timeout of {}: with on-fail=block failures do not expire",
             cluster[rsc].id
         );
-        view.run().say(Severity::ConfigWarning, text);
+        let subject = Subject::object(&cluster[rsc].xml_id);
+        view.run().say(Severity::ConfigWarning, subject, text);
         view.run().lasting.insert(rsc);
     }
     let timeout = self::timeout(view, rsc);

@@ -20,7 +20,7 @@ use std::sync::Arc;
 use crate::cib::{Element, UpgradeError, needs_upgrade, upgrade, without_former};
 use crate::rules::{Context, Moment};
 
-use super::model::{Attributes, Cluster, Options, Release, Run, Severity, combine};
+use super::model::{Attributes, Cluster, Options, Release, Run, Severity, Subject, combine};
 pub(super) use doc::Document;
 pub use history::{Recorded, Recorder};
 pub use ops::{
@@ -87,7 +87,7 @@ pub fn status(input: &Input<'_>) -> Cluster {
         Some(Ok(upgraded)) => upgraded,
         None => input.cib,
         Some(Err(error)) => {
-            cluster.run.say(Severity::ConfigError, error.to_string());
+            cluster.run.say(Severity::ConfigError, Subject::Cluster, error.to_string());
             input.cib
         }
     };

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use crate::Score;
 use crate::cib::Element;
 use crate::scalar::{compare_names, is_true, parse_bool};
-use crate::scheduler::model::{Attributes, Cluster, Node, NodeIx, NodeKind, Severity, combine};
+use crate::scheduler::model::{
+    Attributes, Cluster, Node, NodeIx, NodeKind, Severity, Subject, combine,
+};
 
 use super::doc::Document;
 
@@ -14,9 +16,11 @@ pub fn load(cluster: &mut Cluster, doc: &Document<'_>) {
     let section = doc.section("nodes");
     for element in section.into_iter().flat_map(|s| s.children_named("node")) {
         let Some(id) = element.id() else {
-            cluster
-                .run
-                .say(Severity::ConfigError, "Ignoring <node> entry in configuration without id");
+            cluster.run.say(
+                Severity::ConfigError,
+                Subject::Cluster,
+                "Ignoring <node> entry in configuration without id",
+            );
             continue;
         };
         let name = element.attr("uname").unwrap_or(id);
@@ -26,13 +30,13 @@ pub fn load(cluster: &mut Cluster, doc: &Document<'_>) {
             Some("ping") => NodeKind::Ping,
             Some(other) => {
                 let text = format!("Node {name} has unrecognized type '{other}', assuming 'ping'");
-                cluster.run.say(Severity::ConfigWarning, text);
+                cluster.run.say(Severity::ConfigWarning, Subject::object(name), text);
                 NodeKind::Ping
             }
         };
         if cluster.node_named(name).is_some() {
             let text = format!("More than one node entry has name '{name}'");
-            cluster.run.say(Severity::ConfigWarning, text);
+            cluster.run.say(Severity::ConfigWarning, Subject::object(name), text);
         }
         let score = element.attr("score").map_or(Score::ZERO, |s| cluster.options.score(s));
         let node = add(cluster, Node::new(id.into(), name.into(), kind, score));
@@ -180,7 +184,7 @@ pub fn derive_flags(cluster: &mut Cluster, node: NodeIx) {
                 "Ignoring resource-discovery-enabled attribute for node {name} because it is \
                  neither a guest node nor a remote node with fencing enabled"
             );
-            cluster.run.say(Severity::Notice, text);
+            cluster.run.say(Severity::Notice, Subject::object(&name), text);
         }
     }
 }

@@ -4,8 +4,8 @@ use crate::Score;
 use crate::cib::Element;
 use crate::scalar::{is_true, parse_bool, parse_int, parse_interval, parse_interval_checked};
 use crate::scheduler::model::{
-    Cluster, HealthStrategy, Options, PlacementStrategy, QuorumPolicy, Release, Severity, Table,
-    combine, newer_name,
+    Cluster, HealthStrategy, Options, PlacementStrategy, QuorumPolicy, Release, Severity, Subject,
+    Table, combine, newer_name,
 };
 
 use super::doc::Document;
@@ -28,11 +28,11 @@ pub fn load(cluster: &mut Cluster, doc: &Document<'_>) {
     cluster.options.unfencing_in_use = unfencing_in_use(doc);
     let off = reader.table.get("stonith-action") == Some("poweroff");
     for text in reader.complaints {
-        cluster.run.say(Severity::ConfigError, text);
+        cluster.run.say(Severity::ConfigError, Subject::Cluster, text);
     }
     if off {
         let text = "'poweroff' for 'stonith-action' is deprecated; it is called 'off'";
-        cluster.run.say(Severity::ConfigWarning, text);
+        cluster.run.say(Severity::ConfigWarning, Subject::Cluster, text);
     }
 }
 

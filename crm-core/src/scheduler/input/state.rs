@@ -5,7 +5,7 @@ use crate::cib::Element;
 use crate::scalar::{is_true, parse_bool, parse_count, parse_int};
 use crate::scheduler::model::{
     Cluster, Fact, NO_QUORUM, NodeFact, NodeIx, NodeKind, QuorumPolicy, Reason, Role, RscIx,
-    Severity, Ticket, TicketIx,
+    Severity, Subject, Ticket, TicketIx,
 };
 
 use super::doc::Document;
@@ -46,7 +46,7 @@ fn unknown_node(cluster: &mut Cluster, state: &Element) {
     let text = format!(
         "Ignoring recorded node state for '{name}' because it is no longer in the configuration"
     );
-    cluster.run.say(Severity::ConfigWarning, text);
+    cluster.run.say(Severity::ConfigWarning, Subject::Cluster, text);
 }
 
 /// Reads what does not depend on histories: attributes, and whether a member is online (I-48).

@@ -52,11 +52,41 @@ pub enum Note {
     },
 }
 
+/// What a [`Message`] is about.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Subject {
+    /// The document, the cluster's properties, or nothing that has a name.
+    Cluster,
+    /// Fencing is enabled, and no resource is a fencing device.
+    NoFenceDevice,
+    /// A resource, a constraint or a node.
+    Object {
+        /// Its id in the configuration; of a node, its name.
+        id: String,
+        /// The value in it that is wrong, if it is a single one.
+        word: Option<String>,
+    },
+}
+
+impl Subject {
+    /// An object as a whole.
+    pub fn object(id: &str) -> Subject {
+        Subject::Object { id: id.into(), word: None }
+    }
+
+    /// A value in an object.
+    pub fn word(id: &str, word: &str) -> Subject {
+        Subject::Object { id: id.into(), word: Some(word.into()) }
+    }
+}
+
 /// One remark made while reading or deciding, in order.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Message {
     /// How bad.
     pub severity: Severity,
+    /// What it is about.
+    pub subject: Subject,
     /// The sentence, without level or time.
     pub text: String,
 }

@@ -53,7 +53,7 @@ pub use ids::{
 pub(crate) use index::{earlier_tables, own_tables};
 pub(crate) use journal::NO_QUORUM;
 pub use journal::{Fact, Journal, NodeFact, OrderRule, Reason, Relation, Remark};
-pub use message::{Message, Note, Severity};
+pub use message::{Message, Note, Severity, Subject};
 pub use node::{Attributes, Node, NodeKind};
 pub use options::{HealthStrategy, Options, PlacementStrategy, QuorumPolicy};
 pub use pairs::{Block, Blocks, Table};

@@ -3,7 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use super::{Demand, Digests, Journal, Message, NodeIx, Note, Operation, RscIx, Severity, Task};
+use super::{
+    Demand, Digests, Journal, Message, NodeIx, Note, Operation, RscIx, Severity, Subject, Task,
+};
 
 /// See the module.
 #[derive(Clone, Debug, Default)]
@@ -36,14 +38,14 @@ impl Run {
     }
 
     /// Adds a remark.
-    pub fn say(&mut self, severity: Severity, text: impl Into<String>) {
-        self.messages.push(Message { severity, text: text.into() });
+    pub fn say(&mut self, severity: Severity, subject: Subject, text: impl Into<String>) {
+        self.messages.push(Message { severity, subject, text: text.into() });
     }
 
     /// [`Run::say`], unless that has been said.
-    pub fn say_once(&mut self, severity: Severity, text: &str) {
+    pub fn say_once(&mut self, severity: Severity, subject: Subject, text: &str) {
         if !self.messages.iter().any(|said| said.text == text) {
-            self.say(severity, text);
+            self.say(severity, subject, text);
         }
     }
 

@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 
 use crate::Score;
 use crate::scheduler::constraints::Side;
-use crate::scheduler::model::{Cause, ColocationIx, NodeIx, RscIx, ScoreTable, Severity, Variant};
+use crate::scheduler::model::{
+    Cause, ColocationIx, NodeIx, RscIx, ScoreTable, Severity, Subject, Variant,
+};
 
 use super::Placing;
 use super::colocation::{Place, has_influence};
@@ -57,7 +59,7 @@ impl Placing<'_> {
         let left = self.merges_left.checked_sub(1);
         if left.is_none() {
             let text = "There are too many colocations between the same resources: some preferences are ignored";
-            self.c.run.say_once(Severity::ConfigWarning, text);
+            self.c.run.say_once(Severity::ConfigWarning, Subject::Cluster, text);
         }
         self.merges_left = left.unwrap_or(0);
         left.is_some()

@@ -4,7 +4,7 @@
 use crm_core::cib::remote::remote_resources;
 use crm_core::cib::{Element, upgrade};
 use crm_core::rules::Moment;
-use crm_core::scheduler::model::Severity;
+use crm_core::scheduler::model::{Severity, Subject};
 use crm_core::scheduler::{self, Input};
 use crm_core::trouble::Kind as Trouble;
 
@@ -47,13 +47,13 @@ pub fn check(configuration: &Configuration, now: Moment) -> Vec<Finding> {
         );
     }
     for message in &cluster.run.messages {
-        let said = unfenced && message.text.contains("STONITH");
-        if said || message.severity == Severity::Notice {
-            continue;
-        }
-        let in_name = |c: char| c.is_alphanumeric() || "_.-".contains(c);
-        let words: Vec<&str> = message.text.split(|c| !in_name(c)).collect();
-        let owner = words.iter().find_map(|word| configuration.find(word));
+        let (owner, about) = match &message.subject {
+            _ if message.severity == Severity::Notice => continue,
+            // That is said above, in one finding.
+            Subject::NoFenceDevice => continue,
+            Subject::Cluster => (None, None),
+            Subject::Object { id, word } => (configuration.find(id), word.as_deref()),
+        };
         let text = match &owner {
             Some(owner) => format!("{}: {}", owner.id, message.text),
             None => message.text.clone(),
@@ -63,7 +63,6 @@ pub fn check(configuration: &Configuration, now: Moment) -> Vec<Finding> {
             _ => Finding::warning(text).blocking(),
         };
         let finding = finding.at(owner.map(|owner| owner.id));
-        let about = message.text.split('\'').nth(1).filter(|w| !w.is_empty());
         out.push(match about {
             Some(word) => finding.about(word),
             None => finding,
@@ -84,6 +83,20 @@ fn asks_for_watchdogs(document: &Element) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::check::About;
+
+    #[test]
+    fn a_finding_belongs_to_its_constraint_whatever_words_are_names_too() {
+        let text = "<cib validate-with='pacemaker-3.9'><configuration><crm_config/><nodes/><resources>\
+            <primitive id='constraint' class='ocf' provider='crm' type='Dummy'/></resources><constraints>\
+            <rsc_colocation id='together' rsc='constraint' with-rsc='STONITH' score='1'/>\
+            </constraints></configuration></cib>";
+        let configuration = Configuration::new(&crm_core::cib::parse(text).unwrap());
+        let found = check(&configuration, Moment { epoch: 0, offset: 0 });
+        let objects: Vec<_> = found.iter().map(|finding| finding.object.as_deref()).collect();
+        assert_eq!(objects, [None, Some("together")], "one for the missing device, and this one");
+        assert!(matches!(&found[1].about, Some(About::Word(word)) if word == "STONITH"));
+    }
 
     #[test]
     fn watchdogs_that_are_asked_for_are_fencing() {

@@ -137,7 +137,7 @@ fn node_table(model: &Model, frame: &mut Frame<'_>, area: Rect) {
         let why = node.why.as_ref().map_or(String::new(), |w| format!(": {w}"));
         let dc = if node.coordinator { " *" } else { "" };
         let colour = match () {
-            () if node.state.contains("UNCLEAN") => Color::Red,
+            () if node.unclean => Color::Red,
             () if node.available => Color::Green,
             () => Color::Yellow,
         };

@@ -11,6 +11,7 @@ fn node(name: &str, state: &str, why: Option<&str>) -> NodeRow {
         why: why.map(str::to_string),
         coordinator: name == "n1",
         available: state == "online",
+        unclean: state.starts_with("UNCLEAN"),
         found: false,
         since: Some(940),
         runs: Vec::new(),

@@ -10,8 +10,8 @@ use crate::scheduler::model::{
     Colocation, OrderFlags, OrderOrigin, OrderSide, Ordering, Role, RscIx, Task,
 };
 
+use super::Reader;
 use super::targets::{Set, Target};
-use super::{Reader, complain};
 
 /// One side of a colocation: the resource and the role it is about.
 type Party<'s> = (RscIx, Option<&'s str>);
@@ -28,7 +28,10 @@ impl Reader<'_, '_> {
         }
         let (Some(rsc), Some(with)) = (self.element.attr("rsc"), self.element.attr("with-rsc"))
         else {
-            complain(constraints, format!("Ignoring constraint '{}' without resources", self.id));
+            self.complain(
+                constraints,
+                format!("Ignoring constraint '{}' without resources", self.id),
+            );
             return;
         };
         let roles = (self.element.attr("rsc-role"), self.element.attr("with-rsc-role"));
@@ -47,7 +50,7 @@ impl Reader<'_, '_> {
             }
             (Target::Many, Target::Many) => {
                 let id = self.id;
-                complain(constraints, format!("Ignoring constraint '{id}' between two tags"));
+                self.complain(constraints, format!("Ignoring constraint '{id}' between two tags"));
             }
             (Target::Unknown, _) => self.unknown(constraints, rsc),
             (_, Target::Unknown) => self.unknown(constraints, with),
@@ -61,7 +64,7 @@ impl Reader<'_, '_> {
 
     fn unknown(&self, constraints: &mut Constraints, id: &str) {
         let text = format!("Ignoring constraint '{}' because '{id}' does not exist", self.id);
-        complain(constraints, text);
+        self.complain_of(id, constraints, text);
     }
 
     /// The instance that the deprecated `…-instance` attributes select (P-72).
@@ -79,7 +82,7 @@ impl Reader<'_, '_> {
         });
         if found.is_none() {
             let (id, rsc) = (self.id, constraints[rsc].id.clone());
-            complain(
+            self.complain(
                 constraints,
                 format!("Ignoring constraint '{id}': {rsc} has no instance {number}"),
             );
@@ -157,12 +160,15 @@ impl Reader<'_, '_> {
         if constraints.release.constraints_must_be_readable()
             && roles.any(|word| Role::parse(word).is_none_or(|role| role == Role::Unknown))
         {
-            complain(constraints, format!("Ignoring constraint '{id}' because of a role"));
+            self.complain(constraints, format!("Ignoring constraint '{id}' because of a role"));
             return;
         }
         let influence = self.element.attr("influence");
         if influence.is_some_and(|text| parse_bool(text).is_none()) {
-            complain(constraints, format!("Ignoring the influence of '{id}': it is no boolean"));
+            self.complain(
+                constraints,
+                format!("Ignoring the influence of '{id}': it is no boolean"),
+            );
         }
         let influence = influence.and_then(parse_bool);
         let colocation = Colocation {

@@ -9,11 +9,11 @@ use crate::cib::Element;
 use crate::rules::{Context, Lookup, Rule, expand};
 use crate::scheduler::constraints::Constraints;
 use crate::scheduler::model::{
-    Discovery, Location, NodeIx, Role, RscIx, Severity, View, attribute_source,
+    Discovery, Location, NodeIx, Role, RscIx, Severity, Subject, View, attribute_source,
 };
 
+use super::Reader;
 use super::targets::{Set, Target};
-use super::{Reader, complain};
 
 /// The texts that groups of a pattern matched, the whole match first.
 type Submatches = Vec<Option<String>>;
@@ -38,7 +38,7 @@ impl<'a> Reader<'_, 'a> {
                         "Ignoring constraint '{}' because resource '{id}' does not exist",
                         self.id
                     );
-                    constraints.run.say(Severity::ConfigWarning, text);
+                    constraints.run.say(Severity::ConfigWarning, Subject::word(self.id, id), text);
                 }
             }
         }
@@ -63,7 +63,7 @@ impl<'a> Reader<'_, 'a> {
                     "Ignoring the rest of constraint '{}' because '{unknown}' does not exist",
                     self.id
                 );
-                complain(constraints, text);
+                self.complain_of(unknown, constraints, text);
                 return;
             }
         }
@@ -79,7 +79,7 @@ impl<'a> Reader<'_, 'a> {
             Ok(regex) => regex,
             Err(error) => {
                 let id = self.id;
-                complain(
+                self.complain(
                     constraints,
                     format!("Ignoring constraint '{id}': bad rsc-pattern: {error}"),
                 );
@@ -121,13 +121,14 @@ impl<'a> Reader<'_, 'a> {
             && role.is_some_and(|word| Role::parse(word).is_none_or(|r| r == Role::Unknown))
         {
             let text = format!("Ignoring constraint '{}' because of its role", self.id);
-            complain(constraints, text);
+            self.complain(constraints, text);
             return;
         }
         let role = role.and_then(|word| {
             let role = Role::parse(word).filter(|r| *r != Role::Unknown);
             if role.is_none() {
-                complain(
+                self.complain_of(
+                    word,
                     constraints,
                     format!("Ignoring bad role '{word}' in constraint '{}'", self.id),
                 );
@@ -151,7 +152,7 @@ impl<'a> Reader<'_, 'a> {
                     "Invalid resource-discovery value '{word}' in constraint '{}'",
                     self.id
                 );
-                complain(constraints, text);
+                self.complain_of(word, constraints, text);
                 Discovery::Always
             }
         }
@@ -173,7 +174,7 @@ impl<'a> Reader<'_, 'a> {
         }
         if !any {
             let id = self.id;
-            complain(
+            self.complain(
                 constraints,
                 format!("Ignoring constraint '{id}' because it contains no rules"),
             );
@@ -205,7 +206,7 @@ impl<'a> Reader<'_, 'a> {
             Some(Some(Role::Started)) if constraints.release.started_is_any_role() => None,
             Some(role @ Some(Role::Stopped | Role::Started | Role::Promoted)) => role,
             Some(_) => {
-                complain(
+                self.complain(
                     constraints,
                     format!("Ignoring rule '{id}' because its role is not valid"),
                 );

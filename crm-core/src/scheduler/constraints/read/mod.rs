@@ -13,7 +13,7 @@ use crate::Score;
 use crate::cib::Element;
 use crate::rules::{Rule, any_passes};
 use crate::scheduler::input::{Document, Input, today};
-use crate::scheduler::model::Severity;
+use crate::scheduler::model::{Severity, Subject};
 
 use super::Constraints;
 use targets::Finder;
@@ -27,7 +27,8 @@ pub(super) fn load(constraints: &mut Constraints, input: &Input<'_>) {
     for element in section.children() {
         let Some(id) = element.id() else {
             let kind = element.name();
-            complain(constraints, format!("Ignoring <{kind}> constraint without an id"));
+            let text = format!("Ignoring <{kind}> constraint without an id");
+            constraints.run.say(Severity::ConfigError, Subject::Cluster, text);
             continue;
         };
         if !is_active(constraints, doc, element) {
@@ -53,13 +54,27 @@ struct Reader<'r, 'a> {
 }
 
 impl Reader<'_, '_> {
+    /// Reports an error in this constraint.
+    fn complain(&self, constraints: &mut Constraints, text: String) {
+        constraints.run.say(Severity::ConfigError, Subject::object(self.id), text);
+    }
+
+    /// Reports that one word of it is wrong.
+    fn complain_of(&self, word: &str, constraints: &mut Constraints, text: String) {
+        constraints.run.say(Severity::ConfigError, Subject::word(self.id, word), text);
+    }
+
     /// A score; none, and a complaint, if it is no score at all and such a constraint does not count
     /// (N-9).
     fn readable(&self, constraints: &mut Constraints, text: &str) -> Option<Score> {
         let score = constraints.options.readable_score(text);
         if score.is_none() && constraints.release.constraints_must_be_readable() {
             let id = self.id;
-            complain(constraints, format!("Ignoring constraint '{id}': '{text}' is not a score"));
+            self.complain_of(
+                text,
+                constraints,
+                format!("Ignoring constraint '{id}': '{text}' is not a score"),
+            );
             return None;
         }
         Some(score.unwrap_or_default())
@@ -76,9 +91,4 @@ fn is_active<'a>(constraints: &mut Constraints, doc: &Document<'a>, element: &'a
         constraints.run.recheck(at);
     }
     outcome.holds
-}
-
-/// Reports an error in the configuration.
-fn complain(constraints: &mut Constraints, text: String) {
-    constraints.run.say(Severity::ConfigError, text);
 }

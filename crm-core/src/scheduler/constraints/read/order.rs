@@ -6,11 +6,11 @@ use crate::scalar::{is_true, parse_int};
 use crate::scheduler::constraints::Constraints;
 use crate::scheduler::constraints::orderings::order;
 use crate::scheduler::model::{
-    Demand, OrderFlags, OrderOrigin, OrderSide, Ordering, Release, RscIx, Severity, Task,
+    Demand, OrderFlags, OrderOrigin, OrderSide, Ordering, Release, RscIx, Severity, Subject, Task,
 };
 
+use super::Reader;
 use super::targets::{Set, Target};
-use super::{Reader, complain};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
@@ -80,7 +80,10 @@ impl Reader<'_, '_> {
         }
         let (Some(first), Some(then)) = (self.element.attr("first"), self.element.attr("then"))
         else {
-            complain(constraints, format!("Ignoring constraint '{}' without resources", self.id));
+            self.complain(
+                constraints,
+                format!("Ignoring constraint '{}' without resources", self.id),
+            );
             return;
         };
         let found = (self.finder.target(constraints, first), self.finder.target(constraints, then));
@@ -127,7 +130,7 @@ impl Reader<'_, '_> {
                      valid",
                     self.id
                 );
-                complain(constraints, text);
+                self.complain_of(other, constraints, text);
                 Kind::Mandatory
             }
         }
@@ -143,7 +146,7 @@ impl Reader<'_, '_> {
                      'Serialize'",
                     self.id
                 );
-                constraints.run.say(Severity::ConfigWarning, text);
+                constraints.run.say(Severity::ConfigWarning, Subject::object(self.id), text);
                 false
             }
             (Kind::Serialize, _) => false,
@@ -154,7 +157,7 @@ impl Reader<'_, '_> {
     fn no_such(&self, constraints: &mut Constraints, id: &str) {
         let text =
             format!("Ignoring constraint '{}' because resource '{id}' does not exist", self.id);
-        complain(constraints, text);
+        self.complain_of(id, constraints, text);
     }
 
     /// The instance that a legacy attribute selects (A-173).
@@ -175,7 +178,7 @@ impl Reader<'_, '_> {
                 "Ignoring constraint '{}' because resource '{}' has no instance '{number}'",
                 self.id, constraints[rsc].id
             );
-            complain(constraints, text);
+            self.complain(constraints, text);
         }
         found
     }
@@ -207,7 +210,7 @@ impl Reader<'_, '_> {
         let (Some(undo_first), Some(undo_then)) = (invert(&first.1), invert(&then.1)) else {
             let text =
                 format!("Cannot invert constraint '{}' (please specify inverse manually)", self.id);
-            constraints.run.say(Severity::ConfigWarning, text);
+            constraints.run.say(Severity::ConfigWarning, Subject::object(self.id), text);
             return;
         };
         let mut flags = modifiers(constraints.release, kind, &undo_first, Relation::Inverse);
@@ -228,7 +231,7 @@ impl Reader<'_, '_> {
         let all = self.element.attr("require-all");
         if all.is_some() {
             let text = "'require-all' of orders is deprecated; clones have 'clone-min'";
-            constraints.run.say_once(Severity::ConfigWarning, text);
+            constraints.run.say_once(Severity::ConfigWarning, Subject::object(self.id), text);
         }
         let all = all.and_then(crate::scalar::parse_bool);
         u32::from(all == Some(false))

@@ -5,14 +5,14 @@ use crate::scheduler::model::{
     Attributes, LossPolicy, Role, RscIx, Ticket, TicketDependency, TicketIx,
 };
 
+use super::Reader;
 use super::targets::{Set, Target};
-use super::{Reader, complain};
 
 impl Reader<'_, '_> {
     /// Reads the constraint into one dependency for each resource.
     pub(super) fn ticket(&self, constraints: &mut Constraints) {
         let Some(name) = self.element.attr("ticket") else {
-            complain(constraints, format!("Ignoring constraint '{}' without ticket", self.id));
+            self.complain(constraints, format!("Ignoring constraint '{}' without ticket", self.id));
             return;
         };
         let ticket = ticket_named(constraints, name);
@@ -25,7 +25,10 @@ impl Reader<'_, '_> {
         }
         let role = self.element.attr("rsc-role");
         let Some(id) = self.element.attr("rsc") else {
-            complain(constraints, format!("Ignoring constraint '{}' without resource", self.id));
+            self.complain(
+                constraints,
+                format!("Ignoring constraint '{}' without resource", self.id),
+            );
             return;
         };
         match self.finder.target(constraints, id) {
@@ -36,7 +39,7 @@ impl Reader<'_, '_> {
             Target::Unknown => {
                 let text =
                     format!("Ignoring constraint '{}' because '{id}' does not exist", self.id);
-                complain(constraints, text);
+                self.complain_of(id, constraints, text);
             }
         }
     }
@@ -47,7 +50,7 @@ impl Reader<'_, '_> {
         }
         if let Some(unknown) = &set.unknown {
             let text = format!("'{unknown}' in constraint '{}' does not exist", self.id);
-            complain(constraints, text);
+            self.complain_of(unknown, constraints, text);
         }
     }
 
@@ -80,7 +83,7 @@ impl Reader<'_, '_> {
             }
             let id = self.id;
             let text = format!("Fencing is disabled: '{id}' stops resources without the ticket");
-            complain(constraints, text);
+            self.complain(constraints, text);
             LossPolicy::Stop
         } else if is("freeze") {
             LossPolicy::Freeze

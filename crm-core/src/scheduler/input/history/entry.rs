@@ -6,7 +6,7 @@ use crate::scheduler::input::ops::recorded_config;
 use crate::scheduler::input::{demands, digests, failcount};
 use crate::scheduler::model::{
     Cause, CheckKind, Cluster, DeferredCheck, Fact, FailedOp, HistoryIx, NodeFact, NodeIx, OnFail,
-    Reason, Remark, Role, RscIx, Scoring, Severity, Task, Verdict,
+    Reason, Remark, Role, RscIx, Scoring, Severity, Subject, Task, Verdict,
 };
 
 use super::running::add_running;
@@ -153,7 +153,8 @@ impl Reader<'_> {
         let task = op.task.clone().unwrap_or(Task::Monitor);
         let config = recorded_config(cluster, rsc, &task, op);
         for text in &config.complaints {
-            cluster.run.say(Severity::ConfigError, text.clone());
+            let subject = Subject::object(&cluster[rsc].xml_id);
+            cluster.run.say(Severity::ConfigError, subject, text.clone());
         }
         let everyone = shared(cluster, rsc);
         let ban = Score::MINUS_INFINITY;
@@ -232,7 +233,8 @@ impl Reader<'_> {
                     "Detected active orphan {} running on {}",
                     cluster[rsc].id, cluster[node].name
                 );
-                cluster.run.say(Severity::Warning, text);
+                let subject = Subject::object(&cluster[rsc].xml_id);
+                cluster.run.say(Severity::Warning, subject, text);
             }
             add_running(cluster, rsc, node, on_fail != OnFail::Ignore);
             match response {

@@ -4,7 +4,7 @@ use crate::Score;
 use crate::scheduler::input::failcount::without_number;
 use crate::scheduler::input::resources;
 use crate::scheduler::model::{
-    Cause, Cluster, HistoryIx, NodeIx, Requires, RscIx, Scoring, Severity, Variant, View,
+    Cause, Cluster, HistoryIx, NodeIx, Requires, RscIx, Scoring, Severity, Subject, Variant, View,
 };
 
 use super::Reader;
@@ -142,7 +142,8 @@ fn anonymous_instance(
                              histories on {}",
                             cluster[clone].id, cluster[node].name
                         );
-                        cluster.run.say(Severity::Notice, text);
+                        let subject = Subject::object(&cluster[clone].xml_id);
+                        cluster.run.say(Severity::Notice, subject, text);
                         skip_inactive = true;
                     }
                     Some(rsc) => {

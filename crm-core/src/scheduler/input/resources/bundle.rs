@@ -143,7 +143,7 @@ impl<'a> Reader<'_, 'a> {
         let id = element.id().unwrap_or_default();
         let launcher = ["docker", "rkt", "podman"].iter().find_map(|name| element.child(name));
         let Some(launcher) = launcher else {
-            self.complain(format!("Bundle {id} has no container technology that is supported"));
+            self.complain(id, format!("Bundle {id} has no container technology that is supported"));
             return Err(Refused);
         };
         let attr = |name: &str| launcher.attr(name);
@@ -189,17 +189,20 @@ impl<'a> Reader<'_, 'a> {
         }
         let has_range = plan.network_attr("ip-range-start").is_some();
         if !has_range && plan.network_attr("control-port").is_none() {
-            self.complain(format!(
+            self.complain(plan.id, format!(
                 "Cannot control resource inside bundle {} without ip-range-start or control-port",
                 plan.id
             ));
             return Err(Refused);
         }
         if !has_range && plan.per_host > 1 {
-            self.complain(format!(
-                "Specifying the control-port for {} requires 'replicas-per-host=1'",
-                plan.id
-            ));
+            self.complain(
+                plan.id,
+                format!(
+                    "Specifying the control-port for {} requires 'replicas-per-host=1'",
+                    plan.id
+                ),
+            );
             plan.per_host = 1;
         }
         plan.ports.push((plan.control_port(), plan.control_port()));
@@ -218,7 +221,7 @@ impl<'a> Reader<'_, 'a> {
                     options: mapping.attr("options"),
                     per_replica: whole.is_none(),
                 }),
-                _ => self.complain(format!("Invalid mount in bundle {}", plan.id)),
+                _ => self.complain(plan.id, format!("Invalid mount in bundle {}", plan.id)),
             }
         }
         if plan.primitive.is_some() {

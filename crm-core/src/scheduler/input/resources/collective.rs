@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::cib::Element;
 use crate::scalar::{is_true, parse_bool, parse_count};
 use crate::scheduler::model::{
-    CloneData, Cluster, GroupData, Resource, RscIx, ScoreTable, Severity, Variant, View,
+    CloneData, Cluster, GroupData, Resource, RscIx, ScoreTable, Severity, Subject, Variant, View,
 };
 
 use super::meta;
@@ -79,7 +79,11 @@ impl<'a> Reader<'_, 'a> {
                 let text = format!(
                     "The meta-attribute '{name}' of groups is deprecated; resource sets can do that"
                 );
-                self.cluster.run.say_once(Severity::ConfigWarning, &text);
+                self.cluster.run.say_once(
+                    Severity::ConfigWarning,
+                    Subject::object(&source.id),
+                    &text,
+                );
             }
         }
         self.cluster[group].variant = Variant::Group(data);
@@ -92,7 +96,7 @@ impl<'a> Reader<'_, 'a> {
         }
         if self.cluster[group].children.is_empty() {
             let text = format!("Group {} does not have any children", source.id);
-            self.cluster.run.say(Severity::ConfigWarning, text);
+            self.cluster.run.say(Severity::ConfigWarning, Subject::object(&source.id), text);
         }
         self.default_nodes(group);
         Ok(group)
@@ -109,7 +113,7 @@ impl<'a> Reader<'_, 'a> {
             e.name().eq_ignore_ascii_case("primitive") || e.name().eq_ignore_ascii_case("group")
         };
         let Some(child) = element.children().find(is_child) else {
-            self.complain(format!("Clone {} has nothing to clone", source.id));
+            self.complain(&source.id, format!("Clone {} has nothing to clone", source.id));
             return Err(Refused);
         };
         let child_source = self.source(child)?;
@@ -191,7 +195,7 @@ impl<'a> Reader<'_, 'a> {
         if self.cluster[clone].unique && !cloned.can_be_unique() {
             let text =
                 format!("Ignoring globally-unique for {id} because its resources cannot be unique");
-            self.cluster.run.say(Severity::ConfigWarning, text);
+            self.cluster.run.say(Severity::ConfigWarning, Subject::object(&id), text);
             self.cluster[clone].unique = false;
             data.node_max = 1;
             data.max = data.max.min(nodes);
@@ -202,7 +206,7 @@ impl<'a> Reader<'_, 'a> {
                  only one instance per node",
                 data.node_max
             );
-            self.complain(text);
+            self.complain(&id, text);
             data.node_max = 1;
         }
         data
@@ -217,7 +221,7 @@ impl<'a> Reader<'_, 'a> {
         let made = wanted.min(most);
         self.spare -= (size * made.saturating_sub(nodes) as usize).min(self.spare);
         if wanted > made {
-            self.complain(format!("Making only {made} of {wanted} instances of {id}"));
+            self.complain(id, format!("Making only {made} of {wanted} instances of {id}"));
         }
         made
     }

@@ -2,7 +2,7 @@
 
 use crate::Score;
 use crate::scheduler::input::nodes;
-use crate::scheduler::model::{Cluster, Node, NodeIx, NodeKind, RscIx, Severity, View};
+use crate::scheduler::model::{Cluster, Node, NodeIx, NodeKind, RscIx, Severity, Subject, View};
 
 /// Links everything that was unpacked.
 pub(super) fn load(cluster: &mut Cluster) {
@@ -30,7 +30,8 @@ fn container(cluster: &mut Cluster, rsc: RscIx) {
         Some(_) => {}
         None => {
             let text = format!("Resource {}: Unknown resource container ({id})", cluster[rsc].id);
-            cluster.run.say(Severity::Error, text);
+            let subject = Subject::object(&cluster[rsc].xml_id);
+            cluster.run.say(Severity::Error, subject, text);
         }
     }
 }

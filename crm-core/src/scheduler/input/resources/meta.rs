@@ -6,8 +6,8 @@ use crate::Score;
 use crate::rules::{AgentName, Context};
 use crate::scalar::{is_true, parse_bool, parse_count, parse_int, parse_interval};
 use crate::scheduler::model::{
-    Agent, Blocks, Cluster, MultipleActive, QuorumPolicy, Requires, Role, RscIx, Severity, Table,
-    Variant, View, combine,
+    Agent, Blocks, Cluster, MultipleActive, QuorumPolicy, Requires, Role, RscIx, Severity, Subject,
+    Table, Variant, View, combine,
 };
 
 impl Agent {
@@ -92,13 +92,15 @@ pub(super) fn derive(cluster: &mut Cluster, rsc: RscIx) {
         && meta.get("restart-type").is_some_and(|v| v.eq_ignore_ascii_case("restart"));
     if restart_type {
         let text = "The meta-attribute 'restart-type' is deprecated";
-        cluster.run.say_once(Severity::ConfigWarning, text);
+        let subject = Subject::object(&cluster[rsc].xml_id);
+        cluster.run.say_once(Severity::ConfigWarning, subject, text);
     }
     if threshold.is_some_and(|score| score < Score::ZERO)
         && !cluster.release.negative_threshold_is_none()
     {
         let text = "A 'migration-threshold' below 0 is taken as 1";
-        cluster.run.say_once(Severity::ConfigWarning, text);
+        let subject = Subject::object(&cluster[rsc].xml_id);
+        cluster.run.say_once(Severity::ConfigWarning, subject, text);
     }
     let multiple_active = multiple_active(cluster, rsc, &meta);
     let no_threshold = cluster.release.negative_threshold_is_none();
@@ -175,7 +177,8 @@ fn goal(cluster: &mut Cluster, rsc: RscIx, meta: &Table) {
     let goal = match Role::parse(text) {
         None | Some(Role::Unknown) => {
             let text = format!("Ignoring 'target-role' for {id} because '{text}' is not valid");
-            cluster.run.say(Severity::ConfigError, text);
+            let subject = Subject::object(&cluster[rsc].xml_id);
+            cluster.run.say(Severity::ConfigError, subject, text);
             return;
         }
         Some(role @ (Role::Unpromoted | Role::Promoted)) => {
@@ -184,7 +187,8 @@ fn goal(cluster: &mut Cluster, rsc: RscIx, meta: &Table) {
                     "Ignoring 'target-role' for {id} because '{text}' only makes sense for \
                      promotable clones"
                 );
-                cluster.run.say(Severity::ConfigError, text);
+                let subject = Subject::object(&cluster[rsc].xml_id);
+                cluster.run.say(Severity::ConfigError, subject, text);
                 return;
             }
             if role == Role::Promoted {
@@ -222,14 +226,16 @@ fn requires(cluster: &mut Cluster, rsc: RscIx, meta: &Table) -> Requires {
         Some("fencing") => {
             if !fencing {
                 let text = format!("{id} requires fencing but fencing is disabled");
-                cluster.run.say(Severity::ConfigWarning, text);
+                let subject = Subject::object(&cluster[rsc].xml_id);
+                cluster.run.say(Severity::ConfigWarning, subject, text);
             }
             Requires::Fencing
         }
         Some("unfencing") => Requires::Unfencing,
         Some(other) => {
             let text = format!("Ignoring 'requires' for {id} because '{other}' is not valid");
-            cluster.run.say(Severity::ConfigError, text);
+            let subject = Subject::object(&cluster[rsc].xml_id);
+            cluster.run.say(Severity::ConfigError, subject, text);
             default
         }
     };
@@ -238,11 +244,13 @@ fn requires(cluster: &mut Cluster, rsc: RscIx, meta: &Table) -> Requires {
     }
     if fence_device {
         let text = format!("{id} is a fencing device but requires unfencing");
-        cluster.run.say(Severity::ConfigWarning, text);
+        let subject = Subject::object(&cluster[rsc].xml_id);
+        cluster.run.say(Severity::ConfigWarning, subject, text);
         Requires::Quorum
     } else if !fencing {
         let text = format!("{id} requires unfencing but fencing is disabled");
-        cluster.run.say(Severity::ConfigWarning, text);
+        let subject = Subject::object(&cluster[rsc].xml_id);
+        cluster.run.say(Severity::ConfigWarning, subject, text);
         Requires::Quorum
     } else {
         Requires::Unfencing
@@ -261,7 +269,8 @@ fn multiple_active(cluster: &mut Cluster, rsc: RscIx, meta: &Table) -> MultipleA
                 "{other} is not a valid value for multiple-active of {id}, using default of \
                  \"stop_start\""
             );
-            cluster.run.say(Severity::ConfigWarning, text);
+            let subject = Subject::object(&cluster[rsc].xml_id);
+            cluster.run.say(Severity::ConfigWarning, subject, text);
             MultipleActive::StopStart
         }
     }

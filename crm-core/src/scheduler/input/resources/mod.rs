@@ -13,7 +13,7 @@ use std::sync::Arc;
 use crate::cib::Element;
 use crate::scheduler::model::{
     Agent, Blocks, Cause, Cluster, MultipleActive, NodeIx, Requires, Resource, Role, RscIx,
-    ScoreTable, Severity, Table, Variant, View,
+    ScoreTable, Severity, Subject, Table, Variant, View,
 };
 use crate::{Score, ScoreSum};
 
@@ -69,14 +69,17 @@ pub fn load(cluster: &mut Cluster, doc: &Document<'_>) {
     if cluster.options.fencing && !cluster.options.have_fence_device {
         cluster.run.say(
             Severity::ConfigError,
+            Subject::NoFenceDevice,
             "Resource start-up disabled since no STONITH resources have been defined",
         );
         cluster.run.say(
             Severity::ConfigError,
+            Subject::NoFenceDevice,
             "Either configure some or disable STONITH with the stonith-enabled option",
         );
         cluster.run.say(
             Severity::ConfigError,
+            Subject::NoFenceDevice,
             "NOTE: Clusters with shared data need STONITH to ensure data integrity",
         );
     }
@@ -113,10 +116,10 @@ impl<'d, 'a> Reader<'d, 'a> {
             "clone" | "master" => self.clone(&source, element, parent),
             "bundle" => self.bundle(&source, element),
             other => {
-                self.complain(format!(
-                    "Ignoring resource '{}' of unknown type '{other}'",
-                    source.id
-                ));
+                self.complain(
+                    &source.id,
+                    format!("Ignoring resource '{}' of unknown type '{other}'", source.id),
+                );
                 Err(Refused)
             }
         };
@@ -144,8 +147,9 @@ impl<'d, 'a> Reader<'d, 'a> {
         }
     }
 
-    fn complain(&mut self, text: impl Into<String>) {
-        self.cluster.run.say(Severity::ConfigError, text);
+    /// Reports an error in the resource with this id.
+    fn complain(&mut self, id: &str, text: String) {
+        self.cluster.run.say(Severity::ConfigError, Subject::object(id), text);
     }
 
     fn primitive(
@@ -161,7 +165,7 @@ impl<'d, 'a> Reader<'d, 'a> {
                  resource",
                 source.id, source.agent.class
             );
-            self.complain(text);
+            self.complain(&source.id, text);
             return Err(Refused);
         }
         self.default_nodes(rsc);

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use crate::cib::Element;
 use crate::scalar::{parse_bool, parse_interval};
 use crate::scheduler::model::{Agent, Block, Blocks, OpDef, Role, Table, Task};
+use crate::scheduler::model::{Severity, Subject};
 
 use super::{Reader, Refused};
 
@@ -94,19 +95,23 @@ impl<'a> Reader<'_, 'a> {
     /// Reads an element and its template.
     pub(super) fn source(&mut self, element: &'a Element) -> Result<Source, Refused> {
         let Some(id) = element.id() else {
-            self.complain(format!("Ignoring <{}> without id", element.name()));
+            let text = format!("Ignoring <{}> without id", element.name());
+            self.cluster.run.say(Severity::ConfigError, Subject::Cluster, text);
             return Err(Refused);
         };
         let template = match element.attr("template") {
             None => None,
             Some(name) if name == id => {
-                self.complain(format!("The resource object '{id}' should not reference itself"));
+                self.complain(
+                    id,
+                    format!("The resource object '{id}' should not reference itself"),
+                );
                 return Err(Refused);
             }
             Some(name) => match self.templates.get(name) {
                 Some(found) => Some(*found),
                 None => {
-                    self.complain(format!("No template named '{name}'"));
+                    self.complain(id, format!("No template named '{name}'"));
                     return Err(Refused);
                 }
             },

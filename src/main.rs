@@ -105,6 +105,7 @@ fn built_in() -> Vec<crm_lrm::BuiltIn> {
         kind: agent.name.to_owned(),
         stands_in_for: agent.stands_in_for.iter().map(|p| (*p).to_owned()).collect(),
         args: ["agent", resource_agents::PROVIDER, agent.name].map(str::to_owned).to_vec(),
+        stays: resource_agents::stays(agent),
     };
     let device = |device: &crm_lrm::carried::Device| crm_lrm::BuiltIn {
         class: "stonith".to_owned(),
@@ -112,6 +113,7 @@ fn built_in() -> Vec<crm_lrm::BuiltIn> {
         kind: device.name.to_owned(),
         stands_in_for: Vec::new(),
         args: [DEVICE, device.name].map(str::to_owned).to_vec(),
+        stays: false,
     };
     let devices = crm_lrm::carried::DEVICES.iter().map(device);
     resource_agents::AGENTS.iter().map(own).chain(devices).collect()

@@ -33,6 +33,8 @@ pub struct BuiltIn {
     pub stands_in_for: Vec<String>,
     /// How the executable is called to be this agent; the action follows.
     pub args: Vec<String>,
+    /// Whether one process of it can make all runs of a recurring monitor.
+    pub stays: bool,
 }
 
 /// Where to look.
@@ -235,6 +237,12 @@ impl Catalog {
         let ours = self.carried("ocf").filter(|agent| answers(agent, provider));
         types.extend(ours.map(|agent| agent.kind.clone()));
         types
+    }
+
+    /// Whether one process of this agent can make all runs of a recurring monitor.
+    pub(crate) fn stays(&self, agent: &Agent) -> bool {
+        let is_it = |ours: &BuiltIn| agent.args.iter().eq(ours.args.iter().map(String::as_str));
+        agent.built_in && self.built_in.iter().any(|ours| ours.stays && is_it(ours))
     }
 
     fn carried<'a>(&'a self, class: &'a str) -> impl Iterator<Item = &'a BuiltIn> {

@@ -13,6 +13,7 @@ fn catalog(root: &Path) -> Catalog {
         kind: kind.to_owned(),
         stands_in_for: stands_in_for.iter().map(|p| (*p).to_owned()).collect(),
         args: vec!["agent".to_owned(), "crm".to_owned(), kind.to_owned()],
+        stays: false,
     };
     Catalog {
         paths: AgentPaths {

@@ -20,7 +20,7 @@ use crate::fencing::{Lists, Question, Silent, Turns};
 use crate::leftover::{self, Leftover};
 use crate::metadata::{self, Metadata, MetadataError};
 use crate::operation::{AgentName, CallId, ExecutionStatus, ExitCode, Operation, OperationResult};
-use crate::process::{self, Abort, Limits, Program};
+use crate::process::{self, Abort, Command, Limits, Program, Resident};
 use crate::schedule::{self, CallInfo, CallState, Effect, Moment, RunEnd, Schedule};
 use crate::secrets::{self, SecretError};
 use crate::systemd::{Systemd, SystemdPlaces};
@@ -113,6 +113,8 @@ struct State {
     aborts: BTreeMap<CallId, watch::Sender<Abort>>,
     /// What recurring calls run, and the agent that it was made for.
     programs: BTreeMap<CallId, (Agent, Program)>,
+    /// The agents that wait for the next run of their recurring call.
+    residents: BTreeMap<CallId, Resident>,
     /// STONITH resources that were started here and not stopped.
     devices: BTreeSet<String>,
 }
@@ -152,6 +154,7 @@ impl Lrm {
                 schedule: Schedule::new(config.max_running),
                 aborts: BTreeMap::new(),
                 programs: BTreeMap::new(),
+                residents: BTreeMap::new(),
                 devices: BTreeSet::new(),
             }),
             turns: Turns::default(),
@@ -275,7 +278,7 @@ impl Shared {
         {
             return Ok(program.clone());
         }
-        let program = self.new_program(agent, operation)?;
+        let program = Program::from(&self.command(agent, operation)?);
         let constant = !secrets::are_in(&operation.params) && self.limits.cgroup.is_none();
         if constant && !operation.interval.is_zero() {
             self.state().programs.insert(call, (agent.clone(), program.clone()));
@@ -283,9 +286,9 @@ impl Shared {
         Ok(program)
     }
 
-    /// The program of an operation, with its secrets. A stop is made without those that cannot be
+    /// The command of an operation, with its secrets. A stop is made without those that cannot be
     /// had: it must be possible to stop what runs (as Pacemaker).
-    fn new_program(&self, agent: &Agent, operation: &Operation) -> Result<Program, RunEnd> {
+    fn command(&self, agent: &Agent, operation: &Operation) -> Result<Command, RunEnd> {
         let resolved = secrets::resolve(&self.secrets, &operation.resource, &operation.params);
         let params = match &resolved {
             Ok(params) => &**params,
@@ -298,7 +301,7 @@ impl Shared {
                 return Err(calls::immediate(ExecutionStatus::Error, exit, error.to_string()));
             }
         };
-        Ok((&calls::command(agent, operation, params, &self.around)).into())
+        Ok(calls::command(agent, operation, params, &self.around))
     }
 
     /// The parameters of a device, with its secrets.
@@ -365,6 +368,9 @@ async fn drive(
                     if result.status == ExecutionStatus::Cancelled {
                         // The last word of a recurring call.
                         shared.state().programs.remove(&result.call_id);
+                        // Ended outside of the lock.
+                        let resident = shared.state().residents.remove(&result.call_id);
+                        drop(resident);
                     }
                     if results.send(*result).await.is_err() {
                         return;
@@ -500,6 +506,8 @@ async fn perform(
         let unit = agent.program.to_string_lossy().into_owned();
         // Large beside the run of a program.
         Box::pin(ask_systemd(shared, &unit, operation, abort)).await
+    } else if is_recurring_monitor(operation) && shared.catalog.stays(agent) {
+        Box::pin(ask_resident(shared, agent, call, operation, abort)).await
     } else {
         let program = match shared.program(agent, call, operation) {
             Ok(program) => program,
@@ -529,6 +537,29 @@ async fn run(
     let limits = Limits { note, ..shared.limits(calls::effective_timeout(operation)) };
     let finished = process::run(program, &limits, abort).await;
     calls::outcome(interface, operation, finished)
+}
+
+fn is_recurring_monitor(operation: &Operation) -> bool {
+    operation.action == "monitor" && !operation.interval.is_zero()
+}
+
+/// One run of a recurring monitor by an agent that stays for the next one.
+async fn ask_resident(
+    shared: &Shared,
+    agent: &Agent,
+    call: CallId,
+    operation: &Operation,
+    abort: watch::Receiver<Abort>,
+) -> RunEnd {
+    let command = match shared.command(agent, operation) {
+        Ok(command) => command,
+        Err(end) => return end,
+    };
+    let limits = shared.limits(calls::effective_timeout(operation));
+    let waiting = shared.state().residents.remove(&call);
+    let (finished, resident) = Resident::run(waiting, command, &limits, abort).await;
+    shared.state().residents.extend(resident.map(|resident| (call, resident)));
+    calls::outcome(agent.interface, operation, finished)
 }
 
 /// Looks whether a fencing device can be used.

@@ -3,6 +3,8 @@
 //! The program never sees a shell. Its group dies with it when its time is over; what it left
 //! behind after an orderly end (the service it has started) lives on.
 
+mod resident;
+
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs::OpenOptions;
@@ -22,6 +24,7 @@ use tokio::io::unix::AsyncFd;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
+pub(crate) use self::resident::Resident;
 use crate::leftover;
 use crate::output::Captured;
 use crate::sys;
@@ -51,7 +54,7 @@ const SLOW_START: Duration = Duration::from_millis(2);
 const BUSY_TRIES: u32 = 10;
 
 /// What to run.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Command {
     /// The executable, absolute.
     pub program: PathBuf,
@@ -149,12 +152,7 @@ pub async fn run(program: &Program, limits: &Limits, abort: watch::Receiver<Abor
     let mut streams = Streams::default();
     // Apart: memory for a future of more than a kilobyte would cost much more than two pieces.
     let ending = Box::pin(begin_and_end(program, limits, &mut streams, started, abort)).await;
-    Finished {
-        ending: ending.unwrap_or_else(Ending::NotStarted),
-        stdout: streams.out.into_bytes(),
-        stderr: streams.err.into_bytes(),
-        elapsed: started.elapsed(),
-    }
+    streams.finish(ending.unwrap_or_else(Ending::NotStarted), started)
 }
 
 async fn begin_and_end(
@@ -164,7 +162,7 @@ async fn begin_and_end(
     started: Instant,
     abort: watch::Receiver<Abort>,
 ) -> io::Result<Ending> {
-    let mut run = begin(program, limits).await?;
+    let mut run = begin(program, input(&program.stdin)?, limits).await?;
     if let Some(note) = &limits.note {
         leftover::write(note, run.child.id(), limits.timeout + limits.kill_grace);
     }
@@ -175,9 +173,9 @@ async fn begin_and_end(
     Ok(ending)
 }
 
-async fn begin(program: &Program, limits: &Limits) -> io::Result<Run> {
+async fn begin(program: &Program, stdin: Stdio, limits: &Limits) -> io::Result<Run> {
     let cgroup = limits.cgroup.as_deref().and_then(make_cgroup);
-    match spawn(program, cgroup.as_deref()).await {
+    match spawn(program, stdin, cgroup.as_deref()).await {
         Ok(child) => Run::new(child, limits, cgroup),
         Err(error) => {
             if let Some(cgroup) = &cgroup {
@@ -200,11 +198,18 @@ struct Streams {
     err: Captured,
 }
 
-async fn spawn(program: &Program, cgroup: Option<&Path>) -> io::Result<Child> {
+impl Streams {
+    fn finish(self, ending: Ending, started: Instant) -> Finished {
+        let (stdout, stderr) = (self.out.into_bytes(), self.err.into_bytes());
+        Finished { ending, stdout, stderr, elapsed: started.elapsed() }
+    }
+}
+
+async fn spawn(program: &Program, stdin: Stdio, cgroup: Option<&Path>) -> io::Result<Child> {
     let mut busy = 0;
     {
         let mut process = program.process();
-        process.stdin(input(&program.stdin)?);
+        process.stdin(stdin);
         if let Some(cgroup) = cgroup {
             let procs = OpenOptions::new().write(true).open(cgroup.join("cgroup.procs"))?;
             sys::enter_before_exec(&mut process, procs);

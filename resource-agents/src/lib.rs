@@ -5,7 +5,10 @@
 //! a module with a declaration ([`declare::Agent`]) and a function.
 
 use std::collections::BTreeMap;
-use std::io::Write as _;
+use std::convert::Infallible;
+use std::fs::File;
+use std::io::{Read as _, Write as _};
+use std::os::fd::AsFd as _;
 use std::process::ExitCode;
 
 mod apache;
@@ -84,10 +87,31 @@ pub fn run(provider: &str, kind: &str, action: &str) -> u8 {
     }
 }
 
-/// The program `agent PROVIDER TYPE ACTION`.
+/// Whether the executor is to keep a process of this agent for a recurring monitor. That takes about half a megabyte,
+/// so it is left to agents of which a node has few. Their monitors must leave nothing changed in the process.
+pub fn stays(agent: &Agent) -> bool {
+    [drbd::AGENT.name, mysql::AGENT.name].contains(&agent.name)
+}
+
+/// Calls an agent again and again. Standard input is a socket: each answer goes there as one byte, and each byte
+/// from there asks for another call.
+fn stay(provider: &str, kind: &str, action: &str) -> std::io::Result<Infallible> {
+    let mut executor = File::from(std::io::stdin().as_fd().try_clone_to_owned()?);
+    loop {
+        executor.write_all(&[run(provider, kind, action)])?;
+        executor.read_exact(&mut [0])?;
+    }
+}
+
+/// The program `agent PROVIDER TYPE ACTION [--stay]`.
 pub fn main(arguments: &[String]) -> ExitCode {
     match arguments {
         [provider, kind, action] => ExitCode::from(run(provider, kind, action)),
+        // It ends when the executor has gone, so nobody is left to be told.
+        [provider, kind, action, option] if option == "--stay" => {
+            let Err(_) = stay(provider, kind, action);
+            ExitCode::from(Code::Error as u8)
+        }
         _ => {
             let _ = writeln!(std::io::stderr(), "usage: crm agent PROVIDER TYPE ACTION");
             ExitCode::from(Code::Args as u8)

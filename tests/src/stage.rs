@@ -22,6 +22,7 @@ fn devices() -> Vec<crm_lrm::BuiltIn> {
         kind: device.name.to_owned(),
         stands_in_for: Vec::new(),
         args: [DEVICE, device.name].map(str::to_owned).to_vec(),
+        stays: false,
     };
     crm_lrm::carried::DEVICES.iter().map(device).collect()
 }

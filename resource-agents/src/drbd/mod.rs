@@ -3,6 +3,7 @@
 //! DRBD itself refuses what would lose data; this agent never forces it. It tells the cluster which node has
 //! good data, and people why there is none.
 
+use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::thread::sleep;
@@ -10,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use crate::attribute;
 use crate::declare::{Action, Agent, Code, Context, Failure, Kind, Outcome, Parameter};
+use crate::web::daemon::is_program;
 
 mod status;
 
@@ -145,7 +147,11 @@ struct Said {
 }
 
 fn run_program(program: &str, arguments: &[&str], context: &Context) -> Result<Said, Failure> {
-    let output = Command::new(program)
+    // With a bare name in another environment, the standard library would fork, which costs more than the rest.
+    let places = std::env::split_paths(context.variable("PATH").unwrap_or_default());
+    let found = places.map(|place| place.join(program)).find(|path| is_program(path));
+    let output = Command::new(found.unwrap_or_else(|| program.into()))
+        .arg0(program)
         .args(arguments)
         .env_clear()
         .envs(context.environment())

@@ -248,9 +248,9 @@ fn monitor(context: &Context, server: &Server<'_>) -> Outcome {
         return Ok(Code::Ok);
     }
     let replication = replication(context, server)?;
-    if !replication.is_read_only()? {
+    if !replication.was_read_only {
         if !context.is_probe() {
-            replication.tell()?;
+            replication.tell_as(false)?;
             readable(context, true);
         }
         return Ok(Code::RunningPromoted);
@@ -258,7 +258,7 @@ fn monitor(context: &Context, server: &Server<'_>) -> Outcome {
     if context.is_probe() {
         return Ok(Code::Ok);
     }
-    let trouble = replication.tell()?;
+    let trouble = replication.tell_as(true)?;
     readable(context, trouble.is_none());
     match trouble {
         None => Ok(Code::Ok),

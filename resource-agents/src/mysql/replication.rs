@@ -18,6 +18,8 @@ pub struct Replication<'a> {
     context: &'a Context,
     client: Client<'a>,
     maria: bool,
+    /// As it was when this was made.
+    pub was_read_only: bool,
 }
 
 /// What an instance that follows another says of it.
@@ -54,11 +56,19 @@ impl Following {
     }
 }
 
+fn is_on(value: &str) -> bool {
+    matches!(value, "1" | "ON")
+}
+
 impl<'a> Replication<'a> {
     /// That of the instance that the client talks to.
     pub fn new(context: &'a Context, client: Client<'a>) -> Result<Self, Failure> {
-        let version = client.value("SELECT @@version").map_err(|why| Self::failure(&why))?;
-        Ok(Self { context, client, maria: version.contains("MariaDB") })
+        // Each query starts the client, so these two share one.
+        let both = client.value("SELECT CONCAT(@@global.read_only, ' ', @@version)");
+        let both = both.map_err(|why| Self::failure(&why))?;
+        let (read_only, version) = both.split_once(' ').unwrap_or_default();
+        let (maria, was_read_only) = (version.contains("MariaDB"), is_on(read_only));
+        Ok(Self { context, client, maria, was_read_only })
     }
 
     fn failure(why: &str) -> Failure {
@@ -80,7 +90,7 @@ impl<'a> Replication<'a> {
 
     /// Whether nobody but the administrator may write.
     pub fn is_read_only(&self) -> Result<bool, Failure> {
-        Ok(matches!(&*self.value("SELECT @@global.read_only")?, "1" | "ON"))
+        Ok(is_on(&self.value("SELECT @@global.read_only")?))
     }
 
     /// Lets everybody write, or nobody.
@@ -116,9 +126,14 @@ impl<'a> Replication<'a> {
 
     /// Tells the cluster what this copy has, and whether it may be promoted; what is wrong with it.
     pub fn tell(&self) -> Result<Option<String>, Failure> {
+        self.tell_as(self.is_read_only()?)
+    }
+
+    /// The same, where it is known whether this copy is read-only.
+    pub fn tell_as(&self, read_only: bool) -> Result<Option<String>, Failure> {
         let (text, own) = self.position()?;
         attribute::set(self.context, &self.attribute(), &text);
-        if !self.is_read_only()? {
+        if !read_only {
             attribute::promotion(self.context, Some(PROMOTED));
             return Ok(None);
         }

@@ -1,15 +1,11 @@
 //! The few network changes the lab makes, over rtnetlink.
 
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::os::fd::{AsRawFd, BorrowedFd};
 
-use crm_netlink::{Connection, NETLINK_ROUTE};
-use netlink_packet_core::{NLM_F_ACK, NLM_F_CREATE, NLM_F_DUMP, NLM_F_EXCL};
-use netlink_packet_route::address::{AddressAttribute, AddressMessage};
-use netlink_packet_route::link::{
-    InfoData, InfoKind, InfoVeth, LinkAttribute, LinkFlags, LinkInfo, LinkMessage,
-};
-use netlink_packet_route::{AddressFamily, RouteNetlinkMessage};
+use crm_netlink::route::{self, named};
+use crm_netlink::{Answer, Connection, NETLINK_ROUTE, NLM_F_CREATE, NLM_F_EXCL, Request, Writer};
+use nix::libc;
 
 use crate::{Doing, LabError, Result};
 
@@ -31,17 +27,8 @@ impl Netlink {
     /// whenever a host comes or goes, so that others would send into the void until their
     /// neighbour tables notice.
     pub(crate) fn add_bridge(&mut self, name: &str, hardware: [u8; 6]) -> Result<()> {
-        let mut link = LinkMessage::default();
-        link.attributes = vec![
-            LinkAttribute::IfName(name.into()),
-            LinkAttribute::Address(hardware.to_vec()),
-            LinkAttribute::LinkInfo(vec![LinkInfo::Kind(InfoKind::Bridge)]),
-        ];
-        self.change(
-            RouteNetlinkMessage::NewLink(link),
-            NLM_F_CREATE | NLM_F_EXCL,
-            &format!("creating the switch {name}"),
-        )?;
+        let bridge = route::new_bridge(named(name).put(libc::IFLA_ADDRESS, hardware));
+        self.change(&bridge, &format!("creating the switch {name}"))?;
         self.set_up(name, true)
     }
 
@@ -53,33 +40,17 @@ impl Netlink {
         far: &str,
         namespace: BorrowedFd<'_>,
     ) -> Result<()> {
-        let mut peer = LinkMessage::default();
-        peer.attributes =
-            vec![LinkAttribute::IfName(far.into()), LinkAttribute::NetNsFd(namespace.as_raw_fd())];
-        let controller = self.index(bridge)?;
-        let mut link = LinkMessage::default();
-        link.attributes = vec![
-            LinkAttribute::IfName(port.into()),
-            LinkAttribute::Controller(controller),
-            LinkAttribute::LinkInfo(vec![
-                LinkInfo::Kind(InfoKind::Veth),
-                LinkInfo::Data(InfoData::Veth(InfoVeth::Peer(peer))),
-            ]),
-        ];
-        self.change(
-            RouteNetlinkMessage::NewLink(link),
-            NLM_F_CREATE | NLM_F_EXCL,
-            &format!("plugging in the cable {port}"),
-        )?;
+        let near = named(port).put(libc::IFLA_MASTER, self.index(bridge)?.to_ne_bytes());
+        let far = named(far).put(libc::IFLA_NET_NS_FD, namespace.as_raw_fd().to_ne_bytes());
+        self.change(&route::new_veth(near, &far), &format!("plugging in the cable {port}"))?;
         self.set_up(port, true)
     }
 
     /// Takes a cable away, both ends at once; none may be there any more.
     pub(crate) fn remove(&mut self, port: &str) -> Result<()> {
         let Ok(index) = self.index(port) else { return Ok(()) };
-        let mut link = LinkMessage::default();
-        link.header.index = index;
-        match self.change(RouteNetlinkMessage::DelLink(link), 0, &format!("unplugging {port}")) {
+        let request = route::link(libc::RTM_DELLINK, index, Writer::default());
+        match self.change(&request, &format!("unplugging {port}")) {
             // The kernel was faster: it takes a cable away with the namespace at its other end.
             Err(_) if self.index(port).is_err() => Ok(()),
             done => done,
@@ -88,74 +59,47 @@ impl Netlink {
 
     /// Switches an interface on or off.
     pub(crate) fn set_up(&mut self, name: &str, up: bool) -> Result<()> {
-        let mut link = LinkMessage::default();
-        link.header.index = self.index(name)?;
-        link.header.change_mask = LinkFlags::Up;
-        link.header.flags = if up { LinkFlags::Up } else { LinkFlags::empty() };
-        let what = format!("switching {name} {}", if up { "on" } else { "off" });
-        self.change(RouteNetlinkMessage::SetLink(link), 0, &what)
+        let request = route::switch(self.index(name)?, Writer::default(), up);
+        self.change(&request, &format!("switching {name} {}", if up { "on" } else { "off" }))
     }
 
     /// Adds an IPv4 address to an interface.
     pub(crate) fn add_address(&mut self, name: &str, address: Ipv4Addr, prefix: u8) -> Result<()> {
-        let mut message = AddressMessage::default();
-        message.header.family = AddressFamily::Inet;
-        message.header.prefix_len = prefix;
-        message.header.index = self.index(name)?;
-        let mask = u32::MAX.checked_shr(u32::from(prefix)).unwrap_or(0);
-        message.attributes = vec![
-            AddressAttribute::Local(IpAddr::V4(address)),
-            AddressAttribute::Address(IpAddr::V4(address)),
-            AddressAttribute::Broadcast(Ipv4Addr::from(u32::from(address) | mask)),
-        ];
-        self.change(
-            RouteNetlinkMessage::NewAddress(message),
-            NLM_F_CREATE | NLM_F_EXCL,
-            &format!("adding {address} to {name}"),
-        )
+        let mut request =
+            route::address(libc::RTM_NEWADDR, address.into(), prefix, self.index(name)?);
+        let broadcast = u32::from(address) | u32::MAX.checked_shr(u32::from(prefix)).unwrap_or(0);
+        request.attributes = request.attributes.put(libc::IFA_BROADCAST, broadcast.to_be_bytes());
+        request.flags |= NLM_F_CREATE | NLM_F_EXCL;
+        self.change(&request, &format!("adding {address} to {name}"))
     }
 
     /// All addresses of the namespace.
     pub(crate) fn addresses(&mut self) -> Result<Vec<IpAddr>> {
-        let request = RouteNetlinkMessage::GetAddress(AddressMessage::default());
         let mut found = Vec::new();
-        self.exchange(request, NLM_F_DUMP, "listing addresses", |answer| {
-            if let RouteNetlinkMessage::NewAddress(message) = answer {
-                let local = |a: &AddressAttribute| match a {
-                    AddressAttribute::Local(ip) => Some(*ip),
-                    _ => None,
-                };
-                found.extend(message.attributes.iter().find_map(local));
-            }
-        })?;
+        for family in [Ipv4Addr::UNSPECIFIED.into(), Ipv6Addr::UNSPECIFIED.into()] {
+            self.ask(&route::addresses(family), "listing addresses", &mut |_, attributes| {
+                found.extend(route::ip(&attributes, libc::IFA_LOCAL));
+                Ok(())
+            })?;
+        }
         Ok(found)
     }
 
     fn index(&mut self, name: &str) -> Result<u32> {
-        let mut link = LinkMessage::default();
-        link.attributes = vec![LinkAttribute::IfName(name.into())];
-        let mut index = None;
-        let what = format!("looking up {name}");
-        self.exchange(RouteNetlinkMessage::GetLink(link), NLM_F_ACK, &what, |answer| {
-            if let RouteNetlinkMessage::NewLink(found) = answer {
-                index = Some(found.header.index);
-            }
+        let (what, mut index) = (format!("looking up {name}"), None);
+        self.ask(&route::link(libc::RTM_GETLINK, 0, named(name)), &what, &mut |header, _| {
+            index = route::index(header);
+            Ok(())
         })?;
         index.ok_or_else(|| LabError::Netlink { what, reason: "no such interface".into() })
     }
 
-    fn change(&mut self, message: RouteNetlinkMessage, flags: u16, what: &str) -> Result<()> {
-        self.exchange(message, flags | NLM_F_ACK, what, |_| {})
+    fn change(&mut self, request: &Request, what: &str) -> Result<()> {
+        self.ask(request, what, &mut |_, _| Ok(()))
     }
 
-    fn exchange(
-        &mut self,
-        message: RouteNetlinkMessage,
-        flags: u16,
-        what: &str,
-        each: impl FnMut(RouteNetlinkMessage),
-    ) -> Result<()> {
-        let outcome = self.connection.exchange(message, flags, each);
+    fn ask(&mut self, request: &Request, what: &str, answer: Answer<'_>) -> Result<()> {
+        let outcome = self.connection.ask(request, answer);
         outcome.map_err(|error| LabError::Netlink { what: what.into(), reason: error.to_string() })
     }
 }

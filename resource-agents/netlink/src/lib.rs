@@ -1,7 +1,12 @@
 //! Requests to the kernel over netlink, for addresses, interfaces and ipvs alike.
 
+mod attributes;
+pub mod route;
+
+use std::convert::Infallible;
 use std::io;
 
+pub use netlink_packet_core::{NLM_F_ACK, NLM_F_CREATE, NLM_F_DUMP, NLM_F_EXCL, NLM_F_REPLACE};
 use netlink_packet_core::{
     NLM_F_REQUEST, NetlinkDeserializable, NetlinkHeader, NetlinkMessage, NetlinkPayload,
     NetlinkSerializable,
@@ -9,7 +14,24 @@ use netlink_packet_core::{
 pub use netlink_sys::protocols::{NETLINK_GENERIC, NETLINK_ROUTE};
 use netlink_sys::{Socket, SocketAddr};
 
+pub use self::attributes::{Reader, Writer, garbled};
+
 const HEADER: usize = 16;
+
+/// What the kernel is asked.
+pub struct Request {
+    /// The type of the message: `RTM_...`, or the number of a generic family.
+    pub kind: u16,
+    /// They must have `NLM_F_ACK` or `NLM_F_DUMP`: without them the kernel does not say when it is done.
+    pub flags: u16,
+    /// The fixed part that messages of this type have. That of an answer is as long.
+    pub header: Vec<u8>,
+    /// What follows it.
+    pub attributes: Writer,
+}
+
+/// Takes the fixed part and the attributes of an answer.
+pub type Answer<'a> = &'a mut dyn FnMut(&[u8], Reader<'_>) -> io::Result<()>;
 
 /// A socket to the kernel, in the network namespace in which it was opened.
 pub struct Connection {
@@ -26,37 +48,47 @@ impl Connection {
         Ok(Connection { socket, sequence: 0 })
     }
 
-    /// Sends a request and hands each answer to `answer`, until the kernel says that it is done. `flags` must have
-    /// `NLM_F_ACK` or `NLM_F_DUMP`: without them the kernel does not say so.
-    pub fn exchange<A: NetlinkDeserializable>(
-        &mut self,
-        request: impl NetlinkSerializable,
-        flags: u16,
-        mut answer: impl FnMut(A),
-    ) -> io::Result<()> {
-        self.send(request, flags)?;
+    /// Sends a request that has no answer but its success.
+    pub fn change(&mut self, request: &Request) -> io::Result<()> {
+        self.ask(request, &mut |_, _| Ok(()))
+    }
+
+    /// Sends a request and hands each answer to `answer`, until the kernel says that it is done.
+    pub fn ask(&mut self, request: &Request, answer: Answer<'_>) -> io::Result<()> {
+        let body = [&request.header[..], &request.attributes.bytes()].concat();
+        self.send(Raw(request.kind, body), request.flags)?;
+        // After an answer that makes no sense the others are still read: a socket has only one dump at a time.
+        let mut outcome = Ok(());
+        let mut take = |body: &[u8]| {
+            let parts = body.split_at_checked(request.header.len());
+            let (header, attributes) = parts.ok_or_else(|| garbled("its header is cut off"))?;
+            answer(header, Reader::new(attributes)?)
+        };
         loop {
             let (answers, _) = self.socket.recv_from_full()?;
             let mut rest = answers.as_slice();
             while !rest.is_empty() {
-                let message = NetlinkMessage::<A>::deserialize(next_message(&mut rest)?).map_err(
-                    |error| io::Error::new(io::ErrorKind::InvalidData, error.to_string()),
-                )?;
+                let message = NetlinkMessage::<Raw>::deserialize(next_message(&mut rest)?)
+                    .map_err(|error| {
+                        io::Error::new(io::ErrorKind::InvalidData, error.to_string())
+                    })?;
                 match message.payload {
                     // It belongs to an earlier request, which has failed before all its answers were read.
                     _ if message.header.sequence_number != self.sequence => {}
                     NetlinkPayload::Error(error) if error.code.is_some() => {
                         return Err(error.to_io());
                     }
-                    NetlinkPayload::Error(_) | NetlinkPayload::Done(_) => return Ok(()),
-                    NetlinkPayload::InnerMessage(inner) => answer(inner),
+                    NetlinkPayload::Error(_) | NetlinkPayload::Done(_) => return outcome,
+                    NetlinkPayload::InnerMessage(Raw(_, body)) if outcome.is_ok() => {
+                        outcome = take(&body)
+                    }
                     _ => {}
                 }
             }
         }
     }
 
-    fn send(&mut self, request: impl NetlinkSerializable, flags: u16) -> io::Result<()> {
+    fn send(&mut self, request: Raw, flags: u16) -> io::Result<()> {
         self.sequence = self.sequence.wrapping_add(1);
         let mut header = NetlinkHeader::default();
         header.flags = NLM_F_REQUEST | flags;
@@ -69,8 +101,16 @@ impl Connection {
     }
 }
 
-/// A request for which no library has a type: its message type, and what follows the header.
-pub struct Raw(pub u16, pub Vec<u8>);
+/// The type of a message, and what follows the header that all messages have.
+struct Raw(u16, Vec<u8>);
+
+impl NetlinkDeserializable for Raw {
+    type Error = Infallible;
+
+    fn deserialize(header: &NetlinkHeader, body: &[u8]) -> Result<Raw, Infallible> {
+        Ok(Raw(header.message_type, body.to_vec()))
+    }
+}
 
 impl NetlinkSerializable for Raw {
     fn message_type(&self) -> u16 {

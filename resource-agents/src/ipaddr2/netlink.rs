@@ -3,18 +3,17 @@
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use crm_netlink::{Connection, NETLINK_ROUTE, Raw};
-use netlink_packet_core::{
-    NLM_F_ACK, NLM_F_CREATE, NLM_F_DUMP, NLM_F_REPLACE, NetlinkSerializable,
+use crm_netlink::{
+    Connection, NETLINK_ROUTE, NLM_F_ACK, NLM_F_CREATE, NLM_F_REPLACE, Reader, Request, Writer,
+    route,
 };
-use netlink_packet_route::address::{
-    AddressAttribute, AddressFlags, AddressMessage, AddressScope, CacheInfo,
-};
-use netlink_packet_route::link::{LinkAttribute, LinkFlags, LinkMessage};
-use netlink_packet_route::route::{
-    RouteAddress, RouteAttribute, RouteHeader, RouteMessage, RouteScope, RouteType,
-};
-use netlink_packet_route::{AddressFamily, RouteNetlinkMessage};
+use nix::libc;
+
+/// Attributes of an address label (`linux/if_addrlabel.h`).
+const IFAL_ADDRESS: u16 = 1;
+const IFAL_LABEL: u16 = 2;
+/// A gateway of the other IP version (`linux/rtnetlink.h`).
+const RTA_VIA: u16 = 18;
 
 /// A conversation with the kernel.
 pub struct Netlink {
@@ -117,198 +116,133 @@ impl Netlink {
 
     /// All addresses of the family of `like`.
     pub fn addresses(&mut self, like: IpAddr) -> io::Result<Vec<Address>> {
-        let mut request = AddressMessage::default();
-        request.header.family = family(like);
-        let mut found = Vec::new();
-        self.exchange(RouteNetlinkMessage::GetAddress(request), NLM_F_DUMP, |answer| {
-            if let RouteNetlinkMessage::NewAddress(message) = answer {
-                found.extend(read_address(&message));
-            }
-        })?;
-        Ok(found)
+        self.list(&route::addresses(like), read_address)
     }
 
     /// The interface of this name.
     pub fn link(&mut self, name: &str) -> io::Result<Option<Link>> {
-        let mut request = LinkMessage::default();
-        request.attributes = vec![LinkAttribute::IfName(name.to_owned())];
-        self.one_link(request)
+        self.one_link(0, route::named(name))
     }
 
     /// The interface of this number.
     pub fn link_by_index(&mut self, index: u32) -> io::Result<Option<Link>> {
-        let mut request = LinkMessage::default();
-        request.header.index = index;
-        self.one_link(request)
+        self.one_link(index, Writer::default())
     }
 
-    fn one_link(&mut self, request: LinkMessage) -> io::Result<Option<Link>> {
-        let mut found = None;
-        let asked = self.exchange(RouteNetlinkMessage::GetLink(request), NLM_F_ACK, |answer| {
-            if let RouteNetlinkMessage::NewLink(message) = answer {
-                found = Some(read_link(&message));
-            }
-        });
-        match asked {
-            Err(error) if error.raw_os_error() == Some(nix::libc::ENODEV) => Ok(None),
-            Err(error) => Err(error),
-            Ok(()) => Ok(found),
+    fn one_link(&mut self, index: u32, attributes: Writer) -> io::Result<Option<Link>> {
+        match self.list(&route::link(libc::RTM_GETLINK, index, attributes), read_link) {
+            Err(error) if error.raw_os_error() == Some(libc::ENODEV) => Ok(None),
+            found => Ok(found?.pop()),
         }
     }
 
     /// The networks that hold this address and are reached directly.
     pub fn connected(&mut self, ip: IpAddr) -> io::Result<Vec<Connected>> {
-        let mut request = RouteMessage::default();
-        request.header.address_family = family(ip);
-        let mut found = Vec::new();
-        self.exchange(RouteNetlinkMessage::GetRoute(request), NLM_F_DUMP, |answer| {
-            if let RouteNetlinkMessage::NewRoute(message) = answer {
-                found.extend(read_connected(&message, ip));
-            }
-        })?;
-        Ok(found)
+        self.list(&route::routes(ip), |header, attributes| read_connected(header, attributes, ip))
     }
 
     /// Switches an interface on.
     pub fn set_up(&mut self, index: u32) -> io::Result<()> {
-        let mut message = LinkMessage::default();
-        message.header.index = index;
-        message.header.flags = LinkFlags::Up;
-        message.header.change_mask = LinkFlags::Up;
-        self.exchange(RouteNetlinkMessage::SetLink(message), NLM_F_ACK, |_| {})
+        self.connection.change(&route::switch(index, Writer::default(), true))
     }
 
     /// Adds an address, or renews the one that is there.
     pub fn add_address(&mut self, plan: &Plan, flags: (bool, bool)) -> io::Result<()> {
         let (nodad, noprefixroute) = flags;
-        let mut message = AddressMessage::default();
-        message.header.family = family(plan.ip);
-        message.header.prefix_len = plan.prefix;
-        message.header.index = plan.index;
-        message.header.scope = match plan.ip {
-            IpAddr::V6(ip) if ip.is_unicast_link_local() => AddressScope::Link,
-            _ => AddressScope::Universe,
-        };
-        message.attributes =
-            vec![AddressAttribute::Local(plan.ip), AddressAttribute::Address(plan.ip)];
-        message.attributes.extend(plan.broadcast.map(AddressAttribute::Broadcast));
-        message.attributes.extend(plan.label.clone().map(AddressAttribute::Label));
-        let mut wanted = AddressFlags::empty();
-        wanted.set(AddressFlags::Nodad, nodad);
-        wanted.set(AddressFlags::Noprefixroute, noprefixroute);
-        if !wanted.is_empty() {
-            message.attributes.push(AddressAttribute::Flags(wanted));
+        let request = route::address(libc::RTM_NEWADDR, plan.ip, plan.prefix, plan.index);
+        let mut attributes = request.attributes;
+        if let Some(broadcast) = plan.broadcast {
+            attributes = attributes.put(libc::IFA_BROADCAST, broadcast.octets());
+        }
+        if let Some(label) = &plan.label {
+            attributes = attributes.text(libc::IFA_LABEL, label);
+        }
+        let wanted = (u32::from(nodad) * libc::IFA_F_NODAD)
+            | (u32::from(noprefixroute) * libc::IFA_F_NOPREFIXROUTE);
+        if wanted != 0 {
+            attributes = attributes.put(libc::IFA_FLAGS, wanted.to_ne_bytes());
         }
         if let Some(preferred) = plan.preferred {
-            let mut life = CacheInfo::default();
-            life.ifa_preferred = preferred;
-            life.ifa_valid = u32::MAX;
-            message.attributes.push(AddressAttribute::CacheInfo(life));
+            // `struct ifa_cacheinfo`: preferred for so long, valid for ever, and two stamps of the kernel.
+            let life = [preferred, u32::MAX, 0, 0].map(u32::to_ne_bytes).concat();
+            attributes = attributes.put(libc::IFA_CACHEINFO, life);
         }
         let flags = NLM_F_ACK | NLM_F_CREATE | NLM_F_REPLACE;
-        self.exchange(RouteNetlinkMessage::NewAddress(message), flags, |_| {})
+        self.connection.change(&Request { flags, attributes, ..request })
     }
 
     /// Takes an address away.
     pub fn delete_address(&mut self, address: &Address) -> io::Result<()> {
-        let mut message = AddressMessage::default();
-        message.header.family = family(address.ip);
-        message.header.prefix_len = address.prefix;
-        message.header.index = address.index;
-        message.attributes =
-            vec![AddressAttribute::Local(address.ip), AddressAttribute::Address(address.ip)];
-        self.exchange(RouteNetlinkMessage::DelAddress(message), NLM_F_ACK, |_| {})
+        let Address { ip, prefix, index, .. } = *address;
+        self.connection.change(&route::address(libc::RTM_DELADDR, ip, prefix, index))
     }
 
     /// Adds or removes the label of one IPv6 address in the kernel's table for choosing sources.
-    ///
-    /// Written out byte by byte: the library does not know these messages (linux/if_addrlabel.h).
     pub fn address_label(&mut self, ip: Ipv6Addr, label: u32, add: bool) -> io::Result<()> {
-        const RTM_NEWADDRLABEL: u16 = 72;
-        const RTM_DELADDRLABEL: u16 = 73;
-        let kind = if add { RTM_NEWADDRLABEL } else { RTM_DELADDRLABEL };
-        let create = if add { NLM_F_CREATE } else { 0 };
-        let mut bytes = Vec::new();
-        // Family IPv6, a whole address, any interface.
-        bytes.extend([10, 0, 128, 0]);
-        bytes.extend([0; 8]);
-        // Attributes: length, type, value.
-        bytes.extend([20_u16.to_ne_bytes(), 1_u16.to_ne_bytes()].concat());
-        bytes.extend(ip.octets());
-        bytes.extend([8_u16.to_ne_bytes(), 2_u16.to_ne_bytes()].concat());
-        bytes.extend(label.to_ne_bytes());
-        self.exchange(Raw(kind, bytes), NLM_F_ACK | create, |_| {})
+        let (kind, flags) = match add {
+            true => (libc::RTM_NEWADDRLABEL, NLM_F_ACK | NLM_F_CREATE),
+            false => (libc::RTM_DELADDRLABEL, NLM_F_ACK),
+        };
+        // `struct ifaddrlblmsg`: IPv6, a whole address, any interface.
+        let header = [[libc::AF_INET6 as u8, 0, 128, 0], [0; 4], [0; 4]].concat();
+        let attributes =
+            Writer::default().put(IFAL_ADDRESS, ip.octets()).put(IFAL_LABEL, label.to_ne_bytes());
+        self.connection.change(&Request { kind, flags, header, attributes })
     }
 
-    fn exchange(
+    /// What `read` makes of the answers to a request.
+    fn list<T>(
         &mut self,
-        request: impl NetlinkSerializable,
-        flags: u16,
-        answer: impl FnMut(RouteNetlinkMessage),
-    ) -> io::Result<()> {
-        self.connection.exchange(request, flags, answer)
+        request: &Request,
+        read: impl Fn(&[u8], &Reader<'_>) -> Option<T>,
+    ) -> io::Result<Vec<T>> {
+        let mut found = Vec::new();
+        self.connection.ask(request, &mut |header, attributes| {
+            found.extend(read(header, &attributes));
+            Ok(())
+        })?;
+        Ok(found)
     }
 }
 
-fn family(ip: IpAddr) -> AddressFamily {
-    if ip.is_ipv4() { AddressFamily::Inet } else { AddressFamily::Inet6 }
-}
-
-fn read_address(message: &AddressMessage) -> Option<Address> {
-    let mut local = None;
-    let mut remote = None;
-    let mut flags = AddressFlags::from_bits_retain(message.header.flags.bits().into());
-    for attribute in &message.attributes {
-        match attribute {
-            AddressAttribute::Local(ip) => local = Some(*ip),
-            AddressAttribute::Address(ip) => remote = Some(*ip),
-            AddressAttribute::Flags(all) => flags = *all,
-            _ => {}
-        }
-    }
+fn read_address(header: &[u8], attributes: &Reader<'_>) -> Option<Address> {
+    let &[_family, prefix, first_flags, ..] = header else { return None };
+    let flags = u32::from(first_flags) | attributes.u32(libc::IFA_FLAGS);
+    let ip = |kind| route::ip(attributes, kind);
     Some(Address {
-        ip: local.or(remote)?,
-        prefix: message.header.prefix_len,
-        index: message.header.index,
-        secondary: flags.contains(AddressFlags::Secondary),
-        tentative: flags.contains(AddressFlags::Tentative),
-        dad_failed: flags.contains(AddressFlags::Dadfailed),
+        ip: ip(libc::IFA_LOCAL).or_else(|| ip(libc::IFA_ADDRESS))?,
+        prefix,
+        index: route::index(header)?,
+        secondary: flags & libc::IFA_F_SECONDARY != 0,
+        tentative: flags & libc::IFA_F_TENTATIVE != 0,
+        dad_failed: flags & libc::IFA_F_DADFAILED != 0,
     })
 }
 
-fn read_link(message: &LinkMessage) -> Link {
-    let mut link = Link { index: message.header.index, name: String::new(), hardware: Vec::new() };
-    for attribute in &message.attributes {
-        match attribute {
-            LinkAttribute::IfName(name) => link.name.clone_from(name),
-            LinkAttribute::Address(address) => link.hardware.clone_from(address),
-            _ => {}
-        }
-    }
-    link
+fn read_link(header: &[u8], attributes: &Reader<'_>) -> Option<Link> {
+    Some(Link {
+        index: route::index(header)?,
+        name: attributes.text(libc::IFLA_IFNAME),
+        hardware: attributes.get(libc::IFLA_ADDRESS).unwrap_or_default().to_vec(),
+    })
 }
 
 /// A route of the main table to a network without a gateway, if it holds the address.
-fn read_connected(message: &RouteMessage, ip: IpAddr) -> Option<Connected> {
-    let header = &message.header;
-    let mut table = u32::from(header.table);
-    let mut index = None;
-    let mut network = None;
-    for attribute in &message.attributes {
-        match attribute {
-            RouteAttribute::Table(number) => table = *number,
-            RouteAttribute::Oif(number) => index = Some(*number),
-            RouteAttribute::Gateway(_) | RouteAttribute::Via(_) => return None,
-            RouteAttribute::Destination(RouteAddress::Inet(v4)) => network = Some(IpAddr::V4(*v4)),
-            RouteAttribute::Destination(RouteAddress::Inet6(v6)) => network = Some(IpAddr::V6(*v6)),
-            _ => {}
-        }
-    }
-    let direct = header.kind == RouteType::Unicast
-        && (ip.is_ipv6() || header.scope == RouteScope::Link)
-        && table == u32::from(RouteHeader::RT_TABLE_MAIN);
-    let prefix = header.destination_prefix_length;
-    (direct && holds(network?, prefix, ip)).then_some(Connected { index: index?, prefix })
+fn read_connected(header: &[u8], attributes: &Reader<'_>, ip: IpAddr) -> Option<Connected> {
+    let &[_family, prefix, _source_prefix, _tos, table, _protocol, scope, kind, ..] = header else {
+        return None;
+    };
+    let has = |attribute| attributes.get(attribute).is_some();
+    let direct = kind == libc::RTN_UNICAST
+        && (ip.is_ipv6() || scope == libc::RT_SCOPE_LINK)
+        // A table whose number is above 255 has RT_TABLE_COMPAT here.
+        && table == libc::RT_TABLE_MAIN
+        && has(libc::RTA_OIF)
+        && !has(libc::RTA_GATEWAY)
+        && !has(RTA_VIA);
+    let network = route::ip(attributes, libc::RTA_DST)?;
+    let index = attributes.u32(libc::RTA_OIF);
+    (direct && holds(network, prefix, ip)).then_some(Connected { index, prefix })
 }
 
 /// Whether a network holds an address.

@@ -2,45 +2,24 @@
 
 use std::net::IpAddr;
 
-use crm_netlink::{Connection, NETLINK_ROUTE};
-use netlink_packet_core::{NLM_F_ACK, NLM_F_CREATE, NLM_F_EXCL};
-use netlink_packet_route::RouteNetlinkMessage;
-use netlink_packet_route::link::{
-    InfoData, InfoKind, InfoVeth, LinkAttribute, LinkFlags, LinkInfo, LinkMessage,
-};
+use crm_netlink::route::{self, named};
+use crm_netlink::{Connection, NETLINK_ROUTE, Request};
 use nix::ifaddrs::getifaddrs;
 
 /// Two interfaces that are connected by a cable, both switched on.
 pub fn cable(one: &str, other: &str) {
-    let named = |name: &str| {
-        let mut link = LinkMessage::default();
-        link.attributes = vec![LinkAttribute::IfName(name.to_owned())];
-        link
-    };
-    let mut link = named(one);
-    link.attributes.push(LinkAttribute::LinkInfo(vec![
-        LinkInfo::Kind(InfoKind::Veth),
-        LinkInfo::Data(InfoData::Veth(InfoVeth::Peer(named(other)))),
-    ]));
-    request(RouteNetlinkMessage::NewLink(link), NLM_F_CREATE | NLM_F_EXCL);
+    change(&route::new_veth(named(one), &named(other)));
     up(one);
     up(other);
 }
 
 /// Switches an interface on; a new network has even `lo` switched off.
 pub fn up(name: &str) {
-    let mut link = LinkMessage::default();
-    link.attributes = vec![LinkAttribute::IfName(name.to_owned())];
-    link.header.flags = LinkFlags::Up;
-    link.header.change_mask = LinkFlags::Up;
-    request(RouteNetlinkMessage::SetLink(link), 0);
+    change(&route::switch(0, named(name), true));
 }
 
-fn request(message: RouteNetlinkMessage, flags: u16) {
-    let mut connection = Connection::open(NETLINK_ROUTE).expect("netlink");
-    connection
-        .exchange(message, NLM_F_ACK | flags, |_: RouteNetlinkMessage| {})
-        .expect("the kernel takes it");
+fn change(request: &Request) {
+    Connection::open(NETLINK_ROUTE).expect("netlink").change(request).expect("the kernel takes it");
 }
 
 /// Every address as `NIC ADDRESS/PREFIX BROADCAST`, link-local ones left out; sorted.

@@ -3,9 +3,9 @@
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
+use crm_netlink::{Reader, Writer, garbled};
 use nix::libc::{AF_INET, AF_INET6, IPPROTO_SCTP, IPPROTO_TCP, IPPROTO_UDP};
 
-use super::message::{Reader, Writer, garbled};
 use super::state::{ServerState, ServiceState, SyncDaemon, SyncRole, Timeouts, Traffic};
 use crate::table::{
     Change, Family, Forwarding, Name, Persistence, Protocol, Server, Service, ServiceId, Tunnel,

@@ -3,18 +3,17 @@
 use std::io;
 use std::process::{Command, Stdio};
 
-use crm_netlink::{Connection, NETLINK_GENERIC};
-use netlink_packet_core::{NLM_F_ACK, NLM_F_DUMP};
+use crm_netlink::{
+    Connection, NETLINK_GENERIC, NLM_F_ACK, NLM_F_DUMP, Reader, Request, Writer, garbled,
+};
 use nix::libc::{ENOENT, ESRCH};
 
 use crate::table::{Change, Pool, Table};
 
 mod convert;
-mod message;
 mod state;
 
 use convert as c;
-use message::{Message, Reader, Writer, garbled};
 pub use state::{
     ServerState, ServiceState, SyncDaemon, SyncRole, Timeouts, Traffic, sync_interface_fits,
 };
@@ -167,14 +166,10 @@ impl Kernel {
         flags: u16,
         mut answer: impl FnMut(Reader<'_>) -> io::Result<()>,
     ) -> io::Result<()> {
-        let request = Message { family: self.family, command, attributes: attributes.bytes() };
-        let mut outcome = Ok(());
-        self.connection.exchange(request, flags, |message: Message| {
-            if outcome.is_ok() {
-                outcome = Reader::new(&message.attributes).and_then(&mut answer);
-            }
-        })?;
-        outcome
+        // The command, the version of the family, and two bytes that are not used.
+        let header = vec![command, 1, 0, 0];
+        let request = Request { kind: self.family, flags, header, attributes: attributes.clone() };
+        self.connection.ask(&request, &mut |_, attributes| answer(attributes))
     }
 }
 

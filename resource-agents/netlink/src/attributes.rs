@@ -1,55 +1,11 @@
-//! Messages of generic netlink: a command, and attributes that may hold attributes.
+//! The attributes of a netlink message: values that are known by a number, and may hold attributes.
 
 use std::io;
 
-use netlink_packet_core::{
-    DecodeError, DefaultNla, Emitable as _, NLA_F_NESTED, NLA_HEADER_SIZE, NetlinkDeserializable,
-    NetlinkHeader, NetlinkSerializable, NlasIterator,
-};
-
-/// Bytes before the attributes: command, version, and two that are not used.
-const HEADER: usize = 4;
-
-/// A message to or from a family.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Message {
-    /// The number that the kernel gave the family.
-    pub family: u16,
-    /// What is asked or answered.
-    pub command: u8,
-    /// Its attributes.
-    pub attributes: Vec<u8>,
-}
-
-impl NetlinkSerializable for Message {
-    fn message_type(&self) -> u16 {
-        self.family
-    }
-
-    fn buffer_len(&self) -> usize {
-        HEADER + self.attributes.len()
-    }
-
-    fn serialize(&self, buffer: &mut [u8]) {
-        let (header, rest) = buffer.split_at_mut(HEADER);
-        header.copy_from_slice(&[self.command, 1, 0, 0]);
-        rest.copy_from_slice(&self.attributes);
-    }
-}
-
-impl NetlinkDeserializable for Message {
-    type Error = DecodeError;
-
-    fn deserialize(header: &NetlinkHeader, payload: &[u8]) -> Result<Self, DecodeError> {
-        let (first, attributes) = payload
-            .split_at_checked(HEADER)
-            .ok_or_else(|| DecodeError::from("a generic message without header"))?;
-        Ok(Self { family: header.message_type, command: first[0], attributes: attributes.to_vec() })
-    }
-}
+use netlink_packet_core::{DefaultNla, Emitable as _, NLA_F_NESTED, NLA_HEADER_SIZE, NlasIterator};
 
 /// Attributes that are being written.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Writer(Vec<DefaultNla>);
 
 impl Writer {

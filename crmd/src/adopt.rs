@@ -12,8 +12,9 @@ use std::path::{Path, PathBuf};
 
 use crm_messaging::config::{AuthKey, ClusterConf};
 use crm_sbd::trial;
+use crmd_core::files;
 
-use crate::{files, running};
+use crate::running;
 
 /// Corosync's files, and its program: where that is, they are its own.
 const CONF: &str = "etc/corosync/corosync.conf";

@@ -7,9 +7,8 @@ use crm_core::alerts::{Recipient, Subject, recipients};
 use crm_core::cib::Element;
 use crm_core::rules::Moment;
 use crm_lrm::alerts::{AlertEvent, AlertTarget};
+use crmd_core::controller::AlertNews;
 use jiff::Zoned;
-
-use crate::controller::AlertNews;
 
 /// `timestamp-format` unless configured (as Pacemaker).
 const TIMESTAMP: &str = "%H:%M:%S.%06N";

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::controller::RequestId;
+use crmd_core::controller::RequestId;
 
 /// A change that takes longer is stuck, and must not hold up the others.
 const LONGEST: Duration = Duration::from_millis(10);

@@ -13,11 +13,11 @@ use crm_messaging::config::{AuthKey, ClusterConf, NodeConf, with_nodes};
 use crm_messaging::door::{self, DoorError, Token, Tokens};
 use crm_messaging::group::{ListId, NodeId};
 use crm_messaging::proto::peer::{DoorReply, DoorRequest};
+use crmd_core::controller::{Reply, Request};
+use crmd_core::files;
 use prost::Message as _;
 use tokio::sync::{mpsc, oneshot};
 
-use crate::controller::{Reply, Request};
-use crate::files;
 use crate::server::ToController;
 
 /// Callers that are served at a time; others are turned away.

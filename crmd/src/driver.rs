@@ -22,15 +22,17 @@ use crm_messaging::group::{Event as RingEvent, ListId, NodeId, SendError};
 use crm_messaging::proto;
 use crm_messaging::proto::peer::{Finding, Inquiry, inquiry};
 use crm_witness::Report;
+use crmd_core::controller::replica::Replica;
+use crmd_core::controller::{
+    AlertNews, Controller, Durable, Effect, FENCE_TEST, FenceTask, FenceVerdict, Input, Now,
+    Planned, Reply, Request, RequestId, watchdog_wait,
+};
+use crmd_core::files;
+use crmd_core::storage::Job;
 use tokio::signal::unix::Signal;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::batching::Batch;
-use crate::controller::replica::Replica;
-use crate::controller::{
-    AlertNews, Controller, Durable, Effect, FenceTask, FenceVerdict, Input, Now, Planned, Reply,
-    Request, RequestId, watchdog_wait,
-};
 use crate::guardian::{Guardian, reported};
 use crate::journal::Journal;
 use crate::nodelist::{self, Prepared};
@@ -38,8 +40,7 @@ use crate::reload::{InForce, Read};
 use crate::running::Running;
 use crate::scores::ScoreFile;
 use crate::server::{Door, ToController, Watchers};
-use crate::storage::Job;
-use crate::{alerts, doorman, fence_test, files, remote, ringstate};
+use crate::{alerts, doorman, fence_test, remote, ringstate};
 
 /// Messages that wait for room in the ring; beyond this something is very wrong.
 const MAX_OUTBOX: usize = 1_000_000;
@@ -559,7 +560,7 @@ impl Driver {
         let mut finding = Finding { to: to.0, request: inquiry.request, ..Finding::default() };
         let (sender, config) = (self.background.clone(), self.around.in_force.path().to_owned());
         if let Some(inquiry::What::File(wanted)) = &inquiry.what
-            && wanted.path == fence_test::QUESTION
+            && wanted.path == FENCE_TEST
         {
             let (lrm, devices) = (self.around.lrm.clone(), self.controller.devices_here());
             let levels = self.controller.fencing_levels();

@@ -89,6 +89,24 @@ pub struct Gate {
     known: Arc<Mutex<BTreeMap<String, (Instant, Caller)>>>,
 }
 
+/// What a request shows of who has sent it.
+#[derive(Clone, Debug)]
+pub struct Origin {
+    /// The user at the other end of the socket.
+    uid: Option<u32>,
+    /// For whom the request says that it is, if it does: the name, if that is text.
+    other: Option<Option<String>>,
+}
+
+impl Origin {
+    /// That of a request.
+    pub fn of<T>(request: &Request<T>) -> Origin {
+        let peer = request.extensions().get::<UdsConnectInfo>().and_then(|i| i.peer_cred);
+        let other = request.metadata().get(FOR).map(|name| name.to_str().ok().map(str::to_string));
+        Origin { uid: peer.map(|c| c.uid()), other }
+    }
+}
+
 impl Gate {
     /// For the user who runs this process.
     pub fn new() -> Gate {
@@ -102,13 +120,11 @@ impl Gate {
     ///
     /// # Errors
     /// The socket does not say it, or he may not act for that one.
-    pub async fn caller<T>(&self, request: &Request<T>) -> Result<Caller, Status> {
-        let peer = request.extensions().get::<UdsConnectInfo>().and_then(|i| i.peer_cred);
-        let uid = peer.map(|c| c.uid());
+    pub async fn caller(&self, origin: Origin) -> Result<Caller, Status> {
+        let Origin { uid, other } = origin;
         let uid = uid.ok_or_else(|| {
             Status::permission_denied("the user of the connection cannot be determined")
         })?;
-        let other = request.metadata().get(FOR).map(|name| name.to_str().map(str::to_string));
         let caller = match uid {
             0 => Caller { name: "root".into(), exempt: true, ..Caller::default() },
             uid if uid == self.uid => self.owner.clone(),
@@ -119,8 +135,8 @@ impl Gate {
         };
         match other {
             None => Ok(caller),
-            Some(Ok(name)) if name == caller.name => Ok(caller),
-            Some(Ok(name)) if caller.exempt => {
+            Some(Some(name)) if name == caller.name => Ok(caller),
+            Some(Some(name)) if caller.exempt => {
                 let user = name.clone();
                 let find = move || User::from_name(&user).ok().flatten();
                 self.find(name, find).await

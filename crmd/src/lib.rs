@@ -1,15 +1,13 @@
-//! The cluster daemon: the controller, and what connects it to ring, disk, agents and clients.
+//! The cluster daemon: what connects the controller of [`crmd_core`] to ring, disk, agents and clients.
 
 mod adopt;
 mod alerts;
 mod batching;
 mod clock;
 mod connections;
-pub mod controller;
 mod doorman;
 mod driver;
 mod fence_test;
-mod files;
 mod gate;
 mod guardian;
 mod journal;
@@ -19,13 +17,10 @@ mod nodelist;
 mod notify;
 mod reload;
 mod remote;
-mod replication;
-mod revisions;
 mod ringstate;
 mod running;
 mod scores;
 mod server;
 mod start;
-mod storage;
 
 pub use start::{Carried, run};

@@ -9,9 +9,10 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use crm_messaging::config::LoggingConf;
+use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
-use tracing_subscriber::{EnvFilter, Registry, reload};
+use tracing_subscriber::{Registry, reload};
 
 use sink::Sink;
 
@@ -28,7 +29,7 @@ pub(crate) const GATHER: Duration = Duration::from_millis(5);
 #[derive(Clone, Debug)]
 pub struct Log {
     sink: Arc<Sink>,
-    filter: reload::Handle<EnvFilter, Registry>,
+    filter: reload::Handle<Targets, Registry>,
 }
 
 impl Log {
@@ -39,7 +40,7 @@ impl Log {
     pub fn change(&self, conf: &LoggingConf) -> Result<(), String> {
         self.sink.switch_to(open(conf.logfile.as_ref())?);
         self.filter
-            .reload(EnvFilter::new(directives(conf)))
+            .reload(targets(&directives(conf)))
             .map_err(|e| format!("what is logged cannot be changed: {e}"))
     }
 }
@@ -65,6 +66,14 @@ fn directives(conf: &LoggingConf) -> String {
         Ok(level) => OURS.map(|name| format!("{name}={level}")).join(",") + ",warn",
         Err(_) => wanted,
     }
+}
+
+/// What a list like `crmd=debug,warn` asks for. A wrong part is left out; if none is left, errors are logged.
+fn targets(directives: &str) -> Targets {
+    let is_right = |part: &&str| !part.is_empty() && part.parse::<Targets>().is_ok();
+    let parts: Vec<&str> = directives.split(',').map(str::trim).filter(is_right).collect();
+    let all = parts.join(",").parse().ok().filter(|_| !parts.is_empty());
+    all.unwrap_or_else(|| Targets::new().with_default(tracing::Level::ERROR))
 }
 
 /// Where agents log: the shell library of OCF agents (`ocf_log`) appends to the file that these
@@ -118,7 +127,7 @@ pub fn start(conf: &LoggingConf) -> Result<Log, String> {
     let sink = Sink::start(open(conf.logfile.as_ref())?)
         .map_err(|e| format!("no thread for the log: {e}"))?;
     SINK.get_or_init(|| Arc::clone(&sink));
-    let (layer, filter) = reload::Layer::new(EnvFilter::new(directives(conf)));
+    let (layer, filter) = reload::Layer::new(targets(&directives(conf)));
     let text = tracing_subscriber::fmt::layer()
         .with_writer(Arc::clone(&sink))
         .with_ansi(false)

@@ -8,9 +8,8 @@ use std::path::{Path, PathBuf};
 
 use crm_messaging::config::{ClusterConf, with_name, with_nodes};
 use crm_messaging::engine::{Nodes, has_agreed_to, list_that_counts};
-
-use crate::controller::Listing;
-use crate::files;
+use crmd_core::controller::Listing;
+use crmd_core::files;
 
 /// A list that is ready for the ring.
 #[derive(Debug)]

@@ -10,8 +10,8 @@ use std::path::{Path, PathBuf};
 use crm_messaging::config::{ClusterConf, LoggingConf, TotemConf};
 use crm_messaging::group::ListId;
 use crm_messaging::totem::Timing;
+use crmd_core::files;
 
-use crate::files;
 use crate::logging::{self, Log};
 
 /// A cluster.conf that was read again.

@@ -4,26 +4,18 @@
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::Stdio;
-use std::time::Duration;
 
 use crm_messaging::config::ClusterConf;
 use crm_messaging::proto::peer::{CommandWanted, FileGiven};
+use crmd_core::controller::command_limit;
+use crmd_core::files;
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use tokio::io::AsyncReadExt as _;
 use tokio::process::{Child, Command};
 
-use crate::files;
-
-/// The longest time for a command.
-const LONGEST: Duration = Duration::from_secs(3600);
 /// So much of what a command prints is kept: answers go through the ring.
 const MOST_PRINTED: u64 = 256 << 10;
-
-/// How long a command may take.
-pub fn patience(wanted: &CommandWanted) -> Duration {
-    Duration::from_millis(wanted.timeout_ms).min(LONGEST)
-}
 
 /// Ends a command with everything that it has started, whatever becomes of the one who waits.
 struct Running(Child);
@@ -57,14 +49,16 @@ pub async fn run(wanted: &CommandWanted) -> (Vec<u8>, String) {
         }
         running.0.wait().await
     };
-    let trouble = match tokio::time::timeout(patience(wanted), work).await {
+    let trouble = match tokio::time::timeout(command_limit(wanted), work).await {
         Ok(Ok(status)) if status.success() => String::new(),
         Ok(Ok(status)) => match status.code() {
             Some(code) => format!("it ended with {code}"),
             None => format!("it was killed ({status})"),
         },
         Ok(Err(error)) => error.to_string(),
-        Err(_) => format!("it took longer than {} s and was killed", patience(wanted).as_secs()),
+        Err(_) => {
+            format!("it took longer than {} s and was killed", command_limit(wanted).as_secs())
+        }
     };
     (printed, trouble)
 }

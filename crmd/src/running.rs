@@ -10,9 +10,8 @@ use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 use crm_messaging::proto::peer::Agent;
+use crmd_core::controller::Service;
 use serde::{Deserialize, Serialize};
-
-use crate::controller::Service;
 
 /// In the run-time directory: the kernel under which this node had quorum last.
 const QUORUM: &str = "quorate";

@@ -11,6 +11,7 @@ use crm_core::cib::tickets::{TicketChange, change_ticket};
 use crm_core::cib::{Element, Patch, Version, parse};
 use crm_messaging::proto::cluster_server::{Cluster, ClusterServer};
 use crm_messaging::proto::{self, Event};
+use crmd_core::controller::{Refusal, Reply, Request as Wanted};
 use tokio::net::UnixListener;
 use tokio::sync::{broadcast, mpsc, oneshot};
 use tokio_stream::wrappers::BroadcastStream;
@@ -19,8 +20,7 @@ use tonic::transport::Server;
 use tonic::{Code, Request, Response, Status, Streaming};
 
 use crate::connections;
-use crate::controller::{Refusal, Reply, Request as Wanted};
-use crate::gate::{self, Caller, GROUP, Gate};
+use crate::gate::{self, Caller, GROUP, Gate, Origin};
 use crate::journal::{self, Archive};
 use crate::modes;
 
@@ -143,8 +143,8 @@ struct CurrentCib {
 
 impl Service {
     /// Who asks, if he may use the socket.
-    async fn member<T>(&self, request: &Request<T>) -> Result<Caller, Status> {
-        let caller = self.gate.caller(request).await?;
+    async fn member(&self, origin: Origin) -> Result<Caller, Status> {
+        let caller = self.gate.caller(origin).await?;
         match caller.is_member() {
             true => Ok(caller),
             false => Err(Status::permission_denied(format!(
@@ -155,8 +155,8 @@ impl Service {
     }
 
     /// For what everybody may know where the status is open.
-    async fn onlooker<T>(&self, request: &Request<T>) -> Result<(), Status> {
-        let caller = self.gate.caller(request).await?;
+    async fn onlooker(&self, origin: Origin) -> Result<(), Status> {
+        let caller = self.gate.caller(origin).await?;
         if !caller.is_member() && !gate::is_open(&self.current_cib().await?.cib) {
             return Err(Status::permission_denied(closed(&caller)));
         }
@@ -185,8 +185,8 @@ impl Service {
     }
 
     /// For what is no change of the CIB and can do as much: who asks has to be allowed to change all of it.
-    async fn administrator<T>(&self, request: &Request<T>) -> Result<(), Status> {
-        let caller = self.member(request).await?;
+    async fn administrator(&self, origin: Origin) -> Result<(), Status> {
+        let caller = self.member(origin).await?;
         let text = format!(
             "{} may not do that: it requires the right to write the whole CIB (see 'configure role')",
             caller.name
@@ -195,8 +195,8 @@ impl Service {
     }
 
     /// For what tells of everything.
-    async fn reader<T>(&self, request: &Request<T>) -> Result<(), Status> {
-        let caller = self.member(request).await?;
+    async fn reader(&self, origin: Origin) -> Result<(), Status> {
+        let caller = self.member(origin).await?;
         let text = format!(
             "{} may not see that: it requires the right to read the whole CIB (see 'configure role')",
             caller.name
@@ -205,12 +205,12 @@ impl Service {
     }
 
     /// For a change of the status, which is tried on the document that is there.
-    async fn changes<T>(
+    async fn changes(
         &self,
-        request: &Request<T>,
-        change: impl FnOnce(&mut Element) + Send + 'static,
+        origin: Origin,
+        change: Box<dyn FnOnce(&mut Element) + Send>,
     ) -> Result<Caller, Status> {
-        let caller = self.member(request).await?;
+        let caller = self.member(origin).await?;
         let judge = |policy: &Policy, cib: &Element| {
             let mut after = cib.clone();
             change(&mut after);
@@ -305,6 +305,8 @@ fn stopping() -> Status {
 
 /// Does work that takes processor time where it holds up nobody.
 async fn aside<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Status> {
+    // In a box, so that a task is compiled for each type of result and not for each caller.
+    let work: Box<dyn FnOnce() -> T + Send> = Box::new(work);
     let done = tokio::task::spawn_blocking(work).await;
     done.map_err(|e| Status::internal(format!("the daemon could not do that: {e}")))
 }
@@ -413,7 +415,7 @@ impl Cluster for Service {
         &self,
         request: Request<proto::CibQuery>,
     ) -> Result<Response<proto::CibReply>, Status> {
-        let caller = self.gate.caller(&request).await?;
+        let caller = self.gate.caller(Origin::of(&request)).await?;
         let section = request.into_inner().section;
         let reply = |cib: &Element, version, quorate| proto::CibReply {
             xml: cib.to_string(),
@@ -448,7 +450,7 @@ impl Cluster for Service {
         &self,
         request: Request<proto::CommitRequest>,
     ) -> Result<Response<proto::CommitReply>, Status> {
-        let caller = self.member(&request).await?;
+        let caller = self.member(Origin::of(&request)).await?;
         let mut commit = request.into_inner();
         // Not what the client says of itself.
         commit.author.clone_from(&caller.name);
@@ -470,7 +472,7 @@ impl Cluster for Service {
         &self,
         request: Request<proto::RevisionQuery>,
     ) -> Result<Response<proto::RevisionReply>, Status> {
-        self.reader(&request).await?;
+        self.reader(Origin::of(&request)).await?;
         let query = request.into_inner();
         match self.ask(Wanted::Past, REQUEST_TIMEOUT).await? {
             // Going back takes time, and the controller has none.
@@ -486,7 +488,7 @@ impl Cluster for Service {
         &self,
         request: Request<proto::AttributeUpdate>,
     ) -> Result<Response<proto::AttributeReply>, Status> {
-        let reply = self.submit_update(&request, request.get_ref().clone()).await?;
+        let reply = self.submit_update(Origin::of(&request), request.get_ref().clone()).await?;
         answer(reply, REQUEST_TIMEOUT).await?;
         Ok(Response::new(proto::AttributeReply::default()))
     }
@@ -497,10 +499,9 @@ impl Cluster for Service {
         &self,
         request: Request<Streaming<proto::AttributeUpdate>>,
     ) -> Result<Response<attributes::Answers>, Status> {
-        let (metadata, extensions, updates) = request.into_parts();
-        let request = Request::from_parts(metadata, extensions, ());
-        self.member(&request).await?;
-        Ok(Response::new(self.clone().update_all(request, updates)))
+        let origin = Origin::of(&request);
+        self.member(origin.clone()).await?;
+        Ok(Response::new(self.clone().update_all(origin, request.into_inner())))
     }
 
     async fn update_ticket(
@@ -513,7 +514,7 @@ impl Cluster for Service {
             let set = vec![("standby", "touched")];
             change_ticket(cib, &TicketChange { ticket: &ticket, set, ..TicketChange::default() });
         };
-        self.changes(&request, change).await?;
+        self.changes(Origin::of(&request), Box::new(change)).await?;
         self.done(Wanted::UpdateTicket(request.into_inner())).await?;
         Ok(Response::new(proto::Empty {}))
     }
@@ -522,7 +523,7 @@ impl Cluster for Service {
         &self,
         request: Request<proto::SecretUpdate>,
     ) -> Result<Response<proto::Empty>, Status> {
-        self.administrator(&request).await?;
+        self.administrator(Origin::of(&request)).await?;
         self.done(Wanted::UpdateSecret(request.into_inner())).await?;
         Ok(Response::new(proto::Empty {}))
     }
@@ -531,7 +532,7 @@ impl Cluster for Service {
         &self,
         request: Request<proto::AttributeQuery>,
     ) -> Result<Response<proto::AttributeReply>, Status> {
-        self.reader(&request).await?;
+        self.reader(Origin::of(&request)).await?;
         let wanted = Wanted::QueryAttributes(request.into_inner());
         match self.ask(wanted, REQUEST_TIMEOUT).await? {
             Reply::Attributes(attributes) => {
@@ -550,7 +551,7 @@ impl Cluster for Service {
                 state.retain(|part| part.name() != "lrm");
             });
         };
-        self.changes(&request, forget).await?;
+        self.changes(Origin::of(&request), Box::new(forget)).await?;
         match self.ask(Wanted::Cleanup(request.into_inner()), REQUEST_TIMEOUT).await? {
             Reply::Cleaned(cleaned) => Ok(Response::new(proto::CleanupReply { cleaned })),
             other => Err(unexpected(&other)),
@@ -561,7 +562,7 @@ impl Cluster for Service {
         &self,
         request: Request<proto::FailRequest>,
     ) -> Result<Response<proto::Empty>, Status> {
-        self.administrator(&request).await?;
+        self.administrator(Origin::of(&request)).await?;
         self.done(Wanted::Fail(request.into_inner())).await?;
         Ok(Response::new(proto::Empty {}))
     }
@@ -570,7 +571,7 @@ impl Cluster for Service {
         &self,
         request: Request<proto::FenceRequest>,
     ) -> Result<Response<proto::FenceReply>, Status> {
-        self.administrator(&request).await?;
+        self.administrator(Origin::of(&request)).await?;
         let request = request.into_inner();
         if !matches!(request.action.as_str(), "" | "on" | "off" | "reboot") {
             let text = format!("'{}' is none of on, off and reboot", request.action);
@@ -590,7 +591,7 @@ impl Cluster for Service {
         &self,
         request: Request<proto::StateRequest>,
     ) -> Result<Response<proto::StateReply>, Status> {
-        self.onlooker(&request).await?;
+        self.onlooker(Origin::of(&request)).await?;
         match self.ask(Wanted::State, limit(request.into_inner().timeout_ms)).await? {
             Reply::State(state) => Ok(Response::new(*state)),
             other => Err(unexpected(&other)),
@@ -601,7 +602,7 @@ impl Cluster for Service {
         &self,
         request: Request<proto::StateRequest>,
     ) -> Result<Response<proto::StateReply>, Status> {
-        self.onlooker(&request).await?;
+        self.onlooker(Origin::of(&request)).await?;
         match self.ask(Wanted::WaitIdle, limit(request.into_inner().timeout_ms)).await? {
             Reply::State(state) => Ok(Response::new(*state)),
             other => Err(unexpected(&other)),
@@ -612,7 +613,7 @@ impl Cluster for Service {
         &self,
         request: Request<proto::FileQuery>,
     ) -> Result<Response<proto::FileReply>, Status> {
-        self.administrator(&request).await?;
+        self.administrator(Origin::of(&request)).await?;
         match self.ask(Wanted::ReadFile(request.into_inner()), REQUEST_TIMEOUT).await? {
             Reply::Files(copies) => Ok(Response::new(proto::FileReply { copies })),
             other => Err(unexpected(&other)),
@@ -623,7 +624,7 @@ impl Cluster for Service {
         &self,
         request: Request<proto::FileGift>,
     ) -> Result<Response<proto::FileReply>, Status> {
-        self.administrator(&request).await?;
+        self.administrator(Origin::of(&request)).await?;
         match self.ask(Wanted::GiveFile(request.into_inner()), REQUEST_TIMEOUT).await? {
             Reply::Files(copies) => Ok(Response::new(proto::FileReply { copies })),
             other => Err(unexpected(&other)),
@@ -634,7 +635,7 @@ impl Cluster for Service {
         &self,
         request: Request<proto::CommandRequest>,
     ) -> Result<Response<proto::FileReply>, Status> {
-        self.administrator(&request).await?;
+        self.administrator(Origin::of(&request)).await?;
         let request = request.into_inner();
         let limit = Duration::from_millis(request.timeout_ms) + REQUEST_TIMEOUT;
         match self.ask(Wanted::RunCommand(request), limit).await? {
@@ -647,7 +648,7 @@ impl Cluster for Service {
         &self,
         request: Request<proto::ReloadRequest>,
     ) -> Result<Response<proto::ReloadReply>, Status> {
-        self.administrator(&request).await?;
+        self.administrator(Origin::of(&request)).await?;
         match self.ask(Wanted::Reload(request.into_inner()), REQUEST_TIMEOUT).await? {
             Reply::Reloaded(nodes) => Ok(Response::new(proto::ReloadReply { nodes })),
             other => Err(unexpected(&other)),
@@ -658,7 +659,7 @@ impl Cluster for Service {
         &self,
         request: Request<proto::NodesRequest>,
     ) -> Result<Response<proto::Empty>, Status> {
-        self.administrator(&request).await?;
+        self.administrator(Origin::of(&request)).await?;
         self.done(Wanted::ChangeNodes(request.into_inner().config)).await?;
         Ok(Response::new(proto::Empty {}))
     }
@@ -669,7 +670,7 @@ impl Cluster for Service {
         &self,
         request: Request<proto::EventQuery>,
     ) -> Result<Response<Self::EventsStream>, Status> {
-        self.reader(&request).await?;
+        self.reader(Origin::of(&request)).await?;
         let query = request.into_inner();
         let events = self.read(move |archive| archive.events(&query)).await?;
         let answers: Vec<Result<Event, Status>> = events.into_iter().map(Ok).collect();
@@ -680,7 +681,7 @@ impl Cluster for Service {
         &self,
         request: Request<proto::Empty>,
     ) -> Result<Response<proto::InputList>, Status> {
-        self.reader(&request).await?;
+        self.reader(Origin::of(&request)).await?;
         let inputs = self.read(|archive| archive.inputs()).await?;
         Ok(Response::new(proto::InputList { inputs, node: self.node.clone() }))
     }
@@ -689,7 +690,7 @@ impl Cluster for Service {
         &self,
         request: Request<proto::InputQuery>,
     ) -> Result<Response<proto::InputReply>, Status> {
-        self.reader(&request).await?;
+        self.reader(Origin::of(&request)).await?;
         let name = request.into_inner().name;
         let xml = self.read(move |archive| archive.input(&name)).await?;
         Ok(Response::new(proto::InputReply { xml: xml.map_err(Status::not_found)? }))
@@ -701,7 +702,7 @@ impl Cluster for Service {
         &self,
         request: Request<proto::WatchRequest>,
     ) -> Result<Response<Self::WatchStream>, Status> {
-        self.reader(&request).await?;
+        self.reader(Origin::of(&request)).await?;
         // What comes while the past is read is in both: the numbers tell.
         let live = self.watchers.live.subscribe();
         let past = match request.into_inner() {
@@ -726,7 +727,7 @@ impl Cluster for Service {
         &self,
         request: Request<proto::ShutdownRequest>,
     ) -> Result<Response<proto::Empty>, Status> {
-        self.administrator(&request).await?;
+        self.administrator(Origin::of(&request)).await?;
         let order = match request.into_inner().back_within_ms {
             0 => ToController::Stop,
             ms => ToController::Restart(Duration::from_millis(ms)),

@@ -15,11 +15,12 @@ use crm_messaging::door::Tokens;
 use crm_messaging::engine::{self, EngineConfig};
 use crm_messaging::group::NodeId;
 use crm_witness::Follower;
+use crmd_core::controller::{Controller, Settings};
+use crmd_core::storage;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
 
 use crate::adopt::Own;
-use crate::controller::{Controller, Settings};
 use crate::doorman::Doorman;
 use crate::driver::{self, End, Surroundings};
 use crate::guardian::{self, GUARDED, Guardian, RELEASE};
@@ -27,7 +28,7 @@ use crate::journal::Journal;
 use crate::logging::say;
 use crate::reload::InForce;
 use crate::running::Running;
-use crate::{adopt, gate, logging, modes, nodelist, notify, server, storage};
+use crate::{adopt, gate, logging, modes, nodelist, notify, server};
 
 /// Results and requests that may wait for the controller.
 const QUEUE: usize = 1024;

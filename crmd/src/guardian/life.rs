@@ -13,8 +13,8 @@ use crm_sbd::slots::is_majority;
 use crm_sbd::{
     Disk, Fate, Message, News, Settings, Timeouts, Trials, Tried, Verdict, Watchdog, Watchers,
 };
+use crmd_core::controller::{self, Health};
 
-use crate::controller::{self, Health};
 use crate::logging::say;
 
 /// A file with this name says that the watchdog has been left armed for the next guardian.

@@ -15,11 +15,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use crm_messaging::engine::Handle;
+use crmd_core::controller::{Health, Watchdog};
+use crmd_core::watch::{PULSES, Pulse};
 use tokio::io::{AsyncBufReadExt as _, BufReader, Lines};
 use tokio::time::MissedTickBehavior;
-
-use super::watch::{PULSES, Pulse};
-use crate::controller::{Health, Watchdog};
 
 const ALIVE: u32 = 0;
 const INSTRUCT: u32 = 1;

@@ -10,7 +10,6 @@
 mod life;
 mod link;
 mod release;
-pub(crate) mod watch;
 
 use std::fs;
 use std::os::fd::AsFd as _;
@@ -20,6 +19,7 @@ use std::path::Path;
 use std::process::{Command, ExitCode, Stdio};
 use std::time::{Duration, Instant};
 
+use crmd_core::watch::{Act, End, Watch};
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::signal::{SigSet, Signal, kill};
@@ -31,7 +31,6 @@ use life::Life;
 pub(crate) use link::{Guardian, reported};
 use link::{Said, hear, report};
 pub(crate) use release::release;
-use watch::{Act, End, Watch};
 
 use crate::notify::Heartbeat;
 

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use crm_lrm::Lrm;
 use crm_lrm::operation::{AgentName, ExecutionStatus, Operation};
+use crmd_core::controller::Service;
 use tokio::sync::mpsc;
 
-use crate::controller::Service;
 use crate::running::Running;
 
 /// How long a service may take to stop, and how long after a failure it is tried again.

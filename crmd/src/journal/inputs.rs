@@ -5,9 +5,8 @@ use std::time::UNIX_EPOCH;
 
 use crm_core::cib::Element;
 use crm_messaging::proto::InputInfo;
-
-use crate::controller::Series;
-use crate::controller::status::property;
+use crmd_core::controller::Series;
+use crmd_core::controller::status::property;
 
 /// Bytes of all inputs together: on a large cluster the numbers alone would fill a disk.
 const MAX_BYTES: u64 = 256 << 20;

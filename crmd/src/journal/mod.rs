@@ -22,8 +22,8 @@ use std::thread::JoinHandle;
 
 use crm_core::cib::Element;
 use crm_messaging::proto::{Event, EventQuery, InputInfo};
+use crmd_core::controller::Series;
 
-use crate::controller::Series;
 use crate::logging::GATHER;
 
 /// Jobs that may wait for the disk.

@@ -5,21 +5,22 @@ use std::collections::VecDeque;
 use crm_core::cib::Element;
 use crm_core::cib::attributes::{AttributeChange, set_attribute};
 use crm_messaging::proto::{AttributeReply, AttributeUpdate};
+use crmd_core::controller::{Reply, Request as Wanted};
 use tokio::sync::{mpsc, oneshot};
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Request, Status, Streaming};
+use tonic::{Status, Streaming};
 
 use super::{OPEN_REQUESTS, REQUEST_TIMEOUT, Service, answer, cut};
-use crate::controller::{Reply, Request as Wanted};
+use crate::gate::Origin;
 
 /// One answer for each update of a stream.
 pub(super) type Answers = ReceiverStream<Result<AttributeReply, Status>>;
 
 impl Service {
-    /// Hands an update to the controller, if the sender of `request` may make it.
-    pub(super) async fn submit_update<T>(
+    /// Hands an update to the controller, if its sender may make it.
+    pub(super) async fn submit_update(
         &self,
-        request: &Request<T>,
+        origin: Origin,
         mut update: AttributeUpdate,
     ) -> Result<oneshot::Receiver<Reply>, Status> {
         let wanted = update.clone();
@@ -35,7 +36,7 @@ impl Service {
             // An unknown node is reported by the controller.
             set_attribute(cib, &change);
         };
-        update.author = self.changes(request, change).await?.name;
+        update.author = self.changes(origin, Box::new(change)).await?.name;
         cut(&mut update.command);
         self.submit(Wanted::UpdateAttribute(update)).await
     }
@@ -43,7 +44,7 @@ impl Service {
     /// Makes the updates of a stream in their order. Rights are checked for each one: a stream may last for days.
     pub(super) fn update_all(
         self,
-        request: Request<()>,
+        origin: Origin,
         mut updates: Streaming<AttributeUpdate>,
     ) -> Answers {
         let (answers, stream) = mpsc::channel(OPEN_REQUESTS);
@@ -55,7 +56,7 @@ impl Service {
                 while let Some(update) = next.take() {
                     // A permanent attribute is a commit. It may have to be made again, and would be overtaken.
                     let is_transient = update.as_ref().is_ok_and(|update| update.transient);
-                    let reply = async { self.submit_update(&request, update?).await }.await;
+                    let reply = async { self.submit_update(origin.clone(), update?).await }.await;
                     if is_transient && reply.is_ok() && open.len() + 1 < OPEN_REQUESTS {
                         next = arrived(&mut updates).await;
                     }

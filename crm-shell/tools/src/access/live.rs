@@ -4,7 +4,7 @@ use std::io::{IsTerminal as _, Write as _};
 use std::os::fd::AsFd as _;
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::time::Duration;
 
 use crm_core::cib::{Element, Patch, Version, parse};
@@ -148,28 +148,35 @@ impl LiveAccess {
             Some(connection) => connection,
             None => self.connect()?,
         };
+        let mut answer = None;
         let client = &mut connection.client;
-        let outcome = connection.runtime.block_on(async {
-            let mut answer = pin!(tokio::time::timeout(limit, request(client)));
-            // Who sets another limit waits for the cluster on purpose, and says so itself.
-            if limit == REQUEST_TIMEOUT && std::io::stderr().is_terminal() {
-                match tokio::time::timeout(SILENT_WAIT, &mut answer).await {
-                    Ok(answer) => return answer,
-                    Err(_) => say_what_is_awaited(),
-                }
-            }
-            answer.await
-        });
-        let outcome = match outcome {
-            Ok(Ok(answer)) => Ok(answer),
-            Ok(Err(status)) => Err(from_status(&status, limit)),
-            Err(_) => Err(AccessError::TimedOut(limit)),
+        wait_for(&connection.runtime, limit, pin!(async { answer = Some(request(client).await) }));
+        let outcome = match answer {
+            Some(answer) => answer.map_err(|status| from_status(&status, limit)),
+            None => Err(AccessError::TimedOut(limit)),
         };
         if !matches!(outcome, Err(AccessError::Lost(_))) {
             self.connection = Some(connection);
         }
         outcome
     }
+}
+
+/// Runs a request until it has ended or its time is over. This is not generic, so that it is compiled once and not
+/// for every kind of request.
+fn wait_for(runtime: &Runtime, limit: Duration, request: Pin<&mut dyn Future<Output = ()>>) {
+    runtime.block_on(async {
+        let mut request = pin!(tokio::time::timeout(limit, request));
+        // Who sets another limit waits for the cluster on purpose, and says so itself.
+        if limit == REQUEST_TIMEOUT && std::io::stderr().is_terminal() {
+            if tokio::time::timeout(SILENT_WAIT, &mut request).await.is_ok() {
+                return;
+            }
+            say_what_is_awaited();
+        }
+        // The caller sees whether there is an answer.
+        let _ = request.await;
+    });
 }
 
 fn say_what_is_awaited() {

@@ -18,12 +18,25 @@ use crm_messaging::proto::{self, FileCopy, NodeReload};
 
 use super::clients::Waiting;
 use super::{Controller, Effect, Refusal, Reply, RequestId};
-use crate::{fence_test, files, remote};
+use crate::files;
 
 /// How long members are waited for.
 const PATIENCE: Duration = Duration::from_secs(15);
 /// Questions of this node's clients under way: each answer may carry a whole file.
 const MAX_OPEN: usize = 4;
+
+/// Members ask each other what their fencing devices say as they ask for a file, by this name, which no file can
+/// have. So daemons of every version have an answer.
+pub const FENCE_TEST: &str = "fencing devices";
+/// How long members may take to answer that.
+const FENCE_TEST_PATIENCE: Duration = Duration::from_secs(25);
+/// The longest time for a command.
+const LONGEST_COMMAND: Duration = Duration::from_secs(3600);
+
+/// How long a command may take.
+pub fn command_limit(wanted: &CommandWanted) -> Duration {
+    Duration::from_millis(wanted.timeout_ms).min(LONGEST_COMMAND)
+}
 
 /// A question that is not answered by everybody yet.
 #[derive(Debug)]
@@ -39,7 +52,7 @@ impl Controller {
     /// A client wants to see a file of some members.
     pub(super) fn read_file(&mut self, id: RequestId, query: proto::FileQuery) {
         if !query.path.is_empty()
-            && query.path != fence_test::QUESTION
+            && query.path != FENCE_TEST
             && let Err(why) = files::may_be_shown(&query.path)
         {
             return self.refuse(id, Refusal::Invalid, why);
@@ -108,9 +121,9 @@ impl Controller {
         }
         let asked = nodes.iter().map(|n| n.0).collect();
         let patience = match &what {
-            inquiry::What::File(file) if file.path == fence_test::QUESTION => fence_test::PATIENCE,
+            inquiry::What::File(file) if file.path == FENCE_TEST => FENCE_TEST_PATIENCE,
             // The members end it themselves, and then say so.
-            inquiry::What::Command(wanted) => remote::patience(wanted) + PATIENCE,
+            inquiry::What::Command(wanted) => command_limit(wanted) + PATIENCE,
             _ => PATIENCE,
         };
         let open = Open {

@@ -10,6 +10,7 @@ use crm_core::cib::Element;
 use crm_core::devices::{self, Devices};
 use crm_core::rules::Moment;
 use crm_core::scalar::milliseconds;
+use crm_lrm::operation::AgentName;
 use crm_lrm::stonith::word;
 use crm_messaging::group::NodeId;
 
@@ -128,7 +129,18 @@ impl Controller {
     /// The devices that this node may run.
     pub fn devices_here(&self) -> Vec<crm_lrm::FenceDevice> {
         let node = self.name_of(self.settings.local);
-        crate::fence_test::devices(self.replica.cib(), &node, self.moment())
+        let devices = Devices::new(self.replica.cib(), self.moment());
+        let allowed = devices.iter().filter(|device| !device.preference(&node).is_forbidden());
+        let device = |device: devices::Device<'_>| crm_lrm::FenceDevice {
+            id: device.id().to_string(),
+            agent: AgentName {
+                class: "stonith".into(),
+                provider: None,
+                kind: device.kind().into(),
+            },
+            params: device.params(Some(&node)),
+        };
+        allowed.map(device).collect()
     }
 
     /// Every node of the node list, with its fencing levels, best first.

@@ -7,7 +7,7 @@ use crm_messaging::group::NodeId;
 
 use super::{Ms, World};
 use crate::controller::{Input, Watchdog};
-use crate::guardian::watch::{Act, End, Pulse, Watch};
+use crate::watch::{Act, End, Pulse, Watch};
 
 /// What a daemon without a note of its predecessor is given.
 const LEAST_LEASE: Ms = 500;

@@ -2,7 +2,7 @@
 //! writes that reach the disk, losses of power, restarts and fencing, within [`Bounds`]. The members are the real
 //! [`Member`]s; ring, disks and log are modelled here.
 //!
-//! `CHECK_MORE=2 cargo test -p crmd --release --lib replication` allows that much more of everything.
+//! `CHECK_MORE=2 cargo test --release --workspace --lib replication` allows that much more of everything.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::hash::{DefaultHasher, Hash, Hasher};

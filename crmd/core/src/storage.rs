@@ -10,7 +10,7 @@
 //! status is not stored.
 
 mod away;
-pub(crate) mod files;
+pub mod files;
 mod format1;
 mod log;
 mod recover;

@@ -11,7 +11,7 @@ use crm_messaging::proto::peer::envelope::Body;
 
 use super::{Later, World};
 use crate::controller::{Input, Request, RequestId, wire};
-use crate::guardian::watch::End;
+use crate::watch::End;
 
 /// What the version before eras says that it knows.
 const OLD_FEATURES: &str = "3.16.1";

@@ -30,9 +30,9 @@ use super::super::{
     Service, Settings, watchdog_wait,
 };
 use super::planted::{Bug, forget_pending};
-use crate::guardian::watch::End;
 use crate::replication::Word;
 use crate::storage::{Job, Writer};
+use crate::watch::End;
 use crm_messaging::proto::peer::Finding;
 use disks::Disk;
 use guardians::Guardians;

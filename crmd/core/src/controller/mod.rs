@@ -68,6 +68,7 @@ pub use effects::{
     Reply, Request, RequestId, Series, Service, Watchdog,
 };
 use fencing::Witnessed;
+pub use inquiry::{FENCE_TEST, command_limit};
 use leases::Lease;
 use local::Local;
 use membership::{Delivered, Phase};

@@ -1,6 +1,7 @@
 //! The cluster daemon: what connects the controller of [`crmd_core`] to ring, disk, agents and clients.
 
 mod adopt;
+mod agent_updates;
 mod alerts;
 mod batching;
 mod clock;

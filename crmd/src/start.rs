@@ -334,6 +334,11 @@ async fn serve(
     let watchers = server::Watchers::default();
     let socket = places.run.join("crm.sock");
     let open = gate::is_open(controller.replica().cib());
+    if let Err(error) = crate::agent_updates::serve(&places.run, node, ask.clone()) {
+        tracing::warn!(
+            "agents have no socket for their attributes and call attrd_updater: {error}"
+        );
+    }
     server::start(&socket, ask, watchers.clone(), journal.archive(), node, open)
         .map_err(|e| format!("cannot serve on {}: {e}", socket.display()))?;
     say(&format!("crmd: {node} is ready"));

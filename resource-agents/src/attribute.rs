@@ -1,6 +1,7 @@
 //! Attributes of the node that agents set, for rules and for the health strategy.
 
 use std::io::{self, Write as _};
+use std::os::unix::net::UnixDatagram;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
@@ -30,7 +31,25 @@ impl Colour {
 
 /// Sets an attribute of this node; the parameter `dampen` says after which time it is passed on.
 pub fn set(context: &Context, name: &str, value: &str) {
-    tell(context, name, &["-U", value]);
+    if send(context, name, value).is_none() {
+        tell(context, name, &["-U", value]);
+    }
+}
+
+/// Hands a short and plain value to the daemon's socket for agents, which costs far less than `attrd_updater`. There
+/// is no answer, which only an operation that recurs can afford.
+fn send(context: &Context, name: &str, value: &str) -> Option<()> {
+    let socket = run_directory_if_recurring(context)?.join("updates/socket");
+    let delay = crm_scalar::milliseconds(context.text("dampen").unwrap_or("0"))?;
+    let is_plain = |text: &str| text.len() < 2048 && text.bytes().all(|b| matches!(b, b' '..=b'~'));
+    let sender = UnixDatagram::unbound().ok().filter(|_| is_plain(name) && is_plain(value))?;
+    sender.set_nonblocking(true).ok()?;
+    sender.send_to(format!("{name}\n{delay}\n{value}").as_bytes(), socket).ok().map(drop)
+}
+
+fn run_directory_if_recurring(context: &Context) -> Option<&Path> {
+    let recurs = context.meta("interval").is_some_and(|interval| interval != "0");
+    context.variable("CRM_RUN_DIR").filter(|_| recurs).map(Path::new)
 }
 
 /// Deletes it.
@@ -77,9 +96,8 @@ pub fn promotion(context: &Context, score: Option<u32>) {
 /// Whether a recurring monitor states the score that the daemon has already. The daemon's file may be a moment late,
 /// which only an operation that recurs can afford.
 fn is_repeated(context: &Context, score: u32) -> bool {
-    let recurs = context.meta("interval").is_some_and(|interval| interval != "0");
-    let Some(run) = context.variable("CRM_RUN_DIR").filter(|_| recurs) else { return false };
-    let known = std::fs::read_to_string(Path::new(run).join("promotion-scores"));
+    let Some(run) = run_directory_if_recurring(context) else { return false };
+    let known = std::fs::read_to_string(run.join("promotion-scores"));
     let own = format!("{} {score}\n", context.instance());
     known.is_ok_and(|known| known.split_inclusive('\n').any(|line| line == own))
 }
@@ -114,6 +132,30 @@ fn host_and_value(line: &str) -> Option<(String, String)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_recurring_operation_sends_an_attribute_without_waiting() {
+        let run = tempfile::tempdir().unwrap();
+        let context = |interval: &str| {
+            let pairs = [
+                ("CRM_RUN_DIR", run.path().to_str().unwrap()),
+                ("OCF_RESKEY_CRM_meta_interval", interval),
+                ("OCF_RESKEY_host_list", "192.0.2.1"),
+                ("OCF_RESKEY_dampen", "3s"),
+            ];
+            let environment = pairs.map(|(name, value)| (name.into(), value.into()));
+            Context::new(&crate::ping::AGENT, environment.into()).unwrap()
+        };
+        assert_eq!(send(&context("10000"), "pingd", "1"), None, "no daemon listens");
+        std::fs::create_dir(run.path().join("updates")).unwrap();
+        let daemon = UnixDatagram::bind(run.path().join("updates/socket")).unwrap();
+        assert_eq!(send(&context("0"), "pingd", "1"), None);
+        assert_eq!(send(&context("10000"), "pingd", "1\n2"), None);
+        assert_eq!(send(&context("10000"), "pingd", "2"), Some(()));
+        let mut buffer = [0; 64];
+        let length = daemon.recv(&mut buffer).unwrap();
+        assert_eq!(&buffer[..length], b"pingd\n3000\n2");
+    }
 
     #[test]
     fn attributes_of_others_are_read() {

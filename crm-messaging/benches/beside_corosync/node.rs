@@ -62,13 +62,14 @@ impl Node {
         self.answer()
     }
 
+    /// Of all its threads. `/proc/PID/stat` counts in steps of 10 ms, a fifth of what an idle node uses in ten seconds.
     pub fn processor_time(&self) -> Duration {
-        let text = std::fs::read_to_string(format!("/proc/{}/stat", self.carrier)).unwrap();
-        // The name, in brackets, may have blanks; the state and ten numbers follow it.
-        let numbers = text.rsplit_once(')').unwrap().1;
-        let ticks = numbers.split_whitespace().skip(11).take(2).map(|n| n.parse::<u64>().unwrap());
-        // A tick is 10 ms to every program of this system.
-        Duration::from_millis(ticks.sum::<u64>() * 10)
+        let threads = std::fs::read_dir(format!("/proc/{}/task", self.carrier)).unwrap();
+        let used = |thread: std::io::Result<std::fs::DirEntry>| {
+            let text = std::fs::read_to_string(thread.unwrap().path().join("schedstat")).unwrap();
+            Duration::from_nanos(text.split(' ').next().unwrap().parse().unwrap())
+        };
+        threads.map(used).sum()
     }
 }
 
@@ -79,5 +80,8 @@ impl Drop for Node {
             let _ = Command::new("kill").args(["-9", &process.to_string()]).status();
         }
         let _ = self.process.wait();
+        // The next node needs its port. Its parent has gone, so the carrier is a child of this program, which is the
+        // first process of the namespace.
+        let _ = nix::sys::wait::waitpid(nix::unistd::Pid::from_raw(self.carrier as i32), None);
     }
 }

@@ -5,7 +5,8 @@
 //! they differ, and printed with the command line, the document and the differences. The test
 //! fails on a seed that `conformance/differential.known` does not list.
 //!
-//! What Pacemaker 3.0.2 says of some random clusters is recorded in `conformance/release-3.answers`, so that it
+//! If `CRM_REFERENCE` names a `crm_simulate` of Pacemaker 3, decisions, scores and graphs are compared by the
+//! newer rules. What 3.0.2 says of some random clusters is recorded in `conformance/release-3.answers`, so that it
 //! need not be there: a seed and the fingerprint of the answer in each line.
 
 use std::collections::BTreeMap;
@@ -17,8 +18,8 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use crm_core::cib::Element;
 use crm_tests::conformance::{
-    GAVE_UP, Question, Reference, Sample, Stock, Suite, disagreements, fingerprint, plain_question,
-    sample, seeds, shrink,
+    Answer, GAVE_UP, Question, Reference, Sample, Stock, Suite, disagreements, fingerprint,
+    plain_question, sample, sample_of_release_3, seeds, shrink,
 };
 use libtest_mimic::{Arguments, Failed, Trial};
 
@@ -34,6 +35,14 @@ fn shown() -> usize {
 
 fn main() -> ExitCode {
     let mut trials = match (Reference::find(), seeds()) {
+        (Ok(reference), Ok(seeds)) if reference.is_of_release_3() => {
+            let plain =
+                |seed| Sample { question: plain_question(None), ..sample_of_release_3(seed) };
+            vec![Trial::test("random_clusters_of_release_3", move || {
+                let tally = run(&reference, seeds, &plain);
+                tally.verdict(tally.refused.is_empty() && tally.differ.is_empty())
+            })]
+        }
         (Ok(reference), Ok(seeds)) => {
             let (again, range) = (reference.clone(), seeds.clone());
             let random = move || {
@@ -67,7 +76,7 @@ fn recorded_answers() -> Result<(), Failed> {
     let mut differ = Vec::new();
     for line in include_str!("../conformance/release-3.answers").lines() {
         let (seed, wanted) = line.split_once(' ').ok_or("a line is a seed and a fingerprint")?;
-        let cib = sample(seed.parse()?).cib.to_pretty();
+        let cib = sample_of_release_3(seed.parse()?).cib.to_pretty();
         let answer = plain_question(Some("3")).ask_ours(&cib, directory.path())?;
         if format!("{:016x}", fingerprint(&answer)?) != wanted {
             differ.push(seed);
@@ -107,7 +116,13 @@ fn compare(reference: &Reference, cib: &Element, question: &Question) -> Outcome
         if !matches!(want.exit, 0 | 1) || invalid.iter().any(|words| want.err.contains(words)) {
             return Ok(Outcome::Refused(format!("{} {}{}", want.exit, want.out, want.err)));
         }
-        let found = disagreements(&want, &question.ask_ours(&document, directory.path())?);
+        let found = if reference.is_of_release_3() {
+            // Our warnings are in our own words there.
+            let got = plain_question(Some("3")).ask_ours(&document, directory.path())?;
+            disagreements(&want, &Answer { err: want.err.clone(), ..got })
+        } else {
+            disagreements(&want, &question.ask_ours(&document, directory.path())?)
+        };
         Ok(if found.is_empty() { Outcome::Agree } else { Outcome::Differ(found) })
     };
     run().unwrap_or_else(|error| Outcome::Refused(error.to_string()))

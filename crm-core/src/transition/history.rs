@@ -4,11 +4,11 @@
 //! behind what would then stand in the CIB (O-30 to O-37, O-56).
 
 use crate::cib::Element;
+use crate::scheduler::model::Release;
 
 use super::graph::AgentRef;
 
 /// The feature set under which simulated entries are recorded.
-const FEATURE_SET: &str = "3.16.1";
 /// Who made a simulated entry.
 const ORIGIN: &str = "crm_simulate";
 /// Who made the state of a node that was fenced.
@@ -71,12 +71,24 @@ pub struct Missing<'a> {
 #[derive(Debug)]
 pub struct StatusEditor<'a> {
     cib: &'a mut Element,
+    release: Release,
 }
 
 impl<'a> StatusEditor<'a> {
     /// An editor of `cib`, which is the whole document.
     pub fn new(cib: &'a mut Element) -> StatusEditor<'a> {
-        StatusEditor { cib }
+        StatusEditor { cib, release: Release::default() }
+    }
+
+    /// Writes results as that release does.
+    #[must_use]
+    pub fn like(self, release: Release) -> StatusEditor<'a> {
+        StatusEditor { release, ..self }
+    }
+
+    /// Whose results are written.
+    pub fn release(&self) -> Release {
+        self.release
     }
 
     /// The whole document, to change the configuration.
@@ -239,6 +251,7 @@ impl<'a> StatusEditor<'a> {
         name: &str,
         value: &str,
     ) -> Result<(), UnknownNode> {
+        let release = self.release;
         let state = self.node_state(node, missing)?;
         let node_id = state.id().unwrap_or(node).to_string();
         if state.child("transient_attributes").is_none() {
@@ -250,7 +263,10 @@ impl<'a> StatusEditor<'a> {
         }
         let set = section.child_or_insert("instance_attributes");
         // The pair is known by its id: one of the same name under another id stays as it is.
-        let id = xml_id(&format!("{}-{name}", set.id().unwrap_or(&node_id)));
+        let mut id = xml_id(&format!("{}-{name}", set.id().unwrap_or(&node_id)));
+        if release == Release::V3 && id.starts_with(|first: char| first.is_ascii_digit()) {
+            id.replace_range(..1, "_");
+        }
         let known = |e: &Element| e.name() == "nvpair" && e.id() == Some(&id);
         let old = set.children().find(|e| known(e)).and_then(|e| e.attr("value"));
         let value = if value == "value++" {
@@ -280,9 +296,12 @@ impl<'a> StatusEditor<'a> {
         subject: Subject<'_>,
         outcome: &Outcome<'_>,
     ) -> Result<(), UnknownNode> {
+        let release = self.release;
         let (record, ambiguous) = self.record_of(node, missing, subject)?;
         let name = record.id().unwrap_or(subject.id).to_string();
-        record_in(record, subject.operations.unwrap_or(&name), ambiguous, outcome);
+        let mut origin = vec![("crm_feature_set", release.feature_set().to_string())];
+        origin.extend((release == Release::V3).then(|| ("on_node", node.to_string())));
+        record_in(record, subject.operations.unwrap_or(&name), ambiguous, outcome, origin);
         self.status_changed();
         Ok(())
     }
@@ -327,7 +346,13 @@ fn entry(id: &str, agent: &AgentRef) -> Element {
     entry
 }
 
-fn record_in(record: &mut Element, name: &str, anew: bool, outcome: &Outcome<'_>) {
+fn record_in(
+    record: &mut Element,
+    name: &str,
+    anew: bool,
+    outcome: &Outcome<'_>,
+    origin: Vec<(&str, String)>,
+) {
     let call_id = 1 + record
         .children_named("lrm_rsc_op")
         .filter(|_| !anew)
@@ -359,7 +384,6 @@ fn record_in(record: &mut Element, name: &str, anew: bool, outcome: &Outcome<'_>
         ("operation_key", format!("{name}_{task}_{interval}")),
         ("operation", task.to_string()),
         ("crm-debug-origin", ORIGIN.to_string()),
-        ("crm_feature_set", FEATURE_SET.to_string()),
         ("transition-key", key.clone()),
         ("transition-magic", format!("0:{rc};{key}")),
         ("exit-reason", if failed { outcome.exit_reason } else { "" }.to_string()),
@@ -371,6 +395,7 @@ fn record_in(record: &mut Element, name: &str, anew: bool, outcome: &Outcome<'_>
         ("exec-time", "0".to_string()),
         ("queue-time", "0".to_string()),
     ];
+    values.splice(3..3, origin);
     if let Some((source, target)) = outcome.migration {
         values.push(("migrate_source", source.to_string()));
         values.push(("migrate_target", target.to_string()));

@@ -1,6 +1,7 @@
 //! Events that a user asks to pretend before scheduling: nodes coming and going, tickets, results.
 
 use crate::cib::Element;
+use crate::scheduler::model::Release;
 
 use super::graph::AgentRef;
 use super::history::{Missing, Outcome, StatusEditor, Subject, UnknownNode};
@@ -29,6 +30,10 @@ pub struct Injections {
     pub tickets_activate: Vec<String>,
     /// Results of operations, as `RSC_TASK_MS@NODE=RC`.
     pub operations: Vec<String>,
+    /// Whose way of recording them is followed.
+    pub release: Release,
+    /// Under the newer rules, a failed start counts as one failure and not as infinitely many.
+    pub start_may_fail: bool,
 }
 
 impl Injections {
@@ -122,7 +127,7 @@ pub fn inject(
 ) -> Result<Vec<Change>, UnknownNode> {
     let mut changes = Vec::new();
     let missing = injections.missing();
-    let mut editor = StatusEditor::new(cib);
+    let mut editor = StatusEditor::new(cib).like(injections.release);
     if let Some(value) = &injections.quorum {
         changes.push(Change::Quorum(value.clone()));
         if editor.cib().attr("have-quorum") != Some(value) {
@@ -160,7 +165,7 @@ pub fn inject(
     }
     for spec in &injections.operations {
         changes.push(Change::Operation(spec.clone()));
-        inject_operation(&mut editor, spec, missing, agent_of, time, &mut changes)?;
+        inject_operation(&mut editor, spec, injections, agent_of, time, &mut changes)?;
     }
     Ok(changes)
 }
@@ -214,7 +219,7 @@ fn set_ticket(editor: &mut StatusEditor<'_>, change: TicketChange, name: &str) {
 fn inject_operation(
     editor: &mut StatusEditor<'_>,
     text: &str,
-    missing: Missing<'_>,
+    injections: &Injections,
     agent_of: &dyn Fn(&str) -> Option<AgentRef>,
     time: i64,
     changes: &mut Vec<Change>,
@@ -232,7 +237,10 @@ fn inject_operation(
         changes.push(Change::Refused(format!("Invalid resource name: {}", key.resource)));
         return Ok(());
     };
-    count_failure(editor, spec, key.resource, missing, time, changes)?;
+    let missing = injections.missing();
+    let failure =
+        Failure { spec, resource: key.resource, start_may_fail: injections.start_may_fail };
+    count_failure(editor, failure, missing, time, changes)?;
     let outcome = Outcome {
         task: key.task,
         interval_ms: key.interval_ms,
@@ -249,15 +257,24 @@ fn inject_operation(
     editor.record(spec.node, missing, subject, &outcome)
 }
 
-/// Counts a failure of `resource` as the attribute manager would, unless the result is no failure
+/// A pretended result.
+#[derive(Clone, Copy)]
+pub(super) struct Failure<'a> {
+    pub spec: OpSpec<'a>,
+    /// The name under which it counts.
+    pub resource: &'a str,
+    /// See [`Injections::start_may_fail`].
+    pub start_may_fail: bool,
+}
+
+/// Counts a failure as the attribute manager would, unless the result is no failure
 /// (O-36).
 ///
 /// # Errors
 /// The node is unknown; nothing was changed.
 pub(super) fn count_failure(
     editor: &mut StatusEditor<'_>,
-    spec: OpSpec<'_>,
-    resource: &str,
+    Failure { spec, resource, start_may_fail }: Failure<'_>,
     missing: Missing<'_>,
     time: i64,
     changes: &mut Vec<Change>,
@@ -266,18 +283,31 @@ pub(super) fn count_failure(
     if spec.rc == 0 || (spec.rc == 7 && key.interval_ms == 0) {
         return Ok(());
     }
+    let release = editor.release();
     let state = editor.node_state(spec.node, missing)?;
     let node_id = state.id().unwrap_or(spec.node).to_string();
     let suffix = format!("{resource}#{}_{}", key.task, key.interval_ms);
-    let attributes = [
-        (format!("fail-count-{suffix}"), "value++".to_string()),
-        (format!("last-failure-{suffix}"), time.to_string()),
-    ];
+    let name = format!("fail-count-{suffix}");
+    let is_fatal = key.task == "stop" || (key.task == "start" && !start_may_fail);
+    let count = match release {
+        Release::V2 => "value++".to_string(),
+        Release::V3 if is_fatal => "INFINITY".to_string(),
+        Release::V3 => counted(state, &name).saturating_add(1).to_string(),
+    };
+    let attributes = [(name, count), (format!("last-failure-{suffix}"), time.to_string())];
     for (name, value) in attributes {
         editor.set_transient(spec.node, missing, &name, &value)?;
         changes.push(Change::Attribute(AttributeChange { name, value, node_id: node_id.clone() }));
     }
     Ok(())
+}
+
+/// The number that the state of a node has under a name; 0 unless there is exactly one.
+fn counted(state: &Element, name: &str) -> i32 {
+    let sets = state.child("transient_attributes").into_iter().flat_map(Element::children);
+    let mut pairs = sets.flat_map(Element::children).filter(|pair| pair.attr("name") == Some(name));
+    let only = pairs.next().filter(|_| pairs.next().is_none());
+    only.and_then(|pair| pair.attr("value")?.parse().ok()).unwrap_or(0)
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use crate::scheduler::model::Table;
 
 use super::graph::{Action, ActionIx, ActionKind, Graph};
 use super::history::{Missing, Outcome, StatusEditor, Subject, UnknownNode};
-use super::inject::{AttributeChange, Change, count_failure};
+use super::inject::{AttributeChange, Change, Failure, count_failure};
 use super::opspec::OpSpec;
 
 /// One line of what was done, in order.
@@ -87,7 +87,7 @@ pub fn simulate(
 ) -> Result<Simulation, UnknownNode> {
     let mut run = Run {
         graph,
-        editor: StatusEditor::new(cib),
+        editor: StatusEditor::new(cib).like(graph.settings.release),
         known,
         failures,
         missing,
@@ -235,7 +235,9 @@ impl Run<'_> {
                 self.steps.push(Step::Pretended { id: action.id.0, rc: spec.rc });
                 let mut changes = Vec::new();
                 let (editor, time) = (&mut self.editor, self.time);
-                count_failure(editor, spec, &name, missing, time, &mut changes)?;
+                let start_may_fail = self.graph.settings.failed_start_offset != "INFINITY";
+                let failure = Failure { spec, resource: &name, start_may_fail };
+                count_failure(editor, failure, missing, time, &mut changes)?;
                 self.steps.extend(changes.into_iter().filter_map(|change| match change {
                     Change::Attribute(attribute) => Some(Step::Attribute(attribute)),
                     _ => None,

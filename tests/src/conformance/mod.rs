@@ -24,7 +24,7 @@ pub use answers::{fingerprint, plain_question};
 pub use graph::Shape;
 pub use mutant::Stock;
 pub use question::{Answer, Question, disagreements};
-pub use random::{Sample, sample};
+pub use random::{Sample, sample, sample_of_release_3};
 pub use reference::{GAVE_UP, Reference};
 pub use replay::replay;
 pub use shrink::shrink;

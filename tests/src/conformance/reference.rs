@@ -18,6 +18,7 @@ pub const GAVE_UP: i32 = 124;
 #[derive(Clone, Debug)]
 pub struct Reference {
     program: PathBuf,
+    is_of_release_3: bool,
 }
 
 impl Reference {
@@ -34,7 +35,17 @@ impl Reference {
         if real.file_name().is_some_and(|name| name == "crm") {
             return Err(format!("{} is our own executable", program.display()));
         }
-        Ok(Reference { program: real })
+        let version = Command::new(&real).arg("--version").output();
+        let version = version.map_err(|error| format!("{}: {error}", program.display()))?;
+        Ok(Reference {
+            program: real,
+            is_of_release_3: version.stdout.starts_with(b"Pacemaker 3."),
+        })
+    }
+
+    /// Whether it decides by the newer rules.
+    pub fn is_of_release_3(&self) -> bool {
+        self.is_of_release_3
     }
 
     /// Where it is.

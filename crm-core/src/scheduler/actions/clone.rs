@@ -25,10 +25,13 @@ pub(super) fn order_instances(plan: &mut Plan, clone: RscIx, order: Visit) {
     let instances = plan[clone].children.clone();
     for (at, &instance) in instances.iter().enumerate() {
         order(plan, instance);
-        let all = plan.release.orders_all_instances();
-        let first = if all { 0 } else { at.saturating_sub(1) };
-        let before = if ordered { &instances[first..at] } else { &[] };
-        order_instance(plan, clone, instance, before);
+        let all = ordered && plan.release.orders_all_instances();
+        let previous = at.checked_sub(1).filter(|_| ordered && !all).map(|at| instances[at]);
+        order_instance(plan, clone, instance, previous);
+        for &later in if all { &instances[at + 1..] } else { &[] } {
+            tie(plan, (instance, Task::Start), (later, Task::Start), OrderFlags::ORDER);
+            tie(plan, (later, Task::Stop), (instance, Task::Stop), OrderFlags::ORDER);
+        }
     }
     if promotable {
         order_roles(plan, clone);
@@ -38,17 +41,17 @@ pub(super) fn order_instances(plan: &mut Plan, clone: RscIx, order: Visit) {
 
 /// Puts an instance's start and stop between the clone's own actions, after those of the previous
 /// instance if the clone is ordered.
-fn order_instance(plan: &mut Plan, clone: RscIx, instance: RscIx, before: &[RscIx]) {
+fn order_instance(plan: &mut Plan, clone: RscIx, instance: RscIx, previous: Option<RscIx>) {
     let (first, then) = (OrderFlags::FIRST_PRINTED, OrderFlags::THEN_PRINTED);
     let start = OrderFlags::FIRST_RUNNABLE | first;
     tie(plan, (clone, Task::Start), (instance, Task::Start), start);
     tie(plan, (instance, Task::Start), (clone, Task::Running), then);
-    for &previous in before {
+    if let Some(previous) = previous {
         tie(plan, (previous, Task::Start), (instance, Task::Start), OrderFlags::ORDER);
     }
     tie(plan, (clone, Task::Stop), (instance, Task::Stop), first);
     tie(plan, (instance, Task::Stop), (clone, Task::Stopped), then);
-    for &previous in before {
+    if let Some(previous) = previous {
         tie(plan, (instance, Task::Stop), (previous, Task::Stop), OrderFlags::ORDER);
     }
 }
@@ -136,6 +139,7 @@ pub(super) fn create_actions(plan: &mut Plan, clone: RscIx, create: Visit) {
 
 /// The actions of a clone around its instances, or of a bundle around its containers.
 pub(super) fn create_around(plan: &mut Plan, rsc: RscIx, instances: &[RscIx], create: Visit) {
+    let by_leaves = plan.release.restarts_are_of_leaves();
     let mut all = Motion::default();
     for &instance in instances {
         create(plan, instance);
@@ -143,7 +147,13 @@ pub(super) fn create_around(plan: &mut Plan, rsc: RscIx, instances: &[RscIx], cr
         all.active |= motion.active;
         all.starting = all.starting.or(motion.starting);
         all.stopping = all.stopping.or(motion.stopping);
-        all.restarting |= motion.starting.is_some() && motion.stopping.is_some();
+        let restarts = |motion: Motion| motion.starting.is_some() && motion.stopping.is_some();
+        all.restarting |= if by_leaves {
+            restarts(motion)
+                && plan.leaves(instance).iter().any(|&it| restarts(motion_of(plan, it)))
+        } else {
+            restarts(motion)
+        };
     }
     let start = around(plan, rsc, Task::Start, all.starting, true);
     let running = around(plan, rsc, Task::Running, all.starting, false);
@@ -152,7 +162,7 @@ pub(super) fn create_around(plan: &mut Plan, rsc: RscIx, instances: &[RscIx], cr
         plan[running].marks.set(Marks::RUNNABLE);
     }
     let cloned = plan[rsc].clone_data().is_some();
-    if cloned {
+    if cloned && !by_leaves {
         notify::create_pseudo(plan, rsc, start, running, &Task::Start);
     }
     let stop = around(plan, rsc, Task::Stop, all.stopping, true);
@@ -162,6 +172,8 @@ pub(super) fn create_around(plan: &mut Plan, rsc: RscIx, instances: &[RscIx], cr
         plan[stop].marks.set(Marks::MIGRATE_RUNNABLE);
     }
     if cloned {
+        // Made only once: the order decides about the numbers of actions.
+        notify::create_pseudo(plan, rsc, start, running, &Task::Start);
         notify::create_pseudo(plan, rsc, stop, stopped, &Task::Stop);
         notify::order_tasks(plan, rsc, &Task::Stop, &Task::Start);
     }

@@ -150,7 +150,8 @@ fn attributes(plan: &Plan, ix: ActionIx, place: Option<NodeIx>) -> BTreeMap<Stri
     let mut out = Attributes::default();
     out.first("crm_feature_set", plan.release.feature_set());
     if let Some(rsc) = action.rsc {
-        if let (Key::Op(task, interval), Some(node)) = (&action.key, action.node) {
+        let bare = action.marks.has(Marks::MADE_TO_CANCEL) && plan.release.shows_what_counts();
+        if let (Key::Op(task, interval), Some(node), false) = (&action.key, action.node, bare) {
             for (name, value) in op_params(plan, rsc, task, *interval, Some(node)).iter() {
                 out.first(name, value);
             }

@@ -306,7 +306,11 @@ fn cancel_recorded(
     let (interval, call) = (recorded.interval, recorded.call);
     let cancel = recurring::cancel(plan, rsc, task, interval, node);
     plan.run.journal.needed(cancel, self::recorded(history, entry, remark));
-    plan[cancel].add_meta("call-id", call.to_string());
+    if plan.release.shows_what_counts() {
+        plan[cancel].set_meta("call-id", call.to_string());
+    } else {
+        plan[cancel].add_meta("call-id", call.to_string());
+    }
     let first = OrderSide::task(rsc, Task::Stop);
     order_by(plan, OrderRule::Recurring, first, OrderSide::Action(cancel), OrderFlags::ORDER);
 }

@@ -102,7 +102,7 @@ fn settle(plan: &mut Plan) -> Graph {
 fn give_up_unassigned(plan: &mut Plan) {
     for rsc in plan.all_resources() {
         let r = &plan[rsc];
-        if r.is_primitive() && (r.left_out || (r.decided && r.assigned.is_none())) {
+        if r.is_primitive() && r.left_out {
             primitive::unassigned(plan, rsc);
         }
     }

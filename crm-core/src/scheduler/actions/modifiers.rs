@@ -207,6 +207,9 @@ impl Propagation<'_> {
         let (role, action) = (state(self.plan, rsc), &self.plan[then]);
         let only_there = || active_only_on(self.plan, rsc, action.node);
         let unaffected = match action.task {
+            Task::Stop if action.marks.required() && self.plan.release.needed_stops_are_held() => {
+                false
+            }
             Task::Stop => role == Role::Stopped,
             Task::Start => action.marks.optional() && role >= Role::Started && only_there(),
             _ => false,

@@ -411,6 +411,10 @@ fn tell_after(plan: &mut Plan, rsc: RscIx, node: NodeIx, points: Points, variabl
 }
 
 fn add_variables(plan: &mut Plan, ix: ActionIx, variables: &[Variable]) {
+    if plan.release.shows_what_counts() {
+        variables.iter().for_each(|(name, value)| plan[ix].set_meta(name, value));
+        return;
+    }
     let known: BTreeSet<Arc<str>> = plan[ix].extra.iter().map(|e| e.name.clone()).collect();
     for (name, value) in variables.iter().filter(|(n, _)| !known.contains(n)) {
         plan[ix].add_meta(name, value);

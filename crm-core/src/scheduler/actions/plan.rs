@@ -114,10 +114,11 @@ pub struct Plan {
     pub run: Run,
 }
 
-/// What placement decided about nodes, until the plan takes it over.
+/// What placement decided about nodes and the order of resources, until the plan takes it over.
 pub(super) struct Decided {
     hosts: Vec<Host>,
     nodes_before: Vec<Node>,
+    top: Vec<RscIx>,
     /// What is printed of it.
     pub scores: Vec<ScoreLine>,
 }
@@ -132,7 +133,7 @@ impl Plan {
             not_probed: BTreeSet::new(),
             known_before: placement.known_before,
             hosts: nodes_before.iter().cloned().map(Host::new).collect(),
-            top: placement.top,
+            top: constraints.top.clone(),
             colocations: placement.colocations,
             promotions: placement.promotions,
             orderings: Vec::new(),
@@ -143,7 +144,7 @@ impl Plan {
             run: placement.run,
             constraints,
         };
-        (plan, Decided { hosts, nodes_before, scores: placement.scores })
+        (plan, Decided { hosts, nodes_before, top: placement.top, scores: placement.scores })
     }
 
     /// Whether the resource knew the node before it was placed; asked only where nodes are unfenced or
@@ -155,6 +156,7 @@ impl Plan {
     /// Takes over what placement decided. Nodes that were found to need fencing meanwhile still do.
     pub(super) fn follow(&mut self, decided: Decided) {
         self.resources.iter_mut().for_each(Planned::follow);
+        self.top = decided.top;
         let known = std::mem::replace(&mut self.hosts, decided.hosts);
         for ((host, known), before) in self.hosts.iter_mut().zip(known).zip(decided.nodes_before) {
             host.unclean |= known.unclean && !before.unclean;
@@ -195,6 +197,10 @@ impl View for Plan {
 
     fn run(&mut self) -> &mut Run {
         &mut self.run
+    }
+
+    fn top(&self) -> &[RscIx] {
+        &self.top
     }
 
     fn node(&self, node: NodeIx) -> &Node {

@@ -35,7 +35,8 @@ pub(super) fn create(plan: &mut Plan) {
         if state.unclean || !state.discovery_enabled {
             continue;
         }
-        if state.attr("probe_complete").is_some_and(|v| !is_true(Some(v))) {
+        let complete = state.attr("probe_complete").filter(|_| !plan.release.forgets_old_options());
+        if complete.is_some_and(|v| !is_true(Some(v))) {
             let name = format!("probe_again-{}", state.name);
             let task = Task::other("probe_again");
             let again = node_action(plan, Key::Named(name.into()), task, Some(node), false);
@@ -89,13 +90,16 @@ pub(super) fn contains_guest(plan: &Plan, rsc: RscIx) -> bool {
 
 /// One instance of an anonymous clone stands for all.
 fn probe_clone(plan: &mut Plan, rsc: RscIx, node: NodeIx) -> bool {
-    super::clone::sort_instances(plan, rsc);
-    if plan[rsc].exclusive_discovery {
-        let outside = |d: Discovery| d != Discovery::Exclusive;
-        if plan[rsc].allowed.get(node).is_some_and(|e| outside(e.discovery)) {
-            plan.not_probed.insert((rsc, node));
-            return false;
-        }
+    let newer = plan.release.unprobed_clones_keep_order();
+    let outside =
+        plan[rsc].allowed.get(node).map_or(newer, |e| e.discovery != Discovery::Exclusive);
+    let skipped = plan[rsc].exclusive_discovery && outside;
+    if !(skipped && newer) {
+        super::clone::sort_instances(plan, rsc);
+    }
+    if skipped {
+        plan.not_probed.insert((rsc, node));
+        return false;
     }
     let children = plan[rsc].children.clone();
     if plan[rsc].unique {

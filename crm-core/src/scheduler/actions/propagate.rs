@@ -318,7 +318,9 @@ impl<'a> Propagation<'a> {
         };
         let in_bundle = |p: RscIx| matches!(self.plan[p].variant, Variant::Bundle(_));
         let outermost = rsc.parent.is_none_or(|p| rsc.clone_data().is_some() && in_bundle(p));
-        let key = if rsc.notify && outermost {
+        let notifies =
+            if self.plan.release.only_clones_notify() { rsc.variant.is_many() } else { outermost };
+        let key = if rsc.notify && notifies {
             Key::Notify(NotifyKind::ConfirmedPost, complete)
         } else {
             Key::once(complete)
@@ -584,7 +586,8 @@ impl<'a> Propagation<'a> {
             Some(rsc) => format!("{change} {} {}", self.plan[rsc].id, cause.task),
             None => format!("{change} {}", cause.task),
         };
-        self.plan[ix].set_reason(&text, mark == Marks::MIGRATE_RUNNABLE);
+        let overwrite = mark == Marks::MIGRATE_RUNNABLE && !self.plan.release.first_reason_stays();
+        self.plan[ix].set_reason(&text, overwrite);
     }
 
     /// Links two actions during the propagation.

@@ -8,7 +8,7 @@ use crate::scheduler::input::demands::{fence_if_lost, reach};
 use crate::scheduler::input::ops;
 use crate::scheduler::model::{
     Action, ActionIx, Fact, Key, Marks, NO_QUORUM, Needs, NodeFact, NodeIx, QuorumPolicy, Reach,
-    Reason, Requires, Role, RscIx, Severity, Subject, Task,
+    Reason, Requires, Role, RscIx, Severity, Subject, Task, View,
 };
 
 /// The priority in the graph of what follows completed work.
@@ -156,6 +156,11 @@ fn create(
         for text in ops::complaints(plan, rsc, &task, *interval) {
             let subject = Subject::object(&plan[rsc].xml_id);
             plan.run.say_once(Severity::ConfigError, subject, &text);
+        }
+        // The timeout of these is a parameter of the device.
+        let checks = task == Task::Start || (task == Task::Monitor && *interval == 0);
+        if checks && plan[rsc].is_fence_device && plan.release.parameters_are_read_late() {
+            plan.recheck_params(rsc, node);
         }
     }
     let needs = rsc.map_or(Needs::Nothing, |rsc| needs_of(plan, rsc, &task));

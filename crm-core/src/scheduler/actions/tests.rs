@@ -214,3 +214,35 @@ fn of_two_instances_that_a_record_may_mean_the_last_is_looked_at_first() {
     let owners: Vec<&str> = asked.iter().map(|(_, owner)| owner.as_str()).collect();
     assert_eq!(owners, ["A:1", "A:0", "A:0"]);
 }
+
+/// Pacemaker 3.0.2 does not fence it, and makes a transition that has no end (N-24).
+#[test]
+fn without_quorum_an_unclean_remote_node_is_fenced_if_its_connection_is_up_here() {
+    let document = "<cib validate-with='pacemaker-4.0' crm_feature_set='3.20.5' admin_epoch='0' epoch='1' num_updates='0' have-quorum='0' dc-uuid='1'>
+      <configuration><crm_config/>
+        <nodes><node id='1' uname='n1'/><node id='2' uname='n2'/></nodes>
+        <resources>
+          <primitive id='device' class='stonith' type='fence_xvm'/>
+          <primitive id='far' class='ocf' provider='pacemaker' type='remote'/>
+          <primitive id='web' class='ocf' provider='heartbeat' type='Dummy'>
+            <operations><op id='m' name='monitor' interval='10s' on-fail='fence'/></operations>
+          </primitive>
+        </resources><constraints/>
+      </configuration>
+      <status>
+        <node_state id='1' uname='n1' in_ccm='true' crmd='online' join='member' expected='member'>
+          <lrm id='1'><lrm_resources><lrm_resource id='far' class='ocf' provider='pacemaker' type='remote'>
+            <lrm_rsc_op id='far_last_0' operation='start' interval='0' call-id='1' rc-code='0' op-status='0' transition-key='1:1:0:x'/>
+          </lrm_resource></lrm_resources></lrm>
+        </node_state>
+        <node_state id='2' uname='n2' in_ccm='false' crmd='offline' join='down' expected='down'/>
+        <node_state id='far' uname='far' remote_node='true' in_ccm='true'>
+          <lrm id='far'><lrm_resources><lrm_resource id='web' class='ocf' provider='heartbeat' type='Dummy'>
+            <lrm_rsc_op id='web_last_0' operation='start' interval='0' call-id='1' rc-code='0' op-status='0' transition-key='1:1:0:x'/>
+            <lrm_rsc_op id='web_last_failure_0' operation='monitor' interval='10000' call-id='2' rc-code='1' op-status='0' transition-key='1:1:0:x'/>
+          </lrm_resource></lrm_resources></lrm>
+        </node_state>
+      </status>
+    </cib>";
+    assert!(!drawn(document, false, "stonith 'reboot' far").is_empty());
+}

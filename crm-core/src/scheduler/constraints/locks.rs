@@ -15,7 +15,7 @@ pub(super) fn settle(configured: &mut Configured) {
 
 /// The resources that a lock keeps on its node, if they have one: with the option, primitives and
 /// members of groups that are neither fence devices nor connections of remote nodes (I-214).
-/// Connections of guests count. History may note a lock of others; it binds nobody.
+/// Connections of guests count under the older rules (N-78). History may note a lock of others; it binds nobody.
 pub(super) fn lockable(cluster: &Cluster) -> Vec<RscIx> {
     let with_locks = |&rsc: &RscIx| match cluster[rsc].variant {
         Variant::Primitive | Variant::Group(_) => cluster.options.shutdown_lock,
@@ -23,7 +23,12 @@ pub(super) fn lockable(cluster: &Cluster) -> Vec<RscIx> {
     };
     let wanted = |&rsc: &RscIx| {
         let r = &cluster[rsc];
-        !r.agent.class.is_empty() && !r.is_fence_device && !cluster.connects_remote(rsc)
+        let connects = if cluster.release.guests_are_not_locked() {
+            r.is_remote_connection
+        } else {
+            cluster.connects_remote(rsc)
+        };
+        !r.agent.class.is_empty() && !r.is_fence_device && !connects
     };
     let top = cluster.top.iter().copied().filter(with_locks);
     top.flat_map(|rsc| cluster.leaves(rsc)).filter(wanted).collect()

@@ -119,13 +119,14 @@ pub fn fence(step: &mut impl View, node: NodeIx, text: Option<&str>, delay: bool
 /// What the fence devices are like now, and whether they were so when the node was unfenced.
 pub fn devices(step: &mut impl View, node: NodeIx) -> Devices {
     let cluster = step.cluster();
-    let leaves = cluster.top.iter().flat_map(|&top| cluster.leaves(top));
+    let leaves = step.top().iter().flat_map(|&top| cluster.leaves(top));
     let mut devices: Vec<_> =
         leaves.filter(|&r| cluster[r].is_fence_device && cluster[r].provides_unfencing).collect();
     // The nodes know them in Pacemaker's order: the last one first.
     devices.reverse();
     let (mut all, mut secure, mut changed) = (String::new(), String::new(), false);
     for device in devices {
+        step.recheck_params(device, None);
         step.recheck_params(device, Some(node));
         let cluster = step.cluster();
         let digests = fencing_digests(cluster, device, node);

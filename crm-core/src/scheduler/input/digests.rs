@@ -27,6 +27,7 @@ pub fn compare(
     let now = match known.entry(key) {
         Entry::Occupied(known) => known.into_mut(),
         Entry::Vacant(new) => {
+            view.recheck_params(rsc, None);
             view.recheck_params(rsc, Some(node));
             let made = configured(view, new.key(), history, op);
             new.insert(made)

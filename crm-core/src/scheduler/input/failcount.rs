@@ -96,7 +96,7 @@ pub fn effective(
     if found.count == Score::ZERO {
         return found;
     }
-    let timeout = timeout(view, rsc);
+    let mut timeout = timeout(view, rsc);
     let cluster = view.cluster();
     let now = cluster.now.epoch;
     if timeout > 0 && blocks(cluster, rsc, node, entry) {
@@ -108,14 +108,16 @@ pub fn effective(
         view.run().say(Severity::ConfigWarning, subject, text);
         view.run().lasting.insert(rsc);
     }
-    let timeout = self::timeout(view, rsc);
+    let before = std::mem::replace(&mut timeout, self::timeout(view, rsc));
     let over = found.last_failure + timeout + 1;
     if found.last_failure > 0 && timeout > 0 && now >= over {
         found.count = Score::ZERO;
     } else if entry.is_some() {
         // Only who reads a failure looks ahead to when it expires, also where it never does:
-        // Pacemaker then looks a second after it, as if the dropped timeout were 0.
-        view.run().recheck(over);
+        // Pacemaker then looks a second after it, as if the dropped timeout were 0, or under the
+        // newer rules when the timeout would have ended (N-73).
+        let newer = view.cluster().release.failures_find_their_operation();
+        view.run().recheck(if newer { found.last_failure + before + 1 } else { over });
     }
     found
 }
@@ -144,7 +146,8 @@ fn blocks(cluster: &Cluster, rsc: RscIx, node: NodeIx, entry: Option<(HistoryIx,
     if !r.ops.iter().any(|op| op.attr("on-fail") == Some("block")) {
         return false;
     }
-    let history_id = r.history_id();
+    // Without the number of an instance, also of one that has no history of its own.
+    let history_id = &*r.xml_id;
     let blocking = |op: &HistoryOp| {
         let last_failure = op.id.strip_suffix("_last_failure_0");
         let failed = last_failure.is_some_and(|id| id == history_id)

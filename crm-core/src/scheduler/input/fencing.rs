@@ -45,7 +45,8 @@ fn can_fence_within(view: &impl View, node: NodeIx, depth: usize) -> bool {
 
 /// Whether the connection of a remote node may have gone to a part of the cluster that this one does
 /// not see: the connection knows a node that is not here (N-24). Other than in Pacemaker, one that is up
-/// here is not elsewhere: nobody could ever fence its node, and the plan would have no end.
+/// here is not elsewhere if it is configured and its node is unclean: nobody could ever fence that,
+/// and the plan would have no end.
 fn may_be_elsewhere(view: &impl View, node: NodeIx) -> bool {
     let cluster = view.cluster();
     if !cluster.release.remotes_may_be_elsewhere()
@@ -55,9 +56,9 @@ fn may_be_elsewhere(view: &impl View, node: NodeIx) -> bool {
         return false;
     }
     let Some(connection) = cluster[node].connection else { return false };
-    let is_up = !cluster[connection].failed
-        && cluster[connection].active_on.iter().any(|&host| view.node(host).online);
-    if is_up {
+    let is_here = |&host: &NodeIx| view.node(host).online && !view.node(host).pending;
+    let is_up = !cluster[connection].failed && cluster[connection].active_on.iter().any(is_here);
+    if is_up && view.node(node).unclean && !cluster[connection].orphan {
         return false;
     }
     let mut nodes = cluster.node_order.iter();

@@ -61,15 +61,17 @@ pub fn op_config(cluster: &Cluster, rsc: RscIx, task: &Task, interval: u32) -> O
 pub fn recorded_config(cluster: &Cluster, rsc: RscIx, task: &Task, op: &HistoryOp) -> OpConfig {
     let names = std::iter::once(&cluster[rsc].id).chain(&cluster[rsc].history_name);
     let mut keys = names.map(|name| format!("{name}_{}_{}", task.as_str(), op.interval));
-    let known = keys.any(|key| *op.key == *key);
+    let known = cluster.release.failures_find_their_operation() || keys.any(|key| *op.key == *key);
     let found = find_op(cluster, rsc, task, op.interval, true).filter(|_| known);
     configured(cluster, rsc, task, op.interval, found)
 }
 
 /// Everything about the cancellation of an operation that the plan does not know otherwise: it
-/// has what is configured for the operation, but rules see the name of a cancellation.
+/// has what is configured for the operation, but rules see the name of a cancellation. Under
+/// the newer rules it has the defaults only (N-64).
 pub fn cancel_config(cluster: &Cluster, rsc: RscIx, task: &Task, interval: u32) -> OpConfig {
     let op = find_op(cluster, rsc, task, interval, true);
+    let op = op.filter(|_| !cluster.release.shows_what_counts());
     configured(cluster, rsc, &Task::Cancel, interval, op)
 }
 

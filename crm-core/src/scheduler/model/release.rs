@@ -136,7 +136,7 @@ impl Release {
     }
 
     /// What a document says that means nothing any more is forgotten: `restart-type`,
-    /// `role_after_failure` and `remove-after-stop` (N-8).
+    /// `role_after_failure`, `remove-after-stop` and `probe_complete` (N-8).
     pub fn forgets_old_options(self) -> bool {
         self.is_new()
     }
@@ -360,6 +360,86 @@ impl Release {
 
     /// A member that is active before its group has come so far is stopped first (N-62).
     pub fn new_members_wait(self) -> bool {
+        self.is_new()
+    }
+
+    /// Colocations compare names of nodes unless they name an attribute, and ask the host of a guest node
+    /// where the resource takes its attributes from there (N-37).
+    pub fn guests_may_stand_for_hosts(self) -> bool {
+        self.is_new()
+    }
+
+    /// A node that has nothing of what a resource needs has less than nothing afterwards (N-71).
+    pub fn capacities_go_below_zero(self) -> bool {
+        self.is_new()
+    }
+
+    /// A clone restarts only if one and the same primitive stops and starts, and its notifications are
+    /// made after its own actions (N-72).
+    pub fn restarts_are_of_leaves(self) -> bool {
+        self.is_new()
+    }
+
+    /// What is configured for a failed operation is found by its task and interval, whatever key it was
+    /// recorded under (N-73).
+    pub fn failures_find_their_operation(self) -> bool {
+        self.is_new()
+    }
+
+    /// Whether an order of two sets needs its first action to be possible depends on that action, as in
+    /// other orders, and not on the second one (N-74).
+    pub fn sets_ask_first_action(self) -> bool {
+        self.is_new()
+    }
+
+    /// The first reason of an action stays, also if it turns out later that it cannot be a migration
+    /// (N-70).
+    pub fn first_reason_stays(self) -> bool {
+        self.is_new()
+    }
+
+    /// An asymmetric order holds back a stop that is needed, also of a resource that counts as stopped
+    /// (N-75).
+    pub fn needed_stops_are_held(self) -> bool {
+        self.is_new()
+    }
+
+    /// What follows a group waits for the group itself, even if that has `notify` (N-76).
+    pub fn only_clones_notify(self) -> bool {
+        self.is_new()
+    }
+
+    /// Rules in parameters say when to plan again only once the parameters are needed (N-77).
+    pub fn parameters_are_read_late(self) -> bool {
+        self.is_new()
+    }
+
+    /// The instances of a clone that is not looked for anywhere stay in the order in which they were
+    /// placed (N-72).
+    pub fn unprobed_clones_keep_order(self) -> bool {
+        self.is_new()
+    }
+
+    /// A shutdown lock does not bind the connection of a guest node (N-78).
+    pub fn guests_are_not_locked(self) -> bool {
+        self.is_new()
+    }
+
+    /// Where resources are sorted, the current node of a bundle is that of its first active container
+    /// (N-79).
+    pub fn bundles_are_where_containers_are(self) -> bool {
+        self.is_new()
+    }
+
+    /// In a set with `ordering=listed`, `critical` of the later resource says whether the earlier one has
+    /// influence (N-80).
+    pub fn later_members_give_influence(self) -> bool {
+        self.is_new()
+    }
+
+    /// An unknown resource in a set without order keeps only itself out of a colocation with another set,
+    /// not those behind it (N-80).
+    pub fn sets_skip_the_unknown(self) -> bool {
         self.is_new()
     }
 

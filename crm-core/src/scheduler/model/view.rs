@@ -18,6 +18,11 @@ pub trait View {
     /// What the run carries.
     fn run(&mut self) -> &mut Run;
 
+    /// Top-level resources, in their present order.
+    fn top(&self) -> &[RscIx] {
+        &self.cluster().top
+    }
+
     /// A node.
     fn node(&self, node: NodeIx) -> &Node {
         &self.cluster()[node]

@@ -28,9 +28,9 @@ impl Placing<'_> {
         }
         for ix in self.c[clone].with_this.clone() {
             if has_influence(self.c, ix, self.c[ix].primary) {
-                let mut how = self.merging(ix);
+                let mut how = self.merging(clone, ix);
                 (how.active, how.nonneg) = (true, true);
-                self.merge_into(clone, self.c[ix].dependent, &how);
+                self.merge_into(self.c[ix].dependent, &how);
             }
         }
         self.show_scores(self.c.release.clone_step(), clone, true);

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use crate::Score;
-use crate::scheduler::model::{Cause, ColocationIx, NodeIx, Role, RscIx, Variant, View};
+use crate::scheduler::model::{
+    Cause, ColocationIx, NodeIx, Role, RscIx, Variant, View, takes_from_host,
+};
 
 use super::{Placement, Placing};
 
@@ -15,6 +17,12 @@ pub(super) enum Place {
     /// The node's name.
     Name,
 }
+
+/// For each node the number of its place; `None` if every node is a place of its own.
+pub(super) type Places = Option<Arc<[u32]>>;
+
+/// The place of a resource without a node, and of nodes that lack the attribute.
+const NOWHERE: u32 = 0;
 
 /// What a colocation changes about its dependent (P-86).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -46,8 +54,13 @@ impl Placing<'_> {
                 return;
             }
             let members = if group.colocated { 1 } else { usize::MAX };
+            let as_leaf = !group.colocated && self.c.release.members_speak_for_groups();
             for member in self.c[dependent].children.clone().into_iter().take(members) {
-                self.apply_with(member, self.c[ix].primary, ix);
+                if as_leaf {
+                    self.apply_with_leaf(member, self.c[ix].primary, ix);
+                } else {
+                    self.apply_with(member, self.c[ix].primary, ix);
+                }
             }
         } else {
             self.apply_with(dependent, self.c[ix].primary, ix);
@@ -131,14 +144,35 @@ impl Placing<'_> {
         replica.and_then(|replica| replica.child).unwrap_or(rsc)
     }
 
-    /// The place of a node for a colocation: of the node of a bundle, where its container is (N-52).
-    pub(super) fn host_of(&self, node: NodeIx) -> NodeIx {
-        if !self.c.release.bundles_have_roles() {
-            return node;
+    /// For the node of a bundle, where its container will be (N-52).
+    fn host_of(&self, node: NodeIx) -> Option<NodeIx> {
+        let container =
+            self.c.guest_container(node).filter(|_| self.c.release.bundles_have_roles());
+        match container.filter(|&container| self.c.bundle_of(container).is_some()) {
+            Some(container) => self.c[container].assigned,
+            None => Some(node),
         }
-        let container = self.c.guest_container(node);
-        let container = container.filter(|&container| self.c.bundle_of(container).is_some());
-        container.and_then(|container| self.c[container].assigned).unwrap_or(node)
+    }
+
+    /// The place that a node is to a resource: equal numbers mean the same place. A guest node stands
+    /// for its host if the resource runs inside its bundle or takes its attributes from hosts (N-37).
+    pub(super) fn place_for(&self, rsc: RscIx, node: Option<NodeIx>, places: &Places) -> u32 {
+        let container = node.filter(|_| self.c.release.guests_may_stand_for_hosts());
+        let container = container.and_then(|node| self.c.guest_container(node)).filter(|&it| {
+            let inside = self.c.bundle_of(it).is_some() && self.is_inside_bundle(rsc);
+            inside || takes_from_host(self.c, rsc)
+        });
+        match (container.map_or(node, |container| self.c[container].assigned), places) {
+            (None, _) => NOWHERE,
+            (Some(node), Some(classes)) => classes[node.ix()],
+            (Some(node), None) => node.0 + 1,
+        }
+    }
+
+    /// True for the clone in a bundle and for its instances.
+    pub(super) fn is_inside_bundle(&self, rsc: RscIx) -> bool {
+        let top = &self.c[self.c.top_of(rsc)];
+        top.parent.is_some() && top.clone_data().is_some()
     }
 
     /// Whether the roles that the colocation names let it decide a location (P-86, cases 4 and 5).
@@ -159,8 +193,8 @@ impl Placing<'_> {
     /// Adds to the priority of a promotable instance (P-88).
     fn apply_to_priority(&mut self, dependent: RscIx, primary: RscIx, ix: ColocationIx) {
         let needs_role = self.c.release.promotion_needs_role();
-        let Some(mine) = self.c[dependent].assigned.map(|node| self.host_of(node)) else { return };
-        let theirs = self.c[primary].assigned.map(|node| self.host_of(node));
+        let Some(mine) = self.c[dependent].assigned else { return };
+        let theirs = self.c[primary].assigned;
         if theirs.is_none() && !needs_role {
             return;
         }
@@ -171,33 +205,46 @@ impl Placing<'_> {
         if needs_role && theirs.is_some() && !has_role {
             return;
         }
-        let classes = self.places_of(ix, Place::Id);
+        let places = self.places_of(ix, Place::Id);
         let cause = Cause::Colocation(ix, primary);
-        let together = theirs.is_some_and(|it| same_place(classes.as_deref(), mine, it));
-        for rsc in std::iter::once(dependent).chain(self.group_of(dependent)) {
-            if !together {
-                if score.is_infinite() && dependent_role == Some(Role::Promoted) {
-                    self.set_priority(rsc, Score::MINUS_INFINITY.into(), cause);
-                }
-            } else if has_role {
-                let score = if dependent_role == Some(Role::Unpromoted) { -score } else { score };
-                self.add_priority(rsc, score, cause);
+        let together = self.place_for(dependent, Some(mine), &places)
+            == self.place_for(primary, theirs, &places);
+        if !together {
+            if score.is_infinite() && dependent_role == Some(Role::Promoted) {
+                self.forbid_promotion(dependent, cause);
             }
+        } else if has_role || needs_role {
+            let score = if dependent_role == Some(Role::Unpromoted) { -score } else { score };
+            self.favour_promotion(dependent, score, cause);
+        }
+    }
+
+    fn forbid_promotion(&mut self, leaf: RscIx, cause: Cause) {
+        for rsc in std::iter::once(leaf).chain(self.group_of(leaf)) {
+            self.set_priority(rsc, Score::MINUS_INFINITY.into(), cause);
+        }
+    }
+
+    fn favour_promotion(&mut self, leaf: RscIx, score: Score, cause: Cause) {
+        for rsc in std::iter::once(leaf).chain(self.group_of(leaf)) {
+            self.add_priority(rsc, score, cause);
         }
     }
 
     /// Changes the dependent's table (P-87).
     fn apply_to_location(&mut self, dependent: RscIx, primary: RscIx, ix: ColocationIx) {
         let score = self.c[ix].score;
-        let classes = self.places_of(ix, Place::Id);
+        let places = self.places_of(ix, Place::Id);
         let theirs = self.c[primary].assigned;
         if theirs.is_none() && score < Score::ZERO {
             return;
         }
+        let there = theirs.map(|_| self.place_for(primary, theirs, &places));
         let mut table = self.c[dependent].allowed.clone();
         let nodes: Vec<NodeIx> = table.iter().map(|(n, _)| n).collect();
         for node in nodes {
-            let matches = theirs.map(|there| same_place(classes.as_deref(), node, there));
+            let matches =
+                there.map(|there| self.place_for(dependent, Some(node), &places) == there);
             let change = match matches {
                 None => Some(-score),
                 Some(true) if !score.is_infinite() => Some(score),
@@ -269,7 +316,9 @@ impl Placing<'_> {
     /// and with a mandatory score the dependent runs nowhere (P-90, step 3).
     fn apply_with_pair(&mut self, dependent: RscIx, primary: RscIx, ix: ColocationIx) {
         let instances = self.instances_of(primary);
-        match self.paired_instance(dependent, &instances, None) {
+        let in_bundle = self.c[primary].bundle_data().is_some();
+        let host = |node: NodeIx| if in_bundle { self.host_of(node) } else { Some(node) };
+        match self.paired_instance(dependent, &instances, host, |_, mine, theirs| mine == theirs) {
             Some(instance) => self.apply_with(dependent, instance, ix),
             None if self.c[ix].score >= Score::INFINITY => self.finish_everywhere(dependent, None),
             None => {}
@@ -284,25 +333,24 @@ impl Placing<'_> {
         }
     }
 
-    /// The instance on the dependent's node, or on the first of its nodes that has one (P-91).
+    /// The instance on the dependent's node, or on the first of its nodes that has one (P-91). `host`
+    /// says which node counts for one of the dependent; `fits` gets an instance, that node and its own.
     fn paired_instance(
         &self,
         dependent: RscIx,
         instances: &[RscIx],
-        role: Option<Role>,
+        host: impl Fn(NodeIx) -> Option<NodeIx>,
+        fits: impl Fn(RscIx, NodeIx, NodeIx) -> bool,
     ) -> Option<RscIx> {
-        let at = |node: NodeIx| {
-            instances.iter().copied().find(|&i| {
-                !self.c.any_blocked(i)
-                    && self.location_of(i).map(|node| self.host_of(node)) == Some(node)
-                    && role.is_none_or(|role| role == self.next_role_of(self.role_holder(i)))
-            })
+        let at = |mine: NodeIx| {
+            let is_there = |it: RscIx| self.location_of(it).is_some_and(|own| fits(it, mine, own));
+            instances.iter().copied().find(|&it| !self.c.any_blocked(it) && is_there(it))
         };
-        if let Some(node) = self.location_of(dependent).map(|node| self.host_of(node)) {
+        if let Some(node) = self.location_of(dependent).and_then(&host) {
             return at(node);
         }
         let nodes = self.sorted_nodes(&self.c[dependent].allowed, None);
-        nodes.into_iter().find_map(|(node, _)| at(node))
+        nodes.into_iter().filter_map(|(node, _)| host(node)).find_map(at)
     }
 
     fn nodes_of_unblocked(&self, instances: &[RscIx]) -> Vec<NodeIx> {
@@ -345,11 +393,12 @@ impl Placing<'_> {
             .collect();
         let score = self.c[ix].score;
         if score < Score::INFINITY {
-            let classes = self.places_of(ix, Place::Name);
+            let places = self.places_of(ix, Place::Name);
             for &(there, _) in &chosen {
+                let there = self.place_for(clone, Some(there), &places);
                 let table: Vec<NodeIx> = self.c[dependent].allowed.iter().map(|(n, _)| n).collect();
                 for node in table {
-                    if same_place(classes.as_deref(), node, there) {
+                    if self.place_for(dependent, Some(node), &places) == there {
                         self.c[dependent].allowed.add(node, score, cause);
                     }
                 }
@@ -383,23 +432,17 @@ impl Placing<'_> {
         let instances = self.c[clone].children.clone();
         let role = self.c[ix].primary_role;
         let score = self.c[ix].score;
-        let attribute = self.c[ix].node_attribute.clone();
-        let classes = attribute
-            .filter(|_| self.c.release.promotion_needs_role())
-            .map(|attribute| self.classes_of(&attribute));
-        let partner = match (classes, self.location_of(dependent)) {
-            (Some(classes), Some(mine)) => instances.iter().any(|&other| {
-                let theirs = self.location_of(other).filter(|_| !self.c.any_blocked(other));
-                role.is_none_or(|role| role == self.next_role_of(other))
-                    && theirs.is_some_and(|theirs| same_place(Some(&classes), mine, theirs))
-            }),
-            _ => self.paired_instance(dependent, &instances, role).is_some(),
+        let by_attribute = self.c.release.promotion_needs_role();
+        let places = if by_attribute { self.places_of(ix, Place::Name) } else { None };
+        let fits = |other: RscIx, mine: NodeIx, theirs: NodeIx| {
+            let place = |node: NodeIx| self.place_for(other, Some(node), &places);
+            role.is_none_or(|role| role == self.next_role_of(other)) && place(mine) == place(theirs)
         };
-        if partner {
-            self.add_priority(dependent, score, Cause::Colocation(ix, clone));
+        let cause = Cause::Colocation(ix, clone);
+        if self.paired_instance(dependent, &instances, Some, fits).is_some() {
+            self.favour_promotion(dependent, score, cause);
         } else if score.is_infinite() {
-            let never = Score::MINUS_INFINITY.into();
-            self.set_priority(dependent, never, Cause::Colocation(ix, clone));
+            self.forbid_promotion(dependent, cause);
         }
     }
 
@@ -436,7 +479,9 @@ impl Placing<'_> {
     /// Which nodes are the same place for a colocation: those with equal values of its node
     /// attribute, by default of the id or name. `None` if every node is a place of its own.
     /// Guest nodes that were never up have neither, and so are one place (P-179).
-    pub(super) fn places_of(&mut self, ix: ColocationIx, default: Place) -> Option<Arc<[u32]>> {
+    pub(super) fn places_of(&mut self, ix: ColocationIx, default: Place) -> Places {
+        let default =
+            if self.c.release.guests_may_stand_for_hosts() { Place::Name } else { default };
         match self.c[ix].node_attribute.clone() {
             Some(attribute) => Some(self.classes_of(&attribute)),
             None if self.all_named => None,
@@ -449,11 +494,12 @@ impl Placing<'_> {
 
     /// Which nodes have equal values of an attribute: equal numbers mean equal values, letter
     /// case ignored, and nodes without a value are equal (P-179).
-    pub(super) fn classes_of(&mut self, attribute: &Arc<str>) -> Arc<[u32]> {
+    fn classes_of(&mut self, attribute: &Arc<str>) -> Arc<[u32]> {
         if let Some(classes) = self.classes.get(attribute) {
             return classes.clone();
         }
-        let mut values: Vec<Option<String>> = Vec::new();
+        // The first one is `NOWHERE`.
+        let mut values: Vec<Option<String>> = vec![None];
         let mut classes = Vec::with_capacity(self.c.nodes.len());
         for node in &self.c.nodes {
             let value = node.attr(attribute).map(str::to_ascii_lowercase);
@@ -467,11 +513,6 @@ impl Placing<'_> {
         self.classes.insert(attribute.clone(), classes.clone());
         classes
     }
-}
-
-/// True if two nodes are the same, or have equal values of the attribute if one is named.
-fn same_place(classes: Option<&[u32]>, a: NodeIx, b: NodeIx) -> bool {
-    classes.map_or(a == b, |classes| classes[a.ix()] == classes[b.ix()])
 }
 
 #[cfg(test)]

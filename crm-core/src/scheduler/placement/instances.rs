@@ -5,9 +5,7 @@ use std::collections::BTreeMap;
 
 use crate::Score;
 use crate::scheduler::constraints::{Side, insert};
-use crate::scheduler::model::{
-    Cause, ColocationIx, Discovery, NodeIx, Role, RscIx, ScoreTable, View,
-};
+use crate::scheduler::model::{Cause, ColocationIx, Discovery, NodeIx, RscIx, ScoreTable, View};
 
 use super::Placing;
 use super::colocation::has_influence;
@@ -125,12 +123,12 @@ impl Placing<'_> {
         let mut table = ScoreTable::new(false);
         table.insert(node, self.c[node].score, Discovery::Always, Cause::NodeScore);
         for ix in self.c[seen].this_with.clone() {
-            let how = self.merging(ix);
+            let how = self.merging(instance, ix);
             self.merge(self.c[ix].primary, &mut table, &how);
         }
         for ix in self.c[seen].with_this.clone() {
             if has_influence(self.c, ix, instance) {
-                let mut how = self.merging(ix);
+                let mut how = self.merging(instance, ix);
                 how.nonneg = true;
                 self.merge(self.c[ix].dependent, &mut table, &how);
             }
@@ -207,7 +205,7 @@ impl Placing<'_> {
         }
         self.ban_impossible_nodes(instance, per_node);
         let before = preferred.map(|node| (node, self.c[instance].allowed.clone()));
-        let Some(chosen) = self.assign(instance, preferred) else { return false };
+        let Some(chosen) = self.assign_anew(instance, preferred, false) else { return false };
         if let Some((wanted, before)) = before
             && chosen != wanted
         {
@@ -216,7 +214,7 @@ impl Placing<'_> {
             return false;
         }
         let owner = self.c[instance].parent.unwrap_or(instance);
-        self.count_on(owner, chosen, 1);
+        self.count_on(owner, chosen);
         true
     }
 
@@ -227,49 +225,41 @@ impl Placing<'_> {
         if !allowed || self.c[instance].in_progress {
             return false;
         }
-        let state = |rsc: RscIx| (rsc, self.c[rsc].next_role, self.c[rsc].allowed.clone());
-        let before: Vec<_> = self.c.descendants(instance).into_iter().map(state).collect();
+        let table = |rsc: RscIx| (rsc, self.c[rsc].allowed.clone());
+        let before: Vec<_> = self.c.descendants(instance).into_iter().map(table).collect();
         let owner = self.c[instance].parent.unwrap_or(instance);
-        let mut reserved = Vec::new();
+        let unreserved = self.c[owner].allowed.clone();
+        let mut stays = false;
         for _ in 0..left {
             self.ban_impossible_nodes(instance, per_node);
-            self.tentative = true;
-            let chosen = self.assign(instance, Some(node));
-            self.tentative = false;
-            if chosen != Some(node) {
-                self.undo(&before);
-            }
-            let Some(chosen) = chosen else { break };
-            self.count_on(owner, chosen, 1);
-            reserved.push(chosen);
-            if chosen == node {
+            let chosen = self.assign_anew(instance, Some(node), true);
+            stays = chosen == Some(node);
+            if stays {
                 break;
             }
+            for (rsc, table) in &before {
+                self.c[*rsc].allowed.clone_from(table);
+            }
+            // The members of a group that found no node are not asked again.
+            self.c[instance].decided = false;
+            let Some(chosen) = chosen else { break };
+            self.count_on(owner, chosen);
+            for (rsc, _) in &before {
+                self.unassign(*rsc);
+                self.c[*rsc].decided = false;
+            }
         }
-        let stays = self.c[instance].decided;
-        // The place that it has got stays taken.
-        let free = reserved.len() - usize::from(stays);
-        for &other in &reserved[..free] {
-            self.count_on(owner, other, -1);
+        self.c[owner].allowed = unreserved;
+        if stays {
+            self.count_on(owner, node);
         }
         stays
     }
 
-    /// Forgets that resources were placed, and brings back their roles and tables.
-    fn undo(&mut self, before: &[(RscIx, Role, ScoreTable)]) {
-        for (rsc, role, table) in before {
-            self.unassign(*rsc);
-            self.set_next_role(*rsc, *role);
-            let placed = &mut self.c[*rsc];
-            (placed.decided, placed.left_out) = (false, false);
-            placed.allowed.clone_from(table);
-        }
-    }
-
-    /// Counts instances that a collective has on a node.
-    fn count_on(&mut self, owner: RscIx, node: NodeIx, change: i16) {
+    /// Counts an instance that a collective has on a node.
+    fn count_on(&mut self, owner: RscIx, node: NodeIx) {
         if let Some(entry) = self.c[owner].allowed.get_mut(node) {
-            entry.count = entry.count.saturating_add_signed(change);
+            entry.count = entry.count.saturating_add(1);
         }
     }
 

@@ -30,6 +30,7 @@ impl Placing<'_> {
         if self.c[leaf].is_remote_connection {
             self.connection_assigned(leaf);
         }
+        self.show_bundle_colocations(leaf);
         self.c[leaf].assigned
     }
 
@@ -59,9 +60,7 @@ impl Placing<'_> {
                 || (score < Score::ZERO && !score.is_forbidden());
             let before = optional.then(|| self.c[leaf].allowed.clone());
             if !self.c[primary].decided || !self.c.release.assigns_once() {
-                let tentative = std::mem::take(&mut self.tentative);
-                self.assign(primary, None);
-                self.tentative = tentative;
+                self.assign_anew(primary, None, false);
             }
             self.apply_this_with(leaf, ix);
             if let Some(before) = before
@@ -76,9 +75,9 @@ impl Placing<'_> {
     fn ask_dependents(&mut self, leaf: RscIx, wanted: impl Fn(Score) -> bool) {
         for ix in self.c[leaf].with_this.clone() {
             if wanted(self.c[ix].score) && has_influence(self.c, ix, self.c[ix].primary) {
-                let mut how = self.merging(ix);
+                let mut how = self.merging(leaf, ix);
                 how.active = true;
-                self.merge_into(leaf, self.c[ix].dependent, &how);
+                self.merge_into(self.c[ix].dependent, &how);
             }
         }
     }
@@ -106,8 +105,9 @@ impl Placing<'_> {
     fn decide(&mut self, leaf: RscIx, preferred: Option<NodeIx>) {
         let options = &self.c.options;
         let stop_all = options.stop_all;
-        if options.fencing && !options.have_fence_device {
+        if options.fencing && !options.have_fence_device && self.c[leaf].managed {
             self.c[leaf].managed = false;
+            self.pass_over_member(leaf);
         }
         if !self.c[leaf].managed {
             self.set_next_role(leaf, self.c[leaf].role);

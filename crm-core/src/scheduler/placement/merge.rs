@@ -10,7 +10,7 @@ use crate::scheduler::model::{
 };
 
 use super::Placing;
-use super::colocation::{Place, has_influence};
+use super::colocation::{Place, Places, has_influence};
 
 /// How preferences are merged (P-80).
 #[derive(Clone, Debug)]
@@ -26,11 +26,13 @@ pub(super) struct Merge {
     pub active: bool,
     /// The colocation through which the preferences come.
     pub through: ColocationIx,
+    /// Whose table it is.
+    pub target: RscIx,
 }
 
 impl Placing<'_> {
     /// The way to merge the other side of a colocation at its own strength.
-    pub(super) fn merging(&self, ix: ColocationIx) -> Merge {
+    pub(super) fn merging(&self, target: RscIx, ix: ColocationIx) -> Merge {
         let colocation = &self.c[ix];
         Merge {
             factor: factor(colocation.score),
@@ -38,6 +40,7 @@ impl Placing<'_> {
             nonneg: false,
             active: false,
             through: ix,
+            target,
         }
     }
 
@@ -65,8 +68,9 @@ impl Placing<'_> {
         left.is_some()
     }
 
-    /// Updates the table of `target` with the preferences of `from` (P-80).
-    pub(super) fn merge_into(&mut self, target: RscIx, from: RscIx, how: &Merge) {
+    /// Updates the table of the target with the preferences of `from` (P-80).
+    pub(super) fn merge_into(&mut self, from: RscIx, how: &Merge) {
+        let target = how.target;
         // A copy, as the merge may come across the target's own table.
         let mut table = self.c[target].allowed.clone();
         self.merge(from, &mut table, how);
@@ -108,10 +112,12 @@ impl Placing<'_> {
             }
             (Side::Primary, _) => self.c[rsc].with_this.clone(),
         };
-        let strength = match how.factor {
-            factor if self.c.release.wishes_fade() => factor,
-            factor if factor < 0.0 => -1.0,
-            _ => 1.0,
+        let (fades, outer) = (self.c.release.wishes_fade(), how.factor);
+        // In this order, for the rounding.
+        let strength = |score: Score| match outer {
+            _ if fades => outer * single(score) / single(Score::INFINITY),
+            _ if outer < 0.0 => -factor(score),
+            _ => factor(score),
         };
         for ix in list {
             let colocation = &self.c[ix];
@@ -120,13 +126,8 @@ impl Placing<'_> {
                 Side::Primary if !has_influence(self.c, ix, colocation.primary) => continue,
                 Side::Primary => colocation.dependent,
             };
-            let inner = Merge {
-                factor: strength * factor(colocation.score),
-                follow: how.follow,
-                nonneg: how.nonneg,
-                active: true,
-                through: ix,
-            };
+            let inner =
+                Merge { factor: strength(colocation.score), active: true, through: ix, ..*how };
             self.merge(other, work, &inner);
         }
     }
@@ -150,6 +151,7 @@ impl Placing<'_> {
                     nonneg: false,
                     active: false,
                     through,
+                    target: rsc,
                 };
                 self.merge_colocated(rsc, &mut work, &how);
             }
@@ -160,16 +162,17 @@ impl Placing<'_> {
 
     /// Adds the preferences of one resource, multiplied, to a table (P-81).
     fn add_matching(&mut self, work: &mut ScoreTable, rsc: RscIx, how: &Merge) {
-        let classes = self.places_of(how.through, Place::Name);
+        let places = self.places_of(how.through, Place::Name);
         let theirs = self.wishes_of(rsc, how.through);
-        let best = classes.as_ref().map(|classes| self.best_by_class(&theirs, classes));
+        let shared = places.is_some() || self.has_guests;
+        let best = shared.then(|| self.best_by_place(rsc, &theirs, &places));
         let clinging = self.clinging(how);
         let cause = Cause::Colocation(how.through, rsc);
         let nodes: Vec<NodeIx> = work.iter().map(|(n, _)| n).collect();
         for node in nodes {
-            let score = match (&classes, &best) {
-                (Some(classes), Some(best)) => best.get(&classes[self.host_of(node).ix()]).copied(),
-                _ => theirs.score(self.host_of(node)).filter(|_| self.c[node].available()),
+            let score = match &best {
+                Some(best) => best.get(&self.place_for(how.target, Some(node), &places)).copied(),
+                None => theirs.score(node).filter(|_| self.c[node].available()),
             };
             let score = score.unwrap_or(Score::MINUS_INFINITY);
             if how.factor < 0.0 && score < Score::ZERO && clinging.is_none_or(|it| it >= -score) {
@@ -206,7 +209,7 @@ impl Placing<'_> {
             return own;
         }
         let mut table = own.into_owned();
-        for &ix in &self.c[parent].locations {
+        for &ix in self.c[parent].locations.iter().rev() {
             let location = &self.c[ix];
             if location.role.is_some_and(|role| role != self.c[rsc].next_role) {
                 continue;
@@ -221,12 +224,19 @@ impl Placing<'_> {
         Cow::Owned(table)
     }
 
-    /// The highest score on available nodes for each value of an attribute.
-    fn best_by_class(&self, theirs: &ScoreTable, classes: &[u32]) -> BTreeMap<u32, Score> {
+    /// The highest score on available nodes of each place.
+    fn best_by_place(
+        &self,
+        rsc: RscIx,
+        theirs: &ScoreTable,
+        places: &Places,
+    ) -> BTreeMap<u32, Score> {
         let mut best = BTreeMap::new();
         for (node, entry) in theirs.iter() {
             if self.c[node].available() {
-                let score = best.entry(classes[node.ix()]).or_insert(Score::MINUS_INFINITY);
+                let score = best
+                    .entry(self.place_for(rsc, Some(node), places))
+                    .or_insert(Score::MINUS_INFINITY);
                 *score = entry.score.max(*score);
             }
         }
@@ -306,6 +316,7 @@ mod tests {
             nonneg: true,
             active: true,
             through: ColocationIx(0),
+            target: RscIx(0),
         };
         let cause = Cause::Colocation(ColocationIx(0), RscIx(0));
         let mut table = ScoreTable::new(false);

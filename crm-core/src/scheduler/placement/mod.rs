@@ -324,6 +324,8 @@ struct Placing<'a> {
     assigned_score: Vec<Score>,
     /// Every node has the attributes that hold its id and its name.
     all_named: bool,
+    /// There are guest nodes, which may stand for their hosts.
+    has_guests: bool,
     /// For node attributes that colocations name: which nodes have equal values.
     classes: BTreeMap<Arc<str>, Arc<[u32]>>,
     /// How often the preferences of a resource may still be merged into another table. A resource
@@ -346,6 +348,7 @@ impl<'a> Placing<'a> {
         let assigned_score = vec![Score::ZERO; c.resources.len()];
         let all_named =
             c.nodes.iter().all(|n| n.attr("#id").is_some() && n.attr("#uname").is_some());
+        let has_guests = c.node_order.iter().any(|&node| c.is_guest(node));
         let (lines, classes) = (Vec::new(), BTreeMap::new());
         let merges_left = 1_000_000 + 1_000 * c.resources.len() as u64;
         Placing {
@@ -354,6 +357,7 @@ impl<'a> Placing<'a> {
             name_rank,
             assigned_score,
             all_named,
+            has_guests,
             classes,
             merges_left,
             own: Vec::new(),
@@ -396,6 +400,19 @@ impl<'a> Placing<'a> {
             Variant::Clone(_) => self.assign_clone(rsc, preferred),
             Variant::Bundle(_) => self.assign_bundle(rsc, preferred),
         }
+    }
+
+    /// As [`assign`](Self::assign). What finds no node is to stop, unless the request is `tentative`.
+    fn assign_anew(
+        &mut self,
+        rsc: RscIx,
+        preferred: Option<NodeIx>,
+        tentative: bool,
+    ) -> Option<NodeIx> {
+        let outer = std::mem::replace(&mut self.tentative, tentative);
+        let node = self.assign(rsc, preferred);
+        self.tentative = outer;
+        node
     }
 
     /// True if the table has an available node with a score of at least 0.

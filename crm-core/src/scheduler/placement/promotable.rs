@@ -1,9 +1,7 @@
 //! Which instances of a promotable clone are promoted (P-117 to P-127).
 
-use crate::scheduler::constraints::Side;
 use crate::scheduler::model::{
-    Cause, Colocation, ColocationIx, Contribution, Location, NodeIx, Role, RscIx, TicketDependency,
-    View,
+    Cause, Colocation, Contribution, Location, NodeIx, Role, RscIx, TicketDependency, View,
 };
 use crate::{Score, ScoreSum};
 
@@ -79,12 +77,7 @@ impl Placing<'_> {
         if self.current_role_of(instance) == Role::Started {
             self.count_as_unpromoted(instance);
         }
-        let Some(node) = self.location_of(instance) else {
-            if self.c.release.inactive_are_last() {
-                self.c[instance].promotion_index = Score::MINUS_INFINITY.into();
-            }
-            return;
-        };
+        let Some(node) = self.location_of(instance) else { return };
         let next_role = self.next_role_of(instance);
         match next_role {
             Role::Unknown | Role::Started => match promotion_score(self.c, instance, node) {
@@ -106,7 +99,7 @@ impl Placing<'_> {
                 }
             }
         }
-        for ix in self.seen_in_choice(instance, Side::Dependent) {
+        for ix in self.c[instance].this_with.clone() {
             self.apply_this_with(instance, ix);
         }
         if next_role == Role::Promoted {
@@ -114,16 +107,6 @@ impl Placing<'_> {
             self.c[instance].promotion_index = Score::INFINITY.into();
         } else {
             self.c[instance].promotion_index = self.c[instance].priority;
-        }
-    }
-
-    /// The colocations that a resource sees while roles are chosen: inside a bundle those of the bundle,
-    /// too (N-52).
-    fn seen_in_choice(&mut self, rsc: RscIx, side: Side) -> Vec<ColocationIx> {
-        match side {
-            _ if self.c.release.bundles_have_roles() => self.seen_by(rsc, side, true),
-            Side::Dependent => self.c[rsc].this_with.clone(),
-            Side::Primary => self.c[rsc].with_this.clone(),
         }
     }
 
@@ -160,6 +143,7 @@ impl Placing<'_> {
 
     /// Lets colocations about the Promoted role change the order, and sorts (P-122).
     fn sort_for_promotion(&mut self, clone: RscIx) {
+        self.show_bundle_colocations(clone);
         self.c[clone].merging = true;
         for instance in self.c[clone].children.clone() {
             let index = self.c[instance].promotion_index;
@@ -172,17 +156,17 @@ impl Placing<'_> {
         for ix in self.c[clone].this_with.clone() {
             let Colocation { primary, score, dependent_role, .. } = self.c[ix];
             if promoted(dependent_role) && !once {
-                let mut how = self.merging(ix);
+                let mut how = self.merging(clone, ix);
                 how.active = !score.is_infinite();
-                self.merge_into(clone, primary, &how);
+                self.merge_into(primary, &how);
             }
         }
-        for ix in self.seen_in_choice(clone, Side::Primary) {
+        for ix in self.c[clone].with_this.clone() {
             let Colocation { dependent, primary, primary_role, .. } = self.c[ix];
             if promoted(primary_role) && has_influence(self.c, ix, primary) {
-                let mut how = self.merging(ix);
+                let mut how = self.merging(clone, ix);
                 (how.active, how.nonneg) = (true, true);
-                self.merge_into(clone, dependent, &how);
+                self.merge_into(dependent, &how);
             }
         }
         self.ban_without_ticket(clone);
@@ -220,7 +204,12 @@ impl Placing<'_> {
             self.record_step(instance, Score::INFINITY, true, Cause::Unmanaged);
             return;
         }
-        let Some(node) = self.location_of(instance) else { return };
+        let Some(node) = self.location_of(instance) else {
+            if self.c.release.inactive_are_last() {
+                self.c[instance].promotion_index = Score::MINUS_INFINITY.into();
+            }
+            return;
+        };
         if self.c[instance].promotion_index >= ScoreSum::ZERO
             && let Some(score) = self.c[clone].allowed.score(node)
         {

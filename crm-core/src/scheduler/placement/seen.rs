@@ -16,7 +16,7 @@ struct Seen {
     /// Who sees it.
     by: RscIx,
     side: Side,
-    /// Roles are being chosen: what is inside a bundle sees the bundle's colocations then (N-52).
+    /// It is inside a bundle, and only its role is left to be chosen (N-52).
     roles: bool,
     list: Vec<ColocationIx>,
 }
@@ -39,8 +39,31 @@ impl Placing<'_> {
         }
     }
 
-    /// The colocations that a resource sees; with `roles`, while roles are chosen.
-    pub(super) fn seen_by(&mut self, rsc: RscIx, side: Side, roles: bool) -> Vec<ColocationIx> {
+    /// A member of a group is left alone from now on: the later ones see what the group must follow.
+    pub(super) fn pass_over_member(&mut self, leaf: RscIx) {
+        let group = self.c[leaf].parent.filter(|&it| self.c[it].group_data().is_some());
+        let Some(group) = group.filter(|_| self.c.release.parts_see_colocations()) else { return };
+        if self.own[group.ix()].0[side_index(Side::Dependent)].is_empty() {
+            return;
+        }
+        for member in self.c[group].children.clone() {
+            self.c[member].this_with = self.seen_by(member, Side::Dependent, false);
+        }
+    }
+
+    /// What is promotable inside a bundle sees the bundle's colocations once only roles are left to
+    /// be chosen (N-52).
+    pub(super) fn show_bundle_colocations(&mut self, rsc: RscIx) {
+        if self.c.release.bundles_have_roles()
+            && self.c[rsc].promotable
+            && self.is_inside_bundle(rsc)
+        {
+            self.c[rsc].this_with = self.seen_by(rsc, Side::Dependent, true);
+            self.c[rsc].with_this = self.seen_by(rsc, Side::Primary, true);
+        }
+    }
+
+    fn seen_by(&mut self, rsc: RscIx, side: Side, roles: bool) -> Vec<ColocationIx> {
         let mut seen = Seen { by: rsc, side, roles, list: Vec::new() };
         self.look(rsc, &mut seen);
         seen.list
@@ -59,10 +82,7 @@ impl Placing<'_> {
             }
             Variant::Group(_) => self.look_at_group(rsc, seen),
             Variant::Bundle(_) => {
-                let instances = self.instances_of(rsc);
-                let inside =
-                    || self.c.top_of(seen.by) != seen.by || self.c[seen.by].clone_data().is_some();
-                if seen.by == rsc || instances.contains(&seen.by) || seen.roles && inside() {
+                if seen.by == rsc || seen.roles || self.instances_of(rsc).contains(&seen.by) {
                     self.add_all(rsc, seen);
                 }
             }

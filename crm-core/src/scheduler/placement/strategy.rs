@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
 use crate::Score;
-use crate::scheduler::model::{NodeIx, RscIx, ScoreTable, View};
+use crate::scheduler::model::{NodeIx, Requires, RscIx, ScoreTable, View};
 
 use super::Placing;
 use super::sort::merge_sort;
@@ -27,6 +27,24 @@ impl Placing<'_> {
         self.c.top = top;
     }
 
+    /// The node that counts as the current one of a top-level resource (N-79).
+    fn place_now(&self, rsc: RscIx) -> Option<NodeIx> {
+        let current = self.c.current_node(rsc)?;
+        if self.c[rsc].bundle_data().is_none() || !self.c.release.bundles_are_where_containers_are()
+        {
+            return Some(current);
+        }
+        let mut active = self.instances_of(rsc);
+        active.retain(|&container| !self.c[container].active_on.is_empty());
+        if let [only] = active[..] {
+            return self.c.current_node(only);
+        }
+        let mut nodes = active.iter().flat_map(|&container| &self.c[container].active_on).copied();
+        let first = nodes.clone().next();
+        let fenced = matches!(self.c[rsc].requires, Requires::Fencing | Requires::Unfencing);
+        nodes.find(|&node| fenced || (self.c[node].online && !self.c[node].unclean)).or(first)
+    }
+
     fn compare_wishes(
         &self,
         (a, wish_a): (RscIx, &ScoreTable),
@@ -36,7 +54,7 @@ impl Placing<'_> {
         let score = |table: &ScoreTable, node: Option<NodeIx>| {
             node.and_then(|n| table.score(n)).unwrap_or(Score::MINUS_INFINITY)
         };
-        let here = |rsc: RscIx, table: &ScoreTable| score(table, self.c.current_node(rsc));
+        let here = |rsc: RscIx, table: &ScoreTable| score(table, self.place_now(rsc));
         let by_node = |&(node, _): &(NodeIx, Score)| {
             score(wish_b, Some(node)).cmp(&score(wish_a, Some(node)))
         };

@@ -20,19 +20,25 @@ impl Placing<'_> {
         if !self.c.show_utilization {
             return;
         }
+        let hides_bundles = self.c.release.capacities_go_below_zero();
         for &node in &self.c.node_order {
+            let container = self.c.guest_container(node).filter(|_| hides_bundles);
+            if container.is_some_and(|container| self.c.bundle_of(container).is_some()) {
+                continue;
+            }
             let amounts = self.c[node].capacity.iter().map(|(n, &v)| (n.clone(), v)).collect();
             self.lines.push(ScoreLine::Capacity { remaining, node, amounts });
         }
     }
 
-    /// Takes what a leaf needs from a node; what the node does not have becomes 0 (P-135).
+    /// Takes what a leaf needs from a node; what the node does not have becomes 0, or less (P-135, N-71).
     pub(super) fn consume(&mut self, leaf: RscIx, node: NodeIx) {
+        let owes = self.c.release.capacities_go_below_zero();
         for (name, amount) in self.c[leaf].utilization.clone() {
             let capacity = &mut self.c[node].capacity;
             match capacity.get_mut(&name) {
                 Some(left) => *left = left.saturating_sub(amount),
-                None => drop(capacity.insert(name, 0)),
+                None => drop(capacity.insert(name, if owes { -amount } else { 0 })),
             }
         }
     }
@@ -80,9 +86,14 @@ impl Placing<'_> {
     fn add_together(&self, rsc: RscIx, origin: RscIx, found: &mut Vec<RscIx>) {
         if let Variant::Group(group) = &self.c[rsc].variant {
             let everyone = group.colocated || self.is_cloned(rsc);
-            let members = if everyone { usize::MAX } else { 1 };
+            // Members that see the group's colocations lead to everything (N-34).
+            let by_members = self.c.release.parts_see_colocations();
+            let members = if everyone { usize::MAX } else { usize::from(!by_members) };
             for &member in self.c[rsc].children.iter().take(members) {
                 self.add_together(member, origin, found);
+            }
+            if everyone && by_members {
+                found.push(rsc);
             }
         }
         if found.contains(&rsc) {

@@ -4,13 +4,19 @@ use std::fs::File;
 use std::io::{self, Write};
 
 use crm_core::cib::Element;
+use crm_core::scheduler::model::Release;
 
 use super::console::{Console, Sink, Stream};
 use crate::exit::Exit;
 use crate::render::report::{Part, Style, write_text};
 
 /// The version of the output's schema that we follow.
-const API_VERSION: &str = "2.25";
+pub fn api_version(release: Release) -> &'static str {
+    match release {
+        Release::V2 => "2.25",
+        Release::V3 => "2.42",
+    }
+}
 
 /// The form of the output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,6 +37,7 @@ pub struct Output<'a> {
     format: Format,
     /// Information lines are dropped in quiet text output.
     quiet: bool,
+    release: Release,
     begun: bool,
     children: Vec<Element>,
     errors: Vec<String>,
@@ -43,6 +50,7 @@ impl<'a> Output<'a> {
             console: Console::new(sink),
             format,
             quiet,
+            release: Release::default(),
             begun: false,
             children: Vec::new(),
             errors: Vec::new(),
@@ -54,6 +62,11 @@ impl<'a> Output<'a> {
         if let Format::Text(style) = &mut self.format {
             *style = Style::Fancy;
         }
+    }
+
+    /// XML says from now on that it is of this release.
+    pub fn follow(&mut self, release: Release) {
+        self.release = release;
     }
 
     /// Whether the output is XML.
@@ -138,7 +151,7 @@ impl<'a> Output<'a> {
     pub fn finish(mut self, request: &str, exit: Exit) -> Exit {
         if self.format == Format::Xml {
             let mut root = Element::new("pacemaker-result")
-                .with("api-version", API_VERSION)
+                .with("api-version", api_version(self.release))
                 .with("request", request);
             for child in std::mem::take(&mut self.children) {
                 root.push(child);

@@ -5,6 +5,7 @@ mod history;
 mod nodes;
 mod options;
 mod question;
+mod release_3;
 mod resources;
 mod rules;
 mod theme;
@@ -15,6 +16,7 @@ use std::collections::BTreeSet;
 use crm_core::cib::Element;
 
 use super::question::Question;
+pub use release_3::sample_of_release_3;
 
 /// The time of every generated cluster, in seconds of the epoch.
 pub const NOW: i64 = 1_700_000_000;

@@ -115,7 +115,15 @@ impl Reader<'_, '_> {
             for pair in set.members.windows(2) {
                 let (first, second) = ((pair[0], role), (pair[1], role));
                 let sides = if with_previous { (second, first) } else { (first, second) };
+                let known = constraints.colocations.len();
                 self.colocate(constraints, &set.id, score, sides, None);
+                let given = self.element.attr("influence").and_then(parse_bool);
+                let influence = given.unwrap_or(constraints[second.0].critical);
+                if constraints.release.later_members_give_influence() {
+                    constraints.colocations[known..]
+                        .iter_mut()
+                        .for_each(|it| it.influence = influence);
+                }
             }
             return;
         }
@@ -131,13 +139,17 @@ impl Reader<'_, '_> {
     }
 
     /// The earlier set depends on the later one (P-75). An unknown resource ends it where it is
-    /// reached, so it does not matter inside a sequential set.
+    /// reached, so it does not matter inside a sequential set; but see N-80.
     fn colocate_two_sets(&self, constraints: &mut Constraints, a: &Set, b: &Set, score: Score) {
-        let primaries = if b.sequential { b.last.as_slice() } else { &b.members };
-        let one = a.sequential || (!b.sequential && b.unknown.is_some());
-        let dependents = a.members.iter().take(if one { 1 } else { usize::MAX });
-        for &dependent in dependents {
-            for &primary in primaries {
+        let skips = constraints.release.sets_skip_the_unknown();
+        let all = |set: &Set| {
+            if skips && !set.sequential { set.known.clone() } else { set.members.clone() }
+        };
+        let primaries = if b.sequential { b.last.into_iter().collect() } else { all(b) };
+        let one = a.sequential || (!skips && !b.sequential && b.unknown.is_some());
+        let dependents = all(a).into_iter().take(if one { 1 } else { usize::MAX });
+        for dependent in dependents {
+            for &primary in &primaries {
                 let sides = ((dependent, a.role.as_deref()), (primary, b.role.as_deref()));
                 self.colocate(constraints, self.id, score, sides, None);
             }

@@ -344,7 +344,9 @@ impl Reader<'_, '_> {
         } else {
             tasks
         };
-        let flags = modifiers(constraints.release, kind, &then_task, relation);
+        let decides =
+            if constraints.release.sets_ask_first_action() { &first_task } else { &then_task };
+        let flags = modifiers(constraints.release, kind, decides, relation);
         let require_all = first.require_all || matches!(first_task, Task::Stop | Task::Demote);
         if !require_all {
             let gate = gate(constraints, &format!("one-or-more:{}", first.id), 1);

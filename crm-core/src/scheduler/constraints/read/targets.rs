@@ -37,6 +37,8 @@ pub struct Set {
     pub members: Vec<RscIx>,
     /// For each member, whether it is meant by the name of what is inside it.
     pub implied: Vec<bool>,
+    /// All that are known, also those behind an unknown one.
+    pub known: Vec<RscIx>,
     /// The last one, if that is known.
     pub last: Option<RscIx>,
     /// The first unknown id.
@@ -68,6 +70,7 @@ impl Set {
             id: id.into(),
             members: Vec::new(),
             implied: Vec::new(),
+            known: Vec::new(),
             last: None,
             unknown: None,
             sequential: false,
@@ -127,6 +130,7 @@ impl Finder {
         };
         for id in listed.unwrap_or_else(|| vec![id.into()]) {
             set.last = self.resource(cluster, &id);
+            set.known.extend(set.last);
             match set.last {
                 Some(rsc) if set.unknown.is_none() => {
                     set.members.push(rsc);
@@ -139,7 +143,7 @@ impl Finder {
     }
 
     /// The resource sets of a constraint, references followed. Tags and templates are known only in
-    /// sets that are written here, and only if all that these name is known (as Pacemaker 2.1).
+    /// sets that are written here, and only if all that these name, and all that this lists, is known.
     pub fn sets<'a>(
         &self,
         cluster: &Cluster,
@@ -147,9 +151,13 @@ impl Finder {
         constraint: &'a Element,
     ) -> Vec<Set> {
         let written = || constraint.children_named("resource_set");
-        let all_known = written()
-            .flat_map(|set| set.children_named("resource_ref"))
-            .all(|r| self.target(cluster, r.id().unwrap_or_default()) != Target::Unknown);
+        let is_known = |id: &str| self.target(cluster, id) != Target::Unknown;
+        let is_whole = |id: &str| {
+            self.resource(cluster, id).is_some()
+                || listed(cluster, id).is_some_and(|ids| ids.iter().all(|id| is_known(id)))
+        };
+        let mut named = written().flat_map(|set| set.children_named("resource_ref"));
+        let all_known = named.all(|r| is_whole(r.id().unwrap_or_default()));
         let read = |set: &'a Element| {
             let expand = all_known && set.attr("id-ref").is_none();
             doc.resolve(set).map(|set| self.set(cluster, set, expand))

@@ -109,6 +109,7 @@ impl Reader<'_> {
         ) || task.as_str() == "asyncmon";
         let ignored = matches!(&task, Task::Notify)
             || !about_role && cluster.release.other_tasks_say_nothing()
+            || op.status == status::CANCELLED && cluster.release.other_tasks_say_nothing()
             || task.as_str() == "meta-data"
             || !(status::PENDING..=status::NO_SECRETS).contains(&op.status);
         if ignored {

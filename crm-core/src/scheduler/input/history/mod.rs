@@ -123,7 +123,9 @@ impl<'a> Reader<'a> {
         for at in 0..self.states.len() {
             self.look(cluster);
             let (element, Some(node)) = self.states[at] else { continue };
-            if cluster[node].history_read || !(all || ready(cluster, node)) {
+            // A node whose name is not known yet has not run anything (N-23).
+            let nameless = element.attr("uname").is_none() && cluster.release.states_need_no_name();
+            if cluster[node].history_read || nameless || !(all || ready(cluster, node)) {
                 continue;
             }
             any = true;

@@ -29,7 +29,11 @@ pub(super) fn unpack(cluster: &mut Cluster, rsc: RscIx, attributes: &[(Arc<str>,
     }
     cluster[rsc].meta = Arc::new(table);
     // Parameters are looked up later and often, but for no node in particular already here.
-    cluster.recheck_params(rsc, None);
+    let is_needed =
+        cluster[rsc].is_remote_connection && cluster[rsc].meta.get("container").is_none();
+    if is_needed || !cluster.release.parameters_are_read_late() {
+        cluster.recheck_params(rsc, None);
+    }
     derive(cluster, rsc);
 }
 

@@ -5,6 +5,7 @@ use crm_core::cib::Element;
 use super::sections::Section;
 use super::text::headline;
 use super::{Scene, health};
+use crate::compat::output::api_version;
 use crate::render::status::{
     attributes_element, bans_element, failures_element, history_element, nodes_element,
     resources_element, summary_element, tickets_element,
@@ -12,8 +13,9 @@ use crate::render::status::{
 
 /// The document of `--output-as=xml`.
 pub fn document(scene: &Scene<'_>, request: &str) -> Element {
+    let version = api_version(scene.cluster.release);
     let root =
-        Element::new("pacemaker-result").with("api-version", "2.25").with("request", request);
+        Element::new("pacemaker-result").with("api-version", version).with("request", request);
     let status = Element::new("status").with("code", "0").with("message", "OK");
     fill(scene, root).with_child(status)
 }

@@ -273,6 +273,7 @@ fn options(parsed: &Parsed, format: Format, repeat: u32) -> Options {
             tickets_standby: list("ticket-standby"),
             tickets_activate: list("ticket-activate"),
             operations: list("op-inject"),
+            ..Injections::default()
         },
         failures,
         save_input: text("save-input"),

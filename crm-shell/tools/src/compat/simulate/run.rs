@@ -1,10 +1,14 @@
 //! The sequence of one run and of its output (O-40 to O-43).
 
+use crm_core::cib::upgrade_fully;
 use crm_core::cib::{Child, Element};
 use crm_core::explain;
+use crm_core::rules::Moment;
 use crm_core::scheduler::model::{Cluster, Release};
 use crm_core::scheduler::{self, Input, Plan, Recorded, Schedule, ScoreLine};
-use crm_core::transition::{AgentRef, Change, Graph, Missing, Simulation, Step, inject, simulate};
+use crm_core::transition::{
+    AgentRef, Change, Graph, Injections, Missing, Simulation, Step, inject, simulate,
+};
 
 use super::input::{self, Clock};
 use super::options::{Options, Source};
@@ -52,6 +56,7 @@ fn steps(options: &Options, output: &mut Output<'_>) -> Result<(Exit, Remains), 
     if release == Release::V3 && !output.is_quiet() {
         output.structure();
     }
+    output.follow(release);
     if is_unchecked(&cib) {
         output.log(not_validated(release));
     }
@@ -75,6 +80,7 @@ fn steps(options: &Options, output: &mut Output<'_>) -> Result<(Exit, Remains), 
         cluster = scheduler::status(&given(&cib, recorded, &clock, options));
         show_notes(&cluster, output);
     }
+    let save = |path: &str, cib: &Element| save(path, cib, release, clock.now);
     if let Some(path) = &options.save_input {
         match with_expired_marked(&cib, &cluster) {
             Some(marked) => save(path, &marked)?,
@@ -142,7 +148,10 @@ fn target(options: &Options) -> Result<Option<String>, input::Refusal> {
     }
 }
 
-fn save(path: &str, cib: &Element) -> Result<(), input::Refusal> {
+/// Under the newer rules, what is saved has the newest schema (N-6).
+fn save(path: &str, cib: &Element, release: Release, now: Moment) -> Result<(), input::Refusal> {
+    let upgraded = (release == Release::V3).then(|| upgrade_fully(cib, now).ok()).flatten();
+    let cib = upgraded.as_ref().map_or(cib, |upgraded| &upgraded.document);
     std::fs::write(path, cib.to_pretty())
         .map_err(|error| (format!("Could not create '{path}': {error}"), Exit::NO_SUCH))
 }
@@ -256,7 +265,12 @@ fn inject_events(
             kind: agent.kind.to_string(),
         })
     };
-    let changes = inject(cib, &options.injections, &agent_of, wall)
+    let injections = Injections {
+        release: cluster.release,
+        start_may_fail: !cluster.options.start_failure_fatal,
+        ..options.injections.clone()
+    };
+    let changes = inject(cib, &injections, &agent_of, wall)
         .map_err(|error| (error.to_string(), Exit::ABORTED))?;
     output.space();
     if !output.is_quiet() {

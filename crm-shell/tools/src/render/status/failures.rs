@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crm_core::cib::Element;
-use crm_core::scheduler::model::{Cluster, History, HistoryOp, Task};
+use crm_core::scheduler::model::{Cluster, History, HistoryOp, Release, Task};
 use crm_core::transition::OpKey;
 
 use super::View;
@@ -28,6 +28,17 @@ pub fn status_text(status: i32) -> &'static str {
         10 => "No fence device",
         11 => "CIB secrets unavailable",
         _ => "UNKNOWN!",
+    }
+}
+
+/// The same in the words of the cluster's release (N-70).
+pub fn status_words(cluster: &Cluster, status: i32) -> &'static str {
+    match (cluster.release, status) {
+        (Release::V3, -1) => "Pending",
+        (Release::V3, 0) => "Done",
+        (Release::V3, 2) => "Timed out",
+        (Release::V3, 3) => "Unsupported",
+        _ => status_text(status),
     }
 }
 
@@ -86,7 +97,7 @@ fn friendly(cluster: &Cluster, op: &HistoryOp, node: &str) -> String {
         }
     } else {
         let reason = reason.map_or(String::new(), |r| format!(": {r}"));
-        let status = status_text(op.status);
+        let status = status_words(cluster, op.status);
         text.push_str(&format!(" could not be executed ({status}{reason})"));
     }
     if let Some(time) = op.last_change {
@@ -105,7 +116,7 @@ fn technical_text(cluster: &Cluster, op: &HistoryOp, node: &str) -> String {
         exit_text(cluster, op.rc),
         op.rc,
         op.call,
-        status_text(op.status)
+        status_words(cluster, op.status)
     );
     if let Some(reason) = op.rare().exit_reason.as_deref().filter(|r| !r.is_empty()) {
         text.push_str(&format!(", exitreason='{reason}'"));
@@ -134,7 +145,7 @@ pub fn failures_element(cluster: &Cluster, view: &View) -> Option<Element> {
             .with("exitreason", reason)
             .with("exitcode", op.rc.to_string())
             .with("call", op.call.to_string())
-            .with("status", status_text(op.status));
+            .with("status", status_words(cluster, op.status));
         if let Some(time) = op.last_change {
             element.set_attr("last-rc-change", offset_time(time));
             for (name, ms) in [("queued", op.queue_time), ("exec", op.exec_time)] {

@@ -1,6 +1,8 @@
 //! The node list (O-70 to O-74).
 
-use crm_core::scheduler::model::{Cluster, FEATURE_SET, HealthStrategy, Node, NodeIx, NodeKind};
+use crm_core::scheduler::model::{
+    Cluster, FEATURE_SET, HealthStrategy, Node, NodeIx, NodeKind, Release,
+};
 
 use super::View;
 use crate::render::report::Part;
@@ -51,12 +53,8 @@ pub fn node_line(cluster: &Cluster, view: &View, ix: NodeIx) -> String {
         Health::Yellow => " (health is YELLOW)",
         Health::Red => " (health is RED)",
     };
-    let member = cluster[ix].online && cluster[ix].kind == NodeKind::Member;
-    let version = feature_set(cluster, &cluster[ix]);
-    let version = match view.detail && member {
-        true => format!(", feature set {version}"),
-        false => String::new(),
-    };
+    let version = feature_set(cluster, &cluster[ix]).filter(|_| view.detail);
+    let version = version.map(|version| format!(", feature set {version}")).unwrap_or_default();
     format!("{} {name}: {}{health}{version}", kind(cluster, ix), status(cluster, ix))
 }
 
@@ -145,11 +143,15 @@ pub fn display_name(cluster: &Cluster, view: &View, ix: NodeIx) -> String {
     name
 }
 
-/// The feature set that a node works with. A node that knows more than its cluster uses says that of the cluster.
-pub(super) fn feature_set<'a>(cluster: &Cluster, node: &'a Node) -> &'a str {
-    match node.attr("#feature-set") {
-        Some(FEATURE_SET) => cluster.release.feature_set(),
-        Some(older) => older,
-        None => "<3.15.1",
-    }
+/// The feature set that a member works with; under the newer rules, of one that is meant to stay. A node that knows
+/// more than its cluster uses says that of the cluster.
+pub(super) fn feature_set<'a>(cluster: &Cluster, node: &'a Node) -> Option<&'a str> {
+    let stays = node.expected_up || cluster.release == Release::V2;
+    (node.online && node.kind == NodeKind::Member && stays).then(|| {
+        match node.attr("#feature-set") {
+            Some(FEATURE_SET) => cluster.release.feature_set(),
+            Some(older) => older,
+            None => "<3.15.1",
+        }
+    })
 }

@@ -2,7 +2,7 @@
 
 use crm_core::cib::Element;
 use crm_core::scheduler::input::failcount;
-use crm_core::scheduler::model::{Cluster, History, HistoryOp, NodeIx, RscIx, Task};
+use crm_core::scheduler::model::{Cluster, History, HistoryOp, NodeIx, Release, RscIx, Task};
 
 use super::facts::{exit_text, printable_id};
 use super::when::ctime;
@@ -172,7 +172,11 @@ fn known(cluster: &Cluster, entry: &Entry<'_>) -> Option<RscIx> {
 fn entry_element(cluster: &Cluster, entry: &Entry<'_>, detail: Detail) -> Element {
     let mut element = Element::new("resource_history").with("id", shown_id(cluster, entry, detail));
     let known = known(cluster, entry);
-    element.set_attr("orphan", if known.is_some() { "false" } else { "true" });
+    let removed = if known.is_some() { "false" } else { "true" };
+    element.set_attr("orphan", removed);
+    if cluster.release == Release::V3 {
+        element.set_attr("removed", removed);
+    }
     if let Some(rsc) = known {
         let threshold = cluster[rsc].migration_threshold.value();
         element.set_attr("migration-threshold", threshold.to_string());

@@ -49,8 +49,8 @@ fn node_element(cluster: &Cluster, ix: NodeIx) -> Element {
         Health::Green => "green",
     };
     element.set_attr("health", health);
-    if node.online && node.kind == NodeKind::Member {
-        element.set_attr("feature_set", feature_set(cluster, node));
+    if let Some(version) = feature_set(cluster, node) {
+        element.set_attr("feature_set", version);
     }
     let flags =
         [("shutdown", node.shutdown), ("expected_up", node.expected_up), ("is_dc", node.is_dc)];

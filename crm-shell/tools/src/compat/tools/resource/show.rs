@@ -10,7 +10,7 @@ use crate::exit::Exit;
 use crate::render::report::Part;
 use crate::render::status::{
     View, agent_name, ctime, printable_id, resource_items, resource_line, resources_element,
-    status_text,
+    status_words,
 };
 
 /// `--list`.
@@ -117,7 +117,7 @@ fn operation(
     ];
     facts.extend(changed.as_ref().map(|time| format!("last-rc-change='{time}'")));
     facts.extend(op.exec_time.map(|ms| format!("exec={ms}ms")));
-    let status = status_text(op.status);
+    let status = status_words(cluster, op.status);
     let line = resource_line(cluster, &view, rsc, false);
     run.say(&format!("{line}: {} ({}): {status}", op.key, facts.join(", ")));
     let mut element = Element::new("operation")

@@ -483,9 +483,10 @@ fn nodes(stage: &Stage) -> Result<(), Failed> {
     // The one that was taken out begins a cluster of its own.
     let said = stage.sh("m3", "! crm cluster init 2>&1 && rm -r /etc/crm /var/lib/crm/*")?;
     check(said.contains("nothing was changed"), &said)?;
-    let begin = "crm cluster init name=fresh && crm cluster start && crm cluster wait_for_startup && \
-        crm configure property stonith-enabled=false && crm cluster status";
+    let begin = "crm cluster init -y -n fresh && crm cluster start && crm cluster wait_for_startup && \
+        crm configure property stonith-enabled=false && crm cluster status && crm configure schema";
     let said = stage.sh("m3", begin)?;
+    check(said.ends_with("pacemaker-4.0"), &said)?;
     check(said.contains("cluster fresh on m3") && said.contains("quorum: yes"), &said)
 }
 

@@ -152,6 +152,11 @@ impl SchemaVersion {
     pub fn has_promoted(self) -> bool {
         self >= SchemaVersion(3, 7)
     }
+
+    /// True where crmsh 5 is followed in what crmsh 4 refuses: that cannot work on such a document anyway.
+    pub fn has_newer_language(self) -> bool {
+        self >= SchemaVersion(4, 0)
+    }
 }
 
 /// Notes of one parse.

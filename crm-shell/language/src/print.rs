@@ -324,7 +324,7 @@ fn part(kind: Kind, e: &Element, owner: &Element, style: &Style) -> Vec<String> 
         }
         (Kind::Alert, "select") => vec![select(e)],
         (Kind::Alert, "recipient") => vec![recipient(e, owner, style)],
-        (Kind::Bundle, "docker" | "rkt" | "network" | "storage") => vec![bundle_part(e)],
+        (Kind::Bundle, "docker" | "podman" | "rkt" | "network" | "storage") => vec![bundle_part(e)],
         (Kind::Bundle, "primitive") => vec![format!("primitive {}", e.id().unwrap_or_default())],
         _ => section_word(kind, e.name())
             .map(|word| set(word, e, owner_id, style))
@@ -581,7 +581,7 @@ fn recipient(e: &Element, alert: &Element, style: &Style) -> String {
 
 fn bundle_part(e: &Element) -> String {
     let mut out = vec![e.name().to_string()];
-    if matches!(e.name(), "docker" | "network" | "rkt") {
+    if matches!(e.name(), "docker" | "podman" | "network" | "rkt") {
         out.extend(e.attrs().map(|(k, v)| format!("{k}={}", quote(v))));
     }
     for mapping in e.children() {

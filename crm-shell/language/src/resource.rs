@@ -297,9 +297,10 @@ pub fn bundle<'a>(refs: &References) -> Rule<'a> {
 }
 
 fn bundle_part(input: Input<'_>) -> Res<'_, Element> {
+    let other = if input.world.schema().has_newer_language() { "podman" } else { "rkt" };
     let (input, tag) = nom::branch::alt((
         keyword("docker"),
-        keyword("rkt"),
+        keyword(other),
         keyword("network"),
         keyword("storage"),
     ))

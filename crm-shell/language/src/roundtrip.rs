@@ -42,7 +42,9 @@ pub fn text_noting(
     let unmasked =
         (!style.hidden.is_empty()).then(|| Style { hidden: Vec::new(), ..style.clone() });
     let plain = unmasked.as_ref().unwrap_or(style);
-    let Some(shown) = object(kind, element, plain) else { return as_xml(element, style) };
+    let has_words = element.child("podman").is_none() || world.schema().has_newer_language();
+    let shown = object(kind, element, plain).filter(|_| has_words);
+    let Some(shown) = shown else { return as_xml(element, style) };
     match gives_back(kind, element, &shown, world) {
         // Listings show other letters as crmsh does, as XML; text that is read again has them as they are.
         Ok(true) if style.ids || shown.lines().all(|l| l.is_ascii() || l.starts_with('#')) => {

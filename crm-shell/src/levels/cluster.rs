@@ -76,20 +76,22 @@ pub const COMMANDS: &[Command] = &[
     ),
     Command::new(
         "health",
-        "health",
+        "health [upgrade]",
         "check the cluster for problems",
-        (0, Some(0)),
-        &[],
+        (0, Some(2)),
+        &[Argument::OneOf(&["upgrade"])],
         Action::Run(crate::levels::health::health),
-    ),
+    )
+    .help("'upgrade' (crmsh says 'sles16 [--local]'): what 'configure upgrade' would lose of the configuration."),
     Command::new(
         "init",
-        "init [name=<cluster>] [node=<name>] [address=<ip>]",
+        "init [name=<cluster>] [node=<name>] [address=<ip>] [transport=knet|udpu|udp] [schema=pacemaker-3.9]",
         "make a cluster of this machine, and start it",
-        (0, Some(3)),
+        (0, None),
         &[],
         Action::Run(crate::levels::init::init),
-    ),
+    )
+    .help("A new cluster has the schema pacemaker-4.0 and decides as Pacemaker 3 does. pcs 0.11 and crmsh 4 need schema=pacemaker-3.9.\nThe options -y, -n <cluster> and -t <transport> of crmsh are understood."),
     Command::new(
         "token",
         "token",

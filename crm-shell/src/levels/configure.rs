@@ -5,7 +5,7 @@ use crm_core::cib::schema::Schema;
 use crm_core::rules::Moment;
 use crm_language::configuration::Configuration;
 use crm_language::message::Message;
-use crm_language::{Kind, Style};
+use crm_language::{Kind, Style, World};
 
 use crate::command::{Action, Argument, Call, Command};
 use crate::editor::{self, commit, define, open, say_consequences, say_gone};
@@ -40,7 +40,8 @@ pub const COMMANDS: &[Command] = &[
     statement(Kind::Clone, "clone", "clone <id> <rsc> [params n=v ...] [meta n=v ...]", "run a resource or group on several nodes")
         .help("With 'meta promotable=true' some of the instances are promoted."),
     statement(Kind::Master, "ms", "ms <id> <rsc> [params n=v ...] [meta n=v ...]", "old notation of 'clone ... meta promotable=true'").aliases(&["master"]),
-    statement(Kind::Bundle, "bundle", "bundle <id> docker n=v ... [network n=v ...] [storage ...] [primitive <rsc>] [meta n=v ...]", "run a resource in containers"),
+    statement(Kind::Bundle, "bundle", "bundle <id> {docker|podman} n=v ... [network n=v ...] [storage ...] [primitive <rsc>] [meta n=v ...]", "run a resource in containers")
+        .help("'podman' needs the schema pacemaker-4.0, which 'upgrade' brings."),
     statement(Kind::Location, "location", "location <id> {<rsc> | /pattern/ | { <rsc> ... }} [role=R] {<score>: <node> | rule ...}", "prefer or forbid nodes")
         .help("For example: location web-on-n1 web 50: node1\nScores: a number, inf, -inf. Rules: rule [<score>:] <attribute> eq <value> [and|or ...], defined <attribute>, date spec hours=9-16 ..."),
     statement(Kind::Colocation, "colocation", "colocation <id> <score>: <rsc>[:<role>] <rsc>[:<role>] ...", "keep resources together, or apart with a negative score").old(&["collocation"]),
@@ -48,7 +49,7 @@ pub const COMMANDS: &[Command] = &[
     statement(Kind::Ticket, "rsc_ticket", "rsc_ticket <id> <ticket>: <rsc>[:<role>] ... [loss-policy=P]", "run only where the ticket is"),
     statement(Kind::Monitor, "monitor", "monitor <rsc>[:<role>] <interval>[:<timeout>]", "watch a resource"),
     statement(Kind::Property, "property", "property [<set>:] <name>=<value> ...", "set cluster properties")
-        .help("'get_property' lists them with what holds now."),
+        .help("'get_property' lists them with what holds now; 'property <name> --help' explains one."),
     statement(Kind::RscDefaults, "rsc_defaults", "rsc_defaults [<set>:] <name>=<value> ...", "set meta attributes of all resources"),
     statement(Kind::OpDefaults, "op_defaults", "op_defaults [<set>:] <name>=<value> ...", "set attributes of all operations"),
     statement(Kind::Fencing, "fencing_topology", "fencing_topology [<node>:] <device>[,<device> ...] ...", "which devices fence a node, and in which order").aliases(&["fencing-topology"]),
@@ -105,6 +106,15 @@ pub fn hidden(session: &Session) -> Vec<String> {
 }
 
 fn object(session: &mut Session, call: &Call<'_>) -> Outcome {
+    if call.command.name == "property" {
+        match call.get(1) {
+            Some("--help" | "-h") => return explain_property(session, call),
+            _ if call.arguments.is_empty() && open(session)?.now.schema().has_newer_language() => {
+                return get_property(session, call);
+            }
+            _ => {}
+        }
+    }
     let mut words = vec![call.name.clone()];
     words[0].text = call.command.name.to_string();
     words.extend_from_slice(call.arguments);
@@ -355,6 +365,24 @@ fn set(session: &mut Session, call: &Call<'_>) -> Outcome {
         .now
         .set_path(&call.arguments[0].text, &call.arguments[1].text)
         .map_err(|e| Message::error(e.to_string()).at(call.place(0)))?;
+    Ok(())
+}
+
+/// `property <name> --help`
+fn explain_property(session: &mut Session, call: &Call<'_>) -> Outcome {
+    let name = call.get(0).unwrap_or_default().trim_end_matches('=');
+    let Some(property) = crm_language::properties::find(name) else {
+        let message = Message::error(format!("there is no cluster property '{name}'"));
+        return Err(message.help("'get_property' lists them").at(call.place(0)).into());
+    };
+    let mut text = format!("{}: {}\n", property.name, property.about);
+    if let crm_language::properties::Kind::OneOf(values) = property.kind {
+        text.push_str(&format!("    one of: {}\n", values.join(", ")));
+    }
+    if !property.default.is_empty() {
+        text.push_str(&format!("    default: {}\n", property.default));
+    }
+    session.printer.print(&text);
     Ok(())
 }
 

@@ -30,9 +30,9 @@ pub const COMMANDS: &[Command] = &[
     ),
     Command::new(
         "set",
-        "set <path> <value>",
-        "change a value",
-        (2, Some(2)),
+        "set <path> <value> [<index>]",
+        "change a value; the index, from 0, says which one of several",
+        (2, Some(3)),
         &[Argument::Any],
         Action::Run(set),
     ),
@@ -46,10 +46,10 @@ pub const COMMANDS: &[Command] = &[
     ),
     Command::new(
         "status",
-        "status [ring|quorum]",
-        "members and quorum of the ring",
+        "status [ring|quorum|cpg|qdevice|qnetd]",
+        "members and quorum of the ring, or the quorum device",
         (0, Some(1)),
-        &[Argument::OneOf(&["ring", "quorum"])],
+        &[Argument::OneOf(&["ring", "quorum", "cpg", "qdevice", "qnetd"])],
         Action::Run(status),
     ),
     Command::new(
@@ -72,12 +72,13 @@ pub const COMMANDS: &[Command] = &[
     .aliases(&["del_node"]),
     Command::new(
         "link",
-        "link [show | add <node>=<address> ... | update <number> <node>=<address> ... | remove <number>]",
+        "link [show | {add | update <number>} <node>=<address> ... [options <name>=[<value>] ...] | remove <number>]",
         "the addresses of nodes on each link of the ring",
         (0, None),
         &[Argument::OneOf(links::ACTIONS), Argument::Any],
         Action::Run(links::link),
-    ),
+    )
+    .help("Options are the keys of totem.interface, such as mcastport; one without a value is removed."),
     Command::new(
         "reload",
         "reload",
@@ -153,7 +154,15 @@ fn set(session: &mut Session, call: &Call<'_>) -> Outcome {
     let (path, value) = (&call.arguments[0].text, &call.arguments[1].text);
     let text = read_config()?;
     let mut lines: Vec<String> = text.lines().map(str::to_string).collect();
-    let hits: Vec<Entry> = entries(&text).into_iter().filter(|e| e.path == *path).collect();
+    let mut hits: Vec<Entry> = entries(&text).into_iter().filter(|e| e.path == *path).collect();
+    if let Some(index) = call.get(2) {
+        let Some(at) = index.parse().ok().filter(|at| *at < hits.len().max(1)) else {
+            let text =
+                format!("{path} is there {} times: '{index}' is not one of them", hits.len());
+            return Err(Message::error(text).help("they count from 0").at(call.place(2)).into());
+        };
+        hits = hits.into_iter().skip(at).take(1).collect();
+    }
     match hits.as_slice() {
         [one] => {
             let key = path.rsplit('.').next().unwrap_or(path);
@@ -174,7 +183,12 @@ fn set(session: &mut Session, call: &Call<'_>) -> Outcome {
                 None => lines.push(format!("{section} {{\n    {key}: {value}\n}}")),
             }
         }
-        _ => return Err(format!("{path} is there more than once; use 'corosync edit'").into()),
+        _ => {
+            return Err(format!(
+                "{path} is there more than once; say which one, from 0, or use 'corosync edit'"
+            )
+            .into());
+        }
     }
     write(session, &(lines.join("\n") + "\n"), AFTER)
 }
@@ -259,7 +273,8 @@ fn log(session: &mut Session, _call: &Call<'_>) -> Outcome {
 
 fn status(session: &mut Session, call: &Call<'_>) -> Outcome {
     match call.get(0) {
-        None | Some("ring" | "quorum") => {}
+        // There is one process group, and it has the members of the ring.
+        None | Some("ring" | "quorum" | "cpg") => {}
         Some(kind @ ("qdevice" | "qnetd")) => {
             let state = session.access.state(None)?;
             let Some(device) = state.device else {
@@ -271,7 +286,7 @@ fn status(session: &mut Session, call: &Call<'_>) -> Outcome {
             return Ok(());
         }
         Some(other) => {
-            let text = format!("expected ring or quorum, found '{other}'");
+            let text = format!("expected ring, quorum, cpg, qdevice or qnetd, found '{other}'");
             return Err(Message::error(text).at(call.place(0)).into());
         }
     }

@@ -1,15 +1,30 @@
 //! `cluster health`: what is in the way.
 
-use crm_core::cib::Element;
+use crm_core::cib::{Element, upgrade_fully};
+use crm_core::rules::Moment;
 use crm_language::configuration::Configuration;
+use crm_language::message::Message;
 use serde_json::json;
 
 use crate::levels::conf_file::read_config;
 use crate::session::{Call, Failure, Outcome, Session};
+use crate::what_if::now;
 
-/// `health`
-pub fn health(session: &mut Session, _call: &Call<'_>) -> Outcome {
-    let findings = findings(session)?;
+/// `health [upgrade]`
+pub fn health(session: &mut Session, call: &Call<'_>) -> Outcome {
+    let findings = match (call.get(0), call.get(1)) {
+        (None, _) => findings(session)?,
+        (Some("upgrade" | "sles16"), None | Some("--local")) => {
+            let now = Moment { epoch: now(), offset: 0 };
+            let upgraded = upgrade_fully(&session.access.cib()?, now);
+            upgraded.map_or_else(|error| vec![error.to_string()], |upgraded| upgraded.lost)
+        }
+        (Some("upgrade" | "sles16"), Some("--fix" | "-f")) => {
+            let message = Message::error("health changes nothing").at(call.place(1));
+            return Err(message.help("'configure upgrade' does").into());
+        }
+        _ => return Err(call.usage()),
+    };
     let healthy = findings.is_empty();
     if session.printer.json {
         session.printer.print_json(&json!({ "healthy": healthy, "findings": findings }))?;

@@ -6,13 +6,16 @@ use std::net::IpAddr;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
+use crm_core::rules::Moment;
 use crm_language::message::Message;
 use crm_tools::paths;
 
 use crate::command::Call;
+use crate::editor;
 use crate::failure::{Failure, Outcome};
 use crate::levels::{daemon, join};
 use crate::session::Session;
+use crate::what_if::now;
 
 /// Bytes in a new key: as many as corosync-keygen makes, so that Corosync takes it, too ('cluster export').
 const KEY_BYTES: usize = 256;
@@ -21,6 +24,9 @@ struct Wanted {
     cluster: String,
     node: String,
     address: Option<IpAddr>,
+    transport: Option<String>,
+    /// It has the newest schema, and so the newer rules.
+    is_newest: bool,
 }
 
 fn wanted(call: &Call<'_>) -> Result<Wanted, Failure> {
@@ -29,19 +35,29 @@ fn wanted(call: &Call<'_>) -> Result<Wanted, Failure> {
         cluster: "cluster".into(),
         node: host.to_string_lossy().into_owned(),
         address: None,
+        transport: None,
+        is_newest: true,
     };
-    for (at, word) in call.arguments.iter().enumerate() {
-        match word.text.split_once('=') {
-            Some(("name", value)) if !value.is_empty() => out.cluster = value.into(),
-            Some(("node", value)) if !value.is_empty() => out.node = value.into(),
-            Some(("address", value)) => {
-                out.address = Some(value.parse().map_err(|_| {
-                    Failure::from(
-                        Message::error(format!("'{value}' is not an IP address"))
-                            .at(call.place(at)),
-                    )
-                })?);
+    let mut words = call.arguments.iter().map(|word| &*word.text).enumerate();
+    while let Some((at, word)) = words.next() {
+        // The options of crmsh. Nothing is asked here, and neither ssh nor csync2 is used.
+        let (key, value) = match word {
+            "-y" | "--yes" | "-x" | "--skip-csync2-sync" | "--use-ssh-agent" => continue,
+            "-n" | "--name" => ("name", words.next().unwrap_or_default().1),
+            "-t" | "--transport" => ("transport", words.next().unwrap_or_default().1),
+            _ => word.split_once('=').unwrap_or_default(),
+        };
+        match (key, value) {
+            (_, "") => return Err(call.usage()),
+            ("name", _) => out.cluster = value.into(),
+            ("node", _) => out.node = value.into(),
+            ("address", _) => {
+                let wrong = Message::error(format!("'{value}' is not an IP address"));
+                out.address = Some(value.parse().map_err(|_| wrong.at(call.place(at)))?);
             }
+            ("transport", "knet" | "udpu" | "udp") => out.transport = Some(value.into()),
+            ("schema", "pacemaker-3.9") => out.is_newest = false,
+            ("schema", "pacemaker-4.0") => out.is_newest = true,
             _ => return Err(call.usage()),
         }
     }
@@ -112,7 +128,18 @@ pub(super) fn belongs_to_none() -> Outcome {
     Ok(())
 }
 
-/// `cluster init [name=NAME] [node=NAME] [address=IP]`
+/// A daemon without a configuration begins with the schema that every release and tool knows, since it may
+/// be about to join them. This one is known to be alone.
+fn use_newest_schema(session: &mut Session) -> Outcome {
+    daemon::wait_idle(session)?;
+    let now = Moment { epoch: now(), offset: 0 };
+    editor::open(session)?.now.upgrade(now).map_err(|error| Message::error(error.to_string()))?;
+    let editor = editor::open(session)?;
+    editor.pending = Some(editor.now.clone());
+    editor::flush(session)
+}
+
+/// `cluster init [name=NAME] [node=NAME] [address=IP] ...`
 pub fn init(session: &mut Session, call: &Call<'_>) -> Outcome {
     let wanted = wanted(call)?;
     let (config, key_file) = (paths::cluster_conf(), paths::authkey());
@@ -120,8 +147,9 @@ pub fn init(session: &mut Session, call: &Call<'_>) -> Outcome {
     let address = wanted.address.or_else(own_address).ok_or_else(|| {
         Failure::from("this machine has no address that others can reach; say address=IP")
     })?;
+    let transport = wanted.transport.map(|it| format!("    transport: {it}\n")).unwrap_or_default();
     let text = format!(
-        "totem {{\n    version: 2\n    cluster_name: {}\n}}\n\nnodelist {{\n    node {{\n        \
+        "totem {{\n    version: 2\n    cluster_name: {}\n{transport}}}\n\nnodelist {{\n    node {{\n        \
          ring0_addr: {address}\n        name: {}\n        nodeid: 1\n    }}\n}}\n\nquorum {{\n    \
          provider: corosync_votequorum\n    \
          # Of two nodes one is enough; ignored with more.\n    two_node: 1\n}}\n",
@@ -132,6 +160,9 @@ pub fn init(session: &mut Session, call: &Call<'_>) -> Outcome {
     session.note(format!("wrote {} and {}", config.display(), key_file.display()));
     daemon::start_here(session)?;
     daemon::start_at_boot(session);
+    if wanted.is_newest {
+        use_newest_schema(session)?;
+    }
     let token = join::make_token()?;
     session.note(format!(
         "{} is the first node of the cluster {}. On each other machine ('crm cluster token' here makes more \

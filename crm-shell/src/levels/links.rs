@@ -15,6 +15,8 @@ use crate::session::Session;
 pub const ACTIONS: &[&str] = &["show", "add", "update", "remove"];
 /// Links are numbered from 0.
 const MOST_LINKS: usize = 8;
+/// The beginning of the keys that describe a link.
+const INTERFACE: &str = "totem.interface.";
 
 /// A node of cluster.conf.
 #[derive(Default)]
@@ -48,7 +50,7 @@ pub fn link(session: &mut Session, call: &Call<'_>) -> Outcome {
     let text = read_config()?;
     let nodes = nodes(&text);
     match call.get(0) {
-        None | Some("show") => show(session, &nodes),
+        None | Some("show") => show(session, &text, &nodes),
         Some("add") => {
             let number = numbers(&nodes).last().map_or(0, |last| last + 1);
             if number >= MOST_LINKS {
@@ -61,12 +63,14 @@ pub fn link(session: &mut Session, call: &Call<'_>) -> Outcome {
                     .help("give one for each node: NAME=ADDRESS")
                     .into());
             }
-            write(session, &changed(&text, &nodes, number, &given), AFTER)
+            let text = changed(&text, &nodes, number, &given);
+            write(session, &with_options(text, number, call)?, AFTER)
         }
         Some("update") => {
             let number = known_link(call, &nodes)?;
             let given = addresses(call, 2, &nodes)?;
-            write(session, &changed(&text, &nodes, number, &given), AFTER)
+            let text = changed(&text, &nodes, number, &given);
+            write(session, &with_options(text, number, call)?, AFTER)
         }
         Some("remove") => {
             let number = known_link(call, &nodes)?;
@@ -75,8 +79,9 @@ pub fn link(session: &mut Session, call: &Call<'_>) -> Outcome {
                     .at(call.place(1))
                     .into());
             }
-            let gone: BTreeSet<usize> =
-                nodes.iter().filter_map(|n| Some(n.addresses.get(&number)?.0)).collect();
+            let addresses = nodes.iter().filter_map(|n| Some(n.addresses.get(&number)?.0));
+            let options = options(&text, number).into_iter().map(|option| option.line);
+            let gone: BTreeSet<usize> = addresses.chain(options).collect();
             let kept = text.lines().enumerate().filter(|(line, _)| !gone.contains(line));
             let text: String = kept.map(|(_, line)| format!("{line}\n")).collect();
             write(session, &text, AFTER)
@@ -88,7 +93,7 @@ pub fn link(session: &mut Session, call: &Call<'_>) -> Outcome {
     }
 }
 
-fn show(session: &mut Session, nodes: &[Node]) -> Outcome {
+fn show(session: &mut Session, text: &str, nodes: &[Node]) -> Outcome {
     let on = |number: usize| {
         nodes.iter().filter_map(move |n| Some((&*n.name, &*n.addresses.get(&number)?.1)))
     };
@@ -101,6 +106,9 @@ fn show(session: &mut Session, nodes: &[Node]) -> Outcome {
     for number in numbers(nodes) {
         out.push_str(&format!("link {number}\n"));
         on(number).for_each(|(name, address)| out.push_str(&format!("    {name}: {address}\n")));
+        for Entry { path, value, .. } in options(text, number) {
+            out.push_str(&format!("    option {}={value}\n", path.trim_start_matches(INTERFACE)));
+        }
     }
     session.printer.print(&out);
     Ok(())
@@ -131,8 +139,7 @@ fn addresses(
             Message::error(text).help(help).at(call.place(place)).into()
         };
         if word == "options" {
-            let help = "'corosync edit' sets another port in totem.interface";
-            return Err(wrong("links have no options of their own here".into(), help));
+            return Ok(given);
         }
         let pair = word.split_once('=').filter(|(_, address)| !address.is_empty());
         let Some((name, address)) = pair else {
@@ -168,6 +175,59 @@ fn changed(text: &str, nodes: &[Node], number: usize, given: &BTreeMap<String, S
     lines.join("\n") + "\n"
 }
 
+fn is_number(entry: &Entry) -> bool {
+    matches!(entry.path.strip_prefix(INTERFACE), Some("linknumber" | "ringnumber"))
+}
+
+/// The line that gives an `interface` section this number.
+fn section(text: &str, number: usize) -> Option<Entry> {
+    entries(text).into_iter().find(|entry| is_number(entry) && entry.value == number.to_string())
+}
+
+fn options(text: &str, number: usize) -> Vec<Entry> {
+    let block = section(text, number).map(|entry| entry.block);
+    let is_option =
+        |e: &Entry| Some(e.block) == block && e.path.starts_with(INTERFACE) && !is_number(e);
+    entries(text).into_iter().filter(is_option).collect()
+}
+
+/// The text with what stands behind the word `options`.
+fn with_options(mut text: String, number: usize, call: &Call<'_>) -> Result<String, Failure> {
+    let words = call.texts();
+    for (place, word) in words.iter().enumerate().skip_while(|(_, word)| *word != "options").skip(1)
+    {
+        let is_key =
+            |key: &str| key == "mcastport" || key == "mcastaddr" || key.starts_with("knet_");
+        let Some((key, value)) = word.split_once('=').filter(|(key, _)| is_key(key)) else {
+            let message = Message::error(format!("expected an option of a link, found '{word}'"));
+            return Err(message.help("for example mcastport=5415").at(call.place(place)).into());
+        };
+        text =
+            with_option(&text, number, key, value).ok_or("cluster.conf has no section 'totem'")?;
+    }
+    Ok(text)
+}
+
+/// An empty value removes the option.
+fn with_option(text: &str, number: usize, key: &str, value: &str) -> Option<String> {
+    let mut lines: Vec<String> = text.lines().map(str::to_string).collect();
+    let new = (!value.is_empty()).then(|| format!("        {key}: {value}"));
+    let old = options(text, number).into_iter().find(|old| old.path == format!("{INTERFACE}{key}"));
+    match (old, section(text, number), new) {
+        (Some(old), _, new) => drop(lines.splice(old.line..=old.line, new)),
+        (None, _, None) => {}
+        (None, Some(section), Some(new)) => lines.insert(section.line + 1, new),
+        (None, None, Some(new)) => {
+            let is_of_totem =
+                |entry: &Entry| entry.path.rsplit_once('.').is_some_and(|it| it.0 == "totem");
+            let last = entries(text).into_iter().rfind(is_of_totem)?;
+            let section = format!("    interface {{\n        linknumber: {number}\n{new}\n    }}");
+            lines.insert(last.line + 1, section);
+        }
+    }
+    Some(lines.join("\n") + "\n")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -183,6 +243,20 @@ mod tests {
         assert!(new.contains("    ring0_addr: 10.0.0.1\n    ring1_addr: 10.1.0.1\n  }"), "{new}");
         assert!(new.contains("    ring1_addr: 10.1.0.2\n    name: b"), "{new}");
         assert_eq!(numbers(&nodes(&new)), BTreeSet::from([0, 1]));
+    }
+
+    #[test]
+    fn options_are_added_changed_and_removed_in_the_section_of_their_link() {
+        let set = |text: &str, number, key, value| with_option(text, number, key, value).unwrap();
+        let shown = |text: &str, number| -> Vec<String> {
+            options(text, number).into_iter().map(|option| option.value).collect()
+        };
+        let text = set("totem {\n    version: 2\n}\n", 1, "mcastport", "5415");
+        let text = set(&set(&text, 0, "mcastport", "5500"), 1, "knet_link_priority", "7");
+        assert_eq!([shown(&text, 0), shown(&text, 1)], [vec!["5500"], vec!["7", "5415"]]);
+        let text = set(&set(&text, 1, "mcastport", ""), 0, "mcastport", "5501");
+        assert_eq!([shown(&text, 0), shown(&text, 1)], [["5501"], ["7"]]);
+        assert_eq!(with_option(TEXT, 0, "mcastport", "1"), None);
     }
 
     #[test]

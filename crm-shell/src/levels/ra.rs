@@ -171,6 +171,16 @@ fn info(session: &mut Session, call: &Call<'_>) -> Outcome {
         [kind, class, provider] => format!("{class}:{provider}:{kind}"),
         _ => words[0].clone(),
     };
+    if let Some(text) = crm_tools::compat::tools::daemon_metadata(&name) {
+        let metadata = Metadata::parse(&text)?;
+        if session.printer.json {
+            let value =
+                json!({ "name": name, "short": metadata.short, "parameters": metadata.parameters });
+            return session.printer.print_json(&value);
+        }
+        session.page(&describe(&name, &metadata));
+        return Ok(());
+    }
     let (class, provider, kind) = split(session, &name);
     let agent = AgentName { class, provider, kind };
     let answer = session.agents.standalone().catalog.resolve(&agent);

@@ -48,7 +48,7 @@ pub const COMMANDS: &[Command] = &[
     Command::new("clear", "clear <rsc> [<node>]", "remove what move and ban left behind", (1, Some(2)), RSC_NODE, Action::Run(clear)).aliases(&["unban"]).old(&["unmove", "unmigrate"]),
     Command::new("cleanup", "cleanup [<rsc>] [<node>] [force]", "forget failures", (0, Some(3)), RSC_NODE, Action::Run(cleanup)),
     Command::new("refresh", "refresh [<rsc>] [<node>] [force]", "forget failures and probe the resource again", (0, Some(3)), RSC_NODE, Action::Run(refresh)).old(&["reprobe"]),
-    Command::new("failcount", "failcount <rsc> {set <node> <value> | delete <node> | show <node>}", "the number of failures on a node", (3, Some(6)), &[Argument::Resource, Argument::OneOf(SHOW_SET), Argument::Node], Action::Run(failcount)),
+    Command::new("failcount", "failcount <rsc> {set <node> <value> [<operation> [<interval>]] | delete <node> | show <node>}", "the number of failures on a node", (3, Some(6)), &[Argument::Resource, Argument::OneOf(SHOW_SET), Argument::Node], Action::Run(failcount)),
     Command::new("meta", "meta <rsc> {set <name> <value> | delete <name> | show <name>}", "meta attributes", (3, Some(4)), META, Action::Run(meta)),
     Command::new("param", "param <rsc> {set <name> <value> | delete <name> | show <name>}", "parameters", (3, Some(4)), PARAMETER, Action::Run(param)),
     Command::new("utilization", "utilization <rsc> {set <name> <value> | delete <name> | show <name>}", "what a resource needs of a node", (3, Some(4)), VALUE, Action::Run(utilization)),
@@ -530,7 +530,15 @@ fn failcount(session: &mut Session, call: &Call<'_>) -> Outcome {
                 .into());
             }
             let operation = words.get(4).map_or("monitor", String::as_str);
-            let interval = words.get(5).map_or("10000", String::as_str);
+            let interval = match words.get(5) {
+                Some(text) => interval_ms(text).ok_or_else(|| {
+                    let text =
+                        format!("failcount: expected an interval such as 10s, found '{text}'");
+                    Failure::from(Message::error(text).at(call.place(5)))
+                })?,
+                None if operation == "monitor" => 10_000,
+                None => 0,
+            };
             session.access.update_attribute(&AttributeUpdate {
                 node: node.clone(),
                 name: format!("fail-count-{id}#{operation}_{interval}"),
@@ -547,6 +555,13 @@ fn failcount(session: &mut Session, call: &Call<'_>) -> Outcome {
             Err(Message::error(text).at(call.place(1)).into())
         }
     }
+}
+
+/// An interval as in an operation. Numbers from 1000 on without a unit are milliseconds, as the name of the fail
+/// count has them.
+fn interval_ms(text: &str) -> Option<u64> {
+    let milliseconds = text.parse().ok().filter(|number| *number >= 1000);
+    milliseconds.or_else(|| crm_core::scalar::milliseconds(text))
 }
 
 /// The sum of the fail counts of a resource on a node, INFINITY included.

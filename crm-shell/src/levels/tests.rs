@@ -449,3 +449,37 @@ fn the_pasted_properties_of_an_old_cluster_are_converted() {
     let shown = shell.good("show");
     assert!(shown.contains("\tresource-stickiness=7") && !shown.contains("votes"), "{shown}");
 }
+
+#[test]
+fn what_crmsh_4_refuses_comes_with_the_newest_schema() {
+    let mut shell = Shell::new();
+    let bundle = "configure\nbundle b podman image=web\ncommit";
+    shell.bad(bundle);
+    shell.bad("property");
+    shell.good("upgrade\ncommit");
+    shell.good("bundle b podman image=web\ncommit");
+    assert_eq!(shell.good("show b").trim(), "bundle b \\\n\tpodman image=web");
+    assert!(shell.good("property").contains("no-quorum-policy"));
+}
+
+#[test]
+fn a_property_explains_itself() {
+    let mut shell = Shell::new();
+    let said = shell.good("configure property no-quorum-policy --help");
+    assert!(said.contains("freeze") && said.contains("default: stop"), "{said}");
+    shell.bad("configure property no-such-thing --help");
+}
+
+#[test]
+fn related_finds_resources_by_a_part_of_their_agent_unless_an_object_has_that_name() {
+    let mut shell = Shell::new();
+    shell.good("configure\nprimitive vip IPaddr2\nprimitive Dum ocf:pacemaker:Stateful");
+    shell.good("primitive d Dummy\ncommit");
+    for (part, first) in [("ipad", "vip "), ("ocf:heartbeat:dum", "d "), ("Dum", "Dum ")] {
+        let shown = shell.good(&format!("show related:{part}"));
+        assert!(
+            shown.starts_with(&format!("primitive {first}")) && shown.lines().count() == 1,
+            "{shown}"
+        );
+    }
+}

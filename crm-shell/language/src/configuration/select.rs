@@ -2,6 +2,8 @@
 
 use std::collections::HashMap;
 
+use crm_core::cib::Element;
+
 use crate::{Kind, matches_glob};
 
 use super::remove::refers;
@@ -72,7 +74,10 @@ impl Configuration {
             Some(("tag", tag)) => self.find(tag).is_some_and(|t| {
                 t.kind == Kind::Tag && t.element.children().any(|r| r.id() == Some(object.id))
             }),
-            Some(("related", name)) => is_related(object, name),
+            Some(("related", name)) => {
+                is_related(object, name)
+                    || agent_contains(object.element, name) && self.find(name).is_none()
+            }
             _ if word.contains(['*', '?']) => matches_glob(word, object.id),
             _ => {
                 object.id == word
@@ -80,6 +85,13 @@ impl Configuration {
             }
         }
     }
+}
+
+/// Whether a text is part of `class:provider:type`, in any case.
+fn agent_contains(resource: &Element, text: &str) -> bool {
+    let parts = ["class", "provider", "type"].into_iter().filter_map(|name| resource.attr(name));
+    let agent = parts.collect::<Vec<_>>().join(":").to_lowercase();
+    resource.attr("class").is_some() && !text.is_empty() && agent.contains(&text.to_lowercase())
 }
 
 fn is_related(object: &Object<'_>, name: &str) -> bool {

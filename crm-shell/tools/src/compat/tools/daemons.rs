@@ -241,18 +241,25 @@ fn device_parameters() -> Vec<Described> {
     all
 }
 
+/// What one of Pacemaker's daemons would say about its options, in the form that agents have.
+pub fn daemon_metadata(daemon: &str) -> Option<String> {
+    let element = match OPTIONS.iter().find(|(name, _, _)| *name == daemon) {
+        Some((_, about, names)) => description(daemon, about, options(names)),
+        None if daemon == "pacemaker-fenced" => {
+            description(daemon, "Fence devices", device_parameters())
+        }
+        None => return None,
+    };
+    Some(format!("<?xml version=\"1.0\"?>\n{}", element.to_pretty()))
+}
+
 /// Answers `metadata` and `version`, and sends everybody else to the daemon that does the work.
 fn about(daemon: &'static str, arguments: &[String]) -> ExitCode {
     let mut process = Process;
     let mut console = Console::new(&mut process);
     let asked = arguments.first().map(String::as_str);
     let exit = if asked == Some("metadata") {
-        let found = OPTIONS.iter().find(|(name, _, _)| *name == daemon);
-        let element = match found {
-            Some((_, about, names)) => description(daemon, about, options(names)),
-            None => description(daemon, "Fence devices", device_parameters()),
-        };
-        console.buffered(&format!("<?xml version=\"1.0\"?>\n{}", element.to_pretty()));
+        console.buffered(&daemon_metadata(daemon).unwrap_or_default());
         Exit::OK
     } else if asked == Some("version") {
         console.buffered(&format!("CRM Version: {RELEASE} (crm)\n"));

@@ -43,6 +43,7 @@ use attrd::attrd_updater;
 use attribute::{crm_attribute, crm_master, crm_standby};
 use cibadmin::cibadmin;
 use corosync::{cfgtool, cmapctl, keygen, quorumtool};
+pub use daemons::daemon_metadata;
 use daemons::{based, controld, fenced, pacemakerd, schedulerd};
 use dates::{crm_rule, iso8601};
 use diff::crm_diff;

@@ -112,6 +112,8 @@ pub(super) struct Duty {
     pub(super) worked: VecDeque<Duration>,
     pub(super) leases: BTreeMap<NodeId, Duration>,
     pub(super) jobs: Jobs,
+    /// It was looked whom to fence before the first plan is ready.
+    pub(super) has_fenced_first: bool,
     /// Members' clients that wait for idleness.
     pub(super) idlers: Vec<(NodeId, u64)>,
     /// The scheduler's last complaint.
@@ -145,6 +147,7 @@ impl Duty {
             worked: VecDeque::new(),
             leases: BTreeMap::new(),
             jobs: Jobs::default(),
+            has_fenced_first: false,
             idlers: Vec::new(),
             trouble: None,
         }
@@ -290,9 +293,11 @@ impl Controller {
     /// Whether a plan waits for nothing: a node has to be fenced, or this side has lost its quorum
     /// and little time to stop what it runs.
     fn is_urgent(&self) -> bool {
-        if self.lease.is_lost {
-            return true;
-        }
+        self.lease.is_lost || self.has_lost_node()
+    }
+
+    /// Whether a node that should be here is not, and this side may fence it.
+    pub(super) fn has_lost_node(&self) -> bool {
         let Some(view) = self.view.as_ref().filter(|v| v.quorate) else { return false };
         let cib = self.replica.cib();
         let lost = |n: &NodeId| {
@@ -315,6 +320,7 @@ impl Controller {
         self.watch_leases();
         self.watch_clock();
         self.expire_actions();
+        self.fence_first();
         self.watch_pending();
         self.run_fencing();
         self.start_actions();

@@ -5,6 +5,7 @@
 //! time, and tries again as long as the plan wants the node fenced. Jobs run beside transitions:
 //! an abort does not wait for them.
 
+pub(super) mod first;
 mod orders;
 mod records;
 

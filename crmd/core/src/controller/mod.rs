@@ -177,6 +177,8 @@ pub struct Controller {
     /// Number of the newest plan of this process.
     plans: u64,
     fence_jobs: u64,
+    /// The size from which lost nodes are fenced before the plan is ready.
+    large: usize,
     /// Clients' questions that this coordinator has answered by fencing.
     fenced_for: BTreeSet<(NodeId, u64)>,
     waiting: BTreeMap<u64, Waiting>,
@@ -254,6 +256,7 @@ impl Controller {
             cold: false,
             plans: 0,
             fence_jobs,
+            large: fencing::first::LARGE,
             fenced_for: BTreeSet::new(),
             waiting: BTreeMap::new(),
             attributes: Vec::new(),

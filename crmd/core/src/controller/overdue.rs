@@ -26,6 +26,11 @@ pub(super) struct Overdue {
 }
 
 impl Overdue {
+    /// Looking goes through every history: something that is urgent does not wait for it.
+    pub(super) fn put_off(&mut self, now: Duration) {
+        self.look_at = now + Duration::from_millis(1);
+    }
+
     pub(super) fn wake_at(&self) -> Option<Duration> {
         Some(self.look_at)
     }

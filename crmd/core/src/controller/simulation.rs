@@ -5,6 +5,7 @@
 //! cluster must come to rest with every resource running once.
 
 mod durability;
+mod large;
 mod many;
 mod planted;
 mod properties;

@@ -201,6 +201,8 @@ pub struct World {
     pub kills_agents: bool,
     /// What ran twice is noted, and the run goes on.
     pub twice: Option<Vec<String>>,
+    /// The cluster counts as large, whatever its size: for every second seed.
+    pub is_large: bool,
     /// A plan takes so much longer.
     pub slow_plan: Ms,
     /// The result of a start of this one never comes.
@@ -278,6 +280,7 @@ impl World {
             denies: false,
             kills_agents: false,
             twice: None,
+            is_large: seed % 2 == 1,
             slow_plan: 0,
             lost_result: None,
             touched: BTreeSet::new(),
@@ -294,6 +297,12 @@ impl World {
         self.random ^= self.random >> 7;
         self.random ^= self.random << 17;
         self.random % bound.max(1)
+    }
+
+    /// The coordinator alone, and the time.
+    pub fn into_coordinator(mut self) -> (Controller, Now) {
+        let node = self.coordinator().settings.local;
+        (self.nodes.remove(&node).unwrap().controller, self.clock())
     }
 
     fn name(node: NodeId) -> String {

@@ -26,7 +26,7 @@ impl World {
             (_, Some(Bug::NobodyAsked)) => Duration::from_secs(3600),
             (lease, _) => lease,
         };
-        let entry = Node {
+        let mut entry = Node {
             controller: Controller::new(settings, replica)
                 .with_secrets(
                     self.secrets.get(&node).into_iter().flat_map(|s| s.values().cloned()).collect(),
@@ -45,6 +45,9 @@ impl World {
             calls: 0,
             busy: BTreeMap::new(),
         };
+        if self.is_large {
+            entry.controller.large = 0;
+        }
         if entry.controller.replica().mark().is_last() {
             self.seen_all.insert(node);
         }

@@ -331,6 +331,16 @@ impl Detector {
         self.roster.all().without(self.me).iter().filter(heard).collect::<NodeSet>().with(self.me)
     }
 
+    /// Whether every node has heard the latest probe of every other one, if these come so often.
+    /// What another node has heard is known here one probe later.
+    pub fn misses_nothing(&self, interval: Duration, now: Time) -> bool {
+        let all = self.roster.all();
+        all.iter().all(|by| {
+            let within = if by == self.me { interval * 3 / 2 } else { interval * 5 / 2 };
+            all.without(by).iter().all(|node| self.hears(by, node, within, now))
+        })
+    }
+
     /// Those of a ring's members that have been in a later one without this node.
     pub fn moved(&self, ring: RingId, members: NodeSet) -> NodeSet {
         let moved = |node: &usize| {

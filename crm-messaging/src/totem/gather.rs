@@ -106,6 +106,7 @@ impl Ring {
 
     fn gather_without(&mut self, unwilling: NodeSet, patient_until: Time, now: Time) {
         self.counters.gathers += 1;
+        self.be_alert(now);
         self.circle.held = None;
         self.circle.resend = None;
         self.merge_since = None;

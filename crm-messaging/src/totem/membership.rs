@@ -1,6 +1,7 @@
 //! When a ring changes: what the detector knows is judged several times a probe.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use bytes::Bytes;
 
@@ -44,6 +45,32 @@ impl Ring {
         self.send(Target::All, &Packet::Probe(probe));
     }
 
+    /// Sets the time of the next probe: later if nothing has been amiss for a while.
+    pub(super) fn plan_next_probe(&mut self, now: Time) {
+        let complete = self.roster.set(&self.circle.members) == self.roster.all();
+        let changes = self.leaving.is_some() || self.changing.is_some() || self.choice.is_some();
+        let calm = complete
+            && self.working().is_some()
+            && !changes
+            && !self.register.has_device()
+            && self.detector.misses_nothing(self.config.timing.calm_probe(), now);
+        if !calm {
+            self.be_alert(now);
+        }
+        self.next_probe = now + self.probe_interval(now);
+    }
+
+    /// Probes at the full rate for as long as it takes to give up a silent node.
+    pub(super) fn be_alert(&mut self, now: Time) {
+        self.calm_from = now + self.config.timing.dead_after;
+        self.next_probe = self.next_probe.min(now + self.config.timing.probe);
+    }
+
+    fn probe_interval(&self, now: Time) -> Duration {
+        let timing = &self.config.timing;
+        if now < self.calm_from { timing.probe } else { timing.calm_probe() }
+    }
+
     pub(super) fn on_probe(
         &mut self,
         from: NodeId,
@@ -56,7 +83,7 @@ impl Ring {
         let told = Told { from, start: incarnation, statement: &probe.statement };
         self.register.told(&told, self.working());
         self.known_ring = self.known_ring.max(probe.ring.seq);
-        let soon = now + self.config.timing.probe / 2;
+        let soon = now + self.probe_interval(now) / 2;
         if common.is_some() && self.working().is_some() && self.next_probe <= soon {
             // Who is awake says its own at once, and judges then: in a ring at rest all wake up together.
             self.next_probe = now;

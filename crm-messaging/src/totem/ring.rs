@@ -116,10 +116,12 @@ pub struct Ring {
     pub(super) register: Register,
     pub(super) congested: bool,
     /// Other times were taken: when they alone hold.
-    changing: Option<(Time, Timing)>,
+    pub(super) changing: Option<(Time, Timing)>,
     /// The times by which nodes are judged, but for older members.
     judged_by: Timing,
     pub(super) next_probe: Time,
+    /// From then on probes come more seldom, unless something is amiss meanwhile.
+    pub(super) calm_from: Time,
     /// Probes until the next one of full size.
     pub(super) small_probes: u32,
     pub(super) next_judgement: Time,
@@ -185,6 +187,7 @@ impl Ring {
             changing: None,
             judged_by: config.timing,
             next_probe: now,
+            calm_from: now,
             small_probes: 0,
             next_judgement: now,
             merge_since: None,
@@ -279,6 +282,7 @@ impl Ring {
 
     /// Somebody new is there: says at once what it must know to come together with this node.
     pub fn hurry(&mut self, now: Time) {
+        self.be_alert(now);
         self.next_probe = now;
         self.small_probes = 0;
     }
@@ -375,6 +379,7 @@ impl Ring {
         self.judge_by(Timing { probe, ..between });
         self.config.timing = between;
         self.changing = Some((now + CHANGE, timing));
+        self.be_alert(now);
     }
 
     /// Judges by these times, or by those of the first release while one of its nodes is a member:
@@ -456,7 +461,7 @@ impl Ring {
             self.config.timing = timing;
         }
         if now >= self.next_probe {
-            self.next_probe = now + self.config.timing.probe;
+            self.plan_next_probe(now);
             self.follow_list(now);
             self.register.tick(self.working(), &self.incarnations, now);
             self.judge_by(self.judged_by);

@@ -6,11 +6,14 @@ use crate::config::{Profile, TotemConf};
 
 /// What corosync adds to a written `token` for every node beyond the second.
 const COEFFICIENT: Duration = Duration::from_millis(650);
+/// However patient the other times are, probes do not come more seldom while anything is amiss.
+const LONGEST_PROBE: Duration = Duration::from_millis(50);
 
 /// Every time the protocol waits for something.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timing {
-    /// Each node is heard this often, whether it has something to say or not.
+    /// Each node is heard this often, whether it has something to say or not; but see
+    /// [`Timing::calm_probe`].
     pub probe: Duration,
     /// A node that no survivor has heard for this long is dead.
     pub dead_after: Duration,
@@ -68,7 +71,7 @@ impl Timing {
             time.clamp(Duration::from_millis(low), Duration::from_millis(high))
         };
         Timing {
-            probe: bounded(token / 20, 5, 50),
+            probe: (token / 20).clamp(Duration::from_millis(5), LONGEST_PROBE),
             dead_after: token * 3 / 5,
             refused_after: token / 5,
             dead_after_among_older: token * 3 / 5,
@@ -79,6 +82,12 @@ impl Timing {
             join: bounded(token / 20, 5, 50),
             consensus: token * 6 / 5,
         }
+    }
+
+    /// The time between probes while all nodes are in the ring and no probe gets lost: waking up
+    /// for them is most of what an idle node does. Short times have no probe to spare.
+    pub fn calm_probe(&self) -> Duration {
+        if self.probe < LONGEST_PROBE { self.probe } else { self.probe * 2 }
     }
 
     /// What holds while the nodes of a ring go over from these times to others, not all at the

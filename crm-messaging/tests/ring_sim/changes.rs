@@ -221,10 +221,16 @@ fn a_cluster_grows_from_one_node_to_five_and_shrinks_again() {
     let mut cluster = Cluster::new(1, 1);
     for id in 2..=5 {
         // One of two has no majority: the second node gets its vote when it is there.
-        cluster.add(NodeId(id), u32::from(id > 2));
-        cluster.run(ms(2000));
-        cluster.change(|list| _ = list.insert(NodeId(id), 1));
-        cluster.run(ms(1000));
+        // Now and then nobody hears of a change; then it is made again.
+        for votes in [u32::from(id > 2), 1] {
+            let votes_of =
+                |cluster: &Cluster| cluster.known.get(&NodeId(id))?.votes.get(&NodeId(id)).copied();
+            while votes_of(&cluster) != Some(votes) {
+                cluster.add(NodeId(id), votes);
+                cluster.run(ms(2000));
+                assert!(cluster.world.now < Duration::from_secs(40), "{}", cluster.world.picture());
+            }
+        }
         let all: Vec<u32> = (1..=id).collect();
         assert!(cluster.quorate(&all), "{id}: {}", cluster.world.picture());
         let newest = cluster.known[&NodeId(id)].id;
@@ -236,7 +242,7 @@ fn a_cluster_grows_from_one_node_to_five_and_shrinks_again() {
     cluster.run(ms(2000));
     for gone in [4, 5] {
         let views = cluster.world.record.views_installed;
-        // Now and then nobody hears of a change, or the one before is not everywhere yet.
+        // The change before may not be everywhere yet, either.
         let counts = |cluster: &Cluster, id: u32| {
             cluster.world.lists[&NodeId(id)].votes.contains_key(&NodeId(gone))
         };

@@ -30,6 +30,29 @@ fn a_cold_start_forms_one_ring_at_once() {
     assert!(time < ms(600), "{time:?}");
 }
 
+/// Packets that the first node sends in a second, over a minute.
+fn packets_a_second(world: &mut World) -> u64 {
+    let sent = |world: &World| world.nodes[&ALL[0]].as_ref().unwrap().station.counts.packets_out;
+    let before = sent(world);
+    world.run(Duration::from_secs(60));
+    (sent(world) - before) / 60
+}
+
+#[test]
+fn probes_are_few_while_nothing_is_amiss() {
+    // Beside 10 or 20 probes: four tokens, four times the word that it rests, two questions and two answers.
+    let mut world = three();
+    let calm = packets_a_second(&mut world);
+    assert!((10..=22).contains(&calm), "{calm}");
+    world.network.loss = 20;
+    let lossy = packets_a_second(&mut world);
+    assert!(lossy >= calm + 7, "{lossy}");
+    world.network.loss = 0;
+    world.crash(ALL[2]);
+    let incomplete = packets_a_second(&mut world);
+    assert!(incomplete >= calm + 7, "{incomplete}");
+}
+
 #[test]
 fn those_who_are_there_wait_only_a_moment_for_the_rest() {
     let mut world = World::new(1, 3);

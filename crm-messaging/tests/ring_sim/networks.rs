@@ -54,7 +54,8 @@ fn prepare(seed: u64, count: u32, before: Before, cut: &Cut) -> World {
     match before {
         Before::Together => {
             world.until_together(&ids, Duration::from_secs(1));
-            let wait = world.rng.below(500);
+            // About half of the rings are calm by then, and probe more seldom.
+            let wait = world.rng.below(1000);
             world.run(ms(200 + wait));
         }
         Before::Scattered => {

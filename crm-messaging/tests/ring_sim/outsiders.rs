@@ -113,7 +113,7 @@ fn majority_goes_on(seed: u64, count: u32) {
     world.restart_with(Timing::default());
     let mut healthy = world.ids();
     world.until_together(&healthy, Duration::from_secs(2));
-    let wait = world.rng.below(500);
+    let wait = world.rng.below(1400);
     world.run(ms(wait));
     // In a storm all of them come and go at the same moments.
     let is_storm = world.rng.percent(15);

@@ -76,6 +76,19 @@ fn upgrade(stage: &Stage) -> Result<(), Failed> {
     }
     let switched: Vec<String> = stage.lab.power_log().into_iter().map(|e| e.host).collect();
     assert_eq!(switched, ["u3", "u3"], "only the node that crashed was switched off and on");
+    newer_rules(stage)
+}
+
+/// With the newest schema the cluster decides as Pacemaker 3 does; that starts and stops nothing.
+fn newer_rules(stage: &Stage) -> Result<(), Failed> {
+    let operations =
+        || stage.sh("u1", "crm cibadmin -Q -o status | grep -o 'transition-magic=\"[^\"]*'");
+    let before = operations()?;
+    assert_eq!(stage.sh("u1", "crm configure schema")?, "pacemaker-3.9");
+    stage.sh("u1", "crm configure upgrade")?;
+    stage.rest(&HOSTS)?;
+    assert_eq!(stage.sh("u3", "crm configure schema")?, "pacemaker-4.0");
+    assert_eq!((operations()?, copies(stage)), (before, 1));
     Ok(())
 }
 

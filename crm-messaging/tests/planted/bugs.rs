@@ -124,9 +124,8 @@ pub const BUGS: &[Bug] = &[
         file: "totem/ring.rs",
         right: "self.proof = Proof::Wanted;",
         wrong: "self.proof = if PLANTED { Proof::Given } else { Proof::Wanted };",
-        test: FAULTS,
-        // Packets of before the pause are refused on their way, too: few runs get past that.
-        seeds: 2000,
+        test: "trouble::a_member_that_wakes_delivers_no_late_copy_of_what_it_has_missed",
+        seeds: 3000,
     },
     Bug {
         what: "a message that was sent in part goes on in the next ring",

@@ -105,6 +105,21 @@ fn a_stopped_member_does_nothing_in_its_old_view() {
     });
 }
 
+/// What lay in its sockets is thrown away unread, so a copy of that is new to it. The invariants judge.
+#[test]
+fn a_member_that_wakes_delivers_no_late_copy_of_what_it_has_missed() {
+    each_seed(300, |seed| {
+        let mut world = together(seed, 3);
+        world.network.replays = 100;
+        let wait = world.rng.below(1000);
+        world.run(ms(wait));
+        let (node, pause) = (NodeId(1 + world.rng.below(3) as u32), 700 + world.rng.below(300));
+        world.pause(node, ms(pause));
+        world.ids().into_iter().for_each(|id| world.submit(id, 10));
+        world.run(ms(pause + 1000));
+    });
+}
+
 #[test]
 fn the_minority_of_a_partition_knows_it_as_soon_as_the_majority() {
     each_seed(120, |seed| {

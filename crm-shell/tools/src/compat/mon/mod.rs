@@ -9,7 +9,6 @@ mod sections;
 mod text;
 mod xml;
 
-use std::collections::BTreeMap;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -150,7 +149,7 @@ fn show(options: &Options, access: &mut dyn Access, request: &str, sink: &mut dy
         cluster = configured.shown();
         locations.clone_from(&configured.locations);
     }
-    let view = View { descriptions: descriptions(&cib), ..view(&cluster, options) };
+    let view = View { descriptions: View::descriptions(&cib), ..view(&cluster, options) };
     let (cluster, locations) = (&cluster, &locations);
     let scene =
         Scene { cib: &cib, view, cluster, locations, counts, options, now, live: access.is_live() };
@@ -173,13 +172,6 @@ fn show(options: &Options, access: &mut dyn Access, request: &str, sink: &mut dy
         },
     };
     if printed == Exit::OK { exit } else { printed }
-}
-
-/// What the configuration says in words about its resources.
-fn descriptions(cib: &Element) -> BTreeMap<String, String> {
-    let resources = cib.at(&["configuration", "resources"]).into_iter();
-    let all = resources.flat_map(Element::descendants);
-    all.filter_map(|e| Some((e.id()?.to_string(), e.attr("description")?.to_string()))).collect()
 }
 
 /// The display in the form that was asked for.

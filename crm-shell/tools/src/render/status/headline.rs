@@ -207,14 +207,21 @@ pub fn summary_element(cib: &Element, cluster: &Cluster, headline: &Headline, no
         if is_new {
             element.set_attr("fencing-enabled", flag(options.fencing));
             element.set_attr("fencing-timeout-ms", &timeout);
+        } else {
+            element.set_attr("stonith-enabled", flag(options.fencing));
         }
-        element.set_attr("stonith-enabled", flag(options.fencing));
         element.set_attr("symmetric-cluster", flag(options.symmetric));
         element.set_attr("no-quorum-policy", policy);
         element.set_attr("maintenance-mode", flag(options.maintenance));
         element.set_attr("stop-all-resources", flag(options.stop_all));
-        element.set_attr("stonith-timeout-ms", &timeout);
-        element.set_attr("priority-fencing-delay-ms", &delay);
+        if is_new {
+            element.set_attr("priority-fencing-delay-ms", &delay);
+            element.set_attr("stonith-enabled", flag(options.fencing));
+            element.set_attr("stonith-timeout-ms", &timeout);
+        } else {
+            element.set_attr("stonith-timeout-ms", &timeout);
+            element.set_attr("priority-fencing-delay-ms", &delay);
+        }
         list.push(element);
     }
     list
@@ -232,7 +239,10 @@ pub fn ticket_items(cluster: &Cluster) -> Vec<Part> {
                 time if time > 0 => format!(" last-granted=\"{}\"", ctime(time)),
                 _ => String::new(),
             };
-            Part::named(&*ticket.id, format!("{state}{standby}{last}"))
+            match cluster.release {
+                Release::V2 => Part::named(&*ticket.id, format!("{state}{standby}{last}")),
+                Release::V3 => Part::item(format!("{}\t{state}{standby}{last}", ticket.id)),
+            }
         })
         .collect()
 }
@@ -247,6 +257,12 @@ pub fn tickets_element(cluster: &Cluster) -> Option<Element> {
             .with("standby", if ticket.standby { "true" } else { "false" });
         if ticket.last_granted > 0 {
             element.set_attr("last-granted", ctime(ticket.last_granted));
+        }
+        let state = ticket.state.iter().filter(|_| cluster.release == Release::V3);
+        for (name, value) in
+            state.filter(|(name, _)| !matches!(&***name, "last-granted" | "expires"))
+        {
+            element.set_attr(name, value);
         }
         list.push(element);
     }

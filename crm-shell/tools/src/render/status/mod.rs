@@ -31,6 +31,7 @@ pub use xml::{nodes_element, resources_element};
 
 use std::collections::BTreeMap;
 
+use crm_core::cib::Element;
 use crm_core::scheduler::model::{Cluster, NodeIx, RscIx, Variant};
 
 use crate::render::report::Part;
@@ -61,6 +62,14 @@ pub struct View {
 }
 
 impl View {
+    /// What the configuration says in words about its resources.
+    pub fn descriptions(cib: &Element) -> BTreeMap<String, String> {
+        let resources = cib.at(&["configuration", "resources"]).into_iter();
+        let all = resources.flat_map(Element::descendants);
+        all.filter_map(|e| Some((e.id()?.to_string(), e.attr("description")?.to_string())))
+            .collect()
+    }
+
     /// What `crm_simulate` shows; pending operations only before the simulation (O-79).
     pub fn simulate(pending: bool) -> View {
         View { inactive: true, pending, ..View::default() }

@@ -114,10 +114,15 @@ fn primitive_line(
         line.push_str(&format!(" ({})", flags.join(", ")));
     }
     let listed = several && list_nodes && !view.without_nodes;
-    if (listed || view.grouped && !list_nodes)
-        && let Some(description) = view.descriptions.get(&*resource.xml_id)
-    {
-        line.push_str(&format!(" {description}"));
+    let is_described = listed || view.grouped && !list_nodes;
+    match (view.descriptions.get(&*resource.xml_id), cluster.release) {
+        (Some(text), Release::V2) if is_described => line.push_str(&format!(" {text}")),
+        (Some(text), Release::V3)
+            if is_described || several || view.detail || view.without_nodes =>
+        {
+            line.push_str(&format!(" ({text})"));
+        }
+        _ => {}
     }
     if listed {
         let names: Vec<&str> = resource.active_on.iter().map(|n| &*cluster[*n].name).collect();

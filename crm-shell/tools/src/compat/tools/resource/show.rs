@@ -2,7 +2,7 @@
 
 use crm_core::cib::{Child, Element};
 use crm_core::scheduler::model::View as _;
-use crm_core::scheduler::model::{Agent, Cluster, HistoryOp, NodeIx, Role, RscIx};
+use crm_core::scheduler::model::{Agent, Cluster, HistoryOp, NodeIx, Release, Role, RscIx};
 
 use super::super::{Done, Failure, Run, cluster};
 use super::{NAME, asked, configured, instances, named, node, not_found, resource, set_tag};
@@ -17,7 +17,9 @@ use crate::render::status::{
 pub(super) fn list(run: &mut Run<'_>) -> Done {
     let cib = run.access.cib()?;
     let cluster = cluster(&cib);
-    let view = View { inactive: true, without_nodes: true, ..View::default() };
+    let (pending, descriptions) = (cluster.release == Release::V3, View::descriptions(&cib));
+    let view =
+        View { inactive: true, without_nodes: true, pending, descriptions, ..View::default() };
     let items = resource_items(&cluster, &view);
     if items.is_empty() {
         run.say("Full List of Resources:");

@@ -172,6 +172,11 @@ pub fn life(seed: u64) {
     }
     w.heal();
     w.rest();
+    if w.count_up() * 2 <= count as usize {
+        // Devices that were still at work have switched so many off.
+        w.heal();
+        w.rest();
+    }
     // What was banned, moved and put to standby is as it was.
     let node = w.coordinator().settings.local;
     w.clean_up(node, "", false);

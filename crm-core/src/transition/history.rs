@@ -8,7 +8,6 @@ use crate::scheduler::model::Release;
 
 use super::graph::AgentRef;
 
-/// The feature set under which simulated entries are recorded.
 /// Who made a simulated entry.
 const ORIGIN: &str = "crm_simulate";
 /// Who made the state of a node that was fenced.
@@ -264,6 +263,7 @@ impl<'a> StatusEditor<'a> {
         let set = section.child_or_insert("instance_attributes");
         // The pair is known by its id: one of the same name under another id stays as it is.
         let mut id = xml_id(&format!("{}-{name}", set.id().unwrap_or(&node_id)));
+        // Pacemaker 3 makes a valid XML id of one that begins with a digit.
         if release == Release::V3 && id.starts_with(|first: char| first.is_ascii_digit()) {
             id.replace_range(..1, "_");
         }

@@ -20,8 +20,9 @@ pub fn health(session: &mut Session, call: &Call<'_>) -> Outcome {
             upgraded.map_or_else(|error| vec![error.to_string()], |upgraded| upgraded.lost)
         }
         (Some("upgrade" | "sles16"), Some("--fix" | "-f")) => {
-            let message = Message::error("health changes nothing").at(call.place(1));
-            return Err(message.help("'configure upgrade' does").into());
+            let message = Message::error("health only checks; it cannot fix anything");
+            let help = "run 'crm configure upgrade' to upgrade the configuration";
+            return Err(message.at(call.place(1)).help(help).into());
         }
         _ => return Err(call.usage()),
     };

@@ -44,9 +44,9 @@ fn can_fence_within(view: &impl View, node: NodeIx, depth: usize) -> bool {
 }
 
 /// Whether the connection of a remote node may have gone to a part of the cluster that this one does
-/// not see: the connection knows a node that is not here (N-24). Other than in Pacemaker, one that is up
-/// here is not elsewhere if it is configured and its node is unclean: nobody could ever fence that,
-/// and the plan would have no end.
+/// not see: the connection knows a node that is not here (N-24). Unlike Pacemaker, we make an exception
+/// for an unclean node whose connection is configured and active in this partition: otherwise nobody could
+/// ever fence that node, and the transition would have no end.
 fn may_be_elsewhere(view: &impl View, node: NodeIx) -> bool {
     let cluster = view.cluster();
     if !cluster.release.remotes_may_be_elsewhere()

@@ -112,7 +112,7 @@ pub(super) struct Duty {
     pub(super) worked: VecDeque<Duration>,
     pub(super) leases: BTreeMap<NodeId, Duration>,
     pub(super) jobs: Jobs,
-    /// It was looked whom to fence before the first plan is ready.
+    /// The check for nodes to fence ahead of the plan has been made in this view.
     pub(super) has_fenced_first: bool,
     /// Members' clients that wait for idleness.
     pub(super) idlers: Vec<(NodeId, u64)>,

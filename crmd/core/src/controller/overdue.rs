@@ -26,7 +26,8 @@ pub(super) struct Overdue {
 }
 
 impl Overdue {
-    /// Looking goes through every history: something that is urgent does not wait for it.
+    /// Postpones the search for overdue operations to the next tick. It reads every history, and an order to
+    /// fence should not wait for that.
     pub(super) fn put_off(&mut self, now: Duration) {
         self.look_at = now + Duration::from_millis(1);
     }

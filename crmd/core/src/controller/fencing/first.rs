@@ -17,7 +17,7 @@ use super::super::{Controller, history};
 pub(in crate::controller) const LARGE: usize = 1000;
 
 impl Controller {
-    /// Once in a view, as soon as a plan may be made.
+    /// Starts the fencing of lost nodes ahead of the plan: once in a view, as soon as a plan may be made.
     pub(in crate::controller) fn fence_first(&mut self) {
         if self.is_held() || self.duty.as_ref().is_none_or(|duty| duty.has_fenced_first) {
             return;
@@ -36,7 +36,7 @@ impl Controller {
         let graph = schedule(&Input::new(&view, self.moment())).graph;
         let members = self.view.iter().flat_map(|view| &view.members);
         let mut spared: Vec<String> = members.map(|&member| self.name_of(member)).collect();
-        // Who is lost because a device has switched it off: the record of that is on its way.
+        // A device may have switched the node off already, with the record of that still on its way.
         spared.extend(self.witnessed.values().map(|order| order.target.clone()));
         let fences_the_lost = |action: &Action| {
             action.operation == "stonith"

@@ -20,6 +20,8 @@ use node::{NODES, Node};
 
 const SIZES: [usize; 4] = [64, 1024, 8192, 65_536];
 const SECONDS: f64 = 1.5;
+/// Nodes that have just met are not idle yet.
+const SETTLE: Duration = Duration::from_secs(2);
 const IDLE: Duration = Duration::from_secs(10);
 /// Another node sends so much while the time to the own delivery is taken.
 const LOAD: &str = "steady 1024 5000 3";
@@ -73,6 +75,7 @@ fn compare(rounds: usize) {
 
 fn measure(mut nodes: Vec<Node>, figures: &mut Figures) {
     let mut note = |name: String, value: f64| figures.entry(name).or_default().push(value);
+    std::thread::sleep(SETTLE);
     let before: Vec<Duration> = nodes.iter().map(Node::processor_time).collect();
     std::thread::sleep(IDLE);
     let used = nodes.iter().zip(before).map(|(node, before)| node.processor_time() - before);

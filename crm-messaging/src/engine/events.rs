@@ -3,7 +3,6 @@
 //! The channel itself has no bound, because the thread may not wait; the bytes in it are counted,
 //! and the ring stops ordering new messages while a member has too many.
 
-use std::cell::Cell;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -24,13 +23,15 @@ pub(super) struct EventSender {
     sender: mpsc::UnboundedSender<Event>,
     shared: Arc<Shared>,
     /// Weight of all events so far.
-    delivered: Cell<u64>,
+    delivered: u64,
+    /// What waits for [`EventSender::flush`].
+    gathered: Vec<Event>,
 }
 
 pub(super) fn channel(shared: Arc<Shared>) -> (EventSender, Events) {
     let (sender, receiver) = mpsc::unbounded_channel();
-    let delivered = Cell::new(0);
-    (EventSender { sender, shared: Arc::clone(&shared), delivered }, Events { receiver, shared })
+    let events = Events { receiver, shared: Arc::clone(&shared) };
+    (EventSender { sender, shared, delivered: 0, gathered: Vec::new() }, events)
 }
 
 /// What an event counts for: its bytes and the cost of keeping it.
@@ -42,17 +43,23 @@ fn weight(event: &Event) -> usize {
 }
 
 impl EventSender {
-    /// Hands an event over; `false`: nobody takes events any more.
-    pub(super) fn send(&self, event: Event) -> bool {
-        let weight = weight(&event);
-        self.delivered.set(self.delivered.get() + weight as u64);
+    /// Adds an event to those that [`EventSender::flush`] hands over.
+    pub(super) fn push(&mut self, event: Event) {
+        self.gathered.push(event);
+    }
+
+    /// Hands events over in one go, since to wake the layer above costs more than a message does. `false`: nobody
+    /// takes events any more.
+    pub(super) fn flush(&mut self) -> bool {
+        let weight: usize = self.gathered.iter().map(weight).sum();
+        self.delivered += weight as u64;
         self.shared.untaken.fetch_add(weight, Ordering::Relaxed);
-        self.sender.send(event).is_ok()
+        self.gathered.drain(..).all(|event| self.sender.send(event).is_ok())
     }
 
     /// The weight of all events so far, and of those that were not taken yet.
     pub(super) fn weights(&self) -> (u64, u64) {
-        (self.delivered.get(), self.shared.untaken.load(Ordering::Relaxed) as u64)
+        (self.delivered, self.shared.untaken.load(Ordering::Relaxed) as u64)
     }
 }
 

@@ -9,7 +9,7 @@ mod batch;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 
 pub(super) use self::batch::BATCH;
 use self::batch::{Batch, Route};
@@ -182,8 +182,10 @@ impl Station {
         segment: usize,
         out: &mut dyn Outside,
     ) {
+        // Packets that come together are delivered and forgotten together, so they share an allocation.
+        let mut memory = BytesMut::with_capacity(packets.len());
         for packet in packets.chunks_mut(segment.max(1)) {
-            self.packet(link, packet, out);
+            self.packet(link, packet, &mut memory, out);
         }
     }
 
@@ -329,7 +331,13 @@ impl Station {
 
     // --- packets ---
 
-    fn packet(&mut self, link: usize, packet: &mut [u8], out: &mut dyn Outside) {
+    fn packet(
+        &mut self,
+        link: usize,
+        packet: &mut [u8],
+        memory: &mut BytesMut,
+        out: &mut dyn Outside,
+    ) {
         let now = self.now;
         self.counts.packets_in += 1;
         match self.sessions.open(packet, now) {
@@ -348,7 +356,8 @@ impl Station {
                     // It says how things stood before those that came already.
                     Content::Ring(body) if self.is_old_probe(from, incarnation, number, body) => {}
                     Content::Ring(body) => {
-                        let body = Bytes::copy_from_slice(body);
+                        memory.extend_from_slice(body);
+                        let body: Bytes = memory.split().freeze();
                         if self.ring.packet(from, incarnation, body, now).is_err() {
                             self.counts.malformed += 1;
                         }

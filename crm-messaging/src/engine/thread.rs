@@ -128,6 +128,7 @@ impl Driver {
         let mut buffer = vec![0; 1 << 16];
         while self.wires.up {
             let rest = self.station.rest(self.claim_left(), &mut self.wires);
+            self.wires.hand_over();
             let (ready, has_work) = self.wait(rest);
             if self.station.wake(uptime().saturating_sub(self.start)) {
                 self.wires.sockets().for_each(|(_, socket)| socket.discard(&mut buffer));
@@ -145,6 +146,7 @@ impl Driver {
                 self.work();
             }
             self.station.turn(&mut self.wires);
+            self.wires.hand_over();
             self.publish_partition();
             self.watch_the_layer_above();
             let now = self.station.now();
@@ -157,6 +159,7 @@ impl Driver {
                 self.publish();
             }
         }
+        self.wires.hand_over();
         self.publish();
     }
 
@@ -290,9 +293,14 @@ impl Driver {
 }
 
 impl Wires {
+    /// Gives the layer above what has been delivered since the last time.
+    fn hand_over(&mut self) {
+        self.up &= self.events.flush();
+    }
+
     /// This node has to go.
     fn give_up(&mut self, why: String) {
-        self.events.send(Event::Failed(why));
+        self.events.push(Event::Failed(why));
         self.up = false;
     }
 }

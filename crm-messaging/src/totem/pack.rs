@@ -17,6 +17,8 @@ const HEADER: usize = 3;
 const TOTAL: usize = 4;
 /// A larger message begins only when the receivers have room for it; see [`Reassembly::has_room`].
 const LARGE: usize = 1 << 20;
+/// So many payloads share an allocation at most.
+const SHARING: u32 = 32;
 
 /// What a chunk's end completes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,6 +39,8 @@ pub struct Outbox {
     begun: usize,
     leave: bool,
     left: bool,
+    /// Memory for the next payloads.
+    spare: BytesMut,
 }
 
 /// A packet's payload, and what it completes.
@@ -96,7 +100,12 @@ impl Outbox {
         if self.is_empty() {
             return None;
         }
-        let mut payload = BytesMut::with_capacity(size);
+        if self.spare.capacity() < size {
+            self.spare =
+                BytesMut::with_capacity(size * self.packets(size).clamp(1, SHARING) as usize);
+        }
+        let rest = self.spare.split_off(size);
+        let mut payload = std::mem::replace(&mut self.spare, rest);
         let (mut messages, mut bytes) = (0, 0);
         while let Some(message) = self.queue.front() {
             if self.needs_room() && !payload.is_empty() {

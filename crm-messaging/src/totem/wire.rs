@@ -224,7 +224,10 @@ impl Packet {
 
     /// The packet's bytes.
     pub fn encode(&self) -> Bytes {
-        let mut out = BytesMut::with_capacity(128);
+        let mut out = BytesMut::with_capacity(match self {
+            Packet::Data(data) => data.payload.len() + DATA_OVERHEAD,
+            _ => 128,
+        });
         match self {
             Packet::Probe(probe) => {
                 out.put_u8(1);
@@ -243,7 +246,6 @@ impl Packet {
             }
             Packet::Token(token) => put_token(&mut out, token),
             Packet::Data(data) => {
-                out.reserve(data.payload.len() + DATA_OVERHEAD);
                 out.put_u8(3);
                 put_ring(&mut out, data.ring);
                 out.put_u64_le(data.seq.0);

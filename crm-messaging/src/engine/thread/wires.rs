@@ -63,14 +63,12 @@ impl Outside for Wires {
 
     fn effect(&mut self, effect: Effect) {
         match effect {
-            Effect::Deliver { from, data } => {
-                self.up &= self.events.send(Event::Message { from, data });
-            }
-            Effect::Gap => self.up &= self.events.send(Event::Gap),
+            Effect::Deliver { from, data } => self.events.push(Event::Message { from, data }),
+            Effect::Gap => self.events.push(Event::Gap),
             Effect::View(view) => {
                 tracing::debug!(?view, "new view");
                 self.shared.quorate.store(view.quorate, Ordering::Relaxed);
-                self.up &= self.events.send(Event::View(view));
+                self.events.push(Event::View(view));
             }
             Effect::Reserve(upto) => self.disk.reserve(upto),
             Effect::Ordered { messages, bytes } => self.shared.ordered(messages, bytes),
@@ -85,7 +83,7 @@ impl Outside for Wires {
     }
 
     fn counts(&mut self, list: ListId) {
-        self.up &= self.events.send(Event::Counts(list));
+        self.events.push(Event::Counts(list));
     }
 }
 

@@ -23,7 +23,7 @@ static SINK: OnceLock<Arc<Sink>> = OnceLock::new();
 const OURS: [&str; 4] = ["crmd", "crm_core", "crm_messaging", "crm_lrm"];
 
 /// After a write the log and the history wait so long for more, instead of being woken for every line.
-pub(crate) const GATHER: Duration = Duration::from_millis(5);
+pub(crate) const GATHER: Duration = Duration::from_millis(20);
 
 /// Changes what is logged, and where, while the daemon runs.
 #[derive(Clone, Debug)]

@@ -27,6 +27,8 @@ use super::effects::FenceVerdict;
 use super::status::property;
 use super::wire::ring_to_wire;
 
+/// How long a job waits for a record that would make it needless.
+const RECORD_PATIENCE: Duration = Duration::from_secs(2);
 /// Time a device gets unless `stonith-timeout` says otherwise.
 const STONITH_TIMEOUT_MS: u64 = 60_000;
 /// Between the end of a device's time and giving up on its answer.
@@ -207,7 +209,17 @@ impl Controller {
         self.event("fencing", &target, "", text);
         self.add_job(&target, &what, "scheduler", Some(Duration::from_millis(delay)), None);
         self.grant_grace(&target);
+        self.await_record(&target);
         self.run_fencing();
+    }
+
+    /// A plan may be ready sooner than the record of a fencing that an earlier coordinator has ordered. That record
+    /// ends the job.
+    fn await_record(&mut self, target: &str) {
+        let is_back = self.witnessed.values().any(|seen| seen.target == target && seen.back);
+        if self.is_being_fenced(target) && !is_back {
+            self.put_off(target, self.now.mono + RECORD_PATIENCE);
+        }
     }
 
     /// A node that may be about to come back gets a moment for it.
@@ -218,7 +230,11 @@ impl Controller {
         if !away.contains(&node) || self.now.mono >= *until {
             return;
         }
-        let until = *until;
+        self.put_off(target, *until);
+    }
+
+    /// Lets the jobs for a target wait that have not begun and that no client has asked for.
+    fn put_off(&mut self, target: &str, until: Duration) {
         let Some(duty) = &mut self.duty else { return };
         let jobs = duty.jobs.jobs.iter_mut().filter(|j| j.target == target);
         for job in jobs.filter(|j| j.state == State::Due && j.askers.is_empty()) {

@@ -95,6 +95,21 @@ fn a_coordinator_is_fenced_by_the_others_and_only_once() {
 }
 
 #[test]
+fn a_coordinator_is_fenced_only_once_where_plans_are_faster_than_the_network() {
+    for seed in 1..=10 {
+        let mut w = World::whole(3, seed);
+        (1..=3).for_each(|n| w.boot(NodeId(n)));
+        w.rest();
+        w.configure(&format!("{PRIMITIVES}{DEVICE}"), true);
+        w.rest();
+        w.disturb(0, 0, 30_000);
+        w.ask_fencing(w.coordinator().settings.local);
+        w.rest();
+        assert_eq!(w.fencings, 1, "seed {seed}");
+    }
+}
+
+#[test]
 fn a_version_never_goes_back_over_a_restart() {
     let mut w = world(3, 10, true);
     let before = w.coordinator().replica().version();

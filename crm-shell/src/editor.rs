@@ -112,6 +112,7 @@ pub fn define(session: &mut Session, words: &[Word], source: &Rc<Source>) -> Out
         session.warn(format!("'{old}' is the old notation; write \"{better}\""));
     }
     normalize(session, &mut statement);
+    crate::advice::follow(session, &mut statement.element);
     convert_pasted_dump(session, &mut statement)?;
     // At the prompt and on the command line a name that nothing has is a slip.
     refuse_missing(session, &statement, source, source.name.is_none())?;

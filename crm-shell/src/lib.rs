@@ -1,5 +1,6 @@
 //! The `crm` command: its levels and commands, the prompt, the overview, and the demo.
 
+mod advice;
 pub mod command;
 pub mod completion;
 pub mod conflict;

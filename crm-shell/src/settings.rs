@@ -104,6 +104,8 @@ pub(crate) const SETTINGS: &[(&str, Form, &str)] = &[
     ("debug", Form::YesNo, "no"),
     ("editor", Form::Text, ""),
     ("force", Form::YesNo, "no"),
+    ("has_fa_advised_op", Form::YesNo, "no"),
+    ("has_ra_advised_op", Form::YesNo, "no"),
     ("manage_children", Form::OneOf(&["ask", "always", "never"]), "ask"),
     ("obscure_pattern", Form::Text, "passw*"),
     ("output", Form::OneOf(COLOURS), "color"),

@@ -24,6 +24,15 @@ pub fn health(session: &mut Session, call: &Call<'_>) -> Outcome {
             let help = "run 'crm configure upgrade' to upgrade the configuration";
             return Err(message.at(call.place(1)).help(help).into());
         }
+        (Some("hawk2"), _) => {
+            let message = Message::error(
+                "there are no ssh keys of hacluster to check: the daemons need none",
+            );
+            return Err(message
+                .at(call.place(0))
+                .help("run 'crm cluster health' to check the cluster")
+                .into());
+        }
         _ => return Err(call.usage()),
     };
     let healthy = findings.is_empty();

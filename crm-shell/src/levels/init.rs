@@ -45,6 +45,11 @@ fn wanted(call: &Call<'_>) -> Result<Wanted, Failure> {
             "-y" | "--yes" | "-x" | "--skip-csync2-sync" | "--use-ssh-agent" => continue,
             "-n" | "--name" => ("name", words.next().unwrap_or_default().1),
             "-t" | "--transport" => ("transport", words.next().unwrap_or_default().1),
+            "-g" | "--gfs2-device" | "-o" | "--ocfs2-device" => {
+                let message = Message::error("init does not set up a cluster file system");
+                let help = "make the cluster first; docs/examples/dual-primary.crm shows OCFS2. GFS2 needs dlm, which needs Corosync";
+                return Err(message.at(call.place(at)).help(help).into());
+            }
             _ => word.split_once('=').unwrap_or_default(),
         };
         match (key, value) {

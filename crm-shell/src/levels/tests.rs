@@ -349,6 +349,33 @@ fn a_wizard_in_steps() {
 }
 
 #[test]
+fn advised_operations_are_added_only_if_a_setting_asks_for_it() {
+    let mut shell = Shell::checking(
+        "<resource-agent name='A'><parameters/><actions><action name='start' timeout='40s'/>\
+         <action name='monitor' timeout='30s' interval='15s'/><action name='meta-data' timeout='5s'/>\
+         </actions></resource-agent>",
+    );
+    shell.good("configure\nprimitive plain ocf:heartbeat:A\ncommit\nup\noptions set core.has_ra_advised_op yes");
+    shell.good(
+        "configure\nprimitive all ocf:heartbeat:A\nprimitive typed ocf:heartbeat:A op monitor interval=60s\n\
+         primitive device stonith:A\ncommit\nup",
+    );
+    let mut operations = |id: &str| {
+        let text = shell.good(&format!("configure show {id}")).replace('\\', "");
+        text.split_whitespace().skip(3).collect::<Vec<_>>().join(" ")
+    };
+    assert_eq!((operations("plain"), operations("device")), (String::new(), String::new()));
+    assert_eq!(
+        operations("all"),
+        "op start interval=0s timeout=40s op monitor interval=15s timeout=30s"
+    );
+    assert_eq!(
+        operations("typed"),
+        "op monitor interval=60s timeout=30s op start interval=0s timeout=40s"
+    );
+}
+
+#[test]
 fn settings_do_what_they_say() {
     let mut shell = Shell::new();
     shell.good(

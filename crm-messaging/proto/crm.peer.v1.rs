@@ -390,6 +390,9 @@ pub struct AttributeChange {
     /// A new attribute is private.
     #[prost(bool, tag = "9")]
     pub private: bool,
+    /// A new attribute is a capacity of the node.
+    #[prost(bool, tag = "10")]
+    pub utilization: bool,
 }
 /// Values that take effect together: they have waited long enough, or were set at the same time.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -149,6 +149,9 @@ pub struct AttributeUpdate {
     /// written to the CIB.
     #[prost(bool, tag = "10")]
     pub private: bool,
+    /// Transient: a new attribute is a capacity of the node.
+    #[prost(bool, tag = "11")]
+    pub utilization: bool,
     /// Permanent: who, and by which command, for the record.
     #[prost(string, tag = "30")]
     pub author: ::prost::alloc::string::String,

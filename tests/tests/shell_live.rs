@@ -88,6 +88,12 @@ const SCENES: &[Scene] = &[
     },
     Scene { name: "attributes_are_set_from_a_pipe", needs: &[], users: false, play: piped },
     Scene {
+        name: "a_capacity_may_last_until_the_node_stops",
+        needs: &[],
+        users: false,
+        play: transient_capacity,
+    },
+    Scene {
         name: "cluster_mon_writes_its_page_and_calls_its_program",
         needs: &[DUMMY, "/usr/lib/ocf/resource.d/pacemaker/ClusterMon"],
         users: false,
@@ -596,6 +602,35 @@ fn piped(stage: &Stage) -> Result<(), Failed> {
         { tail -f /run/values | crm attrd_updater --from-stdin; } > /dev/null 2>&1 &";
     stage.sh("i1", open)?;
     has("open")
+}
+
+/// A capacity that lasts until the node stops decides about placement like a configured one.
+fn transient_capacity(stage: &Stage) -> Result<(), Failed> {
+    stage.up(&["i1", "i2"])?;
+    stage.configure("i1", "property stonith-enabled=false placement-strategy=utilization")?;
+    stage.sh("i1", "crm configure upgrade")?;
+    stage.configure("i1", "primitive big ocf:heartbeat:Dummy utilization slots=2")?;
+    let is = |place: &str| {
+        let shown = || stage.sh("i1", "crm crm_resource --locate -r big 2>&1").unwrap_or_default();
+        stage.until(place, || shown().contains(place))
+    };
+    stage.rest(&["i1", "i2"])?;
+    is("NOT running")?;
+    stage.sh("i1", "crm attrd_updater -N i2 --utilization -n slots -U 2 --wait=cluster")?;
+    is("running on: i2")?;
+    // It stays a capacity without the option.
+    stage.sh("i2", "crm attrd_updater -n slots -U 1")?;
+    is("NOT running")?;
+    let said = stage.sh("i1", "crm attrd_updater -N i2 -Q -n slots")?;
+    assert!(said.contains("value=\"1\""), "{said}");
+    stage.sh(
+        "i1",
+        "for n in a1 a2 b1; do crm attrd_updater -n $n -U 1; done; crm attrd_updater -P '^a' -U 2",
+    )?;
+    let said =
+        stage.sh("i1", "for n in a1 a2 b1; do crm crm_attribute -l reboot -n $n -G -q; done")?;
+    assert_eq!(said.split_whitespace().collect::<Vec<_>>(), ["2", "2", "1"]);
+    Ok(())
 }
 
 /// Pacemaker's agent runs crm_mon, which writes a page and tells a program what happens.

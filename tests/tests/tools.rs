@@ -8,6 +8,9 @@
 //!
 //! Started under the name of a tool, this program is that tool.
 
+#[path = "tools/newer.rs"]
+mod newer;
+
 use std::fs;
 use std::io::Error;
 use std::os::unix::fs::symlink;
@@ -61,13 +64,14 @@ fn main() -> ExitCode {
         return run(&words[1..], &[]);
     }
     let lines = COMMANDS.lines().filter(|l| !l.is_empty() && !l.starts_with('#'));
-    let trials = match reference_is_here() {
+    let mut trials = match reference_is_here() {
         Ok(()) => {
             let tools = CALLED_BY_AGENTS.iter().map(|tool| coverage(tool));
             tools.chain(lines.map(trial)).chain([verdicts()]).collect()
         }
         Err(reason) => vec![Trial::test(reason, || Ok(())).with_ignored_flag(true)],
     };
+    trials.extend(newer::trials());
     libtest_mimic::run(&Arguments::from_args(), trials).exit_code()
 }
 
@@ -240,13 +244,9 @@ struct Trace {
 fn check(line: &'static str) -> Result<(), Failed> {
     let (line, agree) = line.strip_prefix('~').map_or((line, true), |rest| (rest.trim(), false));
     let wrong = |e: Error| Failed::from(e.to_string());
-    let own = tempfile::tempdir().map_err(wrong)?;
-    let executable = std::env::current_exe().map_err(wrong)?;
-    for (name, _) in TOOLS {
-        symlink(&executable, own.path().join(name)).map_err(wrong)?;
-    }
-    let theirs = run(line, Path::new(REFERENCE)).map_err(wrong)?;
-    let ours = run(line, own.path()).map_err(wrong)?;
+    let own = our_tools().map_err(wrong)?;
+    let theirs = run(line, Path::new(REFERENCE), CLUSTER).map_err(wrong)?;
+    let ours = run(line, own.path(), CLUSTER).map_err(wrong)?;
     if (theirs == ours) == agree {
         return Ok(());
     }
@@ -254,10 +254,19 @@ fn check(line: &'static str) -> Result<(), Failed> {
     Err(format!("both {verdict}\ntheirs: {theirs:#?}\nours: {ours:#?}").into())
 }
 
-fn run(line: &str, tools: &Path) -> Result<Trace, Error> {
+/// A directory in which this program has the name of every tool.
+fn our_tools() -> Result<tempfile::TempDir, Error> {
+    let own = tempfile::tempdir()?;
+    for (name, _) in TOOLS {
+        symlink(std::env::current_exe()?, own.path().join(name))?;
+    }
+    Ok(own)
+}
+
+fn run(line: &str, tools: &Path, cluster: &str) -> Result<Trace, Error> {
     let directory = tempfile::tempdir()?;
     let file: PathBuf = directory.path().join("cluster.xml");
-    fs::write(&file, CLUSTER)?;
+    fs::write(&file, cluster)?;
     let output = Command::new("sh")
         .args(["-c", line])
         .current_dir(directory.path())

@@ -2,6 +2,10 @@
 
 use super::Element;
 
+/// The two kinds of sets that a node has.
+const INSTANCE: &str = "instance_attributes";
+const UTILIZATION: &str = "utilization";
+
 /// One change of one attribute of one node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AttributeChange<'a> {
@@ -26,6 +30,15 @@ pub struct AttributeChange<'a> {
 /// tools give them. Returns false, and changes nothing, if the node is not known. A member of a new
 /// cluster has a state before it is in the configuration: its transient attributes can be set.
 pub fn set_attribute(cib: &mut Element, change: &AttributeChange<'_>) -> bool {
+    set_in(cib, change, INSTANCE)
+}
+
+/// As [`set_attribute`], for a capacity of the node. A transient attribute that is there stays of the kind that it is.
+pub fn set_utilization(cib: &mut Element, change: &AttributeChange<'_>) -> bool {
+    set_in(cib, change, UTILIZATION)
+}
+
+fn set_in(cib: &mut Element, change: &AttributeChange<'_>, wanted: &'static str) -> bool {
     let known = cib.child("status").filter(|_| change.transient);
     let node_id = node_id(cib, change.node).or_else(|| id_among(known?, change.node));
     let Some(node_id) = node_id else { return false };
@@ -43,13 +56,17 @@ pub fn set_attribute(cib: &mut Element, change: &AttributeChange<'_>) -> bool {
     };
     let Some(owner) = owner else { return false };
     let kind = if change.transient { "status" } else { "nodes" };
-    let default_set = format!("{kind}-{node_id}");
+    let other = if wanted == INSTANCE { UTILIZATION } else { INSTANCE };
+    let is_other = change.transient && value_in(owner, other, change.name).is_some();
+    let tag = if is_other { other } else { wanted };
+    let default_set =
+        format!("{kind}-{node_id}{}", if tag == UTILIZATION { "-utilization" } else { "" });
     let value = match change.delta {
         None => change.value.map(str::to_string),
-        Some(delta) => Some(increased(value_of(owner, change.name), delta)),
+        Some(delta) => Some(increased(value_in(owner, tag, change.name), delta)),
     };
     let pair = PairName {
-        tag: "instance_attributes",
+        tag,
         set: Some(change.set).filter(|s| !s.is_empty()),
         default_set: &default_set,
         id: None,
@@ -140,8 +157,12 @@ fn id_among(nodes: &Element, name: &str) -> Option<String> {
 
 /// The value of the attribute `name` in the sets below `owner`.
 pub fn value_of<'a>(owner: &'a Element, name: &str) -> Option<&'a str> {
+    value_in(owner, INSTANCE, name)
+}
+
+fn value_in<'a>(owner: &'a Element, tag: &'static str, name: &str) -> Option<&'a str> {
     owner
-        .children_named("instance_attributes")
+        .children_named(tag)
         .flat_map(Element::children)
         .find(|p| p.attr("name") == Some(name))
         .and_then(|p| p.attr("value"))

@@ -43,6 +43,13 @@ impl Element {
         self
     }
 
+    /// The same element with a text at its end.
+    #[must_use]
+    pub fn with_text(mut self, text: &str) -> Element {
+        self.nodes_mut().push(Child::Text(text.into()));
+        self
+    }
+
     /// The tag.
     pub fn name(&self) -> &str {
         &self.name

@@ -10,13 +10,19 @@ use super::element::{Child, Element};
 impl Element {
     /// The document as Pacemaker's tools print it: two blanks a level, one element a line.
     pub fn to_pretty(&self) -> String {
+        self.to_pretty_with_cdata(&[])
+    }
+
+    /// As [`Element::to_pretty`]; the text in elements that have one of these names and no attributes is a `CDATA`
+    /// section, if it can be one.
+    pub fn to_pretty_with_cdata(&self, cdata: &[&str]) -> String {
         let mut out = String::new();
         // Writing to a String cannot fail.
-        let _ = self.write(&mut out, Some(0));
+        let _ = self.write(&mut out, Some(0), cdata);
         out
     }
 
-    fn write(&self, out: &mut impl Write, indent: Option<usize>) -> fmt::Result {
+    fn write(&self, out: &mut impl Write, indent: Option<usize>, cdata: &[&str]) -> fmt::Result {
         let pad = |out: &mut dyn Write, by| match indent {
             Some(depth) => write!(out, "{:1$}", "", (depth + by) * 2),
             None => Ok(()),
@@ -33,12 +39,16 @@ impl Element {
         }
         write!(out, ">")?;
         if self.nodes().iter().all(|c| matches!(c, Child::Text(_))) {
-            return write!(out, "{}</{}>{newline}", escape(self.text()), self.name());
+            let (name, text) = (self.name(), self.text());
+            return match cdata.contains(&name) && self.attrs().len() == 0 && !text.contains("]]>") {
+                true => write!(out, "<![CDATA[{text}]]></{name}>{newline}"),
+                false => write!(out, "{}</{name}>{newline}", escape(text)),
+            };
         }
         write!(out, "{newline}")?;
         for child in self.nodes() {
             match child {
-                Child::Element(e) => e.write(out, indent.map(|d| d + 1))?,
+                Child::Element(e) => e.write(out, indent.map(|d| d + 1), cdata)?,
                 Child::Comment(c) => {
                     pad(out, 1)?;
                     write!(out, "<!--{c}-->{newline}")?;
@@ -68,7 +78,7 @@ fn attribute_value(value: &str) -> Cow<'_, str> {
 impl fmt::Display for Element {
     /// The document on one line, without white space between elements.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.write(f, None)
+        self.write(f, None, &[])
     }
 }
 
@@ -100,6 +110,13 @@ mod tests {
             assert_eq!(parse(&read.to_string()).unwrap(), read, "{text}");
         }
         assert!(parse("<a> <!-- c --> &#32; </a>").unwrap().nodes().len() == 1, "only a comment");
+    }
+
+    #[test]
+    fn text_that_would_end_a_cdata_section_is_escaped() {
+        let tree = parse("<a><b>&lt;x/&gt;</b><b>]]&gt;</b><c>&lt;</c></a>").unwrap();
+        let wanted = "<a>\n  <b><![CDATA[<x/>]]></b>\n  <b>]]&gt;</b>\n  <c>&lt;</c>\n</a>\n";
+        assert_eq!(tree.to_pretty_with_cdata(&["b"]), wanted);
     }
 
     #[test]

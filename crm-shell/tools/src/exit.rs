@@ -75,6 +75,7 @@ impl Exit {
             111 => "Requested item is not yet in effect",
             112 => "Could not determine status",
             113 => "Not applicable under current conditions",
+            114 => "DC is not yet elected",
             124 => "Timeout occurred",
             190 => "Service is active but might fail soon",
             191 => "Service is promoted but might fail soon",

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use crm_core::cib::Element;
-use crm_core::cib::attributes::{AttributeChange, set_attribute};
+use crm_core::cib::attributes::{AttributeChange, set_attribute, set_utilization};
 use crm_messaging::proto::{AttributeReply, AttributeUpdate};
 use crmd_core::controller::{Reply, Request as Wanted};
 use tokio::sync::{mpsc, oneshot};
@@ -34,7 +34,8 @@ impl Service {
                 set: &wanted.set,
             };
             // An unknown node is reported by the controller.
-            set_attribute(cib, &change);
+            let set = if wanted.utilization { set_utilization } else { set_attribute };
+            set(cib, &change);
         };
         update.author = self.changes(origin, Box::new(change)).await?.name;
         cut(&mut update.command);

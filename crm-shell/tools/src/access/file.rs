@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use crm_core::acl::{Denied, Policy};
-use crm_core::cib::attributes::{AttributeChange, set_attribute};
+use crm_core::cib::attributes::{AttributeChange, set_attribute, set_utilization};
 use crm_core::cib::schema::validate;
 use crm_core::cib::tickets::{TicketChange, change_ticket};
 use crm_core::cib::{Element, Version, parse};
@@ -191,7 +191,8 @@ impl Access for FileAccess {
             transient: update.transient,
             set: &update.set,
         };
-        if !set_attribute(&mut cib, &change) {
+        let set = if update.utilization { set_utilization } else { set_attribute };
+        if !set(&mut cib, &change) {
             return Err(AccessError::NotFound(format!("node '{}' is not known", update.node)));
         }
         self.store(&before, cib)

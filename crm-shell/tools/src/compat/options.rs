@@ -58,16 +58,17 @@ pub struct Group {
     pub options: &'static [Opt],
 }
 
+const OUTPUT_AS: Opt =
+    long("output-as", Value::Required("FORMAT"), "Format of the output: text or xml");
+const OUTPUT_TO: Opt =
+    long("output-to", Value::Required("DEST"), "File for the output (\"-\" for standard output)");
+
 /// The options of every command that prints in several forms.
 pub const COMMON: Group = Group {
     title: "Output Options",
     options: &[
-        long("output-as", Value::Required("FORMAT"), "Format of the output: text or xml"),
-        long(
-            "output-to",
-            Value::Required("DEST"),
-            "File for the output (\"-\" for standard output)",
-        ),
+        OUTPUT_AS,
+        OUTPUT_TO,
         long("text-fancy", Value::None, "Use more highly formatted text"),
         opt('$', "version", Value::None, "Show the version and exit"),
         opt('?', "help", Value::None, "Show this help and exit"),
@@ -77,7 +78,10 @@ pub const COMMON: Group = Group {
     ],
 };
 
-/// The options of a command that prints plain text only.
+/// The options of a command that has printed XML only since Pacemaker 3.
+pub const NEWER_FORMS: Group = Group { title: "Output Options", options: &[OUTPUT_AS, OUTPUT_TO] };
+
+/// The options of a command that prints plain text only, or did so before Pacemaker 3.
 pub const PLAIN: Group = Group {
     title: "Application Options",
     options: &[

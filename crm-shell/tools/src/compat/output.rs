@@ -18,6 +18,9 @@ pub fn api_version(release: Release) -> &'static str {
     }
 }
 
+/// Elements whose text is a document of its own, unless they have attributes.
+const DOCUMENTS: &[&str] = &["content", "output", "patchset", "updated", "xml", "xml-patchset"];
+
 /// The form of the output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
@@ -64,9 +67,16 @@ impl<'a> Output<'a> {
         }
     }
 
-    /// XML says from now on that it is of this release.
+    /// The output has the forms of this release from now on, unless it has those of a newer one already.
     pub fn follow(&mut self, release: Release) {
-        self.release = release;
+        if release == Release::V3 {
+            self.release = release;
+        }
+    }
+
+    /// The release whose forms the output has.
+    pub fn release(&self) -> Release {
+        self.release
     }
 
     /// Whether the output is XML.
@@ -162,14 +172,13 @@ impl<'a> Output<'a> {
             if !self.errors.is_empty() {
                 let mut errors = Element::new("errors");
                 for text in &self.errors {
-                    let mut error = Element::new("error");
-                    error.nodes_mut().push(crm_core::cib::Child::Text(text.as_str().into()));
-                    errors.push(error);
+                    errors.push(Element::new("error").with_text(text));
                 }
                 status.push(errors);
             }
             root.push(status);
-            self.console.buffered(&root.to_pretty());
+            let cdata = if self.release == Release::V3 { DOCUMENTS } else { &[] };
+            self.console.buffered(&root.to_pretty_with_cdata(cdata));
         }
         self.console.finish();
         exit

@@ -6,6 +6,7 @@ use std::time::Duration;
 use crm_core::cib::attributes::{AttributeChange, set_attribute};
 use crm_core::cib::schema::Schema;
 use crm_core::cib::{Element, Patch, Version, parse};
+use crm_core::scheduler::model::Release;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto;
 use crm_messaging::proto::peer::envelope::Body;
@@ -119,6 +120,17 @@ impl Controller {
                     }
                 }
             }
+            Request::UpdateAttribute(update) if update.utilization && !update.transient => {
+                let text = "permanent utilization is changed by a commit";
+                self.refuse(id, Refusal::Invalid, text.into());
+            }
+            Request::UpdateAttribute(update)
+                if update.utilization && !Release::is_known_to_all(self.replica.cib()) =>
+            {
+                let text = "a member of the cluster has an older release, which does not know transient utilization: \
+                            upgrade that node first";
+                self.refuse(id, Refusal::NotNow, text.into());
+            }
             Request::UpdateAttribute(update) if !update.transient => match self.commit_allowed() {
                 Err(why) => self.refuse(id, Refusal::NotNow, why),
                 Ok(()) => self.commit_attribute(id, update, 0),
@@ -153,6 +165,7 @@ impl Controller {
                     damped,
                     delay_ms: u64::try_from(delay.as_millis()).unwrap_or(u64::MAX),
                     private: update.private,
+                    utilization: update.utilization,
                 };
                 match damped {
                     true => self.send(Body::Attribute(change)),

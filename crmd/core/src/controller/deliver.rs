@@ -126,7 +126,8 @@ impl Controller {
         }
         let (node, delta, set) = (&change.node, change.delta, &change.set);
         let wanted = AttributeChange { node, name, value, delta, transient: true, set };
-        let change_it = |cib: &mut Element| known = set_attribute(cib, &wanted);
+        let set = if change.utilization { attributes::set_utilization } else { set_attribute };
+        let change_it = |cib: &mut Element| known = set(cib, &wanted);
         let changed = if attributes::replaces_transient(cib, &wanted) {
             self.replica.change_status(change_it);
             true

@@ -36,7 +36,16 @@ fn records(state: &Element) -> impl Iterator<Item = &Element> {
 
 /// Names and values of the attributes in the sets below `owner`; of two, the first counts.
 pub(super) fn pairs(owner: &Element) -> BTreeMap<&str, &str> {
-    let sets = owner.children_named("instance_attributes");
+    pairs_in(owner.children_named("instance_attributes"))
+}
+
+/// The sets of a node's transient attributes, capacities included.
+fn sets(state: &Element) -> impl Iterator<Item = &Element> {
+    let all = state.child(TRANSIENT).into_iter().flat_map(Element::children);
+    all.filter(|set| matches!(set.name(), "instance_attributes" | "utilization"))
+}
+
+fn pairs_in<'a>(sets: impl Iterator<Item = &'a Element>) -> BTreeMap<&'a str, &'a str> {
     let pairs = sets.flat_map(Element::children);
     let named = pairs.filter_map(|p| Some((p.attr("name")?, p.attr("value").unwrap_or_default())));
     let mut found = BTreeMap::new();
@@ -49,16 +58,15 @@ pub(super) fn known(state: &Element) -> BTreeMap<&str, &str> {
     let mut known: BTreeMap<&str, &str> = records(state)
         .filter_map(|r| Some((r.attr("name")?, r.attr("value").unwrap_or_default())))
         .collect();
-    known.extend(state.child(TRANSIENT).map(pairs).unwrap_or_default());
+    known.extend(pairs_in(sets(state)));
     known
 }
 
 /// The value that one of them has, as in [`known`].
 pub(super) fn value<'a>(state: &'a Element, name: &str) -> Option<&'a str> {
     let is = |pair: &&Element| pair.attr("name") == Some(name);
-    let sets =
-        state.child(TRANSIENT).into_iter().flat_map(|t| t.children_named("instance_attributes"));
-    let found = sets.flat_map(Element::children).find(is).or_else(|| records(state).find(is));
+    let found =
+        sets(state).flat_map(Element::children).find(is).or_else(|| records(state).find(is));
     found.map(|pair| pair.attr("value").unwrap_or_default())
 }
 

@@ -205,6 +205,7 @@ fn view(cluster: &Cluster, options: &Options) -> View {
         inactive: options.inactive,
         pending: true,
         detail: options.detail,
+        described: options.described,
         brief: options.brief,
         grouped: options.by_node,
         individual_nodes: options.by_node || options.detail,

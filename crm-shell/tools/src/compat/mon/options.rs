@@ -36,6 +36,7 @@ pub const GROUPS: &[Group] = &[
             opt('A', "show-node-attributes", NONE, "Show node attributes"),
             opt('D', "hide-headers", NONE, "Hide the summary"),
             opt('R', "show-detail", NONE, "Show more details"),
+            long("show-description", NONE, "Show the descriptions of resources"),
             opt('b', "brief", NONE, "Sum resources up"),
             opt('s', "simple-status", NONE, "Show one line, once"),
             opt('j', "pending", NONE, ""),
@@ -96,6 +97,8 @@ pub struct Options {
     pub inactive: bool,
     /// Ids, instances, implicit resources.
     pub detail: bool,
+    /// Show the descriptions of resources.
+    pub described: bool,
     /// One line an agent.
     pub brief: bool,
     /// How much of the history.
@@ -189,6 +192,7 @@ pub fn read(arguments: &[String]) -> Result<Request, (String, Exit)> {
         by_node: parsed.has("group-by-node"),
         inactive: parsed.has("inactive") || matches!(form, Form::Xml | Form::OldXml),
         detail: parsed.has("show-detail"),
+        described: parsed.has("show-detail") || parsed.has("show-description"),
         brief: parsed.has("brief"),
         history,
         simple,

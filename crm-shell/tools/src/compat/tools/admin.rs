@@ -100,7 +100,7 @@ pub(super) fn daemon(run: &mut Run<'_>) -> Done {
 }
 
 fn list_nodes(run: &mut Run<'_>) -> Done {
-    let cib = run.access.cib()?;
+    let cib = run.cib()?;
     let wanted = run.options.last("nodes").unwrap_or("all").to_string();
     let includes = |kind: &str| wanted.split(',').any(|w| w == "all" || w == kind);
     let mut lines = Vec::new();
@@ -214,7 +214,7 @@ fn remove_node(run: &mut Run<'_>, name: &str) -> Done {
     }
     // The cluster itself may forget a node that is no longer listed at the same moment.
     run.until_current(|run| {
-        let cib = run.access.cib()?;
+        let cib = run.cib()?;
         let mut changed = cib.clone();
         let Some(configuration) = changed.child_mut("configuration") else {
             return Err(Failure::new(Exit::CONFIG, "the CIB has no configuration"));

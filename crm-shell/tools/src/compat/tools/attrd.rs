@@ -7,10 +7,11 @@ use crm_core::cib::Element;
 use crm_core::scalar::milliseconds;
 use crm_lrm::BuiltIn;
 use crm_messaging::proto::{Attribute, AttributeUpdate};
+use regex::Regex;
 
 use super::super::options::{COMMON, Group, Parsed, Value, opt};
-use super::attribute::arithmetic;
-use super::{Done, Failure, Run, Tool, usage};
+use super::attribute::{Target, arithmetic};
+use super::{Done, Failure, Run, Tool, check_wait, usage};
 use crate::access::AccessError;
 use crate::exit::Exit;
 use crate::render::report::Style;
@@ -26,6 +27,7 @@ const ATTRD_UPDATER: Tool = Tool {
             title: "Commands and Options",
             options: &[
                 opt('n', "name", Value::Required("NAME"), "The attribute"),
+                opt('P', "pattern", Value::Required("PATTERN"), "Change all attributes that match"),
                 opt('U', "update", Value::Required("VALUE"), "Set the value"),
                 opt('B', "update-both", Value::Required("VALUE"), "Set value and delay (-d)"),
                 opt('Y', "update-delay", Value::None, "Set the delay alone"),
@@ -49,6 +51,13 @@ const ATTRD_UPDATER: Tool = Tool {
                 opt('l', "lifetime", Value::Required("reboot|forever"), "Read and not used"),
                 opt('s', "set", Value::Required("SET"), "The attribute set"),
                 opt('p', "private", Value::None, "Never write a new attribute to the CIB"),
+                opt('z', "utilization", Value::None, "A new attribute is a capacity of the node"),
+                opt(
+                    'W',
+                    "wait",
+                    Value::Required("no|local|cluster"),
+                    "Accepted: the answer comes when all members have the change",
+                ),
                 opt('q', "quiet", Value::None, "Say nothing"),
                 opt('v', "value", Value::Required("VALUE"), ""),
                 opt('S', "section", Value::Required("SECTION"), ""),
@@ -101,6 +110,7 @@ fn attrd(run: &mut Run<'_>) -> Done {
     if let Some(other) = ends.into_iter().find(|l| !known.contains(l)) {
         return Err(usage(NAME, &format!("Unknown value for --lifetime: {other}")));
     }
+    check_wait(run)?;
     if run.options.has("from-stdin") {
         return update_from_stdin(run);
     }
@@ -108,8 +118,7 @@ fn attrd(run: &mut Run<'_>) -> Done {
     if matches!(command, Command::Refresh) {
         return Ok(Exit::OK);
     }
-    let name = run.options.last("name").map(str::to_string);
-    let name = name.ok_or_else(|| usage(NAME, "Command requires --name argument"))?;
+    let names = names(run, &command)?;
     let said = run.options.last("delay").map(str::to_string);
     let letter = match command {
         Command::Both(_) => Some('B'),
@@ -124,7 +133,7 @@ fn attrd(run: &mut Run<'_>) -> Done {
         run.out.log(&format!("{NAME}: '{said}' is not a time for --delay"));
     }
     let (value, delay_only) = match command {
-        Command::Query | Command::Refresh => return attrd_query(run, &name),
+        Command::Query | Command::Refresh => return attrd_query(run, &names.concat()),
         Command::Update(value) => (value, false),
         // Without a delay neither changes anything.
         Command::Both(_) | Command::Delay if delay_ms.is_none() => return Ok(Exit::OK),
@@ -132,26 +141,47 @@ fn attrd(run: &mut Run<'_>) -> Done {
         Command::Delay => (None, true),
     };
     let node = run.node()?;
-    let old = run.access.transient(&name)?.into_iter().find(|a| a.node == node);
-    run.access.update_attribute(&AttributeUpdate {
-        node,
-        name,
-        value: value.map(|v| expanded(v, old.as_ref().map(|a| &*a.value))),
-        transient: true,
-        set: run.options.last("set").unwrap_or_default().to_string(),
-        delta: None,
-        delay_ms,
-        change_delay: letter.is_some(),
-        delay_only,
-        private: run.options.has("private"),
-        ..AttributeUpdate::default()
-    })?;
+    for name in names {
+        let old = run.access.transient(&name)?.into_iter().find(|a| a.node == node);
+        run.access.update_attribute(&AttributeUpdate {
+            node: node.clone(),
+            name,
+            value: value.clone().map(|v| expanded(v, old.as_ref().map(|a| &*a.value))),
+            transient: true,
+            set: run.options.last("set").unwrap_or_default().to_string(),
+            delay_ms,
+            change_delay: letter.is_some(),
+            delay_only,
+            private: run.options.has("private"),
+            utilization: run.options.has("utilization"),
+            ..AttributeUpdate::default()
+        })?;
+    }
     Ok(Exit::OK)
+}
+
+/// The attribute that is named, or those of the node that match a pattern. A query is about exactly one.
+fn names(run: &mut Run<'_>, command: &Command) -> Result<Vec<String>, Failure> {
+    let pattern = match (run.options.last("name"), run.options.last("pattern"), command) {
+        (Some(_), Some(_), _) => {
+            return Err(usage(NAME, "--name and --pattern cannot be used together"));
+        }
+        (Some(name), None, _) => return Ok(vec![name.to_string()]),
+        (None, None, _) | (None, _, Command::Query) => {
+            return Err(usage(NAME, "Command requires --name argument"));
+        }
+        (None, Some(pattern), _) => Regex::new(pattern)
+            .map_err(|e| usage(NAME, &format!("'{pattern}' is not a pattern: {e}")))?,
+    };
+    let (matching, cib) = (Target::matching(run.node()?, pattern), run.cib()?);
+    matching.check_node(&cib)?;
+    Ok(matching.pairs(&cib).filter_map(|pair| pair.attr("name")).map(str::to_string).collect())
 }
 
 /// Sets values as their lines arrive, over one connection: for a program that measures all the time.
 fn update_from_stdin(run: &mut Run<'_>) -> Done {
-    let single = ["name", "update", "value", "update-both", "update-delay", "delete", "query"];
+    let single =
+        ["name", "pattern", "update", "value", "update-both", "update-delay", "delete", "query"];
     if let Some(option) = single.iter().find(|option| run.options.has(option)) {
         return Err(usage(NAME, &format!("--from-stdin cannot be used with --{option}")));
     }
@@ -165,6 +195,7 @@ fn update_from_stdin(run: &mut Run<'_>) -> Done {
         transient: true,
         set: run.options.last("set").unwrap_or_default().to_string(),
         private: run.options.has("private"),
+        utilization: run.options.has("utilization"),
         ..AttributeUpdate::default()
     };
     let lines = (1_u64..).zip(std::iter::from_fn(|| next_line().transpose()));

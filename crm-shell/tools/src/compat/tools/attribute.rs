@@ -8,8 +8,11 @@ use crm_lrm::BuiltIn;
 use crm_messaging::proto::AttributeUpdate;
 use regex::Regex;
 
-use super::super::options::{COMMON, Group, Opt, PLAIN, Value, old, opt};
-use super::{DENIED, Done, Failure, IGNORED, MULTIPLE, NO_RIGHT, Run, Tool, choices, usage};
+use super::super::options::{COMMON, Group, Opt, PLAIN, Value, long, old, opt};
+use super::{
+    DENIED, Done, Failure, IGNORED, MULTIPLE, NO_RIGHT, Run, Tool, check_wait, choices, described,
+    usage,
+};
 use crate::exit::Exit;
 use crate::render::report::Style;
 
@@ -51,6 +54,15 @@ const COMMANDS: Group = Group {
         ID,
         opt('z', "utilization", Value::None, "A utilization attribute"),
         opt('p', "promotion", Value::OptionalWord("RSC"), "The promotion score of a resource"),
+        opt('L', "list-options", Value::Required("cluster"), "List the options of the cluster"),
+        opt('a', "all", Value::None, "With --list-options: advanced and deprecated ones, too"),
+        opt(
+            'W',
+            "wait",
+            Value::Required("no|local|cluster"),
+            "Accepted: the answer comes when all members have the change",
+        ),
+        long("score", IGNORED, "value++ and value+=N count (they always do)"),
         opt('!', "inhibit-policy-engine", IGNORED, ""),
         QUIET,
         old(None, "attr-name", "name", Value::Required("NAME")),
@@ -64,6 +76,10 @@ const CRM_ATTRIBUTE: Tool = Tool {
     groups: &[COMMANDS, COMMON, OLD],
     style: Style::Plain,
     body: |run| {
+        if run.options.has("list-options") {
+            return described::list(run, &[described::CLUSTER]);
+        }
+        check_wait(run)?;
         let target = Target::of(run)?;
         let default = run.options.last("default").map(str::to_string);
         target.work(run, default.as_deref())
@@ -114,7 +130,7 @@ fn standby(run: &mut Run<'_>) -> Done {
         of(false).change(run, None)?;
         return of(true).change(run, None);
     }
-    let cib = run.access.cib()?;
+    let cib = run.cib()?;
     let permanent = of(false);
     permanent.check_node(&cib)?;
     if permanent.pairs(&cib).next().is_some() {
@@ -161,7 +177,10 @@ pub(super) fn crm_master(arguments: &[String], carried: &[BuiltIn]) -> ExitCode 
 /// The attribute of a promotion score.
 fn promotion_name(given: Option<&str>) -> Option<String> {
     let from_agent = || std::env::var("OCF_RESOURCE_INSTANCE").ok().filter(|r| !r.is_empty());
-    Some(format!("master-{}", given.map(str::to_string).or_else(from_agent)?))
+    Some(format!(
+        "master-{}",
+        given.filter(|id| !id.is_empty()).map(str::to_string).or_else(from_agent)?
+    ))
 }
 
 /// Until when a node attribute holds.
@@ -319,7 +338,15 @@ impl Target {
         let place = Target::place(run)?;
         let changes = run.options.has("update") || run.options.has("delete");
         let transient = matches!(place, Place::Node { transient: true, .. });
-        if matches!(which, Which::Matching(_)) && changes && !transient {
+        if run.options.has("name")
+            && run.options.has("pattern")
+            && run.cib().is_ok()
+            && run.is_newer()
+        {
+            return Err(usage(NAME, "Error: --name and --pattern cannot be used at the same time"));
+        }
+        let is_permanent_pattern = matches!(which, Which::Matching(_)) && changes && !transient;
+        if is_permanent_pattern && (run.cib().is_err() || !run.is_newer()) {
             let text =
                 "Error: pattern can only be used with query, or with till-reboot update or delete";
             return Err(usage(NAME, text));
@@ -390,7 +417,7 @@ impl Target {
     }
 
     fn query(&self, run: &mut Run<'_>, default: Option<&str>) -> Done {
-        let cib = run.access.cib()?;
+        let cib = run.cib()?;
         self.check_node(&cib)?;
         let text = |p: &Element, name: &str| p.attr(name).unwrap_or_default().to_string();
         let mut found: Vec<(String, String)> =
@@ -402,9 +429,13 @@ impl Target {
             return Err(no_such());
         }
         let (quiet, scope) = (run.quiet(), self.place.scope());
-        let id = self.id.as_ref().map(|id| format!("id={id}")).unwrap_or_default();
+        let id = match &self.id {
+            Some(id) => format!("id={id} "),
+            None if run.is_newer() => String::new(),
+            None => " ".into(),
+        };
         for (name, value) in found {
-            let line = format!("scope={scope} {id} name={name} value={value}");
+            let line = format!("scope={scope} {id}name={name} value={value}");
             run.say(if quiet { &value } else { &line });
             let mut element = Element::new("attribute").with("name", name).with("value", value);
             element.set_attr("scope", scope);
@@ -418,7 +449,7 @@ impl Target {
 
     /// Sets, or without a value deletes, the attribute.
     pub(super) fn change(&self, run: &mut Run<'_>, value: Option<&str>) -> Done {
-        let cib = run.access.cib()?;
+        let cib = run.cib()?;
         self.check_node(&cib)?;
         let names: Vec<String> = match &self.which {
             Which::Named(name) => vec![name.clone()],
@@ -443,7 +474,7 @@ impl Target {
         name: &str,
         value: Option<&str>,
     ) -> Result<(), Failure> {
-        let cib = run.access.cib()?;
+        let cib = run.cib()?;
         let text = |p: &Element, name: &str| p.attr(name).unwrap_or_default().to_string();
         let is = |p: &&Element| p.attr("name") == Some(name);
         let transient = matches!(self.place, Place::Node { transient: true, .. });
@@ -460,14 +491,16 @@ impl Target {
             return Ok(());
         }
         match &self.place {
-            Place::Node { node, transient, utilization: false } if self.id.is_none() => {
+            Place::Node { node, transient, utilization }
+                if self.id.is_none() && (*transient || !utilization) =>
+            {
                 run.access.update_attribute(&AttributeUpdate {
                     node: node.clone(),
                     name: name.to_string(),
                     value: value.clone(),
                     transient: *transient,
                     set: self.set.clone().unwrap_or_default(),
-                    delta: None,
+                    utilization: *utilization,
                     ..AttributeUpdate::default()
                 })?;
             }
@@ -532,7 +565,12 @@ impl Target {
 
 /// `value++` and `value+=N` count from the old number (O-183).
 pub(super) fn arithmetic(text: &str, old: Option<&str>) -> String {
-    let step = match text.strip_prefix("value") {
+    counted("value", text, old)
+}
+
+/// The same for an XML attribute of any name: `admin_epoch++`.
+pub(super) fn counted(name: &str, text: &str, old: Option<&str>) -> String {
+    let step = match text.strip_prefix(name) {
         Some("++") => Some(1),
         Some(rest) => rest.strip_prefix("+=").and_then(|n| n.parse::<i64>().ok()),
         None => None,

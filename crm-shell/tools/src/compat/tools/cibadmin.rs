@@ -6,15 +6,17 @@ use std::process::ExitCode;
 
 use crm_core::acl::{self, Policy};
 use crm_core::cib::schema::Schema;
-use crm_core::cib::{Child, Element, Patch, Version, parse, upgrade_to};
+use crm_core::cib::{Child, Element, PatchError, Version, parse, upgrade_to};
+use crm_core::scheduler::model::{FEATURE_SET, Release};
 use crm_core::xpath::{self, XPath};
 use crm_lrm::BuiltIn;
 use md5::{Digest, Md5};
 
-use super::super::options::{Group, PLAIN, Value, opt};
+use super::super::options::{Group, NEWER_FORMS, PLAIN, Value, long, opt};
 use super::access_marks::{Form, marked};
+use super::attribute::counted;
 use super::mended::mended;
-use super::{Done, Failure, IGNORED, Run, Tool, now};
+use super::{Done, Failure, IGNORED, Run, Tool, now, patchset, usage};
 use crate::access::is_in_group;
 use crate::exit::Exit;
 use crate::files::read_document;
@@ -53,6 +55,11 @@ const CIBADMIN: Tool = Tool {
                 opt('p', "xml-pipe", Value::None, "Input from standard input"),
                 opt('n', "no-children", Value::None, "Only the selected element"),
                 opt('c', "allow-create", Value::None, "With --modify: create what is missing"),
+                long(
+                    "score",
+                    IGNORED,
+                    "With --modify: NAME=\"NAME++\" and NAME=\"NAME+=N\" count (they always do)",
+                ),
                 opt('f', "force", Value::None, "Do it although it is dangerous"),
                 opt('l', "local", IGNORED, ""),
                 opt('s', "sync-call", IGNORED, ""),
@@ -63,15 +70,22 @@ const CIBADMIN: Tool = Tool {
                 opt('U', "user", Value::Required("USER"), ""),
             ],
         },
+        NEWER_FORMS,
         PLAIN,
     ],
     style: Style::Plain,
     body: |run| {
-        let live = run.access.is_live();
+        run.has_newer_xml();
         work(run).map_err(|mut failure| {
-            // Against a cluster Pacemaker names the call that failed.
-            if let Some(why) = failure.text.strip_prefix("Call failed: ").filter(|_| live) {
-                failure.text = format!("Call cib_{} failed: {why}", call(run));
+            match failure.text.strip_prefix("Call failed: ") {
+                Some(why) if run.is_newer() => {
+                    failure.text = format!("cibadmin: CIB API call failed: {why}")
+                }
+                // Against a cluster Pacemaker names the call that failed.
+                Some(why) if run.access.is_live() => {
+                    failure.text = format!("Call cib_{} failed: {why}", call(run))
+                }
+                Some(_) | None => {}
             }
             failure
         })
@@ -132,12 +146,18 @@ fn work(run: &mut Run<'_>) -> Done {
             true => format!("Versioned ({}) digest: ", version.unwrap_or("(null)")),
             false => "Digest: ".into(),
         };
-        run.out.title(&title);
-        run.say(&digest(&input, version));
+        run.out.follow(Release::of(&input));
+        if !run.is_newer() {
+            run.out.title(&title);
+        }
+        let digest = digest(&input, version);
+        run.say(&digest);
+        run.out.element(Element::new("md5-sum").with("digest", digest));
         return Ok(Exit::OK);
     }
     if asked("empty") {
-        run.say(empty().to_pretty().trim_end());
+        let empty = empty(run, "empty")?;
+        run.print("output", &empty.to_pretty());
         return Ok(Exit::OK);
     }
     let ways = ["auto", "color", "namespace", "text"];
@@ -151,7 +171,22 @@ fn work(run: &mut Run<'_>) -> Done {
                     the cluster, the --force flag is required in order to proceed.";
         return Err(Failure::new(Exit(107), text));
     }
-    if asked("query") {
+    let changes = [
+        "create",
+        "modify",
+        "replace",
+        "delete",
+        "delete-all",
+        "patch",
+        "erase",
+        "upgrade",
+        "bump",
+    ];
+    if asked("query") || !changes.into_iter().any(asked) {
+        if !asked("query") && (run.cib().is_err() || !run.is_newer()) {
+            return Ok(CIBADMIN.usage(run));
+        }
+        let asked = |name: &str| run.options.has(name);
         return match asked("show-access") {
             true => show_access(run),
             false => query(run),
@@ -168,26 +203,15 @@ fn work(run: &mut Run<'_>) -> Done {
     } else if asked("patch") {
         patch
     } else if asked("erase") {
-        |_, cib| {
-            *cib.child_or_insert("configuration") = empty()
-                .child("configuration")
-                .cloned()
-                .unwrap_or_else(|| Element::new("configuration"));
-            Ok(())
-        }
+        erase
     } else if asked("upgrade") {
         bring_up
-    } else if asked("bump") {
-        |_, _| Ok(())
     } else {
-        return Ok(CIBADMIN.usage(run));
-    };
-    if asked("bump") {
         run.access.bump()?;
         return Ok(Exit::OK);
-    }
+    };
     let attempt = |run: &mut Run<'_>| {
-        let base = run.access.cib()?;
+        let base = run.cib()?;
         let mut cib = base.clone();
         change(run, &mut cib)?;
         if run.options.has("upgrade") && run.access.is_live() && cib == base {
@@ -211,11 +235,21 @@ fn work(run: &mut Run<'_>) -> Done {
     Ok(Exit::OK)
 }
 
+fn erase(run: &mut Run<'_>, cib: &mut Element) -> Result<(), Failure> {
+    *cib.child_or_insert("configuration") = empty_configuration();
+    if Release::of(cib) == Release::V3 && !run.access.is_live() {
+        // Nobody is to bring back what was there.
+        let version = Version::of(cib);
+        Version { admin_epoch: version.admin_epoch + 1, ..version }.write(cib);
+    }
+    Ok(())
+}
+
 /// Brings the document to the newest schema of its generation: programs that call this, such as pcs, would not
 /// understand the next one. `crm configure upgrade` goes on to that.
 fn bring_up(run: &mut Run<'_>, cib: &mut Element) -> Result<(), Failure> {
-    let is_newer =
-        cib.attr("validate-with").and_then(Schema::named).is_some_and(|s| s > Schema::SECOND);
+    let schema = cib.attr("validate-with").and_then(Schema::named);
+    let is_newer = schema.is_some_and(|s| s > Schema::SECOND) || Release::of(cib) == Release::V3;
     let newest = if is_newer { Schema::CURRENT } else { Schema::SECOND };
     let upgraded = upgrade_to(cib, newest, now())
         .map_err(|error| Failure::new(Exit::CONFIG, error.to_string()))?;
@@ -232,20 +266,34 @@ fn bring_up(run: &mut Run<'_>, cib: &mut Element) -> Result<(), Failure> {
     Ok(())
 }
 
-/// A configuration with nothing in it.
-pub(super) fn empty() -> Element {
-    let sections = ["crm_config", "nodes", "resources", "constraints"];
-    let configuration = sections
+fn empty_configuration() -> Element {
+    let sections = ["crm_config", "nodes", "resources", "constraints"].map(Element::new);
+    sections.into_iter().fold(Element::new("configuration"), Element::with_child)
+}
+
+/// A document with nothing in it, of the schema that an option names. Without one it has the newest schema that goes
+/// with the CIB in use, so that it can take the place of that one.
+pub(super) fn empty(run: &mut Run<'_>, option: &str) -> Result<Element, Failure> {
+    let named = run.options.last(option).map(str::to_string);
+    let schema = match &named {
+        Some(name) => Schema::named(name)
+            .ok_or_else(|| usage(run.name, &format!("there is no schema '{name}'")))?,
+        None if run.cib().is_ok_and(|cib| Release::of(&cib) == Release::V3) => Schema::CURRENT,
+        None => Schema::SECOND,
+    };
+    let is_newer = run.is_newer() || schema > Schema::SECOND && schema != Schema::Unchecked;
+    let cib = Element::new("cib")
+        .with("crm_feature_set", if is_newer { FEATURE_SET } else { "3.16.1" })
+        .with("validate-with", named.unwrap_or_else(|| schema.to_string()));
+    let counters = if is_newer {
+        ["admin_epoch", "epoch", "num_updates"]
+    } else {
+        ["epoch", "num_updates", "admin_epoch"]
+    };
+    let cib = counters
         .into_iter()
-        .fold(Element::new("configuration"), |c, s| c.with_child(Element::new(s)));
-    Element::new("cib")
-        .with("crm_feature_set", "3.16.1")
-        .with("validate-with", Schema::SECOND.to_string())
-        .with("epoch", "1")
-        .with("num_updates", "0")
-        .with("admin_epoch", "0")
-        .with_child(configuration)
-        .with_child(Element::new("status"))
+        .fold(cib, |cib, name| cib.with(name, if name == "epoch" { "1" } else { "0" }));
+    Ok(cib.with_child(empty_configuration()).with_child(Element::new("status")))
 }
 
 /// The input. Of a whole CIB only the section counts that `--scope` names.
@@ -318,11 +366,11 @@ fn show_access(run: &mut Run<'_>) -> Done {
         _ if std::io::stdout().is_terminal() => Form::Color,
         _ => Form::Text,
     };
-    let cib = run.access.cib()?;
+    let cib = run.cib()?;
     let accesses = Policy::written(&cib, &user, |group| is_in_group(&user, group)).accesses(&cib);
     let part = section(run, &cib)?;
-    run.say(&format!("<!-- ACLs as evaluated for user {user} -->"));
-    run.say(marked(&cib, part, &accesses, form).trim_end());
+    let marked = marked(&cib, part, &accesses, form);
+    run.print("output", &format!("<!-- ACLs as evaluated for user {user} -->\n{marked}"));
     Ok(Exit::OK)
 }
 
@@ -394,7 +442,7 @@ fn section<'a>(run: &Run<'_>, cib: &'a Element) -> Result<&'a Element, Failure> 
 }
 
 fn query(run: &mut Run<'_>) -> Done {
-    let mut cib = run.access.cib()?;
+    let mut cib = run.cib()?;
     if run.access.is_live() {
         cib = in_usual_order(cib);
     }
@@ -411,7 +459,8 @@ fn query(run: &mut Run<'_>) -> Done {
             return Err(no_such());
         }
         if run.options.has("node-path") {
-            found.iter().for_each(|p| run.say(&node_path(&cib, p)));
+            let paths: String = found.iter().map(|p| node_path(&cib, p) + "\n").collect();
+            run.print("output", &paths);
             return Ok(Exit::OK);
         }
         let elements: Vec<Element> =
@@ -420,11 +469,11 @@ fn query(run: &mut Run<'_>) -> Done {
             [one] => one.clone(),
             many => many.iter().fold(Element::new("xpath-query"), |q, e| q.with_child(e.clone())),
         };
-        run.say(whole.to_pretty().trim_end());
+        run.print("output", &whole.to_pretty());
         return Ok(Exit::OK);
     }
     let text = shown(section(run, &cib)?).to_pretty();
-    run.say(text.trim_end());
+    run.print("output", &text);
     Ok(Exit::OK)
 }
 
@@ -496,12 +545,12 @@ fn create(run: &mut Run<'_>, cib: &mut Element) -> Result<(), Failure> {
         if find_same(section, &object).is_some() {
             let update = Element::new("failed_update")
                 .with("id", object.id().unwrap_or_default())
-                .with("object_type", object.name())
+                .with(if run.is_newer() { "object-type" } else { "object_type" }, object.name())
                 .with("operation", "cib_create")
                 .with("reason", "File exists")
                 .with_child(object);
             let report = Element::new("failed").with_child(update).to_pretty();
-            run.say(report.trim_end());
+            run.print("output", &report);
             return Err(failed(Exit(108), "File exists"));
         }
         section.push(object);
@@ -511,9 +560,7 @@ fn create(run: &mut Run<'_>, cib: &mut Element) -> Result<(), Failure> {
 
 fn modify(run: &mut Run<'_>, cib: &mut Element) -> Result<(), Failure> {
     let input = input(run)?;
-    if input.name() == "cib" {
-        not_older(&input, cib)?;
-    }
+    let before = cib.clone();
     let part = scoped(run, cib)?;
     // What is inside is made where it is missing; only the outermost element must be there.
     match find_same(part, &input) {
@@ -521,13 +568,19 @@ fn modify(run: &mut Run<'_>, cib: &mut Element) -> Result<(), Failure> {
         None if run.options.has("allow-create") => part.push(input),
         None => return Err(no_such()),
     }
+    not_older(cib, &before)?;
+    if run.access.is_live() && Version::of(cib).admin_epoch != Version::of(&before).admin_epoch {
+        let text = "Operation not permitted\ncibadmin: the cluster itself counts versions; the newest configuration \
+                    wins without a higher admin_epoch";
+        return Err(failed(Exit(4), text));
+    }
     Ok(())
 }
 
 /// Attributes of `new` win; its children are merged into those of the same tag and id, or added.
 fn merge(old: &mut Element, new: &Element) {
     for (name, value) in new.attrs() {
-        old.set_attr(name, value);
+        old.set_attr(name, counted(name, value, old.attr(name)));
     }
     for child in new.children() {
         match old.find_child_mut(|c| same(c, child)) {
@@ -537,7 +590,7 @@ fn merge(old: &mut Element, new: &Element) {
     }
 }
 
-fn at_mut<'a>(root: &'a mut Element, path: &[usize]) -> Option<&'a mut Element> {
+pub(super) fn at_mut<'a>(root: &'a mut Element, path: &[usize]) -> Option<&'a mut Element> {
     path.iter().try_fold(root, |e, at| e.children_mut().nth(*at))
 }
 
@@ -642,7 +695,9 @@ fn patch(run: &mut Run<'_>, cib: &mut Element) -> Result<(), Failure> {
             Ordering::Equal => {}
         }
     }
-    let patch = Patch::from_xml(&input).map_err(|e| failed(Exit::CONFIG, &e.to_string()))?;
-    *cib = patch.apply(cib).map_err(|e| failed(Exit(103), &e.to_string()))?;
+    *cib = patchset::apply(&input, cib).map_err(|error| match error {
+        PatchError::Malformed(_) => failed(Exit::CONFIG, &error.to_string()),
+        PatchError::Missing(_) => failed(Exit(103), &error.to_string()),
+    })?;
     Ok(())
 }

@@ -4,12 +4,13 @@
 use std::process::ExitCode;
 
 use crm_core::cib::{Child, Element};
-use crm_language::properties::{Kind, find};
+use crm_core::scheduler::model::Release;
 use crm_lrm::BuiltIn;
 
 use super::super::console::{Console, Process};
 use super::super::options::{COMMON, Group, Value, opt};
 use super::super::{VERSION, health};
+use super::described::{description, device_parameters, options};
 use super::{Done, Failure, IGNORED, Run, Tool, now};
 use crate::exit::Exit;
 use crate::render::report::Style;
@@ -141,112 +142,12 @@ const OPTIONS: [(&str, &str, &[&str]); 3] = [
     ),
 ];
 
-/// One parameter in a description.
-struct Described {
-    name: String,
-    kind: &'static str,
-    default: String,
-    about: String,
-    choices: &'static [&'static str],
-}
-
-fn text(name: &str, content: &str) -> Element {
-    let mut element = Element::new(name).with("lang", "en");
-    element.nodes_mut().push(Child::Text(content.into()));
-    element
-}
-
-/// A description in the form that agents have.
-fn description(daemon: &str, about: &str, parameters: Vec<Described>) -> Element {
-    let mut version = Element::new("version");
-    version.nodes_mut().push(Child::Text("1.1".into()));
-    let mut list = Element::new("parameters");
-    for p in parameters {
-        let mut content = Element::new("content").with("type", p.kind);
-        if p.kind != "string" || !p.default.is_empty() {
-            content.set_attr("default", &p.default);
-        }
-        p.choices.iter().for_each(|c| content.push(Element::new("option").with("value", *c)));
-        let parameter = Element::new("parameter").with("name", &p.name);
-        list.push(
-            parameter
-                .with_child(text("longdesc", &p.about))
-                .with_child(text("shortdesc", &p.about))
-                .with_child(content),
-        );
-    }
-    Element::new("resource-agent")
-        .with("name", daemon)
-        .with("version", RELEASE)
-        .with_child(version)
-        .with_child(text("longdesc", about))
-        .with_child(text("shortdesc", about))
-        .with_child(list)
-}
-
-fn options(names: &[&str]) -> Vec<Described> {
-    let known = names.iter().filter_map(|name| find(name));
-    let described = known.map(|p| {
-        let (kind, choices): (_, &[&str]) = match p.kind {
-            Kind::Boolean => ("boolean", &[]),
-            Kind::Integer | Kind::Score => ("integer", &[]),
-            Kind::Time => ("time", &[]),
-            Kind::OneOf(choices) if !p.name.ends_with("-reaction") => ("select", choices),
-            Kind::OneOf(_) => ("string", &[]),
-            Kind::Text if p.default.ends_with('%') => ("percentage", &[]),
-            Kind::Internal if p.name == "have-watchdog" => ("boolean", &[]),
-            Kind::Text | Kind::Internal => ("string", &[]),
-        };
-        let default = match p.name {
-            "dc-version" => "none",
-            "cluster-infrastructure" => "corosync",
-            _ => p.default,
-        };
-        let (name, about) = (p.name.to_string(), p.about.to_string());
-        Described { name, kind, default: default.into(), about, choices }
-    });
-    described.collect()
-}
-
-/// The parameters of fence devices that the cluster itself reads.
-fn device_parameters() -> Vec<Described> {
-    let one = |name: &str, kind, default: &str, about: &str| Described {
-        name: name.into(),
-        kind,
-        default: default.into(),
-        about: about.into(),
-        choices: &[],
-    };
-    let mut all = vec![
-        one("pcmk_host_argument", "string", "port", "The parameter that tells the agent the host"),
-        one("pcmk_host_map", "string", "", "Names of hosts for the device: node1:1;node2:2,3"),
-        one("pcmk_host_list", "string", "", "The hosts that this device can fence"),
-        one(
-            "pcmk_host_check",
-            "string",
-            "dynamic-list",
-            "How to know them: dynamic-list, static-list, status or none",
-        ),
-        one("pcmk_delay_max", "time", "0s", "Wait a random time up to this before fencing"),
-        one("pcmk_delay_base", "string", "0s", "Wait at least this long before fencing"),
-        one("pcmk_action_limit", "integer", "1", "Actions at once on this device; -1: no limit"),
-    ];
-    for action in ["reboot", "off", "on", "list", "monitor", "status"] {
-        let (run, time) = (format!("pcmk_{action}_action"), format!("pcmk_{action}_timeout"));
-        let tries = format!("pcmk_{action}_retries");
-        all.push(one(&run, "string", action, &format!("What the agent calls '{action}'")));
-        all.push(one(&time, "time", "60s", &format!("How long '{action}' may take")));
-        all.push(one(&tries, "integer", "2", &format!("How often '{action}' is tried")));
-    }
-    all
-}
-
 /// What one of Pacemaker's daemons would say about its options, in the form that agents have.
 pub fn daemon_metadata(daemon: &str) -> Option<String> {
     let element = match OPTIONS.iter().find(|(name, _, _)| *name == daemon) {
-        Some((_, about, names)) => description(daemon, about, options(names)),
+        Some((_, about, names)) => description(daemon, about, &options(names), Release::V2),
         None if daemon == "pacemaker-fenced" => {
-            description(daemon, "Fence devices", device_parameters())
+            description(daemon, "Fence devices", &device_parameters(), Release::V2)
         }
         None => return None,
     };

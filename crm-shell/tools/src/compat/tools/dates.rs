@@ -4,9 +4,10 @@ use std::process::ExitCode;
 
 use crm_core::cib::{Element, parse};
 use crm_core::rules::{Amounts, DateSpec, Moment};
+use crm_core::scheduler::model::Release;
 use crm_lrm::BuiltIn;
 
-use super::super::options::{COMMON, Group, PLAIN, Value, opt};
+use super::super::options::{COMMON, Group, NEWER_FORMS, PLAIN, Value, opt};
 use super::{Done, Failure, Run, Tool, now};
 use crate::exit::Exit;
 use crate::render::report::Style;
@@ -40,6 +41,7 @@ const ISO8601: Tool = Tool {
                 opt('W', "week", Value::None, "With the week"),
             ],
         },
+        NEWER_FORMS,
         PLAIN,
     ],
     style: Style::Plain,
@@ -58,32 +60,43 @@ fn invalid(what: &str, text: &str) -> Failure {
     Failure::new(Exit(2), format!("iso8601: Invalid {what} specified: {text}"))
 }
 
+/// A result: behind its title in the text form, and in XML as an element of that name.
+fn tell(run: &mut Run<'_>, title: &str, name: &str, text: &str) {
+    run.say(&format!("{title}: {text}"));
+    run.out.element(Element::new(name).with_text(text));
+}
+
 fn show(run: &mut Run<'_>) -> Done {
+    run.has_newer_xml();
     let text = |name: &str| run.options.last(name).map(str::to_string);
     let (date, duration, period) = (text("date"), text("duration"), text("period"));
     let mut result = None;
     if run.options.has("now") {
         result = Some(now());
-        run.say(&format!("Current date/time: {}", written(run, now(), false)));
+        tell(run, "Current date/time", "date", &written(run, now(), false));
     } else if let Some(date) = date {
-        let moment = Moment::parse(&date, now()).ok_or_else(|| invalid("date/time", &date))?;
+        let moment =
+            Moment::parse_attached(&date, now()).ok_or_else(|| invalid("date/time", &date))?;
         result = Some(moment);
-        run.say(&format!("Date: {}", written(run, moment, false)));
+        tell(run, "Date", "date", &written(run, moment, false));
     }
     let mut amounts = None;
     if let Some(text) = duration {
         let span = amounts_of(&text).ok_or_else(|| invalid("duration", &text))?;
-        run.say(&format!("Duration: {}", in_words(&span)));
+        tell(run, "Duration", "duration", &in_words(&span));
         amounts = Some(span);
     }
     if let Some(text) = period {
         let (from, to) = ends(&text).ok_or_else(|| invalid("interval", &text))?;
         let (from, to) = (written(run, from, false), written(run, to, false));
         run.say(&format!("Period: {from} to {to}"));
+        let (start, end) =
+            (Element::new("start").with_text(&from), Element::new("end").with_text(&to));
+        run.out.element(Element::new("period").with_child(start).with_child(end));
     }
     if let (Some(start), Some(amounts)) = (result, amounts) {
         let later = amounts.add_to(start).ok_or_else(|| invalid("duration", "too long"))?;
-        run.say(&format!("Duration ends at: {}", written(run, later, true)));
+        tell(run, "Duration ends at", "duration_ends", &written(run, later, true));
         result = Some(later);
     }
     let expected = run.options.last("expected").zip(result);
@@ -187,14 +200,14 @@ fn in_words(amounts: &Amounts) -> String {
 fn ends(text: &str) -> Option<(Moment, Moment)> {
     let (first, second) = text.split_once('/')?;
     if let Some(amounts) = amounts_of(first) {
-        let end = Moment::parse(second, now())?;
+        let end = Moment::parse_attached(second, now())?;
         let back = Amounts { fields: amounts.fields.map(|n| -n), broken: false };
         return Some((back.add_to(end)?, end));
     }
-    let start = Moment::parse(first, now())?;
+    let start = Moment::parse_attached(first, now())?;
     let end = match amounts_of(second) {
         Some(amounts) => amounts.add_to(start)?,
-        None => Moment::parse(second, now())?,
+        None => Moment::parse_attached(second, now())?,
     };
     Some((start, end))
 }
@@ -268,7 +281,7 @@ fn check(run: &mut Run<'_>) -> Done {
             .ok_or_else(|| failure(Exit::DATA, &format!("Invalid date specified: '{text}'")))?,
     };
     let cib = match run.options.last("xml-text") {
-        None => run.access.cib()?,
+        None => run.cib()?,
         Some("-") => {
             let text = std::io::read_to_string(std::io::stdin()).ok();
             let unreadable = || failure(Exit::DATA, "Couldn't parse input from STDIN\n");
@@ -277,6 +290,7 @@ fn check(run: &mut Run<'_>) -> Done {
         Some(text) => parse(text)
             .map_err(|_| failure(Exit::DATA, &format!("Couldn't parse input string: {text}\n")))?,
     };
+    run.out.follow(Release::of(&cib));
     let mut exit = Exit::OK;
     for id in rules {
         match verdict(&cib, &id, date) {

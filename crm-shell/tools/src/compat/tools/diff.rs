@@ -2,10 +2,11 @@
 
 use std::process::ExitCode;
 
-use crm_core::cib::{Element, Patch, parse};
+use crm_core::cib::{Element, parse};
+use crm_core::scheduler::model::Release;
 use crm_lrm::BuiltIn;
 
-use super::super::options::{Group, PLAIN, Value, opt};
+use super::super::options::{Group, NEWER_FORMS, PLAIN, Value, opt};
 use super::cibadmin::{digest, escaped};
 use super::{Done, Failure, Run, Tool, patchset};
 use crate::exit::Exit;
@@ -34,6 +35,7 @@ const CRM_DIFF: Tool = Tool {
                 opt('s', "stdin", Value::None, ""),
             ],
         },
+        NEWER_FORMS,
         PLAIN,
     ],
     style: Style::Plain,
@@ -61,9 +63,10 @@ fn document(run: &Run<'_>, files: &[&str], text: &str, which: &str) -> Result<El
 }
 
 fn work(run: &mut Run<'_>) -> Done {
+    run.has_newer_xml();
     let applies = run.options.has("patch");
     let without_versions = run.options.has("no-version");
-    if applies && without_versions {
+    if applies && without_versions && !(run.is_newer() && run.options.has("cib")) {
         run.out.error("warning: -u/--no-version ignored with -p/--patch");
     } else if without_versions && run.options.has("cib") {
         let text = "error: -u/--no-version incompatible with -c/--cib";
@@ -71,11 +74,17 @@ fn work(run: &mut Run<'_>) -> Done {
     }
     let old = document(run, &["original"], "original-string", "first")?;
     let mut new = document(run, &["new", "patch"], "new-string", "second")?;
+    run.out.follow(Release::of(&old));
+    // Older releases escape the single quote.
+    let is_newer = run.is_newer();
+    let written = |document: &Element| {
+        if is_newer { document.to_pretty() } else { escaped(&document.to_pretty()) }
+    };
     if applies {
-        let changed = Patch::from_xml(&new).and_then(|patch| patch.apply(&old));
+        let changed = patchset::apply(&new, &old);
         let changed = changed
             .map_err(|why| Failure::new(Exit::ERROR, format!("Could not apply patch: {why}")))?;
-        run.say(&escaped(changed.to_pretty().trim_end()));
+        run.print("updated", &written(&changed));
         return Ok(Exit::OK);
     }
     if without_versions {
@@ -93,6 +102,6 @@ fn work(run: &mut Run<'_>) -> Done {
     if without_versions {
         diff.retain(|child| child.name() != "version");
     }
-    run.say(&escaped(diff.to_pretty().trim_end()));
+    run.print("patchset", &written(&diff));
     Ok(Exit::ERROR)
 }

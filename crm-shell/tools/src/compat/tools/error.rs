@@ -47,7 +47,7 @@ enum Kind {
 }
 
 /// The newer return codes from -1001 downwards, and the old code of each where it had one.
-const RETURN_CODES: [(&str, &str, Option<i64>); 33] = [
+const RETURN_CODES: [(&str, &str, Option<i64>); 43] = [
     ("error", "Error", Some(201)),
     ("unknown_format", "Unknown output format", Some(217)),
     ("bad_nvpair", "Bad name/value pair given", Some(216)),
@@ -81,9 +81,19 @@ const RETURN_CODES: [(&str, &str, Option<i64>); 33] = [
     ("invalid_transition", "Cluster simulation produced invalid transition", None),
     ("unpack_error", "Unable to parse CIB XML", None),
     ("duplicate_id", "Two or more XML elements have the same ID", None),
+    ("disabled", "Disabled", None),
+    ("bad_input", "Bad input value provided", None),
+    ("bad_xml_patch", "Bad XML patch format", None),
+    ("no_transaction", "No active transaction found", None),
+    ("ns_resolution", "Nameserver resolution error", None),
+    ("compression", "Compression/decompression error", None),
+    ("no_dc", "DC is not yet elected", None),
+    ("ipc_more", "More IPC message fragments to send", None),
+    ("cs_internal", "Internal corosync error", None),
+    ("digest_mismatch", "Digest does not match expected value", None),
 ];
 
-const EXIT_NAMES: [(u8, &str); 43] = [
+const EXIT_NAMES: [(u8, &str); 44] = [
     (0, "OK"),
     (1, "ERROR"),
     (2, "INVALID_PARAM"),
@@ -123,6 +133,7 @@ const EXIT_NAMES: [(u8, &str); 43] = [
     (111, "NOT_YET_IN_EFFECT"),
     (112, "INDETERMINATE"),
     (113, "UNSATISFIED"),
+    (114, "NO_DC"),
     (124, "TIMEOUT"),
     (190, "DEGRADED"),
     (191, "DEGRADED_PROMOTED"),
@@ -218,7 +229,7 @@ fn work(run: &mut Run<'_>) -> Done {
     if operands.is_empty() || run.options.has("list") {
         let range = match kind {
             Kind::Legacy => 0..=255,
-            Kind::Return => -1033..=133,
+            Kind::Return => -1043..=133,
             Kind::Exit => 0..=255,
         };
         for code in range {

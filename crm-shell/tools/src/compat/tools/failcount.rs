@@ -61,7 +61,7 @@ fn failcount(run: &mut Run<'_>) -> Done {
     })?;
     let interval_ms = operation.as_ref().map(|_| interval);
     if forget {
-        let cib = run.access.cib()?;
+        let cib = run.cib()?;
         configured(&cib, &resource).ok_or_else(|| not_found("Resource", &resource))?;
         Target::node(node.clone(), String::new(), true)
             .check_node(&cib)
@@ -83,7 +83,7 @@ fn failcount(run: &mut Run<'_>) -> Done {
     let end = if suffix.is_empty() { "(#|$)" } else { "$" };
     let pattern = Regex::new(&format!("^{}{end}", regex::escape(&name)))
         .map_err(|e| usage("crm_failcount", &e.to_string()))?;
-    let cib = run.access.cib()?;
+    let cib = run.cib()?;
     let target = Target::matching(node, pattern);
     target.check_node(&cib)?;
     let total: i64 = target

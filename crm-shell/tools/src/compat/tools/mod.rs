@@ -8,6 +8,7 @@ mod cibadmin;
 mod corosync;
 mod daemons;
 mod dates;
+mod described;
 mod diff;
 mod error;
 mod failcount;
@@ -26,13 +27,13 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use crm_core::cib::Element;
 use crm_core::rules::Moment;
-use crm_core::scheduler::model::Cluster;
+use crm_core::scheduler::model::{Cluster, Release};
 use crm_core::scheduler::{self, Input};
 use crm_lrm::BuiltIn;
 
 use super::VERSION;
 use super::console::{Console, Process, Sink};
-use super::options::{Group, Parsed, Value, help, long, parse};
+use super::options::{Group, Parsed, Value, help, long, opt, parse};
 use super::output::{Format, Output, ToFile, request};
 use crate::access::{self, Access, AccessError};
 use crate::exit::Exit;
@@ -62,6 +63,7 @@ use verify::crm_verify;
 const PARTS: Group = Group {
     title: "",
     options: &[
+        opt('h', "help", Value::None, ""),
         long("help-additional", Value::None, ""),
         long("help-advanced", Value::None, ""),
         long("help-command", Value::None, ""),
@@ -287,6 +289,31 @@ impl Tool {
 }
 
 impl Run<'_> {
+    /// The CIB. What is said from now on has the forms of the release that it asks for.
+    fn cib(&mut self) -> Result<Element, AccessError> {
+        let cib = self.access.cib()?;
+        self.out.follow(Release::of(&cib));
+        Ok(cib)
+    }
+
+    /// Whether the output follows Pacemaker 3.
+    fn is_newer(&self) -> bool {
+        self.out.release() == Release::V3
+    }
+
+    /// For a command that has no XML in older releases: there is only one form of it.
+    fn has_newer_xml(&mut self) {
+        if self.out.is_xml() {
+            self.out.follow(Release::V3);
+        }
+    }
+
+    /// A document: as it is in the text form, and in XML inside an element of that name.
+    fn print(&mut self, name: &str, document: &str) {
+        self.say(document.trim_end());
+        self.out.element(Element::new(name).with_text(document));
+    }
+
     /// A line of the text form; programs get elements instead.
     fn say(&mut self, line: &str) {
         self.out.text(&Part::Line(line.to_string()));
@@ -399,6 +426,14 @@ fn now() -> Moment {
 /// A usage error with a text of its own.
 fn usage(name: &str, text: &str) -> Failure {
     Failure::new(Exit::USAGE, format!("{name}: {text}"))
+}
+
+/// Refuses a value of `--wait` that is none. All are met alike: a change is answered when every member has it.
+fn check_wait(run: &Run<'_>) -> Result<(), Failure> {
+    match run.options.values("wait").all(|until| ["no", "local", "cluster"].contains(&until)) {
+        true => Ok(()),
+        false => Err(usage(run.name, "--wait= must be one of 'no', 'local', 'cluster'")),
+    }
 }
 
 /// Options that are accepted because scripts pass them, and that change nothing here.

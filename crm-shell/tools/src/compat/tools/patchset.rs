@@ -2,11 +2,18 @@
 //! new or other in the order of the new document.
 //!
 //! `crm_core::cib::Patch` says the same in fewer steps and is what the cluster stores; it reads this form,
-//! too. Scripts compare this one.
+//! too, as long as there are no comments. Here a comment is created and deleted like an element, and has a position.
 
 use std::fmt::Write as _;
 
-use crm_core::cib::{Element, Version};
+use crm_core::cib::{Child, Element, Patch, PatchError, Version};
+use crm_core::scheduler::model::Release;
+use crm_core::xpath::XPath;
+
+use super::cibadmin::at_mut;
+
+/// How the path of a comment ends.
+const COMMENT: &str = "/comment";
 
 /// The path of a child.
 fn below(path: &str, child: &Element) -> String {
@@ -47,13 +54,49 @@ pub(super) fn between(old: &Element, new: &Element) -> Option<Element> {
     Some(changes.into_iter().fold(diff, Element::with_child))
 }
 
+/// Whether both have the same comment at a position, behind the same of the elements that both have.
+fn keeps_comment(old: &Element, new: &Element, position: usize) -> bool {
+    fn before<'a>(
+        one: &'a Element,
+        other: &Element,
+        position: usize,
+    ) -> Vec<(&'a str, Option<&'a str>)> {
+        let elements = one.nodes()[..position].iter().filter_map(as_element);
+        elements
+            .filter(|a| other.children().any(|b| same(a, b)))
+            .map(|a| (a.name(), a.id()))
+            .collect()
+    }
+    old.nodes().get(position) == new.nodes().get(position)
+        && before(old, new, position) == before(new, old, position)
+}
+
+fn as_element(node: &Child) -> Option<&Element> {
+    match node {
+        Child::Element(element) => Some(element),
+        Child::Comment(_) | Child::Text(_) => None,
+    }
+}
+
 fn deletions(old: &Element, new: &Element, path: &str, changes: &mut Vec<Element>) {
-    for child in old.children() {
-        let path = below(path, child);
-        match new.children().find(|c| same(c, child)) {
-            Some(kept) => deletions(child, kept, &path, changes),
-            None => changes.push(change("delete", &path)),
-        }
+    let mut gone = 0;
+    for (position, node) in old.nodes().iter().enumerate() {
+        let deletion = match node {
+            Child::Element(child) => match new.children().find(|c| same(c, child)) {
+                Some(kept) => {
+                    deletions(child, kept, &below(path, child), changes);
+                    continue;
+                }
+                None => change("delete", &below(path, child)),
+            },
+            Child::Comment(_) if !keeps_comment(old, new, position) => {
+                change("delete", &format!("{path}{COMMENT}"))
+                    .with("position", (position - gone).to_string())
+            }
+            Child::Comment(_) | Child::Text(_) => continue,
+        };
+        changes.push(deletion);
+        gone += 1;
     }
 }
 
@@ -77,10 +120,17 @@ fn additions(old: &Element, new: &Element, path: &str, changes: &mut Vec<Element
     let place = |among: &Element, other: &Element, child: &Element| {
         among.children().filter(|c| kept(c, other)).position(|c| same(c, child))
     };
-    for (position, child) in new.children().enumerate() {
-        let Some(before) = old.children().find(|c| same(c, child)) else {
-            let create = change("create", path).with("position", position.to_string());
-            changes.push(create.with_child(child.clone()));
+    for (position, node) in new.nodes().iter().enumerate() {
+        let both = as_element(node)
+            .and_then(|child| Some((old.children().find(|c| same(c, child))?, child)));
+        let Some((before, child)) = both else {
+            if as_element(node).is_some()
+                || matches!(node, Child::Comment(_)) && !keeps_comment(old, new, position)
+            {
+                let mut create = change("create", path).with("position", position.to_string());
+                create.nodes_mut().push(node.clone());
+                changes.push(create);
+            }
             continue;
         };
         let inside = below(path, child);
@@ -91,10 +141,87 @@ fn additions(old: &Element, new: &Element, path: &str, changes: &mut Vec<Element
     }
 }
 
+/// The document with the changes of a `<diff>`.
+pub(super) fn apply(diff: &Element, document: &Element) -> Result<Element, PatchError> {
+    let has_comments = |root: &Element| {
+        root.descendants().flat_map(Element::nodes).any(|n| matches!(n, Child::Comment(_)))
+    };
+    if !has_comments(diff) && !has_comments(document) {
+        return Patch::from_xml(diff)?.apply(document);
+    }
+    let mut head = diff.clone();
+    head.nodes_mut().clear();
+    let mut out = Patch::from_xml(&head)?.apply(document)?;
+    // Positions are those in the new document. They are right if all that is to be moved waits at the end,
+    // and the places are filled from the first one on.
+    let mut placed = Vec::new();
+    for change in diff.children_named("change") {
+        let path = change.attr("path").unwrap_or_default();
+        let position = change.attr("position").and_then(|n| n.parse().ok()).unwrap_or(usize::MAX);
+        match (change.attr("operation"), path.strip_suffix(COMMENT)) {
+            (Some("create"), _) => placed.push((position, change, path)),
+            (Some("move"), _) => {
+                shift(&mut out, path, usize::MAX)?;
+                placed.push((position, change, path));
+            }
+            (Some("delete"), Some(parent)) => {
+                let nodes = find(&mut out, parent)?.nodes_mut();
+                if matches!(nodes.get(position), Some(Child::Comment(_))) {
+                    nodes.remove(position);
+                }
+            }
+            (_, _) => {
+                out = Patch::from_xml(&head.clone().with_child(change.clone()))?.apply(&out)?
+            }
+        }
+    }
+    placed.sort_by_key(|(position, ..)| *position);
+    for (position, change, path) in placed {
+        match change.nodes().first() {
+            Some(new) if change.attr("operation") == Some("create") => {
+                let nodes = find(&mut out, path)?.nodes_mut();
+                nodes.insert(position.min(nodes.len()), new.clone());
+            }
+            None if change.attr("operation") == Some("create") => {
+                return Err(PatchError::Malformed("a create without element".into()));
+            }
+            Some(_) | None => shift(&mut out, path, position)?,
+        }
+    }
+    Ok(out)
+}
+
+/// The positions among elements that lead to what a path names.
+fn steps(root: &Element, path: &str) -> Result<Vec<usize>, PatchError> {
+    let parsed = XPath::parse(path)
+        .map_err(|why| PatchError::Malformed(format!("'{path}' is not a path: {why}")))?;
+    parsed.select(root).into_iter().next().ok_or_else(|| PatchError::Missing(path.into()))
+}
+
+fn find<'a>(root: &'a mut Element, path: &str) -> Result<&'a mut Element, PatchError> {
+    let steps = steps(root, path)?;
+    at_mut(root, &steps).ok_or_else(|| PatchError::Missing(path.into()))
+}
+
+/// Gives an element another position among the nodes of its parent.
+fn shift(root: &mut Element, path: &str, position: usize) -> Result<(), PatchError> {
+    let (steps, missing) = (steps(root, path)?, || PatchError::Missing(path.into()));
+    let (last, parents) = steps.split_last().ok_or_else(missing)?;
+    let nodes = at_mut(root, parents).ok_or_else(missing)?.nodes_mut();
+    let from = (0..nodes.len())
+        .filter(|at| as_element(&nodes[*at]).is_some())
+        .nth(*last)
+        .ok_or_else(missing)?;
+    let node = nodes.remove(from);
+    nodes.insert(position.min(nodes.len()), node);
+    Ok(())
+}
+
 /// The lines that people read, with the versions first.
-pub(super) fn lines(diff: &Element) -> String {
+pub(super) fn lines(diff: &Element, release: Release) -> String {
     let mut out = String::new();
-    for (mark, end, format) in [("---", "source", "2"), ("+++", "target", "(null)")] {
+    let digest = if release == Release::V3 { "(no digest)" } else { "(null)" };
+    for (mark, end, format) in [("---", "source", "2"), ("+++", "target", digest)] {
         if let Some(version) = diff.at(&["version", end]) {
             let part = |name| version.attr(name).unwrap_or("0");
             let (admin, epoch, updates) = (part("admin_epoch"), part("epoch"), part("num_updates"));
@@ -110,7 +237,11 @@ pub(super) fn lines(diff: &Element) -> String {
                 let _ = writeln!(out, "+~ {path} moved to offset {position}");
             }
             "modify" => modified(&mut out, path, change),
-            _ => change.children().for_each(|element| created(&mut out, path, element)),
+            _ => match change.nodes().first() {
+                Some(Child::Element(element)) => created(&mut out, path, element),
+                Some(Child::Comment(text)) => drop(writeln!(out, "++ {path}:  <!--{text}-->")),
+                Some(Child::Text(_)) | None => {}
+            },
         }
     }
     out
@@ -150,7 +281,31 @@ fn created(out: &mut String, path: &str, element: &Element) {
 mod tests {
     use crm_core::cib::{Patch, parse};
 
-    use super::{between, lines};
+    use super::{Release, apply, between, lines};
+
+    #[test]
+    fn a_difference_leads_from_any_order_of_comments_and_elements_to_any_other() {
+        let parts = ["<a id='1'/>", "<a id='2'><!--in--></a>", "<b/>", "<!--x-->", "<!--y-->"];
+        let mut rows = vec![Vec::new()];
+        for length in 0..3 {
+            let shorter: Vec<Vec<&str>> =
+                rows.iter().filter(|row| row.len() == length).cloned().collect();
+            for row in shorter {
+                let unused = parts.iter().filter(|part| !row.contains(part));
+                rows.extend(unused.map(|part| [&row[..], &[*part]].concat()));
+            }
+        }
+        let documents: Vec<_> = rows
+            .iter()
+            .map(|row| parse(&format!("<cib>{}</cib>", row.concat())).unwrap())
+            .collect();
+        for (old, new) in
+            documents.iter().flat_map(|old| documents.iter().map(move |new| (old, new)))
+        {
+            let made = between(old, new).map_or(old.clone(), |diff| apply(&diff, old).unwrap());
+            assert_eq!(made, *new, "from {old}");
+        }
+    }
 
     #[test]
     fn the_cluster_takes_what_the_tools_print() {
@@ -181,7 +336,7 @@ mod tests {
             format!("+~ {resources}/primitive[@id='a'] moved to offset 1"),
             format!("++ {resources}:  <group id=\"g\"/>"),
         ];
-        let text = lines(&diff);
+        let text = lines(&diff, Release::V2);
         assert_eq!(text.lines().take(wanted.len()).collect::<Vec<_>>(), wanted);
     }
 }

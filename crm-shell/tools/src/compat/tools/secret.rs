@@ -55,7 +55,7 @@ fn work(run: &mut Run<'_>) -> Done {
         }
         _ => return Ok(CIBSECRET.usage(run)),
     };
-    let cib = run.access.cib()?;
+    let cib = run.cib()?;
     let resource = configured(&cib, rsc)
         .ok_or_else(|| fatal(Exit::NO_SUCH, &format!("Resource '{rsc}' not found")))?;
     let sets = resource.children_named("instance_attributes").flat_map(Element::children);

@@ -5,10 +5,11 @@ use std::path::Path;
 use std::process::{Command, ExitCode};
 
 use crm_core::cib::{Element, parse};
+use crm_core::scheduler::model::Release;
 use crm_lrm::BuiltIn;
 
 use super::super::console::Process;
-use super::super::options::{Group, PLAIN, Value, opt};
+use super::super::options::{Group, NEWER_FORMS, PLAIN, Value, opt};
 use super::{Done, Failure, Run, Surroundings, Tool, cibadmin, patchset};
 use crate::access::{self, shadow};
 use crate::exit::Exit;
@@ -25,7 +26,7 @@ const CRM_SHADOW: Tool = Tool {
                 opt('w', "which", Value::None, "Show which copy is in use"),
                 opt('p', "display", Value::None, "Show the copy in use"),
                 opt('E', "edit", Value::None, "Edit the copy in use with $EDITOR"),
-                opt('d', "diff", Value::None, "Show compare the shadow copy with the cluster"),
+                opt('d', "diff", Value::None, "Compare the copy in use with the cluster"),
                 opt('F', "file", Value::None, "Show where the copy in use is kept"),
             ],
         },
@@ -54,6 +55,7 @@ const CRM_SHADOW: Tool = Tool {
                 opt('v', "validate-with", Value::Required("SCHEMA"), "With -e: the schema"),
             ],
         },
+        NEWER_FORMS,
         PLAIN,
     ],
     style: Style::Plain,
@@ -81,6 +83,7 @@ fn unsafe_without_force(exit: Exit, begin: &str) -> Failure {
 }
 
 fn work(run: &mut Run<'_>) -> Done {
+    run.has_newer_xml();
     let mut asked = run.options.options.iter().rev();
     let asked = asked.find(|(name, _)| QUERIES.contains(name) || COMMANDS.contains(name));
     let Some((command, name)) = asked.cloned() else { return Ok(CRM_SHADOW.usage(run)) };
@@ -89,11 +92,13 @@ fn work(run: &mut Run<'_>) -> Done {
     let name = name.or(in_use.clone()).ok_or_else(none)?;
     if command == "which" {
         run.say(&name);
+        run.out.element(instance(&name));
         return Ok(Exit::OK);
     }
     let force = run.options.has("force");
     let other = in_use.filter(|used| !used.eq_ignore_ascii_case(&name));
-    if let Some(used) = other.filter(|_| !force && !matches!(command, "create" | "switch")) {
+    let is_new = matches!(command, "create" | "create-empty" | "switch");
+    if let Some(used) = other.filter(|_| !force && !is_new) {
         let text = format!(
             "The supplied shadow instance ({name}) is not the same as the active one ({used}).\n"
         );
@@ -107,8 +112,20 @@ fn work(run: &mut Run<'_>) -> Done {
         return Err(Failure::new(Exit::USAGE, format!("'{name}' cannot be the name of a copy")));
     }
     let file = shadow::path(&name);
+    if ["delete", "switch", "create-empty"].contains(&command) {
+        // These would not read a CIB otherwise, and not know whose words to use.
+        let known = read(&name, &file)
+            .ok()
+            .filter(|_| command != "create-empty")
+            .or_else(|| run.cib().ok());
+        known.iter().for_each(|cib| run.out.follow(Release::of(cib)));
+    }
     match command {
-        "file" => run.say(&file.display().to_string()),
+        "file" => {
+            let path = file.display().to_string();
+            run.say(&path);
+            run.out.element(instance(&name).with("file", path));
+        }
         "delete" => {
             if let Err(error) = std::fs::remove_file(&file)
                 && error.kind() != std::io::ErrorKind::NotFound
@@ -116,7 +133,7 @@ fn work(run: &mut Run<'_>) -> Done {
                 let text = format!("Could not remove shadow instance '{name}': {error}");
                 return Err(Failure::new(Exit::ERROR, text));
             }
-            remind(run);
+            remind(run, &name);
         }
         "create" | "create-empty" | "reset" => {
             create(run, command, &name, &file)?;
@@ -127,24 +144,37 @@ fn work(run: &mut Run<'_>) -> Done {
     Ok(Exit::OK)
 }
 
+fn instance(name: &str) -> Element {
+    Element::new("shadow").with("instance", name)
+}
+
 /// What needs a copy that is there.
 fn with_copy(run: &mut Run<'_>, command: &str, name: &str, file: &Path) -> Done {
     check_access(name, file)?;
     match command {
         "switch" => return Ok(set_up(run, name, true)),
         "edit" => return Err(edit(file)),
-        "display" => run.say(read(name, file)?.to_pretty().trim_end()),
+        "display" => {
+            let text = read(name, file)?.to_pretty();
+            run.say(text.trim_end());
+            run.out.element(instance(name).with_child(Element::new("content").with_text(&text)));
+        }
         "diff" => {
-            let live = run.access.cib()?;
+            let live = run.cib()?;
             let Some(diff) = patchset::between(&live, &read(name, file)?) else {
+                run.out.element(instance(name));
                 return Ok(Exit::OK);
             };
-            run.say(patchset::lines(&diff).trim_end());
+            run.say(patchset::lines(&diff, run.out.release()).trim_end());
+            run.out.element(
+                instance(name)
+                    .with_child(Element::new("xml-patchset").with_text(&diff.to_pretty())),
+            );
             return Ok(Exit::ERROR);
         }
         _ => {
             let copy = read(name, file)?;
-            let base = run.access.cib()?;
+            let base = run.cib()?;
             let mut changed = base.clone();
             let parts: &[&str] = match run.options.has("all") && !run.access.is_live() {
                 true => &["configuration", "status"],
@@ -166,7 +196,9 @@ fn with_copy(run: &mut Run<'_>, command: &str, name: &str, file: &Path) -> Done 
                     Failure::new(exit, text)
                 },
             )?;
-            remind(run);
+            if !run.is_newer() {
+                remind(run, name);
+            }
         }
     }
     Ok(Exit::OK)
@@ -193,21 +225,20 @@ fn read(name: &str, file: &Path) -> Result<Element, Failure> {
 
 fn create(run: &mut Run<'_>, command: &str, name: &str, file: &Path) -> Result<(), Failure> {
     if command == "reset" {
-        check_access(name, file)?;
+        if !run.options.has("force") {
+            check_access(name, file)?;
+        }
     } else if file.exists() && !run.options.has("force") {
         let text = format!("A shadow instance '{name}' already exists.\n");
         return Err(unsafe_without_force(Exit::CANNOT_CREATE, &text));
     }
     let cib = if command == "create-empty" {
-        let mut empty = cibadmin::empty().with("epoch", "0");
-        if let Some(schema) = run.options.last("validate-with") {
-            empty.set_attr("validate-with", schema);
-        }
+        let empty = cibadmin::empty(run, "validate-with")?.with("epoch", "0");
         let schema = empty.attr("validate-with").unwrap_or_default().to_string();
         run.say(&format!("Created new {schema} configuration"));
         empty
     } else {
-        run.access.cib().map_err(|error| {
+        run.cib().map_err(|error| {
             let Failure { text, exit } = error.into();
             Failure::new(exit, format!("Could not connect to CIB: {text}"))
         })?
@@ -223,10 +254,13 @@ fn create(run: &mut Run<'_>, command: &str, name: &str, file: &Path) -> Result<(
 
 /// Starts a shell that uses the copy, or says how to use it.
 fn set_up(run: &mut Run<'_>, name: &str, switched: bool) -> Exit {
-    run.say("Setting up shadow instance");
+    if !run.is_newer() {
+        run.say("Setting up shadow instance");
+    }
     let prompt = format!("shadow[{name:.40}] # ");
     let inside = std::env::var("PS1").is_ok_and(|now| now == prompt);
-    let shell = std::env::var("SHELL").ok().filter(|_| !run.options.has("batch") && !inside);
+    let is_batch = run.options.has("batch") || run.out.is_xml();
+    let shell = std::env::var("SHELL").ok().filter(|_| !is_batch && !inside);
     if let Some(shell) = shell {
         run.say("Type Ctrl-D to exit the crm_shadow shell");
         let mut command = Command::new(&shell);
@@ -238,7 +272,16 @@ fn set_up(run: &mut Run<'_>, name: &str, switched: bool) -> Exit {
         let error = command.env("PS1", prompt).env("CIB_shadow", name).exec();
         run.out.error(&format!("crm_shadow: {shell}: {error}"));
     }
-    if !inside {
+    if !inside && run.is_newer() {
+        let what = match switched {
+            true => "To switch to the named shadow instance,",
+            false => "A new shadow instance was created. To begin using it,",
+        };
+        run.print(
+            "instruction",
+            &format!("{what} enter the following into your shell:\n\texport CIB_shadow={name}"),
+        );
+    } else if !inside {
         let what = match switched {
             true => "To switch to the named shadow instance,",
             false => "A new shadow instance was created.  To begin using it",
@@ -249,11 +292,17 @@ fn set_up(run: &mut Run<'_>, name: &str, switched: bool) -> Exit {
     Exit::OK
 }
 
-fn remind(run: &mut Run<'_>) {
-    run.say(
-        "Please remember to unset the CIB_shadow variable by pasting the following into your \
-         shell:\n  unset CIB_shadow",
-    );
+fn remind(run: &mut Run<'_>, name: &str) {
+    if !run.is_newer() {
+        run.say(
+            "Please remember to unset the CIB_shadow variable by pasting the following into your \
+             shell:\n  unset CIB_shadow",
+        );
+    } else if shadow::in_use().is_some_and(|used| used == name) {
+        let text =
+            "Remember to unset the CIB_shadow variable by entering the following into your shell:";
+        run.print("instruction", &format!("{text}\n\tunset CIB_shadow"));
+    }
 }
 
 fn edit(file: &Path) -> Failure {

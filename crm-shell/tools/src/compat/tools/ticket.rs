@@ -8,7 +8,7 @@ use crm_core::cib::tickets::ticket_state;
 use crm_lrm::BuiltIn;
 use crm_messaging::proto::TicketUpdate;
 
-use super::super::options::{Group, PLAIN, Value, opt};
+use super::super::options::{Group, NEWER_FORMS, PLAIN, Value, opt};
 use super::{Done, Failure, IGNORED, Run, Tool, usage};
 use crate::exit::Exit;
 use crate::render::report::Style;
@@ -55,6 +55,7 @@ const CRM_TICKET: Tool = Tool {
                 opt('Q', "quiet", IGNORED, ""),
             ],
         },
+        NEWER_FORMS,
         PLAIN,
     ],
     style: Style::Plain,
@@ -67,6 +68,7 @@ pub(super) fn crm_ticket(arguments: &[String], carried: &[BuiltIn]) -> ExitCode 
 }
 
 fn work(run: &mut Run<'_>) -> Done {
+    run.has_newer_xml();
     let has = |name: &str| run.options.has(name);
     if has("info") || has("details") || has("raw") {
         return list(run);
@@ -110,27 +112,71 @@ fn ticket_constraints<'a>(
 }
 
 fn list(run: &mut Run<'_>) -> Done {
-    let cib = run.access.cib()?;
+    let cib = run.cib()?;
     let wanted = run.options.last("ticket").map(str::to_string);
     let ids: Vec<String> =
         ids(&cib).into_iter().filter(|id| wanted.as_ref().is_none_or(|w| w == id)).collect();
     if let (true, Some(wanted)) = (ids.is_empty(), &wanted) {
         return Err(Failure::new(Exit::NO_SUCH, format!("{NAME}: No such ticket '{wanted}'")));
     }
+    let mut all = Element::new("tickets");
     for id in ids {
-        let line = match run.options.has("raw") {
-            true => id,
-            false => described(&id, ticket_state(&cib, &id), run.options.has("details")),
+        let (state, details) = (ticket_state(&cib, &id), run.options.has("details"));
+        all.push(summary(&id, state));
+        let line = match (run.options.has("raw"), run.is_newer()) {
+            (true, _) => id,
+            (false, true) => described_newer(&id, state, details),
+            (false, false) => described(&id, state, details),
         };
         run.say(&line);
     }
+    run.out.element(all);
     Ok(Exit::OK)
+}
+
+fn is(state: Option<&Element>, name: &str) -> bool {
+    state.and_then(|state| state.attr(name)) == Some("true")
+}
+
+fn status(state: Option<&Element>) -> &'static str {
+    if is(state, "granted") { "granted" } else { "revoked" }
+}
+
+/// The attributes of a ticket's state, with times as people read them.
+fn attributes(state: Option<&Element>) -> impl Iterator<Item = (&str, String)> {
+    let all = state.into_iter().flat_map(Element::attrs).filter(|(name, _)| *name != "id");
+    all.map(|(name, value)| match value.parse() {
+        Ok(epoch) if ["last-granted", "expires"].contains(&name) => (name, ctime(epoch)),
+        Ok(_) | Err(_) => (name, value.to_string()),
+    })
+}
+
+fn summary(id: &str, state: Option<&Element>) -> Element {
+    let head = Element::new("ticket").with("id", id).with("status", status(state));
+    let head = head.with("standby", is(state, "standby").to_string());
+    let (granted, others): (Vec<_>, Vec<_>) = attributes(state)
+        .filter(|(name, _)| *name != "expires")
+        .partition(|(name, _)| *name == "last-granted");
+    granted.into_iter().chain(others).fold(head, |ticket, (name, value)| ticket.with(name, value))
+}
+
+fn described_newer(id: &str, state: Option<&Element>, details: bool) -> String {
+    let standby = if is(state, "standby") { " [standby]" } else { "" };
+    let all: Vec<String> =
+        attributes(state).map(|(name, value)| format!("{name}={value}")).collect();
+    let rest = match attributes(state).find(|(name, _)| *name == "last-granted") {
+        Some(_) if details => format!(" \t({})", all.join(", ")),
+        Some((name, time)) => format!(" {name}=\"{time}\""),
+        None if details && !all.is_empty() => format!("\t({})", all.join(", ")),
+        None => String::new(),
+    };
+    format!("{id}\t{}{standby}{rest}", status(state))
 }
 
 fn described(id: &str, state: Option<&Element>, details: bool) -> String {
     let value = |name: &str| state.and_then(|s| s.attr(name));
-    let granted = if value("granted") == Some("true") { "granted" } else { "revoked" };
-    let standby = if value("standby") == Some("true") { " [standby]" } else { "          " };
+    let granted = status(state);
+    let standby = if is(state, "standby") { " [standby]" } else { "          " };
     let shown = |name: &str, value: &str| match value.parse() {
         Ok(epoch) if name == "last-granted" => format!("{name}='{}'", ctime(epoch)),
         Ok(_) | Err(_) => format!("{name}={value}"),
@@ -149,7 +195,7 @@ fn described(id: &str, state: Option<&Element>, details: bool) -> String {
 }
 
 fn state_xml(run: &mut Run<'_>) -> Done {
-    let cib = run.access.cib()?;
+    let cib = run.cib()?;
     let found = match run.options.last("ticket") {
         Some(id) => ticket_state(&cib, id),
         None => cib.at(&["status", "tickets"]),
@@ -159,22 +205,43 @@ fn state_xml(run: &mut Run<'_>) -> Done {
         Failure::new(Exit::NO_SUCH, text)
     })?;
     run.say(&format!("State XML:\n\n{}", found.to_pretty().trim_end()));
+    let states = found.descendants().filter(|state| state.name() == "ticket_state");
+    let ticket = |state: &Element| {
+        state.attrs().fold(Element::new("ticket"), |t, (name, value)| t.with(name, value))
+    };
+    run.out.element(states.map(ticket).fold(Element::new("tickets"), Element::with_child));
     Ok(Exit::OK)
 }
 
 fn constraints(run: &mut Run<'_>) -> Done {
-    let cib = run.access.cib()?;
-    let found: Vec<&Element> = ticket_constraints(&cib, run.options.last("ticket")).collect();
-    let shown = match found.as_slice() {
+    let cib = run.cib()?;
+    let wanted = run.options.last("ticket").map(str::to_string);
+    let found: Vec<&Element> = ticket_constraints(&cib, wanted.as_deref()).collect();
+    let shown: String = match found.as_slice() {
         [] => {
             let text =
                 format!("{NAME}: Could not show ticket constraints: No such device or address");
             return Err(Failure::new(Exit::NO_SUCH, text));
         }
-        [one] => (*one).clone(),
-        many => many.iter().fold(Element::new("xpath-query"), |q, c| q.with_child((*c).clone())),
+        many if many.len() == 1 || run.is_newer() => many.iter().map(|c| c.to_pretty()).collect(),
+        many => many
+            .iter()
+            .fold(Element::new("xpath-query"), |q, c| q.with_child((*c).clone()))
+            .to_pretty(),
     };
-    run.say(&format!("Constraints XML:\n\n{}", shown.to_pretty().trim_end()));
+    run.say(&format!("Constraints XML:\n\n{}", shown.trim_end()));
+    let (mut tickets, mut resources) = (Element::new("tickets"), Element::new("resources"));
+    for constraint in found {
+        let ticket =
+            Element::new("ticket").with("id", constraint.attr("ticket").unwrap_or_default());
+        tickets.push(ticket.with_child(Element::new("constraints").with_child(constraint.clone())));
+        constraint
+            .attr("rsc")
+            .into_iter()
+            .for_each(|id| resources.push(Element::new("resource").with("id", id)));
+    }
+    run.out.element(tickets);
+    run.out.element(resources);
     Ok(Exit::OK)
 }
 
@@ -185,38 +252,54 @@ fn ticket(run: &Run<'_>) -> Result<String, Failure> {
 
 fn get(run: &mut Run<'_>) -> Done {
     let id = ticket(run)?;
-    let cib = run.access.cib()?;
+    let cib = run.cib()?;
     let name = run.options.last("get-attr").unwrap_or_default();
     let value = ticket_state(&cib, &id).and_then(|t| t.attr(name));
     let value = value.or(run.options.last("default")).map(str::to_string);
     let value = value.ok_or_else(|| Failure::new(Exit::NO_SUCH, ""))?;
+    let attribute = Element::new("attribute").with("name", name).with("value", &value);
     run.say(&value);
+    run.out.element(
+        Element::new("tickets")
+            .with_child(Element::new("ticket").with("id", id).with_child(attribute)),
+    );
     Ok(Exit::OK)
+}
+
+/// Older releases print their warnings as results.
+fn warn(run: &mut Run<'_>, text: &str) {
+    if run.is_newer() { run.out.error(text) } else { run.say(text) }
 }
 
 /// What a revocation can do; said instead of doing it.
 fn warn_of_revocation(run: &mut Run<'_>, id: &str) {
-    run.say(&format!(
-        "Revoking '{id}' can trigger the specified 'loss-policy'(s) relating to '{id}'.\n\n\
+    warn(
+        run,
+        &format!(
+            "Revoking '{id}' can trigger the specified 'loss-policy'(s) relating to '{id}'.\n\n\
          You can check that with:\n{NAME} --ticket {id} --constraints\n\n\
          Otherwise before revoking '{id}', you may want to make '{id}' standby with:\n\
          {NAME} --ticket {id} --standby\n\n\
          If you really want to revoke '{id}' from this site now, and you know what you are doing,\n\
          please specify --force."
-    ));
+        ),
+    );
 }
 
 fn warn_of_grant(run: &mut Run<'_>, id: &str) {
-    run.say(&format!(
-        "This command cannot help you verify whether '{id}' has been already granted elsewhere.\n\
+    warn(
+        run,
+        &format!(
+            "This command cannot help you verify whether '{id}' has been already granted elsewhere.\n\
          If you really want to grant '{id}' to this site now, and you know what you are doing,\n\
          please specify --force."
-    ));
+        ),
+    );
 }
 
 fn forget(run: &mut Run<'_>) -> Done {
     let id = ticket(run)?;
-    let cib = run.access.cib()?;
+    let cib = run.cib()?;
     let state = ticket_state(&cib, &id)
         .ok_or_else(|| Failure::new(Exit::NO_SUCH, format!("{NAME}: No such ticket '{id}'")))?;
     if state.attr("granted") == Some("true") && !run.options.has("force") {
@@ -263,7 +346,7 @@ fn change(run: &mut Run<'_>) -> Done {
         return Err(usage(NAME, "Must supply a command"));
     }
     let id = ticket(run)?;
-    let cib = run.access.cib()?;
+    let cib = run.cib()?;
     let granted = ticket_state(&cib, &id).is_some_and(|t| t.attr("granted") == Some("true"));
     let grants = set.get("granted").map(|v| v == "true");
     let revokes = granted && (grants == Some(false) || unset.iter().any(|n| n == "granted"));
@@ -273,7 +356,8 @@ fn change(run: &mut Run<'_>) -> Done {
         } else {
             warn_of_grant(run, &id);
         }
-        return Err(Failure::new(Exit(4), format!("{NAME}: Ticket modification not allowed")));
+        let exit = if run.is_newer() { Exit(107) } else { Exit(4) };
+        return Err(Failure::new(exit, format!("{NAME}: Ticket modification not allowed")));
     }
     run.access.update_ticket(&TicketUpdate { ticket: id, set, unset, forget: false })?;
     Ok(Exit::OK)

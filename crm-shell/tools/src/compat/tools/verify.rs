@@ -32,7 +32,7 @@ const CRM_VERIFY: Tool = Tool {
                 opt('X', "xml-text", Value::Required("XML"), "A text"),
                 opt('p', "xml-pipe", Value::None, "Standard input"),
                 opt('S', "save-xml", Value::Required("FILE"), "Save what was checked"),
-                opt('h', "help", Value::None, ""),
+                opt('q', "quiet", Value::None, ""),
             ],
         },
     ],
@@ -78,7 +78,7 @@ fn source(run: &mut Run<'_>) -> Result<Element, Failure> {
         let text = read_document(None).map_err(|_| unreadable("from STDIN.".into()))?;
         parse(&text).map_err(|_| unreadable("from STDIN.".into()))
     } else if run.options.has("live-check") {
-        run.access.cib().map_err(|e| {
+        run.cib().map_err(|e| {
             let Failure { text, exit } = e.into();
             Failure::new(exit, format!("crm_verify: CIB query failed: {text}"))
         })
@@ -103,6 +103,7 @@ fn verify(run: &mut Run<'_>) -> Done {
             .map_err(|e| Failure::new(Exit::CANNOT_CREATE, format!("crm_verify: {path}: {e}")))?;
     }
     let release = Release::of(&cib);
+    run.out.follow(release);
     let wrong = misfits(&cib);
     if !wrong.is_empty() {
         wrong.iter().for_each(|line| run.out.error(&format!("crm_verify: {line}")));
@@ -136,7 +137,11 @@ fn verify(run: &mut Run<'_>) -> Done {
             Severity::ConfigWarning | Severity::Warning => (2, "warning"),
             Severity::Notice => (3, "notice"),
         };
-        if level >= least {
+        let is_of_configuration =
+            matches!(message.severity, Severity::ConfigError | Severity::ConfigWarning);
+        if is_of_configuration && run.is_newer() && (level > 0 || run.out.is_xml()) {
+            run.out.error(&format!("{word}: {}", message.text));
+        } else if level >= least {
             log(run, word, &message.text);
         }
     }
@@ -194,7 +199,7 @@ fn misfits(cib: &Element) -> Vec<String> {
 }
 
 fn refuse(run: &mut Run<'_>, release: Release, verdict: Verdict) -> Exit {
-    if run.options.has("quiet") && release == Release::V3 {
+    if run.out.is_quiet() && release == Release::V3 {
         return Exit::CONFIG;
     }
     let text = verdict.text(release);
@@ -206,7 +211,9 @@ fn refuse(run: &mut Run<'_>, release: Release, verdict: Verdict) -> Exit {
                 run.out.error("-V may provide more details");
             }
         }
-        Release::V3 if hint => run.out.error(&format!("{text} (-V may provide more detail)")),
+        Release::V3 if hint && !run.out.is_xml() => {
+            run.out.error(&format!("{text} (-V may provide more detail)"))
+        }
         Release::V3 => run.out.error(text),
     }
     Exit::CONFIG

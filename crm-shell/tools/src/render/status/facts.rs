@@ -194,8 +194,8 @@ pub fn result_text(rc: i32) -> &'static str {
 }
 
 /// The same in the words of the cluster's release.
-pub fn exit_text(cluster: &Cluster, rc: i32) -> &'static str {
-    match (cluster.release, u8::try_from(rc)) {
+pub fn exit_text(release: Release, rc: i32) -> &'static str {
+    match (release, u8::try_from(rc)) {
         (Release::V2, _) => result_text(rc),
         (Release::V3, Ok(rc)) => Exit(rc).text(),
         (Release::V3, Err(_)) => "Unknown exit status",

@@ -8,7 +8,7 @@ use crm_core::transition::OpKey;
 
 use super::View;
 use super::facts::{exit_text, is_masked};
-use super::when::{ctime, duration, offset_time};
+use super::when::{ctime, duration_in, offset_time};
 use crate::render::report::Part;
 
 /// Words for how the executor's part of an operation ended.
@@ -32,8 +32,8 @@ pub fn status_text(status: i32) -> &'static str {
 }
 
 /// The same in the words of the cluster's release (N-70).
-pub fn status_words(cluster: &Cluster, status: i32) -> &'static str {
-    match (cluster.release, status) {
+pub fn status_words(release: Release, status: i32) -> &'static str {
+    match (release, status) {
         (Release::V3, -1) => "Pending",
         (Release::V3, 0) => "Done",
         (Release::V3, 2) => "Timed out",
@@ -86,25 +86,25 @@ fn friendly(cluster: &Cluster, op: &HistoryOp, node: &str) -> String {
     };
     let interval = match op.interval {
         0 => String::new(),
-        ms => format!("{}-interval ", duration(i64::from(ms))),
+        ms => format!("{}-interval ", duration_in(cluster.release, i64::from(ms))),
     };
     let mut text = format!("{resource} {interval}{task} on {node}");
     let reason = op.rare().exit_reason.as_deref().filter(|r| !r.is_empty());
     if op.status == 0 {
-        text.push_str(&format!(" returned '{}'", exit_text(cluster, op.rc)));
+        text.push_str(&format!(" returned '{}'", exit_text(cluster.release, op.rc)));
         if let Some(reason) = reason {
             text.push_str(&format!(" ({reason})"));
         }
     } else {
         let reason = reason.map_or(String::new(), |r| format!(": {r}"));
-        let status = status_words(cluster, op.status);
+        let status = status_words(cluster.release, op.status);
         text.push_str(&format!(" could not be executed ({status}{reason})"));
     }
     if let Some(time) = op.last_change {
         text.push_str(&format!(" at {}", ctime(time)));
     }
     if let Some(ms) = op.exec_time.filter(|ms| *ms > 0) {
-        text.push_str(&format!(" after {}", duration(ms)));
+        text.push_str(&format!(" after {}", duration_in(cluster.release, ms)));
     }
     text
 }
@@ -113,10 +113,10 @@ fn technical_text(cluster: &Cluster, op: &HistoryOp, node: &str) -> String {
     let mut text = format!(
         "{} on {node} '{}' ({}): call={}, status='{}'",
         op.key,
-        exit_text(cluster, op.rc),
+        exit_text(cluster.release, op.rc),
         op.rc,
         op.call,
-        status_words(cluster, op.status)
+        status_words(cluster.release, op.status)
     );
     if let Some(reason) = op.rare().exit_reason.as_deref().filter(|r| !r.is_empty()) {
         text.push_str(&format!(", exitreason='{reason}'"));
@@ -141,11 +141,11 @@ pub fn failures_element(cluster: &Cluster, view: &View) -> Option<Element> {
         let mut element = Element::new("failure")
             .with(if op.has_key { "op_key" } else { "id" }, &op.key)
             .with("node", &cluster[history.node].name)
-            .with("exitstatus", exit_text(cluster, op.rc))
+            .with("exitstatus", exit_text(cluster.release, op.rc))
             .with("exitreason", reason)
             .with("exitcode", op.rc.to_string())
             .with("call", op.call.to_string())
-            .with("status", status_words(cluster, op.status));
+            .with("status", status_words(cluster.release, op.status));
         if let Some(time) = op.last_change {
             element.set_attr("last-rc-change", offset_time(time));
             for (name, ms) in [("queued", op.queue_time), ("exec", op.exec_time)] {

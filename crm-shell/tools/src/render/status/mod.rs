@@ -16,23 +16,23 @@ mod xml;
 pub use attributes::{attribute_items, attributes_element};
 
 pub use facts::{
-    Counts, agent_name, configured_role, counts, is_active, printable_id, result_text,
+    Counts, agent_name, configured_role, counts, exit_text, is_active, printable_id, result_text,
 };
 pub use failures::{failure_items, failures_element, status_text, status_words};
 pub use headline::{
     Headline, ban_items, bans_element, headline_items, maintenance_notice, summary_element,
     ticket_items, tickets_element,
 };
-pub use nodes::{display_name, node_items, node_line, status as node_state_words};
+pub use nodes::{Health, display_name, health, node_items, node_line, status as node_state_words};
 pub use operations::{Detail, fail_count, has_history, history_element, operation_items};
 pub use resources::{brief_node_items, resource_items, resource_line, single_items};
-pub use when::{ago, ctime, duration, offset_time};
+pub use when::{ago, ctime, duration, duration_in, offset_time};
 pub use xml::{nodes_element, resources_element};
 
 use std::collections::BTreeMap;
 
 use crm_core::cib::Element;
-use crm_core::scheduler::model::{Cluster, NodeIx, RscIx, Variant};
+use crm_core::scheduler::model::{Cluster, NodeIx, Release, RscIx, Variant};
 
 use crate::render::report::Part;
 
@@ -53,6 +53,8 @@ pub struct View {
     pub grouped: bool,
     /// What is said about resources, by their names.
     pub descriptions: BTreeMap<String, String>,
+    /// Show these, also where nothing else asks for them.
+    pub described: bool,
     /// Every node gets its own line.
     pub individual_nodes: bool,
     /// Only these nodes, if given.
@@ -68,6 +70,12 @@ impl View {
         let all = resources.flat_map(Element::descendants);
         all.filter_map(|e| Some((e.id()?.to_string(), e.attr("description")?.to_string())))
             .collect()
+    }
+
+    /// What is said about a resource, where Pacemaker 3 shows it.
+    fn description(&self, cluster: &Cluster, rsc: RscIx) -> Option<&str> {
+        let is_shown = cluster.release == Release::V3 && (self.described || self.without_nodes);
+        self.descriptions.get(&*cluster[rsc].xml_id).filter(|_| is_shown).map(String::as_str)
     }
 
     /// What `crm_simulate` shows; pending operations only before the simulation (O-79).

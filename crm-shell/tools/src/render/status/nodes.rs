@@ -96,14 +96,14 @@ pub fn status(cluster: &Cluster, ix: NodeIx) -> &'static str {
 
 /// Health as the node's attributes tell it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Health {
+pub enum Health {
     Green,
     Yellow,
     Red,
 }
 
 /// The worst health attribute, by its word; numbers do not show.
-pub(super) fn health(cluster: &Cluster, ix: NodeIx) -> Health {
+pub fn health(cluster: &Cluster, ix: NodeIx) -> Health {
     if cluster.options.health == HealthStrategy::None {
         return Health::Green;
     }

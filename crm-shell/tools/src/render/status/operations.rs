@@ -126,7 +126,7 @@ fn op_text(cluster: &Cluster, op: &HistoryOp, detail: Detail) -> String {
         facts.extend(op.exec_time.map(|t| format!("exec-time=\"{t}ms\"")));
         facts.extend(op.queue_time.map(|t| format!("queue-time=\"{t}ms\"")));
         let rc = op.rc.max(0);
-        facts.push(format!("rc={rc} ({})", exit_text(cluster, rc)));
+        facts.push(format!("rc={rc} ({})", exit_text(cluster.release, rc)));
     }
     if !facts.is_empty() {
         text.push_str(": ");
@@ -195,7 +195,7 @@ fn entry_element(cluster: &Cluster, entry: &Entry<'_>, detail: Detail) -> Elemen
             .with("call", op.call.to_string())
             .with("task", task_word(op))
             .with("rc", op.rc.max(0).to_string())
-            .with("rc_text", exit_text(cluster, op.rc.max(0)));
+            .with("rc_text", exit_text(cluster.release, op.rc.max(0)));
         if op.interval > 0 {
             history.set_attr("interval", format!("{}ms", op.interval));
         }

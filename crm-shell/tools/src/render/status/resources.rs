@@ -107,7 +107,7 @@ fn primitive_line(
     if shown == Role::Stopped
         && let Some(probe) = failed_probe(cluster, rsc, node)
     {
-        line.push_str(&format!(" ({}) ", exit_text(cluster, probe.rc)));
+        line.push_str(&format!(" ({}) ", exit_text(cluster.release, probe.rc)));
     }
     let flags = primitive_flags(cluster, view, rsc, node);
     if !flags.is_empty() {
@@ -118,7 +118,7 @@ fn primitive_line(
     match (view.descriptions.get(&*resource.xml_id), cluster.release) {
         (Some(text), Release::V2) if is_described => line.push_str(&format!(" {text}")),
         (Some(text), Release::V3)
-            if is_described || several || view.detail || view.without_nodes =>
+            if is_described || several || view.described || view.without_nodes =>
         {
             line.push_str(&format!(" ({text})"));
         }
@@ -181,12 +181,17 @@ fn unmanaged(cluster: &Cluster, resource: &Resource) -> Option<&'static str> {
     }
 }
 
-fn titled(title: String, notes: &[String], parts: Vec<Part>) -> Part {
-    if notes.is_empty() {
-        Part::list(title, parts)
-    } else {
-        Part::list(format!("{title} ({})", notes.join(", ")), parts)
+fn titled(
+    mut title: String,
+    notes: &[String],
+    description: Option<&str>,
+    parts: Vec<Part>,
+) -> Part {
+    let notes = (!notes.is_empty()).then(|| notes.join(", "));
+    for remark in notes.as_deref().into_iter().chain(description) {
+        title.push_str(&format!(" ({remark})"));
     }
+    Part::list(title, parts)
 }
 
 fn state_notes(cluster: &Cluster, rsc: RscIx) -> Vec<String> {
@@ -220,7 +225,7 @@ fn group_part(cluster: &Cluster, view: &View, rsc: RscIx) -> Part {
             .filter_map(|m| resource_part(cluster, view, *m))
             .collect()
     };
-    titled(title, &notes, parts)
+    titled(title, &notes, view.description(cluster, rsc), parts)
 }
 
 /// Which line of a clone an instance belongs to (O-83).
@@ -308,7 +313,12 @@ fn clone_part(cluster: &Cluster, view: &View, rsc: RscIx) -> Part {
         notes.push("unique".to_string());
     }
     notes.extend(state_notes(cluster, rsc));
-    titled(format!("Clone Set: {} [{}]", resource.id, child_id(cluster, rsc)), &notes, parts)
+    titled(
+        format!("Clone Set: {} [{}]", resource.id, child_id(cluster, rsc)),
+        &notes,
+        view.description(cluster, rsc),
+        parts,
+    )
 }
 
 /// The id of what a clone makes instances of.
@@ -347,7 +357,7 @@ fn stopped_items(cluster: &Cluster, view: &View, clone: RscIx) -> Vec<Part> {
     let mut by_state: BTreeMap<String, Vec<NodeIx>> = BTreeMap::new();
     for node in candidates {
         let state = match failed_probe(cluster, clone, Some(node)) {
-            Some(probe) => format!("Stopped ({})", exit_text(cluster, probe.rc)),
+            Some(probe) => format!("Stopped ({})", exit_text(cluster.release, probe.rc)),
             None => usual.to_string(),
         };
         by_state.entry(state).or_default().push(node);

@@ -1,5 +1,6 @@
 //! Times and durations in words.
 
+use crm_core::scheduler::model::Release;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
@@ -19,6 +20,13 @@ fn zoned(epoch: i64, format: &str) -> String {
         Ok(time) => time.to_zoned(TimeZone::system()).strftime(format).to_string(),
         Err(_) => epoch.to_string(),
     }
+}
+
+/// A duration as a release says it. Pacemaker 3 has `1m` where older ones have `60s`.
+pub fn duration_in(release: Release, ms: i64) -> String {
+    let units = [(1000, "1s"), (60_000, "1m"), (3_600_000, "1h"), (86_400_000, "1d")];
+    let one = units.iter().find(|(unit, _)| *unit == ms && release == Release::V3);
+    one.map_or_else(|| duration(ms), |(_, text)| (*text).to_string())
 }
 
 /// A duration in the largest units that fit; exactly one unit stays in the smaller one (O-220).

@@ -17,11 +17,12 @@ fn flag(value: bool) -> &'static str {
 /// The element `nodes`; with `grouped`, each node contains what runs on it.
 pub fn nodes_element(cluster: &Cluster, view: &View, grouped: bool) -> Element {
     let mut list = Element::new("nodes");
+    let below = View { described: true, ..view.clone() };
     for &ix in cluster.node_order.iter().filter(|ix| view.wants_node(**ix)) {
         let mut element = node_element(cluster, ix);
         if grouped {
             for &rsc in &cluster[ix].running {
-                element.push(primitive(cluster, view, rsc));
+                element.push(primitive(cluster, &below, rsc));
             }
         }
         list.push(element);
@@ -123,6 +124,7 @@ fn primitive(cluster: &Cluster, view: &View, rsc: RscIx) -> Element {
     if let Some((node, _)) = resource.lock {
         element.set_attr("locked_to", &cluster[node].name);
     }
+    describe(cluster, view, rsc, &mut element);
     for &node in &resource.active_on {
         let node = &cluster[node];
         element.push(
@@ -133,6 +135,12 @@ fn primitive(cluster: &Cluster, view: &View, rsc: RscIx) -> Element {
         );
     }
     element
+}
+
+fn describe(cluster: &Cluster, view: &View, rsc: RscIx, element: &mut Element) {
+    if let Some(text) = view.description(cluster, rsc) {
+        element.set_attr("description", text);
+    }
 }
 
 /// Newer releases say whether a resource is in maintenance.
@@ -150,6 +158,7 @@ fn group(cluster: &Cluster, view: &View, rsc: RscIx) -> Element {
     say_maintenance(cluster, resource, &mut element);
     element.set_attr("managed", flag(resource.managed));
     element.set_attr("disabled", flag(is_disabled(cluster, rsc)));
+    describe(cluster, view, rsc, &mut element);
     push_children(cluster, view, rsc, &mut element);
     element
 }
@@ -169,6 +178,7 @@ fn clone(cluster: &Cluster, view: &View, rsc: RscIx) -> Element {
     if let Some(word) = resource.meta.get("target-role").or(child) {
         element.set_attr("target_role", word);
     }
+    describe(cluster, view, rsc, &mut element);
     push_children(cluster, view, rsc, &mut element);
     element
 }
@@ -193,6 +203,7 @@ fn bundle(cluster: &Cluster, view: &View, rsc: RscIx) -> Element {
     say_maintenance(cluster, resource, &mut element);
     element.set_attr("managed", flag(resource.managed));
     element.set_attr("failed", flag(any_in(cluster, rsc, |r| !r.is_primitive() && r.failed)));
+    describe(cluster, view, rsc, &mut element);
     for replica in bundle.replicas.iter().filter(|r| !is_elsewhere(cluster, view, r.container)) {
         let mut list = Element::new("replica").with("id", replica.number.to_string());
         let members = [replica.ip, replica.child, Some(replica.container), replica.connection];

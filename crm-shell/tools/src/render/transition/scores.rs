@@ -6,7 +6,7 @@ use crm_core::cib::{Child, Element};
 use crm_core::scheduler::ScoreLine;
 use crm_core::scheduler::model::{Cluster, Note, Release};
 
-use crate::render::status::duration;
+use crate::render::status::duration_in;
 
 /// One line of text.
 pub fn score_text(cluster: &Cluster, line: &ScoreLine) -> String {
@@ -43,7 +43,7 @@ pub fn note_lines(cluster: &Cluster, note: &Note) -> Vec<String> {
         Note::PrivateOperation { task, interval, rsc, node, magic } => {
             let every = match interval {
                 0 => "0s".to_string(),
-                ms => duration(i64::from(*ms)),
+                ms => duration_in(cluster.release, i64::from(*ms)),
             };
             vec![format!(
                 "Only 'private' parameters to {every}-interval {} for {} on {} changed: {magic}",

@@ -67,7 +67,7 @@ pub(super) fn register(run: &mut Run<'_>, id: &str) -> Done {
     let agent = run.options.last("agent").unwrap_or_default().to_string();
     let params = options(run)?;
     run.until_current(|run| {
-        let cib = run.access.cib()?;
+        let cib = run.cib()?;
         let mut changed = cib.clone();
         let resources = changed.child_or_insert("configuration").child_or_insert("resources");
         if resources.find_id(id).is_some_and(|known| !is_registered(known)) {
@@ -85,7 +85,7 @@ pub(super) fn register(run: &mut Run<'_>, id: &str) -> Done {
 /// `--deregister`; what is configured by other means stays.
 pub(super) fn deregister(run: &mut Run<'_>, id: &str) -> Done {
     run.until_current(|run| {
-        let cib = run.access.cib()?;
+        let cib = run.cib()?;
         let mut changed = cib.clone();
         let resources = changed.child_or_insert("configuration").child_or_insert("resources");
         resources.retain(|known| known.id() != Some(id) || !is_registered(known));
@@ -144,7 +144,7 @@ pub(super) fn options(run: &Run<'_>) -> Result<BTreeMap<String, String>, Failure
 
 /// The devices that this node may run, as it would run them.
 fn here(run: &mut Run<'_>) -> Result<Vec<FenceDevice>, Failure> {
-    let (cib, local) = (run.access.cib()?, run.local_node()?);
+    let (cib, local) = (run.cib()?, run.local_node()?);
     let devices = Devices::new(&cib, now());
     let allowed = devices.iter().filter(|device| !device.preference(&local).is_forbidden());
     let device = |device: crm_core::devices::Device<'_>| FenceDevice {

@@ -30,7 +30,7 @@ pub(super) fn show(run: &mut Run<'_>, node: &str) -> Done {
         run.access.cleanup(&request)?;
         return Ok(Exit::OK);
     }
-    let mut cib = run.access.cib()?;
+    let mut cib = run.cib()?;
     fencing::add_pending(&mut cib, &mut *run.access);
     let every = run.options.has("verbose");
     let told = fencing::told(&cib, target, every);
@@ -55,7 +55,7 @@ pub(super) fn show(run: &mut Run<'_>, node: &str) -> Done {
 
 /// `--last`.
 pub(super) fn last(run: &mut Run<'_>, node: &str) -> Done {
-    let cib = run.access.cib()?;
+    let cib = run.cib()?;
     let nodes = cib.at(&["configuration", "nodes"]).into_iter().flat_map(Element::children);
     let by_number = nodes.filter(|n| n.id() == Some(node)).find_map(|n| n.attr("uname"));
     let name = if run.options.has("as-node-id") { by_number.unwrap_or(node) } else { node };

@@ -14,7 +14,7 @@ pub(super) fn register(run: &mut Run<'_>, target: &str) -> Done {
     let devices = devices.join(",");
     let whom = whom(target);
     run.until_current(|run| {
-        let cib = run.access.cib()?;
+        let cib = run.cib()?;
         let mut changed = cib.clone();
         let topology = changed.child_or_insert("configuration").child_or_insert("fencing-topology");
         topology.retain(|level| !is(level, &whom, index));
@@ -33,7 +33,7 @@ pub(super) fn register(run: &mut Run<'_>, target: &str) -> Done {
 pub(super) fn deregister(run: &mut Run<'_>, target: &str) -> Done {
     let (index, whom) = (index(run, "unregister", target)?, whom(target));
     run.until_current(|run| {
-        let cib = run.access.cib()?;
+        let cib = run.cib()?;
         let mut changed = cib.clone();
         let configuration = changed.child_or_insert("configuration");
         if let Some(topology) = configuration.child_mut("fencing-topology") {

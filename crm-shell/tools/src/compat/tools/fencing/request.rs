@@ -60,7 +60,7 @@ fn was_just_done(run: &mut Run<'_>, node: &str, action: &str) -> Result<bool, Fa
     let wrong = || usage(NAME, "--tolerance takes a time, such as 5s");
     let seconds = milliseconds(text).ok_or_else(wrong)? / 1000;
     let since = now().epoch.saturating_sub(i64::try_from(seconds).unwrap_or(i64::MAX));
-    let cib = run.access.cib()?;
+    let cib = run.cib()?;
     let all = fencing::attempts(&cib);
     Ok(seconds > 0
         && all.iter().any(|one| {

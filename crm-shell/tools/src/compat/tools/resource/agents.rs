@@ -14,7 +14,7 @@ use super::super::{Done, Failure, Run, usage};
 use super::show::{names, performing};
 use super::{NAME, asked, resource};
 use crate::exit::Exit;
-use crate::render::status::{result_text, status_text};
+use crate::render::status::{exit_text, status_words};
 
 /// How long an agent may take where nothing is said.
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -122,7 +122,7 @@ struct Subject {
 
 /// The resource that `-r` names, as this node would run it.
 fn configured_subject(run: &mut Run<'_>) -> Result<Subject, Failure> {
-    let cib = run.access.cib()?;
+    let cib = run.cib()?;
     let local = run.local_node()?;
     let (cluster, rsc, _) = asked(run, &cib)?;
     let id = resource(run)?;
@@ -232,21 +232,21 @@ fn perform(
 /// What came of an operation, and what the agent printed.
 fn tell(run: &mut Run<'_>, subject: &Subject, shown: &str, end: &RunEnd) {
     let of = subject.id.as_ref().map(|id| format!(" for {id}")).unwrap_or_default();
-    let (code, status) = (end.exit.0, end.status as i32);
+    let (code, status, release) = (end.exit.0, end.status as i32, run.out.release());
     let why = Some(&end.exit_reason).filter(|reason| !reason.is_empty());
     let because = why.map(|reason| format!(": {reason}")).unwrap_or_default();
     let operation = format!("Operation {shown}{of} ({})", subject.agent);
     if end.status == ExecutionStatus::Done {
-        let word = result_text(code);
+        let word = exit_text(release, code);
         run.out.info(&format!("{operation} returned {code} ({word}{because})"));
     } else if !run.out.is_xml() {
-        let word = status_text(status);
+        let word = status_words(release, status);
         run.out.error(&format!("{operation} could not be executed ({word}{because})"));
     }
     let mut state = Element::new("agent-status").with("code", code.to_string());
-    state.set_attr("message", result_text(code));
+    state.set_attr("message", exit_text(release, code));
     state.set_attr("execution_code", status.to_string());
-    state.set_attr("execution_message", status_text(status));
+    state.set_attr("execution_message", status_words(release, status));
     if let Some(reason) = why {
         state.set_attr("reason", reason);
     }

@@ -20,15 +20,69 @@ pub(super) fn parameter(run: &mut Run<'_>) -> Done {
     let deleted = run.options.last("delete-parameter").map(str::to_string);
     let parameter = set.clone().or(deleted).unwrap_or_default();
     let value = value.filter(|_| set.is_some());
-    let cib = run.access.cib()?;
+    let cib = run.cib()?;
     configured(&cib, &asked).ok_or_else(|| not_found("Resource", &asked))?;
+    if run.options.has("element") {
+        return change_element(run, &asked, &parameter, value.as_deref());
+    }
     let mut names = holders(run, &cib, &asked, &parameter, value.is_some())?;
     if run.options.has("recursive") && value.is_some() && run.options.has("meta") {
         followers(&cib, &mut names);
     }
+    let mut settings = Element::new("resource-settings");
     for name in names {
         change(run, &name, &parameter, value.as_deref())?;
+        if value.is_some() && run.is_newer() && run.out.is_xml() {
+            let cib = run.cib()?;
+            let resource = configured(&cib, &name);
+            resource
+                .into_iter()
+                .for_each(|resource| settings.push(setting(run, resource, &parameter)));
+        }
     }
+    if !settings.nodes().is_empty() {
+        run.out.element(settings);
+    }
+    Ok(Exit::OK)
+}
+
+/// A resource with nothing in it but the pair that has been set.
+fn setting(run: &Run<'_>, resource: &Element, parameter: &str) -> Element {
+    let bare = |element: &Element| {
+        Element::new(element.name()).with("id", element.id().unwrap_or_default())
+    };
+    let mut shown = bare(resource);
+    if let Some(pair) = only_pair(run, resource, set_tag(run), parameter)
+        && let Some(set) = resource.children().find(|set| set.children().any(|other| other == pair))
+    {
+        let pair = bare(pair)
+            .with("value", pair.attr("value").unwrap_or_default())
+            .with("name", parameter);
+        shown.push(bare(set).with_child(pair));
+    }
+    shown
+}
+
+/// `--element`: an attribute of the definition itself.
+fn change_element(run: &mut Run<'_>, name: &str, attribute: &str, value: Option<&str>) -> Done {
+    let id = name.split(':').next().unwrap_or(name);
+    let put = |configuration: &mut Element| {
+        let found = configuration.child_mut("resources").and_then(|r| r.find_id_mut(id));
+        let resource = found.ok_or_else(|| not_found("Resource", name))?;
+        match value {
+            Some(value) => resource.set_attr(attribute, value),
+            None => drop(resource.remove_attr(attribute)),
+        }
+        Ok(())
+    };
+    if !attribute.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c)) {
+        return Err(usage(NAME, &format!("'{attribute}' cannot be the name of an XML attribute")));
+    }
+    edit(run, put, &format!("crm_resource -r {name} --element -p {attribute}"))?;
+    run.say(&match value {
+        Some(value) => format!("Set attribute: name={attribute} value={value}"),
+        None => format!("Deleted attribute: {attribute}"),
+    });
     Ok(Exit::OK)
 }
 
@@ -144,7 +198,7 @@ fn change(
         id: id.as_deref(),
         name: parameter,
     };
-    let cib = run.access.cib()?;
+    let cib = run.cib()?;
     let element = configured(&cib, name).ok_or_else(|| not_found("Resource", name))?;
     let sets = element.children().filter(|set| pair.is_in(set));
     let found: Vec<&Element> = sets.flat_map(Element::children).filter(|p| pair.is(p)).collect();
@@ -183,8 +237,10 @@ fn change(
 /// `--delete`.
 pub(super) fn delete(run: &mut Run<'_>) -> Done {
     let name = resource(run)?;
-    let cib = run.access.cib()?;
-    configured(&cib, &name).ok_or_else(|| not_found("Resource", &name))?;
+    let cib = run.cib()?;
+    if !run.is_newer() {
+        configured(&cib, &name).ok_or_else(|| not_found("Resource", &name))?;
+    }
     let kind = run.options.last("resource-type").map(str::to_string).ok_or_else(|| {
         let text = format!("{NAME}: You need to specify a resource type with -t\nError performing operation: No such object");
         Failure::new(Exit::NO_SUCH, text)

@@ -2,7 +2,7 @@
 
 use crm_core::Score;
 use crm_core::cib::Element;
-use crm_core::scheduler::model::{Colocation, Role, RscIx, Variant};
+use crm_core::scheduler::model::{Colocation, Release, Role, RscIx, Variant};
 use crm_core::scheduler::{self, Constraints, Input};
 
 use super::super::{Done, Run, now};
@@ -21,7 +21,7 @@ struct Report<'a> {
 
 /// Runs the command.
 pub(super) fn show(run: &mut Run<'_>) -> Done {
-    let cib = run.access.cib()?;
+    let cib = run.cib()?;
     let (cluster, mut rsc, _) = asked(run, &cib)?;
     let cluster = scheduler::constraints(cluster, &Input::new(&cib, now()));
     if !run.options.has("force") {
@@ -139,8 +139,9 @@ fn colocation_element(cluster: &Constraints, colocation: &Colocation) -> Element
         .with("rsc", &*cluster[colocation.dependent].id)
         .with("with-rsc", &*cluster[colocation.primary].id)
         .with("score", score_text(colocation.score));
-    if let Some(attribute) = &colocation.node_attribute {
-        element.set_attr("node-attribute", &**attribute);
+    let usual = (cluster.release == Release::V3).then_some("#uname");
+    if let Some(attribute) = colocation.node_attribute.as_deref().or(usual) {
+        element.set_attr("node-attribute", attribute);
     }
     if let Some(role) = colocation.dependent_role {
         element.set_attr("rsc-role", role.as_str());

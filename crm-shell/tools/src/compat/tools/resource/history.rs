@@ -17,7 +17,7 @@ use crate::exit::Exit;
 /// `--cleanup` and `--refresh`.
 pub(super) fn cleanup(run: &mut Run<'_>) -> Done {
     let name = run.options.last("resource").map(str::to_string);
-    let cib = run.access.cib()?;
+    let cib = run.cib()?;
     if let Some(name) = &name {
         configured(&cib, name).ok_or_else(|| not_found("Resource", name))?;
     }
@@ -96,7 +96,7 @@ fn places(cluster: &Cluster, leaf: RscIx, node: Option<&str>) -> Vec<String> {
 
 /// `--fail`.
 pub(super) fn fail(run: &mut Run<'_>) -> Done {
-    let cib = run.access.cib()?;
+    let cib = run.cib()?;
     let (cluster, rsc, _) = asked(run, &cib)?;
     let resource = resource(run)?;
     let node = match node(run, &cib)? {
@@ -113,7 +113,7 @@ pub(super) fn fail(run: &mut Run<'_>) -> Done {
 
 /// `--digests`: of the parameters of a start, as the history of the node would have them.
 pub(super) fn digests(run: &mut Run<'_>) -> Done {
-    let cib = run.access.cib()?;
+    let cib = run.cib()?;
     let (cluster, rsc, _) = asked(run, &cib)?;
     let node = node(run, &cib)?.ok_or_else(|| usage(NAME, "Must supply a node name with -N"))?;
     if !cluster[rsc].is_primitive() {

@@ -17,7 +17,7 @@ use crm_core::scheduler::model::{Cluster, RscIx};
 use crm_lrm::BuiltIn;
 
 use super::super::options::{COMMON, Group, Value, long, opt};
-use super::{Done, Failure, Run, Tool, cluster, usage};
+use super::{Done, Failure, Run, Tool, cluster, described, usage};
 use crate::exit::Exit;
 use crate::render::report::Style;
 
@@ -32,6 +32,11 @@ const CRM_RESOURCE: Tool = Tool {
                 opt('l', "list-raw", Value::None, "List the ids of all instances"),
                 opt('O', "list-operations", Value::None, "List the operations in force"),
                 opt('o', "list-all-operations", Value::None, "List all recorded operations"),
+                long(
+                    "list-options",
+                    Value::Required("fencing|primitive"),
+                    "List what the cluster itself reads of resources",
+                ),
                 long("list-standards", Value::None, "List the classes of agents"),
                 long("list-ocf-providers", Value::None, "List the providers of OCF agents"),
                 long("list-agents", Value::Required("CLASS[:PROVIDER]"), "List agents"),
@@ -88,6 +93,8 @@ const CRM_RESOURCE: Tool = Tool {
                 opt('v', "parameter-value", Value::Required("VALUE"), "The value"),
                 opt('m', "meta", Value::None, "A meta attribute"),
                 opt('z', "utilization", Value::None, "A utilization attribute"),
+                long("element", Value::None, "An attribute of the definition, such as description"),
+                long("all", Value::None, "With --list-options: advanced and deprecated ones, too"),
                 opt('s', "set-name", Value::Required("ID"), "The attribute set"),
                 opt('i', "nvpair", Value::Required("ID"), "The id of the attribute"),
                 opt('n', "operation", Value::Required("OP"), "Only this operation"),
@@ -123,7 +130,8 @@ const NAME: &str = "crm_resource";
 type Command = fn(&mut Run<'_>) -> Done;
 
 /// Every command by the option that asks for it.
-const COMMANDS: [(&str, Command); 35] = [
+const COMMANDS: [(&str, Command); 36] = [
+    ("list-options", |run| described::list(run, &[described::FENCING, described::PRIMITIVE])),
     ("list", show::list),
     ("list-raw", show::list_raw),
     ("list-operations", show::operations),
@@ -271,7 +279,7 @@ pub(super) fn edit(
     command: &str,
 ) -> Result<(), Failure> {
     run.until_current(|run| {
-        let cib = run.access.cib()?;
+        let cib = run.cib()?;
         let mut changed = cib.clone();
         change(changed.child_or_insert("configuration"))?;
         run.commit(&cib, &changed, command)

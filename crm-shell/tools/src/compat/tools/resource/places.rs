@@ -110,9 +110,10 @@ fn place(run: &mut Run<'_>, name: &str, node: &str, ban: bool) -> Done {
     let end = lifetime(run)?;
     if ban && !run.quiet() {
         let verb = if wanted_role(run) == "Promoted" { "being promoted" } else { "running" };
+        let end = if run.is_newer() { "." } else { "" };
         run.say(&format!(
             "WARNING: Creating rsc_location constraint 'cli-ban-{name}-on-{node}' with a score of -INFINITY for resource {name} on {node}.\n\
-             \tThis will prevent {name} from {verb} on {node} until the constraint is removed using the clear option or by editing the CIB with an appropriate tool\n\
+             \tThis will prevent {name} from {verb} on {node} until the constraint is removed using the clear option or by editing the CIB with an appropriate tool{end}\n\
              \tThis will be the case even if {node} is the last node in the cluster"
         ));
     }
@@ -157,7 +158,7 @@ pub(super) fn whole(run: &Run<'_>, cib: &Element) -> Result<String, Failure> {
 
 /// `--move`.
 pub(super) fn go(run: &mut Run<'_>) -> Done {
-    let cib = run.access.cib()?;
+    let cib = run.cib()?;
     let name = whole(run, &cib)?;
     let Some(node) = node(run, &cib)? else {
         let node = only_node(run, &cib, &name)?;
@@ -179,7 +180,7 @@ pub(super) fn go(run: &mut Run<'_>) -> Done {
 
 /// `--ban`.
 pub(super) fn ban(run: &mut Run<'_>) -> Done {
-    let cib = run.access.cib()?;
+    let cib = run.cib()?;
     let name = whole(run, &cib)?;
     let node = match node(run, &cib)? {
         Some(node) => node,
@@ -206,7 +207,7 @@ fn is_left_by_cli(constraint: &Element, name: &str, node: Option<&str>) -> bool 
 
 /// `--clear`. With `--expired` no resource need be named.
 pub(super) fn clear(run: &mut Run<'_>) -> Done {
-    let cib = run.access.cib()?;
+    let cib = run.cib()?;
     let expired_only = run.options.has("expired");
     let name = match run.options.has("resource") || !expired_only {
         true => Some(whole(run, &cib)?),

@@ -28,7 +28,7 @@ pub(super) fn wait(run: &mut Run<'_>) -> Done {
 /// target role is put back all the same.
 pub(super) fn restart(run: &mut Run<'_>) -> Done {
     let deadline = Instant::now() + patience(run);
-    let cib = run.access.cib()?;
+    let cib = run.cib()?;
     let (cluster, rsc, element) = asked(run, &cib)?;
     let name = resource(run)?;
     let before = active(&cluster, &name);
@@ -50,7 +50,7 @@ pub(super) fn restart(run: &mut Run<'_>) -> Done {
     };
     edit(run, stop, &format!("{NAME} --restart -r {name}: stop"))?;
     let stopped = settle(run, deadline).and_then(|()| {
-        let left = active(&self::cluster(&run.access.cib()?), &name);
+        let left = active(&self::cluster(&run.cib()?), &name);
         if left.is_empty() { Ok(()) } else { Err(performing(Exit(124))) }
     });
     let start = |configuration: &mut Element| {
@@ -61,7 +61,7 @@ pub(super) fn restart(run: &mut Run<'_>) -> Done {
     edit(run, start, &format!("{NAME} --restart -r {name}: start"))?;
     stopped?;
     settle(run, deadline)?;
-    let after = active(&self::cluster(&run.access.cib()?), &name);
+    let after = active(&self::cluster(&run.cib()?), &name);
     if after.is_empty() { Err(performing(Exit::ERROR)) } else { Ok(Exit::OK) }
 }
 

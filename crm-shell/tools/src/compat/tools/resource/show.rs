@@ -15,7 +15,7 @@ use crate::render::status::{
 
 /// `--list`.
 pub(super) fn list(run: &mut Run<'_>) -> Done {
-    let cib = run.access.cib()?;
+    let cib = run.cib()?;
     let cluster = cluster(&cib);
     let (pending, descriptions) = (cluster.release == Release::V3, View::descriptions(&cib));
     let view =
@@ -54,7 +54,7 @@ pub(super) fn names(run: &mut Run<'_>, list: &str, item: Option<&str>, names: &[
 
 /// `--list-raw`.
 pub(super) fn list_raw(run: &mut Run<'_>) -> Done {
-    let cib = run.access.cib()?;
+    let cib = run.cib()?;
     let cluster = cluster(&cib);
     let leaves: Vec<RscIx> = cluster.top.iter().flat_map(|top| cluster.leaves(*top)).collect();
     if leaves.is_empty() {
@@ -68,11 +68,14 @@ pub(super) fn list_raw(run: &mut Run<'_>) -> Done {
 
 /// `--list-operations` and `--list-all-operations`.
 pub(super) fn operations(run: &mut Run<'_>) -> Done {
-    let cib = run.access.cib()?;
+    let cib = run.cib()?;
     let cluster = cluster(&cib);
     let node = node(run, &cib)?;
     let wanted = run.options.last("resource").map(str::to_string);
     let active = run.options.has("list-operations");
+    let (pending, descriptions) = (run.is_newer(), View::descriptions(&cib));
+    let view =
+        View { inactive: true, without_nodes: true, pending, descriptions, ..View::default() };
     let mut list = Element::new("operations");
     let states = cib.child("status").into_iter().flat_map(|s| s.children_named("node_state"));
     for state in states {
@@ -88,6 +91,8 @@ pub(super) fn operations(run: &mut Run<'_>) -> Done {
             else {
                 continue;
             };
+            // The history of an anonymous clone has no instance numbers: the first instance stands for all.
+            let rsc = named(&cluster, &history.id).first().copied().unwrap_or(rsc);
             let begin = match (active, history.last_start, history.last_stop) {
                 (true, Some(start), Some(stop)) if start < stop => continue,
                 (true, None, Some(_)) => continue,
@@ -95,7 +100,7 @@ pub(super) fn operations(run: &mut Run<'_>) -> Done {
                 (_, _, _) => 0,
             };
             for op in history.ops.iter().skip(begin) {
-                operation(run, &cluster, (rsc, at), op, &mut list);
+                operation(run, (&cluster, &view), (rsc, at), op, &mut list);
             }
         }
     }
@@ -105,12 +110,11 @@ pub(super) fn operations(run: &mut Run<'_>) -> Done {
 
 fn operation(
     run: &mut Run<'_>,
-    cluster: &Cluster,
+    (cluster, view): (&Cluster, &View),
     (rsc, node): (RscIx, NodeIx),
     op: &HistoryOp,
     list: &mut Element,
 ) {
-    let view = View { inactive: true, without_nodes: true, ..View::default() };
     let changed = op.last_change.map(ctime);
     let mut facts = vec![
         format!("node={}", cluster[node].name),
@@ -119,8 +123,8 @@ fn operation(
     ];
     facts.extend(changed.as_ref().map(|time| format!("last-rc-change='{time}'")));
     facts.extend(op.exec_time.map(|ms| format!("exec={ms}ms")));
-    let status = status_words(cluster, op.status);
-    let line = resource_line(cluster, &view, rsc, false);
+    let status = status_words(cluster.release, op.status);
+    let line = resource_line(cluster, view, rsc, false);
     run.say(&format!("{line}: {} ({}): {status}", op.key, facts.join(", ")));
     let mut element = Element::new("operation")
         .with("op", &*op.key)
@@ -162,7 +166,7 @@ pub(super) fn active(cluster: &Cluster, name: &str) -> Vec<(String, bool)> {
 /// `--locate`.
 pub(super) fn locate(run: &mut Run<'_>) -> Done {
     let name = resource(run)?;
-    let cib = run.access.cib()?;
+    let cib = run.cib()?;
     let cluster = cluster(&cib);
     if named(&cluster, &name).is_empty() {
         return Err(not_found("Resource", &name));
@@ -216,7 +220,7 @@ fn write_lines(out: &mut String, part: &Part) {
 
 /// `--query-xml` and `--query-xml-raw`.
 pub(super) fn definition(run: &mut Run<'_>) -> Done {
-    let cib = run.access.cib()?;
+    let cib = run.cib()?;
     let (cluster, rsc, element) = asked(run, &cib)?;
     let mut shown = element.clone();
     if run.options.has("query-xml") {
@@ -247,8 +251,8 @@ pub(super) fn definition(run: &mut Run<'_>) -> Done {
 
 /// `--get-parameter`: what is in force, defaults and inheritance included.
 pub(super) fn parameter(run: &mut Run<'_>) -> Done {
-    let cib = run.access.cib()?;
-    let (cluster, rsc, _) = asked(run, &cib)?;
+    let cib = run.cib()?;
+    let (cluster, rsc, definition) = asked(run, &cib)?;
     let name = run.options.last("get-parameter").unwrap_or_default().to_string();
     let id = run.options.last("resource").unwrap_or_default().to_string();
     let node = node(run, &cib)?.and_then(|n| cluster.node_named(&n));
@@ -257,13 +261,14 @@ pub(super) fn parameter(run: &mut Run<'_>) -> Done {
         [(one, _)] => cluster.node_named(one),
         _ => None,
     };
-    let tag = set_tag(run);
-    if node.is_none() && places.len() > 1 && tag != "utilization" {
+    let tag = if run.options.has("element") { "element" } else { set_tag(run) };
+    if node.is_none() && places.len() > 1 && !matches!(tag, "utilization" | "element") {
         let text =
             format!("{id} is active on more than one node, returning the default value for {name}");
         run.out.error(&text);
     }
     let value = match tag {
+        "element" => expanded(&cib, definition).attr(&name).map(str::to_string),
         "meta_attributes" => cluster[rsc].meta.get(&name).map(str::to_string),
         "utilization" => {
             let found = cluster[rsc].utilization.iter().find(|(n, _)| **n == *name);
@@ -288,7 +293,7 @@ pub(super) fn parameter(run: &mut Run<'_>) -> Done {
 pub(super) fn property(run: &mut Run<'_>) -> Done {
     let name = resource(run)?;
     let property = run.options.last("get-property").unwrap_or_default().to_string();
-    let cib = run.access.cib()?;
+    let cib = run.cib()?;
     let element = configured(&cib, &name).ok_or_else(|| not_found("Resource", &name))?;
     if let Some(value) = expanded(&cib, element).attr(&property) {
         run.say(value);

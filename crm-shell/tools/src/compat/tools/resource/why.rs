@@ -1,18 +1,19 @@
 //! `--why`: whether resources run, and the simplest reasons why not. Ours says more:
 //! `crm resource why`.
 
-use crm_core::Score;
 use crm_core::cib::Element;
+use crm_core::scalar::is_true;
 use crm_core::scheduler::model::View as _;
 use crm_core::scheduler::model::{Cluster, HealthStrategy, NodeIx, Role, RscIx};
 
 use super::super::{Done, Run, cluster};
 use super::{asked, node};
 use crate::exit::Exit;
+use crate::render::status::{Health, configured_role, health};
 
 /// Runs the command.
 pub(super) fn show(run: &mut Run<'_>) -> Done {
-    let cib = run.access.cib()?;
+    let cib = run.cib()?;
     let of_one = run.options.has("resource");
     let node = node(run, &cib)?;
     let (cluster, rsc) = if of_one {
@@ -81,20 +82,21 @@ pub(super) fn check(
     rsc: RscIx,
     node: Option<NodeIx>,
 ) -> Element {
-    let id = cluster[rsc].id.to_string();
+    let top = &cluster[cluster.top_of(rsc)];
+    let id = top.id.to_string();
     let mut element = Element::new("check").with("id", &id);
-    match cluster[cluster.top_of(rsc)].goal.or(cluster[rsc].goal) {
+    match configured_role(&cluster[rsc]) {
         Some(Role::Stopped) => {
             run.say(&format!("Configuration specifies '{id}' should remain stopped"));
             element.set_attr("remain_stopped", "true");
         }
-        Some(Role::Unpromoted) => {
+        Some(Role::Unpromoted) if top.promotable => {
             run.say(&format!("Configuration specifies '{id}' should not be promoted"));
             element.set_attr("promotable", "false");
         }
         Some(_) | None => {}
     }
-    if !cluster[rsc].managed {
+    if cluster[rsc].meta.get("is-managed").is_some_and(|word| !is_true(Some(word))) {
         run.say(&format!(
             "Configuration prevents cluster from stopping or starting unmanaged '{id}'"
         ));
@@ -106,8 +108,8 @@ pub(super) fn check(
         element.set_attr("locked-to", &**name);
     }
     let unhealthy = |node: &NodeIx| match cluster.options.health {
-        HealthStrategy::MigrateOnRed => cluster.health_of(*node) < Score::ZERO,
-        HealthStrategy::OnlyGreen => cluster.health_of(*node) <= Score::ZERO,
+        HealthStrategy::MigrateOnRed => health(cluster, *node) == Health::Red,
+        HealthStrategy::OnlyGreen => health(cluster, *node) != Health::Green,
         HealthStrategy::None | HealthStrategy::Progressive | HealthStrategy::Custom => false,
     };
     let nodes = node.map_or_else(|| cluster.node_order.clone(), |node| vec![node]);

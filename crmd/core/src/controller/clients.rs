@@ -237,9 +237,14 @@ impl Controller {
     }
 
     /// A node that has just started has what its disk took, which may be less than it has shown before (C2). The
-    /// others are about to tell it the rest.
+    /// others are about to tell it the rest. One whose commits have yielded is about to pass their versions.
+    fn early_until(&self) -> Option<Duration> {
+        let started = (self.last_quorate == 0 && self.now.mono < EARLY).then_some(EARLY);
+        started.max(self.yielded_holds_until())
+    }
+
     fn is_early(&self) -> bool {
-        self.last_quorate == 0 && self.now.mono < EARLY
+        self.early_until().is_some()
     }
 
     /// Answers who has asked too early.
@@ -251,7 +256,7 @@ impl Controller {
     }
 
     pub(super) fn early_wakes_at(&self) -> Option<Duration> {
-        (!self.early.is_empty()).then_some(EARLY)
+        self.early_until().filter(|_| !self.early.is_empty())
     }
 
     fn query_cib(&mut self, id: RequestId, section: &str) {
@@ -284,7 +289,7 @@ impl Controller {
         let current = self.replica.version().configuration();
         if let Some(base) = &request.base {
             let base = Version { admin_epoch: base.admin_epoch, epoch: base.epoch, num_updates: 0 };
-            if base != current {
+            if base != current || self.may_have_yielded(base) {
                 let stale = CommitError::Stale { base, current };
                 return self.refuse(id, Refusal::Stale, stale.to_string());
             }

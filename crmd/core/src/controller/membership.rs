@@ -296,6 +296,7 @@ impl Controller {
         }
         let Phase::Exchange(e) = std::mem::replace(&mut self.phase, Phase::Waiting) else { return };
         let taker = e.resolution.takers.contains(&self.settings.local);
+        let had = (self.replica.version().configuration(), self.replica.chain());
         if let (Some(state), true) = (&e.state, taker)
             && let Err(error) = self.replica.adopt(state)
         {
@@ -304,6 +305,7 @@ impl Controller {
             self.phase = Phase::Refused;
             return;
         }
+        self.note_yielded(had);
         self.go_on_counting(&e.hellos);
         // Where a member of this ring was heard late, the count of its messages goes on.
         let holder = e.resolution.holders.first().and_then(|h| e.hellos.get(h));

@@ -48,6 +48,7 @@ mod transition;
 mod upkeep;
 mod watchdogs;
 pub mod wire;
+mod yielded;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -159,6 +160,7 @@ pub struct Controller {
     vault: Vault,
     upkeep: Upkeep,
     ahead: Ahead,
+    yielded: Option<yielded::Yielded>,
     /// Who has asked for the configuration, and which part, before this node could know it.
     early: Vec<(RequestId, String)>,
     /// What cluster.conf asks for and this daemon does not do, though it would protect something.
@@ -246,6 +248,7 @@ impl Controller {
             vault: Vault::default(),
             upkeep: Upkeep::default(),
             ahead: Ahead::default(),
+            yielded: None,
             early: Vec::new(),
             unprotected: Vec::new(),
             device: None,
@@ -325,6 +328,7 @@ impl Controller {
         self.check_lease();
         self.watch_disk();
         self.give_up_waiting(false);
+        self.pass_yielded();
         self.answer_early();
         self.settle_attributes();
         self.settle_inquiries();

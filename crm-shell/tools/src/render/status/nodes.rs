@@ -97,8 +97,11 @@ pub fn status(cluster: &Cluster, ix: NodeIx) -> &'static str {
 /// Health as the node's attributes tell it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Health {
+    /// Nothing is wrong.
     Green,
+    /// Something may go wrong.
     Yellow,
+    /// Something is wrong.
     Red,
 }
 

@@ -20,6 +20,34 @@ fn a_minority_does_not_acknowledge() {
     assert!(!acknowledged || !has.is_empty(), "acknowledged, and now nobody has it");
 }
 
+/// C2, C4: a client of the node that was cut off has read a commit that is not kept.
+#[test]
+fn the_version_of_a_commit_that_has_yielded_is_passed_before_anybody_reads_again() {
+    for kept in 0..3 {
+        let mut w = world(3, 1, true);
+        w.fencing_works = false;
+        for name in ["u1", "u2"] {
+            w.set_permanent(N1, name);
+            w.hear(N1);
+        }
+        w.cut_off_unheard(N1);
+        let shown = w.read_version(N1).configuration();
+        for number in 0..kept {
+            w.run_for(500);
+            w.set_permanent(N2, &format!("k{number}"));
+        }
+        w.run_for(500);
+        assert_eq!(w.who_has("u2"), [N1]);
+        w.merge_all();
+        // Asked in the very step in which the copy yields.
+        while !w.who_has("u2").is_empty() {
+            w.pass_one_message();
+        }
+        let version = w.read_version(N1);
+        assert_eq!(version.configuration(), shown.next_epoch(), "{kept} commits of the majority");
+    }
+}
+
 /// C1, C5: who was cut off for long does not bring the old configuration back.
 fn old_wins(fencing: bool) {
     let mut w = world(3, 2, fencing);

@@ -68,7 +68,7 @@ struct Node {
     controller: Controller,
     writer: Writer,
     /// The version that it has shown last.
-    shown: Version,
+    shown: (Version, super::super::replica::Chain),
     /// Messages it has sent and the ring has not ordered.
     unsent: VecDeque<Bytes>,
     /// How much of its ring's order it has taken.

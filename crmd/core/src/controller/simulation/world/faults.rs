@@ -4,13 +4,14 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
+use crm_core::cib::Version;
 use crm_lrm::operation::{CallId, ExecutionStatus, ExitCode, Operation, OperationResult};
 use crm_messaging::group::NodeId;
 use crm_messaging::proto;
 use crm_messaging::proto::peer::envelope::Body;
 
 use super::{Later, World};
-use crate::controller::{Input, Request, RequestId, wire};
+use crate::controller::{Input, Reply, Request, RequestId, wire};
 use crate::watch::End;
 
 /// What the version before eras says that it knows.
@@ -139,6 +140,30 @@ impl World {
             cib.child("configuration").unwrap().to_string().contains(&quoted)
         };
         self.nodes.keys().filter(has).copied().collect()
+    }
+
+    /// The version that a client of `node` is told who asks now.
+    pub fn read_version(&mut self, node: NodeId) -> Version {
+        self.replies.clear();
+        let request = Request::QueryCib { section: String::new() };
+        self.feed(node, Input::Client { id: RequestId(0), request });
+        loop {
+            let read = |reply: &Reply| {
+                if let Reply::Cib { version, .. } = reply { Some(*version) } else { None }
+            };
+            match self.replies.iter().find_map(read) {
+                Some(version) => return version,
+                None => self.run_for(10),
+            }
+        }
+    }
+
+    /// Every node has one message ordered, and takes one.
+    pub fn pass_one_message(&mut self) {
+        for node in self.nodes.keys().copied().collect::<Vec<_>>() {
+            self.order_one(node);
+            self.take_one(node);
+        }
     }
 
     /// `node` alone takes all that its ring has ordered.

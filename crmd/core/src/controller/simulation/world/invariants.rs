@@ -23,12 +23,17 @@ impl World {
         }
     }
 
-    /// C2: while a daemon runs, the count of the status does not go back in one configuration.
+    /// C2: while a daemon runs, its version does not go back, and stands for one configuration only.
     fn version_does_not_go_back(&mut self, id: NodeId) {
         let Some(n) = self.nodes.get_mut(&id) else { return };
-        let now = n.controller.replica().version();
-        let before = std::mem::replace(&mut n.shown, now);
-        let goes_back = before.configuration() == now.configuration() && now < before;
+        let (now, chain) = (n.controller.replica().version(), n.controller.replica().chain());
+        if n.controller.may_have_yielded(now.configuration()) {
+            // Readers wait; where no commit can be made for long, they are the stated exception.
+            return;
+        }
+        let (before, had) = std::mem::replace(&mut n.shown, (now, chain));
+        let goes_back =
+            now < before || (before.configuration() == now.configuration() && had != chain);
         assert!(!goes_back || !self.before_eras.is_empty(), "C2: {id} goes back to {now}");
     }
 

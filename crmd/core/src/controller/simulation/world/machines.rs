@@ -34,7 +34,7 @@ impl World {
                 .with_running(self.kept.get(&node).cloned().unwrap_or_default())
                 .with_lease(lease),
             writer,
-            shown: Version::default(),
+            shown: Default::default(),
             unsent: VecDeque::new(),
             taken: 0,
             ring: RingId { seq: 0, representative: node },

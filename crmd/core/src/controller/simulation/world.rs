@@ -309,6 +309,13 @@ impl World {
         format!("n{node}")
     }
 
+    /// A line of the log about what is done to a node.
+    fn trace(&self, node: NodeId, what: std::fmt::Arguments<'_>) {
+        if self.log {
+            println!("{:>7} {node} ({what})", self.now);
+        }
+    }
+
     fn clock(&self) -> Now {
         Now { mono: Duration::from_millis(self.now), wall_ms: self.wall + self.now }
     }

@@ -69,6 +69,7 @@ impl World {
             // Said by a daemon on its way out.
             return;
         }
+        self.trace(node, format_args!("without it its services are stopped after {stop_after:?}"));
         let now = self.mono();
         let quorate = self.nodes[&node].quorate;
         let watch = self.guardian(node);
@@ -122,7 +123,9 @@ impl World {
                     watch.heard(now, main_loop);
                 }
             }
-            match watch.due(now) {
+            let act = watch.due(now);
+            act.iter().for_each(|act| self.trace(node, format_args!("its guardian: {act:?}")));
+            match act {
                 Some(Act::Start) if self.guardians.cannot_start.contains(&node) => {
                     self.daemon_ended(node, End::Died(137));
                 }

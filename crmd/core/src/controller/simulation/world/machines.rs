@@ -7,7 +7,10 @@ impl World {
     pub fn boot(&mut self, node: NodeId) {
         self.fenced.remove(&node);
         // A daemon that cannot use its directory does not start.
-        let Some(replica) = self.recover(node) else { return };
+        let Some(replica) = self.recover(node) else {
+            return self.trace(node, format_args!("its daemon cannot start"));
+        };
+        self.trace(node, format_args!("its daemon starts"));
         let writer = Writer::open(self.disks[&node].clone()).unwrap();
         self.number += 1;
         let settings = Settings {
@@ -64,6 +67,7 @@ impl World {
     }
 
     pub(super) fn lose_power(&mut self, node: NodeId) {
+        self.trace(node, format_args!("it loses its power"));
         *self.boots.entry(node).or_default() += 1;
         self.disk_loses_power(node);
         self.active.retain(|(n, _)| *n != node);

@@ -26,7 +26,10 @@ impl World {
             (11 | 12, true) => {
                 _ = self.full_disk.remove(&node) || self.full_disk.insert(node);
             }
-            (13, true) => _ = self.frozen.insert(node),
+            (13, true) => {
+                self.trace(node, format_args!("its main loop hangs"));
+                self.frozen.insert(node);
+            }
             (_, false) => {
                 self.boot(node);
                 self.merge_all();

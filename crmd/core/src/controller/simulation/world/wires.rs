@@ -128,6 +128,11 @@ impl World {
 
     /// The daemon's process is stopped for a time; its guardian and its services are not.
     pub fn stop_process(&mut self, node: NodeId, time: Ms) {
+        if self.stopped.contains_key(&node) {
+            // Its ring sleeps until the end of the first stop, and its main loop must not wake before.
+            return;
+        }
+        self.trace(node, format_args!("its process is stopped for {time} ms"));
         let Some(rings) = &mut self.wires else { return };
         rings.pause(node, Duration::from_millis(time));
         self.stopped.insert(node, self.now + time);

@@ -20,6 +20,8 @@ pub(crate) struct Interner {
 impl Interner {
     /// Slots of the table at first. It grows with the number of texts.
     const SLOTS: usize = 256;
+    /// So many texts are found sooner one by one than table and map are made. Most documents are small patches.
+    const FEW: usize = 24;
 
     /// The one copy of a text.
     pub(crate) fn share(&mut self, text: &str) -> Arc<str> {
@@ -47,6 +49,16 @@ impl Interner {
     }
 
     fn position(&mut self, text: &str) -> usize {
+        if self.lately.is_empty() {
+            if let Some(at) = self.all.iter().position(|known| **known == *text) {
+                return at;
+            }
+            if self.all.len() < Interner::FEW {
+                self.all.push(text.into());
+                return self.all.len() - 1;
+            }
+            self.known.extend(self.all.iter().cloned().zip(0..));
+        }
         if 4 * self.all.len() >= self.lately.len() {
             let slots = (4 * self.lately.len()).max(Interner::SLOTS);
             self.lately.clear();

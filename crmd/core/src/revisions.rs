@@ -26,7 +26,8 @@ const MOST_ON_TRIAL: usize = 4 * MOST;
 /// What is remembered, newest first.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Revisions {
-    all: VecDeque<Arc<Revision>>,
+    /// Shared, since the disk is given a copy of the replica with every commit.
+    all: Arc<VecDeque<Arc<Revision>>>,
     bytes: usize,
     /// How many of them were made on trial: as a rule none, and then nobody has to look for them.
     tried: usize,
@@ -92,14 +93,14 @@ impl Revisions {
     pub fn add(&mut self, revision: Revision) {
         self.bytes += revision.encoded_len();
         self.tried += usize::from(was_tried(&revision));
-        self.all.push_front(Arc::new(revision));
+        Arc::make_mut(&mut self.all).push_front(Arc::new(revision));
         while self.all.len() > MOST || (self.bytes > MOST_BYTES && self.all.len() > 1) {
             let oldest = self.all.back().map(|r| version_of(r.made.as_ref()));
             let on_trial = self.trials().any(|t| Some(version_of(t.made.as_ref())) == oldest);
             if on_trial && self.all.len() < MOST_ON_TRIAL {
                 break;
             }
-            let Some(gone) = self.all.pop_back() else { break };
+            let Some(gone) = Arc::make_mut(&mut self.all).pop_back() else { break };
             self.bytes -= gone.encoded_len();
             self.tried -= usize::from(was_tried(&gone));
         }
@@ -108,8 +109,8 @@ impl Revisions {
     /// Keeps what ends with this digest, and what was before it: the rest was never made, or is made again.
     pub fn back_to(&mut self, chain: Chain) {
         match self.all.iter().position(|r| chain_of(r.made.as_ref()) == chain.0) {
-            Some(at) => _ = self.all.drain(..at),
-            None => self.all.clear(),
+            Some(at) => _ = Arc::make_mut(&mut self.all).drain(..at),
+            None => self.all = Arc::default(),
         }
         self.bytes = self.all.iter().map(|r| r.encoded_len()).sum();
         self.tried = self.all.iter().filter(|r| was_tried(r)).count();
@@ -145,7 +146,7 @@ impl Revisions {
         let gap = || Unknown::Gap(name(version));
         let mut after = bare(cib);
         let mut at = chain.0.to_vec();
-        for revision in &self.all {
+        for revision in self.all.iter() {
             let commit = revision.commit.as_ref().ok_or_else(gap)?;
             if chain_of(revision.made.as_ref()) != at {
                 return Err(gap());

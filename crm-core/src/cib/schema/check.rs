@@ -179,12 +179,7 @@ impl<'a> Check<'a> {
 
     /// The form that an element has, if nothing is wrong with it.
     fn form(&self, shape: &'static Shape, e: &'a Element) -> Option<&'static Form> {
-        let mut forms = shape.forms.iter().filter(|f| f.span.contains(self.schema));
-        // Attributes are few, and tell most forms apart without a look at the children.
-        let has_its_attributes = |form: &Form| {
-            e.attrs().all(|(name, _)| kind_of(shape, form, name, self.schema).is_some())
-        };
-        forms.find(|form| has_its_attributes(form) && self.fit(shape, form, e).wrong.is_empty())
+        candidates(shape, e, self.schema).find(|form| self.fit(shape, form, e).wrong.is_empty())
     }
 
     /// Checks what is different in `new`. False: too much is.
@@ -202,7 +197,7 @@ impl<'a> Check<'a> {
         // Most elements only lie on the way to a change: they fit as they did before.
         let on_the_way = matches!((was, is), ([Child::Element(a)], [Child::Element(b)]) if a.name() == b.name())
             && old.attrs().eq(new.attrs());
-        let mut forms = shape.forms.iter().filter(|f| f.span.contains(self.schema));
+        let mut forms = candidates(shape, new, self.schema);
         let form = match (forms.next(), forms.next()) {
             (Some(only), None) if on_the_way => Some(only),
             _ => self.form(shape, new).filter(|form| {
@@ -372,6 +367,18 @@ fn find(form: &Form, child: &Element, schema: Schema) -> Option<(usize, &'static
             Some((at, *shape))
         },
     )
+}
+
+/// The forms that have all attributes of an element. Attributes are few, and tell most forms apart without a look at the
+/// children.
+fn candidates(
+    shape: &'static Shape,
+    e: &Element,
+    schema: Schema,
+) -> impl Iterator<Item = &'static Form> {
+    let has_its_attributes =
+        move |form: &Form| e.attrs().all(|(name, _)| kind_of(shape, form, name, schema).is_some());
+    shape.forms.iter().filter(move |form| form.span.contains(schema) && has_its_attributes(form))
 }
 
 fn place(form: &Form, child: &Element, schema: Schema) -> Option<&'static Shape> {

@@ -395,7 +395,7 @@ fn remove_origin(element: &mut Element) {
     for name in origin {
         element.remove_attr(name);
     }
-    element.nodes_mut().retain(|node| matches!(node, Child::Element(_)));
+    element.nodes_mut().retain(|node| !matches!(node, Child::Text(_)));
     element.children_mut().for_each(remove_origin);
 }
 

@@ -50,9 +50,9 @@ fn failures<'a>(
     cluster.failed_ops.iter().filter_map(move |failed| {
         let history = &cluster[failed.history];
         let op = history.ops.get(failed.op)?;
-        // Pacemaker tells them apart by their keys: of those of a node that have none (releases
+        // Pacemaker 2 tells them apart by their keys: of those of a node that have none (releases
         // before 1.0 wrote none) it lists the first.
-        if !op.has_key && !nameless.insert(history.node) {
+        if cluster.release == Release::V2 && !op.has_key && !nameless.insert(history.node) {
             return None;
         }
         let shown = view.wants_node(history.node)

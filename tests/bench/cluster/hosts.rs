@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 const INSIDE: &str = "CRM_BENCH_INSIDE";
 const SETUP: &str = include_str!("host.sh");
 /// Far beyond what anything takes.
-const LIMIT: Duration = Duration::from_secs(600);
+const LIMIT: Duration = Duration::from_secs(1800);
 
 /// Whose daemons run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -13,8 +13,7 @@ use super::Controller;
 use super::replica::{Chain, Link};
 use super::upkeep::by_cluster;
 
-/// More empty commits would push too much out of the history. A node does not make so many without an acknowledgement;
-/// it has them only if an operator has let the cluster go on without it.
+/// More empty commits would push too much out of the history.
 const MOST: u64 = 128;
 /// So long readers wait. A view that may not commit keeps the lower version for longer.
 const PATIENCE: Duration = Duration::from_secs(2);

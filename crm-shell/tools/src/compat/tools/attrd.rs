@@ -56,7 +56,7 @@ const ATTRD_UPDATER: Tool = Tool {
                     'W',
                     "wait",
                     Value::Required("no|local|cluster"),
-                    "Accepted: the answer comes when all members have the change",
+                    "No effect: the answer always comes when the change is sent to all members",
                 ),
                 opt('q', "quiet", Value::None, "Say nothing"),
                 opt('v', "value", Value::Required("VALUE"), ""),

@@ -60,7 +60,7 @@ const COMMANDS: Group = Group {
             'W',
             "wait",
             Value::Required("no|local|cluster"),
-            "Accepted: the answer comes when all members have the change",
+            "No effect: the answer always comes when the change is sent to all members",
         ),
         long("score", IGNORED, "value++ and value+=N count (they always do)"),
         opt('!', "inhibit-policy-engine", IGNORED, ""),

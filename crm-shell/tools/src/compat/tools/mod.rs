@@ -428,7 +428,7 @@ fn usage(name: &str, text: &str) -> Failure {
     Failure::new(Exit::USAGE, format!("{name}: {text}"))
 }
 
-/// Refuses a value of `--wait` that is none. All are met alike: a change is answered when every member has it.
+/// Refuses a value of `--wait` that is none. All are met alike: a change is answered when the ring has ordered it.
 fn check_wait(run: &Run<'_>) -> Result<(), Failure> {
     match run.options.values("wait").all(|until| ["no", "local", "cluster"].contains(&until)) {
         true => Ok(()),

@@ -59,6 +59,15 @@ impl World {
         })
     }
 
+    /// A daemon without fencing has little time left to stop its services. If it hangs now, its guardian comes too
+    /// late: a limit that `docs/design/daemon.md` states.
+    pub(super) fn is_in_its_lease(&self, node: NodeId) -> bool {
+        let is_due = |controller: &crate::controller::Controller| {
+            controller.relies_on_leases() && controller.lease.wake_at().is_some()
+        };
+        self.nodes.get(&node).is_some_and(|n| is_due(&n.controller))
+    }
+
     pub(super) fn take_lease(&mut self, node: NodeId) -> Duration {
         let until = self.guardians.leases.remove(&node).unwrap_or(self.now + LEAST_LEASE);
         Duration::from_millis(until.max(self.now))

@@ -11,7 +11,7 @@ use regex::Regex;
 
 use super::super::options::{COMMON, Group, Parsed, Value, opt};
 use super::attribute::{Target, arithmetic};
-use super::{Done, Failure, Run, Tool, check_wait, usage};
+use super::{Done, Failure, Run, Tool, WAIT, check_wait, usage};
 use crate::access::AccessError;
 use crate::exit::Exit;
 use crate::render::report::Style;
@@ -52,12 +52,7 @@ const ATTRD_UPDATER: Tool = Tool {
                 opt('s', "set", Value::Required("SET"), "The attribute set"),
                 opt('p', "private", Value::None, "Never write a new attribute to the CIB"),
                 opt('z', "utilization", Value::None, "A new attribute is a capacity of the node"),
-                opt(
-                    'W',
-                    "wait",
-                    Value::Required("no|local|cluster"),
-                    "No effect: the answer always comes when the change is sent to all members",
-                ),
+                WAIT,
                 opt('q', "quiet", Value::None, "Say nothing"),
                 opt('v', "value", Value::Required("VALUE"), ""),
                 opt('S', "section", Value::Required("SECTION"), ""),

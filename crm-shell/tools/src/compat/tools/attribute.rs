@@ -10,8 +10,8 @@ use regex::Regex;
 
 use super::super::options::{COMMON, Group, Opt, PLAIN, Value, long, old, opt};
 use super::{
-    DENIED, Done, Failure, IGNORED, MULTIPLE, NO_RIGHT, Run, Tool, check_wait, choices, described,
-    usage,
+    DENIED, Done, Failure, IGNORED, MULTIPLE, NO_RIGHT, Run, Tool, WAIT, check_wait, choices,
+    described, usage,
 };
 use crate::exit::Exit;
 use crate::render::report::Style;
@@ -56,12 +56,7 @@ const COMMANDS: Group = Group {
         opt('p', "promotion", Value::OptionalWord("RSC"), "The promotion score of a resource"),
         opt('L', "list-options", Value::Required("cluster"), "List the options of the cluster"),
         opt('a', "all", Value::None, "With --list-options: advanced and deprecated ones, too"),
-        opt(
-            'W',
-            "wait",
-            Value::Required("no|local|cluster"),
-            "No effect: the answer always comes when the change is sent to all members",
-        ),
+        WAIT,
         long("score", IGNORED, "value++ and value+=N count (they always do)"),
         opt('!', "inhibit-policy-engine", IGNORED, ""),
         QUIET,

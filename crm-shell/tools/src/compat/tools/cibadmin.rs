@@ -75,7 +75,7 @@ const CIBADMIN: Tool = Tool {
     ],
     style: Style::Plain,
     body: |run| {
-        run.has_newer_xml();
+        run.follow_newer_in_xml();
         work(run).map_err(|mut failure| {
             match failure.text.strip_prefix("Call failed: ") {
                 Some(why) if run.is_newer() => {

@@ -67,7 +67,7 @@ fn tell(run: &mut Run<'_>, title: &str, name: &str, text: &str) {
 }
 
 fn show(run: &mut Run<'_>) -> Done {
-    run.has_newer_xml();
+    run.follow_newer_in_xml();
     let text = |name: &str| run.options.last(name).map(str::to_string);
     let (date, duration, period) = (text("date"), text("duration"), text("period"));
     let mut result = None;

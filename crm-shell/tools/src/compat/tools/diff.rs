@@ -63,7 +63,7 @@ fn document(run: &Run<'_>, files: &[&str], text: &str, which: &str) -> Result<El
 }
 
 fn work(run: &mut Run<'_>) -> Done {
-    run.has_newer_xml();
+    run.follow_newer_in_xml();
     let applies = run.options.has("patch");
     let without_versions = run.options.has("no-version");
     if applies && without_versions && !(run.is_newer() && run.options.has("cib")) {

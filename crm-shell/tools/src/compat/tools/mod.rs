@@ -33,7 +33,7 @@ use crm_lrm::BuiltIn;
 
 use super::VERSION;
 use super::console::{Console, Process, Sink};
-use super::options::{Group, Parsed, Value, help, long, opt, parse};
+use super::options::{Group, Opt, Parsed, Value, help, long, opt, parse};
 use super::output::{Format, Output, ToFile, request};
 use crate::access::{self, Access, AccessError};
 use crate::exit::Exit;
@@ -301,8 +301,8 @@ impl Run<'_> {
         self.out.release() == Release::V3
     }
 
-    /// For a command that has no XML in older releases: there is only one form of it.
-    fn has_newer_xml(&mut self) {
+    /// Makes XML output follow Pacemaker 3 whatever the CIB says, for a command that has none in older releases.
+    fn follow_newer_in_xml(&mut self) {
         if self.out.is_xml() {
             self.out.follow(Release::V3);
         }
@@ -428,7 +428,15 @@ fn usage(name: &str, text: &str) -> Failure {
     Failure::new(Exit::USAGE, format!("{name}: {text}"))
 }
 
-/// Refuses a value of `--wait` that is none. All are met alike: a change is answered when the ring has ordered it.
+/// The option of the commands that change attributes; see [`check_wait`].
+const WAIT: Opt = opt(
+    'W',
+    "wait",
+    Value::Required("no|local|cluster"),
+    "No effect: the answer always comes when the change is sent to all members",
+);
+
+/// Refuses an unknown value of `--wait`. The known ones do the same: a change is answered when the ring has ordered it.
 fn check_wait(run: &Run<'_>) -> Result<(), Failure> {
     match run.options.values("wait").all(|until| ["no", "local", "cluster"].contains(&until)) {
         true => Ok(()),

@@ -83,7 +83,7 @@ fn unsafe_without_force(exit: Exit, begin: &str) -> Failure {
 }
 
 fn work(run: &mut Run<'_>) -> Done {
-    run.has_newer_xml();
+    run.follow_newer_in_xml();
     let mut asked = run.options.options.iter().rev();
     let asked = asked.find(|(name, _)| QUERIES.contains(name) || COMMANDS.contains(name));
     let Some((command, name)) = asked.cloned() else { return Ok(CRM_SHADOW.usage(run)) };

@@ -68,7 +68,7 @@ pub(super) fn crm_ticket(arguments: &[String], carried: &[BuiltIn]) -> ExitCode 
 }
 
 fn work(run: &mut Run<'_>) -> Done {
-    run.has_newer_xml();
+    run.follow_newer_in_xml();
     let has = |name: &str| run.options.has(name);
     if has("info") || has("details") || has("raw") {
         return list(run);

@@ -29,8 +29,10 @@ use crmd_core::controller::{
 };
 use crmd_core::files;
 use crmd_core::storage::Job;
+use crmd_core::watch::PULSES;
 use tokio::signal::unix::Signal;
 use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::MissedTickBehavior;
 
 use crate::batching::Batch;
 use crate::guardian::{Guardian, reported};
@@ -141,6 +143,8 @@ struct Driver {
     /// To the thread that writes secrets: a disk may take its time, and the controller may not.
     secrets: SyncSender<Secret>,
     leaving: bool,
+    /// Services run without quorum and fencing: the guardian wants to hear this loop more often.
+    is_in_lease: bool,
     /// Why this daemon ends at once.
     gave_up: Option<String>,
     offset_s: i32,
@@ -178,6 +182,7 @@ pub async fn run(controller: Controller, around: Surroundings) -> End {
         background,
         secrets,
         leaving: false,
+        is_in_lease: false,
         gave_up: None,
         offset_s: crate::clock::utc_offset_s(),
         planned_from: None,
@@ -187,6 +192,8 @@ pub async fn run(controller: Controller, around: Surroundings) -> End {
         next_event: None,
     };
     let mut sign_of_life = tokio::time::interval(SIGN_OF_LIFE);
+    let mut sign_in_lease = tokio::time::interval(PULSES);
+    sign_in_lease.set_missed_tick_behavior(MissedTickBehavior::Skip);
     let mut words = match driver.around.guardian.words() {
         Ok(words) => words,
         Err(error) => {
@@ -210,6 +217,10 @@ pub async fn run(controller: Controller, around: Surroundings) -> End {
                 driver.ask_for_news();
                 let Some((percent, cores)) = load() else { continue };
                 Input::Load { percent, cores }
+            }
+            _ = sign_in_lease.tick(), if driver.is_in_lease => {
+                around.guardian.alive(health);
+                continue;
             }
             event = next_event(&mut driver.next_event, &mut around.events) => match event {
                 Some(RingEvent::View(view)) => {
@@ -441,7 +452,10 @@ impl Driver {
             Effect::Store(entry) => self.store(|replica| Job::Append(entry, replica)),
             Effect::Snapshot => self.store(Job::Snapshot),
             Effect::Mark(mark, version) => self.store(|replica| Job::Mark(mark, version, replica)),
-            Effect::Guard { stop_after } => self.around.guardian.instruct(stop_after),
+            Effect::Guard(instruction) => {
+                self.is_in_lease = instruction.lease.is_some();
+                self.around.guardian.instruct(instruction);
+            }
             Effect::KeepSecret(secret) => {
                 if let Err(TrySendError::Full(secret) | TrySendError::Disconnected(secret)) =
                     self.secrets.try_send(secret)

@@ -17,7 +17,9 @@ pub const PULSES: Duration = Duration::from_millis(100);
 const STILL: Duration = Duration::from_millis(600);
 /// The main loop has not noticed for so long that the quorum is lost.
 const UNAWARE: Duration = Duration::from_millis(400);
-/// What is left to the next daemon in both cases: the node may have been cut off before, and its lease half over.
+/// The main loop has been silent for so long when its lease is over and services still run.
+const NEGLIGENT: Duration = Duration::from_millis(200);
+/// What is left to the next daemon in these cases: the node may have been cut off before, and its lease half over.
 const HARDLY: Duration = Duration::from_millis(200);
 /// A daemon that has lived so long has not died of its start.
 const HEALTHY: Duration = Duration::from_secs(10);
@@ -41,6 +43,16 @@ pub struct Pulse {
     pub quorate: bool,
     /// The others take a node for lost that is silent for so long.
     pub patience: Duration,
+}
+
+/// What a daemon says about its services.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Instruction {
+    /// They are stopped this long after its end; none: they go on.
+    pub stop_after: Option<Duration>,
+    /// The node has no quorum, and has so much time left to get it or to begin to stop them all. Until the daemon
+    /// takes this back, its main loop gives a sign of life every [`PULSES`].
+    pub lease: Option<Duration>,
 }
 
 /// What is to be done.
@@ -83,6 +95,8 @@ pub struct Watch {
     asked: Duration,
     /// How long after the end of the daemon its services have to be stopped; none: never.
     stop_after: Option<Duration>,
+    /// When the lease of a node without quorum ends. It outlives the daemon that has named it.
+    lease_end: Option<Duration>,
     release_at: Option<Duration>,
     restarts: u32,
     is_ending: bool,
@@ -94,6 +108,12 @@ impl Watch {
     /// The daemon is to be started.
     pub fn new(now: Duration) -> Watch {
         Watch { start_at: Some(now), looked: now, ..Watch::default() }
+    }
+
+    /// What a daemon under an earlier guardian has left running has to be stopped by then, unless the new one takes
+    /// it over.
+    pub fn inherit(&mut self, release_at: Duration) {
+        self.release_at = Some(release_at);
     }
 
     /// A watchdog is armed: a daemon that hangs is killed while there is still time for the next one.
@@ -124,9 +144,10 @@ impl Watch {
     }
 
     /// The daemon watches over its services, and says what becomes of them should it end.
-    pub fn instructed(&mut self, now: Duration, stop_after: Option<Duration>) {
+    pub fn instructed(&mut self, now: Duration, instruction: Instruction) {
         self.heard = Some(now);
-        self.stop_after = stop_after;
+        self.stop_after = instruction.stop_after;
+        self.lease_end = instruction.lease.map(|left| now + left);
         self.release_at = None;
     }
 
@@ -142,10 +163,7 @@ impl Watch {
             self.restarts = 0;
         }
         (self.heard, self.pulse, self.unaware, self.believes) = (None, None, None, false);
-        let release = self.stop_after.map(|after| now + after);
-        // A daemon that died before it took over has not changed what is due.
-        self.release_at = self.release_at.or(release);
-        let left = self.release_at.map(|at| at.saturating_sub(now));
+        self.plan_release(now);
         match end {
             End::Died(_) if !self.is_ending && self.restarts < RESTARTS => {
                 let pause = match self.restarts {
@@ -157,14 +175,24 @@ impl Watch {
                 None
             }
             End::Exited(status) | End::Died(status) => {
-                Some(Act::Exit { status, release_after: left })
+                Some(Act::Exit { status, release_after: self.time_left(now) })
             }
         }
     }
 
+    /// No daemon watches over the services from now on. One that ends before it took over has not changed what is
+    /// due. At the end of a lease the next one still gets a moment to stop them itself, so that not two do it at once.
+    fn plan_release(&mut self, now: Duration) {
+        let at_most =
+            self.lease_end.map_or(Duration::MAX, |end| end.saturating_sub(now).max(HARDLY));
+        let release = self.stop_after.map(|after| now + after.min(at_most));
+        self.release_at = self.release_at.or(release);
+    }
+
     /// How long the next daemon has before its services have to be stopped.
     pub fn time_left(&self, now: Duration) -> Option<Duration> {
-        self.release_at.map(|at| at.saturating_sub(now))
+        let end = self.release_at.into_iter().chain(self.lease_end).min()?;
+        Some(end.saturating_sub(now))
     }
 
     /// What is due now. To be asked until there is nothing.
@@ -175,8 +203,7 @@ impl Watch {
             return Some(Act::Start);
         }
         if self.release_at.is_some_and(|at| now >= at) {
-            self.release_at = None;
-            self.stop_after = None;
+            (self.release_at, self.stop_after, self.lease_end) = (None, None, None);
             return Some(Act::Release);
         }
         if self.is_lost(now) {
@@ -197,9 +224,11 @@ impl Watch {
         Some(self.kill(now))
     }
 
-    /// Should the daemon not end by it, it is killed again when it has been silent for as long as before.
+    /// A process that waits for a disk does not end by it. Its services are stopped in time all the same, and it is
+    /// killed again when it has been silent for as long as before.
     fn kill(&mut self, now: Duration) -> Act {
         self.heard = Some(now);
+        self.plan_release(now);
         Act::Kill
     }
 
@@ -208,13 +237,17 @@ impl Watch {
     fn is_lost(&mut self, now: Duration) -> bool {
         let late = now.saturating_sub(self.asked + 2 * PULSES);
         self.asked = now;
-        if self.stop_after.is_none() || self.started.is_none() {
+        if self.stop_after.is_none() || self.started.is_none() || self.release_at.is_some() {
             return false;
         }
         self.pulse = self.pulse.map(|at| at + late);
         self.unaware = self.unaware.map(|at| at + late);
         let is_over = |since: Option<Duration>, time| since.is_some_and(|at| now >= at + time);
-        if !is_over(self.unaware, UNAWARE) && !is_over(self.pulse, self.patience) {
+        if self.lease_end.is_some() {
+            self.heard = self.heard.map(|at| now.min(at + late));
+        }
+        let neglects = is_over(self.lease_end, Duration::ZERO) && is_over(self.heard, NEGLIGENT);
+        if !neglects && !is_over(self.unaware, UNAWARE) && !is_over(self.pulse, self.patience) {
             return false;
         }
         self.stop_after = self.stop_after.map(|after| after.min(HARDLY));
@@ -225,7 +258,8 @@ impl Watch {
     /// When [`Watch::due`] has to be asked next.
     pub fn wake_at(&self) -> Duration {
         let look = self.looked + self.times().1;
-        let feel = self.pulse.filter(|_| self.stop_after.is_some()).map(|_| self.asked + PULSES);
+        let is_felt = self.stop_after.is_some() && self.pulse.or(self.lease_end).is_some();
+        let feel = is_felt.then(|| self.asked + PULSES);
         [self.start_at, self.release_at, feel].into_iter().flatten().fold(look, Duration::min)
     }
 }
@@ -235,7 +269,10 @@ mod tests {
     use super::*;
 
     const MS: fn(u64) -> Duration = Duration::from_millis;
-    const HALF: Option<Duration> = Some(Duration::from_millis(500));
+    const HALF: Instruction =
+        Instruction { stop_after: Some(Duration::from_millis(500)), lease: None };
+    /// The same from a daemon that has just lost its quorum.
+    const LEASED: Instruction = Instruction { lease: HALF.stop_after, ..HALF };
 
     fn started() -> Watch {
         let mut watch = Watch::new(MS(0));
@@ -280,11 +317,11 @@ mod tests {
     #[test]
     fn an_end_of_its_own_is_passed_on_with_what_is_left_to_do() {
         let mut watch = started();
-        watch.instructed(MS(50), None);
+        watch.instructed(MS(50), Instruction::default());
         let exit = |status, release_after| Some(Act::Exit { status, release_after });
         assert_eq!(watch.clone().ended(MS(100), End::Exited(0)), exit(0, None));
         // A restart that was announced, without fencing.
-        watch.instructed(MS(60), Some(MS(119_000)));
+        watch.instructed(MS(60), Instruction { stop_after: Some(MS(119_000)), lease: None });
         assert_eq!(watch.clone().ended(MS(100), End::Exited(0)), exit(0, Some(MS(119_000))));
         watch.asked_to_end();
         assert_eq!(watch.ended(MS(100), End::Died(143)), exit(143, Some(MS(119_000))));
@@ -300,9 +337,9 @@ mod tests {
             watch.felt(MS(now), pulse);
             assert_eq!(watch.due(MS(now)), None);
         }
-        let kills = (90_000..92_000).step_by(100).filter(|now| watch.due(MS(*now)).is_some());
-        assert_eq!(kills.count(), 1);
-        assert_eq!(watch.due(MS(92_000)), None);
+        // It does not even end by the signal.
+        let acts = (90_000..92_000).step_by(100).filter_map(|now| Some((now, watch.due(MS(now))?)));
+        assert_eq!(acts.collect::<Vec<_>>(), [(90_500, Act::Kill), (90_700, Act::Release)]);
     }
 
     #[test]
@@ -333,6 +370,7 @@ mod tests {
         assert_eq!(watch.due(MS(600_000)), None);
         assert_eq!(watch.due(MS(605_000)), None);
     }
+
     fn beat(quorate: bool) -> Pulse {
         Pulse { quorate, patience: MS(500) }
     }
@@ -366,6 +404,56 @@ mod tests {
         // It may hang with quorum: nobody starts its services.
         let busy = |now| (Some(true), (!lost(now)).then_some(true));
         assert_eq!(kill_of(busy), None);
+    }
+
+    /// A daemon that loses its quorum at 1 s, and whose main loop goes round until this time: when it is killed.
+    fn kill_in_lease(hangs_after: u64) -> Option<(u64, Watch)> {
+        let mut watch = started();
+        assert_eq!(watch.due(MS(1_000)), None);
+        watch.instructed(MS(1_000), LEASED);
+        for now in (1_000..5_000).step_by(100) {
+            watch.felt(MS(now), beat(false));
+            if now <= hangs_after {
+                watch.heard(MS(now), false);
+            }
+            if watch.due(MS(now)) == Some(Act::Kill) {
+                return Some((now, watch));
+            }
+        }
+        None
+    }
+
+    #[test]
+    fn a_daemon_that_hangs_while_it_has_services_to_stop_is_killed_at_the_end_of_its_lease() {
+        let kills = [1_000, 1_300, 1_500, 3_000, 5_000].map(|at| Some(kill_in_lease(at)?.0));
+        assert_eq!(kills, [Some(1_500), Some(1_500), Some(1_700), Some(3_200), None]);
+        // The next one has to stop them at once. If it does not come, they are stopped without it.
+        let (_, mut watch) = kill_in_lease(1_000).unwrap();
+        assert_eq!(watch.ended(MS(1_510), End::Died(137)), None);
+        assert_eq!(watch.time_left(MS(1_510)), Some(Duration::ZERO));
+        let acts = [1_510, 1_600, 1_700].map(|now| watch.due(MS(now)));
+        assert_eq!(acts, [Some(Act::Start), None, Some(Act::Release)]);
+    }
+
+    #[test]
+    fn the_death_of_a_daemon_does_not_lengthen_its_lease() {
+        let mut watch = started();
+        watch.instructed(MS(1_000), LEASED);
+        let mut again_with_quorum = watch.clone();
+        again_with_quorum.instructed(MS(1_100), HALF);
+        for (mut watch, left) in [(watch, MS(300)), (again_with_quorum, MS(500))] {
+            assert_eq!(watch.ended(MS(1_200), End::Died(137)), None);
+            assert_eq!(watch.time_left(MS(1_200)), Some(left));
+        }
+    }
+
+    #[test]
+    fn what_was_left_under_another_guardian_is_stopped_unless_the_daemon_takes_it_over() {
+        let mut watch = started();
+        watch.inherit(MS(3_000));
+        let mut taken_over = watch.clone();
+        taken_over.instructed(MS(100), HALF);
+        assert_eq!((watch.due(MS(3_000)), taken_over.due(MS(3_000))), (Some(Act::Release), None));
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! What the daemon and its guardian tell each other, on a socket that is the daemon's standard input.
 //!
-//! The daemon sends records of eight bytes: what it says, and a number. The guardian answers with lines
+//! The daemon sends records of twelve bytes: what it says, and two numbers. The guardian answers with lines
 //! about the watchdog.
 //!
 //! Two voices speak for the daemon: its main loop, and a small task that only says that the process runs and
@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use crm_messaging::engine::Handle;
 use crmd_core::controller::{Health, Watchdog};
-use crmd_core::watch::{PULSES, Pulse};
+use crmd_core::watch::{Instruction, PULSES, Pulse};
 use tokio::io::{AsyncBufReadExt as _, BufReader, Lines};
 use tokio::time::MissedTickBehavior;
 
@@ -24,11 +24,9 @@ const ALIVE: u32 = 0;
 const INSTRUCT: u32 = 1;
 const LEAVE: u32 = 2;
 const PULSE: u32 = 3;
+const RECORD: usize = 12;
 /// The time that never comes.
 const NEVER: u32 = u32::MAX;
-/// What [`Health`] is made of.
-const QUORATE: u32 = 1;
-const GUARDED: u32 = 2;
 /// A reason is for people: one line, and not a long one.
 const LONGEST: usize = 1000;
 
@@ -61,35 +59,30 @@ impl Guardian {
         loop {
             beats.tick().await;
             if self.is_leased.load(Ordering::Relaxed) {
-                let patience = number(Some(ring.dead_after())) / 2 * 2;
-                self.say(PULSE, patience | u32::from(ring.is_quorate()));
+                self.say([PULSE, ring.is_quorate().into(), number(Some(ring.dead_after()))]);
             }
         }
     }
 
     /// The daemon lives. To be said every second, and at once when something of it has changed.
     pub(crate) fn alive(&self, health: Health) {
-        let quorate = if health.quorate { QUORATE } else { 0 };
-        self.say(ALIVE, quorate | if health.guarded { GUARDED } else { 0 });
+        self.say([ALIVE, health.quorate.into(), health.guarded.into()]);
     }
 
-    /// The daemon is there, and this is to become of its services should it end.
-    pub(crate) fn instruct(&self, stop_after: Option<Duration>) {
+    /// The daemon is there, and this is to become of its services should it end or hang.
+    pub(crate) fn instruct(&self, Instruction { stop_after, lease }: Instruction) {
         self.is_leased.store(stop_after.is_some(), Ordering::Relaxed);
-        self.say(INSTRUCT, number(stop_after));
+        self.say([INSTRUCT, number(stop_after), number(lease)]);
     }
 
     /// The daemon ends as it should: it has handed everything over, or comes back within this time.
     pub(crate) fn leaves(&self, back_within: Option<Duration>) {
-        self.say(LEAVE, number(back_within));
+        self.say([LEAVE, number(back_within), 0]);
     }
 
     /// A guardian that does not listen has the next record, or none.
-    fn say(&self, what: u32, value: u32) {
-        let mut record = [0; 8];
-        record[..4].copy_from_slice(&what.to_le_bytes());
-        record[4..].copy_from_slice(&value.to_le_bytes());
-        let _ = (&*self.socket).write(&record);
+    fn say(&self, record: [u32; 3]) {
+        let _ = (&*self.socket).write(record.map(u32::to_le_bytes).as_flattened());
     }
 
     /// What the guardian says from now on.
@@ -108,32 +101,30 @@ fn number(time: Option<Duration>) -> u32 {
 pub(super) enum Said {
     Alive(Health),
     Pulse(Pulse),
-    Instructed(Option<Duration>),
+    Instructed(Instruction),
     Leaves(Option<Duration>),
 }
 
 /// The next record, if there is one.
 pub(super) fn hear(mut socket: &UnixStream) -> Option<Said> {
-    let mut record = [0; 8];
+    let mut record = [0; RECORD];
     loop {
         match socket.read(&mut record) {
-            Ok(8) => {}
+            Ok(RECORD) => {}
             Err(e) if e.kind() == ErrorKind::Interrupted => continue,
             _ => return None,
         }
-        let half = |at: usize| u32::from_le_bytes([0, 1, 2, 3].map(|i| record[at + i]));
-        let value = half(4);
-        let time = Some(Duration::from_millis(value.into())).filter(|_| value != NEVER);
-        return Some(match half(0) {
-            ALIVE => {
-                Said::Alive(Health { quorate: value & QUORATE != 0, guarded: value & GUARDED != 0 })
-            }
+        let word = |at: usize| u32::from_le_bytes([0, 1, 2, 3].map(|i| record[at + i]));
+        let [what, first, second] = [0, 4, 8].map(word);
+        let time = |ms: u32| (ms != NEVER).then(|| Duration::from_millis(ms.into()));
+        return Some(match what {
+            ALIVE => Said::Alive(Health { quorate: first != 0, guarded: second != 0 }),
             PULSE => Said::Pulse(Pulse {
-                quorate: value % 2 != 0,
-                patience: Duration::from_millis((value / 2 * 2).into()),
+                quorate: first != 0,
+                patience: Duration::from_millis(second.into()),
             }),
-            LEAVE => Said::Leaves(time),
-            _ => Said::Instructed(time),
+            LEAVE => Said::Leaves(time(first)),
+            _ => Said::Instructed(Instruction { stop_after: time(first), lease: time(second) }),
         });
     }
 }
@@ -166,14 +157,18 @@ mod tests {
         let guardian = Guardian { socket: Arc::new(other), is_leased: Arc::default() };
         let health = Health { quorate: true, guarded: false };
         guardian.alive(health);
-        guardian.instruct(None);
-        guardian.instruct(Some(Duration::from_millis(500)));
-        guardian.instruct(Some(Duration::MAX));
+        let leased = Instruction {
+            stop_after: Some(Duration::from_millis(500)),
+            lease: Some(Duration::from_millis(120)),
+        };
+        guardian.instruct(Instruction::default());
+        guardian.instruct(leased);
+        guardian.instruct(Instruction { stop_after: Some(Duration::MAX), lease: None });
         guardian.leaves(Some(Duration::from_secs(120)));
         assert_eq!(hear(&mine), Some(Said::Alive(health)));
-        assert_eq!(hear(&mine), Some(Said::Instructed(None)));
-        assert_eq!(hear(&mine), Some(Said::Instructed(Some(Duration::from_millis(500)))));
-        assert_eq!(hear(&mine), Some(Said::Instructed(None)));
+        assert_eq!(hear(&mine), Some(Said::Instructed(Instruction::default())));
+        assert_eq!(hear(&mine), Some(Said::Instructed(leased)));
+        assert_eq!(hear(&mine), Some(Said::Instructed(Instruction::default())));
         assert_eq!(hear(&mine), Some(Said::Leaves(Some(Duration::from_secs(120)))));
         assert_eq!(hear(&mine), None);
     }

@@ -89,6 +89,10 @@ fn guard(run_directory: &Path, node: &str) -> std::io::Result<u8> {
     let _ = fs::write(SCORE, "-1000");
     let clock = Instant::now();
     let mut watch = Watch::new(delay);
+    if let Some(left) = noted_lease(run_directory).filter(|left| !left.is_zero()) {
+        // The process that waits to stop them does nothing beside a daemon, not even beside one that hangs.
+        watch.inherit(left);
+    }
     let mut life = Life::new(settings, crm_sbd::Trials::here(), &node, run_directory);
     let mut child: Option<Child> = None;
     let mut heart = Heartbeat::asked_for();
@@ -132,7 +136,7 @@ fn guard(run_directory: &Path, node: &str) -> std::io::Result<u8> {
                 }
                 Said::Pulse(pulse) => watch.felt(clock.elapsed(), pulse),
                 Said::Leaves(back_within) => leaves = Some(back_within),
-                Said::Instructed(after) => watch.instructed(clock.elapsed(), after),
+                Said::Instructed(instruction) => watch.instructed(clock.elapsed(), instruction),
             }
         }
         while let Ok(Some(signal)) = signals.read_signal() {
@@ -153,8 +157,10 @@ fn guard(run_directory: &Path, node: &str) -> std::io::Result<u8> {
             }
             // What it said last may not have been heard yet.
             while let Some(said) = child.as_ref().and_then(|c| hear(&c.socket)) {
-                if let Said::Leaves(back_within) = said {
-                    leaves = Some(back_within);
+                match said {
+                    Said::Leaves(back_within) => leaves = Some(back_within),
+                    Said::Instructed(instruction) => watch.instructed(clock.elapsed(), instruction),
+                    Said::Alive(_) | Said::Pulse(_) => {}
                 }
             }
             child = None;
@@ -265,12 +271,17 @@ fn note_lease(run_directory: &Path, left: Duration) {
     let _ = fs::write(run_directory.join(LEASE), (now + left).as_millis().to_string());
 }
 
-/// What is left of the time that [`note_lease`] has noted; it holds for one daemon.
-pub(crate) fn take_lease(run_directory: &Path) -> Option<Duration> {
-    let path = run_directory.join(LEASE);
-    let until = fs::read_to_string(&path).ok()?.trim().parse().ok()?;
-    let _ = fs::remove_file(path);
+/// What is left of the time that [`note_lease`] has noted.
+fn noted_lease(run_directory: &Path) -> Option<Duration> {
+    let until = fs::read_to_string(run_directory.join(LEASE)).ok()?.trim().parse().ok()?;
     Some(Duration::from_millis(until).saturating_sub(uptime()?))
+}
+
+/// The same for the daemon: the note holds for one.
+pub(crate) fn take_lease(run_directory: &Path) -> Option<Duration> {
+    let left = noted_lease(run_directory);
+    let _ = fs::remove_file(run_directory.join(LEASE));
+    left
 }
 
 /// The time since the machine was booted.

@@ -307,11 +307,8 @@ pub enum Effect {
         /// With what; none if it does not run.
         service: Option<Service>,
     },
-    /// Tell the guardian what becomes of what runs here should this daemon end.
-    Guard {
-        /// It is stopped this long after that; none: it goes on.
-        stop_after: Option<Duration>,
-    },
+    /// Tell the guardian what becomes of what runs here should this daemon end or hang.
+    Guard(crate::watch::Instruction),
     /// Append a commit to the log.
     Store(Box<LogEntry>),
     /// Write the whole configuration, as the replica has it: it was taken from another member.

@@ -7,6 +7,7 @@ use crm_messaging::group::NodeId;
 
 use super::status::property;
 use super::{Controller, Effect};
+use crate::watch::Instruction;
 
 /// `shutdown-escalation` unless configured.
 const ESCALATION: Duration = Duration::from_secs(20 * 60);
@@ -35,7 +36,7 @@ impl Controller {
             return;
         }
         let reboot = property(self.replica.cib(), "fence-reaction") == Some("panic");
-        self.out.push(Effect::Guard { stop_after: Some(Duration::ZERO) });
+        self.out.push(Effect::Guard(Instruction { stop_after: Some(Duration::ZERO), lease: None }));
         let what = if reboot { "it restarts" } else { "everything here is stopped" };
         self.give_up(
             format!("this node was fenced and still runs: {what} (fence-reaction)"),

@@ -14,6 +14,7 @@ use super::membership::Phase;
 use super::status::{self, Standing, property, property_is_on};
 use super::wire::ring_to_wire;
 use super::{Controller, Effect};
+use crate::watch::Instruction;
 
 /// How long a cold start without fencing waits for nodes that are missing.
 const COLD_START: Duration = Duration::from_millis(1500);
@@ -47,17 +48,30 @@ pub(super) struct Lease {
     pub(super) is_lost: bool,
     /// By then.
     end: Option<Duration>,
+    /// From when on everything is stopped at once, without a plan: `join_by`, or else `end`. It stays when it has passed,
+    /// and the guardian holds the daemon to it.
+    due: Option<Duration>,
     /// Resources that were not stopped at the end of the lease and are not yet: others may run them.
     overrun: BTreeSet<String>,
     /// When they are stopped again, should it have failed.
     again: Duration,
-    /// What the guardian was told last: there are leases; this daemon restarts; the others will remember that; it
-    /// has left.
-    instructed: Option<(bool, bool, bool, bool)>,
+    /// What the guardian was told last: what becomes of the services, and when they are due to be stopped.
+    instructed: Option<(Bequest, Option<Duration>)>,
     /// When the time is over in which this daemon has said that it will be back.
     back_by: Option<Duration>,
     /// Members that have spoken in the present view, so they are in it.
     heard: BTreeSet<NodeId>,
+}
+
+/// What becomes of the services of this node should its daemon end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Bequest {
+    /// They go on: there is fencing, or everything has been handed over.
+    GoOn,
+    /// They are stopped unless another daemon is there in a moment.
+    Stop,
+    /// They go on for the time of a restart that the others know of. It is told again when the daemon has left.
+    AwaitRestart { has_left: bool },
 }
 
 impl Lease {
@@ -148,6 +162,7 @@ impl Controller {
     #[must_use]
     pub fn with_lease(mut self, left: Duration) -> Controller {
         self.lease.join_by = Some(left).filter(|_| self.local.runs_anything());
+        self.lease.due = self.lease.join_by;
         self
     }
 
@@ -158,27 +173,37 @@ impl Controller {
         if self.gave_up {
             return;
         }
-        let leases = self.relies_on_leases() && !self.needs_confirmation();
-        let kept = self.restart.is_known && !self.takes_quorum() && !self.may_be_forgotten();
-        let case = (leases, self.restart.is_known, kept, self.left_ring);
-        if self.lease.instructed.replace(case) == Some(case) {
+        let bequest = self.bequest();
+        let owes_stops = || bequest != Bequest::GoOn && self.local.running().next().is_some();
+        let due = self.lease.due.filter(|_| owes_stops());
+        if self.lease.instructed.replace((bequest, due)) == Some((bequest, due)) {
             return;
         }
-        let stop_after = match case {
-            (false, ..) => None,
-            (true, false, _, false) => Some(UNWATCHED),
-            // Everything has been handed over.
-            (true, false, _, true) => None,
-            // The others lose their quorum by it, or may forget who comes back.
-            (true, true, false, _) => Some(UNWATCHED),
-            (true, true, true, _) => {
+        let stop_after = match bequest {
+            Bequest::GoOn => None,
+            Bequest::Stop => Some(UNWATCHED),
+            Bequest::AwaitRestart { .. } => {
                 let until = self.lease.back_by.get_or_insert_with(|| {
                     self.now.mono + self.restart.within.unwrap_or_default().saturating_sub(EARLY)
                 });
                 Some(until.saturating_sub(self.now.mono))
             }
         };
-        self.out.push(Effect::Guard { stop_after });
+        let lease = due.map(|at| at.saturating_sub(self.now.mono));
+        self.out.push(Effect::Guard(Instruction { stop_after, lease }));
+    }
+
+    fn bequest(&self) -> Bequest {
+        if !self.relies_on_leases() || self.needs_confirmation() {
+            return Bequest::GoOn;
+        }
+        match self.restart.is_known {
+            false if self.left_ring => Bequest::GoOn,
+            false => Bequest::Stop,
+            // The others lose their quorum by it, or may forget who comes back.
+            true if self.takes_quorum() || self.may_be_forgotten() => Bequest::Stop,
+            true => Bequest::AwaitRestart { has_left: self.left_ring },
+        }
     }
 
     /// Whether the others are no majority without this node.
@@ -192,8 +217,8 @@ impl Controller {
         if quorate {
             self.lease.join_by = None;
             self.lease.is_lost = false;
-            self.lease.end = None;
-        } else if was_quorate && self.relies_on_leases() {
+            (self.lease.end, self.lease.due) = (None, None);
+        } else if was_quorate && !self.lease.is_lost && self.relies_on_leases() {
             self.begin_lease();
         }
     }
@@ -203,6 +228,7 @@ impl Controller {
         self.lease.join_by = None;
         self.lease.is_lost = true;
         self.lease.end = Some(self.now.mono + LEASE);
+        self.lease.due = self.lease.due.or(self.lease.end);
         self.hold_until = None;
         self.out.push(Effect::EndStarts);
     }
@@ -218,6 +244,8 @@ impl Controller {
                 self.begin_lease();
                 let running: Vec<String> = self.local.running().collect();
                 running.iter().for_each(|resource| self.stop_by_itself(resource));
+            } else {
+                self.lease.due = None;
             }
         }
         if matches!(self.phase, Phase::Refused) && !self.lease.is_lost && self.relies_on_leases() {

@@ -109,6 +109,10 @@ impl Controller {
         self.note_back(&view.joined);
         self.note_watchdogs();
         self.note_grace(&view);
+        if !view.quorate {
+            // The lease does not wait until the members are in step: one of them may hang.
+            self.note_lease(self.quorate, false);
+        }
         self.view = Some(view);
         if step {
             let left = std::mem::take(&mut self.left);

@@ -75,7 +75,7 @@ impl Alone {
                     | Effect::Event { .. }
                     | Effect::KeepInput { .. }
                     | Effect::Mark(..)
-                    | Effect::Guard { .. }
+                    | Effect::Guard(_)
                     | Effect::KeepRunning { .. } => {}
                     Effect::Execute(op) => {
                         self.done.push(format!("execute {} {}", op.action, op.resource));

@@ -30,6 +30,51 @@ fn without_fencing_a_killed_daemon_leads_to_nothing_twice() {
     w.run_for(5_000);
 }
 
+/// R1: the daemon knows that it has lost its quorum, and hangs before a stop has come to its end.
+#[test]
+fn without_fencing_a_daemon_that_hangs_in_its_lease_leads_to_nothing_twice() {
+    for hangs_after in [5, 150, 350, 450] {
+        let mut w = world(3, 5, false);
+        let victim = w.location("b");
+        w.slow_stop = Some(("b", hangs_after + 20));
+        w.split(&[victim]);
+        w.run_for(hangs_after);
+        assert_eq!(w.runs_where("b"), [victim]);
+        w.frozen.insert(victim);
+        w.slow_stop = None;
+        w.run_for(5_000);
+        assert_ne!(w.location("b"), victim);
+    }
+}
+
+/// R1, D5: a daemon finds the services of the one before it and nobody else, and hangs.
+#[test]
+fn without_fencing_a_new_daemon_that_hangs_leads_to_nothing_twice() {
+    for hangs_after in [5, 250, 495] {
+        let mut w = world(3, 5, false);
+        let victim = w.location("b");
+        w.restart_alone(victim);
+        w.run_for(hangs_after);
+        w.frozen.insert(victim);
+        w.run_for(5_000);
+        assert_ne!(w.location("b"), victim);
+    }
+}
+
+/// R1: a node is cut off from the majority, and finds a daemon that hangs. They never come into step.
+#[test]
+fn the_lease_does_not_wait_for_a_member_that_hangs() {
+    let mut w = world(5, 5, false);
+    let victim = w.location("b");
+    let hung = if victim == N1 { N2 } else { N1 };
+    w.split(&[hung]);
+    w.run_for(5_000);
+    w.frozen.insert(hung);
+    w.meet(&[victim, hung]);
+    w.run_for(5_000);
+    assert_ne!(w.location("b"), victim);
+}
+
 /// A member that ran `a`, was cut off with a tail of two commits of its own, and is back: its history is
 /// forked, so that it is refused. Fencing did not work while it was away.
 fn refused(seed: u64, policy: &str) -> (World, NodeId) {

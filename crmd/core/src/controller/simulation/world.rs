@@ -460,7 +460,7 @@ impl World {
                 self.declare_dead(node, other);
             }
             Effect::EndStarts => self.end_starts(node),
-            Effect::Guard { stop_after } => self.instruct_guardian(node, stop_after),
+            Effect::Guard(instruction) => self.instruct_guardian(node, instruction),
             // The node list of these worlds does not change.
             Effect::KeepInput { .. } | Effect::Alert(_) | Effect::SetNodes(_) => {}
         }

@@ -7,7 +7,7 @@ use crm_messaging::group::NodeId;
 
 use super::{Ms, World};
 use crate::controller::{Input, Watchdog};
-use crate::watch::{Act, End, Pulse, Watch};
+use crate::watch::{Act, End, Instruction, Pulse, Watch};
 
 /// What a daemon without a note of its predecessor is given.
 const LEAST_LEASE: Ms = 500;
@@ -52,37 +52,33 @@ impl World {
     /// The guardian of a node: it is there before its daemon.
     pub(super) fn guardian(&mut self, node: NodeId) -> &mut Watch {
         let now = self.mono();
-        self.guardians.all.entry(node).or_insert_with(|| {
+        let Guardians { all, left, .. } = &mut self.guardians;
+        all.entry(node).or_insert_with(|| {
             let mut watch = Watch::new(now);
             assert_eq!(watch.due(now), Some(Act::Start));
+            left.remove(&node).into_iter().for_each(|at| watch.inherit(Duration::from_millis(at)));
             watch
         })
     }
 
-    /// A daemon without fencing has little time left to stop its services. If it hangs now, its guardian comes too
-    /// late: a limit that `docs/design/daemon.md` states.
-    pub(super) fn is_in_its_lease(&self, node: NodeId) -> bool {
-        let is_due = |controller: &crate::controller::Controller| {
-            controller.relies_on_leases() && controller.lease.wake_at().is_some()
-        };
-        self.nodes.get(&node).is_some_and(|n| is_due(&n.controller))
-    }
-
     pub(super) fn take_lease(&mut self, node: NodeId) -> Duration {
-        let until = self.guardians.leases.remove(&node).unwrap_or(self.now + LEAST_LEASE);
+        // Tests replace daemons without their guardian, which would have noted this.
+        let running = self.guardians.all.get(&node).and_then(|watch| watch.time_left(self.mono()));
+        let least = running.map_or(LEAST_LEASE, ms).min(LEAST_LEASE);
+        let until = self.guardians.leases.remove(&node).unwrap_or(self.now + least);
         Duration::from_millis(until.max(self.now))
     }
 
-    pub(super) fn instruct_guardian(&mut self, node: NodeId, stop_after: Option<Duration>) {
+    pub(super) fn instruct_guardian(&mut self, node: NodeId, instruction: Instruction) {
         if !self.is_up(node) {
             // Said by a daemon on its way out.
             return;
         }
-        self.trace(node, format_args!("without it its services are stopped after {stop_after:?}"));
+        self.trace(node, format_args!("its guardian has the {instruction:?}"));
         let now = self.mono();
         let quorate = self.nodes[&node].quorate;
         let watch = self.guardian(node);
-        watch.instructed(now, stop_after);
+        watch.instructed(now, instruction);
         watch.felt(now, Pulse { quorate, patience: Duration::ZERO });
     }
 
@@ -118,7 +114,7 @@ impl World {
 
     /// The guardian of a node looks what is due.
     pub(super) fn ask_guardian(&mut self, node: NodeId) {
-        if self.guardians.left.remove(&node).is_some() && !self.is_up(node) {
+        if self.guardians.left.remove(&node).is_some() {
             self.release(node);
         }
         let now = self.mono();

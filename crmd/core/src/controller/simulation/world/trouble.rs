@@ -26,7 +26,7 @@ impl World {
             (11 | 12, true) => {
                 _ = self.full_disk.remove(&node) || self.full_disk.insert(node);
             }
-            (13, true) if !self.is_in_its_lease(node) => {
+            (13, true) => {
                 self.trace(node, format_args!("its main loop hangs"));
                 self.frozen.insert(node);
             }

@@ -129,7 +129,7 @@ impl World {
     /// The daemon's process is stopped for a time; its guardian and its services are not.
     pub fn stop_process(&mut self, node: NodeId, time: Ms) {
         // The ring of a stopped process sleeps until the end of the first stop, and its main loop must not wake before.
-        if self.stopped.contains_key(&node) || self.is_in_its_lease(node) {
+        if self.stopped.contains_key(&node) {
             return;
         }
         self.trace(node, format_args!("its process is stopped for {time} ms"));

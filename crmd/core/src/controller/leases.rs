@@ -140,6 +140,10 @@ impl Controller {
             // Cables come back one after the other: who is missing may be a moment behind.
             self.hold_until = Some(self.now.mono + HEALING);
         }
+        if view.quorate && !was_quorate && self.relies_on_leases() {
+            // Who is missing may have had the quorum until a moment ago, with some of these members.
+            self.hold_until = self.hold_until.max(Some(self.now.mono + LEASE_MARGIN));
+        }
         if self.settings.nodes.keys().all(|n| view.members.contains(n)) {
             self.hold_until = None;
         }

@@ -75,6 +75,20 @@ fn the_lease_does_not_wait_for_a_member_that_hangs() {
     assert_ne!(w.location("b"), victim);
 }
 
+/// R1: the others lose their quorum together with the node, and have it again at once. It still has its whole lease.
+#[test]
+fn a_partition_that_regains_its_quorum_waits_for_the_lease_of_the_missing() {
+    let mut w = world(3, 5, false);
+    let victim = w.location("b");
+    let others: Vec<NodeId> = [N1, N2, N3].into_iter().filter(|n| *n != victim).collect();
+    w.slow_stop = Some(("b", 900));
+    w.scatter();
+    w.run_for(1);
+    w.meet(&others);
+    w.run_for(5_000);
+    assert_ne!(w.location("b"), victim);
+}
+
 /// A member that ran `a`, was cut off with a tail of two commits of its own, and is back: its history is
 /// forked, so that it is refused. Fencing did not work while it was away.
 fn refused(seed: u64, policy: &str) -> (World, NodeId) {

@@ -113,7 +113,8 @@ fn parameter(configuration: &mut Element, value: &str) {
 /// One more fault, or the end of one.
 fn fault(w: &mut World, count: u32, seed: u64) {
     let node = any(w, count);
-    match w.random(11) {
+    match w.random(12) {
+        11 => lose_and_strike(w, node),
         9 => {
             let time = w.random(8_000);
             w.stall_disk(node, time);
@@ -133,6 +134,28 @@ fn fault(w: &mut World, count: u32, seed: u64) {
         2 => w.disturb(0, 0, 150),
         3 => w.start_all(),
         _ => w.trouble(),
+    }
+}
+
+/// A node is cut off, and its daemon fails at about the time when it has to stop its services. Faults that do not know
+/// of each other hardly ever meet in so short a time.
+fn lose_and_strike(w: &mut World, node: NodeId) {
+    w.split(&[node]);
+    if w.random(2) == 0 {
+        w.restart_daemon(node);
+    }
+    let pause = w.random(1_000);
+    w.run_for(pause);
+    if !w.is_up(node) {
+        return;
+    }
+    match w.random(3) {
+        0 => w.hang(node),
+        1 => {
+            let time = 1 + w.random(3_000);
+            w.stop_process(node, time);
+        }
+        _ => w.restart_daemon(node),
     }
 }
 

@@ -26,16 +26,19 @@ impl World {
             (11 | 12, true) => {
                 _ = self.full_disk.remove(&node) || self.full_disk.insert(node);
             }
-            (13, true) => {
-                self.trace(node, format_args!("its main loop hangs"));
-                self.frozen.insert(node);
-            }
+            (13, true) => self.hang(node),
             (_, false) => {
                 self.boot(node);
                 self.merge_all();
             }
             _ => {}
         }
+    }
+
+    /// The daemon's main loop stands still; its ring does not.
+    pub fn hang(&mut self, node: NodeId) {
+        self.trace(node, format_args!("its main loop hangs"));
+        self.frozen.insert(node);
     }
 
     /// Everything is switched on and connected.

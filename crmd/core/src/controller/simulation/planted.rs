@@ -46,6 +46,8 @@ pub enum Bug {
     AnyBaseWillDo,
     /// C5: a node that is alone commits.
     MinorityCommits,
+    /// C6: a file gets its name before its content is on the disk.
+    HalfWrittenFiles,
     /// D1: one member takes another one for the coordinator.
     TwoCoordinators,
     /// D2: a result counts twice.
@@ -332,6 +334,11 @@ fn c5_a_node_that_commits_alone() {
         w.run_for(1_000);
         assert!(!w.acknowledged(id), "C5: {node} has committed alone");
     });
+}
+
+#[test]
+fn c6_files_that_are_half_written() {
+    finds(Bug::HalfWrittenFiles, 40, trouble);
 }
 
 #[test]

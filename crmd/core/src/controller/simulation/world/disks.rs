@@ -35,6 +35,8 @@ struct Content {
     /// And finds these for sure after a loss of power.
     synced: BTreeMap<String, u64>,
     ailment: Option<Ailment>,
+    /// Files that are made anew are not synced: a planted bug.
+    is_hasty: bool,
 }
 
 /// One disk; its clones are the same one.
@@ -149,7 +151,7 @@ impl Files for Disk {
         let mut content = self.content();
         let file = content.make(name);
         content.write(file, 0, text)?;
-        content.sync(file)
+        if content.is_hasty { Ok(()) } else { content.sync(file) }
     }
 
     fn rename(&self, from: &str, to: &str) -> Result<()> {
@@ -252,6 +254,7 @@ impl World {
             _ => Ailment::Eio,
         };
         self.disks[&node].ails(self.full_disk.contains(&node).then_some(ailment));
+        self.disks[&node].content().is_hasty = self.bug == Some(Bug::HalfWrittenFiles);
         let durable = job.durable();
         let job = match self.bug {
             Some(Bug::DiskIsBehind) => self.behind.insert(node, job),

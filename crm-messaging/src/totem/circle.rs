@@ -25,9 +25,10 @@ impl Resend {
         Resend { to, bodies, at: now + every, every }
     }
 
-    /// Sent once more: next time after a longer wait, up to eight times the first.
+    /// Sent once more: next time after a longer wait, up to four times the first. With longer waits, a token that
+    /// is lost five times in a row would cost the ring under the shortest times.
     pub(super) fn again(&mut self, now: Time, first: Duration) {
-        self.every = (self.every * 2).min(first * 8);
+        self.every = (self.every * 2).min(first * 4);
         self.at = now + self.every;
     }
 }
@@ -57,6 +58,8 @@ pub(super) struct Circle {
     pub(super) my_backlog: u32,
     /// Visits since somebody sent something.
     pub(super) idle: u32,
+    /// The same, and the visit that brought the last packet, if nobody was known to lack one then.
+    pub(super) settled: u32,
     /// The token, resting here until that time.
     pub(super) held: Option<(Token, Time)>,
     /// Somebody asked for the token: do not let it rest next time.
@@ -88,6 +91,7 @@ impl Circle {
             my_sent: 0,
             my_backlog: 0,
             idle: 0,
+            settled: 0,
             held: None,
             woken: false,
             stuck: None,

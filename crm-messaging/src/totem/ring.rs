@@ -300,7 +300,7 @@ impl Ring {
         if self.circle.members.len() == 1 {
             self.order_alone();
         } else if let Some((token, _)) = self.circle.held.take() {
-            self.circle.idle = 0;
+            (self.circle.idle, self.circle.settled) = (0, 0);
             self.visit_circle(token, now);
         } else if self.wake_at.is_none() {
             self.wake_at = Some(now + self.config.timing.retransmit);

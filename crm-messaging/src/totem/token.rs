@@ -11,8 +11,9 @@ use super::window::Slot;
 use super::wire::{Data, MAX_MISSING, Packet, Token};
 use crate::group::{NodeId, RingId};
 
-/// Idle rounds after which the token rests: by then every member has seen twice that all have all.
-const IDLE_ROUNDS: u32 = 3;
+/// The token rests when it has left the representative so often in a row saying that all have the same packets, and
+/// that there are no more. In the rounds between, every member has seen that twice.
+const SETTLED_VISITS: u32 = 3;
 /// Packets that may be on the way to the slowest member, in windows.
 const OUTSTANDING: u64 = 8;
 
@@ -50,13 +51,13 @@ impl Ring {
         let proven = self.proof == Proof::Given;
         let token = self.visit(&mut circle, None, token, now);
         self.wake_at = None;
-        let quiet = token.seq == before
-            && token.aru == token.seq
-            && token.missing.is_empty()
-            && token.backlog == 0;
+        let settled = token.aru == token.seq && token.missing.is_empty() && token.backlog == 0;
+        let quiet = settled && token.seq == before;
         circle.idle = if quiet { circle.idle.saturating_add(1) } else { 0 };
+        circle.settled = if quiet { circle.settled.saturating_add(1) } else { settled.into() };
         let me = self.config.me;
-        let rests = proven && circle.representative() == Some(me) && circle.idle >= IDLE_ROUNDS;
+        let rests =
+            proven && circle.representative() == Some(me) && circle.settled >= SETTLED_VISITS;
         let safe = token.aru.min(circle.last_aru);
         circle.last_aru = token.aru;
         circle.last_seq = token.seq;

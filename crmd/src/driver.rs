@@ -34,6 +34,7 @@ use tokio::signal::unix::Signal;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::MissedTickBehavior;
 
+use crate::alarm::Alarm;
 use crate::batching::Batch;
 use crate::guardian::{Guardian, reported};
 use crate::journal::Journal;
@@ -201,11 +202,12 @@ pub async fn run(controller: Controller, around: Surroundings) -> End {
         }
     };
     tokio::spawn(driver.around.guardian.clone().beat(driver.around.ring.clone()));
+    let mut alarm = Alarm::new();
     let mut health = driver.controller.health();
     loop {
         let held = driver.batch.holds_until(driver.started.elapsed());
         let wake = driver.controller.wake_at().into_iter().chain(held).min();
-        let timer = sleep_until(wake.map(|at| driver.started + at));
+        alarm.set(wake.map(|at| driver.started + at));
         let around = &mut driver.around;
         let [terminate, interrupt] = &mut around.signals;
         let input = tokio::select! {
@@ -287,7 +289,7 @@ pub async fn run(controller: Controller, around: Surroundings) -> End {
                 driver.controller.device_says(report);
                 continue;
             }
-            () = timer => Input::Tick,
+            () = alarm.rings() => Input::Tick,
         };
         let now = driver.now();
         let inputs = driver.gather(input);
@@ -321,13 +323,6 @@ fn keep_secrets(directory: PathBuf) -> std::io::Result<SyncSender<Secret>> {
     };
     std::thread::Builder::new().name("secrets".into()).spawn(keep)?;
     Ok(sender)
-}
-
-async fn sleep_until(at: Option<Instant>) {
-    match at {
-        Some(at) => tokio::time::sleep_until(at.into()).await,
-        None => pending().await,
-    }
 }
 
 /// The next event of the ring. Nothing is lost if this is cancelled.

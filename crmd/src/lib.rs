@@ -2,6 +2,7 @@
 
 mod adopt;
 mod agent_updates;
+mod alarm;
 mod alerts;
 mod batching;
 mod clock;

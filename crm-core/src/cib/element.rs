@@ -223,7 +223,9 @@ impl Element {
     pub(super) fn differing<'a>(&'a self, other: &'a Element) -> (usize, &'a [Child], &'a [Child]) {
         let (a, b) = (self.nodes(), other.nodes());
         let head = a.iter().zip(b).take_while(|(x, y)| x == y).count();
-        let rest = a[head..].iter().rev().zip(b[head..].iter().rev());
+        // With as many on both sides, the pair that is known to differ is not compared again.
+        let from = if a.len() == b.len() { a.len().min(head + 1) } else { head };
+        let rest = a[from..].iter().rev().zip(b[from..].iter().rev());
         let tail = rest.take_while(|(x, y)| x == y).count();
         (head, &a[head..a.len() - tail], &b[head..b.len() - tail])
     }

@@ -6,9 +6,10 @@
 //! id), or where comments or text differ, the whole parent is replaced.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
+use std::fmt::{self, Write as _};
 
-use super::{Child, Element};
+use super::write::write_attribute;
+use super::{Child, Element, Version};
 
 /// One step of a path: a tag, and the `id` if the element has one.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -76,9 +77,9 @@ impl Path {
 impl fmt::Display for Path {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for step in &self.0 {
-            write!(f, "/{}", step.tag)?;
+            ["/", &step.tag].iter().try_for_each(|part| f.write_str(part))?;
             if let Some(id) = &step.id {
-                write!(f, "[@id='{id}']")?;
+                ["[@id='", id, "']"].iter().try_for_each(|part| f.write_str(part))?;
             }
         }
         Ok(())
@@ -205,8 +206,9 @@ impl Patch {
     }
 
     fn compare(&mut self, path: &Path, position: usize, old: &Element, new: &Element) {
-        let same = same_children(old, new);
-        let wholesale = !same && !in_parts(old, new);
+        let only = only_changed_child(old, new);
+        let same = only.is_none() && same_children(old, new);
+        let wholesale = only.is_none() && !same && !in_parts(old, new);
         if let ([parent @ .., _], true) = (&path.0[..], wholesale)
             && !parent.is_empty()
         {
@@ -224,6 +226,9 @@ impl Patch {
         }
         if !attributes.is_empty() {
             self.changes.push(Change::Modify { path: path.clone(), attributes });
+        }
+        if let Some((position, was, is)) = only {
+            return self.compare(&path.child(is), position, was, is);
         }
         if same {
             return;
@@ -279,22 +284,29 @@ impl Patch {
         }
     }
 
-    /// The XML form. `source` and `target` are the versions before and after.
-    pub fn to_xml(&self, source: super::Version, target: super::Version) -> Element {
-        let version = |name: &'static str, v: super::Version| {
-            let mut e = Element::new(name);
-            v.write(&mut e);
-            e
-        };
-        let mut diff = Element::new("diff").with("format", "2").with_child(
-            Element::new("version")
-                .with_child(version("source", source))
-                .with_child(version("target", target)),
-        );
-        for change in &self.changes {
-            diff.push(change_to_xml(change));
+    /// The XML form, on one line. `source` and `target` are the versions before and after.
+    ///
+    /// Every member writes one for each commit, so no tree is built for it.
+    pub fn to_xml(&self, source: Version, target: Version) -> String {
+        let mut out = String::with_capacity(512);
+        // Writing to a String cannot fail.
+        let _ = self.write(&mut out, source, target);
+        out
+    }
+
+    fn write(&self, out: &mut String, source: Version, target: Version) -> fmt::Result {
+        out.push_str("<diff format=\"2\"><version>");
+        for (tag, Version { admin_epoch, epoch, num_updates }) in
+            [("source", source), ("target", target)]
+        {
+            write!(
+                out,
+                r#"<{tag} admin_epoch="{admin_epoch}" epoch="{epoch}" num_updates="{num_updates}"/>"#
+            )?;
         }
-        diff
+        out.push_str("</version>");
+        self.changes.iter().try_for_each(|change| write_change(out, change))?;
+        out.write_str("</diff>")
     }
 
     /// Reads the XML form.
@@ -311,30 +323,35 @@ impl Patch {
     }
 }
 
-fn change_to_xml(change: &Change) -> Element {
-    let head = |operation: &str, path: &Path| {
-        Element::new("change").with("operation", operation).with("path", path.to_string())
+fn write_change(out: &mut String, change: &Change) -> fmt::Result {
+    let (operation, path, position) = match change {
+        Change::Create { path, position, .. } => ("create", path, *position),
+        Change::Move { path, position } => ("move", path, *position),
+        Change::Delete { path } => ("delete", path, usize::MAX),
+        Change::Modify { path, .. } => ("modify", path, usize::MAX),
     };
-    let place = |e: Element, position: usize| match position {
-        usize::MAX => e,
-        at => e.with("position", at.to_string()),
-    };
+    out.push_str("<change");
+    write_attribute(out, "operation", operation)?;
+    write_attribute(out, "path", &path.to_string())?;
+    if position != usize::MAX {
+        write_attribute(out, "position", &position.to_string())?;
+    }
     match change {
-        Change::Create { path, position, element } => {
-            place(head("create", path), *position).with_child(element.clone())
+        Change::Create { element, .. } => write!(out, ">{element}</change>"),
+        Change::Move { .. } | Change::Delete { .. } => out.write_str("/>"),
+        Change::Modify { attributes, .. } if attributes.is_empty() => {
+            out.write_str("><change-list/></change>")
         }
-        Change::Move { path, position } => place(head("move", path), *position),
-        Change::Delete { path } => head("delete", path),
-        Change::Modify { path, attributes } => {
-            let mut list = Element::new("change-list");
+        Change::Modify { attributes, .. } => {
+            out.push_str("><change-list>");
             for (name, value) in attributes {
-                let e = Element::new("change-attr").with("name", name);
-                list.push(match value {
-                    Some(v) => e.with("operation", "set").with("value", v),
-                    None => e.with("operation", "unset"),
-                });
+                out.push_str("<change-attr");
+                write_attribute(out, "name", name)?;
+                write_attribute(out, "operation", if value.is_some() { "set" } else { "unset" })?;
+                value.iter().try_for_each(|value| write_attribute(out, "value", value))?;
+                out.push_str("/>");
             }
-            head("modify", path).with_child(list)
+            out.write_str("</change-list></change>")
         }
     }
 }
@@ -469,17 +486,26 @@ fn addressable(parent: &Element) -> bool {
     tags_without_id.iter().all(|t| tags.get(t) == Some(&1))
 }
 
+/// The usual case: one child has changed, and only that one needs an address. Its position, and what it was and is.
+fn only_changed_child<'a>(
+    old: &'a Element,
+    new: &'a Element,
+) -> Option<(usize, &'a Element, &'a Element)> {
+    let (position, [Child::Element(was)], [Child::Element(is)]) = old.differing(new) else {
+        return None;
+    };
+    let step = Step::of(was);
+    let is_unique = old.children().filter(|child| step.matches(child)).count() == 1;
+    let fits = is.id().is_none_or(|id| !id.contains('\''));
+    let stays = was.name() == is.name() && was.id() == is.id();
+    (is_unique && fits && stays && odds(old).is_empty()).then_some((position, was, is))
+}
+
 /// Whether the children of one can become those of the other one by one. What stands between
 /// comments or text keeps its place only if none of the elements is inserted, moved or replaced.
 fn in_parts(old: &Element, new: &Element) -> bool {
-    // The usual case, in which only the one child that has changed needs an address.
-    if let (_, [Child::Element(was)], [Child::Element(is)]) = old.differing(new) {
-        let step = Step::of(was);
-        let is_unique = old.children().filter(|child| step.matches(child)).count() == 1;
-        let fits = is.id().is_none_or(|id| !id.contains('\''));
-        if is_unique && fits && step == Step::of(is) && odds(old).is_empty() {
-            return true;
-        }
+    if only_changed_child(old, new).is_some() {
+        return true;
     }
     if !addressable(old) || !addressable(new) || odds(old) != odds(new) {
         return false;
@@ -509,14 +535,14 @@ fn odds(parent: &Element) -> Vec<(usize, &Child)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cib::{Version, parse};
+    use crate::cib::parse;
     use proptest::prelude::*;
 
     fn through_xml(old: &str, new: &str) -> Element {
         let (old, new) = (parse(old).unwrap(), parse(new).unwrap());
         let patch = Patch::between(&old, &new);
         let v = Version::default();
-        let text = patch.to_xml(v, v.next_epoch()).to_string();
+        let text = patch.to_xml(v, v.next_epoch());
         let again = Patch::from_xml(&parse(&text).unwrap()).unwrap();
         assert_eq!(again, patch);
         again.apply(&old).unwrap()
@@ -537,6 +563,24 @@ mod tests {
         ] {
             assert_eq!(through_xml(old, new), parse(new).unwrap(), "{new}");
         }
+    }
+
+    #[test]
+    fn the_xml_form_is_that_of_pacemaker() {
+        let old = parse("<r><p id='a' x='1' y='2'/><p id='b'/><p id='c'/></r>").unwrap();
+        let new = parse("<r><p id='c'/><p id='a' x='&lt;\"'/><q><s/></q></r>").unwrap();
+        let version = Version { admin_epoch: 1, epoch: 2, num_updates: 3 };
+        let wanted = concat!(
+            r#"<diff format="2"><version><source admin_epoch="1" epoch="2" num_updates="3"/>"#,
+            r#"<target admin_epoch="1" epoch="3" num_updates="0"/></version>"#,
+            r#"<change operation="delete" path="/r/p[@id='b']"/>"#,
+            r#"<change operation="move" path="/r/p[@id='c']" position="0"/>"#,
+            r#"<change operation="modify" path="/r/p[@id='a']"><change-list>"#,
+            r#"<change-attr name="y" operation="unset"/>"#,
+            r#"<change-attr name="x" operation="set" value="&lt;&quot;"/></change-list></change>"#,
+            r#"<change operation="create" path="/r" position="2"><q><s/></q></change></diff>"#,
+        );
+        assert_eq!(Patch::between(&old, &new).to_xml(version, version.next_epoch()), wanted);
     }
 
     #[test]
@@ -631,7 +675,7 @@ mod tests {
         fn any_two_trees_are_bridged(old in tree(), new in tree()) {
             let patch = Patch::between(&old, &new);
             let xml = patch.to_xml(Version::default(), Version::default());
-            let patch = Patch::from_xml(&parse(&xml.to_string()).unwrap()).unwrap();
+            let patch = Patch::from_xml(&parse(&xml).unwrap()).unwrap();
             let (got, back) = patch.apply_reversibly(&old).unwrap();
             prop_assert_eq!(normal(&got), normal(&new));
             prop_assert_eq!(normal(&back.apply(&got).unwrap()), normal(&old));

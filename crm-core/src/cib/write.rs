@@ -30,10 +30,7 @@ impl Element {
         let newline = if indent.is_some() { "\n" } else { "" };
         pad(out, 0)?;
         ["<", self.name()].iter().try_for_each(|part| out.write_str(part))?;
-        for (name, value) in self.attrs() {
-            let value = attribute_value(value);
-            [" ", name, "=\"", &value, "\""].iter().try_for_each(|part| out.write_str(part))?;
-        }
+        self.attrs().try_for_each(|(name, value)| write_attribute(out, name, value))?;
         if self.nodes().is_empty() {
             return write!(out, "/>{newline}");
         }
@@ -62,6 +59,13 @@ impl Element {
         pad(out, 0)?;
         write!(out, "</{}>{newline}", self.name())
     }
+}
+
+/// One attribute, with the blank before it.
+pub(super) fn write_attribute(out: &mut impl Write, name: &str, value: &str) -> fmt::Result {
+    [" ", name, "=\"", &attribute_value(value), "\""]
+        .iter()
+        .try_for_each(|part| out.write_str(part))
 }
 
 /// Escapes a value so that reading it back gives the same characters, line ends included.

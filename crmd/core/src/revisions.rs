@@ -240,7 +240,7 @@ mod tests {
         let resource = Element::new("primitive").with("id", format!("p{epoch}"));
         cib.at_mut(&["configuration", "resources"]).unwrap().push(resource);
         let version = Version { admin_epoch: 0, epoch, num_updates: 0 };
-        let patch = Patch::between(cib, &before).to_xml(version, version).to_string();
+        let patch = Patch::between(cib, &before).to_xml(version, version);
         let digest = |epoch: u64| vec![u8::try_from(epoch % 251).unwrap(); 32];
         let made = Link { admin_epoch: 0, epoch, chain: digest(epoch).into() };
         Revision {

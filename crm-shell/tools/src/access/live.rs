@@ -132,7 +132,7 @@ impl LiveAccess {
         let mut new = old.clone();
         *new.child_mut("configuration")? = configuration.clone();
         let version = Version::of(old);
-        Some(Patch::between(old, &new).to_xml(version, version.next_epoch()).to_string())
+        Some(Patch::between(old, &new).to_xml(version, version.next_epoch()))
     }
 
     /// Runs one request, with a bound on how long it may take.

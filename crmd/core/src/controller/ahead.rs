@@ -113,7 +113,7 @@ impl Controller {
             request,
             admin_epoch: version.admin_epoch,
             epoch: version.epoch,
-            patch: patch.to_xml(version, version.next_epoch()).to_string(),
+            patch: patch.to_xml(version, version.next_epoch()),
             time_ms: self.now.wall_ms,
             chain: chain.0.to_vec().into(),
             ..note

@@ -358,7 +358,7 @@ impl Replica {
         let [before, after] =
             [&self.cib, &new].map(|cib| cib.child("configuration").unwrap_or(&empty));
         let objects = changed_objects(before, after);
-        let back = back.to_xml(entry.version, self.version().configuration()).to_string();
+        let back = back.to_xml(entry.version, self.version().configuration());
         self.revisions.add(peer::Revision {
             made: Some(peer::Link {
                 admin_epoch: entry.version.admin_epoch,
@@ -572,7 +572,7 @@ mod tests {
         peer::Commit {
             admin_epoch: v.admin_epoch,
             epoch: v.epoch,
-            patch: Patch::between(replica.cib(), &new).to_xml(v, v.next_epoch()).to_string(),
+            patch: Patch::between(replica.cib(), &new).to_xml(v, v.next_epoch()),
             author: "root".into(),
             command: "crm configure".into(),
             time_ms: 1_795_216_453_000,

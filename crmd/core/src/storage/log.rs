@@ -23,6 +23,8 @@ const MAGIC: &[u8; 4] = b"CRM2";
 const HEAD: usize = 4 + 4 + 8 + 32 + 32;
 /// A record is no larger than a message of the ring.
 const MAX_RECORD: usize = 64 << 20;
+/// So many bytes of records are written without waiting for the end of their batch.
+const MAX_UNWRITTEN: usize = 64 << 10;
 /// A disk writes at least so much in one step. What of a record lies in one sector is never all zeros: it has the
 /// record's first bytes, a part of its content (JSON has no zeros), or both.
 const SECTOR: usize = 512;
@@ -166,7 +168,9 @@ impl WireRecord {
 pub(super) struct Log {
     file: Box<dyn OpenFile>,
     records: usize,
-    /// Length of what is known to be good; a failed append is cut back to it.
+    /// Records that wait for the end of their batch.
+    unwritten: Vec<u8>,
+    /// Length of what is known to be good; a failed write is cut back to it.
     good: u64,
     /// Length of the file, with the zeros that records will take the place of.
     room: u64,
@@ -186,6 +190,7 @@ impl Log {
         Ok(Log {
             file: files.open(FILE)?,
             records: content.records.len(),
+            unwritten: Vec::new(),
             good: content.good,
             room: content.good,
             synced: content.good,
@@ -201,18 +206,29 @@ impl Log {
         self.good
     }
 
-    /// Writes a record; it is on disk after [`Log::sync`]. After an error the log is as before.
+    /// Adds a record; it is on disk after [`Log::sync`]. After an error of either, only [`Log::restart`] makes the
+    /// log whole again.
     pub(super) fn append(&mut self, record: &Record) -> std::io::Result<()> {
         let content = serde_json::to_vec(&WireRecord::new(record))?;
         let length = u32::try_from(content.len()).map_err(std::io::Error::other)?;
-        let mut bytes = Vec::with_capacity(HEAD + content.len());
+        let (begin, bytes) = (self.unwritten.len(), &mut self.unwritten);
         bytes.extend_from_slice(MAGIC);
         bytes.extend_from_slice(&length.to_le_bytes());
         bytes.extend_from_slice(&self.synced.to_le_bytes());
         bytes.extend_from_slice(&self.last);
-        let digest = digest(&bytes, &content);
-        bytes.extend_from_slice(&digest);
+        self.last = digest(&bytes[begin..], &content);
+        bytes.extend_from_slice(&self.last);
         bytes.extend_from_slice(&content);
+        self.records += 1;
+        if bytes.len() >= MAX_UNWRITTEN { self.write() } else { Ok(()) }
+    }
+
+    /// Hands the records that have been added to the file, in one call.
+    fn write(&mut self) -> std::io::Result<()> {
+        let bytes = std::mem::take(&mut self.unwritten);
+        if bytes.is_empty() {
+            return Ok(());
+        }
         let end = self.good + bytes.len() as u64;
         if end > self.room {
             self.make_room(end);
@@ -224,8 +240,6 @@ impl Log {
             return Err(error);
         }
         self.good = end;
-        self.records += 1;
-        self.last = digest;
         Ok(())
     }
 
@@ -240,6 +254,7 @@ impl Log {
     }
 
     pub(super) fn sync(&mut self) -> std::io::Result<()> {
+        self.write()?;
         self.file.sync()?;
         self.synced = self.good;
         Ok(())
@@ -247,6 +262,7 @@ impl Log {
 
     /// Forgets all records: this snapshot has them.
     pub(super) fn restart(&mut self, snapshot: Digest) -> std::io::Result<()> {
+        self.unwritten.clear();
         self.file.cut(0)?;
         (self.good, self.room, self.synced, self.records, self.last) = (0, 0, 0, 0, snapshot);
         self.file.sync()

@@ -20,7 +20,7 @@ fn commit(replica: &mut Replica, id: &str) -> LogEntry {
         .unwrap()
         .push(Element::new("primitive").with("id", id).with("class", "lsb").with("type", "x"));
     let v = replica.version();
-    let patch = Patch::between(replica.cib(), &new).to_xml(v, v.next_epoch()).to_string();
+    let patch = Patch::between(replica.cib(), &new).to_xml(v, v.next_epoch());
     let commit = Commit {
         admin_epoch: v.admin_epoch,
         epoch: v.epoch,

@@ -53,7 +53,7 @@ fn set(replica: &Replica, name: &str, value: &str) -> Commit {
         admin_epoch: v.admin_epoch,
         epoch: v.epoch,
         chain: replica.chain().0.to_vec().into(),
-        patch: patch.to_xml(v, v.next_epoch()).to_string(),
+        patch: patch.to_xml(v, v.next_epoch()),
         ..Commit::default()
     }
 }

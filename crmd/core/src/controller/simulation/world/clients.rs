@@ -47,7 +47,7 @@ impl World {
         let mut new = old.clone();
         attributes.iter().for_each(|(name, value)| new.set_attr(name, *value));
         let patch = Patch::between(old, &new).to_xml(version, version);
-        self.ask_to_commit(proto::commit_request::Change::Patch(patch.to_string()));
+        self.ask_to_commit(proto::commit_request::Change::Patch(patch));
         matches!(self.replies[..], [Reply::Committed(_)])
     }
 

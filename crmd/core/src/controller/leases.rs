@@ -147,6 +147,8 @@ impl Controller {
         if self.settings.nodes.keys().all(|n| view.members.contains(n)) {
             self.hold_until = None;
         }
+        // By then the guardian of a daemon that hangs has put another one in its place.
+        self.hold_until = self.hold_until.max(self.doubted_since().map(|at| at + HUNG_MARGIN));
     }
 
     /// Whether nothing but time tells that a lost node has stopped what it ran: there is no fencing,

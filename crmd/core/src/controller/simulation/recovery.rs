@@ -89,6 +89,29 @@ fn a_partition_that_regains_its_quorum_waits_for_the_lease_of_the_missing() {
     assert_ne!(w.location("b"), victim);
 }
 
+/// R1, R2: all that the others know of a node is an announced restart on one disk. But it has been back since, has
+/// got another service, and hangs.
+#[test]
+fn a_restart_that_is_remembered_too_long_leads_to_nothing_twice() {
+    for fencing in [true, false] {
+        let mut w = world(3, 5, fencing);
+        assert_eq!(w.location("a"), N1);
+        w.announce_restart(N2);
+        w.run_for(3_000);
+        w.crash(N1);
+        w.boot(N2);
+        w.merge_all();
+        w.rest();
+        assert_eq!(w.location("a"), N2);
+        w.hang(N2);
+        w.restart_daemon(N3);
+        w.boot(N1);
+        w.merge_all();
+        w.run_for(120_000);
+        w.all_run_once(&["a", "b", "c", "d"]);
+    }
+}
+
 /// A member that ran `a`, was cut off with a tail of two commits of its own, and is back: its history is
 /// forked, so that it is refused. Fencing did not work while it was away.
 fn refused(seed: u64, policy: &str) -> (World, NodeId) {

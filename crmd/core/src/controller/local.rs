@@ -27,6 +27,9 @@ pub(super) struct Local {
     /// Resources of which an earlier daemon says what they run with. The first probe looks for just
     /// that: one with a configuration that has changed meanwhile would not find it.
     inherited: BTreeSet<String>,
+    /// Probes that have not found what is configured and now look for what was started here, by transition key: the
+    /// order as it was given, and its result.
+    first_looks: BTreeMap<String, (Order, OperationResult)>,
 }
 
 /// Operations after which a resource runs with their parameters, or may, however they end.
@@ -142,19 +145,12 @@ impl Controller {
             }
             _ => {
                 let mut order = order;
-                let probes_inherited = order.operation == "monitor"
-                    && order.interval_ms == 0
-                    && self.local.inherited.contains(&order.resource);
+                let probes_inherited =
+                    is_probe(&order) && self.local.inherited.contains(&order.resource);
                 if (order.operation == "stop" || probes_inherited)
                     && let Some(known) = self.local.runs_with.get(&order.resource)
                 {
-                    order.params.retain(|name, _| is_meta(name));
-                    let known = known.parameters.iter();
-                    order.params.extend(known.map(|(n, v)| (n.clone(), v.clone())));
-                    if probes_inherited {
-                        // The scheduler is to see what was looked for: a difference is a restart.
-                        order.digest = recorded(&sent(&order), 0, None, &[]).digest;
-                    }
+                    aim_at(&mut order, known);
                 }
                 if history::ends_recurring(&order) {
                     self.local.forget_recurring(&order.resource);
@@ -186,6 +182,42 @@ impl Controller {
     pub(super) fn on_operation(&mut self, result: &OperationResult) {
         let key = &result.operation.key;
         let Some(order) = self.local.orders.get(key).cloned() else { return };
+        match self.local.first_looks.remove(key) {
+            Some((order, first))
+                if !finds_running(result) && result.status != ExecutionStatus::Cancelled =>
+            {
+                self.conclude(order, &first);
+            }
+            None if self.looks_again(&order, result) => {}
+            _ => self.conclude(order, result),
+        }
+    }
+
+    /// A probe does not find a service that was started with other parameters, if these have been changed while its
+    /// history was cleaned up. It would run on unseen, so it is looked for as it was started. False if there is no such.
+    fn looks_again(&mut self, order: &Order, result: &OperationResult) -> bool {
+        let is_absent =
+            result.status == ExecutionStatus::Done && result.exit == ExitCode::NOT_RUNNING;
+        let differs = |known: &&Service| {
+            is_probe(order)
+                && is_absent
+                && known.agent == order.agent
+                && **known != service_of(order)
+        };
+        let Some(known) = self.local.runs_with.get(&order.resource).filter(differs) else {
+            return false;
+        };
+        let mut again = order.clone();
+        aim_at(&mut again, known);
+        self.out.push(Effect::Execute(Box::new(operation_of(&again))));
+        self.local.orders.insert(order.key.clone(), again);
+        self.local.first_looks.insert(order.key.clone(), (order.clone(), result.clone()));
+        true
+    }
+
+    /// An order has this result.
+    fn conclude(&mut self, order: Order, result: &OperationResult) {
+        let key = &order.key;
         let cancelled = result.status == ExecutionStatus::Cancelled;
         if order.interval_ms == 0 || cancelled {
             self.local.orders.remove(key);
@@ -243,7 +275,7 @@ impl Controller {
             return;
         }
         match (order.operation.as_str(), result.exit) {
-            ("monitor", ExitCode::OK | ExitCode::RUNNING_PROMOTED | ExitCode::FAILED_PROMOTED) => {
+            ("monitor", _) if finds_running(result) => {
                 self.note_running(&order.resource, Some(service_of(order)))
             }
             ("monitor", ExitCode::NOT_RUNNING) | ("stop", ExitCode::OK) => {
@@ -252,6 +284,26 @@ impl Controller {
             }
             _ => {}
         }
+    }
+}
+
+fn is_probe(order: &Order) -> bool {
+    order.operation == "monitor" && order.interval_ms == 0
+}
+
+/// Whether a monitor has seen its service.
+fn finds_running(result: &OperationResult) -> bool {
+    let seen = [ExitCode::OK, ExitCode::RUNNING_PROMOTED, ExitCode::FAILED_PROMOTED];
+    result.status == ExecutionStatus::Done && seen.contains(&result.exit)
+}
+
+/// Gives an order the parameters that its service runs with, in the place of those that are configured.
+fn aim_at(order: &mut Order, known: &Service) {
+    order.params.retain(|name, _| is_meta(name));
+    order.params.extend(known.parameters.iter().map(|(n, v)| (n.clone(), v.clone())));
+    if is_probe(order) {
+        // The scheduler is to see what was looked for: a difference is a restart.
+        order.digest = recorded(&sent(order), 0, None, &[]).digest;
     }
 }
 

@@ -361,15 +361,17 @@ fn a_daemon_that_is_killed_and_restarted_at_once_adopts_what_runs() {
     }
 }
 
+/// A service that is found only by the address that it was started with.
+fn address(ip: &str) -> String {
+    format!(
+        "<primitive id='v' class='ocf' provider='heartbeat' type='IPaddr2'>\
+         <instance_attributes id='vi'><nvpair id='vn' name='ip' value='{ip}'/>\
+         </instance_attributes></primitive>"
+    )
+}
+
 #[test]
 fn what_a_daemon_left_running_is_stopped_with_the_parameters_it_runs_with() {
-    let address = |ip: &str| {
-        format!(
-            "<primitive id='v' class='ocf' provider='heartbeat' type='IPaddr2'>\
-             <instance_attributes id='vi'><nvpair id='vn' name='ip' value='{ip}'/>\
-             </instance_attributes></primitive>"
-        )
-    };
     for seed in 71..77 {
         let mut w = World::new(3, seed);
         (1..=3).for_each(|n| w.boot(NodeId(n)));
@@ -392,6 +394,32 @@ fn what_a_daemon_left_running_is_stopped_with_the_parameters_it_runs_with() {
         w.configure(&address("10.0.0.3"), false);
         w.rest();
         assert_eq!((w.running("v"), w.works_with("v", "ip")), (1, Some("10.0.0.3")));
+    }
+}
+
+#[test]
+fn a_service_is_found_whose_parameters_change_while_its_history_is_cleaned_up() {
+    for is_there in [true, false] {
+        let mut w = World::new(3, 71);
+        (1..=3).for_each(|n| w.boot(NodeId(n)));
+        w.merge_all();
+        w.rest();
+        w.configure(&address("10.0.0.1"), false);
+        w.rest();
+        let node = w.location("v");
+        if !is_there {
+            w.break_resource("v");
+        }
+        let unmanaged = "<meta_attributes id='vm'><nvpair id='vu' name='is-managed' value='false'/>\
+                         </meta_attributes></primitive>";
+        w.configure(&address("10.0.0.2").replace("</primitive>", unmanaged), false);
+        w.rest();
+        w.clean_up(node, "v", false);
+        w.rest();
+        w.configure(&address("10.0.0.2"), false);
+        w.rest();
+        assert!(w.left_over.is_empty(), "the old address is still there");
+        assert_eq!((w.running("v"), w.works_with("v", "ip")), (1, Some("10.0.0.2")));
     }
 }
 

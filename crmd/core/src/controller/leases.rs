@@ -7,12 +7,12 @@ use std::time::Duration;
 use crm_core::cib::Element;
 use crm_core::scalar::milliseconds;
 use crm_messaging::group::{NodeId, View};
-use crm_messaging::proto::peer::LeaseOver;
 use crm_messaging::proto::peer::envelope::Body;
+use crm_messaging::proto::peer::{Hello, LeaseOver};
 
 use super::membership::Phase;
 use super::status::{self, Standing, property, property_is_on};
-use super::wire::ring_to_wire;
+use super::wire::{ring_from_wire, ring_to_wire};
 use super::{Controller, Effect};
 use crate::watch::Instruction;
 
@@ -59,6 +59,8 @@ pub(super) struct Lease {
     instructed: Option<(Bequest, Option<Duration>)>,
     /// When the time is over in which this daemon has said that it will be back.
     back_by: Option<Duration>,
+    /// Until when a member that hangs may run anything, for all that is known here.
+    doubts_until: Option<Duration>,
     /// Members that have spoken in the present view, so they are in it.
     heard: BTreeSet<NodeId>,
 }
@@ -126,12 +128,7 @@ impl Controller {
             let configured = property(cib, "dc-deadtime").and_then(milliseconds);
             let wait = match configured {
                 Some(ms) => Duration::from_millis(ms),
-                None if property_is_on(cib, "stonith-enabled", true)
-                    && property_is_on(cib, "startup-fencing", true)
-                    && has_resources(cib) =>
-                {
-                    COLD_START_FENCING
-                }
+                None if self.fences_unknown_nodes() && has_resources(cib) => COLD_START_FENCING,
                 None => COLD_START,
             };
             self.hold_until = Some(self.now.mono + wait);
@@ -147,8 +144,28 @@ impl Controller {
         if self.settings.nodes.keys().all(|n| view.members.contains(n)) {
             self.hold_until = None;
         }
-        // By then the guardian of a daemon that hangs has put another one in its place.
-        self.hold_until = self.hold_until.max(self.doubted_since().map(|at| at + HUNG_MARGIN));
+        let doubt = self.lease.doubts_until.filter(|_| !self.silence.nodes.is_empty());
+        self.hold_until = self.hold_until.max(doubt);
+    }
+
+    /// Members have compared their replicas without one that hangs. What that one runs is known only if the status that
+    /// holds has been with the quorum up to this view: else the node may have been in another quorum, of which no
+    /// member has a trace. Then nothing is planned until its guardian has stopped what it ran, or replaced its daemon.
+    pub(super) fn note_doubts(&mut self, holder: Option<&Hello>, hellos: &BTreeMap<NodeId, Hello>) {
+        let latest = hellos.values().map(|hello| hello.last_quorate).max();
+        let is_current = holder.is_some_and(|holder| {
+            let ring = holder.position.as_ref().map(|at| ring_from_wire(at.ring.as_ref()).seq);
+            ring == Some(holder.last_quorate) && ring == latest
+        });
+        if !is_current && !self.silence.nodes.is_empty() && !self.fences_unknown_nodes() {
+            self.lease.doubts_until = Some(self.now.mono + HUNG_MARGIN);
+        }
+    }
+
+    /// Whether a node of which nothing is known is fenced before anything starts.
+    pub(super) fn fences_unknown_nodes(&self) -> bool {
+        let is_on = |name| property_is_on(self.replica.cib(), name, true);
+        is_on("stonith-enabled") && is_on("startup-fencing")
     }
 
     /// Whether nothing but time tells that a lost node has stopped what it ran: there is no fencing,

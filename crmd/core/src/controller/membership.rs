@@ -326,6 +326,7 @@ impl Controller {
                 self.stored.insert(node, version);
             }
         }
+        self.note_doubts(holder, &e.hellos);
         self.recall_restarts(&e.hellos, &e.resolution.holders);
         self.take_own_knowledge(&e.rejoined, &e.hellos);
         e.state.iter().for_each(|state| self.take_secrets(&state.secrets));

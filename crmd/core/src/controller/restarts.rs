@@ -21,7 +21,7 @@ const MAX_S: u64 = 3600;
 /// How long this daemon waits for the disks of the others before it goes without their promise.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// The restart of this daemon, and how it knows of those of others.
+/// The restart of this daemon.
 #[derive(Debug, Default)]
 pub(super) struct Restart {
     /// It has been asked for: the daemon ends, and comes back within this time.
@@ -34,8 +34,6 @@ pub(super) struct Restart {
     promised: BTreeSet<NodeId>,
     /// Until when more of them are waited for.
     wait_until: Duration,
-    /// When the restarts of others were taken from what members remember.
-    recalled_at: Option<Duration>,
 }
 
 impl Restart {
@@ -126,16 +124,6 @@ impl Controller {
         votes.fold(0, u32::saturating_add) > self.protocol.votes() / 2
     }
 
-    /// When restarts were recalled, if one of these nodes is in the ring and says nothing: it may have been back for
-    /// long, and nobody knows what it runs.
-    pub(super) fn doubted_since(&self) -> Option<Duration> {
-        self.restart.recalled_at.filter(|_| self.silence.nodes.iter().any(|n| self.is_away(*n)))
-    }
-
-    fn is_away(&self, node: NodeId) -> bool {
-        status::standing(self.replica.cib(), node) == Some(Standing::Away)
-    }
-
     /// Where the cluster starts anew its members tell each other which restarts they had promised to wait for.
     /// `holders`: whose replica holds; if they have been with a quorum since their start, they know better.
     ///
@@ -151,14 +139,14 @@ impl Controller {
         if holders.iter().any(knows) || hellos.values().any(|h| h.copy.is_none()) {
             return;
         }
-        let is_on = |name| status::property_is_on(self.replica.cib(), name, true);
-        if is_on("stonith-enabled") && is_on("startup-fencing") {
-            let is_away = |n: &&NodeId| self.is_away(**n) && !hellos.contains_key(n);
+        if self.fences_unknown_nodes() {
+            let standing = |n: &NodeId| status::standing(self.replica.cib(), *n);
+            let is_away =
+                |n: &&NodeId| standing(n) == Some(Standing::Away) && !hellos.contains_key(n);
             let away: Vec<NodeId> = self.settings.nodes.keys().filter(is_away).copied().collect();
             away.into_iter().for_each(|node| self.replica.forget_state(node));
             return;
         }
-        self.restart.recalled_at = Some(self.now.mono);
         let nodes = &self.settings.nodes;
         let id = |state: &crm_core::cib::Element| Some(NodeId(state.id()?.parse().ok()?));
         self.replica.update_status(|cib| {

@@ -112,6 +112,24 @@ fn a_restart_that_is_remembered_too_long_leads_to_nothing_twice() {
     }
 }
 
+/// R1: a node has got services in a quorum of which only its own daemon still knows, and that one hangs.
+#[test]
+fn a_quorum_that_is_forgotten_leads_to_nothing_twice() {
+    let mut w = world(3, 5, false);
+    w.scatter();
+    w.run_for(3_000);
+    w.full_disk.insert(N2);
+    w.meet(&[N1, N2]);
+    w.run_for(5_000);
+    assert_eq!(w.location("c"), N1);
+    w.hang(N1);
+    w.full_disk.clear();
+    w.restart_daemon(N2);
+    w.merge_all();
+    w.run_for(120_000);
+    w.all_run_once(&["a", "b", "c", "d"]);
+}
+
 /// A member that ran `a`, was cut off with a tail of two commits of its own, and is back: its history is
 /// forked, so that it is refused. Fencing did not work while it was away.
 fn refused(seed: u64, policy: &str) -> (World, NodeId) {

@@ -18,7 +18,7 @@ const STILL: Duration = Duration::from_millis(600);
 /// The main loop has not noticed for so long that the quorum is lost.
 const UNAWARE: Duration = Duration::from_millis(400);
 /// The main loop has been silent for so long when its lease is over and services still run.
-const NEGLIGENT: Duration = Duration::from_millis(200);
+const SILENT_IN_LEASE: Duration = Duration::from_millis(200);
 /// What is left to the next daemon in these cases: the node may have been cut off before, and its lease half over.
 const HARDLY: Duration = Duration::from_millis(200);
 /// A daemon that has lived so long has not died of its start.
@@ -246,8 +246,9 @@ impl Watch {
         if self.lease_end.is_some() {
             self.heard = self.heard.map(|at| now.min(at + late));
         }
-        let neglects = is_over(self.lease_end, Duration::ZERO) && is_over(self.heard, NEGLIGENT);
-        if !neglects && !is_over(self.unaware, UNAWARE) && !is_over(self.pulse, self.patience) {
+        let is_overdue =
+            is_over(self.lease_end, Duration::ZERO) && is_over(self.heard, SILENT_IN_LEASE);
+        if !is_overdue && !is_over(self.unaware, UNAWARE) && !is_over(self.pulse, self.patience) {
             return false;
         }
         self.stop_after = self.stop_after.map(|after| after.min(HARDLY));

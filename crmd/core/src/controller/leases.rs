@@ -56,7 +56,7 @@ pub(super) struct Lease {
     /// When they are stopped again, should it have failed.
     again: Duration,
     /// What the guardian was told last: what becomes of the services, and when they are due to be stopped.
-    instructed: Option<(Bequest, Option<Duration>)>,
+    instructed: Option<(OnExit, Option<Duration>)>,
     /// When the time is over in which this daemon has said that it will be back.
     back_by: Option<Duration>,
     /// Until when a member that hangs may run anything, for all that is known here.
@@ -67,7 +67,7 @@ pub(super) struct Lease {
 
 /// What becomes of the services of this node should its daemon end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Bequest {
+enum OnExit {
     /// They go on: there is fencing, or everything has been handed over.
     GoOn,
     /// They are stopped unless another daemon is there in a moment.
@@ -196,16 +196,16 @@ impl Controller {
         if self.gave_up {
             return;
         }
-        let bequest = self.bequest();
-        let owes_stops = || bequest != Bequest::GoOn && self.local.running().next().is_some();
+        let on_exit = self.on_exit();
+        let owes_stops = || on_exit != OnExit::GoOn && self.local.running().next().is_some();
         let due = self.lease.due.filter(|_| owes_stops());
-        if self.lease.instructed.replace((bequest, due)) == Some((bequest, due)) {
+        if self.lease.instructed.replace((on_exit, due)) == Some((on_exit, due)) {
             return;
         }
-        let stop_after = match bequest {
-            Bequest::GoOn => None,
-            Bequest::Stop => Some(UNWATCHED),
-            Bequest::AwaitRestart { .. } => {
+        let stop_after = match on_exit {
+            OnExit::GoOn => None,
+            OnExit::Stop => Some(UNWATCHED),
+            OnExit::AwaitRestart { .. } => {
                 let until = self.lease.back_by.get_or_insert_with(|| {
                     self.now.mono + self.restart.within.unwrap_or_default().saturating_sub(EARLY)
                 });
@@ -216,16 +216,16 @@ impl Controller {
         self.out.push(Effect::Guard(Instruction { stop_after, lease }));
     }
 
-    fn bequest(&self) -> Bequest {
+    fn on_exit(&self) -> OnExit {
         if !self.relies_on_leases() || self.needs_confirmation() {
-            return Bequest::GoOn;
+            return OnExit::GoOn;
         }
         match self.restart.is_known {
-            false if self.left_ring => Bequest::GoOn,
-            false => Bequest::Stop,
+            false if self.left_ring => OnExit::GoOn,
+            false => OnExit::Stop,
             // The others lose their quorum by it, or may forget who comes back.
-            true if self.takes_quorum() || self.may_be_forgotten() => Bequest::Stop,
-            true => Bequest::AwaitRestart { has_left: self.left_ring },
+            true if self.takes_quorum() || self.may_be_forgotten() => OnExit::Stop,
+            true => OnExit::AwaitRestart { has_left: self.left_ring },
         }
     }
 

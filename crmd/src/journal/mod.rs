@@ -8,6 +8,7 @@
 //! `events.jsonl` (older: `events-1.jsonl`, ...) and `pe-input-N.xml`, `pe-warn-N.xml`,
 //! `pe-error-N.xml`.
 
+mod backlog;
 mod events;
 mod inputs;
 #[cfg(test)]
@@ -25,6 +26,7 @@ use crm_messaging::proto::{Event, EventQuery, InputInfo};
 use crmd_core::controller::Series;
 
 use crate::logging::GATHER;
+use backlog::Backlog;
 
 /// Jobs that may wait for the disk.
 const QUEUE: usize = 4096;
@@ -59,6 +61,7 @@ pub struct Journal {
 pub struct Archive {
     directory: PathBuf,
     recent: Arc<Mutex<VecDeque<Event>>>,
+    backlog: Arc<Backlog>,
 }
 
 impl Journal {
@@ -75,12 +78,16 @@ impl Journal {
         let next = recent.back().map_or(0, |e| e.seq) + 1;
         let last_input = inputs::list(directory).last().map_or(0, |i| i.number);
         let (jobs, waiting) = sync_channel(QUEUE);
-        let place = directory.to_path_buf();
+        let archive = Archive {
+            directory: directory.to_path_buf(),
+            recent: Arc::new(Mutex::new(recent)),
+            backlog: Arc::default(),
+        };
+        let (writer, backlog) =
+            (Writer::new(directory.to_path_buf()), Arc::clone(&archive.backlog));
         let thread = std::thread::Builder::new()
             .name("journal".into())
-            .spawn(move || Writer::new(place).run(&waiting))?;
-        let archive =
-            Archive { directory: directory.to_path_buf(), recent: Arc::new(Mutex::new(recent)) };
+            .spawn(move || writer.run(&waiting, &backlog))?;
         let (jobs, thread) = (Some(jobs), Some(thread));
         Ok(Journal { jobs, thread, archive, next, last_input, dropped: 0 })
     }
@@ -116,6 +123,7 @@ impl Journal {
         let Some(jobs) = &self.jobs else { return };
         match jobs.try_send(job) {
             Ok(()) => {
+                self.archive.backlog.note_queued();
                 if self.dropped > 0 {
                     tracing::warn!("{} entries of the history were not written", self.dropped);
                     self.dropped = 0;
@@ -146,6 +154,12 @@ impl Archive {
         recent.push_back(event);
     }
 
+    /// The directory, once it has what was recorded so far.
+    fn files(&self) -> &Path {
+        self.backlog.wait();
+        &self.directory
+    }
+
     /// The newest events, as many as are in memory, oldest first.
     pub fn recent(&self) -> Vec<Event> {
         let recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
@@ -157,7 +171,7 @@ impl Archive {
     pub fn since(&self, number: u64) -> Vec<Event> {
         let mut known = self.recent();
         if known.first().is_some_and(|first| first.seq > number.saturating_add(1)) {
-            known = events::read(&self.directory, &EventQuery::default(), MAX_ANSWER);
+            known = events::read(self.files(), &EventQuery::default(), MAX_ANSWER);
         }
         let newest = known.last().map_or(0, |event| event.seq);
         if newest < number {
@@ -187,7 +201,7 @@ impl Archive {
             recent.iter().filter(|e| events::fits(query, e)).cloned().collect();
         drop(recent);
         if !complete && fitting.len() < limit {
-            return events::read(&self.directory, query, limit);
+            return events::read(self.files(), query, limit);
         }
         fitting.drain(..fitting.len().saturating_sub(limit));
         fitting.into()
@@ -195,7 +209,7 @@ impl Archive {
 
     /// The kept inputs, by number. Reads the directory.
     pub fn inputs(&self) -> Vec<InputInfo> {
-        inputs::list(&self.directory)
+        inputs::list(self.files())
     }
 
     /// One of them.
@@ -203,7 +217,7 @@ impl Archive {
     /// # Errors
     /// In words: there is no such input, or it cannot be read.
     pub fn input(&self, name: &str) -> Result<String, String> {
-        inputs::read(&self.directory, name)
+        inputs::read(self.files(), name)
     }
 }
 
@@ -233,16 +247,18 @@ impl Writer {
         Writer { directory, log: None, failing: false }
     }
 
-    fn run(mut self, jobs: &Receiver<Job>) {
+    fn run(mut self, jobs: &Receiver<Job>, backlog: &Backlog) {
         while let Ok(first) = jobs.recv() {
             // Lines that have come together are written together.
             let more = jobs.try_iter().take(QUEUE);
             let all: Vec<_> =
                 std::iter::once(first).chain(more).map(|job| self.take(job)).collect();
+            let count = all.len() as u64;
             let written = all
                 .into_iter()
                 .chain([self.log(events::Log::write)])
                 .collect::<std::io::Result<()>>();
+            backlog.note_done(count);
             match written {
                 Ok(()) => self.failing = false,
                 Err(error) if !self.failing => {

@@ -101,6 +101,25 @@ fn inputs_are_kept_up_to_the_bound_of_their_series() {
 }
 
 #[test]
+fn what_was_recorded_a_moment_ago_is_read_from_the_files() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut journal = Journal::start(directory.path()).unwrap();
+    let archive = journal.archive();
+    for number in [1, 3, 5] {
+        journal.input(Series::Input, number, 0, cib(1));
+        assert_eq!(archive.inputs().last().map(|input| input.number), Some(number));
+        journal.input(Series::Input, number + 1, 0, cib(1));
+        archive.input(&format!("pe-input-{}", number + 1)).unwrap();
+    }
+    let more_than_memory_has = RECENT as u64 + 20;
+    for n in 1..=more_than_memory_has {
+        journal.event(event(n, "operation", ""));
+    }
+    let all = times(&archive.events(&EventQuery::default()));
+    assert_eq!(all, Vec::from_iter(1..=more_than_memory_has));
+}
+
+#[test]
 fn a_disk_that_takes_nothing_costs_the_files_only() {
     let directory = tempfile::tempdir().unwrap();
     // A directory in the place of the file: nothing can be written there, not even by root.

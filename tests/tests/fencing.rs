@@ -182,7 +182,7 @@ fn commands(s: &Stage) -> Result<(), Failed> {
     s.rest(&["n1", "n2"])?;
     ask("--history n3", &["turning off of n3 successful: ", "1 event found"])?;
     ask("--fence n3 --tolerance 1h", &["=> 0"])?;
-    check(s, "grep -c 'asks switch to off n3' /var/log/crm.log", &["1\n=> 0"])?;
+    check(s, "crm history events | grep -c 'asks switch to off n3'", &["1\n=> 0"])?;
     ask("-H n3 --output-as=xml -V", &["<fence_event ", "client=\"stonith_admin.someone\""])?;
     ask("-h n3", &["Node n3 last fenced at: "])?;
     ask("-h 3 -n", &["Node 3 last fenced at: "])

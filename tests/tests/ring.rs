@@ -29,7 +29,8 @@ fn pauses(stage: &Stage) -> Result<(), Failed> {
     for host in &HOSTS[..2] {
         stage.sh(host, &format!("setsid sh -c '{load}' < /dev/null > /dev/null 2>&1 &"))?;
     }
-    let losses = |host| stage.sh(host, "grep -o 'contact with . is lost' /var/log/crm.log; true");
+    let losses =
+        |host| stage.sh(host, "crm history events | grep -o 'contact with . is lost'; true");
     // The guardian comes first.
     let daemon = *stage.processes("e", "crmd").last().ok_or("e has no daemon")?;
     for seconds in ["0.001", "0.1", "2.3"] {

@@ -146,9 +146,12 @@ fn alerts(s: &Stage) -> Result<(), Failed> {
     ];
     expect(lines.len() >= wanted.len() && lines[..wanted.len()] == wanted, told.clone())?;
     expect(s.lab.disk("solo", "/var/log/alerts-off").is_none(), "a disabled alert was called")?;
-    let rest = s.lab.disk("solo", "/var/log/alerts-rest").unwrap_or_default();
-    let rest = String::from_utf8_lossy(&rest).into_owned();
-    expect(!rest.contains("Attribute") && rest.contains("'start'"), rest)
+    // Each recipient has a queue of its own.
+    let rest = || s.sh("solo", "cat /var/log/alerts-rest").unwrap_or_default();
+    s.until("the other recipient is told of both starts", || {
+        rest().matches("'start'").count() >= 2
+    })?;
+    expect(!rest().contains("Attribute"), rest())
 }
 
 /// A fence agent for a fabric: who is cut off has a file on the switch's disk, here that of the node
@@ -196,7 +199,7 @@ fn fencing(s: &Stage) -> Result<(), Failed> {
     for host in FENCED {
         expect(keys(host) == ["one"], format!("{host}: {:?}", keys(host)))?;
         let wanted = format!("now: Fencing Operation on of {host} by {host} for crmd@");
-        expect(told("f1").contains(&wanted), told("f1"))?;
+        s.until(&wanted, || told("f1").contains(&wanted))?;
     }
     let attribute = |name: &str| s.sh("f1", &format!("crm attrd_updater -Q -n '{name}' -N f3"));
     expect(attribute("#digests-all")?.contains("fabric:fence_fabric:"), "no digest")?;
@@ -209,12 +212,11 @@ fn fencing(s: &Stage) -> Result<(), Failed> {
     // Who is fenced is told by the others, as is what cannot be done.
     s.sh("f1", "crm stonith_admin --fence f3")?;
     s.rest(&["f1", "f2"])?;
+    let is_done = |line: &str| {
+        line.starts_with("now: Fencing Operation off of f3 by f") && line.contains(": OK (ref=")
+    };
     for host in ["f1", "f2"] {
-        let lines = told(host);
-        let done = lines.lines().any(|l| {
-            l.starts_with("now: Fencing Operation off of f3 by f") && l.contains(": OK (ref=")
-        });
-        expect(done, format!("{host}: {lines}"))?;
+        s.until(&format!("{host} tells that f3 is off"), || told(host).lines().any(is_done))?;
     }
     history_of_fencing(s, &["f1", "f2"])?;
     s.up(&FENCED)?;
@@ -383,7 +385,7 @@ fn files(s: &Stage) -> Result<(), Failed> {
     // The details of a change of members, in the log of a daemon that was not restarted.
     s.sh("p2", "crm -F cluster restart")?;
     s.rest(&PAIR)?;
-    s.sh("p1", "grep -q DEBUG /var/log/crm.log")?;
+    s.until("p1 logs details", || s.sh("p1", "grep -q DEBUG /var/log/crm.log").is_ok())?;
     let said = s.sh("p2", "crm corosync reload")?;
     expect(said == "p1: nothing has changed\np2: nothing has changed", said)?;
     // Nodes are added and removed everywhere at once; whoever says it once more is told so.
@@ -521,30 +523,29 @@ fn reload(s: &Stage) -> Result<(), Failed> {
          primitive d ocf:pacemaker:Dummy params fake=one op monitor interval=10s",
     )?;
     s.rest(&["solo"])?;
-    let actions = || {
-        let log = s.lab.disk("solo", "/var/log/crm.log").unwrap_or_default();
-        let text = String::from_utf8_lossy(&log).into_owned();
-        let of = |l: &str| {
-            let rest = l.split_once("operation: ")?.1;
-            let mut words = rest.split(' ');
-            let (action, resource) = (words.next()?, words.next()?);
-            (resource == "d").then(|| action.to_owned())
+    // From the history: the logfile gets its lines a moment later.
+    let actions = || -> Result<Vec<String>, Failed> {
+        let events = s.sh("solo", "crm history resource d")?;
+        let action = |line: &str| {
+            let words: Vec<&str> = line.split_whitespace().collect();
+            let is_of_d = |three: &&[&str]| matches!(three, [_, "d", "on" | "every"]);
+            Some(words.windows(3).find(is_of_d)?[0].to_owned())
         };
-        text.lines().filter_map(of).collect::<Vec<String>>()
+        Ok(events.lines().filter_map(action).collect())
     };
     let told = s.sh("solo", "crm ra info ocf:pacemaker:Dummy")?;
     expect(told.contains(&format!("Answered by {DUMMY}")), told)?;
-    let before = actions();
+    let before = actions()?;
     s.sh("solo", "crm resource param d set fake two")?;
     s.rest(&["solo"])?;
-    let after = actions()[before.len()..].join(" ");
+    let after = actions()?[before.len()..].join(" ");
     let restarted = after.contains("stop") || after.contains("start");
-    expect(after.contains("reload-agent") && !restarted, after)?;
-    let before = actions();
+    expect(after.contains("reload-agent") && !restarted, format!("a reload was '{after}'"))?;
+    let before = actions()?;
     s.sh("solo", "crm resource param d set state /run/other.state")?;
     s.rest(&["solo"])?;
-    let after = actions()[before.len()..].join(" ");
-    expect(after == "stop start monitor", after)
+    let after = actions()?[before.len()..].join(" ");
+    expect(after == "stop start monitor", format!("a restart was '{after}'"))
 }
 
 /// The traps go to a socket of the host, the mails to a `sendmail` that keeps them.

@@ -139,7 +139,9 @@ pub const TABLE: &[Try] = &[
     good("resource utilization d show cpu", "1"),
     good("resource utilization d delete cpu", ""),
     good("resource constraints d", "at"),
-    good("resource operations", "start"),
+    // Since the refresh there have been probes only.
+    good("resource restart d", ""),
+    good("resource operations", "d: start"),
     good("resource operations d c1", "monitor"),
     good("resource scores", "d"),
     good("resource trace d", "resource restart d"),

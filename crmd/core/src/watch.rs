@@ -17,6 +17,10 @@ pub const PULSES: Duration = Duration::from_millis(100);
 const STILL: Duration = Duration::from_millis(600);
 /// The main loop has not noticed for so long that the quorum is lost.
 const UNAWARE: Duration = Duration::from_millis(400);
+/// The same after a pause of the process: the ring leaves that out of its time, so it is late itself.
+const UNAWARE_AFTER_PAUSE: Duration = PULSES;
+/// Without a pulse for longer than this the process has paused.
+const PAUSE: Duration = Duration::from_millis(200);
 /// The main loop has been silent for so long when its lease is over and services still run.
 const SILENT_IN_LEASE: Duration = Duration::from_millis(200);
 /// What is left to the next daemon in these cases: the node may have been cut off before, and its lease half over.
@@ -91,6 +95,8 @@ pub struct Watch {
     believes: bool,
     /// Since when there is none, and the main loop does not know it.
     unaware: Option<Duration>,
+    /// Until when the ring may be late, because of a pause, in noticing that the quorum is lost.
+    late_until: Duration,
     /// When somebody asked last what is due.
     asked: Duration,
     /// How long after the end of the daemon its services have to be stopped; none: never.
@@ -135,8 +141,10 @@ impl Watch {
 
     /// The daemon's process runs.
     pub fn felt(&mut self, now: Duration, pulse: Pulse) {
-        self.pulse = Some(now);
         self.patience = pulse.patience.max(STILL);
+        if self.pulse.replace(now).is_some_and(|before| now > before + PAUSE) {
+            self.late_until = now + self.patience + PAUSE;
+        }
         self.unaware = match pulse.quorate || !self.believes {
             true => None,
             false => self.unaware.or(Some(now)),
@@ -248,8 +256,14 @@ impl Watch {
         }
         let is_overdue =
             is_over(self.lease_end, Duration::ZERO) && is_over(self.heard, SILENT_IN_LEASE);
-        if !is_overdue && !is_over(self.unaware, UNAWARE) && !is_over(self.pulse, self.patience) {
+        let is_late = self.unaware.is_some_and(|since| since < self.late_until);
+        let is_unaware = is_over(self.unaware, if is_late { UNAWARE_AFTER_PAUSE } else { UNAWARE });
+        if !is_overdue && !is_unaware && !is_over(self.pulse, self.patience) {
             return false;
+        }
+        if is_late {
+            // The pause has used up the lease: the next daemon stops everything at once.
+            self.lease_end = Some(now);
         }
         self.stop_after = self.stop_after.map(|after| after.min(HARDLY));
         (self.pulse, self.unaware) = (None, None);
@@ -313,6 +327,27 @@ mod tests {
             }
         }
         panic!("restarted for ever: {acts:?}");
+    }
+
+    #[test]
+    fn a_pause_before_the_loss_of_quorum_shortens_what_is_left_to_a_daemon_that_hangs() {
+        // The main loop speaks once, and the ring loses its quorum at 1500 ms.
+        let killed = |pause: std::ops::Range<u64>| {
+            let mut watch = started();
+            watch.instructed(MS(0), HALF);
+            watch.heard(MS(0), true);
+            let at = (0..3000).step_by(100).find(|&ms| {
+                if !pause.contains(&ms) {
+                    watch.felt(MS(ms), Pulse { quorate: ms < 1500, patience: STILL });
+                }
+                watch.due(MS(ms)) == Some(Act::Kill)
+            });
+            at.map(|ms| (ms, watch.time_left(MS(ms))))
+        };
+        assert_eq!(killed(0..0), Some((1900, Some(HARDLY))));
+        assert_eq!(killed(600..1000), Some((1600, Some(MS(0)))));
+        // The ring has made up for a pause that is long ago.
+        assert_eq!(killed(100..500), killed(0..0));
     }
 
     #[test]

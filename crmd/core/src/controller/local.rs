@@ -119,6 +119,10 @@ impl Controller {
     }
 
     pub(super) fn carry_out(&mut self, order: Order) {
+        if self.left_ring {
+            // Messages are delivered until the ring has let this node go. The others then take it that nothing runs here.
+            return;
+        }
         match order.operation.as_str() {
             "do_shutdown" => self.leave(),
             "cancel" => {

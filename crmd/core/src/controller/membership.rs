@@ -461,7 +461,9 @@ impl Controller {
         let (refused, silent, alike) = (&self.refused, &self.silence.nodes, self.alike);
         let fencing = property_is_on(self.replica.cib(), "stonith-enabled", true);
         let gone = if view.quorate && !fencing { Standing::Leased } else { Standing::Lost };
+        let has_leases = alike && self.relies_on_leases() && !self.needs_confirmation();
         self.replica.update_status(|cib| {
+            let leases_begin = has_leases && view.quorate && cib.attr("have-quorum") == Some("0");
             cib.set_attr("have-quorum", if view.quorate { "1" } else { "0" });
             match coordinator {
                 Some(dc) => cib.set_attr("dc-uuid", dc.to_string()),
@@ -501,6 +503,10 @@ impl Controller {
                     Some(Standing::Member) => gone,
                     Some(Standing::Pending) => Standing::Lost,
                     Some(Standing::Leased) if !view.quorate => Standing::Lost,
+                    // It was lost without a quorum. Only the end of a lease erases what it ran.
+                    Some(Standing::Lost) if leases_begin && status::is_known_to_run(cib, node) => {
+                        Standing::Leased
+                    }
                     _ => continue,
                 };
                 status::set_standing(cib, node, name, now);

@@ -1,7 +1,10 @@
 //! Services run once, and run again after whatever failed (R1, R2, R8, D5, D7).
 
+use crm_messaging::proto::peer::Order;
+
 use super::many::many;
 use super::*;
+use crate::controller::Effect;
 
 const N1: NodeId = NodeId(1);
 const N2: NodeId = NodeId(2);
@@ -110,6 +113,39 @@ fn a_restart_that_is_remembered_too_long_leads_to_nothing_twice() {
         w.run_for(120_000);
         w.all_run_once(&["a", "b", "c", "d"]);
     }
+}
+
+/// D6: what a node ran before everybody lost the quorum must not keep another node from stopping its own copy.
+#[test]
+fn what_ran_on_a_node_that_was_lost_without_quorum_is_forgotten() {
+    let mut w = world(3, 5, false);
+    assert_eq!(w.location("c"), N3);
+    w.scatter();
+    w.run_for(3_000);
+    w.meet(&[N1, N2]);
+    w.run_for(5_000);
+    let successor = w.location("c");
+    w.hang(N3);
+    w.merge_all();
+    w.run_for(11_000);
+    w.stop(successor);
+    w.run_for(2_000);
+    assert_eq!(w.runs_on(successor), Vec::<String>::new());
+}
+
+/// D6: orders still arrive while the ring lets a node go.
+#[test]
+fn a_node_that_has_left_starts_nothing() {
+    let starts = |has_left: bool| {
+        let (mut controller, _) = world(3, 5, false).into_coordinator();
+        if has_left {
+            controller.leave();
+        }
+        let (operation, resource) = ("start".into(), "b".into());
+        controller.carry_out(Order { operation, resource, ..Order::default() });
+        controller.out.iter().any(|effect| matches!(effect, Effect::Execute(_)))
+    };
+    assert!(starts(false) && !starts(true));
 }
 
 /// R1: a node has got services in a quorum of which only its own daemon still knows, and that one hangs.

@@ -158,6 +158,9 @@ pub struct Hello {
     pub list_ring: u64,
     #[prost(uint32, tag = "31")]
     pub list_step: u32,
+    /// Which replicated behaviour it supports; 0: that of release 0.1.
+    #[prost(uint32, tag = "100")]
+    pub feature_level: u32,
 }
 /// What a machine says to a member over TCP, sealed by a secret that both have.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

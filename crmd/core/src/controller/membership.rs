@@ -9,6 +9,7 @@ use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Hello, Position, Rejoin, Secret, State};
 
 use super::coordinator::Duty;
+use super::features::{self, Features};
 use super::join::{Resolution, copies, resolve};
 use super::replica::{links_from_wire, mark_to_wire};
 use super::status::{self, Standing, property_is_on};
@@ -97,6 +98,7 @@ impl Controller {
             self.execute_held();
         }
         self.held.clear();
+        self.features.retain(&view.members);
         self.lease.begin_view();
         self.ahead.forget();
         self.protocol.enter(&view.members, &view.joined);
@@ -186,6 +188,7 @@ impl Controller {
             without: self.silence.nodes.iter().map(|n| n.0).collect(),
             list_ring: self.list_id().ring,
             list_step: self.list_id().step,
+            feature_level: features::LEVEL,
         };
         self.send(Body::Hello(hello));
     }
@@ -250,6 +253,7 @@ impl Controller {
         self.protocol.compare(&copies);
         self.speakers = copies.into_keys().collect();
         self.mergers = hellos.iter().filter(|(_, h)| h.merges).map(|(&n, _)| n).collect();
+        self.features = Features::of(&hellos);
         self.disk_troubles.clear();
         let list = |h: &Hello| ListId { ring: h.list_ring, step: h.list_step };
         self.note_lists(hellos.iter().map(|(&node, hello)| (node, list(hello))).collect());

@@ -20,6 +20,7 @@ mod describe;
 mod devices;
 mod effects;
 mod ending;
+mod features;
 mod fencing;
 mod handover;
 pub mod history;
@@ -148,6 +149,7 @@ pub struct Controller {
     merges: bool,
     /// The same of what came after release 0.1: no member may write another status than the others.
     alike: bool,
+    features: features::Features,
     storage_error: Option<String>,
     /// When a disk that refused is tried again.
     storage_retry: Option<Duration>,
@@ -224,6 +226,7 @@ impl Controller {
             mergers: BTreeSet::new(),
             merges: false,
             alike: false,
+            features: features::Features::default(),
             storage_asked: None,
             disk_troubles: BTreeMap::new(),
             transitions: settings.last_input,

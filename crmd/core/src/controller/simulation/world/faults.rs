@@ -23,7 +23,7 @@ pub(super) fn without_eras(message: Bytes) -> Bytes {
     match &mut body {
         Body::Hello(hello) => {
             (hello.copy, hello.away, hello.num_updates) = (None, Vec::new(), None);
-            hello.merges = false;
+            (hello.merges, hello.feature_level) = (false, 0);
             hello.feature_set = OLD_FEATURES.into();
         }
         Body::State(state) => state.copy = None,

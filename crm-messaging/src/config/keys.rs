@@ -65,12 +65,11 @@ const fn missing(name: &'static str, about: &'static str) -> Key {
 
 const YES: &[&str] = &["yes", "on", "1", "true"];
 const NO: &[&str] = &["no", "off", "0", "false", ""];
-const TIMES: &str = "the ring derives it from `token` or `profile`";
-const FLOW: &str = "the ring adapts what is under way to the sockets' buffers and the load";
+const TIMES: &str = "it is derived from `token` or `profile`";
+const FLOW: &str = "flow control adapts automatically to socket buffers and load";
 const ENCRYPTED: &str = "every packet is encrypted and authenticated with AES-256-GCM";
-const REDUNDANT: &str = "all links are watched all the time, and a broken one is left at once";
-const NOT_IPC: &str =
-    "clients use the socket in /run/crm, and rights come from the ACLs of the CIB";
+const REDUNDANT: &str = "all links are monitored continuously, and traffic fails over at once";
+const NOT_IPC: &str = "clients use the socket in /run/crm; the ACLs in the CIB control access";
 
 /// The file as a whole.
 pub(super) const FILE: Kind = Kind {
@@ -82,46 +81,55 @@ pub(super) const FILE: Kind = Kind {
 
 const TOTEM: Kind = Kind {
     name: "totem",
-    about: "How the nodes talk to each other.",
+    about: "Communication between the nodes.",
     keys: &[
-        works("cluster_name", "nodes of clusters with different names never hear each other"),
+        works(
+            "cluster_name",
+            "the cluster's name; nodes ignore packets from clusters with another name",
+        ),
         works(
             "founded_as",
-            "written by `crm cluster rename`: the first name of the cluster, which stays in the keys. Not in corosync",
+            "written by `crm cluster rename`: the original name, from which the encryption keys \
+             are still derived. Not in corosync",
         ),
         works(
             "profile",
-            "`fast`, `default` or `calm` sets all times together; see below. Not in corosync; it \
-             replaces `token`, `token_coefficient` and `consensus`",
+            "`fast`, `default` or `calm`: a preset for all failure detection timeouts (see \
+             above). Excludes `token`, `token_coefficient` and `consensus`. Not in corosync",
         ),
         works(
             "token",
-            "milliseconds that a node may be silent before it is lost; 600 without it, not 3000",
+            "milliseconds of silence after which a node is declared failed; default 600 \
+             (corosync: 3000)",
         ),
         works(
             "token_coefficient",
-            "milliseconds added to `token` for every node beyond the second: 650, and 0 where the \
-             file has no `token`",
+            "milliseconds added to `token` for each node beyond the second; default 650, or 0 \
+             if `token` is not set",
         ),
         works(
             "consensus",
-            "milliseconds after which a node that is heard but does not agree on a membership is \
-             left out; at least what `token` asks for",
+            "milliseconds after which a reachable node that does not agree on the membership is \
+             excluded; never less than the value derived from `token`",
         ),
-        works("netmtu", "the largest IP packet in bytes, 1500 by default"),
-        works("knet_mtu", "as `netmtu`, which it overrides; 0 means automatic"),
-        works("ip_version", "`ipv6-4` (default), `ipv4-6`, `ipv4`, `ipv6`: what names resolve to"),
-        works("mcastport", "the UDP port of link 0, 5405 by default; link N has this port plus N"),
+        works("netmtu", "maximum IP packet size in bytes; default 1500"),
+        works("knet_mtu", "overrides `netmtu`; 0 means automatic"),
+        works(
+            "ip_version",
+            "address family for resolving host names: `ipv6-4` (default), `ipv4-6`, `ipv4` or \
+             `ipv6`",
+        ),
+        works("mcastport", "UDP port of link 0, default 5405; link N uses this port plus N"),
         always("version", &["2"], "the file is read as version 2"),
         works(
             "transport",
-            "`udp`: messages go by multicast to the nodes that it reaches, and by unicast to the \
-             others; `knet`, `udpu` and all else: by unicast. All are encrypted",
+            "`udp`: multicast, with unicast to nodes that multicast does not reach; `knet`, \
+             `udpu` and any other value: unicast. All transports are encrypted",
         ),
         works(
             "link_mode",
-            "`passive` (default): the first link that works carries the messages; `active`: all of \
-             them do, so that what is lost on one costs no time",
+            "`passive` (default): use the first working link; `active`: send on all links, so \
+             that packet loss on one causes no delay",
         ),
         works("rrp_mode", "the older name of `link_mode`"),
         always("secauth", YES, ENCRYPTED),
@@ -129,10 +137,14 @@ const TOTEM: Kind = Kind {
         always("crypto_hash", &["sha256", "sha384", "sha512", "sha1", "md5"], ENCRYPTED),
         none("crypto_model", ENCRYPTED),
         none("keyfile", "the key is `/etc/crm/authkey`, or the file that CRM_AUTHKEY names"),
-        none("key", "the key is `/etc/crm/authkey`; a key in this file can be read by too many"),
-        always("block_unlisted_ips", YES, "only nodes of the list are heard"),
-        none("config_version", "nodes with different files are compared by `crm corosync diff`"),
-        none("token_warning", "the status says for how long each node has been silent"),
+        none("key", "the key is `/etc/crm/authkey`; this file is too widely readable to hold it"),
+        always(
+            "block_unlisted_ips",
+            YES,
+            "packets from nodes outside the node list are always dropped",
+        ),
+        none("config_version", "use `crm corosync diff` to compare the files of the nodes"),
+        none("token_warning", "the status shows how long each node has been silent"),
         none("token_retransmit", TIMES),
         none("token_retransmits_before_loss_const", TIMES),
         none("hold", TIMES),
@@ -153,38 +165,35 @@ const TOTEM: Kind = Kind {
         none("rrp_problem_count_mcast_threshold", REDUNDANT),
         none("rrp_token_expired_timeout", REDUNDANT),
         none("rrp_autorecovery_check_timeout", REDUNDANT),
-        none("knet_pmtud_interval", "set `netmtu` where packets of 1500 bytes do not fit"),
+        none("knet_pmtud_interval", "set `netmtu` if the path MTU is below 1500 bytes"),
         always("knet_compression_model", &["none"], "nothing is compressed"),
         none("knet_compression_threshold", "nothing is compressed"),
         none("knet_compression_level", "nothing is compressed"),
-        none("clear_node_high_bit", "a node number made from an address is always positive"),
+        none("clear_node_high_bit", "a node ID derived from an address is always positive"),
         none("nodeid", "set it in the node list"),
-        none("autojoin", "the node list says who is in the cluster"),
+        none("autojoin", "the node list defines the cluster's nodes"),
         none("threads", "the ring has one thread, with real-time priority"),
         none("vsftype", "the ring needs no filter"),
         none("allow_knet_handle_fallback", "the ring needs no privileges"),
     ],
     sections: &[Kind {
         name: "interface",
-        about: "One link. Only needed for another port, or for multicast.",
+        about: "One network link. Needed only to change the port or to use multicast.",
         keys: &[
-            works("linknumber", "which link, 0 to 7"),
+            works("linknumber", "link number, 0 to 7"),
             works("ringnumber", "the older name of `linknumber`"),
             works("mcastport", "the UDP port of this link"),
-            none("bindnetaddr", "the node's address in the node list is bound"),
-            works("broadcast", "`yes`: messages go by IPv4 broadcast instead of multicast"),
+            none("bindnetaddr", "the daemon binds to the node's address in the node list"),
+            works("broadcast", "`yes`: use IPv4 broadcast instead of multicast"),
             works(
                 "mcastaddr",
-                "the multicast address, IPv4 or IPv6; it implies `transport: udp`, with which the \
-                 default is made of the cluster's name, in 239.192.0.0/16 or ff15::/112",
+                "IPv4 or IPv6 multicast address; implies `transport: udp`. The default is \
+                 derived from the cluster name, in 239.192.0.0/16 or ff15::/112",
             ),
-            works(
-                "ttl",
-                "the time to live of multicast packets; with the default 1 they pass no router",
-            ),
+            works("ttl", "TTL of multicast packets; with the default of 1 they are not routed"),
             none("member", "list the nodes in `nodelist`"),
             always("knet_transport", &["udp"], "the ring has one transport, encrypted UDP"),
-            none("knet_link_priority", "the link with the lowest number that works is used"),
+            none("knet_link_priority", "the working link with the lowest number is used"),
             none("knet_ping_interval", REDUNDANT),
             none("knet_ping_timeout", REDUNDANT),
             none("knet_ping_precision", REDUNDANT),
@@ -196,20 +205,23 @@ const TOTEM: Kind = Kind {
 
 const NODELIST: Kind = Kind {
     name: "nodelist",
-    about: "Who is in the cluster.",
+    about: "The nodes of the cluster.",
     keys: &[works(
         "change",
-        "written by the daemon when nodes are added, removed or changed while the cluster runs: it \
-         tells an older node list from a newer one. Not in corosync",
+        "version of the node list, maintained by the daemon when nodes are added, removed or \
+         changed at run time. Do not edit. Not in corosync",
     )],
     sections: &[Kind {
         name: "node",
         about: "One node.",
         keys: &[
-            works("ringX_addr", "its address or host name on link X, 0 to 7; needed for link 0"),
-            works("nodeid", "its number; without it, made from an IPv4 address"),
-            works("name", "what people and the CIB call it; without it, the host name of link 0"),
-            works("quorum_votes", "its votes, 1 by default"),
+            works("ringX_addr", "address or host name on link X (0 to 7); required for link 0"),
+            works("nodeid", "node ID; by default derived from an IPv4 address"),
+            works(
+                "name",
+                "node name, as used in commands and the CIB; default: the host name of link 0",
+            ),
+            works("quorum_votes", "number of votes; default 1"),
         ],
         sections: &[],
     }],
@@ -217,139 +229,174 @@ const NODELIST: Kind = Kind {
 
 const QUORUM: Kind = Kind {
     name: "quorum",
-    about: "When a part of the cluster may act.",
+    about: "When a partition has quorum, and may therefore run resources and fence nodes.",
     keys: &[
         always("provider", &["corosync_votequorum"], "votes are always counted"),
         works(
             "expected_votes",
-            "the votes of the whole cluster, if that is more than the node list has; with \
-             `allow_downscale` the least to go down to",
+            "total votes of the cluster, if higher than the sum in the node list; with \
+             `allow_downscale`, the lower bound",
         ),
-        works("two_node", "one of two nodes may act alone; implies `wait_for_all`"),
+        works(
+            "two_node",
+            "a single node of a two-node cluster keeps quorum; implies `wait_for_all`",
+        ),
         works(
             "wait_for_all",
-            "after its start a node does not act before all nodes were together, or before it has \
-             met one that has seen that",
+            "after starting, a node has no quorum until it has seen all nodes at once, or has \
+             joined a node that has",
         ),
-        works("auto_tie_breaker", "half of the votes are enough with the node that decides"),
+        works(
+            "auto_tie_breaker",
+            "in an even split, the partition with the tie-breaker node keeps quorum",
+        ),
         works(
             "auto_tie_breaker_node",
-            "who decides: `lowest` (default) or `highest` of those that were together last, or the \
-             first of a list of node numbers that was there",
+            "the tie-breaker node: `lowest` (default) or `highest` node ID of the last \
+             membership, or a list of node IDs, of which the first that was a member is used",
         ),
-        works("last_man_standing", "lost nodes no longer count after the window"),
+        works(
+            "last_man_standing",
+            "reduce the expected votes once failed nodes have been offline for the window",
+        ),
         works("last_man_standing_window", "in milliseconds, 10000 by default"),
-        works("allow_downscale", "nodes that stop cleanly no longer count until they are back"),
-        always("expected_votes_tracking", YES, "who counts is always kept on disk"),
+        works(
+            "allow_downscale",
+            "reduce the expected votes when a node shuts down cleanly, until it rejoins",
+        ),
+        always("expected_votes_tracking", YES, "the set of voting nodes is always stored on disk"),
         none("votes", "set `quorum_votes` in the node list"),
         none("quorum_votes", "set it in the node list"),
     ],
     sections: &[Kind {
         name: "device",
-        about: "Something outside of the cluster that decides between its halves when the nodes are \
-                parted; [quorum devices](quorum-device.md) says what each kind promises.",
+        about: "An external arbiter that decides which partition keeps quorum after a network \
+             split. See [quorum devices](quorum-device.md) for the guarantees of each model.",
         keys: &[
             works(
                 "model",
-                "`net`: a server that speaks the protocol of corosync-qnetd; `disk`: a disk that all nodes share; `ping`: addresses that answer",
+                "`net`: a corosync-qnetd compatible server; `disk`: a shared disk; `ping`: \
+                 addresses that must answer",
             ),
             works(
                 "votes",
-                "its votes: 1 with `ffsplit` and by default with a disk; with `lms` one less than the nodes have",
+                "votes of the device: 1 with `ffsplit` and by default with a disk; with `lms`, \
+                 the nodes' votes minus one",
             ),
             works(
                 "timeout",
-                "four fifths of this are the longest silence of the device while its votes are needed, in milliseconds; 10000 by default",
+                "milliseconds, default 10000; while its votes are needed, the device may be \
+                 silent for 80% of this",
             ),
             works(
                 "sync_timeout",
-                "after the loss of nodes, the longest wait for its decision in milliseconds; 30000 by default",
+                "milliseconds to wait for the device's decision after nodes are lost; default \
+                 30000",
             ),
-            none("master_wins", "the server decides, and all members of its side have quorum"),
+            none(
+                "master_wins",
+                "the server decides, and all members of the chosen partition have quorum",
+            ),
         ],
         sections: &[
             Kind {
                 name: "net",
                 about: "",
                 keys: &[
-                    works("host", "name or address of the server; needed"),
-                    works("port", "its TCP port, 5403 by default"),
+                    works("host", "host name or address of the server; required"),
+                    works("port", "TCP port of the server; default 5403"),
                     works(
                         "tls",
-                        "`on` (default) uses TLS if the server can, `required` always, `off` never",
+                        "`on` (default): use TLS if the server supports it; `required`; `off`",
                     ),
                     works(
                         "algorithm",
-                        "`ffsplit` (default): half of the nodes are enough on one side; `lms`: a single node is enough that reaches the server",
+                        "`ffsplit` (default): one partition with half of the nodes keeps \
+                         quorum; `lms`: even a single node keeps quorum if it reaches the server",
                     ),
                     works(
                         "tie_breaker",
-                        "who wins between equal sides: the one with the `lowest` node (default), the `highest`, or that of a node number",
+                        "which of two equal partitions wins: the one with the `lowest` \
+                         (default) or `highest` node ID, or with the given node ID",
                     ),
                     works(
                         "connect_timeout",
-                        "milliseconds for an attempt to connect; four fifths of `timeout` by default",
+                        "connection timeout in milliseconds; default 80% of `timeout`",
                     ),
-                    works("force_ip_version", "`4` or `6`; 0 (default) takes both"),
+                    works("force_ip_version", "`4` or `6`; 0 (default) allows both"),
                     works(
                         "keep_active_partition_tie_breaker",
-                        "between equal sides, the one that had the vote keeps it (default `on`)",
+                        "of two equal partitions, the one that had the vote keeps it; default \
+                         `on`",
                     ),
                 ],
                 sections: &[],
             },
             Kind {
                 name: "disk",
-                about: "A quorum disk, as cman had it.",
+                about: "A quorum disk, as in cman.",
                 keys: &[
-                    works("device", "its block device, the same disk on all nodes; needed"),
+                    works("device", "block device, the same disk on all nodes; required"),
                     works(
                         "interval",
-                        "milliseconds; with `tko` it takes the place of the device's `timeout`",
+                        "milliseconds; multiplied by `tko`, it replaces the device's `timeout`",
                     ),
-                    works("tko", "so many intervals the disk may be silent; 10 by default"),
+                    works(
+                        "tko",
+                        "number of intervals for which the disk may be unresponsive; default 10",
+                    ),
                     none("label", "set `device`; the label of the disk is the name of the cluster"),
                     none("min_score", "all commands of the `heuristics` must succeed"),
-                    none("master_wins", "all nodes of a side have quorum, or none"),
+                    none("master_wins", "all nodes of a partition have quorum, or none"),
                 ],
                 sections: &[],
             },
             Kind {
                 name: "ping",
-                about: "Ping nodes, as Heartbeat had them. All that are named must answer.",
+                about: "Ping nodes, as in Heartbeat. Every `ping` address and every `ping_group` \
+                     must answer.",
                 keys: &[
-                    works("ping", "addresses of which each must answer"),
+                    works("ping", "addresses that must all answer"),
                     works(
                         "ping_group",
-                        "a name and addresses of which one that answers is enough; can be there several times",
+                        "a name followed by addresses, of which at least one must answer; may \
+                         be repeated",
                     ),
-                    works("interval", "milliseconds between two questions, 1000 by default"),
+                    works("interval", "milliseconds between pings; default 1000"),
                     none("deadping", "set the `timeout` of the device"),
                 ],
                 sections: &[],
             },
             Kind {
                 name: "heuristics",
-                about: "Commands whose success speaks for a node when two sides are compared. With a disk, a node whose \
-                        commands fail does not claim its vote.",
+                about: "Commands that test a node's fitness; a partition where they succeed is \
+                     preferred. With a quorum disk, a node whose commands fail does not claim \
+                     the vote.",
                 keys: &[
                     works(
                         "mode",
-                        "`off` (default), `sync`: when the membership changes and after connecting, `on`: regularly, too",
+                        "`off` (default); `sync`: run on membership changes and after \
+                         connecting; `on`: also run periodically",
                     ),
                     works(
                         "interval",
-                        "milliseconds between regular runs; three times the device's `timeout` by default",
+                        "milliseconds between periodic runs; default three times the device's \
+                         `timeout`",
                     ),
                     works(
                         "timeout",
-                        "milliseconds for a regular run; half of the device's `timeout` by default",
+                        "timeout of a periodic run in milliseconds; default half of the \
+                         device's `timeout`",
                     ),
                     works(
                         "sync_timeout",
-                        "milliseconds for the other runs; half of the device's `sync_timeout` by default",
+                        "timeout of other runs in milliseconds; default half of the device's \
+                         `sync_timeout`",
                     ),
-                    works("exec_NAME", "a command with its whole path; all must end with 0"),
+                    works(
+                        "exec_NAME",
+                        "a command with its absolute path; all must exit with status 0",
+                    ),
                 ],
                 sections: &[],
             },
@@ -359,11 +406,11 @@ const QUORUM: Kind = Kind {
 
 const LOGGING: Kind = Kind {
     name: "logging",
-    about: "Where messages for people go.",
+    about: "Log destination and verbosity.",
     keys: LOGGING_KEYS,
     sections: &[Kind {
         name: "logger_subsys",
-        about: "All parts of the daemon log alike, so no key in here has an effect.",
+        about: "Logging cannot be configured per subsystem, so these keys have no effect.",
         keys: SUBSYS_KEYS,
         sections: &[],
     }],
@@ -371,22 +418,22 @@ const LOGGING: Kind = Kind {
 
 const LOGGING_KEYS: &[Key] = &[
     works("to_logfile", "whether `logfile` is written"),
-    works("logfile", "the file; without it messages go to standard error"),
-    works("debug", "`on` logs all details"),
-    none("to_stderr", "standard error gets the messages if no `logfile` does"),
-    always("to_syslog", NO, "systemd takes standard error into its journal"),
-    none("logfile_priority", "`debug` and CRM_LOG say what is logged"),
-    none("syslog_priority", "`debug` and CRM_LOG say what is logged"),
-    none("syslog_facility", "systemd takes standard error into its journal"),
-    always("timestamp", &["hires", "on"], "every line has its time"),
-    always("fileline", NO, "lines name no place in the source"),
-    always("function_name", NO, "lines name no place in the source"),
+    works("logfile", "path of the log file; by default the log goes to standard error"),
+    works("debug", "`on` enables debug messages"),
+    none("to_stderr", "the log goes to standard error unless `logfile` is set"),
+    always("to_syslog", NO, "systemd forwards standard error to the journal"),
+    none("logfile_priority", "`debug` and CRM_LOG set the log level"),
+    none("syslog_priority", "`debug` and CRM_LOG set the log level"),
+    none("syslog_facility", "systemd forwards standard error to the journal"),
+    always("timestamp", &["hires", "on"], "every line has a timestamp"),
+    always("fileline", NO, "log lines contain no source locations"),
+    always("function_name", NO, "log lines contain no source locations"),
     none("blackbox", "`crm history` shows what happened"),
-    none("subsys", "all parts of the daemon log alike"),
-    none("tags", "all parts of the daemon log alike"),
+    none("subsys", "logging cannot be configured per subsystem"),
+    none("tags", "logging cannot be configured per subsystem"),
 ];
 
-const SUBSYS: &str = "all parts of the daemon log alike";
+const SUBSYS: &str = "logging cannot be configured per subsystem";
 const SUBSYS_KEYS: &[Key] = &[
     none("subsys", SUBSYS),
     none("to_logfile", SUBSYS),
@@ -402,14 +449,14 @@ const SUBSYS_KEYS: &[Key] = &[
 
 const SYSTEM: Kind = Kind {
     name: "system",
-    about: "How the daemon runs.",
+    about: "Process settings of the daemon.",
     keys: &[
-        works("sched_rr", "`no` leaves the ring's thread without real-time priority"),
+        works("sched_rr", "`no` disables real-time scheduling of the ring's thread"),
         none("priority", "set `Nice=` in the daemon's systemd unit"),
-        none("move_to_root_cgroup", "the daemon stays where systemd puts it"),
+        none("move_to_root_cgroup", "the daemon stays in the cgroup that systemd assigns"),
         none("qb_ipc_type", NOT_IPC),
         none("allow_knet_handle_fallback", "the ring needs no privileges"),
-        none("state_dir", "state is in `/var/lib/crm`, or where CRM_STATE_DIR says"),
+        none("state_dir", "state is in `/var/lib/crm`, or in CRM_STATE_DIR"),
     ],
     sections: &[],
 };
@@ -426,12 +473,12 @@ const RESOURCES: Kind = Kind {
 
 const NOZZLE: Kind = Kind {
     name: "nozzle",
-    about: "There is no network device through the ring.",
+    about: "Corosync's virtual network device is not supported.",
     keys: &[
-        missing("name", "no network device is made"),
-        none("ipaddr", "no network device is made"),
-        none("ipprefix", "no network device is made"),
-        none("macaddr", "no network device is made"),
+        missing("name", "no virtual network device is created"),
+        none("ipaddr", "no virtual network device is created"),
+        none("ipprefix", "no virtual network device is created"),
+        none("macaddr", "no virtual network device is created"),
     ],
     sections: &[],
 };

@@ -10,9 +10,9 @@ use crate::totem::Timing;
 const BEGIN: &str = "\
 # cluster.conf
 
-`/etc/crm/cluster.conf` (or the file that CRM_CONFIG names) says who is in the cluster, how the nodes
-talk to each other and when a part of the cluster may act. Its syntax and keys are those of
-corosync.conf(5) and votequorum(5), so an existing corosync.conf works unchanged:
+`/etc/crm/cluster.conf` (or the file named by `CRM_CONFIG`) defines the nodes, the network links and the
+quorum rules. It has the syntax and keys of corosync.conf(5) and votequorum(5), so an existing
+corosync.conf works unchanged:
 
     totem {
         cluster_name: web
@@ -33,56 +33,54 @@ corosync.conf(5) and votequorum(5), so an existing corosync.conf works unchanged
         two_node: 1
     }
 
-A line is a setting (`key: value`), opens a section (`name {`) or closes it (`}`). `#` begins a
-comment at the begin of a line or after a blank. A later setting overrides an earlier one. The text
-may be UTF-8 or UTF-16 with a byte order mark, with any line ends.
+Each line is a setting (`key: value`), opens a section (`name {`) or closes one (`}`). `#` starts a
+comment at the start of a line or after a space. A later setting overrides an earlier one. The file may
+be UTF-8, or UTF-16 with a byte order mark, with any line endings.
 
-At its start the daemon names, with their lines, all settings that change nothing here, and those that
-it does not know. One that would protect something in corosync and does not here is an error there,
-and every status shows it; the cluster starts all the same. A setting that cannot be read
-(`token: soon`) keeps it from starting, with the line and the reason.
+At startup the daemon logs every unknown or ineffective setting with its line number. An unsupported
+setting that is a safety feature in corosync is logged as an error and shown by `crm status`, but the
+cluster still starts. An invalid value (`token: soon`) prevents the daemon from starting.
 
-`crm corosync reload` takes the node list, the times and the logging of a changed file at once; everything
-else needs a restart of the cluster, and the answer says so. A changed node list is written into the files of
-all nodes; leave its `change` as it is.
+`crm corosync reload` applies changes to the node list, the timeouts and the logging immediately. Other
+changes need a cluster restart, which the command reports. A changed node list is written to the files
+of all nodes.
 
-## How long a node may be silent
+<a id=\"how-long-a-node-may-be-silent\"></a>
 
-| setting | a node may be silent for | a crash is noticed after | a cut link is left after |
+## Failure detection
+
+| setting | tolerated silence | crash detected after | link failover after |
 | --- | --- | --- | --- |
 ";
 
 const TIMES: &str = "
-The times are for two nodes; with a written `token`, every node beyond the second adds
-`token_coefficient`. A pause of the machine, a lost packet or a slow switch does no harm below the
-first figure. The second is what a crash costs before the cluster fences the node and starts its
-services elsewhere. If some nodes hear the silent one and others do not, a quarter is added. Of several
-links, a cut one is left long before.
+The figures are for two nodes. If `token` is set, each further node adds `token_coefficient`. A paused
+machine, packet loss or a slow switch is harmless below the tolerated silence. Fencing and failover
+start once the crash is detected. Detection takes 25% longer if only some nodes have lost contact.
 
-Three cases need no waiting: a node that stops cleanly, one that restarts, and one whose fencing was
-confirmed. Without a written `token`, a third of the time is enough if the node's host answers that no
-daemon runs there.
+There is no wait for a node that shuts down cleanly, restarts, or is confirmed as fenced. If `token` is
+not set, a third of the time suffices when the node's host reports that the daemon's port is closed.
 
-`fast` is for a quiet network and machines that always run: it bears pauses of 80 ms and the loss of
-every fifth packet. All nodes must know `profile`: set it after the last one was upgraded. While a
-node of the first release (which gives up after 0.6 of `token`) is in the ring, all judge by its
-times.
+`fast` needs a quiet network and machines that are never paused: it tolerates pauses of 80 ms and 20%
+packet loss. Set `profile` only after every node has been upgraded to a release that supports it. While
+a node of the [first release](formats.md) is a member, all nodes use that release's timeout, which is
+60% of `token`.
 ";
 
 const QUORUM: &str = "
 ### Combinations
 
 - `two_node` is ignored with more than two nodes, and with `auto_tie_breaker`.
-- `wait_for_all` begins anew with every boot of a node: one that was fenced must not act alone. Who went
-  on alone last, after all others had left or were fenced, does not wait.
-- With `last_man_standing` two nodes become one only if `auto_tie_breaker` is on too. Nodes may have
-  different votes.
-- Who counts is in the file `electorates` in `/var/lib/crm`. If the last ones standing never come back,
-  the others do not act, since they have an older state. Remove the dead nodes from the node list on
-  all others and restart them, or remove the file on all nodes while the cluster is stopped.
-- Who counts can change in clusters of up to 40 nodes, and while all members have a release that knows
-  these options. Until then a majority is needed. Before a node goes back to the first release, all
-  nodes should run.
+- `wait_for_all` applies again after every boot, so that a fenced node cannot act alone. The last
+  surviving node, which continued after all others had left or been fenced, does not wait.
+- `last_man_standing` goes from two nodes to one only together with `auto_tie_breaker`. Nodes may have
+  different numbers of votes.
+- The set of voting nodes is stored in `/var/lib/crm/electorates`. If the last surviving nodes never
+  return, the others stay without quorum, because their state is older. Remove the dead nodes from the
+  node list on all others and restart them, or delete the file on all nodes while the cluster is stopped.
+- The set of voting nodes can change only in clusters of up to 40 nodes whose members all support these
+  options; otherwise quorum needs a plain majority. Bring all nodes online before downgrading one to the
+  [first release](formats.md).
 ";
 
 /// The whole page.
@@ -123,7 +121,7 @@ fn section(page: &mut String, kind: &Kind, outer: &str) {
     let (effective, without): (Vec<&Key>, Vec<&Key>) =
         kind.keys.iter().partition(|key| key.effect == Effect::Works);
     if !effective.is_empty() {
-        page.push_str("| key | what it does |\n| --- | --- |\n");
+        page.push_str("| key | description |\n| --- | --- |\n");
         effective.iter().for_each(|key| {
             let _ = writeln!(page, "| `{}` | {} |", key.name, key.about);
         });
@@ -132,7 +130,7 @@ fn section(page: &mut String, kind: &Kind, outer: &str) {
         if !effective.is_empty() {
             page.push('\n');
         }
-        page.push_str("| key without effect | instead |\n| --- | --- |\n");
+        page.push_str("| ignored key | reason or alternative |\n| --- | --- |\n");
         without.iter().for_each(|key| {
             let _ = writeln!(page, "| `{}` | {} |", key.name, key.about);
         });

@@ -1,6 +1,6 @@
 //! What Pacemaker's executor suite (cts-exec) checks, asked of our executor.
 //!
-//! Agents are small scripts with the behaviour of its dummies. `docs/design/lrm.md` lists the
+//! Agents are small scripts with the behaviour of its dummies. `tests/conformance/pacemaker-suites.md` lists the
 //! cases that have no meaning here, and why.
 
 mod common;

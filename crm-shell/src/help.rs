@@ -1,5 +1,7 @@
 //! Help, made from the table of commands.
 
+mod examples;
+
 use std::path::Path;
 use std::process::ExitCode;
 
@@ -16,24 +18,24 @@ use crate::table::{EVERYWHERE, available};
 pub const USAGE: &str = "\
 Usage: crm [OPTION ...] [LEVEL ...] [COMMAND [ARGUMENT ...]]
 
-Without a command: a prompt on a terminal, else a batch from standard input.
+Without a command, crm opens a prompt on a terminal, or reads commands from standard input.
 
-  -f, --file FILE          carry out the commands in FILE ('-': standard input)
-  -F, --force              commit in spite of failed checks; yes to all questions
-  -y, --yes / -n, --no     the answer to all questions
+  -f, --file FILE          run the commands in FILE ('-': standard input)
+  -F, --force              commit despite failed checks; answer yes to all questions
+  -y, --yes / -n, --no     answer all questions with yes / no
   -c, --cib NAME           work on a shadow CIB
   -H, --history SOURCE     the report that 'history' reads (or live)
-      --scriptdir DIR      more wizards
-  -m, --reason TEXT        why, for the history of the configuration
+      --scriptdir DIR      a directory with additional wizards
+  -m, --reason TEXT        a comment for the configuration history
   -w, --wait               wait for the cluster after each change
   -D, --display MODE       plain, color, color-always, uppercase
-  -d, --debug              say each command and how long it took
+  -d, --debug              print each command and its duration
   -o, --opt NAME=VALUE     set an option of the shell (core.check_mode=relaxed)
       --json               output and messages as JSON, one value a line
-  -h, --help               this text; 'crm help' has the levels and commands
-      --version            the version
+  -h, --help               print this text; 'crm help' lists levels and commands
+      --version            print the version
 
-Exit status: 0 done, 1 something failed, 2 wrong usage.
+Exit status: 0 success, 1 failure, 2 usage error.
 ";
 
 /// The help of a level: its commands, one a line.
@@ -53,7 +55,7 @@ pub fn level(level: Level) -> String {
     out.push_str("Commands:\n");
     commands.iter().for_each(|c| out.push_str(&line(c)));
     if !absent.is_empty() {
-        out.push_str("\nNot available here ('help COMMAND' says why):\n");
+        out.push_str("\nNot available here ('help COMMAND' explains why):\n");
         absent.iter().for_each(|c| out.push_str(&line(c)));
     }
     out.push_str("\nEverywhere:\n");
@@ -75,13 +77,16 @@ pub fn command(level: Level, command: &Command) -> String {
     let mut out =
         format!("{at}{}: {}\n\nUsage:\n  {}\n", command.name, command.about, command.usage);
     if !command.aliases.is_empty() {
-        out.push_str(&format!("\nOther names: {}\n", command.aliases.join(", ")));
+        out.push_str(&format!("\nAliases: {}\n", command.aliases.join(", ")));
     }
     if !command.old.is_empty() {
-        out.push_str(&format!("\nNames of old, still understood: {}\n", command.old.join(", ")));
+        out.push_str(&format!("\nDeprecated names: {}\n", command.old.join(", ")));
     }
     if !command.help.is_empty() {
         out.push_str(&format!("\n{}\n", command.help));
+    }
+    if let Some(examples) = examples::of(level, command.name) {
+        out.push_str(&format!("\nExamples:\n{}", indented(examples, 2)));
     }
     if let Action::Absent(why) = command.action {
         out.push_str(&format!("\nNot available: {why}\n"));
@@ -98,6 +103,8 @@ pub fn topic(here: Level, words: &[String]) -> Option<String> {
     match words {
         [] => Some(level(here)),
         [one] if one == "topics" || one == "overview" => Some(topics()),
+        [one] | [_, one] if examples::topic(one).is_some() => examples::topic(one)
+            .map(|t| format!("{}: {}\n\nExamples:\n{}", t.name, t.about, indented(t.examples, 2))),
         [one] => {
             if let Some(found) = find(here, one).filter(|c| !matches!(c.action, Action::Level(_))) {
                 return Some(command(here, found));
@@ -122,27 +129,45 @@ pub fn topics() -> String {
         let name = if *l == Level::Root { "crm" } else { l.name() };
         out.push_str(&format!("\n{name}: {}\n  {}\n", l.about(), wrap(&names, 76)));
     }
+    let names: Vec<&str> = examples::TOPICS.iter().map(|t| t.name).collect();
+    out.push_str(&format!("\nsyntax shared by several commands\n  {}\n", wrap(&names, 76)));
     out
+}
+
+fn indented(text: &str, columns: usize) -> String {
+    text.lines().map(|line| format!("{:columns$}{line}\n", "")).collect()
+}
+
+/// Text for Markdown, where `<rsc>` would be taken for a tag.
+fn markdown(text: &str) -> String {
+    text.replace('<', "\\<")
 }
 
 /// The reference of all levels and commands, in Markdown.
 pub fn reference() -> String {
     let mut out = String::from(
-        "# Commands of the crm shell\n\nMade from the table of commands; `crm help` prints the same.\n",
+        "# Commands of the crm shell\n\n`crm help LEVEL COMMAND` prints the same text, from which this page is generated.\n",
     );
     for l in Level::ALL {
         let name = if *l == Level::Root { "crm".to_string() } else { format!("crm {}", l.name()) };
         out.push_str(&format!("\n## {name}\n\n{}.\n\n", capital(l.about())));
         for c in l.commands() {
-            out.push_str(&format!("- `{}`: {}", c.usage, c.about));
+            out.push_str(&format!("- `{}`: {}", c.usage, markdown(c.about)));
             if let Action::Absent(why) = c.action {
                 out.push_str(&format!(" (not available: {why})"));
             }
             if !c.help.is_empty() {
-                out.push_str(&format!(". {}", c.help));
+                out.push_str(&format!(". {}", markdown(c.help)));
             }
             out.push('\n');
+            if let Some(examples) = examples::of(*l, c.name) {
+                out.push_str(&format!("  ```text\n{}  ```\n", indented(examples, 2)));
+            }
         }
+    }
+    for t in examples::TOPICS {
+        let (name, about) = (capital(t.name), capital(t.about));
+        out.push_str(&format!("\n## {name}\n\n{about}.\n\n```text\n{}\n```\n", t.examples));
     }
     out.push_str("\n## Everywhere\n\n");
     for c in EVERYWHERE {
@@ -182,6 +207,9 @@ pub fn manual(level: Level, usage: &str) -> String {
         }
         for line in c.help.lines() {
             out.push_str(&format!(".br\n{}\n", troff(line)));
+        }
+        if let Some(examples) = examples::of(level, c.name) {
+            out.push_str(&format!(".nf\n{}\n.fi\n", troff(examples)));
         }
     }
     let others = Level::ALL.iter().filter(|l| **l != level);

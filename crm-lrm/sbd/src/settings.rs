@@ -67,17 +67,25 @@ pub struct Settings {
     pub problems: Vec<String>,
 }
 
-/// The variables of sbd on this machine: those of the environment, and of the first file that there is.
-pub fn variables() -> BTreeMap<String, String> {
-    let other = std::env::var_os(OVERRIDE).filter(|path| !path.is_empty()).map(PathBuf::from);
-    let files = other.map_or_else(|| FILES.map(PathBuf::from).to_vec(), |file| vec![file]);
-    let text = files.iter().find_map(|file| std::fs::read_to_string(file).ok());
-    let mut variables = assignments(&text.unwrap_or_default());
+/// The sbd variables of this machine: those of its settings file, overridden by the environment.
+///
+/// # Errors
+/// The file exists and cannot be read. Treating it as empty would silently disable fencing.
+pub fn variables() -> std::io::Result<BTreeMap<String, String>> {
+    let mut variables = read(&file())?;
     variables.extend(std::env::vars_os().filter_map(|(name, value)| {
         let name = name.into_string().ok().filter(|name| name.starts_with("SBD_"))?;
         Some((name, value.into_string().ok()?))
     }));
-    variables
+    Ok(variables)
+}
+
+fn read(path: &Path) -> std::io::Result<BTreeMap<String, String>> {
+    let text = crm_text::read_optional(path).map_err(|error| {
+        let text = format!("cannot read the sbd settings in {}: {error}", path.display());
+        std::io::Error::new(error.kind(), text)
+    })?;
+    Ok(assignments(text.unwrap_or_default().as_str()))
 }
 
 /// The file with the settings of this machine, or where its distribution would have it.
@@ -268,6 +276,21 @@ mod tests {
         assert_eq!((read.delay_start, read.fate), (DelayStart::Msgwait, Fate::Off));
         assert_eq!((read.heeds_cluster, read.needs_clean_start), (false, true));
         assert_eq!((read.node.as_deref(), read.problems), (Some("other"), vec![]));
+    }
+
+    #[test]
+    fn the_encoding_does_not_matter_and_an_unreadable_file_is_an_error() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("sbd");
+        assert!(read(&path).unwrap().is_empty());
+        for bytes in
+            [&b"# Ger\xe4t\nSBD_DEVICE=/dev/a\n"[..], b"\xef\xbb\xbfSBD_DEVICE=/dev/a\r#\r"]
+        {
+            std::fs::write(&path, bytes).unwrap();
+            assert_eq!(read(&path).unwrap()["SBD_DEVICE"], "/dev/a");
+        }
+        let error = read(directory.path()).unwrap_err().to_string();
+        assert!(error.starts_with("cannot read the sbd settings in /"), "{error}");
     }
 
     #[test]

@@ -38,7 +38,13 @@ pub fn main(arguments: &[String]) -> ExitCode {
             return if error.use_stderr() { ExitCode::FAILURE } else { ExitCode::SUCCESS };
         }
     };
-    let variables = settings::variables();
+    let variables = match settings::variables() {
+        Ok(variables) => variables,
+        Err(error) => {
+            let _ = writeln!(err, "sbd: {error}");
+            return ExitCode::FAILURE;
+        }
+    };
     let sys = Path::new("/sys/class/watchdog");
     let (pause, trials) = (&std::thread::sleep, &Trials::here());
     let mut tool = Tool { out: &mut out, err: &mut err, pause, agrees: &agrees, sys, trials };

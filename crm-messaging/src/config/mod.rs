@@ -19,7 +19,6 @@ mod reader;
 mod reference;
 mod sections;
 pub mod syntax;
-mod text;
 
 pub use authkey::{AuthKey, AuthKeyError};
 pub use device::{
@@ -32,7 +31,6 @@ pub use local::{LocalError, find_local, local_addresses};
 pub use model::ClusterConf;
 pub use reference::reference;
 pub use sections::{IpVersion, LoggingConf, Multicast, NodeConf, Profile, TotemConf};
-pub use text::decode;
 
 /// The port of a ring where the file names none, as corosync's.
 pub const DEFAULT_PORT: u16 = 5405;

@@ -5,7 +5,6 @@ use std::path::Path;
 use super::reader::Reader;
 use super::{
     ConfigError, DeviceConf, Diagnostic, LoggingConf, NodeConf, Severity, TotemConf, check, syntax,
-    text,
 };
 use crate::group::{ListId, NodeId};
 use crate::quorum::{QuorumConfig, QuorumOptions};
@@ -42,13 +41,13 @@ impl ClusterConf {
     /// In words: why the file cannot be read, or every error in it with line and caret.
     pub fn load(path: &Path) -> Result<ClusterConf, String> {
         let shown = path.display().to_string();
-        let bytes = std::fs::read(path).map_err(|error| {
+        let text = crm_text::read(path).map_err(|error| {
             format!(
                 "cannot read the cluster configuration {shown}: {error}\n\
                  Write one (the syntax is that of corosync.conf) or name another by CRM_CONFIG."
             )
         })?;
-        ClusterConf::from_bytes(&shown, &bytes)
+        ClusterConf::parse(&shown, text.as_str()).map_err(|error| error.to_string())
     }
 
     /// Parses the content of a file, in whatever way its text was saved; `path` is for messages.
@@ -56,9 +55,9 @@ impl ClusterConf {
     /// # Errors
     /// In words: it is no text, or every error in it with line and caret.
     pub fn from_bytes(path: &str, bytes: &[u8]) -> Result<ClusterConf, String> {
-        let text = text::decode(bytes)
+        let text = crm_text::Text::decode(bytes.to_vec())
             .map_err(|why| format!("cannot read the cluster configuration {path}: {why}"))?;
-        ClusterConf::parse(path, &text).map_err(|error| error.to_string())
+        ClusterConf::parse(path, text.as_str()).map_err(|error| error.to_string())
     }
 
     /// Parses the text of a file; `path` is for messages only.

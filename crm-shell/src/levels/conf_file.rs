@@ -56,7 +56,8 @@ pub fn write(session: &mut Session, text: &str, after: &str) -> Outcome {
             .help("'corosync edit' opens the file")
             .into());
     }
-    crm_tools::files::replace(&path, text.as_bytes(), false)
+    crm_tools::files::encode_edited(&path, text)
+        .and_then(|bytes| crm_tools::files::replace(&path, &bytes, false))
         .map_err(|e| Failure::from(format!("could not open {}: {e}", path.display())))?;
     match wrong {
         Some(wrong) => session.warn(format!("written, but not complete yet: {wrong}")),

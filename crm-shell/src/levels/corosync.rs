@@ -201,14 +201,14 @@ fn edit(session: &mut Session, call: &Call<'_>) -> Outcome {
     }
     let wrong = |e: std::io::Error| Failure::from(format!("edit: {e}"));
     // A file that is not there yet is written here for the first time.
-    let before = read_config().unwrap_or_default();
+    let before = crm_text::read_optional(paths::cluster_conf()).map_err(wrong)?.unwrap_or_default();
     let copy = tempfile::Builder::new().prefix("cluster-").suffix(".conf").tempfile();
     let copy = copy.map_err(wrong)?;
-    std::fs::write(copy.path(), &before).map_err(wrong)?;
+    std::fs::write(copy.path(), before.encode_edited(before.as_str())).map_err(wrong)?;
     loop {
         crate::levels::load::in_editor(session, copy.path())?;
-        let edited = std::fs::read_to_string(copy.path()).map_err(wrong)?;
-        if edited == before {
+        let edited = crm_text::read(copy.path()).map_err(wrong)?.lenient();
+        if edited == before.as_str() {
             return Ok(());
         }
         match write(session, &edited, AFTER) {
@@ -235,8 +235,9 @@ fn pull(session: &mut Session, call: &Call<'_>) -> Outcome {
     if !copy.trouble.is_empty() {
         return Err(Message::error(format!("{node}: {}", copy.trouble)).at(call.place(0)).into());
     }
-    let theirs = String::from_utf8(copy.content.to_vec())
-        .map_err(|_| Failure::from(format!("cluster.conf of {node} is not UTF-8 text")))?;
+    let theirs = crm_text::Text::decode(copy.content.to_vec())
+        .map_err(|e| Failure::from(format!("could not read cluster.conf of {node}: {e}")))?
+        .lenient();
     let own = read_config()?;
     if own == theirs {
         session.note(format!("cluster.conf is that of {node} already"));

@@ -513,7 +513,7 @@ pub fn edit(session: &mut Session, call: &Call<'_>) -> Outcome {
     loop {
         std::fs::write(file.path(), &text).map_err(wrong)?;
         in_editor(session, file.path())?;
-        let edited = std::fs::read_to_string(file.path()).map_err(wrong)?;
+        let edited = read_text(&file.path().to_string_lossy())?;
         let edited: String =
             edited.lines().filter(|l| !l.starts_with("#! ")).map(|l| format!("{l}\n")).collect();
         if edited == text {

@@ -261,7 +261,13 @@ pub fn settings_file() -> Option<std::path::PathBuf> {
 /// Reads the settings file, if there is one: `name = value` lines, sections in brackets. What
 /// another shell has in there, and what cannot be, is left alone.
 pub fn load(session: &mut Session) {
-    let Some(text) = settings_file().and_then(|f| std::fs::read_to_string(f).ok()) else { return };
+    let Some(file) = settings_file() else { return };
+    let text = match crm_text::read_optional(&file) {
+        Ok(text) => text.unwrap_or_default().lenient(),
+        // After `su` without a login, HOME is that of another user, and its content is unknown.
+        Err(_) if !file.exists() => return,
+        Err(error) => return session.warn(format!("{} is ignored: {error}", file.display())),
+    };
     let mut section = "core";
     for line in text.lines().map(str::trim) {
         if let Some(name) = line.strip_prefix('[').and_then(|l| l.strip_suffix(']')) {

@@ -112,7 +112,7 @@ fn times(timeouts: &Timeouts) -> String {
 }
 
 fn status(session: &mut Session, _call: &Call<'_>) -> Outcome {
-    let settings = Settings::new(&settings::variables());
+    let settings = current()?;
     let (found, trials) = (watchdogs::find(Path::new("/sys/class/watchdog")), Trials::here());
     let tried = |dog: &watchdogs::Found| trials.result(dog.identity.as_deref().unwrap_or_default());
     let disks: Vec<_> = settings.devices.iter().map(|path| (path, described(path))).collect();
@@ -178,11 +178,16 @@ fn status(session: &mut Session, _call: &Call<'_>) -> Outcome {
 /// The file with the settings: its path and its text, which is empty if there is none yet.
 fn file() -> Result<(PathBuf, String), Failure> {
     let path = settings::file();
-    match std::fs::read_to_string(&path) {
-        Ok(text) => Ok((path, text)),
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok((path, String::new())),
+    match crm_text::read_optional(&path) {
+        Ok(text) => Ok((path, text.unwrap_or_default().lenient())),
         Err(error) => Err(format!("{}: {error}", path.display()).into()),
     }
+}
+
+/// The sbd settings of this node.
+fn current() -> Result<Settings, Failure> {
+    let variables = settings::variables().map_err(|error| Failure::from(error.to_string()))?;
+    Ok(Settings::new(&variables))
 }
 
 /// Writes the file here and on the other nodes.
@@ -191,7 +196,8 @@ fn store(session: &mut Session, path: &Path, text: &str) -> Outcome {
     if let Some(directory) = path.parent() {
         std::fs::create_dir_all(directory).map_err(wrong)?;
     }
-    crm_tools::files::rewrite(path, text.as_bytes()).map_err(wrong)?;
+    let bytes = crm_tools::files::encode_edited(path, text).map_err(wrong)?;
+    crm_tools::files::rewrite(path, &bytes).map_err(wrong)?;
     let others = session.access.is_live() && session.access.state(None)?.members.len() > 1;
     if others {
         remote::give(session, path.display().to_string(), Vec::new())?;
@@ -215,7 +221,7 @@ fn configure(session: &mut Session, call: &Call<'_>) -> Outcome {
         _ => {}
     }
     let (path, mut text) = file()?;
-    let disks = Settings::new(&settings::variables()).devices;
+    let disks = current()?.devices;
     let mut options: Vec<String> = Vec::new();
     for (at, word) in words.iter().enumerate() {
         let wrong = |text: String| Failure::from(Message::error(text).at(call.place(at)));
@@ -258,7 +264,7 @@ fn configure(session: &mut Session, call: &Call<'_>) -> Outcome {
 fn show(session: &mut Session, part: &str) -> Outcome {
     match part {
         "disk_metadata" => {
-            for path in Settings::new(&settings::variables()).devices {
+            for path in current()?.devices {
                 let said = described(&path).map_or_else(|trouble| trouble, |(t, _)| times(&t));
                 session.printer.print(&format!("{}: {said}", path.display()));
             }
@@ -293,7 +299,7 @@ fn device(session: &mut Session, call: &Call<'_>) -> Outcome {
     let adds = call.arguments[0].text == "add";
     let named = call.arguments[1..].iter().flat_map(|word| settings::disks(&word.text));
     let named: Vec<PathBuf> = named.collect();
-    let before = Settings::new(&settings::variables()).devices;
+    let before = current()?.devices;
     let mut disks = before.clone();
     if adds {
         disks.extend(named.iter().filter(|path| !before.contains(path)).cloned());

@@ -3,6 +3,8 @@
 use std::io::{ErrorKind, Read, Seek as _, Write};
 use std::path::Path;
 
+use crm_text::Text;
+
 /// The largest file that is read. A CIB of 64 nodes and 4000 resources, with its status, has 172 MB.
 const LARGEST: u64 = 256 << 20;
 
@@ -10,17 +12,8 @@ const LARGEST: u64 = 256 << 20;
 ///
 /// # Errors
 /// It cannot be read, or is too large; then next to nothing was read.
-pub fn read_bounded(mut file: impl Read, size: Option<u64>) -> std::io::Result<Vec<u8>> {
-    let too_large = || {
-        let text = format!("it is larger than {} MiB", LARGEST >> 20);
-        std::io::Error::new(ErrorKind::FileTooLarge, text)
-    };
-    if size.is_some_and(|size| size > LARGEST) {
-        return Err(too_large());
-    }
-    let mut bytes = Vec::with_capacity(usize::try_from(size.unwrap_or(0)).unwrap_or(0));
-    file.by_ref().take(LARGEST + 1).read_to_end(&mut bytes)?;
-    if bytes.len() as u64 > LARGEST { Err(too_large()) } else { Ok(bytes) }
+pub fn read_bounded(file: impl Read, size: Option<u64>) -> std::io::Result<Vec<u8>> {
+    crm_text::read_bounded(file, size, LARGEST)
 }
 
 fn open_bounded(path: &Path) -> std::io::Result<Vec<u8>> {
@@ -50,10 +43,7 @@ pub fn read_saved(path: impl AsRef<Path>) -> std::io::Result<String> {
 }
 
 fn document(bytes: Vec<u8>) -> std::io::Result<String> {
-    decode(bytes).map_err(|line| {
-        let text = format!("it is not UTF-8 text from line {line} on; iconv can convert it");
-        std::io::Error::new(ErrorKind::InvalidData, text)
-    })
+    Ok(Text::decode(bytes)?.strict()?)
 }
 
 /// The text of a cluster.conf, as the daemon reads it.
@@ -61,48 +51,31 @@ fn document(bytes: Vec<u8>) -> std::io::Result<String> {
 /// # Errors
 /// It cannot be read, or is not text.
 pub fn read_cluster_conf(path: &Path) -> std::io::Result<String> {
-    crm_messaging::config::decode(&open_bounded(path)?).map_err(std::io::Error::other)
+    crm_text::read(path).map(Text::lenient)
 }
 
-/// The text of a file, or of standard input for `-`. A mark of the byte order at its start says
-/// that it is UTF-16, or is left out, as editors of other systems write it.
+/// The text of a script or a configuration, from a file or from standard input for `-`. Its `#` comments
+/// may be in any encoding.
 ///
 /// # Errors
-/// Why it cannot be read, or in which line it is no text.
+/// Why it cannot be read, or in which line it is not text.
 pub fn read_text(file: &str) -> Result<String, String> {
     let (name, result) = match file {
         "-" => ("standard input", read_bounded(std::io::stdin().lock(), None)),
         file => (file, open_bounded(Path::new(file))),
     };
     let bytes = result.map_err(|e| format!("could not open {name}: {e}"))?;
-    decode(bytes).map_err(|line| {
-        format!("{name} is not UTF-8 text from line {line} on; iconv can convert it")
-    })
+    let text = Text::decode(bytes).and_then(Text::strict_outside_comments);
+    text.map_err(|error| format!("could not read {name}: {error}"))
 }
 
-/// The text, or the line of the first byte that is not text. Carriage returns end lines where nothing else does.
-fn decode(bytes: Vec<u8>) -> Result<String, usize> {
-    let text = characters(bytes)?;
-    Ok(if text.contains('\n') || !text.contains('\r') { text } else { text.replace('\r', "\n") })
-}
-
-fn characters(mut bytes: Vec<u8>) -> Result<String, usize> {
-    let unit: Option<fn([u8; 2]) -> u16> = match *bytes {
-        [0xff, 0xfe, ..] => Some(u16::from_le_bytes),
-        [0xfe, 0xff, ..] => Some(u16::from_be_bytes),
-        _ => None,
-    };
-    if let Some(unit) = unit {
-        let units: Vec<u16> = bytes[2..].chunks_exact(2).map(|c| unit([c[0], c[1]])).collect();
-        return String::from_utf16(&units).map_err(|_| 1);
-    }
-    if bytes.starts_with("\u{feff}".as_bytes()) {
-        bytes.drain(..3);
-    }
-    String::from_utf8(bytes).map_err(|e| {
-        let good = &e.as_bytes()[..e.utf8_error().valid_up_to()];
-        1 + good.iter().filter(|b| **b == b'\n').count()
-    })
+/// The bytes with which to replace a text file after an edit. Unchanged lines that are not UTF-8 keep
+/// their bytes.
+///
+/// # Errors
+/// The file exists and cannot be read, so it must not be overwritten.
+pub fn encode_edited(path: &Path, edited: &str) -> std::io::Result<Vec<u8>> {
+    Ok(crm_text::read_optional(path)?.unwrap_or_default().encode_edited(edited))
 }
 
 /// Writes beside the target and renames over it, keeping the target's permissions: whoever reads it
@@ -205,16 +178,15 @@ mod tests {
 
     #[test]
     fn text_is_read_as_editors_save_it() {
-        let utf16 = |order: fn(u16) -> [u8; 2]| {
-            let units = "\u{feff}a ü".encode_utf16().flat_map(order).collect();
-            decode(units)
-        };
-        assert_eq!(utf16(u16::to_le_bytes).as_deref(), Ok("a ü"));
-        assert_eq!(utf16(u16::to_be_bytes).as_deref(), Ok("a ü"));
-        assert_eq!(decode("\u{feff}a ü".into()).as_deref(), Ok("a ü"));
-        assert_eq!(decode(b"one\ntwo \xfc\n".to_vec()), Err(2), "Latin-1");
         assert_eq!(document(b"\xff\xfea\0\r\0b\0".to_vec()).unwrap(), "a\nb");
-        assert_eq!(decode(Vec::new()).as_deref(), Ok(""));
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let read = |bytes: &[u8]| {
+            std::fs::write(file.path(), bytes).unwrap();
+            read_text(file.path().to_str().unwrap())
+        };
+        assert_eq!(read(b"# gr\xfcn\r\nstatus\r\n").unwrap(), "# grün\nstatus\n");
+        let error = read(b"one\ntwo \xfc\n").unwrap_err();
+        assert!(error.ends_with("not UTF-8 text in line 2; iconv can convert it"), "{error}");
     }
 
     #[test]

@@ -72,7 +72,7 @@ fn guard(run_directory: &Path, node: &str) -> std::io::Result<u8> {
     signals.add(Signal::SIGCHLD);
     signals.thread_block()?;
     let signals = SignalFd::with_flags(&signals, SfdFlags::SFD_NONBLOCK | SfdFlags::SFD_CLOEXEC)?;
-    let settings = crm_sbd::Settings::new(&crm_sbd::settings::variables());
+    let settings = crm_sbd::Settings::new(&crm_sbd::settings::variables()?);
     settings.problems.iter().for_each(|problem| crate::logging::say(&format!("crmd: {problem}")));
     if let Some(reason) = life::forbids_start(&settings, node) {
         crate::logging::say(&format!("crmd: {reason}"));

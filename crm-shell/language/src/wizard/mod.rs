@@ -137,7 +137,8 @@ pub fn all(directory: Option<&str>) -> (BTreeMap<String, Wizard>, Vec<String>) {
                 wrong.push(format!("{}: too large", path.display()));
                 continue;
             }
-            let text = std::fs::read_to_string(&path).map_err(|e| e.to_string());
+            let text = crm_text::read(&path).and_then(|text| Ok(text.strict_outside_comments()?));
+            let text = text.map_err(|e| e.to_string());
             match text.and_then(|text| read(name, &text)) {
                 Ok(wizard) => drop(found.insert(name.to_string(), wizard)),
                 Err(e) => wrong.push(format!("{}: {e}", path.display())),

@@ -123,7 +123,7 @@ fn check(file: &Path) -> Result<String, String> {
 
 fn restore(file: &Path) -> Result<String, String> {
     let named = |error: String| format!("{}: {error}", file.display());
-    let saved = std::fs::read_to_string(file).map_err(|error| named(error.to_string()))?;
+    let saved = crm_text::read(file).map_err(|error| named(error.to_string()))?.lenient();
     let wanted = table::read(&saved).map_err(named)?;
     let mut kernel = Kernel::open().map_err(text)?;
     let present = kernel.table().map_err(text)?;

@@ -19,9 +19,6 @@ mod text;
 use names::Names;
 pub use parameters::{PARAMETERS, from_parameters};
 
-/// Bytes of a configuration.
-const LIMIT: u64 = 16 << 20;
-
 /// A whole configuration.
 #[derive(Clone, Debug, Default)]
 pub struct Config {
@@ -138,12 +135,8 @@ impl Place {
 /// Reads a file: `ldirectord.cf`, or the virtual servers of a `keepalived.conf`. With it comes what has
 /// no effect here.
 pub fn read_file(path: &Path, names: &Names) -> Result<(Config, Vec<Note>), String> {
-    use std::io::Read as _;
-    let mut text = String::new();
-    let file = std::fs::File::open(path).map_err(|error| format!("{}: {error}", path.display()))?;
-    let whole = file.take(LIMIT).read_to_string(&mut text);
-    whole.map_err(|error| format!("{}: {error}", path.display()))?;
-    read(&text, names).map_err(|note| format!("{}, {note}", path.display()))
+    let text = crm_text::read(path).map_err(|error| format!("{}: {error}", path.display()))?;
+    read(text.as_str(), names).map_err(|note| format!("{}, {note}", path.display()))
 }
 
 /// Reads a text in one of the two formats; the note of an error says where it is wrong.

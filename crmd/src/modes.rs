@@ -1,6 +1,7 @@
 //! Who may read and write the daemon's files: set at every start, whatever they were made with.
 
 use std::fs::{DirBuilder, Permissions, symlink_metadata};
+use std::io::ErrorKind;
 use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _, chown};
 use std::path::Path;
 
@@ -62,16 +63,33 @@ pub fn share(directory: &Path) -> std::io::Result<()> {
 /// # Errors
 /// The system refuses.
 pub fn socket(path: &Path, everybody: bool) -> std::io::Result<()> {
-    let group = Group::from_name(GROUP).ok().flatten();
-    if let Some(group) = &group {
-        chown(path, None, Some(group.gid.as_raw()))?;
-    }
-    let mode = match (everybody, group) {
+    let shared = match Group::from_name(GROUP).ok().flatten() {
+        Some(group) => give_to_group(path, &group)?,
+        None => false,
+    };
+    let mode = match (everybody, shared) {
         (true, _) => 0o666,
-        (false, Some(_)) => 0o660,
-        (false, None) => 0o600,
+        (false, true) => 0o660,
+        (false, false) => 0o600,
     };
     std::fs::set_permissions(path, Permissions::from_mode(mode))
+}
+
+/// Changes the group of a file. Returns false if this process cannot use the group: its user namespace does not map
+/// it (`EINVAL`), or the process is neither root nor a member (`EPERM`).
+fn give_to_group(path: &Path, group: &Group) -> std::io::Result<bool> {
+    match chown(path, None, Some(group.gid.as_raw())) {
+        Ok(()) => Ok(true),
+        Err(e) if matches!(e.kind(), ErrorKind::InvalidInput | ErrorKind::PermissionDenied) => {
+            tracing::warn!(
+                "members of {} cannot use {}: its group cannot be changed: {e}",
+                group.name,
+                path.display()
+            );
+            Ok(false)
+        }
+        Err(e) => Err(e),
+    }
 }
 
 /// What the administrator has written: nobody else may change it. What cannot be mended is named.

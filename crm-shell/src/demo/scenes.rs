@@ -7,7 +7,7 @@ use crm_lab::PowerMode;
 
 use super::files;
 use super::narrator::Narrator;
-use super::stage::{NODES, Outcome, SERVICE, Stage, until};
+use super::stage::{NODES, Outcome, SERVICE, Stage};
 
 /// How long anything may take before a scene gives up.
 const LONG: Duration = Duration::from_secs(60);
@@ -72,7 +72,7 @@ fn text(e: impl ToString) -> String {
 
 /// The node that serves, by the page that the client gets and by its addresses.
 fn active(stage: &Stage) -> Outcome<&'static str> {
-    until(LONG, "one node with the address, and its page at the client", || {
+    stage.until(LONG, "one node with the address, and its page at the client", || {
         let page = stage.client.last();
         stage.holder().is_some_and(|h| page.as_deref().is_some_and(|p| p.contains(h)))
     })?;
@@ -101,7 +101,7 @@ fn start(stage: &Stage, tell: &mut Narrator) -> Outcome {
     if node != "node1" {
         return Err(format!("the service is on {node}, and the configuration prefers node1"));
     }
-    until(LONG, "the web server's process", || stage.serves(node))?;
+    stage.until(LONG, "the web server's process", || stage.serves(node))?;
     stage.until_settled()
 }
 
@@ -121,7 +121,8 @@ fn by_hand(stage: &Stage, tell: &mut Narrator) -> Outcome {
     let begin = Instant::now();
     stage.crm(old, &["node", "standby"])?;
     tell.did(&format!("crm node standby    (on {old})"));
-    until(LONG, "the service on another node", || stage.holder().is_some_and(|h| h != old))?;
+    stage
+        .until(LONG, "the service on another node", || stage.holder().is_some_and(|h| h != old))?;
     let new = active(stage)?;
     tell.outage(
         "standby",
@@ -168,7 +169,7 @@ fn cut_but_alive(stage: &Stage, tell: &mut Narrator) -> Outcome {
         return Err(format!("{old} does not go on serving on its side"));
     }
     tell.seen(&format!("{old} is alive: its web server and its address are still there"));
-    until(LONG, "the node switched off", || !stage.lab.is_on(old))?;
+    stage.until(LONG, "the node switched off", || !stage.lab.is_on(old))?;
     tell.seen(&format!("the power switch has switched {old} off: {}", tell.since(begin)));
     let new = active(stage)?;
     fenced_before_takeover(stage, old, begin)?;
@@ -201,7 +202,7 @@ fn cut_with_bad_switch(stage: &Stage, tell: &mut Narrator, mode: PowerMode) -> O
     let begin = Instant::now();
     stage.lab.set_cut(old, true).map_err(text)?;
     tell.did(&format!("pulled the cable of {old}; the power switch {}", words(mode)));
-    until(LONG, "a request to the power switch", || {
+    stage.until(LONG, "a request to the power switch", || {
         stage.lab.power_log().iter().any(|e| e.asked >= begin && e.host == old)
     })?;
     let asked = Instant::now();
@@ -218,7 +219,7 @@ fn cut_with_bad_switch(stage: &Stage, tell: &mut Narrator, mode: PowerMode) -> O
         "{} s later the service is still down: {old} may be alive",
         WATCH_DOWN.as_secs()
     ));
-    until(LONG, "the reason in 'crm status'", || {
+    stage.until(LONG, "the reason in 'crm status'", || {
         stage.crm(witness, &["status"]).is_ok_and(|s| reason(&s, old).is_some())
     })?;
     let status = stage.crm(witness, &["status"])?;
@@ -227,7 +228,7 @@ fn cut_with_bad_switch(stage: &Stage, tell: &mut Narrator, mode: PowerMode) -> O
     }
     stage.lab.set_power_mode(PowerMode::Works);
     tell.did("repaired the power switch");
-    until(LONG, "the node switched off", || !stage.lab.is_on(old))?;
+    stage.until(LONG, "the node switched off", || !stage.lab.is_on(old))?;
     let new = active(stage)?;
     fenced_before_takeover(stage, old, begin)?;
     tell.seen(&format!("{old} was switched off, only then {new} took the service"));
@@ -258,7 +259,7 @@ fn crash(stage: &Stage, tell: &mut Narrator) -> Outcome {
     stage.lab.set_cut(old, true).map_err(text)?;
     stage.lab.power_off(old).map_err(text)?;
     tell.did(&format!("killed everything on {old} and pulled its cable"));
-    until(LONG, "the request to switch the node off, confirmed", || {
+    stage.until(LONG, "the request to switch the node off, confirmed", || {
         stage.lab.power_log().iter().any(|e| e.asked >= begin && e.host == old && e.done)
     })?;
     let off = fenced_before_takeover(stage, old, begin)?;
@@ -279,8 +280,8 @@ fn minority(stage: &Stage, tell: &mut Narrator) -> Outcome {
         stage.lab.set_cut(node, true).map_err(text)?;
     }
     tell.did(&format!("pulled the cables of {}", others(old).join(" and ")));
-    until(LONG, "the address gone from every node", || stage.holder().is_none())?;
-    until(LONG, "the web server stopped", || !stage.serves(old))?;
+    stage.until(LONG, "the address gone from every node", || stage.holder().is_none())?;
+    stage.until(LONG, "the web server stopped", || !stage.serves(old))?;
     if !stage.lab.is_on(old) {
         return Err(format!("{old} was switched off by a node without quorum"));
     }

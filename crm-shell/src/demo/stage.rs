@@ -21,6 +21,8 @@ const MANAGEMENT_PREFIX: [u8; 3] = [10, 92, 0];
 const LOOK: Duration = Duration::from_millis(10);
 /// How often the daemons are asked whether they have come to rest.
 const SETTLE_LOOK: Duration = Duration::from_millis(100);
+/// How often a wait checks that the daemons are still running.
+const DAEMON_CHECK: Duration = Duration::from_millis(500);
 /// How often the client asks for the page.
 const POLL: Duration = Duration::from_millis(10);
 
@@ -179,7 +181,7 @@ impl Stage {
     /// Waits until all three daemons agree that all three are members and nothing is to be done.
     pub(super) fn until_settled(&self) -> Outcome {
         let looked = std::cell::Cell::new(Instant::now() - SETTLE_LOOK);
-        until(Duration::from_secs(60), "three members and nothing to do", || {
+        self.until(Duration::from_secs(60), "three members and nothing to do", || {
             // Asking starts programs, and those would disturb what is being measured.
             if looked.get().elapsed() < SETTLE_LOOK {
                 return false;
@@ -188,18 +190,47 @@ impl Stage {
             NODES.iter().all(|node| self.settled(node, &NODES))
         })
     }
-}
 
-/// Waits until `seen` is true; a failure says what was not seen.
-pub(super) fn until(limit: Duration, what: &str, seen: impl Fn() -> bool) -> Outcome {
-    let start = Instant::now();
-    while !seen() {
-        if start.elapsed() > limit {
-            return Err(format!("not seen within {} s: {what}", limit.as_secs()));
+    /// Waits until `seen` is true. Fails after `limit`, or as soon as a daemon has exited.
+    pub(super) fn until(&self, limit: Duration, what: &str, seen: impl Fn() -> bool) -> Outcome {
+        let start = Instant::now();
+        let mut checked = start;
+        let mut suspect = None;
+        while !seen() {
+            if start.elapsed() > limit {
+                return Err(format!("not seen within {} s: {what}", limit.as_secs()));
+            }
+            if checked.elapsed() > DAEMON_CHECK {
+                checked = Instant::now();
+                // A node that is being powered off has no daemon for a moment: it takes two checks in a row.
+                let gone = NODES.into_iter().find(|n| !self.has_daemon(n) && self.lab.is_on(n));
+                if let Some(node) = gone.filter(|_| gone == suspect) {
+                    return Err(self.daemon_exited(node));
+                }
+                suspect = gone;
+            }
+            std::thread::sleep(Duration::from_millis(5));
         }
-        std::thread::sleep(Duration::from_millis(5));
+        Ok(())
     }
-    Ok(())
+
+    /// Whether the daemon of `node` is running. Process 1 only has its name among its arguments.
+    fn has_daemon(&self, node: &str) -> bool {
+        self.lab.processes(node).iter().any(|(pid, line)| *pid != 1 && line.contains("crmd"))
+    }
+
+    /// Reports the exit of a daemon, with the last line that it wrote.
+    fn daemon_exited(&self, node: &str) -> String {
+        let last_line = |log: &str| {
+            let text = String::from_utf8_lossy(&self.lab.disk(node, log)?).into_owned();
+            text.lines().rfind(|line| !line.trim().is_empty()).map(str::to_owned)
+        };
+        let line = last_line("/var/log/boot.log").or_else(|| last_line("/var/log/crm.log"));
+        format!(
+            "the daemon of {node} has exited ('--logs DIR' saves its logs); its last line: {}",
+            line.as_deref().unwrap_or("none")
+        )
+    }
 }
 
 fn watch(lab: &Lab, seen: &Mutex<Sightings>) {

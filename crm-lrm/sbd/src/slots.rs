@@ -40,7 +40,7 @@ impl Disk {
         let header = self.header()?;
         let bytes = self.read(1, 2 * usize::from(header.slots))?;
         let both = bytes.chunks_exact(2 * self.sector());
-        let slots = (0..).zip(both).filter_map(|(number, both)| {
+        let slots = (0..=u8::MAX).zip(both).filter_map(|(number, both)| {
             let (owner, mail) = both.split_at(both.len() / 2);
             Slot::decode(number, owner, mail)
         });

@@ -1,11 +1,15 @@
 //! The one executable: the name it is called by picks the program.
 
+mod built_in;
+
 use std::io::{Error, ErrorKind, Write};
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use crm_tools::compat::tools;
+
+use built_in::{DEVICE, built_in};
 
 /// A program that this executable carries: its name, and what runs it with its arguments.
 type Program = (&'static str, fn(&[String]) -> ExitCode);
@@ -32,8 +36,6 @@ const PROGRAMS: &[Program] = &[
     ("unit-stop", crm_shell::unit::stop),
 ];
 
-/// The fencing devices that this executable carries.
-const DEVICE: &str = "fence-device";
 /// The program that looks after the disks of sbd.
 const SBD: &str = "sbd";
 /// Where others install programs of these names. Where one is, the name is taken: it does the same.
@@ -95,28 +97,6 @@ fn crmd(arguments: &[String]) -> ExitCode {
         },
     };
     crmd::run(arguments, carried)
-}
-
-/// The agents that this executable carries, for the LRM.
-fn built_in() -> Vec<crm_lrm::BuiltIn> {
-    let own = |agent: &&resource_agents::declare::Agent| crm_lrm::BuiltIn {
-        class: "ocf".to_owned(),
-        provider: Some(resource_agents::PROVIDER.to_owned()),
-        kind: agent.name.to_owned(),
-        stands_in_for: agent.stands_in_for.iter().map(|p| (*p).to_owned()).collect(),
-        args: ["agent", resource_agents::PROVIDER, agent.name].map(str::to_owned).to_vec(),
-        stays: resource_agents::stays(agent),
-    };
-    let device = |device: &crm_lrm::carried::Device| crm_lrm::BuiltIn {
-        class: "stonith".to_owned(),
-        provider: None,
-        kind: device.name.to_owned(),
-        stands_in_for: Vec::new(),
-        args: [DEVICE, device.name].map(str::to_owned).to_vec(),
-        stays: false,
-    };
-    let devices = crm_lrm::carried::DEVICES.iter().map(device);
-    resource_agents::AGENTS.iter().map(own).chain(devices).collect()
 }
 
 /// `crm links [--to FILE] DIR`: makes a symbolic link for every name that this executable answers to. They

@@ -2,7 +2,8 @@
 
 use std::rc::Rc;
 
-use crm_language::agents::Installed;
+use crm_language::agents::fake::Described;
+use crm_language::agents::{Agents, Installed};
 use crm_language::message::Source;
 use crm_language::words;
 use crm_shell::session::{Options, Session};
@@ -24,13 +25,20 @@ transition-key="1:0:7:d" transition-magic="0:7;1:0:7:d" call-id="5" rc-code="7" 
 last-rc-change="100" exec-time="4"/></lrm_resource></lrm_resources></lrm></node_state></status>
 </cib>"#;
 
+/// The metadata of every agent, so that no test depends on which agents are installed.
+const AGENT: &str = "<resource-agent name='Dummy'><parameters><parameter name='passwd'/></parameters></resource-agent>";
+
 /// What a command prints and says, line by line.
 fn said(command: &str) -> Result<Vec<String>, String> {
     let directory = tempfile::tempdir().map_err(|e| e.to_string())?;
     let path = directory.path().join("cib.xml");
     std::fs::write(&path, CIB).map_err(|e| e.to_string())?;
     let access = Box::new(FileAccess::new(path));
-    let mut session = Session::new(access, Box::new(Installed::new(&[])), Options::default());
+    let agents: Box<dyn Agents> = match command.starts_with("ra ") {
+        true => Box::new(Installed::new(&[])),
+        false => Box::new(Described(AGENT)),
+    };
+    let mut session = Session::new(access, agents, Options::default());
     session.printer.json = true;
     session.printer.captured = Some(String::new());
     let all = words(command, 0).map_err(|at| format!("open quote at {at}"))?;
@@ -200,7 +208,7 @@ fn a_preview_says_what_changes_and_why_things_happen() {
     let path = directory.path().join("cib.xml");
     std::fs::write(&path, CIB).unwrap();
     let access = Box::new(FileAccess::new(path));
-    let mut session = Session::new(access, Box::new(Installed::new(&[])), Options::default());
+    let mut session = Session::new(access, Box::new(Described(AGENT)), Options::default());
     session.options.checks = crm_shell::session::Checks::Never;
     session.printer.json = true;
     session.printer.captured = Some(String::new());

@@ -36,12 +36,15 @@ pub fn main(cases: Result<Vec<Recorded>, String>, score: &'static str) -> ExitCo
 
 /// Runs the test program of some suites.
 pub fn suites(suites: Vec<Suite>) -> ExitCode {
-    let trials = suites.into_iter().flat_map(trials).collect();
-    libtest_mimic::run(&Arguments::from_args(), trials).exit_code()
+    let arguments = Arguments::from_args();
+    // Single cases are listed only on request: a plain run would report each of them as ignored.
+    let singly = arguments.ignored || arguments.include_ignored || arguments.list;
+    let trials = suites.into_iter().flat_map(|suite| trials(suite, singly)).collect();
+    libtest_mimic::run(&arguments, trials).exit_code()
 }
 
 /// The tests of a suite. One that is not there is one ignored test with the reason as its name.
-fn trials(suite: Suite) -> Vec<Trial> {
+fn trials(suite: Suite, singly: bool) -> Vec<Trial> {
     let Suite { name, cases, score } = suite;
     match cases {
         Ok(cases) => {
@@ -52,7 +55,7 @@ fn trials(suite: Suite) -> Vec<Trial> {
                 Trial::test(name, move || verdict(&(cases[at].differences)()))
                     .with_ignored_flag(true)
             };
-            let each = (0..cases.len()).map(one);
+            let each = (0..cases.len()).filter(|_| singly).map(one);
             std::iter::once(Trial::test(name, move || all(&whole, score))).chain(each).collect()
         }
         Err(reason) => vec![Trial::test(reason, || Ok(())).with_ignored_flag(true)],

@@ -1,6 +1,9 @@
 //! A test program that is the executable, too: in the lab's hosts it answers to the names of shell,
 //! daemon and commands, so that tests need no release build to drive real daemons.
 
+#[path = "../../src/built_in.rs"]
+mod built_in;
+
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{ExitCode, Output, Stdio};
@@ -10,25 +13,13 @@ use crm_lab::{HostSpec, Isolation, Lab, LabError, Network, STAGE, isolate, run_s
 use crm_tools::compat::{mon, simulate, tools};
 use libtest_mimic::{Arguments, Failed, Trial};
 
+use built_in::{DEVICE, built_in};
+
 type Program = (&'static str, fn(&[String]) -> ExitCode);
-
-/// The fencing devices that the executable carries.
-const DEVICE: &str = "fence-device";
-
-fn devices() -> Vec<crm_lrm::BuiltIn> {
-    let device = |device: &crm_lrm::carried::Device| crm_lrm::BuiltIn {
-        class: "stonith".to_owned(),
-        provider: None,
-        kind: device.name.to_owned(),
-        stands_in_for: Vec::new(),
-        args: [DEVICE, device.name].map(str::to_owned).to_vec(),
-        stays: false,
-    };
-    crm_lrm::carried::DEVICES.iter().map(device).collect()
-}
 
 /// What is no tool; the shell takes whatever is left.
 const PROGRAMS: &[Program] = &[
+    ("agent", resource_agents::main),
     ("crm_mon", mon::main),
     ("crm_simulate", simulate::main),
     ("crmd", daemon),
@@ -45,14 +36,14 @@ fn run_named(name: &str, arguments: &[String]) -> Option<ExitCode> {
         return Some(run(arguments));
     }
     let (_, run) = tools::TOOLS.iter().find(|(n, _)| *n == name)?;
-    Some(run(arguments, &devices()))
+    Some(run(arguments, &built_in()))
 }
 
 /// Far beyond what anything takes on a busy machine; only what hangs reaches it.
 const LIMIT: Duration = Duration::from_secs(300);
 
 fn daemon(arguments: &[String]) -> ExitCode {
-    crmd::run(arguments, crmd::Carried { agents: devices(), make_links })
+    crmd::run(arguments, crmd::Carried { agents: built_in(), make_links })
 }
 
 fn make_links(directory: &Path) -> Result<(), String> {
@@ -75,7 +66,7 @@ fn as_program(words: &[String]) -> Option<ExitCode> {
     let of_shell = matches!(arguments, [sbd, word, ..] if sbd == "sbd" && crm_shell::levels::sbd::is_command(word));
     let program = arguments.split_first().filter(|_| !of_shell);
     let second = || program.and_then(|(first, rest)| run_named(first, rest));
-    let shell = || (called == "crm").then(|| crm_shell::run(arguments, &devices()));
+    let shell = || (called == "crm").then(|| crm_shell::run(arguments, &built_in()));
     run_named(called, arguments).or_else(second).or_else(shell)
 }
 
@@ -110,6 +101,15 @@ pub fn main(scenes: &'static [Scene], make: fn() -> Result<Stage, LabError>) -> 
             finish(&arguments, scenes, make, true)
         }
     }
+}
+
+/// `main` of a test of scenes that cannot run, for this reason.
+pub fn skip(reason: &str) -> ExitCode {
+    // On the hosts this program has the names of commands, and none of the test's environment.
+    as_program(&std::env::args().collect::<Vec<_>>()).unwrap_or_else(|| {
+        let ignored = Trial::test(reason, || Ok(())).with_ignored_flag(true);
+        libtest_mimic::run(&Arguments::from_args(), vec![ignored]).exit_code()
+    })
 }
 
 fn finish(

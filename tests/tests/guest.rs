@@ -30,6 +30,9 @@ fn main() -> ExitCode {
         let _ = writeln!(std::io::stderr(), "ignored: {why}");
     }
     let ignored = why.is_some();
+    if !ignored && !arguments.list && !executable().exists() {
+        let _ = writeln!(std::io::stderr(), "ignored: there is no {}", executable().display());
+    }
     let trials = vec![
         Trial::test("units_of_a_real_systemd", in_the_lab).with_ignored_flag(ignored),
         Trial::test("the_daemons_unit_leaves_services_alone", own_unit)

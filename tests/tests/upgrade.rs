@@ -19,8 +19,10 @@ const SCENES: &[Scene] = &[Scene {
 }];
 
 fn main() -> ExitCode {
-    let scenes = if std::env::var_os("CRM_RELEASED").is_some() { SCENES } else { &[] };
-    stage::main(scenes, hosts)
+    if std::env::var_os("CRM_RELEASED").is_some() {
+        return stage::main(SCENES, hosts);
+    }
+    stage::skip("needs the crm executable of an older release in CRM_RELEASED")
 }
 
 fn hosts() -> Result<Stage, LabError> {

@@ -5,6 +5,7 @@
 //! cluster `web` as text, TLS is tried as well.
 #![allow(clippy::unwrap_used)]
 
+use std::io::Write as _;
 use std::path::PathBuf;
 use std::process::{Child, Command, ExitCode, Stdio};
 use std::time::Duration;
@@ -88,6 +89,11 @@ fn gets_the_vote(algorithm: &str, tls: &str) -> Result<(), Failed> {
 fn main() -> ExitCode {
     let arguments = Arguments::from_args();
     let (server, certificates) = (variable("CRM_QNETD"), variable("CRM_QNETD_CLUSTER"));
+    if !arguments.list && (server.is_none() || certificates.is_none()) {
+        let needs =
+            "needs corosync-qnetd in CRM_QNETD; for TLS also CRM_QNETD_NSS and CRM_QNETD_CLUSTER";
+        let _ = writeln!(std::io::stderr(), "ignored: {needs}");
+    }
     let trial = |name: &str, algorithm: &'static str, tls: &'static str| {
         let lacks = server.is_none() || tls != "off" && certificates.is_none();
         Trial::test(name, move || gets_the_vote(algorithm, tls)).with_ignored_flag(lacks)

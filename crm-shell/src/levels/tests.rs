@@ -378,6 +378,10 @@ fn advised_operations_are_added_only_if_a_setting_asks_for_it() {
 #[test]
 fn settings_do_what_they_say() {
     let mut shell = Shell::new();
+    // Setting an option turns the checks on again.
+    shell.session.agents = Box::new(Described(
+        "<resource-agent name='Dummy'><parameters><parameter name='fake'/></parameters></resource-agent>",
+    ));
     shell.good(
         "configure\nprimitive b ocf:heartbeat:Dummy meta target-role=Started\n\
          primitive a ocf:heartbeat:Dummy\ngroup g b a\ncommit\nup",

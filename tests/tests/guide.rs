@@ -134,7 +134,7 @@ fn started(stage: &Stage) -> Result<String, Failed> {
 fn from_pacemaker(stage: &Stage) -> Result<(), Failed> {
     begin(stage)?;
     // Where corosync is installed, its directory is that of this machine.
-    let own = "rm -f /etc/corosync && mkdir -p /etc/corosync";
+    let own = "rm -rf /etc/corosync && mkdir -p /etc/corosync";
     NODES.iter().try_for_each(|host| stage.sh(host, own).map(drop))?;
     stage.sh("node1", "crm maintenance on")?;
     stage.rest(NODES)?;

@@ -4,7 +4,8 @@
 //! A command that prints a line with `ERROR` there has to fail, and one with a `WARNING` may. `GUIDE_PRINT=1` shows what the commands print.
 //!
 //! `TOKEN` is the one-time token that was printed last, and addresses of the network 192.0.2.0/24, which is kept for
-//! documents, are those of the hosts.
+//! documents, are those of the hosts. `REVISION` is the second revision in the last `configure history`. Hardware that
+//! the lab does not have is replaced as [`STAND_INS`] lists.
 
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -20,6 +21,23 @@ const NEW: &str = "node4";
 /// The network that pages write of, and the hosts' own.
 const NETWORKS: (&str, &str) = ("192.0.2.", "10.94.0.");
 
+/// What the pages show, and what takes its place in the lab.
+const STAND_INS: &[(&str, &str)] = &[
+    (
+        "stonith:fence_ipmilan params ip=10.0.0.3 username=admin password=SECRET pcmk_host_list=",
+        "stonith:external/switch params hostlist=",
+    ),
+    ("param power set pcmk_host_list", "param power set hostlist"),
+    ("/dev/disk/by-id/scsi-1234", "/root/disk"),
+    // No Pacemaker runs here; `from_pacemaker` has saved what it would answer.
+    ("cibadmin --query > /root/cib.xml", "cp /root/live.xml /root/cib.xml"),
+];
+/// The lab names a cluster after its first node. Pages that create their own are left as they are.
+const NAMES: &[(&str, &str)] =
+    &[("Cluster web:", "Cluster node1:"), ("cluster web now", "cluster node1 now")];
+/// Precedes every command. The daemon's links provide Pacemaker's command names, as the package does.
+const PREAMBLE: &str = "exec 2>&1\nPATH=/run/crm/bin:$PATH";
+
 const fn page(name: &'static str, play: fn(&Stage) -> Result<(), Failed>) -> Scene {
     Scene { name, needs: &[], users: false, play }
 }
@@ -28,7 +46,7 @@ const SCENES: &[Scene] = &[
     page("every_page_is_tested", all_are_here),
     page("first-cluster.md", first_cluster),
     page("nodes.md", |stage| play(stage, "nodes.md")),
-    page("sizing.md", |stage| play(stage, "sizing.md")),
+    page("sizing.md", sizing),
     page("undo.md", |stage| play(stage, "undo.md")),
     page("services.md", |stage| play(stage, "services.md")),
     page("layouts.md", |stage| play(stage, "layouts.md")),
@@ -37,7 +55,7 @@ const SCENES: &[Scene] = &[
     page("symptoms.md", |stage| play(stage, "symptoms.md")),
     page("monitoring.md", |stage| play(stage, "monitoring.md")),
     page("backup.md", |stage| play(stage, "backup.md")),
-    page("fencing.md", |stage| play(stage, "fencing.md")),
+    page("fencing.md", fencing),
     page("upgrade.md", |stage| play(stage, "upgrade.md")),
     page("from-pacemaker.md", from_pacemaker),
 ];
@@ -102,6 +120,19 @@ fn play(stage: &Stage, name: &str) -> Result<(), Failed> {
     carry_out(stage, name)
 }
 
+/// The page changes the token; later pages need the lab's own again.
+fn sizing(stage: &Stage) -> Result<(), Failed> {
+    play(stage, "sizing.md")?;
+    let restore = "crm corosync set totem.token 8000 && crm corosync push && crm corosync reload";
+    stage.sh("node1", restore).map(drop)
+}
+
+fn fencing(stage: &Stage) -> Result<(), Failed> {
+    begin(stage)?;
+    stage.sh("node1", "truncate -s 1M /root/disk")?;
+    carry_out(stage, "fencing.md")
+}
+
 /// Plays a page on machines that have the program and no cluster. What they had comes back after it.
 fn on_bare_machines(
     stage: &Stage,
@@ -139,6 +170,7 @@ fn from_pacemaker(stage: &Stage) -> Result<(), Failed> {
     stage.sh("node1", "crm maintenance on")?;
     stage.rest(NODES)?;
     NODES.iter().try_for_each(|host| stage.sh(host, "crm cluster export").map(drop))?;
+    stage.sh("node1", "crm cibadmin --query > /root/live.xml")?;
     let before = started(stage)?;
     on_bare_machines(stage, || {
         carry_out(stage, "from-pacemaker.md")?;
@@ -159,10 +191,24 @@ fn token(text: &str) -> Option<&str> {
     text.split_whitespace().rfind(is_token)
 }
 
+/// The second revision that `configure history` has listed.
+fn second_revision(listing: &str) -> Option<&str> {
+    let first_words = listing.lines().filter_map(|line| line.split_whitespace().next());
+    first_words.filter(|word| word.parse::<u64>().is_ok()).nth(1)
+}
+
+/// A page with the lab's addresses, devices and cluster name.
+fn for_the_lab(page: &str) -> String {
+    let names = if page.contains("# crm cluster init") { &[] } else { NAMES };
+    let all = [&[NETWORKS], STAND_INS, names].concat();
+    all.iter().fold(page.to_owned(), |page, (shown, used)| page.replace(shown, used))
+}
+
 fn carry_out(stage: &Stage, name: &str) -> Result<(), Failed> {
     let text = std::fs::read_to_string(directory().join(name))?;
     let mut known_token = String::new();
-    for command in commands(&text.replace(NETWORKS.0, NETWORKS.1))? {
+    let mut revision = String::new();
+    for command in commands(&for_the_lab(&text))? {
         let Command { host, text, output } = &command;
         if host == NEW && !stage.lab.is_on(NEW) {
             stage.lab.power_on(NEW)?;
@@ -170,8 +216,8 @@ fn carry_out(stage: &Stage, name: &str) -> Result<(), Failed> {
                 stage.sh(NEW, "[ -e /run/halt ]").is_ok()
             })?;
         }
-        let text = text.replace("TOKEN", &known_token);
-        let said = stage.sh(host, &format!("exec 2>&1\n{text}"));
+        let text = text.replace("TOKEN", &known_token).replace("REVISION", &revision);
+        let said = stage.sh(host, &format!("{PREAMBLE}\n{text}"));
         if std::env::var_os("GUIDE_PRINT").is_some() {
             let shown = said.as_ref().map_or_else(|e| format!("{e:?}"), Clone::clone);
             writeln!(std::io::stderr(), "{host}# {text}\n{shown}")?;
@@ -191,6 +237,9 @@ fn carry_out(stage: &Stage, name: &str) -> Result<(), Failed> {
             return Err(format!("{name}: {text}\nprinted no line '{line}':\n{said}").into());
         }
         known_token = token(&said).map_or(known_token, str::to_owned);
+        if text == "crm configure history" {
+            second_revision(&said).unwrap_or_default().clone_into(&mut revision);
+        }
         // A reader is slower than the cluster, and reads the next sentence when it has come to rest.
         stage.sh(host, "! crm cluster status || crm cluster wait 60")?;
     }

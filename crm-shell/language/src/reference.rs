@@ -31,20 +31,20 @@ fn table(title: &str, about: &str, all: &[Property]) -> String {
 pub fn page() -> String {
     let mut out = String::from(
         "# Properties and meta attributes\n\n\
-         Made from the tables that checks, completion and help use. A duration is a number of seconds, or has a \
+         A duration is a number of seconds, or has a \
          unit:\n`500ms`, `20s`, `5min`, `1h`, or ISO 8601 as in `PT5M`.\n",
     );
     out += &table(
         "Cluster properties",
-        "Set with `crm configure property NAME=VALUE`; `crm configure get_property` shows what holds now.",
+        "Set with `crm configure property NAME=VALUE`; `crm configure get_property` shows the current values.",
         PROPERTIES,
     );
     out += &table(
         "Meta attributes of resources",
-        "Set with `meta NAME=VALUE` at a resource, or for all of them with `crm configure rsc_defaults`.",
+        "Set with `meta NAME=VALUE` on a resource, or for all resources with `crm configure rsc_defaults`.",
         meta::RESOURCE,
     );
-    out += &table("Meta attributes of clones", "Beside those of resources.", meta::CLONE);
-    out += &table("Meta attributes of groups", "Beside those of resources.", meta::GROUP);
+    out += &table("Meta attributes of clones", "In addition to those of resources.", meta::CLONE);
+    out += &table("Meta attributes of groups", "In addition to those of resources.", meta::GROUP);
     out
 }

@@ -11,16 +11,20 @@ use crate::run::control::{self, Answer, PLACE, Report, Request};
 use crate::table;
 
 mod out;
+pub(crate) mod plan;
 pub mod view;
 
-const USAGE: &str = "\
-Usage: crm lvs [--json]              services, real servers, connections, and why one is out
-       crm lvs out SERVER[:PORT]...  take real servers out; their connections may end
-       crm lvs in SERVER[:PORT]...   bring them back
-       crm lvs check FILE            what an ldirectord.cf or keepalived.conf means here
-       crm lvs save                  the kernel's table, as ipvsadm --save -n
-       crm lvs restore FILE          make the kernel's table hold these services
-       crm lvs reload                have the directors of this node read their files again";
+/// The help of the command.
+pub const USAGE: &str = "\
+Usage: crm lvs [--json]              show services, real servers, connections and failed checks
+       crm lvs out SERVER[:PORT]...  drain real servers: they get no new connections
+       crm lvs in SERVER[:PORT]...   put them back into service
+       crm lvs check FILE            show how an ldirectord.cf or keepalived.conf is understood
+           --host NAME               ... on that host (keepalived's @ lines)
+           --table                   ... as a table in the format of ipvsadm --save -n
+       crm lvs save                  print the kernel's table, as ipvsadm --save -n does
+       crm lvs restore FILE          load services that ipvsadm --save wrote into the kernel
+       crm lvs reload                make the directors of this node read their files again";
 
 /// What was wrong with the words of a command.
 const WRONG: u8 = 64;
@@ -31,6 +35,7 @@ pub fn main(words: &[String]) -> ExitCode {
     let words: Vec<&str> =
         words.iter().map(String::as_str).filter(|word| *word != "--json").collect();
     let done = match words.as_slice() {
+        ["help"] | [.., "--help" | "-h"] => Ok(format!("{USAGE}\n")),
         [] | ["status"] => status(json),
         ["out", servers @ ..] if !servers.is_empty() => {
             selectors(servers).and_then(|s| out::change(&s, true))
@@ -38,14 +43,13 @@ pub fn main(words: &[String]) -> ExitCode {
         ["in", servers @ ..] if !servers.is_empty() => {
             selectors(servers).and_then(|s| out::change(&s, false))
         }
-        ["check", file] => check(Path::new(file)),
+        ["check", rest @ ..] if let Some(options) = CheckOptions::read(rest) => check(&options),
         ["save"] => Kernel::find().map_err(text).and_then(|kernel| match kernel {
             Some(mut kernel) => kernel.table().map(|table| table::write(&table)).map_err(text),
             None => Ok(String::new()),
         }),
         ["restore", file] => restore(Path::new(file)),
         ["reload"] => reload(),
-        ["help" | "--help" | "-h"] => Ok(format!("{USAGE}\n")),
         _ => {
             say_error(USAGE);
             return ExitCode::from(WRONG);
@@ -115,16 +119,47 @@ fn status(json: bool) -> Result<String, String> {
     Ok(view.to_string())
 }
 
-fn check(file: &Path) -> Result<String, String> {
-    let (config, notes) = config::read_file(file, &Names::of_this_host())?;
-    let notes = notes.iter().map(|note| format!("WARNING: {note}\n"));
-    Ok(notes.collect::<String>() + &view::plan(&config))
+#[derive(Default)]
+struct CheckOptions<'a> {
+    file: &'a str,
+    host: Option<&'a str>,
+    table: bool,
+}
+
+impl<'a> CheckOptions<'a> {
+    fn read(words: &[&'a str]) -> Option<Self> {
+        let (mut options, mut words) = (Self::default(), words.iter().copied());
+        while let Some(word) = words.next() {
+            match word {
+                "--host" => options.host = Some(words.next()?),
+                "--table" => options.table = true,
+                file if options.file.is_empty() => options.file = file,
+                _ => return None,
+            }
+        }
+        (!options.file.is_empty()).then_some(options)
+    }
+}
+
+fn check(options: &CheckOptions<'_>) -> Result<String, String> {
+    let mut names = Names::of_this_host();
+    if let Some(host) = options.host {
+        names = names.on_host(host);
+    }
+    let (config, notes) = config::read_file(Path::new(options.file), &names)?;
+    let warnings = notes.iter().map(|note| format!("WARNING: {note}\n")).collect::<String>();
+    if !options.table {
+        return Ok(warnings + &plan::plan(&config));
+    }
+    // The table is for programs.
+    let _ = std::io::stderr().write_all(warnings.as_bytes());
+    Ok(table::write(&config.table()))
 }
 
 fn restore(file: &Path) -> Result<String, String> {
     let named = |error: String| format!("{}: {error}", file.display());
     let saved = crm_text::read(file).map_err(|error| named(error.to_string()))?.lenient();
-    let wanted = table::read(&saved).map_err(named)?;
+    let wanted = table::read_named(&saved, &Names::of_this_host()).map_err(named)?;
     let mut kernel = Kernel::open().map_err(text)?;
     let present = kernel.table().map_err(text)?;
     for change in table::difference(&present, &wanted, &Default::default()) {

@@ -6,7 +6,6 @@ use std::net::SocketAddr;
 
 use serde::Serialize;
 
-use crate::config::Config;
 use crate::director::report::{ServerReport, State};
 use crate::kernel::{ServerState, ServiceState};
 use crate::run::Role;
@@ -215,7 +214,9 @@ impl fmt::Display for ServiceView {
         }
         writeln!(f)?;
         if let Some(fallback) = self.fallback {
-            writeln!(f, "  NOBODY SERVES: {fallback} answers instead")?;
+            let some = self.servers.iter().any(|row| row.state == Some(State::Up));
+            let why = if some { "QUORUM LOST" } else { "NOBODY SERVES" };
+            writeln!(f, "  {why}: {fallback} answers instead")?;
         }
         let width = self.servers.iter().map(|row| row.server.to_string().len()).max().unwrap_or(0);
         let width = width.max(6);
@@ -238,27 +239,6 @@ impl fmt::Display for ServiceView {
         }
         Ok(())
     }
-}
-
-/// What a configuration means, for people who want to see it before they use it.
-pub fn plan(config: &Config) -> String {
-    use std::fmt::Write as _;
-    let mut text = String::new();
-    for service in &config.services {
-        // Writing to a string cannot fail.
-        let _ = writeln!(text, "{}  {}", service.id, service.service.scheduler);
-        for real in &service.servers {
-            let check = &real.check;
-            let _ = write!(text, "  {}  weight {}", real.at, real.server.weight);
-            let _ =
-                write!(text, ", checked every {:?}, time-out {:?}", check.interval, check.timeout);
-            let _ = writeln!(text, ", down after {}, back after {}", check.fall, check.rise);
-        }
-        if let Some((at, _)) = service.fallback {
-            let _ = writeln!(text, "  {at}  is the fallback while all real servers are down");
-        }
-    }
-    text
 }
 
 #[cfg(test)]

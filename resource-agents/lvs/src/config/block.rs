@@ -4,12 +4,14 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::check::{Kind, question};
-use super::names::Names;
-use super::text::words;
+use super::names::{Names, split_port};
+use super::text::quoted_texts;
 use super::{Check, Note, Place, RealServer, VirtualService};
+use crate::probe::http::Url;
 use crate::table::{
     Family, Forwarding, Name, Persistence, Protocol, Server, Service, ServiceId, Tunnel, prefix,
     scheduler_flags,
@@ -25,13 +27,15 @@ const IDLE: &[(&str, &str)] = &[
     ("fork", "checks always run in parallel"),
     ("supervised", "the cluster supervises"),
     ("readdquiescent", "a server that is missing in the kernel is put back"),
-    ("emailalert", "no mail is sent: changes are in the log"),
-    ("emailalertfrom", "no mail is sent: changes are in the log"),
-    ("emailalertfreq", "no mail is sent: changes are in the log"),
-    ("emailalertstatus", "no mail is sent: changes are in the log"),
-    ("smtp", "no mail is sent: changes are in the log"),
+    ("emailalert", "no mail is sent; changes are logged"),
+    ("emailalertfrom", "no mail is sent; changes are logged"),
+    ("emailalertfreq", "no mail is sent; changes are logged"),
+    ("emailalertstatus", "no mail is sent; changes are logged"),
+    ("smtp", "no mail is sent; changes are logged"),
     ("monitorfile", "changes are in the log, single checks are not"),
-    ("load", "it is not a known option"),
+    ("load", "ldirectord ignores it, too"),
+    ("servicename", "services are named by their address"),
+    ("comment", "it is only a description"),
 ];
 
 /// Everything that can be said of a virtual service, or of all.
@@ -40,7 +44,7 @@ pub struct Options {
     texts: BTreeMap<&'static str, (Place, String)>,
     reals: Vec<(Place, String)>,
     /// Of all services.
-    pub(super) clean_stop: Option<bool>,
+    pub(super) clean_stop: Option<(Place, bool)>,
     pub(super) maintenance: Option<PathBuf>,
     pub(super) reload: bool,
     pub(super) log: Option<PathBuf>,
@@ -81,8 +85,6 @@ const OWN: &[&str] = &[
     "protocol",
     "ops",
     "schedflags",
-    "servicename",
-    "comment",
 ];
 
 impl Options {
@@ -107,7 +109,7 @@ impl Options {
             _ => Err(place.note(format!("{key} is \"{value}\", but must be yes or no"))),
         };
         match key {
-            "cleanstop" => self.clean_stop = Some(yes()?),
+            "cleanstop" => self.clean_stop = Some((place, yes()?)),
             "autoreload" if !of_service => self.reload = yes()?,
             "maintenancedir" if !of_service => self.maintenance = Some(value.into()),
             "logfile" if !of_service => {
@@ -122,12 +124,18 @@ impl Options {
                 let Some(key) = TEXTS.iter().chain(own).find(|known| **known == key) else {
                     let elsewhere = OWN.contains(&key) || matches!(key, "real" | "real6");
                     return Err(place.note(if elsewhere {
-                        format!("\"{key}\" belongs to a virtual service: indent it below one")
+                        format!("\"{key}\" belongs to a virtual service: indent it below one, by a tab or four blanks")
                     } else {
                         format!("\"{key}\" is not a known option")
                     }));
                 };
-                self.texts.insert(key, (place, value.to_owned()));
+                if let Some((before, old)) = self.texts.insert(key, (place, value.to_owned()))
+                    && old != value
+                {
+                    return Ok(Some(
+                        before.note(format!("{key} has no effect: {place} overrides it")),
+                    ));
+                }
             }
         }
         Ok(None)
@@ -180,20 +188,9 @@ impl<'a> Lookup<'a> {
     /// Seconds, or a time with a unit.
     fn time(&self, key: &str) -> Result<Option<Duration>, Note> {
         let Some((place, text)) = self.get(key) else { return Ok(None) };
-        let (number, unit) =
-            text.split_at(text.find(|c: char| c.is_alphabetic()).unwrap_or(text.len()));
-        let milliseconds = match unit {
-            "" | "s" => Some(1000.0),
-            "ms" => Some(1.0),
-            "m" | "min" => Some(60_000.0),
-            _ => None,
-        };
-        let number = number.trim().parse::<f64>().ok().filter(|n| (0.0..=1e6).contains(n));
-        let time =
-            number.zip(milliseconds).map(|(n, unit)| Duration::from_secs_f64(n * unit / 1000.0));
         let wrong =
             || place.note(format!("{key} is \"{text}\", but must be a time like 5 or 500ms"));
-        time.ok_or_else(wrong).map(Some)
+        time(text).ok_or_else(wrong).map(Some)
     }
 
     fn is_yes(&self, key: &str) -> Result<bool, Note> {
@@ -207,15 +204,25 @@ impl<'a> Lookup<'a> {
     }
 }
 
-/// An address and a port that may be missing.
-pub fn split_port(text: &str) -> (&str, Option<&str>) {
-    match text.rsplit_once(':') {
-        Some((host, port))
-            if !port.contains(']') && (!host.contains(':') || host.starts_with('[')) =>
-        {
-            (host, Some(port))
-        }
-        _ => (text, None),
+/// Seconds, or a time with a unit.
+pub fn time(text: &str) -> Option<Duration> {
+    let (number, unit) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));
+    let seconds = match unit {
+        "" | "s" => 1.0,
+        "ms" => 0.001,
+        "m" | "min" => 60.0,
+        _ => return None,
+    };
+    let number = number.trim().parse::<f64>().ok().filter(|n| (0.0..=1e6).contains(n))?;
+    Some(Duration::from_secs_f64(number * seconds))
+}
+
+/// The port of a server in the kernel. Without NAT a packet keeps the port of the service.
+fn port_in_table(id: ServiceId, forwarding: Forwarding, written: Option<u16>) -> u16 {
+    match (id, written) {
+        (ServiceId::Address(_, at), _) if forwarding != Forwarding::Masquerade => at.port(),
+        (ServiceId::Address(_, at), None) => at.port(),
+        (_, written) => written.unwrap_or(0),
     }
 }
 
@@ -252,26 +259,38 @@ impl Block {
     ) -> Result<(Place, VirtualService), Note> {
         let say = Lookup { own: &self.options, global };
         let id = self.id(&say, names)?;
-        let service = self.service(&say, id)?;
+        let service = self.service(&say, id, notes)?;
         let template = self.template(&say, id, names)?;
         let mut servers = Vec::new();
+        let mut seen = std::collections::BTreeSet::new();
         for (place, line) in &self.options.reals {
             let found = self.real(&say, *place, line, id, &template, names, notes);
-            servers.extend(found.map_err(|text| place.note(text))?);
+            for real in found.map_err(|text| place.note(text))? {
+                if seen.insert(real.at) {
+                    servers.push(real);
+                } else {
+                    notes.push(
+                        place.note(format!("{} is listed twice; the first one counts", real.at)),
+                    );
+                }
+            }
         }
-        let mut seen = std::collections::BTreeSet::new();
-        if let Some(twice) = servers.iter().find(|server| !seen.insert(server.at)) {
-            return Err(self.place.note(format!("{id} has the server {} twice", twice.at)));
+        if let Some((place, own)) = self.options.clean_stop
+            && own != global.clean_stop.is_none_or(|(_, clean)| clean)
+        {
+            notes.push(
+                place.note("cleanstop has no effect on one service: set it for the whole file"),
+            );
         }
         let command = say.text("fallbackcommand");
-        let command: Vec<_> = words(command).into_iter().map(|word| word.text).collect();
         let service = VirtualService {
             id,
             service,
             servers,
             fallback: self.fallback(&say, id, names)?,
-            fallback_command: (!command.is_empty()).then_some(command),
-            quiescent: say.is_yes("quiescent")?,
+            fallback_command: (!command.is_empty()).then(|| command.to_owned()),
+            fallback_quiescent: false,
+            quorum: None,
             slow_start: say.time("slowstart")?.unwrap_or_default(),
         };
         Ok((self.place, service))
@@ -306,7 +325,12 @@ impl Block {
         Ok(ServiceId::Address(protocol, SocketAddr::new(ip, port)))
     }
 
-    fn service(&self, say: &Lookup<'_>, id: ServiceId) -> Result<Service, Note> {
+    fn service(
+        &self,
+        say: &Lookup<'_>,
+        id: ServiceId,
+        notes: &mut Vec<Note>,
+    ) -> Result<Service, Note> {
         let scheduler = match say.text("scheduler") {
             "" => "wrr",
             name => name,
@@ -319,15 +343,16 @@ impl Block {
             "" => id.family().bits(),
             text => prefix(text, id.family()).map_err(|text| place("netmask").note(text))?,
         };
-        let persistence = say.number("persistent", 1)?;
+        let persistence = say.number("persistent", 0)?.filter(|seconds| *seconds > 0);
         let persistence = persistence.map(|seconds| Persistence { seconds, prefix: netmask });
         let flags = match say.text("schedflags") {
             "" => 0,
             text => scheduler_flags(text).map_err(|text| place("schedflags").note(text))?,
         };
-        let one_packet = say.is_yes("ops")?;
+        let mut one_packet = say.is_yes("ops")?;
         if one_packet && !matches!(id, ServiceId::Address(Protocol::Udp, _) | ServiceId::Mark(..)) {
-            return Err(place("ops").note("only UDP can be distributed packet by packet"));
+            notes.push(place("ops").note("ops has no effect: the service is not UDP"));
+            one_packet = false;
         }
         Ok(Service { persistence, one_packet, scheduler_flags: flags, ..Service::new(scheduler) })
     }
@@ -337,17 +362,20 @@ impl Block {
         let place = |key| say.place(key, self.place);
         let kind = Kind::read(say.text("checktype"), say.text("service"), &id);
         let kind = kind.map_err(|(key, text)| place(key).note(text))?;
-        let (check, negotiate) = (say.time("checktimeout")?, say.time("negotiatetimeout")?);
-        let timeout = if kind.negotiates() {
-            negotiate.or(check).unwrap_or(Duration::from_secs(30))
-        } else {
-            check.or(negotiate).unwrap_or(Duration::from_secs(5))
+        let (keys, default) = match kind.negotiates() {
+            true => (["negotiatetimeout", "checktimeout"], 30),
+            false => (["checktimeout", "negotiatetimeout"], 5),
         };
+        // Either option of the service precedes the global ones.
+        let own = Lookup { own: say.own, global: say.own };
+        let timeout = own.time(keys[0])?.or(own.time(keys[1])?);
+        let timeout = timeout.or(say.time(keys[0])?).or(say.time(keys[1])?);
+        let timeout = timeout.unwrap_or(Duration::from_secs(default));
         let interval = say.time("checkinterval")?.unwrap_or(Duration::from_secs(10));
         let count = say.number("checkcount", 1)?.filter(|_| kind == Kind::Ping);
         let fall = say.number("failurecount", 1)?.or(count).unwrap_or(1);
         if interval < Duration::from_millis(10) || timeout < Duration::from_millis(10) {
-            return Err(place("checkinterval").note("interval and time-out are at least 10ms"));
+            return Err(place("checkinterval").note("interval and timeout are at least 10ms"));
         }
         let port = match say.text("checkport") {
             "" => None,
@@ -357,7 +385,7 @@ impl Block {
         let rise = say.number("successcount", 1)?.unwrap_or(1);
         let connects = kind.connects();
         let check = Check { questions: Vec::new(), connects, interval, retry, timeout, fall, rise };
-        Ok(Template { kind, port, check })
+        Ok(Template { kind, port, check, quiescent: say.is_yes("quiescent")? })
     }
 
     /// The servers that a line names: one, or those of a range.
@@ -372,52 +400,69 @@ impl Block {
         names: &Names,
         notes: &mut Vec<Note>,
     ) -> Result<Vec<RealServer>, String> {
-        let line = words(line);
-        let mut line = line.into_iter().peekable();
-        let address = line.next().ok_or("no server is named")?.text;
-        let (hosts, port) = split_port(&address);
+        let (mut texts, line) = quoted_texts(line);
+        let mut line = line
+            .split_whitespace()
+            .map(|word| word.trim_end_matches(','))
+            .filter(|word| !word.is_empty())
+            .peekable();
+        let (hosts, port) = split_port(line.next().ok_or("no server is named")?);
         let (first, last) = hosts.split_once("->").map_or((hosts, None), |(a, b)| (a, Some(b)));
-        let method = line.next().map_or_else(|| "gate".to_owned(), |word| word.text);
-        let forwarding = forwarding(&method)?;
+        let forwarding = forwarding(line.next().unwrap_or("gate"))?;
         let number = |text: &str| {
             text.parse::<u32>()
                 .map_err(|_| format!("\"{text}\" is not a number in the allowed range"))
         };
-        let weight = line.next_if(|word| !word.quoted && word.text.parse::<u32>().is_ok());
-        let weight = weight.map_or(Ok(1), |word| number(&word.text))?;
-        let request = line.next_if(|word| word.quoted).map(|word| word.text);
-        let receive = line.next_if(|word| word.quoted).map(|word| word.text);
+        // ldirectord takes the first number as the weight, whatever precedes it: "gate -w 3".
+        let is_number = |word: &&str| word.parse::<u32>().is_ok();
+        let skipped = line.clone().position(|word| is_number(&word)).unwrap_or(0);
+        for word in line.by_ref().take(skipped) {
+            notes.push(place.note(format!("\"{word}\" before the weight is ignored")));
+        }
+        let weight = line.next_if(is_number).map_or(Ok(1), number)?;
         let mut server = Server { forwarding, weight, upper: 0, lower: 0 };
         for word in line {
-            match word.text.split_once(':') {
+            match word.split_once(':') {
                 Some(("l", text)) => server.lower = number(text)?,
                 Some(("u", text)) => server.upper = number(text)?,
-                _ => return Err(format!("\"{}\" has no meaning here", word.text)),
+                _ => return Err(format!("\"{word}\" has no meaning here")),
             }
         }
-        let port = match (id, port) {
-            // Without NAT a packet arrives as it was sent, with its port.
-            (ServiceId::Address(_, at), _) if forwarding != Forwarding::Masquerade => at.port(),
-            (ServiceId::Address(_, at), None) => at.port(),
-            (_, Some(text)) => names.port(text)?,
-            (ServiceId::Mark(..), None) => 0,
-        };
+        let written = port.map(|text| names.port(text)).transpose()?.filter(|port| *port != 0);
+        let port = port_in_table(id, forwarding, written);
+        // The parameters of a resource give all services the same servers, so a port there is for NAT only.
+        let in_file = matches!(place, Place::Line(_));
+        let checked = template.port.or(written.filter(|_| in_file));
+        if let Some(usual) = template.kind.usual_port().filter(|_| in_file && checked.is_none())
+            && ![0, usual].contains(&port)
+        {
+            let text = format!(
+                "port {port} is checked; ldirectord would check {usual}, as no port is given"
+            );
+            notes.push(place.note(text));
+        }
+        // A server's own request may be a whole URL, which names the host that is asked.
+        let mut elsewhere = None;
+        if let Some(url) = texts[0].and_then(Url::parse).filter(|url| template.kind.fetches(url)) {
+            elsewhere = Some(SocketAddr::new(names.any_host(url.host)?, url.port));
+            texts[0] = Some(url.path);
+        }
         let first = names.host(first, self.family)?;
         let last = last.map(|last| names.host(last, self.family)).transpose()?;
         let mut servers = Vec::new();
         for ip in range(first, last.unwrap_or(first))? {
-            let at = SocketAddr::new(ip, port);
-            let asked = SocketAddr::new(ip, template.port.unwrap_or(port));
-            let texts = [request.as_deref(), receive.as_deref()];
-            let (question, note) = question(template.kind, say, &id, at, asked, texts)?;
-            if let Some(text) = note {
-                let note = place.note(text);
-                if !notes.contains(&note) {
-                    notes.push(note);
-                }
+            let listed = SocketAddr::new(ip, written.filter(|_| in_file).unwrap_or(port));
+            let asked = elsewhere.unwrap_or(SocketAddr::new(ip, checked.unwrap_or(port)));
+            let (question, note) = question(template.kind, say, &id, listed, asked, texts)?;
+            if let Some(note) =
+                note.map(|text| place.note(text)).filter(|n| notes.last() != Some(n))
+            {
+                notes.push(note);
             }
-            let check = Check { questions: vec![question], ..template.check.clone() };
-            servers.push(RealServer { at, server, check });
+            let checks =
+                vec![Arc::new(Check { questions: vec![question], ..template.check.clone() })];
+            let at = SocketAddr::new(ip, port);
+            servers.push(RealServer { at, server, quiescent: template.quiescent, checks });
         }
         Ok(servers)
     }
@@ -434,11 +479,8 @@ impl Block {
         let (host, port) = split_port(line.next().unwrap_or_default());
         let mut find = || {
             let forwarding = forwarding(line.next().unwrap_or("gate"))?;
-            let port = match (id, port) {
-                (ServiceId::Address(_, at), None) => at.port(),
-                (_, Some(port)) => names.port(port)?,
-                (ServiceId::Mark(..), None) => 0,
-            };
+            let written = port.map(|text| names.port(text)).transpose()?;
+            let port = port_in_table(id, forwarding, written);
             let at = SocketAddr::new(names.host(host, self.family)?, port);
             Ok((at, Server { forwarding, weight: 1, upper: 0, lower: 0 }))
         };
@@ -451,6 +493,7 @@ struct Template {
     kind: Kind,
     port: Option<u16>,
     check: Check,
+    quiescent: bool,
 }
 
 fn range(first: IpAddr, last: IpAddr) -> Result<Vec<IpAddr>, String> {

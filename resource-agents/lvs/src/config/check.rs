@@ -2,17 +2,15 @@
 
 use std::net::SocketAddr;
 
-use regex::{Regex, bytes};
-
 use super::Question;
 use super::block::Lookup;
 use crate::probe::dialogue::{Dialogue, Transport};
 use crate::probe::dns::Dns;
-use crate::probe::http::Http;
+use crate::probe::http::{Http, Url};
 use crate::probe::ldap::Ldap;
 use crate::probe::program::Program;
 use crate::probe::radius::Radius;
-use crate::probe::{Probe, Sql};
+use crate::probe::{Pattern, Probe, Sql};
 use crate::table::{Protocol, ServiceId};
 
 /// How servers are checked.
@@ -98,6 +96,18 @@ impl Kind {
         matches!(self, Self::Negotiate { .. })
     }
 
+    /// The well-known port of the service.
+    pub fn usual_port(self) -> Option<u16> {
+        let Self::Negotiate { service, .. } = self else { return None };
+        SERVICES.iter().find(|(name, port)| *name == service && *port > 0).map(|(_, port)| *port)
+    }
+
+    /// Whether it requests URLs with this scheme.
+    pub fn fetches(self, url: &Url<'_>) -> bool {
+        let scheme = if url.tls { "https" } else { "http" };
+        matches!(self, Self::Negotiate { service, .. } if service == scheme)
+    }
+
     /// Connections between two questions.
     pub fn connects(self) -> u32 {
         match self {
@@ -108,15 +118,8 @@ impl Kind {
 }
 
 /// A regular expression of the configuration; an empty one is none.
-fn pattern(text: &str) -> Result<Option<Regex>, String> {
-    let wrong = |error| format!("\"{text}\" cannot be looked for: {error}");
-    (!text.is_empty()).then(|| Regex::new(text).map_err(wrong)).transpose()
-}
-
-/// The same for text that may be in any encoding.
-pub fn byte_pattern(text: &str) -> Result<Option<bytes::Regex>, String> {
-    let wrong = |error| format!("\"{text}\" cannot be looked for: {error}");
-    (!text.is_empty()).then(|| bytes::Regex::new(text).map_err(wrong)).transpose()
+fn pattern(text: &str) -> Result<Option<Pattern>, String> {
+    (!text.is_empty()).then(|| Pattern::new(text)).transpose()
 }
 
 /// What the server `at` is asked, and at which address. A server may have texts of its own for what is
@@ -137,18 +140,29 @@ pub fn question(
         Kind::On => Probe::Always,
         Kind::Off => Probe::Never,
         Kind::Ping => Probe::Ping,
-        Kind::Connect => Probe::Connect,
+        Kind::Connect => Probe::connect(asked.port()),
         Kind::External { perl } => Probe::Program(program(perl, say.text("checkcommand"), id, at)),
         Kind::Negotiate { service, .. } => {
             if asked.port() == 0 {
-                let usual = SERVICES.iter().find(|(name, _)| *name == service);
-                asked.set_port(usual.map_or(0, |(_, port)| *port));
+                asked.set_port(kind.usual_port().unwrap_or(0));
             }
             if service == "oracle" {
                 note = Some("oracle is only checked by a connection".to_owned());
             }
             if service == "ftp" && !receive.is_empty() {
-                note = Some("receive has no effect: ftp is checked by a login".to_owned());
+                note = Some(
+                    "request and receive have no effect: ftp is checked by a login".to_owned(),
+                );
+            }
+            if service == "redis" && !(request.is_empty() && receive.is_empty()) {
+                note =
+                    Some("request and receive have no effect: redis is checked by PING".to_owned());
+            }
+            if matches!(service, "mysql" | "pgsql")
+                && say.text("login").is_empty()
+                && !request.is_empty()
+            {
+                note = Some("request has no effect without a login".to_owned());
             }
             negotiate(service, say, id, request, receive)?
         }
@@ -156,7 +170,7 @@ pub fn question(
     if asked.port() == 0 && matches!(probe, Probe::Connect | Probe::Http(_) | Probe::Dialogue(_)) {
         return Err("it has no port that could be checked: name one, or set checkport".to_owned());
     }
-    Ok((Question { probe, at: asked }, note))
+    Ok((Question { probe, route: asked.into() }, note))
 }
 
 /// The arguments are the service's address and port, and the server's.
@@ -169,7 +183,7 @@ fn program(perl: bool, command: &str, id: &ServiceId, at: SocketAddr) -> Program
     let mut words: Vec<String> = perl.then(|| "perl".to_owned()).into_iter().collect();
     words.extend(command.split_whitespace().map(str::to_owned));
     words.extend([address, port.to_string(), at.ip().to_string(), at.port().to_string()]);
-    Program { words }
+    Program::new(words)
 }
 
 fn negotiate(
@@ -188,6 +202,16 @@ fn negotiate(
     };
     // What is a path for web servers begins with a stroke, which others do not want.
     let bare = request.strip_prefix('/').unwrap_or(request);
+    let in_lines: &[&str] = match service {
+        "http" | "https" | "http_proxy" => &[request, say.text("virtualhost")],
+        "ftp" | "imap" | "imaps" | "pop" | "pops" | "sip" => &[user, password],
+        _ => &[],
+    };
+    if in_lines.iter().any(|text| text.contains(['\r', '\n'])) {
+        return Err(format!(
+            "request, virtualhost, login and passwd of {service} cannot contain a line break"
+        ));
+    }
     Ok(match service {
         "http" | "https" | "http_proxy" => {
             let path = match service {
@@ -201,12 +225,13 @@ fn negotiate(
                 path,
                 host: (!host.is_empty()).then(|| host.to_owned()),
                 // A server that sends its clients elsewhere serves.
-                status: 200..=399,
-                text: byte_pattern(receive)?,
-                digest: None,
+                status: vec![200..=399],
+                text: pattern(receive)?,
+                follow: service != "http_proxy",
+                ..Http::default()
             })
         }
-        "smtp" | "submission" => Probe::Dialogue(Dialogue::smtp()),
+        "smtp" | "submission" => Probe::Dialogue(Dialogue::smtp("EHLO localhost")),
         "ftp" => {
             let password = or(password, "crm@localhost");
             Probe::Dialogue(Dialogue::ftp(&or(user, "anonymous"), &password))
@@ -216,14 +241,18 @@ fn negotiate(
         "pop" => Probe::Dialogue(Dialogue::pop(Transport::Tcp, login)),
         "pops" => Probe::Dialogue(Dialogue::pop(Transport::Tls, login)),
         "nntp" => Probe::Dialogue(Dialogue::nntp()),
-        "redis" => Probe::Dialogue(Dialogue::redis((!password.is_empty()).then_some(password))),
+        "redis" => Probe::Dialogue(Dialogue::redis(user, password)),
         "sip" => Probe::Dialogue(Dialogue::sip(plain, &or(user, "crm@localhost"))),
         "simpletcp" => {
-            let answer = byte_pattern(receive)?.map_or_else(|| bytes::Regex::new(""), Ok);
-            let answer = answer.map_err(|error| error.to_string())?;
+            let answer = Pattern::new(receive)?;
             Probe::Dialogue(Dialogue::text(plain, &bare.replace("\\n", "\n"), answer))
         }
-        "dns" => Probe::Dns(Dns { name: bare.to_owned(), tcp: !udp, answer: pattern(receive)? }),
+        "dns" => Probe::Dns(Dns {
+            name: bare.to_owned(),
+            record: None,
+            tcp: !udp,
+            answer: pattern(receive)?,
+        }),
         "ldap" | "ldaps" => Probe::Ldap(Ldap {
             tls: service == "ldaps",
             user: user.to_owned(),
@@ -242,6 +271,7 @@ fn negotiate(
                 password: password.to_owned(),
                 database: say.text("database").to_owned(),
                 query: (!bare.is_empty() && !user.is_empty()).then(|| bare.to_owned()),
+                ..Sql::default()
             };
             if service == "mysql" { Probe::Mysql(sql) } else { Probe::Postgres(sql) }
         }

@@ -3,10 +3,14 @@
 use std::fmt;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
-use crate::probe::Probe;
-use crate::table::{Server, Service, ServiceId};
+use crm_text::Text;
+
+use crate::keepalived::{is_keepalived, parse};
+use crate::probe::{Probe, Route};
+use crate::table::{Pool, Server, Service, ServiceId, Table};
 
 mod block;
 mod check;
@@ -34,6 +38,26 @@ pub struct Config {
     pub log: Option<PathBuf>,
 }
 
+impl Config {
+    /// The table of the kernel while all servers are up.
+    pub fn table(&self) -> Table {
+        let pool = |whole: &VirtualService| Pool {
+            service: whole.service.clone(),
+            servers: whole.servers.iter().map(|real| (real.at, real.server)).collect(),
+        };
+        self.services.iter().map(|service| (service.id, pool(service))).collect()
+    }
+}
+
+/// How much weight must be up for the fallback server to stay out of use.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Quorum {
+    /// The total weight.
+    pub weight: u64,
+    /// The quorum is lost this far below it, and regained this far above it.
+    pub hysteresis: u64,
+}
+
 /// A virtual service with its real servers.
 #[derive(Clone, Debug)]
 pub struct VirtualService {
@@ -43,12 +67,14 @@ pub struct VirtualService {
     pub service: Service,
     /// To whom.
     pub servers: Vec<RealServer>,
-    /// Who says sorry when all are down.
+    /// The server that answers when all others are down, or the quorum is lost.
     pub fallback: Option<(SocketAddr, Server)>,
-    /// A program that is told when that begins ("start") and ends ("stop").
-    pub fallback_command: Option<Vec<String>>,
-    /// A server that is down stays with weight 0, so that its connections may end; else it goes.
-    pub quiescent: bool,
+    /// A shell command that is run when that begins ("start") and ends ("stop").
+    pub fallback_command: Option<String>,
+    /// The fallback server stays in the table with weight 0 while it is not needed.
+    pub fallback_quiescent: bool,
+    /// Without one, any server that is up is enough.
+    pub quorum: Option<Quorum>,
     /// Time in which a server that comes back gets its full share.
     pub slow_start: Duration,
 }
@@ -60,8 +86,11 @@ pub struct RealServer {
     pub at: SocketAddr,
     /// How the kernel has it when it is well.
     pub server: Server,
-    /// How it is checked.
-    pub check: Check,
+    /// While it is down it stays in the table with weight 0, so that its connections can finish.
+    pub quiescent: bool,
+    /// It is up while all of these pass; there is at least one. A check that several services share runs
+    /// once for all of them.
+    pub checks: Vec<Arc<Check>>,
 }
 
 /// How a server is checked.
@@ -83,18 +112,29 @@ pub struct Check {
     pub rise: u32,
 }
 
+impl Check {
+    /// The check of a server that is always up.
+    fn none(at: SocketAddr) -> Self {
+        let questions = vec![Question { probe: Probe::Always, route: at.into() }];
+        let (interval, second) = (Duration::from_secs(60), Duration::from_secs(1));
+        Self { questions, connects: 0, interval, retry: second, timeout: second, fall: 1, rise: 1 }
+    }
+}
+
 /// One question, and who is asked.
 #[derive(Clone, Debug)]
 pub struct Question {
     /// What.
     pub probe: Probe,
     /// Whom: the real server, perhaps on another port.
-    pub at: SocketAddr,
+    pub route: Route,
 }
 
 /// Something in a configuration that a person should know of.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Note {
+    /// The file, if it is about one.
+    pub file: Option<Arc<Path>>,
     /// Where it is.
     pub place: Place,
     /// What about it.
@@ -103,12 +143,15 @@ pub struct Note {
 
 impl fmt::Display for Note {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(file) = &self.file {
+            write!(f, "{}, ", file.display())?;
+        }
         write!(f, "{}: {}", self.place, self.text)
     }
 }
 
 /// Where something is said.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Place {
     /// In this line of the file.
     Line(usize),
@@ -128,7 +171,7 @@ impl fmt::Display for Place {
 impl Place {
     /// Something about this place.
     pub fn note(self, text: impl Into<String>) -> Note {
-        Note { place: self, text: text.into() }
+        Note { file: None, place: self, text: text.into() }
     }
 }
 
@@ -136,13 +179,21 @@ impl Place {
 /// no effect here.
 pub fn read_file(path: &Path, names: &Names) -> Result<(Config, Vec<Note>), String> {
     let text = crm_text::read(path).map_err(|error| format!("{}: {error}", path.display()))?;
-    read(text.as_str(), names).map_err(|note| format!("{}, {note}", path.display()))
+    let name = |note: Note| Note { file: note.file.or_else(|| Some(path.into())), ..note };
+    let (config, notes) =
+        either(&text, Some(path), names).map_err(|note| name(note).to_string())?;
+    Ok((config, notes.into_iter().map(name).collect()))
 }
 
 /// Reads a text in one of the two formats; the note of an error says where it is wrong.
 pub fn read(text: &str, names: &Names) -> Result<(Config, Vec<Note>), Note> {
-    if keepalived::is_such(text) {
-        keepalived::read(text, names)
+    let text = Text::decode(text.into()).map_err(|error| Place::Line(1).note(error.to_string()))?;
+    either(&text, None, names)
+}
+
+fn either(text: &Text, file: Option<&Path>, names: &Names) -> Result<(Config, Vec<Note>), Note> {
+    if is_keepalived(text.as_str()) && !ldirectord::is_ldirectord(text.as_str()) {
+        keepalived::read(&parse(text, file, names.own())?, names)
     } else {
         ldirectord::read(text, names)
     }

@@ -2,30 +2,66 @@
 
 use std::net::{IpAddr, ToSocketAddrs as _};
 
+use nix::unistd::{Group, User};
+
+use crate::probe::program::Account;
 use crate::table::Family;
 
 /// Finds addresses and ports.
 pub struct Names {
     /// The text of `/etc/services`.
-    services: String,
+    services: Result<String, String>,
     /// The addresses of a host.
     resolve: fn(&str) -> Vec<IpAddr>,
+    /// The name that the `@` lines of keepalived are compared with.
+    own: String,
 }
 
 impl Names {
     /// As this host knows them.
     pub fn of_this_host() -> Self {
-        let services = std::fs::read_to_string("/etc/services").unwrap_or_default();
+        let services = crm_text::read("/etc/services").map(crm_text::Text::lenient);
         let resolve = |host: &str| {
             let found = (host, 0).to_socket_addrs();
             found.into_iter().flatten().map(|at| at.ip()).collect()
         };
-        Self { services, resolve }
+        let services = services.map_err(|error| error.to_string());
+        let own = nix::unistd::gethostname().unwrap_or_default();
+        Self { services, resolve, own: String::new() }.on_host(&own.to_string_lossy())
     }
 
     /// Names that are given.
     pub fn given(services: &str, resolve: fn(&str) -> Vec<IpAddr>) -> Self {
-        Self { services: services.to_owned(), resolve }
+        Self { services: Ok(services.to_owned()), resolve, own: String::new() }
+    }
+
+    /// The same for the host with this name.
+    pub fn on_host(self, name: &str) -> Self {
+        Self { own: name.split('.').next().unwrap_or(name).to_owned(), ..self }
+    }
+
+    /// The name of the host, up to its first dot.
+    pub fn own(&self) -> &str {
+        &self.own
+    }
+
+    /// A local user, with this group or else the user's own.
+    pub fn account(&self, user: &str, group: Option<&str>) -> Result<Account, String> {
+        let found = User::from_name(user).ok().flatten();
+        let found = found.ok_or_else(|| format!("there is no user \"{user}\" on this host"))?;
+        let gid = match group {
+            None => found.gid,
+            Some(name) => {
+                let group = Group::from_name(name).ok().flatten();
+                group.ok_or_else(|| format!("there is no group \"{name}\" on this host"))?.gid
+            }
+        };
+        Ok(Account { name: found.name, uid: found.uid.as_raw(), gid: gid.as_raw() })
+    }
+
+    /// An IPv6 address if the text has a colon, otherwise an IPv4 address.
+    pub fn any_host(&self, text: &str) -> Result<IpAddr, String> {
+        self.host(text, if text.contains(':') { Family::V6 } else { Family::V4 })
     }
 
     /// An address of this family; IPv6 may be in brackets.
@@ -56,8 +92,21 @@ impl Names {
             let named = name == text || words.any(|alias| alias == text);
             named.then(|| number.split('/').next()?.parse().ok()).flatten()
         };
-        let found = self.services.lines().find_map(line);
+        let unreadable = |error| format!("the port \"{text}\" needs /etc/services: {error}");
+        let found = self.services.as_ref().map_err(unreadable)?.lines().find_map(line);
         found.ok_or_else(|| format!("\"{text}\" is neither a port nor a service in /etc/services"))
+    }
+}
+
+/// An address and a port that may be missing.
+pub fn split_port(text: &str) -> (&str, Option<&str>) {
+    match text.rsplit_once(':') {
+        Some((host, port))
+            if !port.contains(']') && (!host.contains(':') || host.starts_with('[')) =>
+        {
+            (host, Some(port))
+        }
+        _ => (text, None),
     }
 }
 

@@ -99,6 +99,10 @@ mod tests {
         for (given, words) in [
             (&[][..], "parameter \"virtual\": it names no service"),
             (&[("virtual", "10.0.0.1:80"), ("real", "10.0.0.2*x")], "parameter \"real\": \"x\""),
+            (
+                &[("virtual", "10.0.0.1:80"), ("real", "10.0.0.2"), ("request", "/\r\nX: y")],
+                "parameter \"real\": request, virtualhost",
+            ),
             (&[("virtual", "10.0.0.1:80"), ("checktype", "x")], "parameter \"checktype\": \"x\""),
             (
                 &[("virtual", "10.0.0.1:80 10.0.0.1:80")],

@@ -31,16 +31,22 @@ impl Play {
         Self { director, now, dead: vec![], present, events: vec![], checks: 0 }
     }
 
+    fn keepalived(text: &str) -> Self {
+        let config = config::read(text, &Names::given("", |_| vec![])).unwrap().0;
+        let play = Self::new("", "");
+        Self { director: Director::new(config, &Table::new(), play.now), ..play }
+    }
+
     /// Lets time pass; checks end at once.
     fn pass(&mut self, time: Duration) -> &mut Self {
         let end = self.now + time;
         loop {
             while let Some(job) = self.director.due(self.now) {
                 self.checks += 1;
-                let last = job.check.questions[0].at.to_string();
+                let last = job.check.questions[0].route.to.to_string();
                 let dead = self.dead.iter().any(|host| last == format!("10.0.0.{host}:80"));
-                let outcome = if dead { Err("no connection".to_owned()) } else { Ok(()) };
-                let events = self.director.learn(job.target, outcome, self.now);
+                let outcome = if dead { Err("no connection".to_owned()) } else { Ok(0) };
+                let events = self.director.learn(job.target, &outcome, self.now);
                 self.events.extend(events.iter().map(ToString::to_string));
             }
             let wanted = self.director.changes(self.now);
@@ -155,9 +161,52 @@ fn some_checks_are_mere_connections() {
     for round in 0..6 {
         let job = director.due(now).unwrap();
         kinds.push(job.connect_only);
-        let outcome = if round == 4 { Err("x".to_owned()) } else { Ok(()) };
-        director.learn(job.target, outcome, now);
+        let outcome = if round == 4 { Err("x".to_owned()) } else { Ok(0) };
+        director.learn(job.target, &outcome, now);
         now = director.next().unwrap();
     }
     assert_eq!(kinds, [false, true, true, false, true, false]);
+}
+
+#[test]
+fn the_sorry_server_replaces_the_others_without_a_quorum() {
+    let real =
+        |host, more| format!("real_server 10.0.0.{host} 80 {{\n{more}\nTCP_CHECK {{ }}\n}}\n");
+    let reals = real(11, "") + &real(12, "inhibit_on_failure") + &real(13, "") + &real(14, "");
+    let mut play = Play::keepalived(&format!(
+        "virtual_server 10.0.0.1 80 {{\nquorum 3\nhysteresis 1\nsorry_server 10.0.0.9\n\
+         sorry_server_inhibit\n{reals}}}"
+    ));
+    for (dead, wanted) in [
+        (&[][..], &[(9, 0), (11, 1), (12, 1), (13, 1), (14, 1)][..]),
+        (&[11, 12], &[(9, 0), (12, 0), (13, 1), (14, 1)]),
+        (&[11, 12, 13], &[(9, 1), (12, 0)]),
+        (&[11], &[(9, 1), (12, 0)]),
+        (&[], &[(9, 0), (11, 1), (12, 1), (13, 1), (14, 1)]),
+    ] {
+        play.dead = dead.to_vec();
+        assert_eq!(play.pass(200 * SECOND).servers(), wanted, "{dead:?}");
+    }
+}
+
+#[test]
+fn each_check_has_its_own_schedule_and_runs_once_for_a_group() {
+    let mut play = Play::keepalived(
+        "virtual_server_group g { 10.0.0.1-5 80 }\nvirtual_server group g {\nreal_server 10.0.0.11 80 {\n\
+         TCP_CHECK { delay_loop 10 }\nTCP_CHECK {\nconnect_ip 10.0.0.12\ndelay_loop 100\n}\n}\n}",
+    );
+    play.pass(1000 * SECOND);
+    assert_eq!(play.checks, 101 + 11);
+    assert_eq!(play.present.values().filter(|pool| pool.servers.len() == 1).count(), 5);
+    play.dead = vec![12];
+    play.pass(110 * SECOND);
+    assert!(play.present.values().all(|pool| pool.servers.is_empty()));
+}
+
+#[test]
+fn a_check_can_change_the_weight() {
+    let mut play = Play::keepalived("virtual_server 10.0.0.1 80 { real_server 10.0.0.11 { } }");
+    let job = play.director.due(play.now).unwrap();
+    play.director.learn(job.target, &Ok(9), play.now);
+    assert_eq!(play.pass(Duration::ZERO).servers(), [(11, 10)]);
 }

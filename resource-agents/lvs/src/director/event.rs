@@ -23,12 +23,16 @@ pub enum Change {
     Up,
     /// It does not, and why.
     Down(String),
+    /// A check has changed its weight to this.
+    Weight(u32),
     /// It was taken out by hand.
     Out,
     /// It was brought back by hand.
     In,
     /// Nobody else serves.
     Sorry,
+    /// Servers are up, but too few.
+    NoQuorum,
     /// Somebody else serves again.
     NotSorry,
 }
@@ -40,9 +44,13 @@ impl fmt::Display for Event {
         match what {
             Change::Up => write!(f, "{service}: {server} serves"),
             Change::Down(why) => write!(f, "{service}: {server} is down: {why}"),
+            Change::Weight(weight) => write!(f, "{service}: {server} now has weight {weight}"),
             Change::Out => write!(f, "{service}: {server} was taken out by hand"),
             Change::In => write!(f, "{service}: {server} is no longer taken out"),
             Change::Sorry => write!(f, "{service}: nobody serves, {server} answers instead"),
+            Change::NoQuorum => {
+                write!(f, "{service}: the quorum is lost, {server} answers instead")
+            }
             Change::NotSorry => {
                 write!(f, "{service}: a real server is back, so the fallback {server} is removed")
             }

@@ -55,6 +55,24 @@ impl Health {
         true
     }
 
+    /// Becomes what the checks of a server say together: it is up only if all of them pass.
+    pub fn combine<'a>(&mut self, checks: impl Iterator<Item = &'a Self>, now: Instant) {
+        let badness = |health: &&Self| match health.verdict {
+            Verdict::Up => (0, health.reason.is_some()),
+            Verdict::Unknown => (1, false),
+            Verdict::Down => (2, health.reason.is_some()),
+        };
+        let Some(worst) = checks.max_by_key(badness) else { return };
+        // A server that is down stays so until its other checks have reported.
+        if worst.verdict == Verdict::Unknown {
+            return;
+        }
+        self.reason.clone_from(&worst.reason);
+        if self.verdict != worst.verdict {
+            (self.verdict, self.since) = (worst.verdict, now);
+        }
+    }
+
     /// Whether the last results speak against the verdict.
     pub fn is_doubtful(&self) -> bool {
         self.against > 0

@@ -6,8 +6,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::config::{Check, Config, VirtualService};
-use crate::probe::Outcome;
+use crate::config::{Check, Config, Quorum, VirtualService};
+use crate::probe::Weighed;
 use crate::table::{Pool, Table};
 
 mod event;
@@ -24,11 +24,12 @@ const STEPS: u32 = 10;
 /// The largest weight that the kernel takes.
 const HEAVIEST: u32 = 65_535;
 
-/// A real server of a service, by their places in the configuration.
+/// A check of a real server of a service, by their places in the configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Target {
     service: usize,
     server: usize,
+    check: usize,
 }
 
 /// A check that is due.
@@ -42,13 +43,24 @@ pub struct Job {
     pub connect_only: bool,
 }
 
-/// What is known of a real server.
-struct Watched {
-    at: SocketAddr,
+/// What is known from one check of a real server.
+struct Checked {
     check: Arc<Check>,
     health: Health,
     /// Checks by a mere connection since the last question.
     connects: u32,
+    /// What it adds to the weight of the server.
+    weight: i64,
+}
+
+/// What is known of a real server.
+struct Watched {
+    at: SocketAddr,
+    /// Its configured weight.
+    weight: u32,
+    checks: Vec<Checked>,
+    /// What follows from all of them.
+    health: Health,
     /// Since when it has been taken out by hand.
     out: Option<Instant>,
     /// It came back then, and does not have its full share yet.
@@ -59,6 +71,13 @@ impl Watched {
     fn serves(&self) -> bool {
         self.health.verdict == Verdict::Up && self.out.is_none()
     }
+
+    /// Its weight while it is up.
+    fn full_weight(&self) -> u32 {
+        let change = self.checks.iter().fold(0, |sum: i64, c| sum.saturating_add(c.weight));
+        let weight = change.saturating_add(self.weight.into());
+        u32::try_from(weight.clamp(0, i32::MAX.into())).unwrap_or(0)
+    }
 }
 
 /// The state of all services.
@@ -68,6 +87,8 @@ pub struct Director {
     /// Services whose fallback server answers.
     sorry: BTreeSet<usize>,
     queue: BinaryHeap<Reverse<(Instant, Target)>>,
+    /// For a check that is run, the targets in other services that share its results.
+    sharing: BTreeMap<Target, Vec<Target>>,
     changed: BTreeSet<usize>,
     /// Services with servers that get more soon, and when.
     warming: BTreeMap<usize, Instant>,
@@ -80,10 +101,12 @@ impl Director {
             watched: Vec::new(),
             sorry: BTreeSet::new(),
             queue: BinaryHeap::new(),
+            sharing: BTreeMap::new(),
             changed: (0..config.services.len()).collect(),
             warming: BTreeMap::new(),
             config,
         };
+        let mut first_users = BTreeMap::new();
         for (at, service) in director.config.services.iter().enumerate() {
             let there = present.get(&service.id).map(|pool| &pool.servers);
             let serves = |at: &SocketAddr| {
@@ -91,9 +114,14 @@ impl Director {
             };
             let watched = service.servers.iter().map(|real| Watched {
                 at: real.at,
-                check: Arc::new(real.check.clone()),
+                weight: real.server.weight,
+                checks: Vec::from_iter(real.checks.iter().map(|check| Checked {
+                    check: Arc::clone(check),
+                    health: Health::new(serves(&real.at), now),
+                    connects: 0,
+                    weight: 0,
+                })),
                 health: Health::new(serves(&real.at), now),
-                connects: 0,
                 out: None,
                 back: None,
             });
@@ -102,8 +130,15 @@ impl Director {
             if alone && service.fallback.is_some_and(|(at, _)| serves(&at)) {
                 director.sorry.insert(at);
             }
-            let targets = (0..watched.len()).map(|server| Target { service: at, server });
-            director.queue.extend(targets.map(|target| Reverse((now, target))));
+            for (server, real) in service.servers.iter().enumerate() {
+                for (check, shared) in real.checks.iter().enumerate() {
+                    let target = Target { service: at, server, check };
+                    match *first_users.entry(Arc::as_ptr(shared)).or_insert(target) {
+                        first if first == target => director.queue.push(Reverse((now, target))),
+                        first => director.sharing.entry(first).or_default().push(target),
+                    }
+                }
+            }
             director.watched.push(watched);
         }
         director
@@ -121,12 +156,16 @@ impl Director {
             return None;
         }
         self.queue.pop();
-        let watched = self.watched.get_mut(target.service)?.get_mut(target.server)?;
-        let check = Arc::clone(&watched.check);
+        let checked = self.checked(target)?;
+        let check = Arc::clone(&checked.check);
         // After a failure only a whole question counts.
-        let connect_only = watched.connects < check.connects && watched.health.is_clearly_up();
-        watched.connects = if connect_only { watched.connects + 1 } else { 0 };
+        let connect_only = checked.connects < check.connects && checked.health.is_clearly_up();
+        checked.connects = if connect_only { checked.connects + 1 } else { 0 };
         Some(Job { target, check, connect_only })
+    }
+
+    fn checked(&mut self, target: Target) -> Option<&mut Checked> {
+        self.watched.get_mut(target.service)?.get_mut(target.server)?.checks.get_mut(target.check)
     }
 
     /// When something is to be done again.
@@ -135,32 +174,51 @@ impl Director {
         check.into_iter().chain(self.warming.values().copied()).min()
     }
 
-    /// Takes the result of a check.
-    pub fn learn(&mut self, target: Target, outcome: Outcome, now: Instant) -> Vec<Event> {
-        let Target { service, server } = target;
-        let Some(watched) = self.watched.get_mut(service).and_then(|all| all.get_mut(server))
-        else {
-            return Vec::new();
-        };
-        let check = Arc::clone(&watched.check);
-        let before = watched.health.verdict;
-        let changed = watched.health.learn(outcome, check.fall, check.rise, now);
-        let pause = if watched.health.is_doubtful() { check.retry } else { check.interval };
-        let pause = if before == Verdict::Unknown { Self::phase(target, pause) } else { pause };
-        self.queue.push(Reverse((now + pause, target)));
-        if !changed {
-            return Vec::new();
+    /// Takes the result of a check: what it adds to the weight of the server, or why it failed.
+    pub fn learn(&mut self, target: Target, outcome: &Weighed, now: Instant) -> Vec<Event> {
+        let Some(checked) = self.checked(target) else { return Vec::new() };
+        let is_first = checked.health.verdict == Verdict::Unknown;
+        let mut events = self.record(target, outcome, now);
+        for other in self.sharing.get(&target).cloned().unwrap_or_default() {
+            events.extend(self.record(other, outcome, now));
         }
-        let watched = &self.watched[service][server];
-        let what = match &watched.health.reason {
-            None => Change::Up,
-            Some(why) => Change::Down(why.clone()),
-        };
-        let mut events = vec![self.event(service, Some(watched.at), what)];
-        if before == Verdict::Down {
-            self.welcome(target, now);
+        if let Some(Checked { check, health, .. }) = self.checked(target) {
+            let pause = if health.is_doubtful() { check.retry } else { check.interval };
+            let pause = if is_first { Self::phase(target, pause) } else { pause };
+            self.queue.push(Reverse((now + pause, target)));
         }
-        events.extend(self.settle(service));
+        events
+    }
+
+    fn record(&mut self, target: Target, outcome: &Weighed, now: Instant) -> Vec<Event> {
+        let Target { service, server, check } = target;
+        let watched = &mut self.watched[service][server];
+        let (before, old_weight) = (watched.health.verdict, watched.full_weight());
+        let checked = &mut watched.checks[check];
+        checked.weight = *outcome.as_ref().unwrap_or(&checked.weight);
+        checked.health.learn(
+            outcome.clone().map(drop),
+            checked.check.fall,
+            checked.check.rise,
+            now,
+        );
+        watched.health.combine(watched.checks.iter().map(|checked| &checked.health), now);
+        let (at, weight) = (watched.at, watched.full_weight());
+        let mut changes = Vec::new();
+        match watched.health.verdict {
+            verdict if verdict == before => {}
+            Verdict::Up => changes.push(Change::Up),
+            _ => changes.push(Change::Down(watched.health.reason.clone().unwrap_or_default())),
+        }
+        if before == Verdict::Down && watched.health.verdict == Verdict::Up {
+            self.welcome(service, server, now);
+        }
+        changes.extend((weight != old_weight).then_some(Change::Weight(weight)));
+        let mut events: Vec<_> =
+            changes.into_iter().map(|what| self.event(service, Some(at), what)).collect();
+        if !events.is_empty() {
+            events.extend(self.settle(service));
+        }
         events
     }
 
@@ -188,7 +246,7 @@ impl Director {
                 let what = if wanted { Change::Out } else { Change::In };
                 events.push(self.event(service, Some(at), what));
                 if !wanted {
-                    self.welcome(Target { service, server }, now);
+                    self.welcome(service, server, now);
                 }
             }
             if moved {
@@ -199,12 +257,12 @@ impl Director {
     }
 
     /// A server is back: it gets its share slowly if that is wanted.
-    fn welcome(&mut self, target: Target, now: Instant) {
-        let time = self.config.services[target.service].slow_start;
-        let watched = &mut self.watched[target.service][target.server];
+    fn welcome(&mut self, service: usize, server: usize, now: Instant) {
+        let time = self.config.services[service].slow_start;
+        let watched = &mut self.watched[service][server];
         if time > Duration::ZERO && watched.serves() {
             watched.back = Some(now);
-            self.warming.insert(target.service, now + time / STEPS);
+            self.warming.insert(service, now + time / STEPS);
         }
     }
 
@@ -217,7 +275,15 @@ impl Director {
             .iter()
             .all(|watched| watched.out.is_some() || watched.health.verdict != Verdict::Unknown);
         let was = self.sorry.contains(&service);
-        let now = !all.iter().any(Watched::serves) && (decided || was);
+        let mut serving = all.iter().filter(|watched| watched.serves());
+        let enough = match self.config.services[service].quorum {
+            None => serving.next().is_some(),
+            Some(Quorum { weight, hysteresis }) => {
+                let needed = if was { weight + hysteresis } else { weight - hysteresis };
+                serving.map(|watched| u64::from(watched.full_weight())).sum::<u64>() >= needed
+            }
+        };
+        let now = !enough && (decided || was);
         if was == now {
             return None;
         }
@@ -226,7 +292,11 @@ impl Director {
         } else {
             self.sorry.remove(&service);
         }
-        let what = if now { Change::Sorry } else { Change::NotSorry };
+        let what = match now {
+            true if all.iter().any(Watched::serves) => Change::NoQuorum,
+            true => Change::Sorry,
+            false => Change::NotSorry,
+        };
         Some(self.event(service, Some(fallback), what))
     }
 
@@ -278,8 +348,12 @@ impl Director {
         let scale = scale(service, all);
         let mut servers = BTreeMap::new();
         for (real, watched) in service.servers.iter().zip(all) {
-            let full = real.server.weight * scale;
+            let full = watched.full_weight().saturating_mul(scale);
+            // Without a quorum the fallback server replaces the servers that are left.
+            let replaced = self.sorry.contains(&at) && watched.serves() && full > 0;
             let weight = match watched.health.verdict {
+                _ if replaced && !real.quiescent => continue,
+                _ if replaced => 0,
                 // What it has may end.
                 Verdict::Up if watched.out.is_some() => 0,
                 Verdict::Up => match watched.back {
@@ -290,13 +364,19 @@ impl Director {
                     }
                     _ => full,
                 },
-                _ if service.quiescent => 0,
+                _ if real.quiescent => 0,
                 _ => continue,
             };
             servers.insert(real.at, crate::table::Server { weight, ..real.server });
         }
-        if let Some((at, server)) = service.fallback.filter(|_| self.sorry.contains(&at)) {
-            servers.insert(at, server);
+        match service.fallback {
+            Some((address, server)) if self.sorry.contains(&at) => {
+                servers.insert(address, server);
+            }
+            Some((address, server)) if service.fallback_quiescent => {
+                servers.entry(address).or_insert(crate::table::Server { weight: 0, ..server });
+            }
+            _ => {}
         }
         Pool { service: service.service.clone(), servers }
     }

@@ -66,7 +66,7 @@ impl Director {
         let report = services.map(|(at, (service, all))| {
             let servers = service.servers.iter().zip(all).map(|(real, watched)| ServerReport {
                 server: real.at,
-                weight: real.server.weight,
+                weight: watched.full_weight(),
                 state: match watched.health.verdict {
                     _ if watched.out.is_some() => State::Out,
                     Verdict::Unknown => State::Checking,

@@ -1,12 +1,9 @@
 //! Protocols of lines: SMTP, FTP, IMAP, POP, NNTP, SIP, Redis, and whatever sends a text.
 
-use std::net::SocketAddr;
-
 use regex::bytes::Regex;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
-use tokio::net::UdpSocket;
 
-use super::{Outcome, broken, tls};
+use super::{Outcome, Pattern, Route, broken, tls};
 
 /// Bytes that may come before the expected answer.
 const LIMIT: usize = 64 << 10;
@@ -30,12 +27,16 @@ pub enum Step {
     /// We say no more.
     Hush,
     /// An answer like the first has to come; one like the second is a refusal.
-    Hear(Regex, Option<Regex>),
+    Hear(Regex, Regex),
+    /// The answer, or one of its lines, has to match.
+    Find(Pattern),
 }
 
 /// A conversation.
 #[derive(Clone, Debug)]
 pub struct Dialogue {
+    /// The name of the protocol.
+    pub protocol: &'static str,
     /// How it is held.
     pub transport: Transport,
     /// What is said.
@@ -48,7 +49,7 @@ fn pattern(text: &str) -> Regex {
 }
 
 fn hear(good: &str, bad: &str) -> Step {
-    Step::Hear(pattern(good), Some(pattern(bad)))
+    Step::Hear(pattern(good), pattern(bad))
 }
 
 fn say(text: &str) -> Step {
@@ -61,20 +62,20 @@ fn quoted(text: &str) -> String {
 }
 
 impl Dialogue {
-    fn new(transport: Transport, steps: Vec<Step>) -> Self {
-        Self { transport, steps }
+    fn new(protocol: &'static str, transport: Transport, steps: Vec<Step>) -> Self {
+        Self { protocol, transport, steps }
     }
 
-    /// A mail server greets and says what it can.
-    pub fn smtp() -> Self {
+    /// A mail server greets and accepts `hello`, a HELO or EHLO command.
+    pub fn smtp(hello: &str) -> Self {
         let refused = "(?m)^[45]\\d\\d ";
         let steps = vec![
             hear("(?m)^220 ", refused),
-            say("EHLO localhost\r\n"),
+            say(&format!("{hello}\r\n")),
             hear("(?m)^250 ", refused),
             say("QUIT\r\n"),
         ];
-        Self::new(Transport::Tcp, steps)
+        Self::new("SMTP", Transport::Tcp, steps)
     }
 
     /// A file server lets a user in.
@@ -88,7 +89,7 @@ impl Dialogue {
             hear("(?m)^(230|202) ", refused),
             say("QUIT\r\n"),
         ];
-        Self::new(Transport::Tcp, steps)
+        Self::new("FTP", Transport::Tcp, steps)
     }
 
     /// A mailbox server greets and, if a user is named, lets him in.
@@ -99,7 +100,7 @@ impl Dialogue {
             steps.push(hear("(?m)^a OK", "(?m)^a (NO|BAD)"));
         }
         steps.push(say("z LOGOUT\r\n"));
-        Self::new(transport, steps)
+        Self::new("IMAP", transport, steps)
     }
 
     /// The same for the older protocol.
@@ -111,25 +112,27 @@ impl Dialogue {
             steps.extend(words.iter().flat_map(|word| [say(word), heard()]));
         }
         steps.push(say("QUIT\r\n"));
-        Self::new(transport, steps)
+        Self::new("POP3", transport, steps)
     }
 
     /// A news server greets.
     pub fn nntp() -> Self {
-        Self::new(Transport::Tcp, vec![hear("^2", "^[^2]"), say("QUIT\r\n")])
+        Self::new("NNTP", Transport::Tcp, vec![hear("^2", "^[^2]"), say("QUIT\r\n")])
     }
 
-    /// Redis answers.
-    pub fn redis(password: Option<&str>) -> Self {
+    /// Redis answers PING, after AUTH if there is a user (Redis 6 and later) or a password.
+    pub fn redis(user: &str, password: &str) -> Self {
         let mut steps = Vec::new();
-        if let Some(password) = password {
-            // In the form for which no character is special.
-            let length = password.len();
-            steps.push(say(&format!("*2\r\n$4\r\nAUTH\r\n${length}\r\n{password}\r\n")));
+        if !user.is_empty() || !password.is_empty() {
+            let words =
+                if user.is_empty() { &["AUTH", password][..] } else { &["AUTH", user, password] };
+            // As bulk strings, in which no character is special.
+            let bulk: String = words.iter().map(|w| format!("${}\r\n{w}\r\n", w.len())).collect();
+            steps.push(say(&format!("*{}\r\n{bulk}", words.len())));
             steps.push(hear("^\\+OK", "^-.*"));
         }
         steps.extend([say("PING\r\n"), hear("^\\+PONG", "^-.*")]);
-        Self::new(Transport::Tcp, steps)
+        Self::new("Redis", Transport::Tcp, steps)
     }
 
     /// A telephone server says what it can.
@@ -141,21 +144,21 @@ impl Dialogue {
              CSeq: 1 OPTIONS\r\nContact: <sip:{user}>\r\nAccept: application/sdp\r\n\
              Content-Length: 0\r\n\r\n"
         );
-        Self::new(transport, vec![say(&request), hear("^SIP/2.0 200 ", "^SIP/2.0 [3-6]")])
+        Self::new("SIP", transport, vec![say(&request), hear("^SIP/2.0 200 ", "^SIP/2.0 [3-6]")])
     }
 
     /// Any server: sends a text and looks for another in the answer.
-    pub fn text(transport: Transport, request: &str, answer: Regex) -> Self {
-        let steps = vec![say(request), Step::Hush, Step::Hear(answer, None)];
-        Self::new(transport, steps)
+    pub fn text(transport: Transport, request: &str, answer: Pattern) -> Self {
+        let steps = vec![say(request), Step::Hush, Step::Find(answer)];
+        Self::new("text", transport, steps)
     }
 
     /// Holds the conversation.
-    pub async fn ask(&self, at: SocketAddr) -> Outcome {
+    pub async fn ask(&self, route: &Route) -> Outcome {
         match self.transport {
-            Transport::Tcp => self.talk(super::connect(at).await?).await,
-            Transport::Tls => self.talk(tls::connect(at, None).await?).await,
-            Transport::Udp => self.exchange(at).await,
+            Transport::Tcp => self.talk(route.tcp().await?).await,
+            Transport::Tls => self.talk(tls::connect(route, None).await?).await,
+            Transport::Udp => self.exchange(route).await,
         }
     }
 
@@ -172,10 +175,10 @@ impl Dialogue {
                     stream.write_all(text).await.map_err(broken)?;
                 }
                 Step::Hush => stream.shutdown().await.map_err(broken)?,
-                Step::Hear(good, bad) => {
-                    while !decided(good, bad.as_ref(), &heard)? {
+                Step::Hear(..) | Step::Find(_) => {
+                    while !step.is_satisfied(&heard)? {
                         if heard.len() > LIMIT {
-                            return Err(format!("the answer has no \"{good}\""));
+                            return Err(format!("no expected answer in {} KiB", LIMIT >> 10));
                         }
                         if stream.read_buf(&mut heard).await.map_err(broken)? == 0 {
                             return Err(unexpected(&heard));
@@ -187,22 +190,19 @@ impl Dialogue {
         Ok(())
     }
 
-    async fn exchange(&self, at: SocketAddr) -> Outcome {
-        let own: SocketAddr =
-            if at.is_ipv4() { ([0; 4], 0).into() } else { ([0_u16; 8], 0).into() };
-        let socket = UdpSocket::bind(own).await.map_err(broken)?;
-        socket.connect(at).await.map_err(broken)?;
+    async fn exchange(&self, route: &Route) -> Outcome {
+        let socket = route.udp()?;
         for step in &self.steps {
             match step {
                 Step::Say(text) => {
                     socket.send(text).await.map_err(broken)?;
                 }
                 Step::Hush => {}
-                Step::Hear(good, bad) => {
+                Step::Hear(..) | Step::Find(_) => {
                     let mut heard = vec![0; LIMIT];
                     let length = socket.recv(&mut heard).await.map_err(broken)?;
                     heard.truncate(length);
-                    if !decided(good, bad.as_ref(), &heard)? {
+                    if !step.is_satisfied(&heard)? {
                         return Err(unexpected(&heard));
                     }
                 }
@@ -212,14 +212,23 @@ impl Dialogue {
     }
 }
 
-/// Whether the expected answer is there; a refusal is an error.
-fn decided(good: &Regex, bad: Option<&Regex>, heard: &[u8]) -> Result<bool, String> {
-    if good.is_match(heard) {
-        return Ok(true);
+impl Step {
+    /// Whether the expected answer is there; a refusal is an error.
+    fn is_satisfied(&self, heard: &[u8]) -> Result<bool, String> {
+        match self {
+            Self::Hear(good, _) if good.is_match(heard) => Ok(true),
+            // Only whole lines: a code may be cut off.
+            Self::Hear(_, bad) if heard.contains(&b'\n') && bad.is_match(heard) => {
+                Err(unexpected(heard))
+            }
+            Self::Hear(..) => Ok(false),
+            Self::Find(pattern) => {
+                let mut lines = heard.split_inclusive(|byte| *byte == b'\n');
+                Ok(pattern.is_match(heard) || lines.any(|line| pattern.is_match(line)))
+            }
+            Self::Say(_) | Self::Hush => Ok(true),
+        }
     }
-    // Only whole lines: a code may be cut off.
-    let refused = bad.is_some_and(|bad| heard.contains(&b'\n') && bad.is_match(heard));
-    if refused { Err(unexpected(heard)) } else { Ok(false) }
 }
 
 fn unexpected(heard: &[u8]) -> String {
@@ -238,7 +247,7 @@ mod tests {
     use crate::probe::mock;
 
     /// A server that says the first text at once, and each other after a line from the client.
-    async fn serve(texts: &'static [&'static str]) -> SocketAddr {
+    async fn serve(texts: &'static [&'static str]) -> Route {
         mock::tcp(move |mut stream| async move {
             for (at, text) in texts.iter().enumerate() {
                 if at > 0 {
@@ -255,38 +264,38 @@ mod tests {
     async fn servers_that_greet_and_let_in_are_well() {
         let login = Some(("user", "pass"));
         for (dialogue, texts) in [
-            (Dialogue::smtp(), &["220-a\r\n220 b\r\n", "250-SIZE\r\n250 HELP\r\n"][..]),
+            (Dialogue::smtp("EHLO a"), &["220-a\r\n220 b\r\n", "250-SIZE\r\n250 HELP\r\n"][..]),
             (Dialogue::ftp("a", "b"), &["220 hello\r\n", "331 who\r\n", "230 in\r\n"]),
             (Dialogue::imap(Transport::Tcp, login), &["* OK hi\r\n", "* x\r\na OK in\r\n"]),
             (Dialogue::pop(Transport::Tcp, login), &["+OK\r\n", "+OK\r\n", "+OK\r\n"]),
             (Dialogue::nntp(), &["201 read only\r\n"]),
-            (Dialogue::redis(None), &["", "+PONG\r\n"]),
+            (Dialogue::redis("", ""), &["", "+PONG\r\n"]),
             (Dialogue::sip(Transport::Tcp, "a@b"), &["", "SIP/2.0 200 OK\r\n\r\n"]),
         ] {
-            assert_eq!(dialogue.ask(serve(texts).await).await, Ok(()), "{texts:?}");
+            assert_eq!(dialogue.ask(&serve(texts).await).await, Ok(()), "{texts:?}");
         }
     }
 
     #[tokio::test]
     async fn refusals_are_told_in_the_server_s_words() {
         for (dialogue, texts, words) in [
-            (Dialogue::smtp(), &["421 too busy\r\n"][..], "it answered: 421 too busy"),
-            (Dialogue::redis(None), &["", "-LOADING x\r\n"], "it answered: -LOADING x"),
+            (Dialogue::smtp("EHLO a"), &["421 too busy\r\n"][..], "it answered: 421 too busy"),
+            (Dialogue::redis("", ""), &["", "-LOADING x\r\n"], "it answered: -LOADING x"),
             (Dialogue::nntp(), &[], "the connection was closed without an answer"),
         ] {
-            assert_eq!(dialogue.ask(serve(texts).await).await, Err(words.to_owned()));
+            assert_eq!(dialogue.ask(&serve(texts).await).await, Err(words.to_owned()));
         }
     }
 
     #[tokio::test]
     async fn any_text_by_tcp_and_udp() {
-        let answer = || Regex::new("(?i)fine").unwrap();
+        let answer = || Pattern::new("(?i)^fine$").unwrap();
         let tcp = Dialogue::text(Transport::Tcp, "how are you\n", answer());
-        assert_eq!(tcp.ask(serve(&["", "well, fine"]).await).await, Ok(()));
+        assert_eq!(tcp.ask(&serve(&["", "well,\nfine\nthanks\n"]).await).await, Ok(()));
         let udp = Dialogue::text(Transport::Udp, "how are you", answer());
         let at = mock::udp(|asked| if asked == b"how are you" { b"FINE".into() } else { vec![] });
-        assert_eq!(udp.ask(at.await).await, Ok(()));
+        assert_eq!(udp.ask(&at.await).await, Ok(()));
         let at = mock::udp(|_| b"ill".into());
-        assert_eq!(udp.ask(at.await).await, Err("it answered: ill".to_owned()));
+        assert_eq!(udp.ask(&at.await).await, Err("it answered: ill".to_owned()));
     }
 }

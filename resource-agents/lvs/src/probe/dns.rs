@@ -1,12 +1,10 @@
 //! Names and addresses from a name server.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use regex::Regex;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::UdpSocket;
 
-use super::{Outcome, broken};
+use super::{Outcome, Pattern, Route, broken};
 
 const A: u16 = 1;
 const PTR: u16 = 12;
@@ -14,25 +12,41 @@ const AAAA: u16 = 28;
 /// Names of an answer may point to others; a loop must not hold us.
 const JUMPS: usize = 64;
 
+/// The types of record that a check can ask for.
+pub const RECORDS: &[(&str, u16)] = &[
+    ("A", A),
+    ("NS", 2),
+    ("CNAME", 5),
+    ("SOA", 6),
+    ("MX", 15),
+    ("TXT", 16),
+    ("AAAA", AAAA),
+    ("RRSIG", 46),
+    ("DNSKEY", 48),
+];
+
 /// A question for a name server.
 #[derive(Clone, Debug)]
 pub struct Dns {
     /// A name, or an address whose name is wanted.
     pub name: String,
+    /// The type of record to ask for; then any answer without an error code passes. `None`: an address,
+    /// or the name of one.
+    pub record: Option<u16>,
     /// Ask by TCP.
     pub tcp: bool,
     /// One of the answers must look so; without it any will do.
-    pub answer: Option<Regex>,
+    pub answer: Option<Pattern>,
 }
 
 impl Dns {
     /// Asks.
-    pub async fn ask(&self, at: SocketAddr) -> Outcome {
+    pub async fn ask(&self, route: &Route) -> Outcome {
         // Answers to older questions are from other ports.
         let id = 0x6372;
         let question = self.question(id)?;
         let answer = if self.tcp {
-            let mut stream = super::connect(at).await?;
+            let mut stream = route.tcp().await?;
             let length = u16::try_from(question.len()).map_err(broken)?;
             let message = [&length.to_be_bytes()[..], &question].concat();
             stream.write_all(&message).await.map_err(broken)?;
@@ -41,10 +55,7 @@ impl Dns {
             stream.read_exact(&mut answer).await.map_err(broken)?;
             answer
         } else {
-            let own: SocketAddr =
-                if at.is_ipv4() { ([0; 4], 0).into() } else { ([0_u16; 8], 0).into() };
-            let socket = UdpSocket::bind(own).await.map_err(broken)?;
-            socket.connect(at).await.map_err(broken)?;
+            let socket = route.udp()?;
             socket.send(&question).await.map_err(broken)?;
             let mut answer = vec![0; 4096];
             let length = socket.recv(&mut answer).await.map_err(broken)?;
@@ -56,6 +67,7 @@ impl Dns {
 
     fn question(&self, id: u16) -> Result<Vec<u8>, String> {
         let (name, kind) = match self.name.parse() {
+            _ if self.record.is_some() => (self.name.clone(), self.record.unwrap_or(A)),
             Ok(IpAddr::V4(v4)) => {
                 let [a, b, c, d] = v4.octets();
                 (format!("{d}.{c}.{b}.{a}.in-addr.arpa"), PTR)
@@ -84,7 +96,7 @@ impl Dns {
         let garbled = || "the answer is malformed".to_owned();
         let mut answers = read(answer, id).ok_or_else(garbled)??;
         let Some(wanted) = &self.answer else {
-            let some = !answers.is_empty();
+            let some = self.record.is_some() || !answers.is_empty();
             return if some { Ok(()) } else { Err(format!("it knows no {}", self.name)) };
         };
         if answers.iter().any(|answer| wanted.is_match(answer)) {
@@ -157,8 +169,8 @@ mod tests {
     use crate::probe::mock;
 
     fn ask(name: &str, answer: Option<&str>) -> Dns {
-        let answer = answer.map(|text| Regex::new(text).unwrap());
-        Dns { name: name.to_owned(), tcp: false, answer }
+        let answer = answer.map(|text| Pattern::new(text).unwrap());
+        Dns { name: name.to_owned(), record: None, tcp: false, answer }
     }
 
     /// The question as it is, with this status and these records behind it.
@@ -177,13 +189,22 @@ mod tests {
     #[tokio::test]
     async fn one_of_the_answers_must_fit() {
         let known = || mock::udp(|question| reply(question, 0, &[ADDRESS]));
-        assert_eq!(ask("www.example", None).ask(known().await).await, Ok(()));
-        assert_eq!(ask("www.example", Some("^10\\.")).ask(known().await).await, Ok(()));
-        let other = ask("www.example", Some("^11\\.")).ask(known().await).await;
+        assert_eq!(ask("www.example", None).ask(&known().await).await, Ok(()));
+        assert_eq!(ask("www.example", Some("^10\\.")).ask(&known().await).await, Ok(()));
+        let other = ask("www.example", Some("^11\\.")).ask(&known().await).await;
         assert_eq!(other.unwrap_err(), "www.example is \"10.0.0.7\" instead of \"^11\\.\"");
         let unknown = mock::udp(|question| reply(question, 3, &[])).await;
-        let unknown = ask("www.example", None).ask(unknown).await;
+        let unknown = ask("www.example", None).ask(&unknown).await;
         assert_eq!(unknown.unwrap_err(), "the answer is no such name (3)");
+    }
+
+    #[tokio::test]
+    async fn another_type_of_record_needs_no_address() {
+        let soa = Dns { record: Some(6), ..ask("example.org", None) };
+        let zone = mock::udp(|question| {
+            reply(question, 5 * u8::from(!question.ends_with(&[6, 0, 1])), &[])
+        });
+        assert_eq!(soa.ask(&zone.await).await, Ok(()));
     }
 
     #[test]

@@ -1,11 +1,8 @@
 //! An entry of a directory, by LDAP.
 
-use std::net::SocketAddr;
-
-use regex::Regex;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
-use super::{Outcome, broken, tls};
+use super::{Outcome, Pattern, Route, broken, tls};
 
 /// Bytes of one answer.
 const LIMIT: usize = 256 << 10;
@@ -26,7 +23,7 @@ pub struct Ldap {
     /// The name of the entry.
     pub base: String,
     /// What its full name must look like.
-    pub name: Option<Regex>,
+    pub name: Option<Pattern>,
 }
 
 /// An element of ASN.1 with its length in front.
@@ -44,7 +41,7 @@ fn element(tag: u8, content: &[u8]) -> Vec<u8> {
 }
 
 /// The first element: its tag, its content, and what follows it. `None` if it is not there as a whole.
-fn first(bytes: &[u8]) -> Option<(u8, &[u8], &[u8])> {
+pub(super) fn first(bytes: &[u8]) -> Option<(u8, &[u8], &[u8])> {
     let (tag, rest) = bytes.split_first()?;
     let (length, rest) = rest.split_first()?;
     let (length, rest) = if *length < 128 {
@@ -62,11 +59,11 @@ fn first(bytes: &[u8]) -> Option<(u8, &[u8], &[u8])> {
 
 impl Ldap {
     /// Logs in and looks for the entry.
-    pub async fn ask(&self, at: SocketAddr) -> Outcome {
+    pub async fn ask(&self, route: &Route) -> Outcome {
         if self.tls {
-            self.talk(tls::connect(at, None).await?).await
+            self.talk(tls::connect(route, None).await?).await
         } else {
-            self.talk(super::connect(at).await?).await
+            self.talk(route.tcp().await?).await
         }
     }
 
@@ -162,7 +159,7 @@ mod tests {
     use crate::probe::mock;
 
     /// A directory that answers the login with this code, and knows one entry.
-    async fn directory(code: u8) -> SocketAddr {
+    async fn directory(code: u8) -> Route {
         let result =
             move |code| [element(10, &[code]), element(4, b""), element(4, b"no")].concat();
         let message = |kind, content: &[u8]| {
@@ -182,7 +179,7 @@ mod tests {
     }
 
     fn entry(name: &str) -> Ldap {
-        let name = Some(Regex::new(name).unwrap());
+        let name = Some(Pattern::new(name).unwrap());
         Ldap {
             tls: false,
             user: String::new(),
@@ -194,10 +191,10 @@ mod tests {
 
     #[tokio::test]
     async fn an_entry_is_looked_for() {
-        assert_eq!(entry("^dc=ex").ask(directory(0).await).await, Ok(()));
-        let other = entry("^dc=com").ask(directory(0).await).await;
+        assert_eq!(entry("^dc=ex").ask(&directory(0).await).await, Ok(()));
+        let other = entry("^dc=com").ask(&directory(0).await).await;
         assert_eq!(other.unwrap_err(), "the entry is \"dc=example\"");
-        let refused = entry("").ask(directory(49).await).await;
+        let refused = entry("").ask(&directory(49).await).await;
         assert_eq!(refused.unwrap_err(), "the login failed with code 49 no");
     }
 

@@ -1,13 +1,14 @@
 //! Servers for tests: on loopback, one connection each, played by the test.
 
 use std::future::Future;
-use std::net::SocketAddr;
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 
+use super::Route;
+
 /// Serves one connection with `play`; returns where.
-pub async fn tcp<F>(play: impl FnOnce(TcpStream) -> F + Send + 'static) -> SocketAddr
+pub async fn tcp<F>(play: impl FnOnce(TcpStream) -> F + Send + 'static) -> Route
 where
     F: Future<Output = ()> + Send,
 {
@@ -17,11 +18,11 @@ where
         let (stream, _) = listener.accept().await.unwrap();
         play(stream).await;
     });
-    at
+    at.into()
 }
 
 /// Answers one request, whatever it is, and closes.
-pub async fn answer(text: &'static str) -> SocketAddr {
+pub async fn answer(text: &'static str) -> Route {
     tcp(move |mut stream| async move {
         let mut request = [0; 4096];
         let _ = stream.read(&mut request).await;
@@ -31,7 +32,7 @@ pub async fn answer(text: &'static str) -> SocketAddr {
 }
 
 /// Answers one datagram with what `play` makes of it.
-pub async fn udp(play: impl FnOnce(&[u8]) -> Vec<u8> + Send + 'static) -> SocketAddr {
+pub async fn udp(play: impl FnOnce(&[u8]) -> Vec<u8> + Send + 'static) -> Route {
     let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let at = socket.local_addr().unwrap();
     tokio::spawn(async move {
@@ -39,5 +40,5 @@ pub async fn udp(play: impl FnOnce(&[u8]) -> Vec<u8> + Send + 'static) -> Socket
         let (length, from) = socket.recv_from(&mut request).await.unwrap();
         socket.send_to(&play(&request[..length]), from).await.unwrap();
     });
-    at
+    at.into()
 }

@@ -1,6 +1,5 @@
 //! PostgreSQL: whether the server takes connections, and what it says to a query.
 
-use std::net::SocketAddr;
 use std::num::NonZeroU32;
 
 use base64::Engine as _;
@@ -12,7 +11,8 @@ use ring::{hmac, pbkdf2};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use super::{Outcome, Sql, broken};
+use super::tls::{self, Stream};
+use super::{Outcome, Route, Sql, broken};
 
 /// Bytes of one message.
 const LIMIT: usize = 1 << 20;
@@ -20,11 +20,53 @@ const LIMIT: usize = 1 << 20;
 const ROUNDS: u32 = 1_000_000;
 /// It starts, stops or recovers.
 const NOT_NOW: &str = "57P03";
+/// `pg_hba.conf` has no line for the connection, or rejects it.
+const NOT_AUTHORIZED: &str = "28000";
+/// The message that asks the server for TLS.
+const SSL_REQUEST: [u8; 8] = [0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f];
 
-/// Logs in, and asks the query if there is one. Without a user it is enough that the server is ready to
-/// let somebody in, as for `pg_isready`.
-pub async fn ask(query: &Sql, at: SocketAddr) -> Outcome {
-    let mut stream = super::connect(at).await?;
+/// Why a session failed.
+struct Failure {
+    why: String,
+    /// It might succeed with the other kind of connection.
+    not_authorized: bool,
+}
+
+impl<T: Into<String>> From<T> for Failure {
+    fn from(why: T) -> Self {
+        Self { why: why.into(), not_authorized: false }
+    }
+}
+
+/// Logs in, and runs the query if there is one. Like libpq with `sslmode=prefer`, it tries TLS first.
+/// Without a user it is enough that the server accepts connections, as for `pg_isready`.
+pub async fn ask(query: &Sql, route: &Route) -> Outcome {
+    let mut stream = route.tcp().await?;
+    let plain = |stream: TcpStream| session(Box::new(stream), query);
+    if query.user.is_none() {
+        return plain(stream).await.map_err(|failure| failure.why);
+    }
+    stream.write_all(&SSL_REQUEST).await.map_err(broken)?;
+    let mut first = None;
+    match stream.read_u8().await.map_err(broken)? {
+        b'N' => return plain(stream).await.map_err(|failure| failure.why),
+        b'S' => {
+            if let Ok(secure) = tls::start(stream, route.to.ip(), None).await {
+                match session(secure, query).await {
+                    Err(failure) if failure.not_authorized => first = Some(failure),
+                    other => return other.map_err(|failure| failure.why),
+                }
+            }
+        }
+        _ => {}
+    }
+    plain(route.tcp().await?).await.map_err(|second| match first {
+        Some(first) if second.not_authorized => first.why,
+        _ => second.why,
+    })
+}
+
+async fn session(mut stream: Stream, query: &Sql) -> Result<(), Failure> {
     let user = query.user.as_deref().unwrap_or("crm-check");
     let database = if query.database.is_empty() { user } else { &query.database };
     let words = ["user", user, "database", database, "application_name", "crm"];
@@ -37,31 +79,44 @@ pub async fn ask(query: &Sql, at: SocketAddr) -> Outcome {
         return match read(&mut stream).await? {
             (b'R', _) => Ok(()),
             (b'E', error) if field(&error, b'C') != NOT_NOW => Ok(()),
-            (_, other) => Err(refusal(&other)),
+            (_, other) => Err(refusal(&other).into()),
         };
     }
     log_in(&mut stream, user, &query.password).await?;
-    let Some(text) = &query.query else { return Ok(()) };
-    write(&mut stream, b'Q', &[text.as_bytes(), &[0]].concat()).await?;
-    let mut rows = false;
+    let outcome = match &query.query {
+        Some(text) => run(&mut stream, text).await,
+        None => Ok(()),
+    };
+    // Otherwise the server logs a lost connection. The verdict does not depend on it.
+    let _ = write(&mut stream, b'X', &[]).await;
+    let _ = stream.shutdown().await;
+    Ok(outcome?)
+}
+
+async fn run(stream: &mut Stream, text: &str) -> Outcome {
+    write(stream, b'Q', &[text.as_bytes(), &[0]].concat()).await?;
+    let mut outcome = Err(format!("\"{text}\" gives no row"));
     loop {
-        match read(&mut stream).await? {
-            (b'E', error) => return Err(refusal(&error)),
-            (b'D', _) => rows = true,
-            (b'Z', _) => break,
+        match read(stream).await? {
+            (b'E', error) if field(&error, b'V') != "ERROR" => return Err(refusal(&error)),
+            (b'E', error) => outcome = Err(refusal(&error)),
+            (b'D', _) => outcome = Ok(()),
+            (b'Z', _) => return outcome,
             _ => {}
         }
     }
-    if rows { Ok(()) } else { Err(format!("\"{text}\" gives no row")) }
 }
 
 /// Until the server is ready for a query.
-async fn log_in(stream: &mut TcpStream, user: &str, password: &str) -> Outcome {
+async fn log_in(stream: &mut Stream, user: &str, password: &str) -> Result<(), Failure> {
     let mut scram = None;
     loop {
         let (kind, message) = read(stream).await?;
         match kind {
-            b'E' => return Err(refusal(&message)),
+            b'E' => {
+                let not_authorized = field(&message, b'C') == NOT_AUTHORIZED;
+                return Err(Failure { why: refusal(&message), not_authorized });
+            }
             b'Z' => return Ok(()),
             b'R' => {}
             _ => continue,
@@ -84,7 +139,9 @@ async fn log_in(stream: &mut TcpStream, user: &str, password: &str) -> Outcome {
             // The server's own proof: whoever it is, it is asked nothing secret.
             12 => {}
             way => {
-                return Err(format!("the server wants a login of kind {way}, which is not known"));
+                return Err(
+                    format!("the server wants a login of kind {way}, which is not known").into()
+                );
             }
         }
     }
@@ -144,7 +201,7 @@ impl Scram {
     }
 }
 
-async fn read(stream: &mut TcpStream) -> Result<(u8, Vec<u8>), String> {
+async fn read(stream: &mut Stream) -> Result<(u8, Vec<u8>), String> {
     let kind = stream.read_u8().await.map_err(broken)?;
     let length = usize::try_from(stream.read_u32().await.map_err(broken)?).map_err(broken)?;
     let length = length.checked_sub(4).filter(|length| *length <= LIMIT);
@@ -153,7 +210,7 @@ async fn read(stream: &mut TcpStream) -> Result<(u8, Vec<u8>), String> {
     Ok((kind, message))
 }
 
-async fn write(stream: &mut TcpStream, kind: u8, content: &[u8]) -> Outcome {
+async fn write(stream: &mut Stream, kind: u8, content: &[u8]) -> Outcome {
     let length = u32::try_from(content.len() + 4).map_err(broken)?;
     let message = [&[kind], &length.to_be_bytes()[..], content].concat();
     stream.write_all(&message).await.map_err(broken)
@@ -177,7 +234,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_server_that_starts_does_not_serve() {
-        let ask = async |answer| ask(&Sql::default(), mock::answer(answer).await).await;
+        let ask = async |answer| ask(&Sql::default(), &mock::answer(answer).await).await;
         assert_eq!(ask("R\0\0\0\x08\0\0\0\x05").await, Ok(()));
         assert_eq!(ask("E\0\0\0\x0eC28000\0Mx\0").await, Ok(()));
         let starting = ask("E\0\0\0\x12C57P03\0Mwait!\0").await;

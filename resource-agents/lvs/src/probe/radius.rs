@@ -1,12 +1,9 @@
 //! Whether a RADIUS server lets a user in.
 
-use std::net::SocketAddr;
-
 use md5::{Digest as _, Md5};
 use ring::rand::{SecureRandom as _, SystemRandom};
-use tokio::net::UdpSocket;
 
-use super::{Outcome, broken};
+use super::{Outcome, Route, broken};
 
 const REQUEST: u8 = 1;
 const ACCEPT: u8 = 2;
@@ -26,14 +23,11 @@ pub struct Radius {
 
 impl Radius {
     /// Asks.
-    pub async fn ask(&self, at: SocketAddr) -> Outcome {
+    pub async fn ask(&self, route: &Route) -> Outcome {
         let mut random = [0; 16];
         SystemRandom::new().fill(&mut random).map_err(|_| "no random numbers".to_owned())?;
         let request = self.request(&random)?;
-        let own: SocketAddr =
-            if at.is_ipv4() { ([0; 4], 0).into() } else { ([0_u16; 8], 0).into() };
-        let socket = UdpSocket::bind(own).await.map_err(broken)?;
-        socket.connect(at).await.map_err(broken)?;
+        let socket = route.udp()?;
         socket.send(&request).await.map_err(broken)?;
         let mut answer = [0; 4096];
         let length = socket.recv(&mut answer).await.map_err(broken)?;
@@ -108,9 +102,9 @@ mod tests {
                 [&[code, 1, 0, 20], &signature[..]].concat()
             })
         };
-        assert_eq!(user().ask(server(2, b"xyzzy5461").await).await, Ok(()));
-        let no = user().ask(server(3, b"xyzzy5461").await).await;
+        assert_eq!(user().ask(&server(2, b"xyzzy5461").await).await, Ok(()));
+        let no = user().ask(&server(3, b"xyzzy5461").await).await;
         assert_eq!(no, Err("the login of nemo is refused".to_owned()));
-        assert!(user().ask(server(2, b"guess").await).await.unwrap_err().contains("secret"));
+        assert!(user().ask(&server(2, b"guess").await).await.unwrap_err().contains("secret"));
     }
 }

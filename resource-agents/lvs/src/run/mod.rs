@@ -14,7 +14,7 @@ use crate::config::{Config, Note, from_parameters, read_file};
 use crate::director::{Change, Director, Event, Job, Selector, Target};
 use crate::kernel::{SyncDaemon, SyncRole};
 use crate::probe::program::Program;
-use crate::probe::{Outcome, Probe, ask};
+use crate::probe::{Probe, Weighed, ask};
 
 pub mod control;
 mod keeper;
@@ -140,7 +140,7 @@ struct Running<B> {
     director: Director,
     keeper: Keeper<B>,
     log: Log,
-    checks: JoinSet<Outcome>,
+    checks: JoinSet<Weighed>,
     asked: HashMap<Id, Target>,
     tell: mpsc::Sender<Message>,
     /// What is wrong with the file as it is now.
@@ -232,13 +232,13 @@ impl<B: Balancer> Running<B> {
         }
     }
 
-    fn learn(&mut self, done: Result<(Id, Outcome), tokio::task::JoinError>) {
+    fn learn(&mut self, done: Result<(Id, Weighed), tokio::task::JoinError>) {
         let (id, outcome) = match done {
             Ok(done) => done,
             Err(error) => (error.id(), Err("the check itself failed".to_owned())),
         };
         let Some(target) = self.asked.remove(&id) else { return };
-        let events = self.director.learn(target, outcome, Instant::now());
+        let events = self.director.learn(target, &outcome, Instant::now());
         self.tell(&events);
     }
 
@@ -253,11 +253,13 @@ impl<B: Balancer> Running<B> {
             };
             let services = &self.director.config().services;
             let command = services.iter().find(|service| service.id == event.service);
-            if let Some(mut words) = command.and_then(|service| service.fallback_command.clone()) {
+            if let Some(command) = command.and_then(|service| service.fallback_command.as_ref()) {
                 let id = event.service.to_string();
                 let (protocol, address) = id.split_once(' ').unwrap_or(("", &id));
-                words.extend([word, address, protocol].map(str::to_owned));
-                tokio::spawn(async move { Program { words }.ask(TELL).await });
+                let script = format!("{command} \"$@\"");
+                let words = ["/bin/sh", "-c", &script, "sh", word, address, protocol];
+                let program = Program::new(words.map(str::to_owned).to_vec());
+                tokio::spawn(async move { program.ask(TELL).await });
             }
         }
     }
@@ -427,13 +429,18 @@ fn backup_needs_table(config: &Config) -> bool {
     servers.peek().is_some() && !servers.any(|server| is_local(server.at.ip()))
 }
 
-/// Asks everything that a check consists of.
-async fn perform(job: Job) -> Outcome {
+/// Runs a check: all of its questions.
+pub async fn perform(job: Job) -> Weighed {
+    let mut weight = 0;
     for question in &job.check.questions {
-        let probe = if job.connect_only { &Probe::Connect } else { &question.probe };
-        ask(probe, question.at, job.check.timeout).await?;
+        let probe = match &question.probe {
+            Probe::Mysql(_) if job.connect_only => &Probe::ConnectMysql,
+            _ if job.connect_only => &Probe::Connect,
+            probe => probe,
+        };
+        weight += ask(probe, &question.route, job.check.timeout).await?;
     }
-    Ok(())
+    Ok(weight)
 }
 
 #[cfg(test)]

@@ -8,8 +8,8 @@ mod change;
 mod save;
 
 pub use change::{Change, difference};
-pub(crate) use save::{prefix, scheduler_flags};
-pub use save::{read, write};
+pub(crate) use save::{flag_words, prefix, scheduler_flags};
+pub use save::{read, read_named, write};
 
 /// Bytes of a name in the kernel, its closing zero included.
 const NAME: usize = 16;

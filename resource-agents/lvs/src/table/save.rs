@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{Ipv4Addr, SocketAddr};
 
 use super::{
     Family, Forwarding, Name, Persistence, Pool, Protocol, Server, Service, ServiceId, Table,
     Tunnel, TunnelKind,
 };
+use crate::config::names::{Names, split_port};
 
 /// Seconds of persistence where `-p` has no number.
 const PERSISTENCE: u32 = 300;
@@ -81,7 +82,7 @@ fn option_words(id: &ServiceId, service: &Service) -> String {
 }
 
 /// Flags by the names that they have for this scheduler.
-fn flag_words(service: &Service) -> Vec<&'static str> {
+pub(crate) fn flag_words(service: &Service) -> Vec<&'static str> {
     let prefix = format!("{}-", service.scheduler);
     let bits = [1, 2, 4].into_iter().filter(|bit| service.scheduler_flags & bit != 0);
     let name = |bit| {
@@ -115,15 +116,23 @@ fn mask(prefix: u8) -> Ipv4Addr {
     Ipv4Addr::from(u32::MAX.checked_shl(32 - u32::from(prefix.min(32))).unwrap_or(0))
 }
 
-/// Reads a table from text. An error says in which line it is.
+/// Reads a table with numeric addresses and ports. An error says in which line it is.
 pub fn read(text: &str) -> Result<Table, String> {
+    read_named(text, &Names::given("", |_| Vec::new()))
+}
+
+/// Reads a table that may have names of hosts and ports, as `ipvsadm --save` writes it without `-n`.
+pub fn read_named(text: &str, names: &Names) -> Result<Table, String> {
     let mut table = Table::new();
     for (at, line) in text.lines().enumerate() {
-        let words: Vec<&str> = line.split_whitespace().collect();
-        if words.is_empty() || words[0].starts_with('#') {
+        let words: Vec<&str> = {
+            let words = line.split_whitespace().take_while(|word| !word.starts_with('#'));
+            words.skip_while(|word| *word == "ipvsadm").collect()
+        };
+        if words.is_empty() {
             continue;
         }
-        read_line(&words, &mut table).map_err(|why| format!("line {}: {why}", at + 1))?;
+        read_line(&words, &mut table, names).map_err(|why| format!("line {}: {why}", at + 1))?;
     }
     Ok(table)
 }
@@ -147,10 +156,10 @@ struct Line<'a> {
     lower: u32,
 }
 
-fn read_line(words: &[&str], table: &mut Table) -> Result<(), String> {
+fn read_line(words: &[&str], table: &mut Table, names: &Names) -> Result<(), String> {
     let (command, rest) = words.split_first().ok_or("nothing is there")?;
     let line = Line::read(rest)?;
-    let id = line.id()?;
+    let id = line.id(names)?;
     match *command {
         "-A" | "--add-service" => {
             let pool = Pool { service: line.options(id.family())?, servers: BTreeMap::new() };
@@ -161,7 +170,7 @@ fn read_line(words: &[&str], table: &mut Table) -> Result<(), String> {
         "-a" | "--add-server" => {
             let pool = table.get_mut(&id);
             let pool = pool.ok_or_else(|| format!("{id} has no line \"-A\" before this one"))?;
-            let (at, server) = line.server(&id)?;
+            let (at, server) = line.server(&id, names)?;
             if pool.servers.insert(at, server).is_some() {
                 return Err(format!("{id} has the server {at} twice"));
             }
@@ -212,9 +221,9 @@ impl<'a> Line<'a> {
         Ok(line)
     }
 
-    fn id(&self) -> Result<ServiceId, String> {
+    fn id(&self, names: &Names) -> Result<ServiceId, String> {
         match self.service.ok_or("it names no service (-t, -u, -f)")? {
-            (Some(protocol), text) => Ok(ServiceId::Address(protocol, address(text, 0)?)),
+            (Some(protocol), text) => Ok(ServiceId::Address(protocol, address(text, 0, names)?)),
             (None, text) => {
                 let family = if self.six { Family::V6 } else { Family::V4 };
                 match number(text)? {
@@ -237,17 +246,20 @@ impl<'a> Line<'a> {
         })
     }
 
-    fn server(&self, id: &ServiceId) -> Result<(SocketAddr, Server), String> {
+    fn server(&self, id: &ServiceId, names: &Names) -> Result<(SocketAddr, Server), String> {
         let port = match id {
             ServiceId::Address(_, at) => at.port(),
             ServiceId::Mark(..) => 0,
         };
-        let at = address(self.server.ok_or("it names no real server (-r)")?, port)?;
+        let mut at = address(self.server.ok_or("it names no real server (-r)")?, port, names)?;
         let forwarding = match self.tunnel {
             _ if self.masquerade => Forwarding::Masquerade,
             Some(tunnel) => Forwarding::Tunnel(tunnel),
             None => Forwarding::Direct,
         };
+        if forwarding != Forwarding::Masquerade && matches!(id, ServiceId::Address(..)) {
+            at.set_port(port);
+        }
         let weight = self.weight.unwrap_or(1);
         Ok((at, Server { forwarding, weight, upper: self.upper, lower: self.lower }))
     }
@@ -275,13 +287,12 @@ pub(crate) fn scheduler_flags(text: &str) -> Result<u8, String> {
 }
 
 /// An address, with a port if it has none.
-fn address(text: &str, port: u16) -> Result<SocketAddr, String> {
-    let alone = || text.trim_matches(['[', ']']).parse::<IpAddr>();
-    text.parse().or_else(|_| alone().map(|ip| SocketAddr::new(ip, port))).map_err(|_| {
-        format!(
-            "\"{text}\" is not an address with a port; save the table with numbers (ipvsadm -S -n)"
-        )
-    })
+fn address(text: &str, port: u16, names: &Names) -> Result<SocketAddr, String> {
+    let (host, written) = split_port(text);
+    // ipvsadm writes the name of an IPv6 host in brackets, too.
+    let ip =
+        if host.starts_with('[') { names.host(host, Family::V6) } else { names.any_host(host) };
+    Ok(SocketAddr::new(ip?, written.map_or(Ok(port), |text| names.port(text))?))
 }
 
 /// The length of a netmask: as a mask for IPv4, as a number for IPv6.

@@ -41,7 +41,7 @@ fn other_spellings_of_ipvsadm_are_understood() {
 #[test]
 fn mistakes_are_named_with_their_line() {
     for (text, words) in [
-        ("-A -t www:http", "not an address"),
+        ("-A -t www:http", "no IPv4 address is known"),
         ("-A -s rr", "names no service"),
         ("-a -t 10.0.0.1:80 -r 10.0.0.2:80", "before this one"),
         ("-A -t 10.0.0.1:80 -s", "needs a value"),
@@ -117,4 +117,12 @@ fn the_changes_lead_from_any_table_to_any_other() {
             assert_eq!(&table, wanted);
         }
     }
+}
+
+#[test]
+fn ports_and_hosts_may_have_names() {
+    let names = crate::config::names::Names::given("http 80/tcp\n", |_| vec![[10, 0, 0, 2].into()]);
+    let saved = "-A -t 10.0.0.1:http -s rr\nipvsadm -a -t 10.0.0.1:http -r web:http -g -w 1\n";
+    let numeric = "-A -t 10.0.0.1:80 -s rr\n-a -t 10.0.0.1:80 -r 10.0.0.2:80 -g -w 1\n";
+    assert_eq!(write(&read_named(saved, &names).unwrap()), numeric);
 }

@@ -8,6 +8,7 @@
     missing_docs
 )]
 
+mod arbiters;
 mod cluster;
 #[path = "../parted/common.rs"]
 mod common;
@@ -46,7 +47,7 @@ fn every_partition(largest: u32, votes: impl Fn(u32) -> u32, wins: impl Fn(u32, 
             for reached in reached {
                 let mut cluster = together(count, votes(count));
                 cluster.world.partition(&groups);
-                cluster.cut = all.difference(&reached).copied().collect();
+                cluster.device.cut = all.difference(&reached).copied().collect();
                 cluster.run(SETTLED);
                 let acting = cluster.acting();
                 let picture = format!("{groups:?}, the disk reached by {reached:?}: {acting:?}");
@@ -60,7 +61,7 @@ fn every_partition(largest: u32, votes: impl Fn(u32) -> u32, wins: impl Fn(u32, 
                 let promised = whole || majority || with_disk.is_some_and(|size| wins(size, count));
                 assert_eq!(!acting.is_empty(), promised, "{picture}");
                 cluster.world.heal();
-                cluster.cut.clear();
+                cluster.device.cut.clear();
                 cluster.run(SETTLED);
                 assert_eq!(cluster.acting(), all, "healed after {picture}");
             }
@@ -88,12 +89,12 @@ fn a_crash_is_decided_when_the_lease_is_over_and_services_go_on_meanwhile() {
     }
     assert_eq!(cluster.world.members(NodeId(2)), set(&[2]));
     // It may lose the disk for some seconds, not for long.
-    cluster.cut = set(&[2]);
+    cluster.device.cut = set(&[2]);
     cluster.run(Duration::from_millis(5500));
     assert_eq!(cluster.acting(), set(&[2]));
     cluster.run(Duration::from_millis(2700));
     assert_eq!(cluster.acting(), set(&[]));
-    cluster.cut.clear();
+    cluster.device.cut.clear();
     cluster.run(SETTLED);
     assert_eq!(cluster.acting(), set(&[2]));
 }
@@ -102,9 +103,9 @@ fn a_crash_is_decided_when_the_lease_is_over_and_services_go_on_meanwhile() {
 fn a_disk_that_hangs_harms_nobody_while_the_nodes_are_together() {
     let mut cluster = together(2, 1);
     let views = cluster.world.record.views_installed;
-    cluster.cut = set(&[1, 2]);
+    cluster.device.cut = set(&[1, 2]);
     cluster.run(Duration::from_secs(20));
-    cluster.cut.clear();
+    cluster.device.cut.clear();
     cluster.run(SETTLED);
     assert_eq!(cluster.world.record.views_installed, views);
 }
@@ -114,14 +115,14 @@ fn a_disk_that_hangs_harms_nobody_while_the_nodes_are_together() {
 fn the_vote_changes_sides_without_two_acting() {
     for slow in [2, 40, 300] {
         let mut cluster = together(2, 1);
-        cluster.slow = slow;
+        cluster.device.slow = slow;
         cluster.crash(NodeId(2));
         cluster.run(SETTLED);
         cluster.world.partition(&[]);
         cluster.restart(NodeId(2));
         cluster.run(SETTLED);
         assert_eq!(cluster.acting(), set(&[1]), "who has the vote keeps it");
-        cluster.cut = set(&[1]);
+        cluster.device.cut = set(&[1]);
         cluster.run(Duration::from_secs(18));
         assert_eq!(cluster.acting(), set(&[2]), "{slow} ms");
         assert_eq!(cluster.judge.overlap, Duration::ZERO);
@@ -146,9 +147,9 @@ fn random_trouble_never_lets_two_sides_act() {
             match what {
                 0 => cluster.world.heal(),
                 1 | 2 => cluster.world.partition(&[half, rest]),
-                3 => cluster.cut = half.into_iter().collect(),
-                4 => cluster.cut.clear(),
-                5 => cluster.slow = [2, 10, 100, 600][time.as_millis() as usize % 4],
+                3 => cluster.device.cut = half.into_iter().collect(),
+                4 => cluster.device.cut.clear(),
+                5 => cluster.device.slow = [2, 10, 100, 600][time.as_millis() as usize % 4],
                 _ if cluster.world.members(who).is_empty() => cluster.restart(who),
                 _ => cluster.crash(who),
             }
@@ -157,8 +158,8 @@ fn random_trouble_never_lets_two_sides_act() {
             assert!(overlap <= LATE, "seed {seed}: late by {overlap:?}");
         }
         cluster.world.heal();
-        cluster.cut.clear();
-        cluster.slow = 10;
+        cluster.device.cut.clear();
+        cluster.device.slow = 10;
         for id in nodes(&(1..=count).collect::<Vec<_>>()) {
             if cluster.world.members(id).is_empty() {
                 cluster.restart(id);

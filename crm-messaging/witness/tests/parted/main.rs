@@ -16,6 +16,7 @@ mod invariants;
 mod network;
 #[path = "../../../tests/ring_sim/node.rs"]
 mod node;
+mod qnetd;
 #[path = "../../../tests/ring_sim/world.rs"]
 mod world;
 
@@ -49,7 +50,7 @@ fn every_partition(
             for reached in reached {
                 let mut cluster = together(count, algorithm);
                 cluster.world.partition(&groups);
-                cluster.cut = all.difference(&reached).copied().collect();
+                cluster.device.cut = all.difference(&reached).copied().collect();
                 cluster.run(SETTLED);
                 let acting = cluster.acting();
                 let picture = format!("{groups:?}, the server reached by {reached:?}: {acting:?}");
@@ -63,7 +64,7 @@ fn every_partition(
                     assert_eq!(!acting.is_empty(), promised, "{picture}");
                 }
                 cluster.world.heal();
-                cluster.cut.clear();
+                cluster.device.cut.clear();
                 cluster.run(SETTLED);
                 assert_eq!(cluster.acting(), all, "healed after {picture}");
             }
@@ -113,11 +114,11 @@ fn a_cut_link_is_decided_at_once_and_a_crash_when_the_server_misses_the_node() {
 fn without_the_server_nothing_happens_while_the_nodes_are_together() {
     let mut cluster = together(2, Algorithm::FfSplit);
     let views = cluster.world.record.views_installed;
-    cluster.stop_server();
+    cluster.device.stop_server();
     cluster.run(Duration::from_secs(20));
-    cluster.start_server();
+    cluster.device.start_server();
     cluster.run(SETTLED);
-    cluster.cut = set(&[1, 2]);
+    cluster.device.cut = set(&[1, 2]);
     cluster.run(Duration::from_secs(20));
     assert_eq!(cluster.world.record.views_installed, views);
 }
@@ -128,20 +129,20 @@ fn who_depends_on_the_server_stops_within_its_time_when_that_is_gone() {
     cluster.crash(NodeId(2));
     cluster.run(SETTLED);
     assert_eq!(cluster.acting(), set(&[1]));
-    cluster.cut = set(&[1]);
+    cluster.device.cut = set(&[1]);
     cluster.run(Duration::from_millis(5500));
     assert!(cluster.quorate(1), "a short silence costs nothing");
     cluster.run(Duration::from_millis(2600));
     assert!(!cluster.quorate(1));
-    cluster.cut.clear();
+    cluster.device.cut.clear();
     // The server waits for the end of the old connection.
     cluster.run(Duration::from_secs(14));
     assert!(cluster.quorate(1));
     // A server that ends takes its vote with it at once.
-    cluster.stop_server();
+    cluster.device.stop_server();
     cluster.run(Duration::from_millis(50));
     assert!(!cluster.quorate(1));
-    cluster.start_server();
+    cluster.device.start_server();
     cluster.run(SETTLED);
     assert!(cluster.quorate(1));
 }
@@ -152,14 +153,14 @@ fn who_depends_on_the_server_stops_within_its_time_when_that_is_gone() {
 fn the_vote_changes_sides_without_two_acting() {
     for delay in [2, 40, 200] {
         let mut cluster = together(2, Algorithm::FfSplit);
-        cluster.delay = Duration::from_millis(delay);
+        cluster.device.delay = Duration::from_millis(delay);
         cluster.crash(NodeId(2));
         cluster.run(SETTLED);
         cluster.world.partition(&[]);
         cluster.restart(NodeId(2));
         cluster.run(SETTLED);
         assert_eq!(cluster.acting(), set(&[1]), "who has the vote keeps it");
-        cluster.cut = set(&[1]);
+        cluster.device.cut = set(&[1]);
         cluster.run(Duration::from_secs(16));
         assert_eq!(cluster.acting(), set(&[2]), "{delay} ms");
         assert_eq!(cluster.judge.overlap, Duration::ZERO);
@@ -176,7 +177,7 @@ fn the_vote_counts_after_nodes_were_added_and_removed() {
         assert!(ids.iter().all(|id| cluster.counts(*id)), "{ids:?}");
     }
     cluster.world.partition(&[nodes(&[1, 2]), nodes(&[3, 4])]);
-    cluster.cut = set(&[1, 2]);
+    cluster.device.cut = set(&[1, 2]);
     cluster.run(Duration::from_secs(14));
     assert_eq!(cluster.acting(), set(&[3, 4]), "half of four, with the device");
     // The other half could get the vote after them, and would not know of another node list.
@@ -184,7 +185,7 @@ fn the_vote_counts_after_nodes_were_added_and_removed() {
     cluster.run(SETTLED);
     assert!(!cluster.counts(3));
     cluster.world.heal();
-    cluster.cut.clear();
+    cluster.device.cut.clear();
     cluster.run(SETTLED);
     assert!(cluster.counts(3) && cluster.counts(1));
     assert_eq!(cluster.acting(), set(&[1, 2, 3, 4, 5]));
@@ -207,8 +208,8 @@ fn random_trouble_never_lets_two_sides_act() {
             match what {
                 0 => cluster.world.heal(),
                 1 | 2 => cluster.world.partition(&[half, rest]),
-                3 => cluster.cut = half.into_iter().collect(),
-                4 => cluster.cut.clear(),
+                3 => cluster.device.cut = half.into_iter().collect(),
+                4 => cluster.device.cut.clear(),
                 _ if cluster.world.members(who).is_empty() => cluster.restart(who),
                 _ => cluster.crash(who),
             }

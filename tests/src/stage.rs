@@ -246,27 +246,28 @@ impl Stage {
 
     /// Waits until exactly these hosts are members and nothing is to be done.
     pub fn rest(&self, hosts: &[&str]) -> Result<(), Failed> {
-        self.until(&format!("{hosts:?} are members and idle"), || {
-            hosts.iter().all(|host| {
-                let ask = "crm crm_mon -1 --output-as=xml";
-                let Ok(text) = self.sh(host, ask) else { return false };
-                let Ok(document) = crm_core::cib::parse(&text) else { return false };
-                let nodes = document.child("nodes").into_iter().flat_map(|n| n.children());
-                let online: Vec<&str> = nodes
-                    .filter(|n| {
-                        n.attr("online") == Some("true") && n.attr("pending") == Some("false")
-                    })
-                    .filter_map(|n| n.attr("name"))
-                    .collect();
-                let Some(dc) = document.at(&["summary", "current_dc"]).and_then(|d| d.attr("name"))
-                else {
-                    return false;
-                };
-                online == hosts
-                    && self
-                        .sh(host, &format!("crm crmadmin -S {dc}"))
-                        .is_ok_and(|said| said.contains("S_IDLE"))
-            })
+        self.until(&format!("{hosts:?} are members and idle"), || self.is_at_rest(hosts))
+    }
+
+    /// Whether that is so now.
+    pub fn is_at_rest(&self, hosts: &[&str]) -> bool {
+        hosts.iter().all(|host| {
+            let ask = "crm crm_mon -1 --output-as=xml";
+            let Ok(text) = self.sh(host, ask) else { return false };
+            let Ok(document) = crm_core::cib::parse(&text) else { return false };
+            let nodes = document.child("nodes").into_iter().flat_map(|n| n.children());
+            let online: Vec<&str> = nodes
+                .filter(|n| n.attr("online") == Some("true") && n.attr("pending") == Some("false"))
+                .filter_map(|n| n.attr("name"))
+                .collect();
+            let Some(dc) = document.at(&["summary", "current_dc"]).and_then(|d| d.attr("name"))
+            else {
+                return false;
+            };
+            online == hosts
+                && self
+                    .sh(host, &format!("crm crmadmin -S {dc}"))
+                    .is_ok_and(|said| said.contains("S_IDLE"))
         })
     }
 

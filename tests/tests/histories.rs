@@ -1,27 +1,45 @@
-//! Three real daemons through random trouble, and what agents and clients saw of it, judged by the rules of
-//! [`crm_tests::history`].
+//! Real daemons with a promotable stack go through random faults. What agents and clients saw is judged by the rules
+//! of [`crm_tests::history`].
 //!
 //! `CRM_ROUNDS=N` plays more rounds than a few, `CRM_SEED=N` the same ones again.
 
 use std::cell::RefCell;
-use std::path::PathBuf;
 use std::process::ExitCode;
 
 use crm_core::cib::{Element, parse};
-use crm_lab::LabError;
+use crm_lab::{HostSpec, LabError};
+use crm_messaging::config::ClusterConf;
 use crm_tests::history::{
     Reading, acknowledged_is_kept, lives, never_twice, versions_never_go_back,
 };
 use crm_tests::stage::{self, Scene, Stage};
 use libtest_mimic::Failed;
 
-const HOSTS: [&str; 3] = ["h1", "h2", "h3"];
-const SCENES: &[Scene] = &[Scene {
-    name: "whatever_happens_the_history_of_real_daemons_is_in_order",
-    needs: &[],
-    users: false,
-    play,
-}];
+/// `start.sh` chooses the quorum settings by the first letter of a host's name.
+const THREE: &[&str] = &["h1", "h2", "h3"];
+const WITH_WITNESS: &[&str] = &["w1", "w2"];
+const WITH_SBD: &[&str] = &["s1", "s2"];
+const RESIZED: &[&str] = &["g1", "g2", "g3", "g4"];
+const WITNESS: &str = "witness";
+
+const fn scene(name: &'static str, play: fn(&Stage) -> Result<(), Failed>) -> Scene {
+    Scene { name, needs: &[], users: false, play }
+}
+
+const SCENES: &[Scene] = &[
+    scene("histories_of_three_nodes", |stage| play(stage, THREE)),
+    scene("histories_of_two_nodes_with_a_witness", |stage| play(stage, WITH_WITNESS)),
+    scene("histories_of_two_nodes_with_sbd", |stage| play(stage, WITH_SBD)),
+    scene("histories_of_a_cluster_that_grows_and_shrinks", |stage| play(stage, RESIZED)),
+];
+
+const STACK: &str =
+    "primitive disk ocf:test:disk op monitor interval=2s op monitor interval=1s role=Promoted
+    clone disks disk meta promotable=true
+    location promotable disks rule role=Promoted 10: defined #uname
+    primitive ticker lsb:ticker op monitor interval=1s
+    colocation ticker-with-disk inf: ticker disks:Promoted
+    order disk-before-ticker Mandatory: disks:promote ticker:start";
 /// Rounds unless `CRM_ROUNDS` says otherwise.
 const ROUNDS: u64 = 4;
 /// Everything is healed and judged after so many.
@@ -29,13 +47,14 @@ const PEACE: u64 = 4;
 
 /// A service that leaves a sign of life ten times a second.
 const TICKER: &str = "#!/bin/sh
-file=/run/ticker.pid
+name=${TICKER:-ticker}
+file=/run/$name.pid
 lives() { [ -e $file ] && kill -0 $(cat $file) 2> /dev/null; }
 case $1 in
 start)
     lives && exit 0
     setsid sh -c 'read now rest < /proc/uptime; life=$now.$$
-        while read now rest < /proc/uptime; do echo \"$life $now\" >> /srv/signs; sleep 0.1; done' \
+        while read now rest < /proc/uptime; do echo \"$life $now\" >> /srv/$0; sleep 0.1; done' $name \
         < /dev/null > /dev/null 2>&1 &
     echo $! > $file ;;
 stop)
@@ -49,25 +68,34 @@ esac
 
 fn main() -> ExitCode {
     stage::main(SCENES, || -> Result<Stage, LabError> {
-        let file: PathBuf = "/etc/init.d/ticker".into();
-        let mut files =
-            vec![(file, 0o755, TICKER.into()), ("/srv/clock".into(), 0o644, "+0".into())];
-        files.extend(with_own_clock().map(|daemon| ("/srv/daemon".into(), 0o644, daemon.into())));
-        let stage = Stage::with_files(&[&HOSTS], &files)?;
-        HOSTS.iter().try_for_each(|host| stage.lab.give_disk(host, "/var/lib/crm", 16 << 20))?;
+        let daemon = format!("sh /srv/start env {} crm", with_own_clock().unwrap_or_default());
+        let files = [
+            ("/etc/init.d/ticker", 0o755, TICKER),
+            ("/srv/ocf/resource.d/test/disk", 0o755, include_str!("histories/disk.sh")),
+            ("/usr/lib/stonith/plugins/external/slots", 0o755, include_str!("histories/sbd.sh")),
+            ("/srv/start", 0o755, include_str!("histories/start.sh")),
+            ("/srv/daemon", 0o644, &daemon),
+            ("/srv/clock", 0o644, "+0"),
+        ];
+        let clusters = [THREE, WITH_WITNESS, WITH_SBD, RESIZED];
+        let stage = Stage::new(&clusters, &files)?;
+        for host in clusters.concat() {
+            stage.lab.give_disk(host, "/var/lib/crm", 16 << 20)?;
+        }
+        stage.lab.share_disk(WITH_SBD, "/srv/sbd", 1 << 20)?;
+        let service = ["crm", "qnetd", "-s", "off"].map(str::to_owned).to_vec();
+        stage.lab.add(HostSpec { name: WITNESS.into(), octet: 30, files: Vec::new(), service })?;
         Ok(stage)
     })
 }
 
-/// The command for a daemon whose wall clock is off by what `/srv/clock` says, if libfaketime is installed. Hosts in
+/// The environment of a daemon whose wall clock is off by what `/srv/clock` says, if libfaketime is installed. Hosts in
 /// namespaces share the real one.
 fn with_own_clock() -> Option<String> {
     let library =
         format!("/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1", std::env::consts::ARCH);
     let settings = "FAKETIME_TIMESTAMP_FILE=/srv/clock FAKETIME_CACHE_DURATION=1 FAKETIME_DONT_FAKE_MONOTONIC=1";
-    std::fs::exists(&library)
-        .ok()?
-        .then(|| format!("env LD_PRELOAD=/.machine{library} {settings} crm"))
+    std::fs::exists(&library).ok()?.then(|| format!("LD_PRELOAD=/.machine{library} {settings}"))
 }
 
 /// What clients were told.
@@ -79,6 +107,7 @@ struct Told {
 
 struct Play<'a> {
     stage: &'a Stage,
+    hosts: &'static [&'static str],
     random: RefCell<u64>,
     told: RefCell<Told>,
 }
@@ -87,28 +116,38 @@ fn number(name: &str) -> Option<u64> {
     std::env::var(name).ok()?.parse().ok()
 }
 
-fn play(stage: &Stage) -> Result<(), Failed> {
+fn play(stage: &Stage, hosts: &'static [&'static str]) -> Result<(), Failed> {
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH)?;
     let seed = number("CRM_SEED").unwrap_or(now.as_secs());
     let random = RefCell::new(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
-    let play = Play { stage, random, told: RefCell::default() };
-    stage.up(&HOSTS)?;
-    stage.configure(
-        HOSTS[0],
-        "primitive switch stonith:external/switch params hostlist='h1 h2 h3'\n\
-         primitive ticker lsb:ticker op monitor interval=1s",
+    let play = Play { stage, hosts, random, told: RefCell::default() };
+    if hosts == WITH_WITNESS {
+        stage.lab.power_on(WITNESS)?;
+    }
+    stage.up(hosts)?;
+    let device = match hosts == WITH_SBD {
+        true => "stonith:external/slots params pcmk_reboot_timeout=120s".to_string(),
+        false => format!("stonith:external/switch params hostlist='{}'", hosts.join(" ")),
+    };
+    let text = format!("primitive fence {device} pcmk_delay_max=3s\n{STACK}");
+    stage.sh(
+        hosts[0],
+        &format!("OCF_ROOT=/srv/ocf crm configure <<'END'\n{}\nEND", text.replace("\n    ", "\n")),
     )?;
-    stage.rest(&HOSTS)?;
+    stage.rest(hosts)?;
     let rounds = number("CRM_ROUNDS").unwrap_or(ROUNDS);
     let mut done = Vec::new();
     for round in 1..=rounds {
         done.push(play.trouble()?);
         for client in 0..2 {
             play.commit(&format!("k{round}x{client}"));
-            HOSTS.iter().for_each(|host| play.look(host));
+            hosts.iter().for_each(|host| play.look(host));
         }
         if round % PEACE == 0 || round == rounds {
-            let judged = play.heal().and_then(|()| play.judge());
+            let judged = play.heal().and_then(|members| {
+                play.judge(&members)?;
+                play.resize(&members)
+            });
             judged.map_err(|e| format!("CRM_SEED={seed}, round {round}, after {done:?}: {e:?}"))?;
             done.clear();
         }
@@ -125,9 +164,13 @@ impl Play<'_> {
         usize::try_from(*random % bound as u64).unwrap_or(0)
     }
 
+    fn any_host(&self) -> &'static str {
+        self.hosts[self.below(self.hosts.len())]
+    }
+
     /// One fault; what it was.
     fn trouble(&self) -> Result<String, Failed> {
-        let host = HOSTS[self.below(HOSTS.len())];
+        let host = self.any_host();
         let signal = |signal: &str| {
             // The guardian comes first.
             let daemon = self.stage.processes(host, "crmd").last().copied();
@@ -136,7 +179,24 @@ impl Play<'_> {
             drop(daemon.map(kill));
         };
         let what =
-            match self.below(8) {
+            match self.below(10) {
+                8 | 9 if self.hosts == RESIZED => {
+                    let other = self.any_host();
+                    let enough = "[ $(grep -c nodeid: /etc/crm/cluster.conf) -gt 2 ]";
+                    drop(
+                        self.stage
+                            .sh(other, &format!("{enough} && timeout 5 crm cluster remove {host}")),
+                    );
+                    "removal asked for"
+                }
+                8 if self.hosts == WITH_WITNESS => {
+                    self.stage.lab.power_off(WITNESS)?;
+                    "witness lost"
+                }
+                8 | 9 => {
+                    drop(self.stage.sh(host, "timeout 20 crm -F cluster restart"));
+                    "daemon restarted"
+                }
                 7 if with_own_clock().is_some() => {
                     let jump = ["+1h", "-1h", "+10y", "-10y", "-2", "+0"][self.below(6)];
                     drop(
@@ -174,7 +234,7 @@ impl Play<'_> {
                     "service moved"
                 }
                 _ => {
-                    for host in HOSTS {
+                    for host in self.hosts {
                         self.stage.lab.set_cut(host, false)?;
                     }
                     "cables plugged in"
@@ -185,7 +245,7 @@ impl Play<'_> {
 
     /// A client on some host sets a property of this name.
     fn commit(&self, name: &str) {
-        let host = HOSTS[self.below(HOSTS.len())];
+        let host = self.any_host();
         let command = format!("timeout 10 crm crm_attribute -n {name} -v 1");
         if self.stage.sh(host, &command).is_ok() {
             self.told.borrow_mut().acknowledged.push(name.to_string());
@@ -206,8 +266,23 @@ impl Play<'_> {
         self.told.borrow_mut().readings.push(Reading { host: host.to_string(), version });
     }
 
-    fn heal(&self) -> Result<(), Failed> {
-        for host in HOSTS {
+    /// The hosts in the newest node list that any of them has.
+    fn members(&self) -> Vec<&'static str> {
+        let read = |host: &&str| {
+            ClusterConf::from_bytes("", &self.stage.lab.disk(host, "/etc/crm/cluster.conf")?).ok()
+        };
+        let newest = self.hosts.iter().filter_map(read).max_by_key(|conf| conf.list);
+        let is_listed =
+            |host: &&str| newest.iter().flat_map(|conf| &conf.nodes).any(|n| n.name == *host);
+        self.hosts.iter().copied().filter(is_listed).collect()
+    }
+
+    /// Repairs everything, and returns the members once they are at rest.
+    fn heal(&self) -> Result<Vec<&'static str>, Failed> {
+        if self.hosts == WITH_WITNESS {
+            self.stage.lab.power_on(WITNESS)?;
+        }
+        for host in self.hosts {
             self.stage.lab.set_cut(host, false)?;
             self.stage.lab.power_on(host)?;
             for pid in self.stage.processes(host, "crmd") {
@@ -215,32 +290,71 @@ impl Play<'_> {
                 drop(self.stage.sh(host, &format!("kill -CONT {pid}")));
             }
         }
-        // Again and again: a host may be switched off and on by the others at any moment.
-        self.stage.until("every host is on and has room", || {
-            HOSTS.iter().all(|host| {
-                let is_on = self.stage.lab.power_on(host).is_ok();
-                is_on && self.stage.sh(host, "rm -f /var/lib/crm/fill").is_ok()
-            })
+        // Again and again: a host may be powered off by fencing or by its watchdog at any moment.
+        let is_repaired = |host: &&str| {
+            let has_ended = self.stage.processes(host, "crmd").is_empty();
+            let files =
+                if has_ended { "/var/lib/crm/fill /run/joins" } else { "/var/lib/crm/fill" };
+            self.stage.lab.power_on(host).is_ok()
+                && self.stage.sh(host, &format!("rm -f {files}")).is_ok()
+        };
+        self.stage.until("every host is on, and the members are at rest", || {
+            self.hosts.iter().all(is_repaired) && self.stage.is_at_rest(&self.members())
         })?;
-        self.stage.rest(&HOSTS)
+        Ok(self.members())
     }
 
-    fn judge(&self) -> Result<(), Failed> {
-        HOSTS.iter().for_each(|host| self.look(host));
-        let signs = |host: &&str| {
-            let log = self.stage.lab.disk(host, "/srv/signs").unwrap_or_default();
-            lives(host, &String::from_utf8_lossy(&log))
+    /// Lets the hosts join again that were removed, or else removes some.
+    fn resize(&self, members: &[&'static str]) -> Result<(), Failed> {
+        if self.hosts != RESIZED {
+            return Ok(());
+        }
+        let first = members[0];
+        if members.len() > 2 && self.below(2) == 0 {
+            let last = members[members.len() - 1];
+            return self.stage.sh(first, &format!("crm cluster remove {last}")).map(drop);
+        }
+        let Some(host) = self.hosts.iter().find(|host| !members.contains(host)) else {
+            return Ok(());
         };
-        let all: Vec<_> = HOSTS.iter().flat_map(signs).collect();
-        never_twice(&all)?;
-        let running = |host: &&&str| self.stage.sh(host, "/etc/init.d/ticker status").is_ok();
-        let running: Vec<_> = HOSTS.iter().filter(running).collect();
-        if running.len() != 1 || all.is_empty() {
-            return Err(format!("in the end the service runs on {running:?}").into());
+        self.stage.sh(host, "rm -r /etc/crm")?;
+        self.stage.lab.power_off(host)?;
+        self.stage.lab.power_on(host)?;
+        self.stage.sh(host, "touch /run/joins && rm -rf /var/lib/crm/*")?;
+        let token = self.stage.sh(first, "crm cluster token 2> /dev/null")?;
+        let address = self
+            .stage
+            .lab
+            .addresses(first)?
+            .into_iter()
+            .find(|a| a.to_string().starts_with("10.94.0."));
+        let address = address.ok_or("the member has no address")?;
+        self.stage
+            .sh(host, &format!("OCF_ROOT=/srv/ocf crm cluster join {address} --token {token}"))?;
+        // It has a new disk.
+        self.told.borrow_mut().readings.retain(|reading| reading.host != *host);
+        Ok(())
+    }
+
+    fn judge(&self, members: &[&str]) -> Result<(), Failed> {
+        members.iter().for_each(|host| self.look(host));
+        for service in ["ticker", "promotion"] {
+            let signs = |host: &&str| {
+                let log = self.stage.lab.disk(host, &format!("/srv/{service}")).unwrap_or_default();
+                lives(host, &String::from_utf8_lossy(&log))
+            };
+            let all: Vec<_> = self.hosts.iter().flat_map(signs).collect();
+            never_twice(&all).map_err(|overlap| format!("{service}: {overlap}"))?;
+            let status = format!("TICKER={service} /etc/init.d/ticker status");
+            let running: Vec<_> =
+                self.hosts.iter().filter(|host| self.stage.sh(host, &status).is_ok()).collect();
+            if running.len() != 1 || all.is_empty() {
+                return Err(format!("in the end the {service} runs on {running:?}").into());
+            }
         }
         let told = self.told.borrow();
         versions_never_go_back(&told.readings)?;
-        for host in HOSTS {
+        for host in members {
             let cib =
                 self.document(host).ok_or_else(|| format!("{host} shows no configuration"))?;
             let config = cib.at(&["configuration", "crm_config"]);

@@ -56,7 +56,10 @@ kinds! {
     /// Who is away may have commits that nobody here has.
     MayHaveCommits: "the configuration cannot be changed here before {} is back: it may have changed it without this \
                      node. If it is off, say so: {}", None;
-    /// The same, since a disk has lost its copy.
+    /// This node started without its peer, which may have continued without it.
+    StartedAlone: "resources are not started before {} is back: this node started alone, and its configuration may be \
+                   outdated. To continue, make sure that it is powered off and confirm that: {}", None;
+    /// The same as `MayHaveCommits`, since a disk has lost its copy.
     LostCopy: "the configuration cannot be changed before {} is back: a disk here is new or was damaged, and {} may \
                have newer commits. If it is lost for good, say so: {}", None;
     /// Nobody has a copy that is whole.

@@ -161,6 +161,12 @@ pub struct Hello {
     /// Which replicated behaviour it supports; 0: that of release 0.1.
     #[prost(uint32, tag = "100")]
     pub feature_level: u32,
+    /// No commit can have been acknowledged without it since it last knew the configuration. Absent: an older release.
+    #[prost(bool, optional, tag = "101")]
+    pub current: ::core::option::Option<bool>,
+    /// Absent nodes that cannot have newer commits until they meet the sender.
+    #[prost(uint32, repeated, tag = "102")]
+    pub excluded: ::prost::alloc::vec::Vec<u32>,
 }
 /// What a machine says to a member over TCP, sealed by a secret that both have.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

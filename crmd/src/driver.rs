@@ -227,9 +227,6 @@ pub async fn run(controller: Controller, around: Surroundings) -> End {
             event = next_event(&mut driver.next_event, &mut around.events) => match event {
                 Some(RingEvent::View(view)) => {
                     driver.alone_since = (!view.quorate).then(Instant::now);
-                    if view.quorate {
-                        around.running.note_quorum();
-                    }
                     Input::View(view)
                 }
                 Some(RingEvent::Counts(list)) => {
@@ -444,6 +441,8 @@ impl Driver {
                 });
             }
             Effect::DeclareDead(node) => self.around.ring.declare_dead(node),
+            Effect::StopWaiting => self.around.ring.stop_waiting(),
+            Effect::RecordRun(run) => self.around.running.record(run),
             Effect::Store(entry) => self.store(|replica| Job::Append(entry, replica)),
             Effect::Snapshot => self.store(Job::Snapshot),
             Effect::Mark(mark, version) => self.store(|replica| Job::Mark(mark, version, replica)),
@@ -643,6 +642,7 @@ impl Driver {
         let first = |peer: &crm_messaging::engine::Peer| Some((peer.id, *peer.addresses.first()?));
         self.around.doors = nodes.peers.iter().filter_map(first).collect();
         self.next_nodes = Some(conf.list);
+        self.controller.follow_conf(&conf);
         self.around.ring.set_nodes(nodes);
         // Whoever hears of it late may have heard before that it counts.
         self.write_nodes();

@@ -6,10 +6,11 @@
 
 use std::path::{Path, PathBuf};
 
-use crm_messaging::config::{ClusterConf, with_name, with_nodes};
+use crm_messaging::config::ClusterConf;
 use crm_messaging::engine::{Nodes, has_agreed_to, list_that_counts};
 use crmd_core::controller::Listing;
 use crmd_core::files;
+use crmd_core::nodelist::{Recovery, recovery, with_listing};
 
 /// A list that is ready for the ring.
 #[derive(Debug)]
@@ -31,15 +32,11 @@ fn next(state: &Path) -> PathBuf {
 pub fn prepare(config: &Path, state: &Path, list: &Listing) -> Result<Prepared, String> {
     let shown = config.display().to_string();
     let present = ClusterConf::from_bytes(&shown, &files::read_own(config)?.content)?;
-    let mut text = with_nodes(present.text(), &list.nodes, list.id)?;
-    // A member of a release that does not know names says none.
-    if !list.name.is_empty() {
-        text = with_name(&text, &list.name, &list.founded_as)?;
-    }
-    let conf = ClusterConf::parse(&shown, &text).map_err(|e| e.to_string())?;
+    let conf = with_listing(&present, list)?;
     let nodes = Nodes::new(&conf).map_err(|e| e.to_string())?;
     let next = next(state);
-    files::replace(&next, text.as_bytes()).map_err(|e| format!("{}: {e}", next.display()))?;
+    files::replace(&next, conf.text().as_bytes())
+        .map_err(|e| format!("{}: {e}", next.display()))?;
     Ok(Prepared { conf, nodes })
 }
 
@@ -67,17 +64,14 @@ pub fn recover(config: &Path, state: &Path) -> Result<Option<ClusterConf>, Strin
     if !next(state).exists() {
         return Ok(None);
     }
-    if let (Some(wanted), Some(present)) = (read(&next(state)), read(config))
-        && present.list < wanted.list
-    {
-        if wanted.list <= list_that_counts(state) {
-            return finish(config, state).map(|()| None);
-        }
-        if has_agreed_to(state, wanted.list) {
-            return Ok(Some(wanted));
+    if let (Some(wanted), Some(present)) = (read(&next(state)), read(config)) {
+        let agreed = has_agreed_to(state, wanted.list);
+        match recovery(present.list, wanted.list, list_that_counts(state), agreed) {
+            Recovery::Finish => return finish(config, state).map(|()| None),
+            Recovery::Continue => return Ok(Some(wanted)),
+            Recovery::Discard => {}
         }
     }
-    // Never agreed on, or written by hand since.
     std::fs::remove_file(next(state)).map_err(|e| e.to_string())?;
     Ok(None)
 }

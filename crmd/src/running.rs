@@ -10,11 +10,13 @@ use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 use crm_messaging::proto::peer::Agent;
-use crmd_core::controller::Service;
+use crmd_core::controller::{LastRun, Service};
 use serde::{Deserialize, Serialize};
 
-/// In the run-time directory: the kernel under which this node had quorum last.
+/// In the run-time directory while this node is an active member: the kernel's boot id.
 const QUORUM: &str = "quorate";
+/// Follows the boot id there during an announced restart.
+const RESTARTING: &str = " restarting";
 /// Files that are read, at most, and bytes of each.
 const FILES_MAX: usize = 10_000;
 const BYTES_MAX: u64 = 1 << 20;
@@ -47,18 +49,24 @@ impl Running {
         Running { directory, boot }
     }
 
-    /// This node has been with a quorum since it was booted.
-    pub(crate) fn note_quorum(&self) {
-        if !self.had_quorum() {
-            // Without the file a daemon that follows may wait for all nodes once more.
-            let _ = fs::write(self.directory.with_file_name(QUORUM), &self.boot);
-        }
+    /// Leaves this for the next daemon. If the write fails, that daemon waits for the other nodes, which is safe.
+    pub(crate) fn record(&self, run: LastRun) {
+        let path = self.directory.with_file_name(QUORUM);
+        let _ = match run {
+            LastRun::Left => fs::remove_file(path),
+            LastRun::Restarting => fs::write(path, format!("{}{RESTARTING}", self.boot)),
+            LastRun::Active => fs::write(path, &self.boot),
+        };
     }
 
-    /// Whether an earlier daemon has noted that.
-    pub(crate) fn had_quorum(&self) -> bool {
-        let noted = fs::read_to_string(self.directory.with_file_name(QUORUM));
-        noted.is_ok_and(|boot| boot == self.boot)
+    /// What the previous daemon on this kernel has recorded.
+    pub(crate) fn last_run(&self) -> LastRun {
+        let text = fs::read_to_string(self.directory.with_file_name(QUORUM)).unwrap_or_default();
+        match text.strip_prefix(&self.boot) {
+            Some("") => LastRun::Active,
+            Some(RESTARTING) => LastRun::Restarting,
+            _ => LastRun::Left,
+        }
     }
 
     /// The parameters of every resource of which an earlier daemon on this kernel has said that it
@@ -126,9 +134,11 @@ mod tests {
             agent: Some(agent),
             parameters: [("ip".to_owned(), "10.0.0.1 \"x\"\n".to_owned())].into(),
         };
-        assert!(at("b1").all().is_empty() && !at("b1").had_quorum());
-        at("b1").note_quorum();
-        assert!(at("b1").had_quorum() && !at("b2").had_quorum());
+        assert!(at("b1").all().is_empty());
+        for run in [LastRun::Left, LastRun::Active, LastRun::Restarting, LastRun::Left] {
+            at("b1").record(run);
+            assert_eq!((at("b1").last_run(), at("b2").last_run()), (run, LastRun::Left));
+        }
         at("b1").keep("vip", Some(&with));
         at("b1").keep("db:0", Some(&Service::default()));
         at("b1").keep("../out", Some(&with));

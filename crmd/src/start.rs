@@ -229,30 +229,22 @@ fn start(carried: Carried, link: Guardian) -> Result<End, String> {
     let history = places.state.join("history");
     let journal = Journal::start(&history)
         .map_err(|e| format!("cannot keep a history in {}: {e}", history.display()))?;
+    let boot = kernel_text("/proc/sys/kernel/random/boot_id")?;
+    let running = Running::new(places.run.join("running"), boot.clone());
     let settings = Settings {
-        cluster_name: conf.totem.cluster_name.clone(),
-        local: local.id,
-        nodes: conf.nodes.iter().map(|n| (n.id, n.name.clone())).collect(),
-        votes: conf.nodes.iter().map(|n| (n.id, n.votes)).collect(),
         incarnation: kernel_text("/proc/sys/kernel/random/uuid")?,
-        boot: kernel_text("/proc/sys/kernel/random/boot_id")?,
+        boot,
         version: env!("CARGO_PKG_VERSION").to_string(),
         utc_offset_s: crate::clock::utc_offset_s(),
         last_input: journal.last_input(),
-        two_node: conf.quorum.two_node,
+        last_run: running.last_run(),
+        ..Settings::new(&conf, local.id)
     };
     let mut ring =
         EngineConfig::new(&conf, local.id, key, places.state.clone()).map_err(|e| e.to_string())?;
     ring.last_ring = replica.mark().era.seq;
-    let running = Running::new(places.run.join("running"), settings.boot.clone());
-    if running.had_quorum() || replica.mark().is_last() {
-        // A node that was fenced may not know what the others do. This one was not since it had quorum, or it was
-        // the last one, and the others wait for it.
-        ring.quorum.wait_for_all = false;
-    }
     let device = Follower::new(&conf, local.id, places.config.with_file_name("witness.pem"));
     let agents_log = conf.logging.clone();
-    let listed = conf.clone();
     let in_force = InForce::new(places.config.clone(), conf, log);
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
@@ -262,7 +254,8 @@ fn start(carried: Carried, link: Guardian) -> Result<End, String> {
     let end = runtime.block_on(async {
         let secrets = crm_lrm::secrets::all(&places.state.join("secrets"));
         let lease = guardian::take_lease(&places.run).unwrap_or(LEAST_LEASE);
-        let controller = Controller::new(settings, replica).with_nodes(&listed);
+        let controller = Controller::new(settings, replica);
+        ring.quorum = controller.initial_quorum();
         let controller = match &next_nodes {
             Some(next) => controller.with_next_nodes(next),
             None => controller,

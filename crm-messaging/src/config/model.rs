@@ -22,6 +22,8 @@ pub struct ClusterConf {
     pub quorum: QuorumConfig,
     /// Section `quorum`: what changes who counts while the cluster runs.
     pub quorum_options: QuorumOptions,
+    /// `wait_for_all: 0` is written: a node that starts alone may act as soon as it has quorum.
+    pub starts_alone: bool,
     /// Section `quorum.device`.
     pub device: Option<DeviceConf>,
     /// Section `logging`.
@@ -80,6 +82,7 @@ impl ClusterConf {
         let (mut quorum, mut quorum_options) = reader.quorum(&root, &nodes);
         let name = totem.first_name();
         let device = reader.device(&root, &nodes, name, &mut quorum, &mut quorum_options);
+        let is_written = root.named("quorum").any(|q| q.setting("wait_for_all").is_some());
         let logging = reader.logging(&root);
         let realtime = reader.realtime(&root);
         if !reader.errors.is_empty() {
@@ -91,6 +94,7 @@ impl ClusterConf {
             list,
             quorum,
             quorum_options,
+            starts_alone: is_written && !quorum.wait_for_all,
             device,
             logging,
             realtime,

@@ -24,6 +24,7 @@ const MAX_QUEUED: usize = 65_536;
 pub(super) enum Command {
     Leave,
     DeclareDead(NodeId),
+    StopWaiting,
     SetTiming(Timing),
 }
 
@@ -256,6 +257,11 @@ impl Handle {
     /// few missed probes, without the usual wait. Ignored if it is heard after this.
     pub fn declare_dead(&self, node: NodeId) {
         self.command(Command::DeclareDead(node));
+    }
+
+    /// Ends `wait_for_all`: an operator has confirmed that the missing nodes are off.
+    pub fn stop_waiting(&self) {
+        self.command(Command::StopWaiting);
     }
 
     /// Takes other times while the ring goes on; the other nodes are to do the same within a few

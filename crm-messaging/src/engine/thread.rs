@@ -262,6 +262,7 @@ impl Driver {
             match command {
                 Command::Leave => ring.leave(now),
                 Command::DeclareDead(node) => ring.declare_dead(node),
+                Command::StopWaiting => ring.stop_waiting(),
                 Command::SetTiming(timing) => ring.set_timing(timing, now),
             }
         }

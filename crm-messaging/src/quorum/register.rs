@@ -170,6 +170,12 @@ impl Register {
         wants
     }
 
+    /// Ends `wait_for_all`: an operator has confirmed that the missing nodes are off.
+    pub fn stop_waiting(&mut self) {
+        self.news |= !self.seen_all;
+        self.seen_all = true;
+    }
+
     /// This node's ballot for a view of these members. What it depends on must not change from
     /// here until that view is installed or given up; see [`Register::told`].
     pub fn ballot(&mut self, members: &BTreeSet<NodeId>) -> Ballot {

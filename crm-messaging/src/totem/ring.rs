@@ -335,6 +335,11 @@ impl Ring {
         self.detector.declared_dead(node);
     }
 
+    /// Ends `wait_for_all`; the ring is formed again if that gives it quorum.
+    pub fn stop_waiting(&mut self) {
+        self.register.stop_waiting();
+    }
+
     /// This process did not run for so long, which `now` leaves out. `true`: what has come in
     /// meanwhile is out of date and must not be handed over.
     pub fn resumed(&mut self, pause: Duration, now: Time) -> bool {

@@ -43,6 +43,8 @@ struct History {
 pub struct Record {
     /// Nothing is judged: members send nonsense.
     pub off: bool,
+    /// Two partitions may have quorum at once, as with `two_node`: the layer above has to keep them apart.
+    pub allows_rivals: bool,
     nodes: BTreeMap<NodeId, History>,
     views: BTreeMap<RingId, View>,
     /// The longest order seen in a ring while it worked.
@@ -339,6 +341,6 @@ impl Record {
                 quorate.insert(view.ring);
             }
         }
-        assert!(quorate.len() <= 1, "two partitions act: {quorate:?}");
+        assert!(self.allows_rivals || quorate.len() <= 1, "two partitions act: {quorate:?}");
     }
 }

@@ -202,13 +202,7 @@ pub fn remove(session: &mut Session, call: &Call<'_>) -> Outcome {
             .help(format!("run 'crm cluster remove {name}' on another member"))
             .into());
     }
-    // Its services would be started elsewhere without fencing.
-    let lost = state.troubles.iter().find(|t| t.starts_with(&format!("{name} is lost")));
-    if let Some(lost) = lost.filter(|_| !session.options.force) {
-        return Err(Message::error(format!("not removed: {lost}"))
-            .help(format!("make sure that it is off, and say so with 'crm node clearstate {name}'"))
-            .into());
-    }
+    // The daemon refuses to remove a node that is unreachable and may still run resources.
     conf_file::set_nodes(session, &conf, &kept)?;
     wait_until_gone(session, name)?;
     node::delete(session, call)
@@ -217,13 +211,12 @@ pub fn remove(session: &mut Session, call: &Call<'_>) -> Outcome {
 fn wait_until_gone(session: &mut Session, name: &str) -> Outcome {
     let _line = Progress::begin(&session.printer, format!("{name} hands over its services"));
     let end = std::time::Instant::now() + LEAVE_WITHIN;
-    while session.access.state(None)?.members.iter().any(|m| m.name == name && m.online) {
+    while session.access.state(None)?.members.iter().any(|member| member.name == name) {
         if std::time::Instant::now() >= end || crm_tools::sys::interrupted() {
-            let text =
-                format!("{name} has no vote any more, but has not handed over its services yet");
+            let text = format!("{name} has no vote any more, but may still run resources");
             return Err(Message::error(text)
                 .help(format!(
-                    "the cluster is still working on it; run 'crm node delete {name}' after that"
+                    "'crm status' shows the progress; run 'crm node delete {name}' when it has left or is fenced"
                 ))
                 .into());
         }

@@ -4,6 +4,7 @@
 
 pub mod controller;
 pub mod files;
+pub mod nodelist;
 pub mod replication;
 pub mod revisions;
 pub mod storage;

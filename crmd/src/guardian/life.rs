@@ -87,11 +87,20 @@ impl Life {
     /// The daemon has said that it lives.
     pub(super) fn heard(&mut self, now: Duration, health: Health) {
         self.is_wanted |= health.guarded;
+        let quorate = health.permits_feeding(self.disks.is_some());
         if let Some((_, permission)) = &mut self.armed {
-            permission.heard(now, health.quorate);
-        } else if self.is_wanted {
-            self.arm(now, health.quorate);
+            permission.heard(now, quorate);
+        } else if self.is_wanted
+            || (health.needs_watchdog(self.disks.is_some()) && self.has_tried_disks())
+        {
+            self.arm(now, quorate);
         }
+    }
+
+    /// Whether every disk has been read, and with it its timeouts, or has failed.
+    fn has_tried_disks(&self) -> bool {
+        let is_tried = |disk| self.times.contains_key(&disk) || self.troubles.contains_key(&disk);
+        (0..self.settings.devices.len()).all(is_tried)
     }
 
     /// Hears the disks, and feeds the watchdog if it may. True: this node was told to stop its cluster.
@@ -292,7 +301,7 @@ mod tests {
     use super::*;
 
     const MS: fn(u64) -> Duration = Duration::from_millis;
-    const WELL: Health = Health { quorate: true, guarded: true };
+    const WELL: Health = Health { quorate: true, guarded: true, contested: false };
 
     fn trials(directory: &Path) -> Trials {
         Trials::new(directory, "QEMU", "1")
@@ -320,7 +329,7 @@ mod tests {
     fn the_watchdog_is_armed_when_it_is_wanted_and_disarmed_by_a_clean_stop() {
         let directory = tempfile::tempdir().unwrap();
         let (mut life, mut reader) = machine(directory.path());
-        life.heard(MS(0), Health { quorate: true, guarded: false });
+        life.heard(MS(0), Health { guarded: false, ..WELL });
         assert_eq!((life.interval(), life.look(MS(0)), life.news(true)), (None, false, None));
         assert_eq!(told(&mut reader), "");
         life.heard(MS(1000), WELL);
@@ -337,7 +346,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let (mut life, mut reader) = machine(directory.path());
         life.heard(MS(0), WELL);
-        let lost = Health { quorate: false, guarded: false };
+        let lost = Health::default();
         for now in (1000..=5000).step_by(1000) {
             life.heard(MS(now), lost);
             life.look(MS(now));

@@ -24,6 +24,8 @@ const ALIVE: u32 = 0;
 const INSTRUCT: u32 = 1;
 const LEAVE: u32 = 2;
 const PULSE: u32 = 3;
+/// A flag in the second number of [`ALIVE`].
+const CONTESTED: u32 = 2;
 const RECORD: usize = 12;
 /// The time that never comes.
 const NEVER: u32 = u32::MAX;
@@ -66,7 +68,8 @@ impl Guardian {
 
     /// The daemon lives. To be said every second, and at once when something of it has changed.
     pub(crate) fn alive(&self, health: Health) {
-        self.say([ALIVE, health.quorate.into(), health.guarded.into()]);
+        let flags = u32::from(health.guarded) | (u32::from(health.contested) * CONTESTED);
+        self.say([ALIVE, health.quorate.into(), flags]);
     }
 
     /// The daemon is there, and this is to become of its services should it end or hang.
@@ -118,7 +121,11 @@ pub(super) fn hear(mut socket: &UnixStream) -> Option<Said> {
         let [what, first, second] = [0, 4, 8].map(word);
         let time = |ms: u32| (ms != NEVER).then(|| Duration::from_millis(ms.into()));
         return Some(match what {
-            ALIVE => Said::Alive(Health { quorate: first != 0, guarded: second != 0 }),
+            ALIVE => Said::Alive(Health {
+                quorate: first != 0,
+                guarded: second & 1 != 0,
+                contested: second & CONTESTED != 0,
+            }),
             PULSE => Said::Pulse(Pulse {
                 quorate: first != 0,
                 patience: Duration::from_millis(second.into()),
@@ -155,7 +162,7 @@ mod tests {
         mine.set_nonblocking(true).unwrap();
         other.set_nonblocking(true).unwrap();
         let guardian = Guardian { socket: Arc::new(other), is_leased: Arc::default() };
-        let health = Health { quorate: true, guarded: false };
+        let health = Health { quorate: true, guarded: false, contested: true };
         guardian.alive(health);
         let leased = Instruction {
             stop_after: Some(Duration::from_millis(500)),

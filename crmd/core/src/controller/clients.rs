@@ -260,7 +260,8 @@ impl Controller {
     }
 
     fn query_cib(&mut self, id: RequestId, section: &str) {
-        let cib = private_attributes::published(self.replica.cib());
+        let mut cib = private_attributes::published(self.replica.cib());
+        self.mark_strangers(&mut cib);
         let found = match section {
             "" | "all" | "cib" => Some(&cib),
             "status" | "configuration" => cib.child(section),
@@ -300,6 +301,9 @@ impl Controller {
         };
         if let Some(text) = too_new(self.replica.cib(), &new) {
             return self.refuse(id, Refusal::Invalid, text);
+        }
+        if let Some(text) = self.deletion_obstacle(&new) {
+            return self.refuse(id, Refusal::NotNow, text);
         }
         let settles = request.settles.map(|v| WireLink {
             admin_epoch: v.admin_epoch,
@@ -485,7 +489,7 @@ impl Controller {
             .filter_map(|(&request, w)| match w {
                 // What is being done is answered by its record.
                 Waiting::Ask { what: ask::What::Fence(fence), .. }
-                    if self.is_being_fenced(&fence.node) =>
+                    if fence.action != "on" && self.is_being_fenced(&fence.node) =>
                 {
                     None
                 }
@@ -500,10 +504,10 @@ impl Controller {
     /// A node has been fenced: that is the answer to every client here that wants it. Whoever
     /// coordinates may not know of them any more, and would be asked again after a change of members.
     pub(super) fn answer_fenced(&mut self, fenced: &Fenced) {
-        let target = self.node_named(&fenced.target);
+        let target = self.fencing_target(&fenced.target);
         let wants = |ask: &AskFence| {
-            let same = (ask.action == "on") == (fenced.action == "on");
-            !ask.confirm && same && self.node_named(&ask.node) == target
+            let same = super::fencing::same_purpose(&ask.action, &fenced.action);
+            !ask.confirm && same && self.fencing_target(&ask.node) == target
         };
         let answered: Vec<u64> = self
             .waiting

@@ -14,6 +14,7 @@ use crm_messaging::proto::peer::{Commit, Fenced, Stored};
 
 use super::clients::{Remake, Waiting};
 use super::effects::Durable;
+use super::features::Feature;
 use super::fencing::HUMAN;
 use super::replica::{Chain, CommitError, LogEntry, head, version_at};
 use super::wire::{ring_from_wire, ring_to_wire};
@@ -48,11 +49,16 @@ impl Controller {
         self.merges = self.eras && view.members.iter().all(merges);
         let mut begins = false;
         if self.eras {
+            // A quorum device has votes, but no copy of the configuration. Older releases count it as a missing disk.
+            let minorities = self.all_support(Feature::Release02);
+            let device = self.settings.conf.quorum_options.device.filter(|_| minorities);
+            let expected = view.expected_votes.saturating_sub(device.map_or(0, |d| d.votes));
             let electorate = Electorate {
+                minorities,
                 era: view.ring,
                 members: view.members.difference(&self.refused).copied().collect(),
                 quorate: view.quorate,
-                expected: view.expected_votes.max(self.protocol.votes()),
+                expected: expected.max(self.protocol.votes()),
             };
             if let Some(mark) = self.protocol.settle(electorate, &before) {
                 self.replica.set_mark(mark);
@@ -79,6 +85,9 @@ impl Controller {
     pub(super) fn note_ended(&mut self, node: NodeId, fenced: &Fenced) {
         let word = if fenced.device == HUMAN { Word::Operator } else { Word::Ended };
         self.exclude(node, word);
+        if word == Word::Operator {
+            self.stop_waiting_for_absent();
+        }
     }
 
     /// A node that is not here cannot have newer commits.
@@ -194,11 +203,6 @@ impl Controller {
         Ok(())
     }
 
-    /// Whether this view may change the configuration.
-    pub(super) fn may_commit(&self) -> bool {
-        self.quorate && (!self.eras || self.protocol.closed().is_none())
-    }
-
     /// Why the view may not commit although it has quorum.
     pub(super) fn commit_trouble(&self) -> Option<String> {
         let names = |nodes: BTreeSet<NodeId>| {
@@ -222,7 +226,7 @@ impl Controller {
     }
 
     /// The commands by which an operator says that the cluster is to go on without these nodes.
-    fn clearstate(&self, nodes: &BTreeSet<NodeId>) -> String {
+    pub(super) fn clearstate(&self, nodes: &BTreeSet<NodeId>) -> String {
         let command = |node: &NodeId| format!("'crm node clearstate {}'", self.name_of(*node));
         nodes.iter().map(command).collect::<Vec<_>>().join(" and ")
     }

@@ -17,10 +17,9 @@ use crm_messaging::proto::peer::envelope::Body;
 
 use super::describe::describe;
 use super::effects::{Planned, Series};
-use super::fencing::Jobs;
+use super::fencing::{Jobs, same_purpose};
 use super::history;
 use super::overdue::Overdue;
-use super::plan_input::planning_view;
 use super::related::Related;
 use super::replica::Chain;
 use super::status::{self, Standing, property, property_is_on};
@@ -298,7 +297,7 @@ impl Controller {
 
     /// Whether a node that should be here is not, and this side may fence it.
     pub(super) fn has_lost_node(&self) -> bool {
-        let Some(view) = self.view.as_ref().filter(|v| v.quorate) else { return false };
+        let Some(view) = self.view.as_ref().filter(|_| self.may_act()) else { return false };
         let cib = self.replica.cib();
         let lost = |n: &NodeId| {
             status::standing(cib, *n) == Some(Standing::Lost) && status::is_expected(cib, *n)
@@ -382,7 +381,7 @@ impl Controller {
         duty.planning = Some(self.plans);
         self.out.push(Effect::Plan {
             generation: self.plans,
-            cib: planning_view(self.replica.cib(), self.quorate, &self.settings.nodes),
+            cib: self.scheduler_input(),
             now_s: self.now.wall_ms / 1000,
         });
     }
@@ -436,9 +435,11 @@ impl Controller {
         duty.in_vain_since = None;
         duty.recheck = (recheck > 0).then(|| now + Duration::from_millis(recheck));
         duty.recheck_at_s = graph.settings.recheck_by.and_then(|t| u64::try_from(t).ok());
-        duty.jobs.keep_wanted(|target| {
+        duty.jobs.keep_wanted(|target, action| {
             graph.included().any(|(_, a)| {
-                a.operation == "stonith" && a.node.as_ref().is_some_and(|n| n.name == target)
+                a.operation == "stonith"
+                    && a.node.as_ref().is_some_and(|n| n.name == target)
+                    && same_purpose(a.meta("stonith_action").unwrap_or_default(), action)
             })
         });
         if graph.is_empty() {

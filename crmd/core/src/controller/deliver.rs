@@ -1,5 +1,6 @@
 //! Executing ordered messages: the same on every member.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crm_core::cib::attributes::{self, AttributeChange, set_attribute};
@@ -13,10 +14,11 @@ use crm_messaging::proto::peer::{
 };
 
 use super::coordinator::Urgency;
-use super::history;
+use super::features::Feature;
 use super::status::{self, Standing};
 use super::wire::ring_from_wire;
 use super::{Controller, Effect, private_attributes};
+use super::{departed, history};
 
 impl Controller {
     /// Executes one message.
@@ -259,7 +261,7 @@ impl Controller {
             return self.forget_fencing(from, forget);
         }
         let mut cleaned: Vec<(NodeId, String)> = Vec::new();
-        let nodes = self.settings.nodes.clone();
+        let nodes = self.nodes_to_clean();
         self.replica.update_status(|cib| {
             for (&node, name) in &nodes {
                 let asked = forget.node.is_empty() || forget.node == *name;
@@ -306,6 +308,22 @@ impl Controller {
         } else {
             self.finish_by_key(&forget.key);
         }
+    }
+
+    /// The nodes whose history a cleanup may erase. That of an unreachable node is the only record of what it may still
+    /// run, and no probe can replace it.
+    fn nodes_to_clean(&self) -> BTreeMap<NodeId, String> {
+        if !self.all_support(Feature::Release02) {
+            return self.settings.nodes.clone();
+        }
+        let cib = self.replica.cib();
+        let fencing = status::property_is_on(cib, "stonith-enabled", true);
+        let is_cleanable = |(node, _): &(NodeId, &str)| match status::standing(cib, *node) {
+            Some(Standing::Leased | Standing::Away) => false,
+            Some(Standing::Lost) => !fencing,
+            _ => true,
+        };
+        departed::in_status(cib).filter(is_cleanable).map(|(n, name)| (n, name.into())).collect()
     }
 
     /// What was recorded of fencing decides nothing: there is nothing to plan.
@@ -375,12 +393,15 @@ impl Controller {
     }
 
     fn deliver_fenced(&mut self, fenced: &Fenced) {
-        let Some(target) = self.node_named(&fenced.target) else { return };
+        let Some((target, name)) = self.fencing_target(&fenced.target) else {
+            // There is no state to write, but the job has ended.
+            return self.fencing_recorded(fenced);
+        };
         if self.eras && is_recorded(self.replica.cib(), &fenced.order) {
             // Another member has told of it before.
             return;
         }
-        let name = self.name_of(target);
+        let is_cleared = fenced.action != "on" || !self.all_support(Feature::Release02);
         let off = fenced.success && fenced.action != "on";
         let here =
             fenced.returned || self.view.as_ref().is_some_and(|v| v.members.contains(&target));
@@ -393,10 +414,10 @@ impl Controller {
                 status::set_standing(cib, target, &name, Standing::Fenced);
             }
             let state = status::node_state_mut(cib, target, &name);
-            if fenced.success {
-                state.remove_attr("fence-trouble");
-            } else {
+            if !fenced.success {
                 state.set_attr("fence-trouble", &fenced.message);
+            } else if is_cleared || here {
+                state.remove_attr("fence-trouble");
             }
             record_fencing(cib, fenced);
         });

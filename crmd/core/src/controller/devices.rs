@@ -86,6 +86,8 @@ pub(super) struct Wanted<'a> {
     pub members: &'a BTreeMap<NodeId, String>,
     /// This node.
     pub local: NodeId,
+    /// This side wins a fence race: the target is not on another side with a lower node number than all members.
+    pub is_first: bool,
     /// For rules with dates.
     pub now: Moment,
     /// After this time the target has been reset by its own watchdog; none: nobody can count on that.
@@ -228,11 +230,10 @@ fn executable(cib: &Element, device: devices::Device<'_>, wanted: &Wanted<'_>) -
     let others = executors.iter().map(|(node, name, _)| (**node, device.params(Some(name))));
     let elsewhere = others.filter(|(_, others)| *others != params).collect();
     let executors: Vec<NodeId> = executors.into_iter().map(|(&node, ..)| node).collect();
-    let is_first = wanted.members.keys().next() == executors.first();
     // Nobody is cut off by being switched on: there is nobody to be slower than.
     let delay = match wanted.action {
         "on" => Duration::ZERO,
-        _ => delay(&params, wanted.target, is_first),
+        _ => delay(&params, wanted.target, wanted.is_first),
     };
     let (id, kind) = (device.id().to_string(), device.kind().to_string());
     Device { id, kind, params, elsewhere, unfences, executors, delay }

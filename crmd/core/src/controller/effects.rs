@@ -298,6 +298,10 @@ pub enum Effect {
     SetNodes(Box<Listing>),
     /// A node is known to be off: the ring need not wait for it.
     DeclareDead(NodeId),
+    /// An operator has confirmed that all missing nodes are off: the ring no longer waits for them (`wait_for_all`).
+    StopWaiting,
+    /// Record this where the next daemon finds it, until the machine reboots.
+    RecordRun(super::LastRun),
     /// Write a secret to the disk, or remove it.
     KeepSecret(Secret),
     /// Write what a resource runs with where the next daemon finds it, or that it does not run.

@@ -48,6 +48,7 @@ impl Controller {
         let node = self.name_of(self.settings.local);
         self.tell("membership", &node, "", reason.clone(), true);
         self.gave_up = true;
+        self.record_run(super::LastRun::Left);
         self.out.push(Effect::GiveUp { reason, reboot });
     }
 }

@@ -51,6 +51,11 @@ pub(super) fn before_first_job(incarnation: &str) -> u64 {
     incarnation.bytes().fold(0xcbf2_9ce4_8422_2325, mix) & !0xf_ffff
 }
 
+/// Whether two fencing actions serve the same request: `off` and `reboot` do, and neither serves one for `on`.
+pub(super) fn same_purpose(one: &str, other: &str) -> bool {
+    (one == "on") == (other == "on")
+}
+
 /// All jobs of a coordinator.
 #[derive(Debug, Default)]
 pub(super) struct Jobs {
@@ -188,9 +193,9 @@ impl Jobs {
     }
 
     /// Drops jobs that nobody wants any more, unless a device is at work.
-    pub(super) fn keep_wanted(&mut self, wanted: impl Fn(&str) -> bool) {
+    pub(super) fn keep_wanted(&mut self, wanted: impl Fn(&str, &str) -> bool) {
         self.jobs.retain_mut(|j| {
-            j.planned = wanted(&j.target);
+            j.planned = wanted(&j.target, &j.action);
             j.planned || !j.askers.is_empty() || matches!(j.state, State::Running(_) | State::Ended)
         });
     }
@@ -255,11 +260,10 @@ impl Controller {
             // It asked again before it heard.
             return;
         }
-        let Some(target) = self.node_named(&ask.node) else {
+        let Some((target, name)) = self.fencing_target(&ask.node) else {
             let text = format!("there is no node '{}'", ask.node);
             return self.send(Body::Answer(refuse(text)));
         };
-        let name = self.name_of(target);
         let here = self.view.as_ref().is_some_and(|v| v.members.contains(&target));
         if ask.confirm {
             if here {
@@ -273,6 +277,9 @@ impl Controller {
         if !self.quorate {
             let text = "this partition has no quorum and may not fence".to_string();
             return self.send(Body::Answer(refuse(text)));
+        }
+        if let Some(text) = self.authority_trouble().filter(|_| self.is_outdated()) {
+            return self.send(Body::Answer(refuse(format!("{name} is not fenced, and {text}"))));
         }
         let action = if ask.action.is_empty() { "reboot" } else { &ask.action };
         let client = Some(&ask.client).filter(|client| !client.is_empty());
@@ -293,7 +300,7 @@ impl Controller {
         self.fence_jobs += 1;
         let id = self.fence_jobs;
         let Some(duty) = &mut self.duty else { return };
-        let same = |j: &&mut Job| j.target == target && (j.action == "on") == (action == "on");
+        let same = |j: &&mut Job| j.target == target && same_purpose(&j.action, action);
         let job = match duty.jobs.jobs.iter_mut().find(same) {
             Some(job) => job,
             None => {
@@ -383,11 +390,14 @@ impl Controller {
         let moment = self.moment();
         let Some(target) = self.job_mut(id).map(|job| job.target.clone()) else { return };
         let watchdog = self.watchdog_wait(&target);
+        let is_first =
+            self.node_named(&target).is_none_or(|node| members.keys().any(|m| *m <= node));
         let Some(job) = self.job_mut(id) else { return };
         if job.at == (0, 0, 0) {
             let (target, action) = (&*job.target, &*job.action);
             let now = moment;
-            let wanted = Wanted { target, action, members: &members, local, now, watchdog };
+            let wanted =
+                Wanted { target, action, members: &members, local, is_first, now, watchdog };
             job.attempts = attempts(&cib, &wanted);
             job.helped = false;
             job.delayed = false;

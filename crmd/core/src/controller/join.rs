@@ -44,6 +44,7 @@ pub fn copies(hellos: &BTreeMap<NodeId, Hello>) -> BTreeMap<NodeId, Copy> {
             mark: mark_from_wire(hello.copy.as_ref()?),
             log: links_from_wire(&hello.links).map(head).collect(),
             preference: hello.last_quorate,
+            excluded: hello.excluded.iter().map(|&node| NodeId(node)).collect(),
         })
     };
     hellos.iter().filter_map(|(node, hello)| Some((*node, copy(hello)?))).collect()

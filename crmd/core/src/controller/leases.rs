@@ -4,7 +4,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crm_core::cib::Element;
 use crm_core::scalar::milliseconds;
 use crm_messaging::group::{NodeId, View};
 use crm_messaging::proto::peer::envelope::Body;
@@ -128,7 +127,9 @@ impl Controller {
             let configured = property(cib, "dc-deadtime").and_then(milliseconds);
             let wait = match configured {
                 Some(ms) => Duration::from_millis(ms),
-                None if self.fences_unknown_nodes() && has_resources(cib) => COLD_START_FENCING,
+                None if self.fences_unknown_nodes() && status::has_resources(cib) => {
+                    COLD_START_FENCING
+                }
                 None => COLD_START,
             };
             self.hold_until = Some(self.now.mono + wait);
@@ -178,7 +179,7 @@ impl Controller {
 
     /// Whether time tells nothing either: each of two nodes goes on alone.
     pub(super) fn needs_confirmation(&self) -> bool {
-        self.settings.two_node && self.relies_on_leases()
+        self.is_two_node() && self.relies_on_leases()
     }
 
     /// A daemon that has found services of an earlier one has so much time to join the quorum.
@@ -354,8 +355,4 @@ impl Controller {
             self.send(Body::LeaseOver(LeaseOver { ring: Some(ring), node: node.0 }));
         }
     }
-}
-
-fn has_resources(cib: &Element) -> bool {
-    cib.at(&["configuration", "resources"]).is_some_and(|r| r.children().next().is_some())
 }

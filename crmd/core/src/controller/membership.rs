@@ -172,7 +172,7 @@ impl Controller {
             position: self
                 .position
                 .map(|(ring, applied)| Position { ring: Some(ring_to_wire(ring)), applied }),
-            last_quorate: self.last_quorate,
+            last_quorate: self.claimed_quorum(),
             links: self.replica.links_to_wire(),
             coordinator: self.coordinator.map_or(0, |n| n.0),
             left: self.left.iter().map(|n| n.0).collect(),
@@ -189,6 +189,8 @@ impl Controller {
             list_ring: self.list_id().ring,
             list_step: self.list_id().step,
             feature_level: features::LEVEL,
+            current: Some(self.authority.is_current()),
+            excluded: self.protocol.excluded().iter().map(|n| n.0).collect(),
         };
         self.send(Body::Hello(hello));
     }
@@ -314,6 +316,8 @@ impl Controller {
             return;
         }
         self.note_yielded(had);
+        self.authority.synchronized(&e.hellos);
+        self.keep_removed_nodes();
         self.go_on_counting(&e.hellos);
         // Where a member of this ring was heard late, the count of its messages goes on.
         let holder = e.resolution.holders.first().and_then(|h| e.hellos.get(h));

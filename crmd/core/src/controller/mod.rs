@@ -11,11 +11,13 @@
 
 mod ahead;
 mod alerts;
+mod authority;
 mod clients;
 mod commits;
 mod coordinator;
 mod damping;
 mod deliver;
+mod departed;
 mod describe;
 mod devices;
 mod effects;
@@ -55,12 +57,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crm_core::cib::Version;
+use crm_messaging::config::ClusterConf;
 use crm_messaging::group::{NodeId, RingId, View};
 use crm_messaging::proto::QuorumDevice;
 use crm_messaging::proto::peer::AttributeChange;
 use crm_messaging::proto::peer::envelope::Body;
 
 use ahead::Ahead;
+use authority::Authority;
+pub use authority::LastRun;
 use clients::Waiting;
 use coordinator::Duty;
 use damping::Damping;
@@ -106,8 +111,29 @@ pub struct Settings {
     pub utc_offset_s: i32,
     /// Number of the newest transition input that this node has kept.
     pub last_input: u64,
-    /// Each of two nodes has quorum alone (`two_node`).
-    pub two_node: bool,
+    /// cluster.conf, with the newest node list.
+    pub conf: ClusterConf,
+    /// How the previous daemon ended.
+    pub last_run: LastRun,
+}
+
+impl Settings {
+    /// What cluster.conf determines. The caller adds what describes this machine and this start.
+    pub fn new(conf: &ClusterConf, local: NodeId) -> Settings {
+        Settings {
+            cluster_name: conf.totem.cluster_name.clone(),
+            local,
+            nodes: conf.nodes.iter().map(|node| (node.id, node.name.clone())).collect(),
+            votes: conf.nodes.iter().map(|node| (node.id, node.votes)).collect(),
+            incarnation: String::new(),
+            boot: String::new(),
+            version: String::new(),
+            utc_offset_s: 0,
+            last_input: 0,
+            conf: conf.clone(),
+            last_run: LastRun::default(),
+        }
+    }
 }
 
 /// The state machine.
@@ -205,6 +231,7 @@ pub struct Controller {
     lease: Lease,
     watchdogs: Watchdogs,
     roster: Roster,
+    authority: Authority,
     /// Stops that this node has begun without an order.
     own_stops: u64,
     now: Now,
@@ -219,7 +246,9 @@ impl Controller {
         let fence_jobs = fencing::before_first_job(&settings.incarnation);
         let votes = |n: &NodeId| (*n, settings.votes.get(n).copied().unwrap_or(1));
         let votes = settings.nodes.keys().map(votes).collect();
-        Controller {
+        let mut controller = Controller {
+            roster: Roster::new(&settings.conf),
+            authority: Authority::new(&settings.conf, settings.last_run),
             protocol: Member::start(settings.local, votes, &replica.mark()),
             speakers: BTreeSet::new(),
             eras: false,
@@ -276,11 +305,12 @@ impl Controller {
             left_ring: false,
             lease: Lease::default(),
             watchdogs: Watchdogs::default(),
-            roster: Roster::default(),
             own_stops: 0,
             now: Now::default(),
             out: Vec::new(),
-        }
+        };
+        controller.resume();
+        controller
     }
 
     /// Takes one input and returns what is to be done, in order.
@@ -327,6 +357,7 @@ impl Controller {
 
     fn follow_up(&mut self) {
         self.send_attributes();
+        self.follow_authority();
         self.watch_silence();
         self.check_lease();
         self.watch_disk();
@@ -446,6 +477,7 @@ impl Controller {
     fn leave(&mut self) {
         if !std::mem::replace(&mut self.left_ring, true) {
             self.instruct_guardian();
+            self.give_up_authority();
             self.out.push(Effect::Leave);
         }
     }

@@ -11,24 +11,26 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crm_core::cib::Version;
-use crm_messaging::config::{ClusterConf, NodeConf, with_nodes};
+use crm_messaging::config::{ClusterConf, NodeConf};
 use crm_messaging::group::{ListId, NodeId};
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Answer, ListedNode, NodeList, ask};
 
 use super::replica::version_at;
 use super::{Controller, Effect, Listing, Refusal, Reply, RequestId};
+use crate::nodelist::with_listing;
 
 const OLDER: &str = "a member has an older release, or this node has not synchronized with the others yet: \
                      the node list cannot change while the cluster runs";
+
+const ONLY_WATCHDOGS: &str = "this would leave two nodes with two_node and no fencing but their watchdogs: both would \
+    keep quorum in a partition, and neither would be reset. Add a fence device, an sbd disk or a quorum device first";
 
 /// The node list as this member knows it.
 #[derive(Debug, Default)]
 pub(super) struct Roster {
     /// The newest list.
     newest: Listing,
-    /// Votes of a quorum device.
-    device: u32,
     /// The newest list by which nobody can be outvoted any more.
     counts: ListId,
     /// The ring is told of the newest list when its majority has the configuration up to here.
@@ -39,6 +41,12 @@ pub(super) struct Roster {
     clients: Vec<RequestId>,
     /// Which list the members of the view had when it began.
     of_members: BTreeMap<NodeId, ListId>,
+}
+
+impl Roster {
+    pub(super) fn new(conf: &ClusterConf) -> Roster {
+        Roster { newest: Listing::of(conf), counts: conf.list, ..Roster::default() }
+    }
 }
 
 impl Listing {
@@ -92,16 +100,7 @@ impl From<&NodeList> for Listing {
 }
 
 impl Controller {
-    /// With the node list that cluster.conf has.
-    #[must_use]
-    pub fn with_nodes(mut self, conf: &ClusterConf) -> Controller {
-        self.roster.newest = Listing::of(conf);
-        self.roster.counts = conf.list;
-        self.roster.device = conf.quorum_options.device.map_or(0, |device| device.votes);
-        self
-    }
-
-    /// And with a list that this node has agreed to and that does not count yet.
+    /// With a list that this node has agreed to and that does not count yet.
     #[must_use]
     pub fn with_next_nodes(mut self, conf: &ClusterConf) -> Controller {
         self.take_list(Listing::of(conf));
@@ -171,12 +170,21 @@ impl Controller {
         if wanted.id != self.roster.newest.id {
             return Err("the node list has changed meanwhile: make the change again".into());
         }
-        with_nodes("", nodes, wanted.id)?;
+        let founded_as = self.roster.newest.founded_as.clone();
+        let next = with_listing(&self.settings.conf, &Listing { founded_as, ..wanted.clone() })?;
+        let is_removed = |old: &&NodeConf| nodes.iter().all(|node| node.id != old.id);
+        let mut removed = self.roster.newest.nodes.iter().filter(is_removed);
+        if let Some(obstacle) = removed.find_map(|node| self.removal_obstacle(node.id)) {
+            return Err(obstacle);
+        }
+        if next.quorum.two_node && nodes.len() == 2 && self.has_only_watchdogs() {
+            return Err(ONLY_WATCHDOGS.into());
+        }
         let here = self.view.as_ref().map(|v| v.members.clone()).unwrap_or_default();
         let sum = |all: &mut dyn Iterator<Item = &NodeConf>| all.map(|n| n.votes).sum::<u32>();
         let all = sum(&mut nodes.iter());
         let present = sum(&mut nodes.iter().filter(|n| here.contains(&n.id)));
-        let one_is_enough = self.settings.two_node && nodes.len() == 2 && all == 2;
+        let one_is_enough = next.quorum.two_node && nodes.len() == 2 && all == 2;
         let device = self.device_votes(all);
         if 2 * (present + device) > all + device || one_is_enough && present == 1 {
             return self.may_be_unknown(nodes, &here);
@@ -189,7 +197,8 @@ impl Controller {
 
     /// Votes of the device in a cluster of so many: with `lms` they follow the nodes.
     fn device_votes(&self, all: u32) -> u32 {
-        if self.roster.device > 1 { all.saturating_sub(1) } else { self.roster.device }
+        let device = self.settings.conf.quorum_options.device.map_or(0, |device| device.votes);
+        if device > 1 { all.saturating_sub(1) } else { device }
     }
 
     /// With a quorum device others may act after those who are here, and must not count otherwise then.
@@ -234,6 +243,10 @@ impl Controller {
         }
         self.protocol.add_votes(list.nodes.iter().map(|n| (n.id, n.votes)).collect());
         self.settings.cluster_name.clone_from(&list.name);
+        // The driver reports a list that does not fit the file, and does not pass it to the ring.
+        if let Ok(conf) = with_listing(&self.settings.conf, &list) {
+            self.follow_conf(&conf);
+        }
         self.roster.newest = list;
         self.roster.due = Some(self.replica.version().configuration());
     }
@@ -280,14 +293,19 @@ impl Controller {
         {
             self.tell_ring();
         }
-        if !self.is_settled() || self.roster.newest.nodes.is_empty() {
+        if !self.is_settled() || self.settings.nodes.len() == self.roster.newest.nodes.len() {
             return;
         }
-        let listed: BTreeSet<NodeId> = self.roster.newest.nodes.iter().map(|n| n.id).collect();
-        let here = self.view.as_ref().map(|v| v.members.clone()).unwrap_or_default();
-        let stays = |node: &NodeId| listed.contains(node) || here.contains(node);
-        self.settings.nodes.retain(|node, _| stays(node));
-        self.settings.votes.retain(|node, _| stays(node));
+        let is_removed = |node: &NodeId| self.roster.newest.nodes.iter().all(|n| n.id != *node);
+        let removed: Vec<NodeId> = self.settings.nodes.keys().copied().filter(is_removed).collect();
+        for node in removed {
+            if self.is_member(node) || self.must_keep(node) {
+                self.settings.votes.insert(node, 0);
+            } else {
+                self.settings.nodes.remove(&node);
+                self.settings.votes.remove(&node);
+            }
+        }
     }
 
     /// Nobody can act by an older list than this any more, and cluster.conf has it.
@@ -297,10 +315,14 @@ impl Controller {
         }
         self.roster.counts = list;
         self.protocol.settle_votes();
+        self.settle_authority();
         let votes = self.protocol.votes();
+        let device = self.device_votes(votes);
         if let Some(view) = &mut self.view {
-            view.expected_votes = votes;
+            view.expected_votes = votes + device;
         }
+        // Watchdogs and leases depend on the number of nodes.
+        self.replan("the node list has changed");
         self.event(
             "membership",
             "",

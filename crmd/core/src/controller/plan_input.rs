@@ -51,6 +51,15 @@ pub(super) fn planning_view(
 }
 
 impl Controller {
+    /// The document that the scheduler gets.
+    pub(super) fn scheduler_input(&self) -> Element {
+        let mut input = planning_view(self.replica.cib(), self.quorate, &self.settings.nodes);
+        self.restore_entries(&mut input);
+        self.mark_strangers(&mut input);
+        self.freeze_if_outdated(&mut input);
+        input
+    }
+
     /// Whether the configuration lacks a node that is here, and this view may put it in: somebody has erased it.
     /// Without its nodes nothing sensible can be planned.
     pub(super) fn misses_a_member(&self) -> bool {

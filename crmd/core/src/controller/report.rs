@@ -145,7 +145,7 @@ impl Controller {
                 None => Trouble::SilentDisk.text(&[&name]),
             });
         }
-        troubles.extend(self.commit_trouble());
+        troubles.extend(self.authority_trouble().or_else(|| self.commit_trouble()));
         troubles.extend(self.watchdog_troubles());
         let remote = cib.child("configuration").map(remote_resources).unwrap_or_default();
         troubles.extend(remote.iter().map(|id| Trouble::RemoteNode.text(&[id])));

@@ -108,7 +108,7 @@ impl Controller {
         let votes = |n: &NodeId| self.settings.votes.get(n).copied().unwrap_or(1);
         let here = hellos.keys().filter(|n| !missing.contains(n));
         let here = here.map(votes).fold(0, u32::saturating_add);
-        let is_enough = self.settings.two_node || here > self.protocol.votes() / 2;
+        let is_enough = self.is_two_node() || here > self.protocol.votes() / 2;
         let is_quorate = self.view.as_ref().is_some_and(|view| view.quorate);
         is_quorate && is_enough && hellos.values().all(|hello| hello.copy.is_some())
     }

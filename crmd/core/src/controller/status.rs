@@ -121,6 +121,19 @@ pub fn set_standing(cib: &mut Element, id: NodeId, name: &str, standing: Standin
     }
 }
 
+/// The state of a node that is offline and not expected.
+pub fn offline_state(id: &str, name: &str) -> Element {
+    let state = Element::new("node_state").with("id", id).with("uname", name);
+    let offline =
+        [("in_ccm", "false"), ("crmd", "offline"), ("join", "down"), ("expected", "down")];
+    offline.into_iter().fold(state, |state, (name, value)| state.with(name, value))
+}
+
+/// Whether any resource is configured.
+pub fn has_resources(cib: &Element) -> bool {
+    cib.at(&["configuration", "resources"]).is_some_and(|r| r.children().next().is_some())
+}
+
 /// Notes that the daemon of a node ends and comes back within `seconds`.
 pub fn set_away(cib: &mut Element, id: NodeId, name: &str, seconds: u64) {
     set_standing(cib, id, name, Standing::Away);

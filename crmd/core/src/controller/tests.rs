@@ -36,17 +36,11 @@ struct Alone {
 impl Alone {
     /// In step, quorate, introduced; the first plan is wanted and not yet made.
     fn new() -> Alone {
+        let text = "totem {\ncluster_name: t\n}\nnodelist {\nnode {\nnodeid: 1\nname: n1\nring0_addr: ::1\n}\n}";
         let settings = Settings {
-            cluster_name: "t".into(),
-            local: ME,
-            nodes: BTreeMap::from([(ME, "n1".to_string())]),
-            votes: BTreeMap::new(),
             incarnation: "00000000-0000-0000-0000-000000000001".into(),
-            boot: String::new(),
             version: "t".into(),
-            utc_offset_s: 0,
-            last_input: 0,
-            two_node: false,
+            ..Settings::new(&ClusterConf::parse("cluster.conf", text).unwrap(), ME)
         };
         let replica = Replica::from_disk(empty_cib(), Chain::default(), VecDeque::new());
         let mut alone = Alone {
@@ -76,6 +70,7 @@ impl Alone {
                     | Effect::KeepInput { .. }
                     | Effect::Mark(..)
                     | Effect::Guard(_)
+                    | Effect::RecordRun(_)
                     | Effect::KeepRunning { .. } => {}
                     Effect::Execute(op) => {
                         self.done.push(format!("execute {} {}", op.action, op.resource));

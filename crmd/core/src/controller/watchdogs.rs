@@ -11,6 +11,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crm_core::cib::Element;
+use crm_core::devices::Devices;
 use crm_core::scalar::milliseconds;
 use crm_core::trouble::Kind as Trouble;
 use crm_messaging::group::{NodeId, RingId};
@@ -36,6 +37,22 @@ pub struct Health {
     pub quorate: bool,
     /// The cluster relies on watchdogs: this one has to be armed.
     pub guarded: bool,
+    /// Another partition may fence this node in spite of its quorum.
+    pub contested: bool,
+}
+
+impl Health {
+    /// Whether quorum entitles this node to feed its watchdog. A node that is fenced through sbd disks must not rely on
+    /// a quorum that the other side can have, too: unable to read the disks, it would miss the message.
+    pub fn permits_feeding(self, has_sbd_disks: bool) -> bool {
+        self.quorate && !(has_sbd_disks && self.contested)
+    }
+
+    /// Whether the watchdog has to be armed now. A node that has never been able to read its sbd disks needs one as
+    /// well, as soon as it can be given resources.
+    pub fn needs_watchdog(self, has_sbd_disks: bool) -> bool {
+        self.guarded || (has_sbd_disks && self.permits_feeding(true))
+    }
 }
 
 /// What this member knows of watchdogs.
@@ -60,7 +77,8 @@ impl Controller {
         // Who takes no part is fenced as if it had no quorum.
         let takes_part = !matches!(self.phase, Phase::Refused) && !self.watchdogs.is_condemned;
         let quorate = takes_part && self.view.as_ref().is_some_and(|view| view.quorate);
-        Health { quorate, guarded: quorate && self.is_in_step() && self.wants_watchdogs() }
+        let guarded = quorate && self.is_in_step() && self.wants_watchdogs();
+        Health { quorate, guarded, contested: self.may_be_fenced() }
     }
 
     /// How long this node is away, if it has announced that it will be back.
@@ -90,7 +108,13 @@ impl Controller {
     /// `stonith-watchdog-timeout`; zero if the cluster is to find it by itself, none if it is off, or if
     /// nobody is reset by it: each of two nodes has quorum alone.
     fn configured_wait(&self) -> Option<Duration> {
-        self.written_wait().filter(|_| !self.settings.two_node)
+        self.written_wait().filter(|_| !self.is_two_node())
+    }
+
+    /// Whether watchdogs are the only way to fence a node.
+    pub(super) fn has_only_watchdogs(&self) -> bool {
+        let devices = || Devices::new(self.replica.cib(), self.moment());
+        self.wants_watchdogs() && devices().iter().all(|device| device.kind().ends_with(WATCHDOG))
     }
 
     fn written_wait(&self) -> Option<Duration> {
@@ -119,7 +143,8 @@ impl Controller {
     /// How long after its loss, or after it was told to end, a node counts as reset by its own watchdog; none: it
     /// never does. Twice the longest time-out is the least that is safe.
     pub(super) fn watchdog_wait(&self, target: &str) -> Option<Duration> {
-        let configured = self.configured_wait()?;
+        // With `no-quorum-policy=ignore` a minority fences, too, but the majority keeps feeding its watchdogs.
+        let configured = self.configured_wait().filter(|_| self.quorate)?;
         let cib = self.replica.cib();
         let all = property_is_on(cib, "have-watchdog", false);
         let node = self.node_named(target)?;
@@ -210,7 +235,7 @@ impl Controller {
         if !own.is_empty() {
             troubles.push(Trouble::OwnWatchdog.text(&[own]));
         }
-        if self.settings.two_node && self.written_wait().is_some() {
+        if self.is_two_node() && self.written_wait().is_some() {
             troubles.push(Trouble::IdleWatchdogs.text(&[]));
         }
         if !self.wants_watchdogs() {

@@ -25,9 +25,9 @@ impl Copy {
         Head { index: Index(0, length as u64), digest }
     }
 
-    fn claim(&self) -> Claim {
+    fn claim(&self, excluded: &BTreeSet<NodeId>) -> Claim {
         let log = (0..=self.log.len()).rev().map(|l| self.head(l)).collect();
-        Claim { mark: self.mark, log, preference: 0 }
+        Claim { mark: self.mark, log, preference: 0, excluded: excluded.clone() }
     }
 }
 
@@ -53,7 +53,7 @@ struct Entry {
 struct Ring {
     members: BTreeSet<NodeId>,
     /// What each member has said of its copy.
-    claims: BTreeMap<NodeId, Copy>,
+    claims: BTreeMap<NodeId, (Copy, BTreeSet<NodeId>)>,
     order: Vec<Entry>,
 }
 
@@ -89,7 +89,7 @@ enum Step {
     Start(NodeId),
     /// The first set forms a ring. The second has not heard yet what all say of their copies.
     Form(Set, Rest, Set),
-    /// The first fences the second, or the second leaves cleanly: the same for the protocol.
+    /// The ring of the first fences the second, or the second leaves cleanly: the same for the protocol.
     Fence(NodeId, NodeId),
 }
 
@@ -147,9 +147,16 @@ impl Cluster {
             }
             if self.losses < bounds.losses {
                 steps.push(Step::PowerLoss(node));
-                let alone = self.rings[&running.ring].members.len() == 1 && self.nodes == 2;
-                if alone && running.in_step {
-                    steps.push(Step::Fence(node, NodeId(3 - node.0)));
+                let members = &self.rings[&running.ring].members;
+                let is_ready =
+                    |n| self.running.get(n).is_some_and(|r| r.ring == running.ring && r.in_step);
+                // With an odd number of nodes fencing opens no era.
+                if self.nodes.is_multiple_of(2)
+                    && members.first() == Some(&node)
+                    && members.iter().all(is_ready)
+                {
+                    let others = self.disks.keys().filter(|other| !members.contains(other));
+                    steps.extend(others.map(|other| Step::Fence(node, *other)));
                 }
             }
         }
@@ -198,9 +205,13 @@ impl Cluster {
             Step::Form(set, rest, late) => self.form(set, rest, late),
             Step::Fence(node, target) => {
                 self.losses += u8::from(self.running.remove(&target).is_some());
-                let running = self.running.get_mut(&node).unwrap();
-                let mark = running.member.exclude(target, Word::Ended, &running.copy.mark);
-                self.begin(node, mark);
+                for member in self.rings[&self.running[&node].ring].members.clone() {
+                    // The record is an ordered message.
+                    while self.deliver(member) {}
+                    let running = self.running.get_mut(&member).unwrap();
+                    let mark = running.member.exclude(target, Word::Ended, &running.copy.mark);
+                    self.begin(member, mark);
+                }
             }
         }
         let used: BTreeSet<RingId> = self.running.values().map(|r| r.ring).collect();
@@ -226,7 +237,8 @@ impl Cluster {
         }
         self.last_ring += 1;
         let id = RingId { seq: self.last_ring, representative: *members.first().unwrap() };
-        let claims = members.iter().map(|n| (*n, self.running[n].copy.clone())).collect();
+        let claim = |r: &Running| (r.copy.clone(), r.member.excluded().clone());
+        let claims = members.iter().map(|n| (*n, claim(&self.running[n]))).collect();
         self.rings.insert(id, Ring { members: members.clone(), claims, order: Vec::new() });
         for &node in &members {
             let joined: BTreeSet<NodeId> =
@@ -305,13 +317,13 @@ impl Cluster {
         let running = self.running.get_mut(&node).unwrap();
         let copies = &self.rings[&running.ring].claims;
         let claims: BTreeMap<NodeId, Claim> =
-            copies.iter().map(|(n, copy)| (*n, copy.claim())).collect();
+            copies.iter().map(|(n, (copy, excluded))| (*n, copy.claim(excluded))).collect();
         let holder = best(&claims).unwrap();
         for (other, claim) in &claims {
             assert!(!claims[&holder].excludes(claim), "{other} has what {holder} lacks");
         }
         running.member.compare(&claims);
-        running.copy = copies[&holder].clone();
+        running.copy = copies[&holder].0.clone();
         running.in_step = true;
         self.settle(node);
     }
@@ -326,6 +338,7 @@ impl Cluster {
             quorate: members.len() * 2 >= self.nodes as usize || members.contains(&NodeId(1)),
             members,
             expected: self.nodes,
+            minorities: true,
         };
         let mark = running.member.settle(view, &running.copy.mark);
         self.begin(node, mark);
@@ -479,6 +492,35 @@ fn long_ways_lose_nothing_either() {
     }
 }
 
+#[test]
+fn half_of_four_nodes_commits_once_the_other_half_is_fenced() {
+    let [n1, n2, n3, n4] = [1, 2, 3, 4].map(NodeId);
+    let mut cluster = Cluster::new(4);
+    let is_open = |cluster: &Cluster, node| cluster.running[&node].member.takes_entries();
+    cluster.take(Step::Form(bit(n1) | bit(n2), Rest::Whole, 0));
+    cluster.take(Step::Fence(n1, n3));
+    assert!(!is_open(&cluster, n1), "n4 may live");
+    cluster.take(Step::Fence(n1, n4));
+    assert!(is_open(&cluster, n1) && is_open(&cluster, n2));
+    // A restart of one member does not close it again, and the other half cannot open one by fencing.
+    for step in
+        [Step::PowerLoss(n2), Step::Start(n2), Step::Form(bit(n1) | bit(n2), Rest::Whole, 0)]
+    {
+        cluster.take(step);
+    }
+    assert!(is_open(&cluster, n1) && is_open(&cluster, n2));
+    for step in [
+        Step::Start(n3),
+        Step::Start(n4),
+        Step::Form(bit(n3) | bit(n4), Rest::Whole, 0),
+        Step::Fence(n3, n1),
+        Step::Fence(n3, n2),
+    ] {
+        cluster.take(step);
+    }
+    assert!(!is_open(&cluster, n3));
+}
+
 /// Node 1 misses the entry that the others acknowledge, and gets its own, which came after it.
 #[test]
 fn what_follows_a_missed_message_is_not_taken() {
@@ -512,6 +554,7 @@ fn alone(nodes: u32, word: Word) -> Option<Closed> {
         members: members.clone(),
         quorate: true,
         expected: nodes,
+        minorities: true,
     };
     member.enter(&members, &members);
     member.compare(&members.iter().map(|n| (*n, Claim::default())).collect());

@@ -20,10 +20,11 @@
 //! copies marked `A` are beginnings of one log (the ring's order has no gaps while an era takes entries), so the
 //! longest of them has `e`, and that is the one that `B` begins with. The same holds for the era after `B`.
 //!
-//! **Where one node goes on alone** (`two_node`) there is no second majority to rely on. Instead the other node
-//! must be unable to do the same ([`Member::exclude`]): its disk is known to say that it was not alone, so that
-//! after a restart it waits, and it has been fenced or has left, so that it *has* ended. [`check`] explores all
-//! of this with the code below.
+//! **Where half of the votes continue alone** (`two_node`, a quorum device, a tie-breaker) there is no second majority
+//! to rely on. Every later majority includes one of them, so they acknowledge an entry once all of them have it. The
+//! other half must be unable to do the same ([`Member::exclude`]): each of its nodes either was absent when the last
+//! era opened, or has that era on its disk, so that it waits after a restart, and has since been fenced or has left.
+//! [`check`] explores all of this with the code below.
 
 #[cfg(test)]
 mod check;
@@ -90,6 +91,8 @@ pub struct Claim {
     pub log: Vec<Head>,
     /// Decides between equal copies, whose owners may differ in other things: more is better.
     pub preference: u64,
+    /// Absent nodes that cannot have anything newer than this copy.
+    pub excluded: BTreeSet<NodeId>,
 }
 
 impl Claim {
@@ -138,8 +141,10 @@ pub struct Electorate {
     pub members: BTreeSet<NodeId>,
     /// The view may act for the cluster.
     pub quorate: bool,
-    /// Votes of the whole cluster, also where fewer would do for a quorum.
+    /// Votes of all nodes, also where fewer would do for a quorum.
     pub expected: u32,
+    /// All members allow several nodes without a majority to open an era. Older releases allow only a single node.
+    pub minorities: bool,
 }
 
 /// How it is known that a node has ended.
@@ -156,7 +161,7 @@ pub enum Word {
 pub enum Closed {
     /// The members are not in step, or the view may not act.
     NoView,
-    /// This node alone does not know whether these have gone on without it.
+    /// The members are no majority, and do not know whether these nodes have continued without them.
     Unsure(BTreeSet<NodeId>),
     /// Too few copies here can say what was acknowledged. These are not here.
     Unknown(BTreeSet<NodeId>),
@@ -214,6 +219,8 @@ impl Member {
 
     /// Another node list is about to count.
     pub fn add_votes(&mut self, votes: BTreeMap<NodeId, u32>) {
+        // A new node has no copy until it meets the cluster.
+        self.excluded.extend(votes.keys().filter(|node| !self.votes.contains_key(node)));
         self.next_votes = Some(votes);
     }
 
@@ -243,6 +250,24 @@ impl Member {
         self.blank = claims.values().all(|claim| claim.is_blank() && claim.mark.whole);
         // Who has just come has not heard the operator, and all have to decide the same.
         self.given_up.clear();
+        self.bound.clear();
+        // What a member knew in an earlier era says nothing about who has continued since.
+        let latest = claims.values().map(|claim| claim.mark.era).max();
+        let current = claims.values().filter(|claim| Some(claim.mark.era) == latest);
+        let excluded = current.flat_map(|claim| &claim.excluded);
+        self.excluded = excluded.filter(|node| !claims.contains_key(node)).copied().collect();
+    }
+
+    /// The nodes that cannot have anything newer until they meet this one.
+    pub fn excluded(&self) -> &BTreeSet<NodeId> {
+        &self.excluded
+    }
+
+    /// The nodes that are not in the view, except those that an operator wants to continue without.
+    pub fn absent(&self) -> BTreeSet<NodeId> {
+        let is_here = |node: &NodeId| self.view.as_ref().is_some_and(|v| v.members.contains(node));
+        let missed = |node: &NodeId| !is_here(node) && !self.given_up.contains(node);
+        self.votes.keys().copied().filter(missed).collect()
     }
 
     /// All of `view.members` have the same copy now. Returns the mark if an era begins.
@@ -268,6 +293,11 @@ impl Member {
         }
         self.open = Some(Open { durable: BTreeMap::new(), ended: false });
         self.evidence = view.members.clone();
+        self.excluded = self.votes.keys().filter(|n| !view.members.contains(n)).copied().collect();
+        if !self.excluded.is_empty() {
+            // The nodes that are excluded now know only an earlier era, and so does a member until it has stored this.
+            self.bound.clear();
+        }
         let alone = view.members.len() == 1;
         Some(Mark { era: view.era, alone, whole: true, acknowledged: mark.acknowledged })
     }
@@ -275,18 +305,20 @@ impl Member {
     fn obstacle(&self, view: &Electorate) -> Option<Closed> {
         let here = self.votes_of(&view.members);
         let majority = view.expected / 2 + 1;
-        let missed = |n: &NodeId| !view.members.contains(n) && !self.given_up.contains(n);
-        let absent = || self.votes.keys().copied().filter(missed);
+        let absent = || self.absent().into_iter();
         if !view.quorate {
             return Some(Closed::NoView);
         }
         if here < majority {
-            // A majority that meets later must have this node in it: so it is with two nodes.
+            // A majority that meets later must include one of these members.
             let meets_all = here + majority > view.expected;
             let unsure: BTreeSet<NodeId> =
                 absent().filter(|n| !meets_all || !self.excluded.contains(n)).collect();
-            let alone = view.members.len() == 1;
-            return (!alone || !unsure.is_empty()).then_some(Closed::Unsure(unsure));
+            if !view.minorities && view.members.len() > 1 {
+                let others = self.votes.keys().filter(|node| !view.members.contains(node));
+                return Some(Closed::Unsure(others.copied().collect()));
+            }
+            return (!unsure.is_empty()).then_some(Closed::Unsure(unsure));
         }
         // A disk that was lost may have had what is not here. As many as a majority leaves over may be lost.
         let evident: BTreeSet<NodeId> =

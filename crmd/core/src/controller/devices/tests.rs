@@ -27,7 +27,10 @@ fn ask(cib: &Element, target: &str, action: &str) -> Vec<Vec<Step>> {
     let members = &members();
     let now = Moment::default();
     let watchdog = None;
-    attempts(cib, &Wanted { target, action, members, local: NodeId(1), now, watchdog })
+    attempts(
+        cib,
+        &Wanted { target, action, members, local: NodeId(1), is_first: true, now, watchdog },
+    )
 }
 
 #[test]
@@ -97,7 +100,18 @@ fn the_watchdog_of_the_target_is_waited_for_where_no_device_helps() {
     let ask = |action| {
         let (local, now) = (NodeId(1), Moment::default());
         let watchdog = Some(Duration::from_secs(10));
-        attempts(&cib, &Wanted { target: "n2", action, members: &members, local, now, watchdog })
+        attempts(
+            &cib,
+            &Wanted {
+                target: "n2",
+                action,
+                members: &members,
+                local,
+                is_first: true,
+                now,
+                watchdog,
+            },
+        )
     };
     let got = ask("reboot");
     let last = &got.last().unwrap()[0];

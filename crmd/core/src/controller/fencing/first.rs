@@ -9,7 +9,6 @@ use crm_core::scalar::milliseconds;
 use crm_core::scheduler::{Input, schedule};
 use crm_core::transition::Action;
 
-use super::super::plan_input::planning_view;
 use super::super::status::property;
 use super::super::{Controller, history};
 
@@ -31,8 +30,7 @@ impl Controller {
         if !is_large || delay.unwrap_or(0) > 0 || !self.has_lost_node() || self.misses_a_member() {
             return;
         }
-        let view = planning_view(cib, self.quorate, &self.settings.nodes);
-        let Some(view) = without_services(view) else { return };
+        let Some(view) = without_services(self.scheduler_input()) else { return };
         let graph = schedule(&Input::new(&view, self.moment())).graph;
         let members = self.view.iter().flat_map(|view| &view.members);
         let mut spared: Vec<String> = members.map(|&member| self.name_of(member)).collect();

@@ -82,19 +82,25 @@ impl Controller {
     /// Whether a device is fencing the node or has done so, and the record will come: nobody has to
     /// ask for it again.
     pub(in crate::controller) fn is_being_fenced(&self, node: &str) -> bool {
-        let target = self.node_named(node).map(|n| self.name_of(n));
+        let target = self.fencing_target(node).map(|(_, name)| name);
         let members = self.view.iter().flat_map(|v| &v.members);
         let members: BTreeSet<String> = members.map(|&n| self.name_of(n)).collect();
         self.witnessed.values().any(|w| {
             let known = w.success || (!w.failed && members.contains(&w.executor));
-            Some(&w.target) == target.as_ref() && w.last && known
+            Some(&w.target) == target.as_ref() && w.action != "on" && w.last && known
         })
+    }
+
+    /// Whether a device has been ordered to fence this node, and has not failed.
+    pub(in crate::controller) fn is_target_of_fencing(&self) -> bool {
+        let is_own = |name: &str| self.node_named(name) == Some(self.settings.local);
+        self.witnessed.values().any(|w| w.action != "on" && !w.failed && is_own(&w.target))
     }
 
     /// Whether a fencing that is now confirmed has ended a node that is still in the view: not if
     /// the node has come back since, nor if nothing is known of the order.
     pub(in crate::controller) fn still_in_view(&self, target: &str) -> bool {
-        self.witnessed.values().any(|w| w.target == target && !w.back)
+        self.witnessed.values().any(|w| w.target == target && w.action != "on" && !w.back)
     }
 
     /// Whether the target of a job of ours has come back after the order and is gone again: what
@@ -118,6 +124,9 @@ impl Controller {
         let is_it = |seen: &&Witnessed| seen.device == WATCHDOG;
         let orders = self.witnessed.iter().filter(|((_, id), _)| *id == job);
         let seen = orders.map(|(_, seen)| seen).find(is_it)?;
+        if self.is_two_node() {
+            return Some("only two nodes are left, and each keeps quorum alone");
+        }
         let is_here = self.node_named(&seen.target).is_some_and(|target| self.is_member(target));
         match (is_here, seen.back) {
             // It may have had its quorum back in time.

@@ -7,7 +7,7 @@ use crm_messaging::proto::peer::{Answer, AttributeChange, Fenced};
 use super::super::Controller;
 use super::super::status::property;
 use super::super::wire::ring_to_wire;
-use super::{ATTEMPTS, BACK_OFF, BACK_OFF_MAX, GIVEN_UP, REMEMBERED, State};
+use super::{ATTEMPTS, BACK_OFF, BACK_OFF_MAX, GIVEN_UP, REMEMBERED, State, same_purpose};
 
 impl Controller {
     /// What a node's attributes say after the unfencing that the plan wanted: when it was, and what
@@ -96,16 +96,19 @@ impl Controller {
 
     /// The end of a job is in every member's status.
     pub(in crate::controller) fn fencing_recorded(&mut self, fenced: &Fenced) {
-        self.witnessed.retain(|_, w| w.target != fenced.target);
-        if fenced.success {
+        let answers = |target: &str, action: &str| {
+            target == fenced.target && same_purpose(action, &fenced.action)
+        };
+        self.witnessed.retain(|_, w| !answers(&w.target, &w.action));
+        if fenced.success && fenced.action != "on" {
             self.note_fenced(&fenced.target);
         }
         let Some(duty) = &mut self.duty else { return };
         let mut askers = Vec::new();
-        for job in duty.jobs.jobs.iter_mut().filter(|j| j.target == fenced.target) {
+        for job in duty.jobs.jobs.iter_mut().filter(|j| answers(&j.target, &j.action)) {
             askers.append(&mut job.askers);
         }
-        duty.jobs.jobs.retain(|j| j.target != fenced.target || (!fenced.success && j.planned));
+        duty.jobs.jobs.retain(|j| !answers(&j.target, &j.action) || (!fenced.success && j.planned));
         if fenced.success {
             if self.fenced_for.len() >= REMEMBERED {
                 self.fenced_for.clear();

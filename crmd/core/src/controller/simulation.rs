@@ -4,6 +4,8 @@
 //! After every step the invariants are checked; at the end of a run everything is healed, and the
 //! cluster must come to rest with every resource running once.
 
+mod chaos;
+mod coverage;
 mod durability;
 mod large;
 mod many;
@@ -11,9 +13,12 @@ mod planted;
 mod properties;
 mod recovery;
 mod releases;
+mod removals;
 #[expect(dead_code, reason = "the ring's own tests use more of it")]
 mod ring;
+mod scenario;
 mod suite;
+mod two_nodes;
 mod watchdogs;
 mod whole;
 mod world;

@@ -9,6 +9,8 @@ use crm_messaging::proto::peer::envelope::Body;
 
 use super::many::quietly;
 use super::recovery::{size, survives_trouble};
+use super::scenario::{Fencing, Quorum, Scenario};
+use super::whole::life;
 use super::*;
 use crate::controller::status::{self, Standing};
 use crate::controller::{FenceVerdict, Input, wire};
@@ -62,6 +64,24 @@ pub enum Bug {
     LeavesAtOnce,
     /// D7: there is always something to do.
     NeverContent,
+    /// One of two nodes keeps feeding its watchdog by its quorum, without the sbd disk.
+    QuorumReplacesSbdDisk,
+    /// `two_node` stays as it was when the daemon started.
+    TwoNodeReadOnce,
+    /// A lost node that has been removed counts as off.
+    RemovedIsOff,
+    /// A daemon that has left cleanly resumes as if it had crashed.
+    CleanStopForgotten,
+    /// A request to fence is answered by an unfencing.
+    UnfencingCounts,
+    /// The vote of a witness counts as a disk that is missing.
+    WitnessIsMissingDisk,
+    /// Without quorum resources are stopped in any order.
+    UnorderedStops,
+    /// A daemon restart counts as a reboot, which clears transient attributes.
+    RestartIsReboot,
+    /// The ring drops a state transfer for its size.
+    StateTooLarge,
 }
 
 impl Bug {
@@ -73,6 +93,11 @@ impl Bug {
             }
             (Bug::MinorityActs | Bug::MinorityCommits, Input::View(mut view)) => {
                 view.quorate = true;
+                Some(Input::View(view))
+            }
+            (Bug::WitnessIsMissingDisk, Input::View(mut view)) => {
+                view.expected_votes +=
+                    u32::from(view.expected_votes == 3 && view.members.len() == 1);
                 Some(Input::View(view))
             }
             (bug, Input::Operation(mut result)) => {
@@ -97,6 +122,13 @@ impl Bug {
                     matches!(&body, Some(Body::Hello(_) | Body::State(_) | Body::Rejoin(_)));
                 let data = match (bug, body) {
                     (Bug::VersionsBeginAnew, _) if is_own => return None,
+                    (Bug::StateTooLarge, Some(Body::State(_))) => return None,
+                    (Bug::UnfencingCounts, Some(Body::Fenced(mut fenced)))
+                        if fenced.action == "on" =>
+                    {
+                        fenced.action = "off".into();
+                        wire::encode(Body::Fenced(fenced))
+                    }
                     (Bug::LostMessages, _) if node == N2 && !joins && chance == 0 => return None,
                     (Bug::TwoCoordinators, Some(Body::Hello(mut hello))) if node == N2 => {
                         (hello.coordinator, hello.storage_ok) = (0, from != N1);
@@ -111,7 +143,7 @@ impl Bug {
     }
 
     /// The document that the scheduler gets.
-    pub fn show(self, cib: &mut Element) {
+    pub fn show(self, cib: &mut Element, listed: &[NodeId]) {
         let nodes = [N1, N2, N3, NodeId(4), NodeId(5)];
         for node in nodes {
             if status::node_state(cib, node).is_none() {
@@ -123,13 +155,17 @@ impl Bug {
             if self == Bug::NoLease && spared {
                 status::set_standing(cib, node, &name, Standing::Left);
             }
-            if self == Bug::LostIsOff && lost {
+            let is_removed = self == Bug::RemovedIsOff && !listed.contains(&node);
+            if (self == Bug::LostIsOff || is_removed) && lost {
                 status::set_standing(cib, node, &name, Standing::Fenced);
             }
         }
         match self {
             Bug::MaintenanceForgotten => {
                 remove(cib, &|e| e.attr("name") == Some("maintenance-mode"))
+            }
+            Bug::UnorderedStops if cib.attr("have-quorum") == Some("0") => {
+                remove(cib, &|e| e.name() == "rsc_order")
             }
             Bug::NeverContent => {
                 remove(cib, &|e| e.name() == "lrm_resource" && e.id() == Some("b"))
@@ -388,4 +424,77 @@ fn d7_plans_without_an_end() {
         w.run_for(10_000);
         assert!(w.coordinator().state_reply().idle, "D7: one plan follows the other");
     });
+}
+
+/// The bug is found by one of so many seeds of the random whole-cluster simulation, among those that can show it.
+fn finds_in_whole_clusters(bug: Bug, within: usize, can_show: fn(&Scenario) -> bool) {
+    let mut seeds = (0..).filter(|seed| can_show(&Scenario::draw(*seed))).take(within);
+    let found =
+        seeds.find_map(|seed| Some((seed, quietly(seed, |s| drop(life(s, Some(bug)))).err()?)));
+    let Some((seed, text)) = found else { panic!("{bug:?} is not found in {within} seeds") };
+    println!("{bug:?}: seed {seed}: {}", text.lines().next().unwrap_or_default());
+    life(seed, None);
+}
+
+fn is_pair(scenario: &Scenario) -> bool {
+    (scenario.nodes, scenario.quorum, scenario.policy) == (2, Quorum::TwoNode, "stop")
+}
+
+#[test]
+fn a_quorum_of_one_that_replaces_the_sbd_disk() {
+    finds_in_whole_clusters(Bug::QuorumReplacesSbdDisk, 60, |s| {
+        is_pair(s) && s.fencing == Fencing::Sbd
+    });
+}
+
+#[test]
+fn two_node_that_is_read_only_at_startup() {
+    finds_in_whole_clusters(Bug::TwoNodeReadOnce, 60, |s| {
+        is_pair(s) && s.spares > 0 && s.fencing == Fencing::Off
+    });
+}
+
+#[test]
+fn removed_nodes_that_count_as_off() {
+    finds_in_whole_clusters(Bug::RemovedIsOff, 100, |s| {
+        s.nodes == 3 && s.spares > 0 && s.slow_stop
+    });
+}
+
+#[test]
+fn a_clean_stop_that_the_next_daemon_does_not_know_of() {
+    finds_in_whole_clusters(Bug::CleanStopForgotten, 100, |s| {
+        is_pair(s) && s.fencing == Fencing::Power
+    });
+}
+
+#[test]
+fn an_unfencing_that_answers_a_request_to_fence() {
+    finds_in_whole_clusters(Bug::UnfencingCounts, 100, |s| {
+        s.nodes <= 3 && s.fencing == Fencing::Power
+    });
+}
+
+#[test]
+fn a_witness_that_counts_as_a_missing_disk() {
+    finds_in_whole_clusters(Bug::WitnessIsMissingDisk, 10, |s| {
+        (s.nodes, s.quorum) == (2, Quorum::Ffsplit)
+    });
+}
+
+#[test]
+fn stops_in_any_order_without_quorum() {
+    finds_in_whole_clusters(Bug::UnorderedStops, 40, |s| {
+        s.nodes == 3 && s.promotable && s.fencing == Fencing::Off
+    });
+}
+
+#[test]
+fn a_daemon_restart_that_forgets_attributes() {
+    finds_in_whole_clusters(Bug::RestartIsReboot, 10, |s| s.nodes == 3);
+}
+
+#[test]
+fn a_state_that_is_too_large_to_be_transferred() {
+    finds_in_whole_clusters(Bug::StateTooLarge, 10, |s| s.nodes == 3);
 }

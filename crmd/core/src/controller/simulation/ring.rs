@@ -8,3 +8,8 @@ mod network;
 mod node;
 #[path = "../../../../../crm-messaging/tests/ring_sim/world.rs"]
 pub mod world;
+
+#[path = "../../../../../crm-messaging/witness/tests/disk/arbiters.rs"]
+pub mod arbiters;
+#[path = "../../../../../crm-messaging/witness/tests/parted/qnetd.rs"]
+pub mod qnetd;

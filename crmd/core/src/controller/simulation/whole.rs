@@ -1,244 +1,234 @@
-//! Whole clusters: up to nine complete nodes with the real ring, controller, scheduler and storage code live through
-//! random trouble, while clients and administrators go on working.
+//! Whole clusters: complete nodes with the real ring, controller, scheduler, storage code and quorum devices go through
+//! random faults, while clients and administrators keep working.
 //!
-//! The world checks its invariants after every step. Whoever has a quorum makes progress while a fault lasts, and
-//! after all is healed the cluster comes to rest within a bound, with everything running once and everything kept
-//! that was acknowledged.
+//! The world checks its invariants after every step. A majority makes progress while a fault lasts. After everything is
+//! repaired the cluster comes to rest, with every resource running once and every acknowledged change kept. It must then
+//! get through a daemon restart without any change, and through the loss of a node within a bounded time.
 
-use crm_core::cib::{Element, parse};
+use std::cell::RefCell;
 
+use super::chaos::{FAULTS, Run, WORK, revert};
+use super::coverage::Coverage;
 use super::many::many;
+use super::planted::Bug;
+use super::scenario::{FENCINGS, Fencing, POLICIES, QUORUMS, Quorum, Scenario};
 use super::*;
 
-/// What came of the requests of clients.
-#[derive(Default)]
-struct Clients {
-    /// Requests that set an attribute of this name.
-    asked: Vec<(u64, String)>,
+const SERVICES: [&str; 4] = ["a", "b", "c", "d"];
+/// The seeds of an ordinary test run. They draw every configuration and every fault.
+const SEEDS: std::ops::Range<u64> = 9_000_000..9_000_120;
+
+/// Watchdogs alone do not count as fencing with `two_node`, and nothing is started.
+fn has_usable_fencing(scenario: Scenario, w: &World) -> bool {
+    scenario.fencing != Fencing::Watchdog || !w.conf().quorum.two_node
 }
 
-fn any(w: &mut World, count: u32) -> NodeId {
-    NodeId(1 + u32::try_from(w.random(u64::from(count))).unwrap())
-}
-
-/// A quarter of all clusters has no fencing.
-fn fences(seed: u64) -> bool {
-    !seed.is_multiple_of(4)
-}
-
-/// A complete cluster that has come to rest with its services.
-fn cluster(seed: u64) -> (World, u32) {
-    let fencing = fences(seed);
-    let count = [3, 5, 3, 4, 7, 3, 5, 9, 4, 3][usize::try_from(seed / 4 % 10).unwrap()];
-    let mut w = World::whole(count, seed);
-    w.kills_agents = true;
-    (1..=count).for_each(|n| w.boot(NodeId(n)));
-    w.rest();
-    let device = if fencing { DEVICE } else { "" };
-    w.configure(&format!("{PRIMITIVES}{device}"), fencing);
-    w.rest();
-    (w, count)
-}
-
-/// What somebody does whose cluster is in trouble.
-fn work(w: &mut World, count: u32, clients: &mut Clients) {
-    let Some(node) = w.any_up() else { return };
-    let about = format!("n{}", any(w, count));
-    match w.random(10) {
-        0..=2 => {
-            let name = format!("k{}", clients.asked.len());
-            clients.asked.push((w.set_permanent(node, &name), name));
-        }
-        3 => {
-            let value = w.random(1000).to_string();
-            w.set_transient(node, "load", &value);
-        }
-        // An administrator moves a service, or takes that back.
-        4 => _ = w.change(node, |configuration| {
-            let constraints = configuration.child_or_insert("constraints");
-            let before = constraints.children().count();
-            constraints.retain(|c| c.id() != Some("cli-prefer-b"));
-            if before == 0 {
-                let text = format!(
-                    "<rsc_location id='cli-prefer-b' rsc='b' role='Started' node='{about}' score='INFINITY'/>"
-                );
-                constraints.push(parse(&text).unwrap());
+impl Run {
+    /// A majority that has had working machines for a while acknowledges a commit.
+    fn check_progress(&mut self) {
+        // A daemon that hung may have been started again a moment ago.
+        let mut healthy = 0;
+        for _ in 0..60 {
+            self.w.run_for(500);
+            healthy = if self.w.healthy_majority().is_some() { healthy + 1 } else { 0 };
+            if healthy == 24 {
+                break;
             }
-        }),
-        // Puts a node to standby, or back.
-        5 => _ = w.change(node, |configuration| standby(configuration, &about)),
-        // Gives a service another parameter.
-        6 => {
-            let value = w.random(3).to_string();
-            _ = w.change(node, |configuration| parameter(configuration, &value));
         }
-        7 => w.clean_up(node, "", true),
-        8 => w.reload(node),
-        // Upgrades a node: its daemon is back in a moment.
-        _ => w.announce_restart(node),
+        self.w.check_quorum_policy(25_000);
+        let Some(node) = self.w.healthy_majority().filter(|_| healthy == 24) else { return };
+        // Other options can deny a majority its quorum, and a new node's disk is no evidence of past commits.
+        let is_plain =
+            matches!(self.scenario.quorum, Quorum::Majority | Quorum::TwoNode | Quorum::Weighted);
+        if self.scenario.spares > 0 || !(is_plain || self.w.is_quorate(node)) {
+            return;
+        }
+        let id = self.commit(node);
+        self.w.run_for(3_000);
+        if self.w.healthy_majority().is_some() && self.w.is_up(node) {
+            let states = self.w.states();
+            assert!(
+                self.w.acknowledged(id),
+                "no progress: {:?}; {states:?}",
+                self.w.answers.get(&id)
+            );
+            self.w.seen.note("checked: progress during a fault");
+        }
     }
-}
 
-fn standby(configuration: &mut Element, name: &str) {
-    let is = |node: &Element| node.attr("uname") == Some(name);
-    let Some(node) = configuration.child_mut("nodes").and_then(|all| all.find_child_mut(is)) else {
-        return;
-    };
-    let id = node.id().unwrap_or_default().to_string();
-    let was = node.position(|set| set.id().is_some_and(|set| set.starts_with("standby-")));
-    node.retain(|set| set.id().is_none_or(|set| !set.starts_with("standby-")));
-    if was.is_none() {
-        let text = format!(
-            "<instance_attributes id='standby-{id}'><nvpair id='standby-{id}-x' name='standby' value='on'/>\
-             </instance_attributes>"
-        );
-        node.push(parse(&text).unwrap());
+    /// Repairs everything, and reverts what administrators did to placement.
+    fn recover(&mut self) {
+        let w = &mut self.w;
+        w.heal_and_rest();
+        let node = w.coordinator().settings.local;
+        let id = w.change(node, revert);
+        w.heal_and_rest();
+        assert!(w.acknowledged(id), "no commit after the repair: {:?}", w.troubles());
+        w.clean_up(w.coordinator().settings.local, "", false);
+        w.heal_and_rest();
+        match has_usable_fencing(self.scenario, w) {
+            true => w.all_run_once(&SERVICES),
+            false => assert_eq!(w.running("a"), 0),
+        }
+        w.fencing_is_recorded_once();
+        assert!(w.coordinator().state_reply().idle, "D7");
+        let is_lost = |(id, name): &&(u64, String)| {
+            w.acknowledged(*id) && w.who_has(name).len() < w.count_up()
+        };
+        let lost: Vec<_> = self.commits.iter().filter(is_lost).collect();
+        assert!(lost.is_empty(), "C1: acknowledged and lost: {lost:?}");
+        if let Some((id, false)) = self.ticket {
+            assert!(!w.acknowledged(id) || w.running("t") == 0, "C1: the ticket was revoked");
+        }
     }
-}
 
-fn parameter(configuration: &mut Element, value: &str) {
-    let resources = configuration.child_mut("resources");
-    let Some(a) = resources.and_then(|all| all.find_child_mut(|r| r.id() == Some("a"))) else {
-        return;
-    };
-    a.retain(|child| child.name() != "instance_attributes");
-    let text = format!(
-        "<instance_attributes id='a-i'><nvpair id='a-i-state' name='state' value='/run/{value}'/>\
-         </instance_attributes>"
-    );
-    let set = parse(&text).unwrap();
-    a.nodes_mut().insert(0, crm_core::cib::Child::Element(std::sync::Arc::new(set)));
-}
-
-/// One more fault, or the end of one.
-fn fault(w: &mut World, count: u32, seed: u64) {
-    let node = any(w, count);
-    match w.random(12) {
-        11 => lose_and_strike(w, node),
-        9 => {
-            let time = w.random(8_000);
-            w.stall_disk(node, time);
-        }
-        10 if w.random(2) == 0 => w.broken_start = w.broken_start.xor(Some("c")),
-        10 => w.lying_monitor = w.lying_monitor.xor(Some("a")),
-        // An agent cannot stop its service. Without fencing nobody else can.
-        8 if fences(seed) => w.broken_stop = if w.broken_stop.is_some() { None } else { Some("b") },
-        0 => {
-            let time = 1 + w.random(8_000);
-            w.stop_process(node, time);
-        }
-        1 => {
-            let (loss, duplicates, slowest) = (w.random(20), w.random(20), 100 + w.random(20_000));
-            w.disturb(loss, duplicates, slowest);
-        }
-        2 => w.disturb(0, 0, 150),
-        3 => w.start_all(),
-        _ => w.trouble(),
-    }
-}
-
-/// A node is cut off, and its daemon fails at about the time when it has to stop its services. Faults that do not know
-/// of each other hardly ever meet in so short a time.
-fn lose_and_strike(w: &mut World, node: NodeId) {
-    w.split(&[node]);
-    if w.random(2) == 0 {
-        w.restart_daemon(node);
-    }
-    let pause = w.random(1_000);
-    w.run_for(pause);
-    if !w.is_up(node) {
-        return;
-    }
-    match w.random(3) {
-        0 => w.hang(node),
-        1 => {
-            let time = 1 + w.random(3_000);
-            w.stop_process(node, time);
-        }
-        _ => w.restart_daemon(node),
-    }
-}
-
-/// Whoever has had a quorum and working machines for a while acknowledges a commit.
-fn progresses(w: &mut World) {
-    // A daemon that hung may have been started again a moment ago.
-    let mut healthy = 0;
-    for _ in 0..60 {
-        w.run_for(500);
-        healthy = if w.healthy_majority().is_some() { healthy + 1 } else { 0 };
-        if healthy == 24 {
-            break;
-        }
-    }
-    let Some(node) = w.healthy_majority().filter(|_| healthy == 24) else { return };
-    let id = w.set_permanent(node, "progress");
-    w.run_for(3_000);
-    if w.healthy_majority().is_some() && w.is_up(node) {
-        let states = w.states();
-        assert!(w.acknowledged(id), "no progress: {:?}; {states:?}", w.answers.get(&id));
-    }
-}
-
-pub fn life(seed: u64) {
-    let (mut w, count) = cluster(seed);
-    w.is_harsh = true;
-    w.clocks_jump = w.random(4) == 0;
-    let mut clients = Clients::default();
-    for round in 0..10 {
-        work(&mut w, count, &mut clients);
-        fault(&mut w, count, seed);
-        let pause = w.random(2_500);
-        w.run_for(pause);
-        if round == 6 && w.random(4) == 0 {
-            progresses(&mut w);
-        }
-    }
-    w.heal();
-    w.rest();
-    if w.count_up() * 2 <= count as usize {
-        // Devices that were still at work have switched so many off.
-        w.heal();
+    /// An announced restart keeps transient attributes, and starts and stops nothing.
+    fn check_restart(&mut self) {
+        let node = self.w.location("a");
+        let w = &mut self.w;
+        w.set_own_transient(node, "pingd", "100");
         w.rest();
+        let placement = |w: &World| SERVICES.map(|name| (w.runs_where(name), w.starts(name)));
+        let before = placement(w);
+        w.announce_restart(node);
+        w.run_while(5_000, |w| w.is_up(node));
+        w.heal_and_rest();
+        // Without fencing, nodes that lose quorum by the restart must stop their resources.
+        if w.survives_without(node) || w.listed().len() == 1 {
+            assert_eq!(
+                w.attribute(node, "pingd").as_deref(),
+                Some("100"),
+                "the restart of {node} lost an attribute"
+            );
+            assert_eq!(placement(w), before, "the restart of {node} changed the placement");
+            w.seen.note("checked: restart");
+        }
     }
-    // What was banned, moved and put to standby is as it was.
-    let node = w.coordinator().settings.local;
-    w.clean_up(node, "", false);
-    w.rest();
-    let mut configuration = w.coordinator().replica().cib().child("configuration").unwrap().clone();
-    configuration.child_or_insert("constraints").retain(|_| false);
-    for node in configuration.child_mut("nodes").unwrap().children_mut() {
-        node.retain(|set| set.id().is_none_or(|set| !set.starts_with("standby-")));
+
+    /// The resources of a crashed node run elsewhere in time, and the survivors can commit.
+    fn check_failover(&mut self) {
+        let (victim, scenario) = (self.w.location("a"), self.scenario);
+        let w = &mut self.w;
+        let is_pair = w.conf().quorum.two_node;
+        if !w.survives_without(victim) {
+            return;
+        }
+        w.crash(victim);
+        let bound = scenario.failover_bound();
+        if is_pair && scenario.fencing == Fencing::Off && scenario.policy != "ignore" {
+            w.run_for(bound);
+            assert_eq!(w.running("a"), 0, "R2: nothing shows that {victim} is off");
+            w.confirm_off(victim);
+        }
+        w.run_while(bound, |w| w.running("a") == 0);
+        assert_eq!(
+            w.running("a"),
+            1,
+            "no failover from {victim} within {bound} ms: {:?}",
+            w.troubles()
+        );
+        w.seen.note("checked: failover time");
+        w.run_for(500);
+        let survivors = w.listed().len() - 1;
+        if scenario.fencing != Fencing::Off || survivors > 1 {
+            let id = self.commit(self.w.location("a"));
+            self.w.run_for(500);
+            assert!(
+                self.w.acknowledged(id),
+                "no commit after the failover: {:?}",
+                self.w.troubles()
+            );
+        }
     }
-    w.commit(configuration.to_string());
-    w.rest();
-    w.all_run_once(&["a", "b", "c", "d"]);
-    w.fencing_is_recorded_once();
-    assert!(w.coordinator().state_reply().idle, "D7");
-    let lost: Vec<_> = clients
-        .asked
-        .iter()
-        .filter(|(id, name)| w.acknowledged(*id) && w.who_has(name).len() < w.count_up())
-        .collect();
-    assert!(lost.is_empty(), "C1: acknowledged and lost: {lost:?}");
+}
+
+/// One cluster from its start through faults to the final checks.
+pub fn life(seed: u64, bug: Option<Bug>) -> Coverage {
+    let scenario = Scenario::draw(seed);
+    let mut run = Run::new(scenario, seed);
+    run.w.trace(NodeId(1), format_args!("{scenario:?}"));
+    run.w.bug = bug;
+    run.w.clocks_jump = run.w.random(4) == 0;
+    for round in 0..10 {
+        run.work();
+        run.fault();
+        let pause = run.w.random(2_500);
+        run.w.run_for(pause);
+        if round == 6 && run.w.random(4) == 0 {
+            run.check_progress();
+        }
+    }
+    run.recover();
+    if has_usable_fencing(scenario, &run.w) {
+        run.check_restart();
+        run.check_failover();
+    }
+    run.w.seen
 }
 
 /// The others still count the daemon before it as a member, and must not take its leave for a clean stop of the node.
 #[test]
 fn a_daemon_that_has_just_started_may_restart_again() {
     for seed in 0..8 {
-        let (mut w, _) = cluster(seed);
+        let fencing = if seed % 4 == 0 { Fencing::Off } else { Fencing::Power };
+        let mut w =
+            Scenario::new(if seed < 4 { 3 } else { 5 }, Quorum::Majority, fencing).build(seed);
         let node = w.location("b");
         w.restart_alone(node);
         w.run_for(seed);
         w.announce_restart(node);
-        w.heal();
-        w.rest();
-        w.all_run_once(&["a", "b", "c", "d"]);
+        w.heal_and_rest();
+        w.all_run_once(&SERVICES);
     }
 }
 
-/// `SEED_FROM` and `SEED_TO` choose other seeds, `SIM_SECONDS` fresh ones; `SIM_TRACE` tells what happens.
+/// Everything that a run of the usual seeds has to count at least once.
+fn expected() -> Vec<String> {
+    let all = Scenario {
+        promotable: true,
+        clone: true,
+        ticket: true,
+        slow_stop: true,
+        ..Scenario::draw(0)
+    };
+    let scenarios = (1..=9).map(|nodes| Scenario { nodes, ..all });
+    let scenarios = scenarios
+        .chain(QUORUMS.map(|quorum| Scenario { quorum, ..all }))
+        .chain(FENCINGS.map(|fencing| Scenario { fencing, ..all }))
+        .chain(POLICIES.map(|policy| Scenario { policy, ..all }));
+    let outcomes = [
+        "checked: progress during a fault",
+        "checked: restart",
+        "checked: failover time",
+        "self-fencing",
+    ];
+    scenarios
+        .flat_map(|scenario| scenario.facts())
+        .chain(FAULTS.iter().map(|(name, ..)| format!("fault: {name}")))
+        .chain(WORK.iter().map(|(name, ..)| format!("work: {name}")))
+        .chain(outcomes.map(String::from))
+        .chain(["node list: grown", "node list: shrunk"].map(String::from))
+        .collect()
+}
+
+/// `SEED_FROM` and `SEED_TO` choose other seeds, `SIM_SECONDS` fresh ones; `SIM_TRACE` logs what happens.
 #[test]
 fn whole_clusters_survive_whatever_happens() {
-    many(9_000_000..9_000_024, life);
+    let (total, seeds) = (RefCell::new(Coverage::default()), std::cell::Cell::new(0));
+    many(SEEDS, |seed| {
+        let seen = life(seed, None);
+        total.borrow_mut().add(seen);
+        seeds.set(seeds.get() + 1);
+    });
+    let total = total.into_inner();
+    println!("{total}");
+    // A few seeds that are chosen otherwise need not draw everything.
+    let is_usual =
+        ["SEED_FROM", "SEED_TO", "SIM_SECONDS"].iter().all(|name| std::env::var_os(name).is_none());
+    if is_usual || seeds.get() >= 2_000 {
+        let missing: Vec<String> =
+            expected().into_iter().filter(|what| total.count(what) == 0).collect();
+        assert!(missing.is_empty(), "never drawn: {missing:?}");
+        assert!(3 * total.count("nodes: 2") >= seeds.get(), "too few clusters of two nodes");
+    }
 }

@@ -1,4 +1,4 @@
-//! The pretended world of a simulation.
+//! The simulated world: machines, disks, agents, devices and clients around real controllers.
 
 mod agents;
 mod clients;
@@ -8,9 +8,13 @@ mod faults;
 mod guardians;
 mod invariants;
 mod machines;
+mod node_lists;
 mod rings;
+mod safety;
+mod self_fencing;
 mod trouble;
 mod wires;
+mod witness;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -26,9 +30,10 @@ use crm_messaging::proto;
 
 use super::super::replica::Replica;
 use super::super::{
-    Controller, Effect, FenceTask, FenceVerdict, Input, Now, Planned, Reply, Request, RequestId,
-    Service, Settings, watchdog_wait,
+    Controller, Effect, FenceTask, FenceVerdict, Input, LastRun, Now, Planned, Reply, Request,
+    RequestId, Service, Settings, watchdog_wait,
 };
+use super::coverage::Coverage;
 use super::planted::{Bug, forget_pending};
 use crate::replication::Word;
 use crate::storage::{Job, Writer};
@@ -36,6 +41,8 @@ use crate::watch::End;
 use crm_messaging::proto::peer::Finding;
 use disks::Disk;
 use guardians::Guardians;
+pub use node_lists::cluster_conf;
+pub use self_fencing::{MSGWAIT, WATCHDOG};
 
 /// Of an agent.
 type Parameters = BTreeMap<String, String>;
@@ -56,6 +63,8 @@ enum Later {
     Fenced(FenceTask),
     Found(Box<Finding>),
     Confirmed(u64, String),
+    /// The sender of a message on the sbd disk has waited long enough.
+    Delivered(u64, String),
     /// The disk gets to this.
     Write(Box<Job>),
     /// The ring has noticed that this node is silent.
@@ -66,6 +75,7 @@ enum Later {
 
 struct Node {
     controller: Controller,
+    started_with: crm_messaging::config::ClusterConf,
     writer: Writer,
     /// The version that it has shown last.
     shown: (Version, super::super::replica::Chain),
@@ -76,6 +86,8 @@ struct Node {
     ring: RingId,
     /// Whether that ring has quorum, whatever the controller has heard.
     quorate: bool,
+    /// Since when the controller has known that it has none.
+    inquorate_since: Option<Ms>,
     /// What the real ring has delivered and the main loop has not taken.
     heard: VecDeque<crm_messaging::totem::Effect>,
     /// Pending work, by time and a number that keeps the order.
@@ -214,6 +226,22 @@ pub struct World {
     wires: Option<Box<super::ring::world::World>>,
     /// Processes that are stopped, and until when.
     stopped: BTreeMap<NodeId, Ms>,
+    files: BTreeMap<NodeId, node_lists::Files>,
+    witness: Option<witness::Witness>,
+    /// Nodes that do not reach the quorum device.
+    pub no_witness: BTreeSet<NodeId>,
+    pub self_fencing: self_fencing::SelfFencing,
+    /// The fence device cuts a node off from network and storage, and leaves it running.
+    pub is_fabric: bool,
+    /// The nodes that it has cut off.
+    isolated: BTreeSet<NodeId>,
+    unplugged: BTreeSet<(NodeId, NodeId)>,
+    /// A stop of this one does not end before its timeout.
+    pub hanging_stop: Option<&'static str>,
+    /// How often an operator has confirmed that a node is off.
+    confirmations: u64,
+    pub safety: safety::Safety,
+    pub seen: Coverage,
     /// Everything is told.
     log: bool,
 }
@@ -287,6 +315,17 @@ impl World {
             guardians: Guardians::default(),
             wires: None,
             stopped: BTreeMap::new(),
+            files: BTreeMap::new(),
+            witness: None,
+            no_witness: BTreeSet::new(),
+            self_fencing: Default::default(),
+            is_fabric: false,
+            isolated: BTreeSet::new(),
+            unplugged: BTreeSet::new(),
+            hanging_stop: None,
+            confirmations: 0,
+            safety: Default::default(),
+            seen: Coverage::default(),
             log: std::env::var_os("SIM_TRACE").is_some(),
         }
     }
@@ -310,7 +349,7 @@ impl World {
     }
 
     /// A line of the log about what is done to a node.
-    fn trace(&self, node: NodeId, what: std::fmt::Arguments<'_>) {
+    pub fn trace(&self, node: NodeId, what: std::fmt::Arguments<'_>) {
         if self.log {
             println!("{:>7} {node} ({what})", self.now);
         }
@@ -335,6 +374,9 @@ impl World {
             Some(bug) => bug.hear(node, chance, input),
             None => Some(input),
         };
+        if let Some(Input::View(view)) = &heard {
+            self.note_view(node, view);
+        }
         let (Some(input), Some(n)) = (heard, self.nodes.get_mut(&node)) else { return };
         let alone = match &input {
             Input::View(view) if self.bug == Some(Bug::MinorityCommits) => view.members.len() == 1,
@@ -350,6 +392,12 @@ impl World {
             let others = (1..=self.count).map(NodeId).filter(|other| *other != node);
             others.for_each(|other| n.controller.exclude(other, Word::Operator));
         }
+        let since = n.inquorate_since.or(Some(self.now));
+        n.inquorate_since = since.filter(|_| !n.controller.quorate);
+        if self.bug == Some(Bug::TwoNodeReadOnce) && n.started_with.quorum.two_node {
+            n.controller.follow_conf(&n.started_with);
+        }
+        self.note_configuration(node);
         effects.into_iter().for_each(|e| self.perform(node, e));
     }
 
@@ -379,6 +427,7 @@ impl World {
                 }
             }
             Effect::Fence(task) => {
+                self.check_is_current(node, "fences");
                 let device = 50 + self.random(300);
                 let delay = watchdog_wait(&task).map_or(device, guardians::ms);
                 self.fence_delays.push(task.delay);
@@ -401,13 +450,16 @@ impl World {
                 self.write_disk(node, effect);
             }
             Effect::Plan { generation, mut cib, now_s } => {
-                self.bug.iter().for_each(|bug| bug.show(&mut cib));
+                self.bug.iter().for_each(|bug| bug.show(&mut cib, &self.listed()));
                 self.plans += 1;
                 let delay = 1 + self.random(5) + self.slow_plan;
                 self.schedule_at(node, delay, Later::Plan(generation, Box::new(cib), now_s));
             }
             Effect::Reply(id, reply) => {
-                let good = matches!(reply, Reply::Done | Reply::Committed(_));
+                let fenced = matches!(&reply, Reply::Fence(reply) if reply.success);
+                let good = fenced || matches!(reply, Reply::Done | Reply::Committed(_));
+                self.trace(node, format_args!("request {} succeeds: {good}", id.0));
+                self.check_fence_reply(id, &reply);
                 self.answers.insert(id.0, good);
                 self.replies.push(reply);
             }
@@ -415,11 +467,17 @@ impl World {
                 // D6: nothing runs on a node that leaves, unless it has said that it comes back.
                 // A device that is also started on a node in maintenance is left alone; no process runs for it.
                 let stays = |(n, r): &&(NodeId, String)| {
-                    *n == node && (r != "fence" || self.running(r) == 1)
+                    *n == node
+                        && (r != "fence" || (self.running(r) == 1 && !self.safety.checks_stack))
                 };
                 let mine: Vec<_> = self.active.iter().filter(stays).collect();
                 let away = self.nodes.get(&node).is_some_and(|n| n.controller.restart.is_known);
-                assert!(away || mine.is_empty(), "{node} leaves with {mine:?}");
+                assert!(
+                    away || mine.is_empty() || self.is_in_maintenance(node),
+                    "{node} leaves with {mine:?}"
+                );
+                let back_within = self.nodes.get(&node).and_then(|n| n.controller.back_within());
+                self.self_fencing.leave(node, back_within, self.now);
                 if self.leave_ring(node) {
                     return;
                 }
@@ -461,8 +519,13 @@ impl World {
             }
             Effect::EndStarts => self.end_starts(node),
             Effect::Guard(instruction) => self.instruct_guardian(node, instruction),
-            // The node list of these worlds does not change.
-            Effect::KeepInput { .. } | Effect::Alert(_) | Effect::SetNodes(_) => {}
+            Effect::SetNodes(list) => self.set_nodes(node, &list),
+            Effect::StopWaiting => self.stop_waiting(node),
+            Effect::RecordRun(LastRun::Left) if self.bug == Some(Bug::CleanStopForgotten) => {}
+            Effect::RecordRun(run) => self.files.get_mut(&node).unwrap().last_run = run,
+            // Records for people: nothing that the cluster decides depends on them.
+            Effect::KeepInput { .. } => self.seen.note("transitions"),
+            Effect::Alert(_) => self.seen.note("alerts"),
         }
     }
 
@@ -489,6 +552,10 @@ impl World {
                     false => FenceVerdict::Done,
                 };
                 self.feed(node, Input::FenceDone { job, device, verdict });
+            }
+            Later::Delivered(job, device) => {
+                self.fencings += 1;
+                self.feed(node, Input::FenceDone { job, device, verdict: FenceVerdict::Done });
             }
             Later::Write(job) => self.written(node, *job),
             Later::TimedOut(op, call) => self.timed_out(node, op, call),
@@ -570,11 +637,37 @@ impl World {
     }
 
     pub fn run_for(&mut self, ms: Ms) {
-        let until = self.now + ms;
+        let end = self.now + ms;
+        // How often the parts beside the controllers look at what has happened.
+        let slice = match (&self.witness, &self.wires) {
+            (Some(_), _) => 20,
+            (None, Some(_)) => 100,
+            (None, None) => ms,
+        };
         let mut steps = 0;
-        while self.step(until) {
-            steps += 1;
-            assert!(steps < 2_000_000, "no rest within {ms} ms: the cluster is busy with itself");
+        loop {
+            let until = end.min(self.now + slice);
+            while self.step(until) {
+                steps += 1;
+                assert!(
+                    steps < 2_000_000,
+                    "no rest within {ms} ms: the cluster is busy with itself"
+                );
+            }
+            self.run_witness();
+            self.run_watchdogs();
+            self.follow_lists();
+            if until == end {
+                return;
+            }
+        }
+    }
+
+    /// Runs while something holds, at most for so long.
+    pub fn run_while(&mut self, limit: Ms, holds: impl Fn(&World) -> bool) {
+        let end = self.now + limit;
+        while self.now < end && holds(self) {
+            self.run_for(20);
         }
     }
 

@@ -10,6 +10,9 @@ impl World {
         let service = op.agent.class != "stonith";
         let changes = matches!(&*op.action, "start" | "stop" | "promote" | "demote");
         assert!(!(self.maintenance && service && changes), "R6: {} of {}", op.action, op.resource);
+        if service && changes {
+            self.check_operation(node, &op.action, &op.resource);
+        }
         if self.is_strict && service && op.action == "start" {
             let starts = |later: &Later| match later {
                 Later::Ended(o, _) | Later::TimedOut(o, _) => {
@@ -29,9 +32,14 @@ impl World {
                 n.recurring.retain(|(r, _, _), _| *r != op.resource);
             }
             let slow = op.action == "start" && self.slow == Some(&op.resource);
-            let delay = if slow { 60_000 } else { 1 + self.random(40) };
+            let hangs = op.action == "stop"
+                && self.hanging_stop == Some(&op.resource)
+                && self.runs(node, &op.resource);
+            let delay = if slow || hangs { 60_000 } else { 1 + self.random(40) };
             let delay = match self.slow_stop {
-                Some((r, ms)) if op.action == "stop" && r == op.resource => ms,
+                Some((r, ms)) if op.action == "stop" && r == op.resource && self.runs(node, r) => {
+                    ms
+                }
                 _ => delay,
             };
             if op.action == "start" && self.lost_result == Some(&op.resource) {
@@ -59,17 +67,11 @@ impl World {
         let place = (node, op.resource.clone());
         let rc = match op.action.as_str() {
             "start" => {
-                // A stonith device runs on no machine in particular.
-                if op.agent.class != "stonith" {
-                    let twice = self.active.iter().find(|(n, r)| *r == place.1 && *n != node);
-                    if let (Some(noted), Some(twice)) = (&mut self.twice, twice) {
-                        noted.push(format!("{} ms: {} on {node} and {twice:?}", self.now, place.1));
-                    }
-                    assert!(
-                        self.twice.is_some() || twice.is_none(),
-                        "R1/R2: {} starts on {node} and runs {twice:?}",
-                        place.1
-                    );
+                // A stonith device runs on no machine in particular, and a clone on many.
+                if op.agent.class != "stonith" && !op.params.contains_key("CRM_meta_clone") {
+                    let others =
+                        self.runs_where(&place.1).into_iter().filter(|other| *other != node);
+                    others.for_each(|other| self.check_overlap(node, other, &place.1));
                 }
                 // The group of every test that is strict.
                 let first = (node, "c".to_string());
@@ -84,13 +86,29 @@ impl World {
                 self.active.insert(place);
                 i32::from(self.broken_start == Some(&op.resource))
             }
-            "stop" if self.broken_stop == Some(&op.resource) && self.active.contains(&place) => 1,
+            "stop" if self.broken_stop == Some(&op.resource) && self.active.contains(&place) => {
+                self.safety.stop_ended(place, false);
+                1
+            }
             "stop" => {
                 if self.sees(node, &op) {
                     self.active.remove(&place);
                 }
+                self.safety.stop_ended(place, true);
                 0
             }
+            "promote" => {
+                let others: Vec<NodeId> =
+                    self.safety.promoted.iter().copied().filter(|n| *n != node).collect();
+                others.into_iter().for_each(|other| self.check_overlap(node, other, &place.1));
+                self.safety.promoted.insert(node);
+                0
+            }
+            "demote" => {
+                self.safety.promoted.remove(&node);
+                0
+            }
+            "monitor" if op.resource == "disk" && self.safety.promoted.contains(&node) => 8,
             "monitor" if self.sees(node, &op) => 0,
             "monitor" => 7,
             _ => 0,

@@ -6,9 +6,72 @@ use crm_messaging::group::NodeId;
 use crm_messaging::proto;
 
 use super::{Ms, World};
+use crate::controller::replica::Replica;
 use crate::controller::{Controller, Input, Reply, Request, RequestId, status};
 
 impl World {
+    /// A client of `node` sends a request. Returns its number.
+    pub fn request(&mut self, node: NodeId, request: Request) -> u64 {
+        self.number += 1;
+        let id = self.number + 1_000_000;
+        self.feed(node, Input::Client { id: RequestId(id), request });
+        id
+    }
+
+    /// A client of `node` wants `target` fenced or unfenced.
+    pub fn request_fencing(&mut self, node: NodeId, target: NodeId, action: &str) -> u64 {
+        let request = proto::FenceRequest {
+            node: World::name(target),
+            action: action.into(),
+            ..Default::default()
+        };
+        let id = self.request(node, Request::Fence(request));
+        if action != "on" {
+            self.safety.fence_requests.insert(id, (target, self.now));
+        }
+        id
+    }
+
+    /// A client of `node` grants or revokes a ticket.
+    pub fn set_ticket(&mut self, node: NodeId, ticket: &str, granted: bool) -> u64 {
+        let set = [("granted".to_string(), granted.to_string())].into();
+        let update = proto::TicketUpdate { ticket: ticket.into(), set, ..Default::default() };
+        self.request(node, Request::UpdateTicket(update))
+    }
+
+    /// The machines that are off, unless confirming that on `node` would give up commits, or create a second node that
+    /// believes it was the last.
+    pub fn confirmable(&self, node: NodeId) -> Vec<NodeId> {
+        let own = self.nodes[&node].controller.replica();
+        let place = |copy: &Replica| (copy.mark().era, copy.version().configuration());
+        let is_off = |other: &NodeId| {
+            !self.is_up(*other) && !self.guardians.runs(*other) && self.runs_on(*other).is_empty()
+        };
+        let has_no_more = |other: &NodeId| {
+            self.stored(*other).is_some_and(|copy| !copy.mark().alone && place(&copy) <= place(own))
+        };
+        let off: Vec<NodeId> = self.listed().into_iter().filter(is_off).collect();
+        if off.iter().all(has_no_more) { off } else { Vec::new() }
+    }
+
+    /// An operator confirms that, and waits for the answer before powering anything on.
+    pub fn confirm_truthfully(&mut self, node: NodeId) {
+        self.confirmable(node).into_iter().for_each(|target| self.confirm_at(node, target));
+        self.run_for(300);
+    }
+
+    fn confirm_at(&mut self, node: NodeId, target: NodeId) {
+        self.confirmations += 1;
+        self.safety.cleaned_up();
+        let request =
+            proto::FenceRequest { node: World::name(target), confirm: true, ..Default::default() };
+        self.request(node, Request::Fence(request));
+    }
+
+    pub fn is_quorate(&self, node: NodeId) -> bool {
+        self.nodes.get(&node).is_some_and(|n| n.quorate)
+    }
+
     /// Commits these fencing levels.
     pub fn set_levels(&mut self, levels: &str) {
         let mut cib = self.nodes.values().next().unwrap().controller.replica().cib().clone();
@@ -91,11 +154,7 @@ impl World {
             command: "change".into(),
             ..proto::CommitRequest::default()
         };
-        self.number += 1;
-        let id = self.number + 1_000_000;
-        let request = Request::Commit(Box::new(request));
-        self.feed(node, Input::Client { id: RequestId(id), request });
-        id
+        self.request(node, Request::Commit(Box::new(request)))
     }
 
     /// A client of `node` changes the configuration that this node has now, and no other.
@@ -143,14 +202,13 @@ impl World {
 
     /// A client of the first other node says that `target` is off.
     pub fn confirm_off(&mut self, target: NodeId) {
-        let node = World::name(target);
-        let request = proto::FenceRequest { node, confirm: true, ..proto::FenceRequest::default() };
         let node = *self.nodes.keys().find(|n| **n != target).unwrap();
-        self.feed(node, Input::Client { id: RequestId(4), request: Request::Fence(request) });
+        self.confirm_at(node, target);
     }
 
     /// A client of a node has history forgotten; an empty `resource` means every one.
     pub fn clean_up(&mut self, node: NodeId, resource: &str, failed_only: bool) {
+        self.safety.cleaned_up();
         let request = proto::CleanupRequest {
             resource: resource.into(),
             failed_only,
@@ -218,6 +276,10 @@ impl World {
         // Who is stuck may think that it is one.
         let nodes = self.nodes.iter().filter(|(node, _)| !self.stuck.contains(node));
         nodes.map(|(_, n)| &n.controller).find(quorate).expect("there is a coordinator")
+    }
+
+    pub fn troubles_of(&self, node: NodeId) -> Vec<String> {
+        self.nodes[&node].controller.state_reply().troubles
     }
 
     pub fn troubles(&self) -> Vec<String> {

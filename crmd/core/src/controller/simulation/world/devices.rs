@@ -6,6 +6,7 @@ impl World {
     pub(super) fn fence(&mut self, node: NodeId, task: &FenceTask) {
         if watchdog_wait(task).is_some() {
             // Time has passed, and nothing else has been done.
+            self.fencings += u64::from(self.self_fencing.watchdogs);
             let (job, device) = (task.job, task.device.clone());
             return self.feed(node, Input::FenceDone { job, device, verdict: FenceVerdict::Done });
         }
@@ -21,7 +22,15 @@ impl World {
             let (job, device) = (task.job, task.device.clone());
             return self.feed(node, Input::FenceDone { job, device, verdict: FenceVerdict::Done });
         }
-        let verdict = if self.fencing_works && !broken {
+        let works = self.fencing_works && !broken && !self.isolated.contains(&node);
+        if self.self_fencing.sbd && works && self.self_fencing.poison(node, target) {
+            return self.schedule_at(
+                node,
+                MSGWAIT,
+                Later::Delivered(task.job, task.device.clone()),
+            );
+        }
+        let verdict = if works && !self.self_fencing.sbd {
             if task.action == "on" {
                 self.unfenced.push((task.device.clone(), node, target));
                 let (job, device) = (task.job, task.device.clone());
@@ -30,6 +39,14 @@ impl World {
             }
             self.fenced.insert(target);
             self.fencings += 1;
+            if self.is_fabric {
+                self.trace(target, format_args!("it is isolated"));
+                self.isolated.insert(target);
+                self.connect();
+                let (job, device) = (task.job, task.device.clone());
+                return self
+                    .feed(node, Input::FenceDone { job, device, verdict: FenceVerdict::Done });
+            }
             if self.missed_after > 0 {
                 self.lose_power(target);
                 self.nodes.remove(&target);

@@ -272,6 +272,11 @@ impl World {
         disk.lose_power(|bound| usize::try_from(self.random(bound as u64)).unwrap());
     }
 
+    /// What a daemon would find on the disk of a node.
+    pub(super) fn stored(&self, node: NodeId) -> Option<Replica> {
+        Some(storage::open(&self.disks.get(&node)?.copy()).ok()?.0)
+    }
+
     /// Whose disk has this attribute.
     pub fn whose_disk_has(&self, name: &str) -> Vec<NodeId> {
         let quoted = format!("name=\"{name}\"");

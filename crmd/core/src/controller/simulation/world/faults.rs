@@ -73,8 +73,17 @@ impl World {
 
     /// A client of `node` sets a transient attribute.
     pub fn set_transient(&mut self, node: NodeId, name: &str, value: &str) {
+        self.set_transient_of(node, NodeId(1), name, value);
+    }
+
+    /// The same for that node itself.
+    pub fn set_own_transient(&mut self, node: NodeId, name: &str, value: &str) {
+        self.set_transient_of(node, node, name, value);
+    }
+
+    fn set_transient_of(&mut self, node: NodeId, owner: NodeId, name: &str, value: &str) {
         let update = proto::AttributeUpdate {
-            node: "n1".into(),
+            node: World::name(owner),
             name: name.into(),
             value: Some(value.into()),
             transient: true,
@@ -234,6 +243,9 @@ impl World {
     }
 
     pub(super) fn timed_out(&mut self, node: NodeId, op: Box<Operation>, call: u64) {
+        if op.action == "stop" {
+            self.safety.stop_ended((node, op.resource.clone()), false);
+        }
         let result = OperationResult {
             operation: *op,
             call_id: CallId(call),

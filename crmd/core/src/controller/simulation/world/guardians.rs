@@ -37,6 +37,11 @@ impl Guardians {
         self.leases.remove(&node);
     }
 
+    /// Whether the supervisor of a node runs.
+    pub fn runs(&self, node: NodeId) -> bool {
+        self.all.contains_key(&node)
+    }
+
     /// Who has something to do next.
     pub fn next(&self) -> Option<(Ms, NodeId)> {
         let watches = self.all.iter().map(|(node, watch)| (ms(watch.wake_at()), *node));
@@ -45,7 +50,7 @@ impl Guardians {
 }
 
 impl World {
-    fn mono(&self) -> Duration {
+    pub(super) fn mono(&self) -> Duration {
         Duration::from_millis(self.now)
     }
 
@@ -169,6 +174,7 @@ impl World {
     /// Stops what a daemon has left running.
     fn release(&mut self, node: NodeId) {
         self.active.retain(|(on, _)| *on != node);
+        self.safety.promoted.remove(&node);
         self.kept.remove(&node);
     }
 }

@@ -66,7 +66,15 @@ impl World {
         let events: Vec<&Element> = history.into_iter().flat_map(Element::children).collect();
         let done = events.iter().filter(|e| e.attr("status") == Some("success"));
         let human = events.iter().find(|e| e.attr("client") == Some("human"));
-        assert!(human.is_none(), "nobody has confirmed anything: {human:?}");
-        assert!(done.clone().count() as u64 <= self.fencings, "recorded twice: {events:?}");
+        assert!(
+            human.is_none() || self.confirmations > 0,
+            "nobody has confirmed anything: {human:?}"
+        );
+        let is_fencing =
+            |e: &&&Element| e.attr("action") != Some("on") && e.attr("client") != Some("human");
+        assert!(
+            done.filter(is_fencing).count() as u64 <= self.fencings,
+            "recorded twice: {events:?}"
+        );
     }
 }

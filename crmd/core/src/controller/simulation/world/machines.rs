@@ -5,6 +5,7 @@ use super::*;
 impl World {
     /// Starts the daemon of a node, alone in a ring.
     pub fn boot(&mut self, node: NodeId) {
+        let Some((conf, next)) = self.read_conf(node) else { return };
         self.fenced.remove(&node);
         // A daemon that cannot use its directory does not start.
         let Some(replica) = self.recover(node) else {
@@ -13,24 +14,31 @@ impl World {
         self.trace(node, format_args!("its daemon starts"));
         let writer = Writer::open(self.disks[&node].clone()).unwrap();
         self.number += 1;
+        let boot = match self.bug {
+            Some(Bug::RestartIsReboot) => self.number,
+            _ => self.boots.get(&node).copied().unwrap_or_default(),
+        };
         let settings = Settings {
-            cluster_name: "sim".into(),
-            local: node,
-            nodes: (1..=self.count).map(NodeId).map(|n| (n, World::name(n))).collect(),
-            votes: BTreeMap::new(),
             incarnation: format!("{:08}-0000-0000-0000-{:012}", node.0, self.number),
-            boot: format!("boot-{}", self.boots.get(&node).copied().unwrap_or_default()),
+            boot: format!("boot-{boot}"),
             version: "sim".into(),
-            utc_offset_s: 0,
-            last_input: 0,
-            two_node: self.two_node,
+            last_run: self.files[&node].last_run,
+            ..Settings::new(&conf, node)
+        };
+        let controller = Controller::new(settings, replica);
+        let quorum = controller.initial_quorum();
+        let controller = match &next {
+            Some(next) => controller.with_next_nodes(next),
+            None => controller,
         };
         let lease = match (self.take_lease(node), self.bug) {
             (_, Some(Bug::NobodyAsked)) => Duration::from_secs(3600),
             (lease, _) => lease,
         };
         let mut entry = Node {
-            controller: Controller::new(settings, replica)
+            started_with: conf,
+            inquorate_since: None,
+            controller: controller
                 .with_secrets(
                     self.secrets.get(&node).into_iter().flat_map(|s| s.values().cloned()).collect(),
                 )
@@ -51,12 +59,14 @@ impl World {
         if self.is_large {
             entry.controller.large = 0;
         }
-        if entry.controller.replica().mark().is_last() {
-            self.seen_all.insert(node);
-        }
+        match quorum.wait_for_all {
+            true => self.seen_all.remove(&node),
+            false => self.seen_all.insert(node),
+        };
+        self.self_fencing.daemon_starts(node);
         self.nodes.insert(node, entry);
         self.guardian(node);
-        self.start_ring(node);
+        self.start_ring(node, quorum);
         self.form(&[node], &BTreeSet::new());
     }
 
@@ -77,6 +87,12 @@ impl World {
         self.stuck.remove(&node);
         self.seen_all.remove(&node);
         self.guardians.forget(node);
+        self.self_fencing.forget(node);
+        self.safety.is_off(node, self.now);
+        self.files.entry(node).and_modify(|files| files.last_run = LastRun::Left);
+        if self.isolated.remove(&node) {
+            self.connect();
+        }
     }
 
     pub(super) fn kill_daemon(&mut self, node: NodeId) {

@@ -41,6 +41,12 @@ impl World {
         self.frozen.insert(node);
     }
 
+    /// The daemon and its supervisor stop running for an hour; resources and the watchdog do not.
+    pub fn freeze_machine(&mut self, node: NodeId) {
+        self.stop_process(node, 3_600_000);
+        self.guardians.forget(node);
+    }
+
     /// Everything is switched on and connected.
     pub fn repair(&mut self) {
         self.fencing_works = true;
@@ -59,7 +65,9 @@ impl World {
 
     /// Every machine that is off is switched on, and every daemon started.
     pub fn start_all(&mut self) {
-        for node in (1..=self.count).map(NodeId) {
+        // An administrator reboots what was isolated before reconnecting it.
+        self.isolated.clone().into_iter().for_each(|node| self.crash(node));
+        for node in self.listed() {
             if !self.is_up(node) {
                 self.boot(node);
             }
@@ -71,7 +79,11 @@ impl World {
         self.fencing_works = true;
         (self.slow, self.broken_stop, self.broken_start, self.lying_monitor) =
             (None, None, None, None);
+        self.hanging_stop = None;
         self.full_disk.clear();
+        self.no_witness.clear();
+        self.self_fencing.no_disk.clear();
+        self.toggle_witness(true);
         self.disturb(0, 0, 150);
         self.merge_all();
         for _ in 0..260 {
@@ -84,15 +96,42 @@ impl World {
             let stalls = self.nodes.keys().any(|node| self.disk_is_busy(*node));
             let calm = self.frozen.is_empty() && self.stopped.is_empty() && !stalls;
             // The ring lets a node wait that it has lost again and again.
-            let sees_all = |n: &&Node| {
-                n.controller.view.as_ref().is_some_and(|v| v.members.len() == self.count as usize)
-            };
-            let together = self.nodes.values().filter(sees_all).count() == self.count as usize;
-            if calm && together && !self.nodes.values().any(stops) {
+            if calm && self.is_complete() && !self.nodes.values().any(stops) {
                 return;
             }
         }
         panic!("the nodes do not all come back: {:?}", self.states());
+    }
+
+    /// Whether exactly the listed nodes run, and are one partition with quorum.
+    fn is_complete(&self) -> bool {
+        let listed: BTreeSet<NodeId> = self.listed().into_iter().collect();
+        let sees_all =
+            |n: &Node| n.controller.view.as_ref().is_some_and(|v| v.quorate && v.members == listed);
+        self.nodes.len() == listed.len() && self.nodes.values().all(sees_all) && self.lists_agree()
+    }
+
+    /// Repairs everything and waits, again if fencing that was still under way has taken nodes out meanwhile.
+    pub fn heal_and_rest(&mut self) {
+        for _ in 0..5 {
+            self.heal();
+            self.rest();
+            if self.is_complete() && self.isolated.is_empty() {
+                return;
+            }
+        }
+        panic!("nodes are lost again and again: {:?}", self.states());
+    }
+
+    /// Whether the other nodes of a healthy cluster keep quorum without this one.
+    pub fn survives_without(&self, node: NodeId) -> bool {
+        let conf = self.conf();
+        let others: u32 =
+            conf.nodes.iter().filter(|other| other.id != node).map(|other| other.votes).sum();
+        let has_third_vote = conf.quorum.two_node || conf.quorum_options.device.is_some();
+        let breaks_tie = conf.quorum_options.tie_breaker.is_some() && conf.nodes[0].id != node;
+        let total = conf.quorum.expected_votes;
+        2 * others > total || (2 * others == total && (has_third_vote || breaks_tie))
     }
 
     /// A node of a majority that is whole: all hear each other, all daemons run, and their disks work.
@@ -111,7 +150,9 @@ impl World {
             let others = self.nodes.keys().filter(|n| !able.contains(n));
             // One that is ill may be among them.
             let ill = others.into_iter().any(|n| !self.is_cut(**a, *n));
-            all && !ill && group.len() * 2 > self.count as usize
+            let votes: u32 =
+                group.iter().filter_map(|n| self.conf().node(*n)).map(|n| n.votes).sum();
+            all && !ill && votes * 2 > self.conf().quorum.expected_votes
         };
         able.iter().find(is_whole).copied().filter(|_| !disturbed)
     }

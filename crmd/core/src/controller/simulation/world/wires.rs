@@ -1,5 +1,6 @@
 //! The real ring below the controllers, in the place of an ordered channel.
 
+use crm_messaging::engine::Nodes;
 use crm_messaging::quorum::{NodeList, QuorumConfig};
 use crm_messaging::totem::Effect as RingEffect;
 
@@ -26,15 +27,23 @@ impl World {
         self.wires.is_some()
     }
 
-    pub(super) fn start_ring(&mut self, node: NodeId) {
-        let votes = (1..=self.count).map(|n| (NodeId(n), 1)).collect();
-        let wait_for_all = self.waits_for_all && self.two_node && !self.seen_all.contains(&node);
-        let config =
-            QuorumConfig { expected_votes: self.count, two_node: self.two_node, wait_for_all };
+    pub(super) fn start_ring(&mut self, node: NodeId, config: QuorumConfig) {
         let Some(rings) = &mut self.wires else { return };
-        rings.lists.insert(node, NodeList { votes, config, ..NodeList::default() });
+        let conf = &self.files[&node].conf;
+        rings.record.allows_rivals |= conf.text().contains("two_node") || conf.device.is_some();
+        rings.lists.insert(node, NodeList { config, ..Nodes::new(conf).unwrap().list });
         rings.start(node);
+        self.equip_witness(node);
         self.distribute();
+    }
+
+    /// The ring of a node no longer waits for all nodes.
+    pub(super) fn stop_waiting(&mut self, node: NodeId) {
+        match &mut self.wires {
+            Some(rings) => rings.with(node, |ring, _| ring.stop_waiting()),
+            None if self.seen_all.insert(node) => self.form(&[node], &BTreeSet::new()),
+            None => {}
+        }
     }
 
     pub(super) fn end_ring(&mut self, node: NodeId) {
@@ -73,9 +82,6 @@ impl World {
             let Some(n) = self.nodes.get_mut(&node) else { continue };
             if let RingEffect::View(view) = &effect {
                 n.quorate = view.quorate;
-                if view.quorate {
-                    self.seen_all.insert(node);
-                }
             }
             n.heard.push_back(effect);
         }
@@ -114,11 +120,23 @@ impl World {
         let Some(rings) = &mut self.wires else { return false };
         let ids = rings.ids();
         let pairs = ids.iter().flat_map(|a| ids.iter().map(move |b| (*a, *b)));
-        rings.network.cut = pairs.filter(|(a, b)| a != b && apart(*a, *b)).collect();
-        if self.log {
-            println!("{:>7} cut: {:?}", self.now, rings.network.cut);
-        }
+        self.unplugged = pairs.filter(|(a, b)| a != b && apart(*a, *b)).collect();
+        self.connect();
         true
+    }
+
+    /// Packets pass except where a cable is cut or a node is isolated by fencing.
+    pub(super) fn connect(&mut self) {
+        let Some(rings) = &mut self.wires else { return };
+        let mut cut = self.unplugged.clone();
+        for &node in &self.isolated {
+            let others = rings.ids().into_iter().filter(|other| *other != node);
+            cut.extend(others.flat_map(|other| [(node, other), (other, node)]));
+        }
+        if self.log {
+            println!("{:>7} cut: {cut:?}", self.now);
+        }
+        rings.network.cut = cut;
     }
 
     pub(super) fn is_cut(&self, a: NodeId, b: NodeId) -> bool {

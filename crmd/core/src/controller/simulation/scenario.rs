@@ -1,0 +1,258 @@
+//! The configurations that the manual documents, and a cluster built from one of them.
+
+use std::fmt::Write as _;
+
+use crm_core::cib::{Element, parse};
+
+use super::world::{MSGWAIT, WATCHDOG, cluster_conf};
+use super::*;
+
+/// The section `quorum` of cluster.conf.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Quorum {
+    Majority,
+    /// As `crm cluster init` writes it, for any number of nodes.
+    TwoNode,
+    TwoNodeWithoutWaiting,
+    WaitForAll,
+    Weighted,
+    TieBreaker,
+    LastManStanding,
+    Downscale,
+    Ffsplit,
+    Lms,
+    Disk,
+    Ping,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fencing {
+    Power,
+    Fabric,
+    Sbd,
+    Watchdog,
+    Off,
+}
+
+/// Each as often as it is to be drawn.
+const SIZES: [u32; 40] = [
+    1, 1, 2, 2, 2, 2, 2, 2, 2, 2, 2, 2, 2, 2, 2, 2, 2, 2, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 4, 4,
+    4, 4, 5, 5, 6, 7, 8, 9,
+];
+pub const QUORUMS: [Quorum; 18] = {
+    use Quorum::*;
+    [
+        Majority,
+        Majority,
+        TwoNode,
+        TwoNode,
+        TwoNode,
+        TwoNode,
+        TwoNode,
+        TwoNodeWithoutWaiting,
+        WaitForAll,
+        Weighted,
+        TieBreaker,
+        LastManStanding,
+        Downscale,
+        Ffsplit,
+        Ffsplit,
+        Lms,
+        Disk,
+        Ping,
+    ]
+};
+pub const FENCINGS: [Fencing; 9] = {
+    use Fencing::*;
+    [Power, Power, Power, Fabric, Sbd, Sbd, Watchdog, Off, Off]
+};
+pub const POLICIES: [&str; 8] =
+    ["stop", "stop", "stop", "stop", "freeze", "demote", "suicide", "ignore"];
+
+/// How long the slow stop of `d` takes.
+pub const SLOW_STOP: u64 = 3_000;
+/// The lease of a cluster without fencing that has such a stop.
+const LONG_LEASE: u64 = 2 * SLOW_STOP + 1_000;
+
+const CLONE: &str =
+    "<clone id='all'><primitive id='p' class='ocf' provider='heartbeat' type='Dummy'/></clone>";
+const DISK: &str = "<clone id='disks'><meta_attributes id='disks-m'>\
+    <nvpair id='disks-p' name='promotable' value='true'/></meta_attributes>\
+    <primitive id='disk' class='ocf' provider='heartbeat' type='Stateful'/></clone>";
+const ON_DISK: &str = "<rsc_location id='promotable' rsc='disks'><rule id='promotable-r' role='Promoted' score='10'>\
+    <expression id='promotable-e' attribute='#uname' operation='defined'/></rule></rsc_location>\
+    <rsc_colocation id='g-with-disk' rsc='g' with-rsc='disks' with-rsc-role='Promoted' score='INFINITY'/>\
+    <rsc_order id='disk-before-g' first='disks' first-action='promote' then='g' then-action='start'/>";
+const WITH_TICKET: &str = "<primitive id='t' class='ocf' provider='heartbeat' type='Dummy'/>";
+const TICKET: &str = "<rsc_ticket id='t-needs-site' rsc='t' ticket='site' loss-policy='stop'/>";
+
+#[derive(Clone, Copy, Debug)]
+pub struct Scenario {
+    pub nodes: u32,
+    /// Machines that can join later.
+    pub spares: u32,
+    pub quorum: Quorum,
+    pub fencing: Fencing,
+    pub policy: &'static str,
+    /// The group depends on a promotable clone.
+    pub promotable: bool,
+    pub clone: bool,
+    pub ticket: bool,
+    /// A stop of `d` takes seconds.
+    pub slow_stop: bool,
+}
+
+impl Scenario {
+    /// Two primitives and a group on a plain cluster.
+    pub fn new(nodes: u32, quorum: Quorum, fencing: Fencing) -> Scenario {
+        Scenario {
+            nodes,
+            spares: 0,
+            quorum,
+            fencing,
+            policy: "stop",
+            promotable: false,
+            clone: false,
+            ticket: false,
+            slow_stop: false,
+        }
+    }
+
+    pub fn draw(seed: u64) -> Scenario {
+        let mut random = ring::world::Rng::new(seed);
+        let mut index = |len: usize| usize::try_from(random.below(len as u64)).unwrap();
+        let nodes = SIZES[index(SIZES.len())];
+        let quorum = match QUORUMS[index(QUORUMS.len())] {
+            // These need a second node.
+            Quorum::Ffsplit | Quorum::Lms | Quorum::Disk | Quorum::Ping if nodes == 1 => {
+                Quorum::TwoNode
+            }
+            quorum => quorum,
+        };
+        Scenario {
+            nodes,
+            spares: if nodes == 1 || index(3) == 0 { 2 } else { 0 },
+            quorum,
+            fencing: FENCINGS[index(FENCINGS.len())],
+            policy: POLICIES[index(POLICIES.len())],
+            promotable: index(2) == 0,
+            clone: index(4) == 0,
+            ticket: index(3) == 0,
+            slow_stop: index(4) == 0,
+        }
+    }
+
+    /// What a run counts of it.
+    pub fn facts(&self) -> Vec<String> {
+        let mut facts = vec![
+            format!("nodes: {}", self.nodes),
+            format!("quorum: {:?}", self.quorum),
+            format!("fencing: {:?}", self.fencing),
+            format!("no-quorum-policy: {}", self.policy),
+        ];
+        let flags = [
+            (self.promotable, "promotable clone"),
+            (self.clone, "clone"),
+            (self.ticket, "ticket"),
+            (self.slow_stop, "slow stop"),
+        ];
+        facts.extend(
+            flags.iter().filter(|(is, _)| *is).map(|(_, name)| format!("resources: {name}")),
+        );
+        facts
+    }
+
+    /// The lease without fencing, in milliseconds.
+    pub fn lease(&self) -> u64 {
+        if self.slow_stop { LONG_LEASE } else { 500 }
+    }
+
+    fn quorum_section(&self) -> String {
+        let device = |model: &str, body: &str| {
+            format!("device {{\nmodel: {model}\n{model} {{\n{body}\n}}\n}}")
+        };
+        match self.quorum {
+            Quorum::Majority | Quorum::Weighted => String::new(),
+            Quorum::TwoNode => "two_node: 1".into(),
+            Quorum::TwoNodeWithoutWaiting => "two_node: 1\nwait_for_all: 0".into(),
+            Quorum::WaitForAll => "wait_for_all: 1".into(),
+            Quorum::TieBreaker => "auto_tie_breaker: 1".into(),
+            Quorum::LastManStanding => {
+                "last_man_standing: 1\nlast_man_standing_window: 3000\nauto_tie_breaker: 1".into()
+            }
+            Quorum::Downscale => "allow_downscale: 1\nexpected_votes: 2".into(),
+            Quorum::Ffsplit => device("net", "host: 127.0.0.100\nalgorithm: ffsplit\ntls: off"),
+            Quorum::Lms => device("net", "host: 127.0.0.100\nalgorithm: lms\ntls: off"),
+            Quorum::Disk => device("disk", "device: /dev/quorum"),
+            Quorum::Ping => device("ping", "ping: 127.0.0.100"),
+        }
+    }
+
+    /// A cluster that has come to rest with its resources.
+    pub fn build(&self, seed: u64) -> World {
+        let mut w = World::whole(self.nodes + self.spares, seed);
+        let mut votes = vec![1; self.nodes as usize];
+        votes[0] += u32::from(self.quorum == Quorum::Weighted);
+        w.install(&cluster_conf(&votes, &self.quorum_section()));
+        w.kills_agents = true;
+        w.is_fabric = self.fencing == Fencing::Fabric;
+        w.self_fencing.watchdogs = matches!(self.fencing, Fencing::Sbd | Fencing::Watchdog);
+        w.self_fencing.sbd = self.fencing == Fencing::Sbd;
+        w.slow_stop = self.slow_stop.then_some(("d", SLOW_STOP));
+        (w.safety.checks_stack, w.safety.has_disk) = (true, self.promotable);
+        w.start_all();
+        w.rest();
+        let id = w.change(NodeId(1), |configuration| self.configure(configuration));
+        w.rest();
+        assert!(w.acknowledged(id), "the configuration is refused: {:?}", w.states());
+        self.facts().into_iter().for_each(|fact| w.seen.note(fact));
+        w
+    }
+
+    fn configure(&self, configuration: &mut Element) {
+        let has_device = matches!(self.fencing, Fencing::Power | Fencing::Fabric | Fencing::Sbd);
+        let part = |is: bool, text: &'static str| if is { text } else { "" };
+        let resources = [
+            PRIMITIVES,
+            part(has_device, DEVICE),
+            part(self.clone, CLONE),
+            part(self.promotable, DISK),
+            part(self.ticket, WITH_TICKET),
+        ];
+        let constraints = [part(self.promotable, ON_DISK), part(self.ticket, TICKET)];
+        for (name, parts) in [("resources", &resources[..]), ("constraints", &constraints[..])] {
+            *configuration.child_or_insert(name) =
+                parse(&format!("<{name}>{}</{name}>", parts.concat())).unwrap();
+        }
+        let mut properties = vec![
+            ("stonith-enabled", (self.fencing != Fencing::Off).to_string()),
+            ("no-quorum-policy", self.policy.to_string()),
+        ];
+        if self.fencing == Fencing::Watchdog {
+            properties.push(("stonith-watchdog-timeout", format!("{}ms", 2 * WATCHDOG)));
+        }
+        let mut set = String::from("<cluster_property_set id='scenario'>");
+        for (name, value) in properties {
+            write!(set, "<nvpair id='scenario-{name}' name='{name}' value='{value}'/>").unwrap();
+        }
+        let set = parse(&format!("{set}</cluster_property_set>")).unwrap();
+        configuration.child_or_insert("crm_config").push(set);
+    }
+
+    /// The longest time from the loss of a node to the start of its resources elsewhere.
+    pub fn failover_bound(&self) -> u64 {
+        let detection = match self.quorum {
+            // The device waits for the heartbeats of the lost node.
+            Quorum::Ffsplit | Quorum::Lms | Quorum::Disk => 4_000,
+            _ => 1_200,
+        };
+        let exclusion = match self.fencing {
+            Fencing::Power | Fencing::Fabric => 400,
+            Fencing::Sbd => MSGWAIT + 400,
+            Fencing::Watchdog => 2 * WATCHDOG,
+            Fencing::Off => self.lease() + 500,
+        };
+        // Planning and the start itself.
+        detection + exclusion + 300
+    }
+}

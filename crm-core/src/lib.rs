@@ -9,6 +9,7 @@ pub mod cib;
 pub mod devices;
 pub mod explain;
 mod interner;
+pub mod lease;
 pub mod rules;
 pub mod scheduler;
 pub mod score;

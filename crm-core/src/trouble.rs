@@ -83,6 +83,12 @@ kinds! {
                   off, then say so: 'crm node clearstate {}'", None;
     /// Its services end by themselves.
     Leased: "{} is lost: waiting for the end of its lease", None;
+    /// The node has not stopped resources that were unmanaged when it went offline.
+    HeldUnmanaged: "{} may still be running on the offline node {} (unmanaged when the node went offline) and will not \
+                    be started elsewhere. Bring the node back, or power it off and run 'crm node clearstate {}'", None;
+    /// The node could not stop a resource before it went offline.
+    HeldByFailedStop: "{} may still be running on the offline node {} (a stop failed there) and will not be started \
+                       elsewhere. Bring the node back, or power it off and run 'crm node clearstate {}'", None;
     /// Fencing is due or at work.
     NotYetFenced: "{} is lost and not yet fenced", Some("'crm history latest' shows the progress");
     /// Only a part of the cluster with quorum may fence.

@@ -3,7 +3,7 @@
 pub struct Envelope {
     #[prost(
         oneof = "envelope::Body",
-        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 30, 31, 32, 33"
+        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 30, 31, 32, 33, 110, 111"
     )]
     pub body: ::core::option::Option<envelope::Body>,
 }
@@ -65,6 +65,10 @@ pub mod envelope {
         Load(super::Load),
         #[prost(message, tag = "33")]
         Nodes(super::NodeList),
+        #[prost(message, tag = "110")]
+        LeaseTerms(super::LeaseTerms),
+        #[prost(message, tag = "111")]
+        Receipt(super::Receipt),
     }
 }
 /// A ring, as the epoch of a coordinator.
@@ -158,6 +162,9 @@ pub struct Hello {
     pub list_ring: u64,
     #[prost(uint32, tag = "31")]
     pub list_step: u32,
+    /// A <memory> element with the parts of its status that must not be lost if another replica is chosen.
+    #[prost(string, tag = "110")]
+    pub memory: ::prost::alloc::string::String,
     /// Which replicated behaviour it supports; 0: that of release 0.1.
     #[prost(uint32, tag = "100")]
     pub feature_level: u32,
@@ -427,6 +434,9 @@ pub struct TicketChange {
     pub forget: bool,
     #[prost(int64, tag = "6")]
     pub time_s: i64,
+    /// Wall clock of the sender. It orders changes that were made in different partitions.
+    #[prost(uint64, tag = "110")]
+    pub time_ms: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Agent {
@@ -669,6 +679,25 @@ pub struct LeaseOver {
     pub ring: ::core::option::Option<Ring>,
     #[prost(uint32, tag = "2")]
     pub node: u32,
+}
+/// What the sender does if it loses quorum in a cluster without fencing.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LeaseTerms {
+    #[prost(uint64, tag = "1")]
+    pub request: u64,
+    /// A <lease> element. Empty: it stops everything within the default lease.
+    #[prost(string, tag = "2")]
+    pub terms: ::prost::alloc::string::String,
+}
+/// The sender has applied a LeaseTerms or TicketChange message.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Receipt {
+    #[prost(message, optional, tag = "1")]
+    pub ring: ::core::option::Option<Ring>,
+    #[prost(uint32, tag = "2")]
+    pub to: u32,
+    #[prost(uint64, tag = "3")]
+    pub request: u64,
 }
 /// A parameter that is kept out of the configuration. Of two the one with the later stamp holds.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

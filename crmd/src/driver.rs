@@ -227,6 +227,9 @@ pub async fn run(controller: Controller, around: Surroundings) -> End {
             event = next_event(&mut driver.next_event, &mut around.events) => match event {
                 Some(RingEvent::View(view)) => {
                     driver.alone_since = (!view.quorate).then(Instant::now);
+                    if view.quorate {
+                        around.running.stamp_quorum();
+                    }
                     Input::View(view)
                 }
                 Some(RingEvent::Counts(list)) => {
@@ -464,6 +467,7 @@ impl Driver {
                 // In memory, as a rule: not worth a thread.
                 self.around.running.keep(&resource, service.as_ref());
             }
+            Effect::Save { name, text } => self.around.running.save(name, text.as_deref()),
             Effect::Plan { generation, cib, now_s } => {
                 self.planned_from = Some((generation, cib.clone(), now_s));
                 self.plan(generation, cib, now_s);

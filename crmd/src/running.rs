@@ -8,15 +8,22 @@ use std::fs;
 use std::io::Write as _;
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use crm_messaging::proto::peer::Agent;
-use crmd_core::controller::{LastRun, Service};
+use crmd_core::controller::{LastRun, Saved, Service};
 use serde::{Deserialize, Serialize};
 
-/// In the run-time directory while this node is an active member: the kernel's boot id.
+use crate::guardian::uptime;
+
+/// In the runtime directory while this node is an active member: the kernel's boot id.
 const QUORUM: &str = "quorate";
 /// Follows the boot id there during an announced restart.
 const RESTARTING: &str = " restarting";
+/// In the runtime directory: when a daemon last entered a view with quorum.
+const QUORUM_AT: &str = "quorate-at";
+/// In the runtime directory: the files of [`Running::save`].
+const SAVED: &str = "saved";
 /// Files that are read, at most, and bytes of each.
 const FILES_MAX: usize = 10_000;
 const BYTES_MAX: u64 = 1 << 20;
@@ -30,6 +37,10 @@ struct Kept {
     /// Class, provider and type of the agent; earlier versions did not keep them.
     #[serde(default)]
     agent: Option<[String; 3]>,
+    #[serde(default)]
+    meta: BTreeMap<String, String>,
+    #[serde(default)]
+    promoted: bool,
 }
 
 /// The files.
@@ -42,6 +53,7 @@ pub(crate) struct Running {
 /// Forgets in this run-time directory that this node has been with a quorum: that was another cluster.
 pub(crate) fn forget_quorum(run: &Path) {
     let _ = fs::remove_file(run.join(QUORUM));
+    let _ = fs::remove_dir_all(run.join(SAVED));
 }
 
 impl Running {
@@ -69,6 +81,42 @@ impl Running {
         }
     }
 
+    /// The daemon has entered a view with quorum.
+    pub(crate) fn stamp_quorum(&self) {
+        self.save(QUORUM_AT, Some(&format!("{:?}", uptime())));
+    }
+
+    /// A value that changes whenever a daemon enters a view with quorum.
+    pub(crate) fn last_quorum(&self) -> Option<String> {
+        self.saved(QUORUM_AT).map(|saved| saved.text)
+    }
+
+    /// Writes or removes a file for the supervisor and the next daemon. Its first line has the boot id and the uptime.
+    pub(crate) fn save(&self, name: &str, text: Option<&str>) {
+        let path = self.directory.with_file_name(SAVED).join(name);
+        let written = text.map(|text| {
+            let ms = uptime().unwrap_or_default().as_millis();
+            write(&path, format!("{} {ms}\n{text}", self.boot).as_bytes())
+        });
+        if let Some(Err(error)) = &written {
+            tracing::warn!("cannot write {}: {error}", path.display());
+        }
+        if !matches!(written, Some(Ok(()))) {
+            // An outdated file would be worse than none.
+            let _ = fs::remove_file(path);
+        }
+    }
+
+    /// A file that was saved since the machine booted.
+    pub(crate) fn saved(&self, name: &str) -> Option<Saved> {
+        let content = fs::read_to_string(self.directory.with_file_name(SAVED).join(name)).ok()?;
+        let (head, text) = content.split_once('\n')?;
+        let (boot, ms) = head.split_once(' ')?;
+        let written = Duration::from_millis(ms.parse().ok()?);
+        let age = uptime().map_or(Duration::MAX, |now| now.saturating_sub(written));
+        (boot == self.boot).then(|| Saved { text: text.to_string(), age })
+    }
+
     /// The parameters of every resource of which an earlier daemon on this kernel has said that it
     /// runs. What cannot be read is as unknown as if it had not been written.
     pub(crate) fn all(&self) -> BTreeMap<String, Service> {
@@ -85,7 +133,8 @@ impl Running {
         let small = fs::metadata(path).ok()?.len() <= BYTES_MAX;
         let kept: Kept = serde_json::from_slice(&fs::read(path).ok().filter(|_| small)?).ok()?;
         let agent = kept.agent.map(|[class, provider, kind]| Agent { class, provider, kind });
-        (kept.boot == self.boot).then_some(Service { agent, parameters: kept.parameters })
+        let Kept { boot, parameters, meta, promoted, .. } = kept;
+        (boot == self.boot).then_some(Service { agent, parameters, meta, promoted })
     }
 
     /// Writes what a resource runs with, or that it does not run. Without the file everything goes
@@ -96,34 +145,47 @@ impl Running {
             return;
         }
         let path = self.directory.join(resource);
-        let Some(Service { agent, parameters }) = service.cloned() else {
+        let Some(Service { agent, parameters, meta, promoted }) = service.cloned() else {
             return drop(fs::remove_file(path));
         };
         let agent = agent.map(|a| [a.class, a.provider, a.kind]);
-        let kept = Kept { boot: self.boot.clone(), parameters, agent };
-        if let Err(error) = self.write(&path, &kept) {
+        let kept = Kept { boot: self.boot.clone(), parameters, agent, meta, promoted };
+        let content = serde_json::to_vec(&kept).map_err(std::io::Error::from);
+        if let Err(error) = content.and_then(|content| write(&path, &content)) {
             tracing::warn!(
                 "the parameters of the running {resource} cannot be saved in {}: {error}",
                 path.display()
             );
         }
     }
+}
 
-    /// Never half a file: the daemon may be killed at any time.
-    fn write(&self, path: &Path, kept: &Kept) -> std::io::Result<()> {
-        fs::DirBuilder::new().recursive(true).mode(0o700).create(&self.directory)?;
-        let new = self.directory.join(".new");
-        let mut options = fs::OpenOptions::new();
-        let mut file = options.write(true).create(true).truncate(true).mode(0o600).open(&new)?;
-        file.write_all(&serde_json::to_vec(kept)?)?;
-        fs::rename(new, path)
-    }
+/// Never half a file: the daemon may be killed at any time.
+fn write(path: &Path, content: &[u8]) -> std::io::Result<()> {
+    let directory = path.parent().unwrap_or(path);
+    fs::DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
+    let new = directory.join(".new");
+    let mut options = fs::OpenOptions::new();
+    let mut file = options.write(true).create(true).truncate(true).mode(0o600).open(&new)?;
+    file.write_all(content)?;
+    fs::rename(new, path)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use std::os::unix::fs::PermissionsExt as _;
+
+    #[test]
+    fn saved_files_do_not_outlive_a_reboot() {
+        let root = tempfile::tempdir().unwrap();
+        let at = |boot: &str| Running::new(root.path().join("running"), boot.to_owned());
+        at("b1").save("status", Some("two\nlines"));
+        assert_eq!(at("b1").saved("status").unwrap().text, "two\nlines");
+        assert_eq!(at("b2").saved("status"), None);
+        at("b1").save("status", None);
+        assert_eq!(at("b1").saved("status"), None);
+    }
 
     #[test]
     fn what_runs_is_known_to_the_next_daemon_but_not_after_a_boot() {
@@ -133,6 +195,8 @@ mod tests {
         let with = Service {
             agent: Some(agent),
             parameters: [("ip".to_owned(), "10.0.0.1 \"x\"\n".to_owned())].into(),
+            meta: [("CRM_meta_clone_max".to_owned(), "2".to_owned())].into(),
+            promoted: true,
         };
         assert!(at("b1").all().is_empty());
         for run in [LastRun::Left, LastRun::Active, LastRun::Restarting, LastRun::Left] {

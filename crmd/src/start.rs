@@ -263,6 +263,7 @@ fn start(carried: Carried, link: Guardian) -> Result<End, String> {
         let controller = controller
             .with_secrets(secrets)
             .with_running(running.all())
+            .with_saved(|name| running.saved(name))
             .with_unprotected(unprotected)
             .with_lease(lease);
         let kept = Kept { running, journal, guardian: link, device };

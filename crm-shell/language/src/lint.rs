@@ -1,5 +1,7 @@
 //! Classic traps: configurations that are valid, and do not do what their authors think.
 
+mod lease;
+
 use crm_core::cib::Element;
 use crm_core::scalar::milliseconds;
 
@@ -34,6 +36,7 @@ fn finding(
 pub fn check(configuration: &Configuration, agents: &mut dyn Agents) -> Vec<Finding> {
     let mut out = Vec::new();
     cluster(configuration, &mut out);
+    out.extend(lease::check(configuration));
     for object in configuration.objects() {
         match object.kind {
             Kind::Primitive => {

@@ -7,5 +7,6 @@ pub mod files;
 pub mod nodelist;
 pub mod replication;
 pub mod revisions;
+pub mod stops;
 pub mod storage;
 pub mod watch;

@@ -63,7 +63,8 @@ impl Job {
                 (replica.mark().era, replica.version().configuration(), replica)
             }
         };
-        Durable { era, version, away: status::away_nodes(replica.cib()) }
+        let ticket_stamp = crate::controller::tickets::newest_stamp(replica.cib());
+        Durable { era, version, away: status::away_nodes(replica.cib()), ticket_stamp }
     }
 }
 

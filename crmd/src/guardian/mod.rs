@@ -285,7 +285,7 @@ pub(crate) fn take_lease(run_directory: &Path) -> Option<Duration> {
 }
 
 /// The time since the machine was booted.
-fn uptime() -> Option<Duration> {
+pub(crate) fn uptime() -> Option<Duration> {
     let text = fs::read_to_string("/proc/uptime").ok()?;
     Duration::try_from_secs_f64(text.split(' ').next()?.parse().ok()?).ok()
 }

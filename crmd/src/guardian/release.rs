@@ -1,66 +1,72 @@
-//! Stops what a daemon has left running, because nobody watches over it and others may start it.
+//! Stops the resources that a daemon has left running, because other nodes are about to start them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crm_lrm::Lrm;
-use crm_lrm::operation::{AgentName, ExecutionStatus, Operation};
-use crmd_core::controller::Service;
+use crm_lrm::operation::{ExecutionStatus, ExitCode as AgentExit, OperationResult};
+use crmd_core::stops::{self, Sequence, StopRules};
 use tokio::sync::mpsc;
 
+use crate::logging::say;
 use crate::running::Running;
 
-/// How long a service may take to stop, and how long after a failure it is tried again.
-const PATIENCE: Duration = Duration::from_secs(120);
-const AGAIN: Duration = Duration::from_secs(5);
-/// So often a stop is tried.
+/// The least time that an operation gets. No node can be fenced for a timeout here, so a slow stop may as well finish.
+const MIN_TIMEOUT: Duration = Duration::from_secs(120);
+/// How often a stop is tried.
 const TRIES: u32 = 60;
 
-/// Stops everything, each until it is stopped.
+/// Demotes and stops the managed resources in the order that the daemon has saved.
 pub(crate) async fn release(
     lrm: &Lrm,
-    mut results: mpsc::Receiver<crm_lrm::operation::OperationResult>,
+    mut results: mpsc::Receiver<OperationResult>,
     running: &Running,
 ) -> ExitCode {
-    let mut left: BTreeMap<String, (Service, u32)> =
-        running.all().into_iter().map(|(id, service)| (id, (service, 0))).collect();
-    left.retain(|_, (service, _)| service.agent.is_some());
-    left.iter().for_each(|(id, (service, _))| stop(lrm, id, service, Duration::ZERO));
-    while !left.is_empty() {
-        let Some(result) = results.recv().await else { break };
-        let id = result.operation.resource.clone();
-        if result.status == ExecutionStatus::Done && result.exit.0 == 0 {
-            running.keep(&id, None);
-            left.remove(&id);
+    let saved = running.saved(stops::FILE);
+    let rules = saved.and_then(|saved| StopRules::parse(&saved.text)).unwrap_or_default();
+    let mut services = running.all();
+    services.retain(|id, service| rules.covers(id, service));
+    let mut sequence = Sequence::default();
+    sequence.extend(services.keys().cloned());
+    let (clock, quorum) = (Instant::now(), running.last_quorum());
+    let mut busy = BTreeSet::new();
+    let mut failures: BTreeMap<String, u32> = BTreeMap::new();
+    loop {
+        if running.last_quorum() != quorum {
+            // A new daemon has joined the cluster, whose coordinator may start these resources again.
+            sequence.retain(|_| false);
+        }
+        // A resource that is given up counts as busy, so that the resources it depends on keep running.
+        let is_busy = |id: &str| busy.contains(id) || failures.get(id).is_some_and(|n| *n >= TRIES);
+        for mut operation in sequence.ready(&rules.order, &services, is_busy, clock.elapsed()) {
+            busy.insert(operation.resource.clone());
+            operation.timeout = operation.timeout.max(MIN_TIMEOUT);
+            lrm.execute(operation);
+        }
+        let retry = sequence.wake_at();
+        if busy.is_empty() && retry.is_none() {
+            break;
+        }
+        let wait = retry.map_or(stops::RETRY, |at| at.saturating_sub(clock.elapsed()));
+        let Ok(result) = tokio::time::timeout(wait, results.recv()).await else { continue };
+        let Some(result) = result else { break };
+        let (id, action) = (&result.operation.resource, result.operation.action.as_str());
+        busy.remove(id);
+        if result.status != ExecutionStatus::Done || result.exit != AgentExit::OK {
+            say(&format!(
+                "crmd: {action} of {id} failed with {}: {}",
+                result.exit.0, result.exit_reason
+            ));
+            *failures.entry(id.clone()).or_default() += 1;
+            sequence.failed(id, action, clock.elapsed());
             continue;
         }
-        crate::logging::say(&format!("crmd: {id} cannot be stopped: {}", result.exit_reason));
-        match left.get_mut(&id) {
-            Some((service, tries)) if *tries < TRIES => {
-                *tries += 1;
-                stop(lrm, &id, service, AGAIN);
-            }
-            _ => drop(left.remove(&id)),
+        match services.get_mut(id).filter(|_| action == "demote") {
+            Some(service) => service.promoted = false,
+            None => _ = services.remove(id),
         }
+        running.keep(id, services.get(id));
     }
-    if running.all().is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
-}
-
-fn stop(lrm: &Lrm, resource: &str, service: &Service, start_delay: Duration) {
-    let agent = service.agent.clone().unwrap_or_default();
-    lrm.execute(Operation {
-        resource: resource.to_string(),
-        agent: AgentName {
-            class: agent.class,
-            provider: Some(agent.provider).filter(|p| !p.is_empty()),
-            kind: agent.kind,
-        },
-        action: "stop".into(),
-        interval: Duration::ZERO,
-        timeout: PATIENCE,
-        start_delay,
-        params: service.parameters.clone(),
-        key: String::new(),
-    });
+    if sequence.remaining().next().is_none() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }

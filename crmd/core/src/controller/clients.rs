@@ -12,7 +12,7 @@ use crm_messaging::proto;
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{
     Answer, Ask, AskFence, AskState, AttributeChange as AttributeMessage, Commit, Failure, Fenced,
-    Forget, Link as WireLink, Settle, TicketChange, ask,
+    Forget, Link as WireLink, Settle, ask,
 };
 use prost::Message as _;
 
@@ -49,7 +49,6 @@ pub(super) enum Waiting {
     },
     Attribute(RequestId),
     Secret(RequestId),
-    Ticket(RequestId),
     Cleanup(RequestId),
     Fail(RequestId),
     /// A question to members about their machines.
@@ -172,17 +171,7 @@ impl Controller {
                     false => self.attributes.push(change),
                 }
             }
-            Request::UpdateTicket(update) => {
-                let request = self.wait(Waiting::Ticket(id));
-                self.send(Body::Ticket(TicketChange {
-                    request,
-                    ticket: update.ticket,
-                    set: update.set,
-                    unset: update.unset,
-                    forget: update.forget,
-                    time_s: i64::try_from(self.now.wall_ms / 1000).unwrap_or(i64::MAX),
-                }));
-            }
+            Request::UpdateTicket(update) => self.update_ticket(id, update),
             Request::ReadFile(query) => self.read_file(id, query),
             Request::GiveFile(gift) => self.give_file(id, gift),
             Request::RunCommand(request) => self.run_command(id, request),
@@ -394,12 +383,6 @@ impl Controller {
                 };
                 self.refuse(id, why, self.refusal_text(refusal));
             }
-        }
-    }
-
-    pub(super) fn ticket_done(&mut self, request: u64) {
-        if let Some(Waiting::Ticket(id)) = self.waiting.remove(&request) {
-            self.reply(id, Reply::Done);
         }
     }
 

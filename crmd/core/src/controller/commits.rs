@@ -364,6 +364,7 @@ impl Controller {
                 let behind = (durable.era, durable.version) != newest;
                 self.storage_asked = behind.then_some(self.now.mono);
                 self.storage_retry = None;
+                self.tickets.stored = durable.ticket_stamp;
                 if self.storage_error.take().is_some() && behind {
                     self.write(Effect::Snapshot);
                 }

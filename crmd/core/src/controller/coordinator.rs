@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use crm_core::cib::Element;
 use crm_core::scalar::milliseconds;
-use crm_core::transition::{ABORT_ALL, Action, Executor};
+use crm_core::transition::{ABORT_ALL, Action, ActionKind, Executor};
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::Step;
 use crm_messaging::proto::peer::envelope::Body;
@@ -20,6 +20,7 @@ use super::effects::{Planned, Series};
 use super::fencing::{Jobs, same_purpose};
 use super::history;
 use super::overdue::Overdue;
+use super::plan_input::is_left_alone;
 use super::related::Related;
 use super::replica::Chain;
 use super::status::{self, Standing, property, property_is_on};
@@ -266,7 +267,9 @@ impl Controller {
     /// Whether nothing runs, nothing is due and no result is unread.
     pub(super) fn is_idle(&self) -> bool {
         self.duty.as_ref().is_some_and(|d| {
-            d.state(self.is_held(), self.has_pending()) == "S_IDLE" && !d.jobs.is_busy()
+            d.state(self.is_held(), self.has_pending()) == "S_IDLE"
+                && !d.jobs.is_busy()
+                && !self.awaits_lease()
         })
     }
 
@@ -450,7 +453,9 @@ impl Controller {
         let series = if fences { Series::Warn } else { Series::Input };
         let detail = describe(&graph);
         let mut executor = Executor::new(probe_before_leaving(graph), limits(self.replica.cib()));
-        if self.withhold(&mut executor) && !executor.has_work() {
+        if (self.withhold(&mut executor) | self.withhold_absent(&mut executor))
+            && !executor.has_work()
+        {
             // The results that are missing lead to the next plan.
             return;
         }
@@ -486,6 +491,22 @@ impl Controller {
                 "do_shutdown" => node.is_some_and(|n| busy_nodes.contains(n)),
                 _ => action.resource.as_ref().is_some_and(|r| related.has(history::base(&r.id))),
             }
+        });
+        true
+    }
+
+    /// Leaves out operations on nodes that cannot take orders. They are planned again when the node returns or its
+    /// lease expires. True if there is such a node.
+    fn withhold_absent(&self, executor: &mut Executor) -> bool {
+        let nodes = self.settings.nodes.iter();
+        let absent = nodes.filter(|(node, _)| is_left_alone(self.replica.cib(), **node));
+        let absent: BTreeSet<&String> = absent.map(|(_, name)| name).collect();
+        if absent.is_empty() {
+            return false;
+        }
+        executor.withhold(|action| {
+            action.kind == ActionKind::RscOp
+                && action.node.as_ref().is_some_and(|n| absent.contains(&n.name))
         });
         true
     }

@@ -4,13 +4,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crm_core::cib::attributes::{self, AttributeChange, set_attribute};
-use crm_core::cib::tickets::{TicketChange, change_ticket};
 use crm_core::cib::{Element, fencing};
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{
-    AttributeChange as AttributeMessage, Failure, Fenced, Forget, LeaseOver, Order,
-    Result as OpResult, Settle, Step, TicketChange as TicketMessage,
+    AttributeChange as AttributeMessage, Failure, Fenced, Forget, Order, Result as OpResult,
+    Settle, Step,
 };
 
 use super::coordinator::Urgency;
@@ -44,6 +43,8 @@ impl Controller {
             Body::FenceOutcome(outcome) => self.on_fence_outcome(from, &outcome),
             Body::Fenced(fenced) => self.deliver_fenced(&fenced),
             Body::LeaseOver(lease) => self.deliver_lease_over(from, &lease),
+            Body::LeaseTerms(terms) => self.deliver_terms(from, &terms),
+            Body::Receipt(receipt) => self.deliver_receipt(from, &receipt),
             Body::Secret(secret) => self.deliver_secret(from, &secret),
             Body::Away(away) => self.deliver_away(from, away.seconds),
             Body::Ask(ask) => self.on_ask(from, ask),
@@ -55,29 +56,6 @@ impl Controller {
             Body::Load(load) => self.deliver_load(from, &load),
             Body::HandOver(order) => self.deliver_hand_over(from, &order),
             Body::Hello(_) | Body::State(_) | Body::Rejoin(_) | Body::Silent(_) => {}
-        }
-    }
-
-    fn deliver_ticket(&mut self, from: NodeId, change: &TicketMessage) {
-        let changed = self.replica.update_status(|cib| {
-            change_ticket(
-                cib,
-                &TicketChange {
-                    ticket: &change.ticket,
-                    set: change.set.iter().map(|(n, v)| (&**n, &**v)).collect(),
-                    unset: change.unset.iter().map(String::as_str).collect(),
-                    forget: change.forget,
-                    now: change.time_s,
-                },
-            );
-        });
-        if changed {
-            let text = format!("the ticket {} has changed", change.ticket);
-            self.event("ticket", "", "", text.clone());
-            self.replan(&text);
-        }
-        if from == self.settings.local {
-            self.ticket_done(change.request);
         }
     }
 
@@ -260,7 +238,7 @@ impl Controller {
         if forget.fencing {
             return self.forget_fencing(from, forget);
         }
-        let mut cleaned: Vec<(NodeId, String)> = Vec::new();
+        let mut cleaned = self.clean_up_holds(forget);
         let nodes = self.nodes_to_clean();
         self.replica.update_status(|cib| {
             for (&node, name) in &nodes {
@@ -423,6 +401,7 @@ impl Controller {
         });
         if off && !here {
             self.note_ended(target, fenced);
+            self.release_holds(target);
         }
         // The plan under way knows that they come.
         for change in &fenced.attributes {
@@ -442,32 +421,6 @@ impl Controller {
             self.on_own_fencing(target);
         }
         self.fencing_recorded(fenced);
-    }
-
-    fn deliver_lease_over(&mut self, from: NodeId, lease: &LeaseOver) {
-        let node = NodeId(lease.node);
-        let current = ring_from_wire(lease.ring.as_ref()) == self.ring();
-        if self.coordinator != Some(from) || !current {
-            return;
-        }
-        let name = self.name_of(node);
-        let alike = self.alike;
-        let changed = self.replica.update_status(|cib| {
-            let standing = status::standing(cib, node);
-            if matches!(standing, Some(Standing::Leased | Standing::Away)) {
-                status::set_standing(cib, node, &name, Standing::Lost);
-                if alike {
-                    // It has stopped what it ran. If its daemon does not answer when the node is heard again, that
-                    // must not count as running there beside the copies of today.
-                    status::node_state_mut(cib, node, &name).retain(|c| c.name() != "lrm");
-                }
-            }
-        });
-        if changed {
-            let text = format!("the time that {name} had to stop everything or come back is over");
-            self.event("quorum", &name, "", text);
-            self.replan("a lease is over");
-        }
     }
 }
 

@@ -11,11 +11,13 @@ use crm_messaging::group::NodeId;
 
 use super::Controller;
 use super::features::Feature;
+use super::leases::holds;
 use super::status::{self, Standing, property_is_on};
 
 /// Whether the status allows that resources run on a node.
 pub(super) fn may_run_resources(cib: &Element, node: NodeId) -> bool {
     match status::standing(cib, node) {
+        _ if !holds::in_force(cib, node).is_empty() => true,
         Some(Standing::Member | Standing::Pending | Standing::Leased | Standing::Away) => true,
         Some(Standing::Lost) => {
             property_is_on(cib, "stonith-enabled", true) || status::is_known_to_run(cib, node)

@@ -152,6 +152,8 @@ pub struct Durable {
     pub version: Version,
     /// Nodes that are away for an announced restart.
     pub away: BTreeSet<NodeId>,
+    /// The stamp of the newest ticket change. All revocations up to it are on the disk.
+    pub ticket_stamp: u64,
 }
 
 /// A plan.
@@ -244,6 +246,19 @@ pub struct Service {
     pub agent: Option<Agent>,
     /// The agent's parameters, none of the cluster's.
     pub parameters: BTreeMap<String, String>,
+    /// The meta attributes that describe its clone, as the agent gets them.
+    pub meta: BTreeMap<String, String>,
+    /// It is promoted, or may be.
+    pub promoted: bool,
+}
+
+/// A file that an earlier daemon has saved with [`Effect::Save`] since the machine booted.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Saved {
+    /// Its content.
+    pub text: String,
+    /// The time since it was written.
+    pub age: Duration,
 }
 
 /// What can change while the cluster runs: its nodes, and its name.
@@ -310,6 +325,13 @@ pub enum Effect {
         resource: String,
         /// With what; none if it does not run.
         service: Option<Service>,
+    },
+    /// Write or remove a file for the supervisor and the next daemon. It does not outlive a reboot.
+    Save {
+        /// The name of the file.
+        name: &'static str,
+        /// Its content; none removes it.
+        text: Option<String>,
     },
     /// Tell the guardian what becomes of what runs here should this daemon end or hang.
     Guard(crate::watch::Instruction),

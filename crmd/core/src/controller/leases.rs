@@ -1,5 +1,8 @@
-//! What only time can settle: how long a start waits for who is missing, how long somebody who may
-//! be about to come back is not fenced, and, without fencing, the lease of a node without quorum.
+//! Waiting periods: for missing nodes at a cold start, before a node that may be about to return is fenced, and, without
+//! fencing, for the lease within which a node without quorum stops its resources.
+
+pub(crate) mod holds;
+mod terms;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -7,12 +10,14 @@ use std::time::Duration;
 use crm_core::scalar::milliseconds;
 use crm_messaging::group::{NodeId, View};
 use crm_messaging::proto::peer::envelope::Body;
-use crm_messaging::proto::peer::{Hello, LeaseOver};
+use crm_messaging::proto::peer::{Hello, LeaseOver, Order};
 
+use super::features::Feature;
 use super::membership::Phase;
 use super::status::{self, Standing, property, property_is_on};
 use super::wire::{ring_from_wire, ring_to_wire};
-use super::{Controller, Effect};
+use super::{Controller, Effect, Saved};
+use crate::stops::{Sequence, StopRules};
 use crate::watch::Instruction;
 
 /// How long a cold start without fencing waits for nodes that are missing.
@@ -23,20 +28,19 @@ const COLD_START_FENCING: Duration = Duration::from_secs(20);
 /// plans, and before it fences them (design decision 5: damping).
 const HEALING: Duration = Duration::from_millis(700);
 const FENCE_GRACE: Duration = Duration::from_secs(2);
-/// Without fencing, a node without quorum has stopped everything this long after its view.
-const LEASE: Duration = Duration::from_millis(500);
-/// The others start nothing of it before this time after theirs: the lease, and a margin for what its
-/// detection and theirs may differ.
-const LEASE_MARGIN: Duration = Duration::from_millis(1000);
-/// The same for a member whose daemon hangs: by then its guardian has killed it and stopped what it ran.
-const HUNG_MARGIN: Duration = Duration::from_secs(27);
+/// How long the coordinator of a partition without quorum has to stop the resources. After that, each node stops its own.
+const TAKE_OVER: Duration = Duration::from_millis(500);
+/// Added to a lease, because the two sides detect a partition at different times.
+const MARGIN: Duration = Duration::from_millis(500);
+/// The same for a member whose daemon hangs: its supervisor has to kill it first.
+const HUNG_MARGIN: Duration = Duration::from_millis(26_500);
+/// Added while it is uncertain that a majority is in the view. Also the interval at which an expiry is repeated.
+const UNCERTAINTY: Duration = Duration::from_secs(1);
 /// So long the services of a daemon that has died go on without one.
 const UNWATCHED: Duration = Duration::from_millis(500);
 /// What a daemon left that does not return from an announced restart is stopped so much before the
 /// others take the node for lost.
 const EARLY: Duration = Duration::from_secs(1);
-/// How often a stop that has failed is tried again as long as the lease is overrun.
-const STOP_AGAIN: Duration = Duration::from_secs(5);
 
 /// What this node owes the others if there is no fencing: without quorum it stops everything in time.
 #[derive(Debug, Default)]
@@ -45,15 +49,17 @@ pub(super) struct Lease {
     join_by: Option<Duration>,
     /// Quorum was lost: everything has to be stopped, as fast as possible.
     pub(super) is_lost: bool,
-    /// By then.
+    /// When this node begins to stop its resources without a coordinator.
+    take_over_at: Option<Duration>,
+    /// When the lease expires.
     end: Option<Duration>,
-    /// From when on everything is stopped at once, without a plan: `join_by`, or else `end`. It stays when it has passed,
-    /// and the guardian holds the daemon to it.
+    /// `join_by` or else `take_over_at`. It stays when it has passed, and the supervisor holds the daemon to it.
     due: Option<Duration>,
-    /// Resources that were not stopped at the end of the lease and are not yet: others may run them.
+    /// The resources that this node is stopping by itself.
+    sequence: Sequence,
+    /// Resources that were still running when the lease expired and have not stopped since. Other nodes may run them.
     overrun: BTreeSet<String>,
-    /// When they are stopped again, should it have failed.
-    again: Duration,
+    terms: terms::Terms,
     /// What the guardian was told last: what becomes of the services, and when they are due to be stopped.
     instructed: Option<(OnExit, Option<Duration>)>,
     /// When the time is over in which this daemon has said that it will be back.
@@ -87,8 +93,8 @@ impl Lease {
     }
 
     pub(super) fn wake_at(&self) -> Option<Duration> {
-        let again = Some(self.again).filter(|_| !self.overrun.is_empty());
-        [self.join_by, self.end, again].into_iter().flatten().min()
+        let own = [self.join_by, self.take_over_at, self.end];
+        own.into_iter().chain([self.sequence.wake_at(), self.terms.wake_at()]).flatten().min()
     }
 
     /// Resources that ought to be stopped and are not.
@@ -96,15 +102,35 @@ impl Lease {
         self.overrun.iter().map(String::as_str)
     }
 
-    /// Whether a failure to stop this resource is not the last word.
-    pub(super) fn stops_again(&self, resource: &str) -> bool {
-        self.overrun.contains(resource)
+    /// Notes a failed operation. Returns whether the failure is to be recorded: a stop is retried until it succeeds once
+    /// the lease has expired, and a recorded failure would block the resource instead.
+    pub(super) fn note_failure(&mut self, order: &Order, now: Duration) -> bool {
+        self.sequence.failed(&order.resource, &order.operation, now);
+        order.operation != "stop" || !self.overrun.contains(&order.resource)
     }
 
     /// The resource does not run any more, or is started anew.
     pub(super) fn settled(&mut self, resource: &str) {
         self.overrun.remove(resource);
+        self.sequence.remove(resource);
     }
+
+    /// A resource has started, stopped or changed its role on this node.
+    pub(super) fn note_change(&mut self) {
+        self.terms.note_change();
+    }
+
+    /// A resource that this daemon has not started was found running.
+    pub(super) fn adopt(&mut self, resource: &str) {
+        self.terms.adopt(resource);
+    }
+}
+
+/// Whether only time shows that a lost node has stopped its resources: there is no fencing, and `no-quorum-policy` does
+/// not let both sides of a partition continue.
+fn relies_on_leases(cib: &Element) -> bool {
+    !property_is_on(cib, "stonith-enabled", true)
+        && property(cib, "no-quorum-policy") != Some("ignore")
 }
 
 impl Controller {
@@ -132,7 +158,12 @@ impl Controller {
                 }
                 None => COLD_START,
             };
-            self.hold_until = Some(self.now.mono + wait);
+            // Nodes that were down before this daemon restarted are not about to start.
+            let is_missing = |node: &NodeId| {
+                !view.members.contains(node) && status::standing(cib, *node) != Some(Standing::Left)
+            };
+            let is_waiting = self.settings.nodes.keys().any(is_missing);
+            self.hold_until = is_waiting.then_some(self.now.mono + wait);
         }
         if view.quorate && !was_quorate && !cold {
             // Cables come back one after the other: who is missing may be a moment behind.
@@ -140,7 +171,9 @@ impl Controller {
         }
         if view.quorate && !was_quorate && self.relies_on_leases() {
             // Who is missing may have had the quorum until a moment ago, with some of these members.
-            self.hold_until = self.hold_until.max(Some(self.now.mono + LEASE_MARGIN));
+            let missing = self.settings.nodes.keys().filter(|n| !view.members.contains(n));
+            let lease = self.longest_lease(missing);
+            self.hold_until = self.hold_until.max(Some(self.now.mono + lease + MARGIN));
         }
         if self.settings.nodes.keys().all(|n| view.members.contains(n)) {
             self.hold_until = None;
@@ -159,8 +192,16 @@ impl Controller {
             ring == Some(holder.last_quorate) && ring == latest
         });
         if !is_current && !self.silence.nodes.is_empty() && !self.fences_unknown_nodes() {
-            self.lease.doubts_until = Some(self.now.mono + HUNG_MARGIN);
+            let lease = self.longest_lease(&self.silence.nodes);
+            self.lease.doubts_until = Some(self.now.mono + lease + HUNG_MARGIN);
         }
+    }
+
+    /// The longest lease of these nodes. The property has no effect where an operator has to confirm every loss.
+    fn longest_lease<'a>(&self, nodes: impl IntoIterator<Item = &'a NodeId>) -> Duration {
+        let leases = nodes.into_iter().map(|node| holds::lease_of(self.replica.cib(), *node));
+        let is_used = self.relies_on_leases() && !self.needs_confirmation();
+        leases.max().filter(|_| is_used).unwrap_or(crm_core::lease::DEFAULT)
     }
 
     /// Whether a node of which nothing is known is fenced before anything starts.
@@ -172,9 +213,7 @@ impl Controller {
     /// Whether nothing but time tells that a lost node has stopped what it ran: there is no fencing,
     /// and the administrator has not written that two halves may both go on (R4).
     pub(super) fn relies_on_leases(&self) -> bool {
-        let cib = self.replica.cib();
-        let ignores = property(cib, "no-quorum-policy") == Some("ignore");
-        !property_is_on(cib, "stonith-enabled", true) && !ignores
+        relies_on_leases(self.replica.cib())
     }
 
     /// Whether time tells nothing either: each of two nodes goes on alone.
@@ -190,6 +229,29 @@ impl Controller {
         self
     }
 
+    /// Takes over the stop rules of the previous daemon. An older release has saved none.
+    pub(super) fn restore_stop_rules(&mut self, saved: Option<&Saved>) {
+        match saved.and_then(|saved| StopRules::parse(&saved.text)) {
+            Some(rules) => self.lease.terms.restore(rules),
+            None => {
+                self.local.services().keys().for_each(|resource| self.lease.terms.adopt(resource))
+            }
+        }
+    }
+
+    /// The resources that this node must stop if it has no quorum.
+    fn owed_stops(&self) -> impl Iterator<Item = String> + '_ {
+        let services = self.local.services().iter();
+        services
+            .filter(|(id, service)| self.lease.terms.rules.covers(id, service))
+            .map(|(id, _)| id.clone())
+    }
+
+    /// Whether other nodes start the resources of this one after its lease, without a confirmation.
+    fn is_taken_over(&self) -> bool {
+        self.relies_on_leases() && !self.needs_confirmation() && self.settings.nodes.len() > 1
+    }
+
     /// Tells the guardian what to do should this daemon end. Without fencing the others start what
     /// this node runs a lease after they have missed it, or when it does not return from a restart
     /// that was announced.
@@ -198,7 +260,7 @@ impl Controller {
             return;
         }
         let on_exit = self.on_exit();
-        let owes_stops = || on_exit != OnExit::GoOn && self.local.running().next().is_some();
+        let owes_stops = || on_exit != OnExit::GoOn && self.owed_stops().next().is_some();
         let due = self.lease.due.filter(|_| owes_stops());
         if self.lease.instructed.replace((on_exit, due)) == Some((on_exit, due)) {
             return;
@@ -218,7 +280,7 @@ impl Controller {
     }
 
     fn on_exit(&self) -> OnExit {
-        if !self.relies_on_leases() || self.needs_confirmation() {
+        if !self.is_taken_over() {
             return OnExit::GoOn;
         }
         match self.restart.is_known {
@@ -241,60 +303,85 @@ impl Controller {
         if quorate {
             self.lease.join_by = None;
             self.lease.is_lost = false;
-            (self.lease.end, self.lease.due) = (None, None);
+            (self.lease.take_over_at, self.lease.end, self.lease.due) = (None, None, None);
+            // Other nodes may already run what has outlasted the lease. The rest is up to the coordinator again.
+            self.lease.sequence.retain(|resource| self.lease.overrun.contains(resource));
         } else if was_quorate && !self.lease.is_lost && self.relies_on_leases() {
-            self.begin_lease();
+            self.begin_lease(TAKE_OVER);
         }
     }
 
-    /// What starts would have to be stopped again: it is ended at once.
-    fn begin_lease(&mut self) {
+    /// Starts the lease. This node stops its resources by itself after `delay`.
+    fn begin_lease(&mut self, delay: Duration) {
         self.lease.join_by = None;
         self.lease.is_lost = true;
-        self.lease.end = Some(self.now.mono + LEASE);
-        self.lease.due = self.lease.due.or(self.lease.end);
+        self.lease.take_over_at = Some(self.now.mono + delay);
+        self.lease.end = Some(self.now.mono + holds::configured_lease(self.replica.cib()));
+        self.lease.due = self.lease.due.or(self.lease.take_over_at);
         self.hold_until = None;
-        self.out.push(Effect::EndStarts);
+        // A resource that is starting would have to be stopped again. A killed probe counts as a failure, which an
+        // unmanaged resource must be spared.
+        let is_managed = |order: &Order| !self.lease.terms.is_unmanaged(&order.resource);
+        if self.local.in_progress().any(|order| order.operation != "monitor" || is_managed(order)) {
+            self.out.push(Effect::EndStarts);
+        }
     }
 
-    /// Does what is due by time alone: plans have stopped everything in their order if all is well.
-    /// What is left at the end of the lease is stopped without them, all at once.
+    /// Stops, in order, what the coordinator of a partition without quorum has not stopped in time.
     pub(super) fn check_lease(&mut self) {
+        self.follow_terms();
         let now = self.now.mono;
-        let is_over = |at: Option<Duration>| at.is_some_and(|at| now >= at);
-        if is_over(self.lease.join_by) {
-            self.lease.join_by = None;
-            if self.relies_on_leases() && !self.needs_confirmation() {
-                self.begin_lease();
-                let running: Vec<String> = self.local.running().collect();
-                running.iter().for_each(|resource| self.stop_by_itself(resource));
+        let is_over = |at: &mut Option<Duration>| at.take_if(|at| now >= *at).is_some();
+        if is_over(&mut self.lease.join_by) {
+            if self.is_taken_over() {
+                self.begin_lease(Duration::ZERO);
             } else {
                 self.lease.due = None;
             }
         }
         if matches!(self.phase, Phase::Refused) && !self.lease.is_lost && self.relies_on_leases() {
             // Nobody plans for this node, and the others will start what it runs.
-            self.begin_lease();
-            let running: Vec<String> = self.local.running().collect();
-            running.iter().for_each(|resource| self.stop_by_itself(resource));
+            self.begin_lease(Duration::ZERO);
         }
-        if is_over(self.lease.end) {
-            self.lease.end = None;
-            self.lease.overrun = self.local.running().collect();
-            if self.lease.overrun.is_empty() {
-                return;
-            }
-            let names: Vec<&str> = self.lease.overrun().collect();
-            let names = names.join(", ");
-            let text = format!("not stopped within the lease, so others may start it too: {names}");
-            let node = self.name_of(self.settings.local);
-            self.tell("quorum", &node, "", text, true);
-        } else if self.lease.overrun.is_empty() || now < self.lease.again {
+        let has_expired = is_over(&mut self.lease.end);
+        if is_over(&mut self.lease.take_over_at) || has_expired {
+            let owed: Vec<String> = self.owed_stops().collect();
+            self.lease.sequence.extend(owed);
+        }
+        if has_expired {
+            self.report_overrun();
+        }
+        self.continue_stopping();
+    }
+
+    fn report_overrun(&mut self) {
+        self.lease.overrun = self.lease.sequence.remaining().map(str::to_string).collect();
+        if self.lease.overrun.is_empty() {
             return;
         }
-        self.lease.again = now + STOP_AGAIN;
-        let late: Vec<String> = self.lease.overrun().map(str::to_string).collect();
-        late.iter().for_each(|resource| self.stop_by_itself(resource));
+        let names = self.lease.overrun().collect::<Vec<_>>().join(", ");
+        let text = format!(
+            "not stopped within the lease, so other nodes may start them too: {names} (see the quorum-lease property)"
+        );
+        let node = self.name_of(self.settings.local);
+        self.tell("quorum", &node, "", text, true);
+    }
+
+    fn continue_stopping(&mut self) {
+        let Lease { sequence, overrun, terms, .. } = &mut self.lease;
+        if sequence.remaining().next().is_none() {
+            return;
+        }
+        let running = self.local.services();
+        let is_owed =
+            |id: &str| running.get(id).is_some_and(|service| terms.rules.covers(id, service));
+        sequence.retain(is_owed);
+        overrun.retain(|id| is_owed(id));
+        let busy: BTreeSet<&str> =
+            self.local.in_progress().map(|order| order.resource.as_str()).collect();
+        let ready =
+            sequence.ready(&terms.rules.order, running, |id| busy.contains(id), self.now.mono);
+        ready.into_iter().for_each(|operation| self.execute_by_itself(operation));
     }
 
     /// Whether so many members are known to be in this view that the others cannot believe any longer that they have
@@ -314,19 +401,23 @@ impl Controller {
         let cib = self.replica.cib();
         let confirmed_only = self.needs_confirmation();
         // A daemon that does not come back has what it left stopped when its time is over.
-        let extra = if self.relies_on_leases() { LEASE_MARGIN } else { Duration::ZERO };
+        let lease = |node: NodeId| self.longest_lease([&node]);
+        let extra =
+            |node| if self.relies_on_leases() { lease(node) + MARGIN } else { Duration::ZERO };
         let left_out = |n: &NodeId| self.silence.nodes.contains(n) || self.refused.contains(n);
         let takes_part = |node: NodeId| members.contains(&node) && !left_out(&node);
         let time = |node: NodeId| match status::standing(cib, node) {
             _ if confirmed_only => None,
-            Some(Standing::Leased) if self.silence.nodes.contains(&node) => Some(HUNG_MARGIN),
+            Some(Standing::Leased) if self.silence.nodes.contains(&node) => {
+                Some(lease(node) + HUNG_MARGIN)
+            }
             Some(Standing::Leased) if !members.contains(&node) || self.refused.contains(&node) => {
-                Some(LEASE_MARGIN)
+                Some(lease(node) + MARGIN)
             }
             // Its daemon still ends what it has begun, and watches over its services meanwhile.
             Some(Standing::Away) if takes_part(node) => None,
             Some(Standing::Away) => {
-                Some(Duration::from_secs(status::away_seconds(cib, node)?) + extra)
+                Some(Duration::from_secs(status::away_seconds(cib, node)?) + extra(node))
             }
             _ => None,
         };
@@ -336,7 +427,7 @@ impl Controller {
         let now = self.now.mono;
         // Members that cannot write to their disks may say nothing: then the time is longer instead.
         let established = self.is_established();
-        let unsure = if established { Duration::ZERO } else { LEASE_MARGIN };
+        let unsure = if established { Duration::ZERO } else { UNCERTAINTY };
         let Some(duty) = &mut self.duty else { return };
         duty.leases.retain(|n, _| leased.contains_key(n));
         let mut over = Vec::new();
@@ -347,12 +438,51 @@ impl Controller {
             }
             if now >= *end {
                 // Again in a second, should the message be lost with a view.
-                *end = now + LEASE_MARGIN;
+                *end = now + UNCERTAINTY;
                 over.push(node);
             }
         }
         for node in over {
             self.send(Body::LeaseOver(LeaseOver { ring: Some(ring), node: node.0 }));
         }
+    }
+
+    /// Whether the coordinator waits for the lease of a lost node, after which it recovers the node's resources.
+    pub(super) fn awaits_lease(&self) -> bool {
+        let mut nodes = self.duty.iter().flat_map(|duty| duty.leases.keys());
+        nodes.any(|node| status::standing(self.replica.cib(), *node) == Some(Standing::Leased))
+    }
+
+    /// The lease of a node has expired, or the time for its restart.
+    pub(super) fn deliver_lease_over(&mut self, from: NodeId, lease: &LeaseOver) {
+        let node = NodeId(lease.node);
+        let is_current = ring_from_wire(lease.ring.as_ref()) == self.ring();
+        let standing = status::standing(self.replica.cib(), node);
+        let is_awaited = matches!(standing, Some(Standing::Leased | Standing::Away));
+        if self.coordinator != Some(from) || !is_current || !is_awaited {
+            return;
+        }
+        let name = self.name_of(node);
+        let alike = self.alike;
+        let has_holds = self.all_support(Feature::Release02) && self.relies_on_leases();
+        self.replica.update_status(|cib| {
+            status::set_standing(cib, node, &name, Standing::Lost);
+            if has_holds {
+                holds::hold_failed_stops(cib, node);
+            }
+            if alike {
+                // If the node returns with a daemon that hangs, its old history must not count beside the new copies.
+                status::node_state_mut(cib, node, &name).retain(|c| c.name() != "lrm");
+            }
+        });
+        if holds::entry(self.replica.cib(), node).is_some() {
+            self.write_mark();
+        }
+        let text = match standing {
+            Some(Standing::Away) => format!("{name} has not returned from its restart in time"),
+            _ => format!("lease of {name} expired; its resources can be recovered"),
+        };
+        self.event("quorum", &name, "", text);
+        self.replan("a lease has expired");
     }
 }

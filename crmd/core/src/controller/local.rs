@@ -3,8 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crm_core::cib::Element;
-use crm_core::scalar::milliseconds;
 use crm_core::scheduler::digest::recorded;
 use crm_core::scheduler::model::Table;
 use crm_lrm::Metadata;
@@ -13,7 +11,6 @@ use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Order, Result as OpResult};
 
 use super::history;
-use super::status::DEFAULT_TIMEOUT_MS;
 use super::{Controller, Effect, Service};
 
 /// Orders under way on this node, by transition key.
@@ -46,10 +43,14 @@ impl Local {
         !self.runs_with.is_empty()
     }
 
-    /// The resources that run here, or may; devices run nowhere in particular.
-    pub(super) fn running(&self) -> impl Iterator<Item = String> {
-        let is_device = |s: &Service| s.agent.as_ref().is_some_and(|a| a.class == "stonith");
-        self.runs_with.iter().filter(move |(_, s)| !is_device(s)).map(|(id, _)| id.clone())
+    /// The resources that run here, or may.
+    pub(super) fn services(&self) -> &BTreeMap<String, Service> {
+        &self.runs_with
+    }
+
+    /// The operations in progress that run once.
+    pub(super) fn in_progress(&self) -> impl Iterator<Item = &Order> {
+        self.orders.values().filter(|order| order.interval_ms == 0)
     }
 
     /// Recurring operations of a resource are not waited for any more.
@@ -73,6 +74,7 @@ impl Controller {
         if self.local.runs_with.get(resource) == service.as_ref() {
             return;
         }
+        self.lease.note_change();
         let resource = resource.to_string();
         match service.clone() {
             Some(service) => self.local.runs_with.insert(resource.clone(), service),
@@ -81,23 +83,25 @@ impl Controller {
         self.out.push(Effect::KeepRunning { resource, service });
     }
 
-    /// Stops a resource without an order: nobody who could give one is there, or it would come too
-    /// late. A stop under way is left alone.
-    pub(super) fn stop_by_itself(&mut self, resource: &str) {
-        let stops = |o: &Order| o.resource == resource && o.operation == "stop";
-        let Some(service) = self.local.runs_with.get(resource) else { return };
-        if self.local.orders.values().any(stops) || service.agent.is_none() {
-            return;
+    /// Records the role of a running resource.
+    fn note_role(&mut self, resource: &str, promoted: bool) {
+        if let Some(known) = self.local.runs_with.get(resource).filter(|s| s.promoted != promoted) {
+            self.note_running(resource, Some(Service { promoted, ..known.clone() }));
         }
+    }
+
+    /// Demotes or stops a resource without an order from the coordinator.
+    pub(super) fn execute_by_itself(&mut self, operation: Operation) {
+        let resource = &operation.resource;
         self.own_stops += 1;
         let order = Order {
             key: format!("{}:0:0:{}", self.own_stops, self.settings.incarnation),
-            resource: resource.to_string(),
-            agent: service.agent.clone(),
-            operation: "stop".into(),
-            operation_key: history::operation_key(resource, "stop", 0),
-            timeout_ms: stop_timeout(self.replica.cib(), resource),
-            params: service.parameters.clone(),
+            resource: resource.clone(),
+            agent: self.local.runs_with.get(resource).and_then(|service| service.agent.clone()),
+            operation_key: history::operation_key(resource, &operation.action, 0),
+            operation: operation.action,
+            timeout_ms: u64::try_from(operation.timeout.as_millis()).unwrap_or(u64::MAX),
+            params: operation.params,
             time_ms: self.now.wall_ms,
             ..Order::default()
         };
@@ -162,7 +166,14 @@ impl Controller {
                 if SETTLING.contains(&order.operation.as_str()) {
                     // Before it begins: this daemon may not live to see its end.
                     self.lease.settled(&order.resource);
-                    self.note_running(&order.resource, Some(service_of(&order)));
+                    let known = self.local.runs_with.get(&order.resource);
+                    let promoted = known.is_some_and(|service| service.promoted);
+                    self.note_running(
+                        &order.resource,
+                        Some(Service { promoted, ..service_of(&order) }),
+                    );
+                } else if order.operation == "promote" {
+                    self.note_role(&order.resource, true);
                 }
                 self.out.push(Effect::Execute(Box::new(operation_of(&order))));
                 self.local.orders.insert(order.key.clone(), order);
@@ -206,7 +217,7 @@ impl Controller {
             is_probe(order)
                 && is_absent
                 && known.agent == order.agent
-                && **known != service_of(order)
+                && known.parameters != service_of(order).parameters
         };
         let Some(known) = self.local.runs_with.get(&order.resource).filter(differs) else {
             return false;
@@ -217,6 +228,14 @@ impl Controller {
         self.local.orders.insert(order.key.clone(), again);
         self.local.first_looks.insert(order.key.clone(), (order.clone(), result.clone()));
         true
+    }
+
+    /// Answers an order with the result of a stop.
+    fn report_stopped(&mut self, order: &Order, result: &OperationResult) {
+        let operation_key = history::operation_key(&order.resource, "stop", 0);
+        let order = Order { operation: "stop".into(), operation_key, ..order.clone() };
+        let (status, exit) = (ExecutionStatus::Done, ExitCode::OK);
+        self.conclude(order, &OperationResult { status, exit, ..result.clone() });
     }
 
     /// An order has this result.
@@ -233,9 +252,15 @@ impl Controller {
             self.note_outcome(&order, result);
         }
         let failed = result.status != ExecutionStatus::Done || result.exit != ExitCode::OK;
-        if order.operation == "stop" && failed && self.lease.stops_again(&order.resource) {
-            // It has to be stopped whatever it takes; a failure on record would be the end of it.
+        if failed && !self.lease.note_failure(&order, self.now.mono) {
             return;
+        }
+        if order.operation == "demote"
+            && !self.local.runs_with.contains_key(&order.resource)
+            && self.own_stops > 0
+        {
+            // The node has stopped the resource by itself while this order was on its way.
+            return self.report_stopped(&order, result);
         }
         let (restart, secure) = recorded_parameters(&order, result.metadata.as_deref());
         let ms = |d: Duration| u64::try_from(d.as_millis()).unwrap_or(u64::MAX);
@@ -280,8 +305,13 @@ impl Controller {
         }
         match (order.operation.as_str(), result.exit) {
             ("monitor", _) if finds_running(result) => {
-                self.note_running(&order.resource, Some(service_of(order)))
+                if !self.local.runs_with.contains_key(&order.resource) {
+                    self.lease.adopt(&order.resource);
+                }
+                let promoted = result.exit != ExitCode::OK;
+                self.note_running(&order.resource, Some(Service { promoted, ..service_of(order) }));
             }
+            ("demote", ExitCode::OK) => self.note_role(&order.resource, false),
             ("monitor", ExitCode::NOT_RUNNING) | ("stop", ExitCode::OK) => {
                 self.lease.settled(&order.resource);
                 self.note_running(&order.resource, None);
@@ -315,17 +345,16 @@ fn aim_at(order: &mut Order, known: &Service) {
 fn service_of(order: &Order) -> Service {
     let own = order.params.iter().filter(|(name, _)| !is_meta(name));
     let parameters = own.map(|(name, value)| (name.clone(), value.clone())).collect();
-    Service { agent: order.agent.clone(), parameters }
+    let meta = order.params.iter().filter(|(name, _)| describes_clone(name));
+    let meta = meta.map(|(name, value)| (name.clone(), value.clone())).collect();
+    Service { agent: order.agent.clone(), parameters, meta, promoted: false }
 }
 
-/// How long a resource may take to stop, as the configuration has it.
-fn stop_timeout(cib: &Element, resource: &str) -> u64 {
-    let id = history::base(resource);
-    let resources = cib.at(&["configuration", "resources"]);
-    let own = resources.and_then(|r| r.find_id(id)).and_then(|r| r.child("operations"));
-    let mut stops = own.into_iter().flat_map(Element::children);
-    let stop = stops.find(|op| op.attr("name") == Some("stop"));
-    stop.and_then(|op| milliseconds(op.attr("timeout")?)).unwrap_or(DEFAULT_TIMEOUT_MS)
+/// Whether a field of an order is one by which an agent recognizes that it runs in a clone, and in what kind.
+fn describes_clone(name: &str) -> bool {
+    let Some(name) = name.strip_prefix("CRM_meta_") else { return false };
+    matches!(name, "notify" | "globally_unique")
+        || ["clone", "master_", "promoted_"].iter().any(|prefix| name.starts_with(prefix))
 }
 
 /// All that an order carries.

@@ -171,6 +171,7 @@ impl Controller {
             boot: self.settings.boot.clone(),
             position: self
                 .position
+                .filter(|_| !self.is_fresh())
                 .map(|(ring, applied)| Position { ring: Some(ring_to_wire(ring)), applied }),
             last_quorate: self.claimed_quorum(),
             links: self.replica.links_to_wire(),
@@ -185,6 +186,7 @@ impl Controller {
             copy: Some(mark_to_wire(&self.replica.mark())),
             num_updates: Some(self.replica.version().num_updates),
             away,
+            memory: self.memory_for_hello(),
             without: self.silence.nodes.iter().map(|n| n.0).collect(),
             list_ring: self.list_id().ring,
             list_step: self.list_id().step,
@@ -336,6 +338,7 @@ impl Controller {
         }
         self.note_doubts(holder, &e.hellos);
         self.recall_restarts(&e.hellos, &e.resolution.holders);
+        self.merge_memories(&e.hellos, &e.resolution);
         self.take_own_knowledge(&e.rejoined, &e.hellos);
         e.state.iter().for_each(|state| self.take_secrets(&state.secrets));
         self.take_secrets(&e.secrets);

@@ -28,7 +28,7 @@ mod handover;
 pub mod history;
 mod inquiry;
 pub mod join;
-mod leases;
+pub(crate) mod leases;
 mod load;
 mod local;
 mod membership;
@@ -36,6 +36,7 @@ mod nodes;
 mod overdue;
 mod plan_input;
 mod private_attributes;
+mod receipts;
 mod related;
 pub mod replica;
 mod report;
@@ -47,6 +48,7 @@ mod simulation;
 pub mod status;
 #[cfg(test)]
 mod tests;
+pub(crate) mod tickets;
 mod transition;
 mod upkeep;
 mod watchdogs;
@@ -72,7 +74,7 @@ use damping::Damping;
 pub use devices::watchdog_wait;
 pub use effects::{
     AlertNews, Durable, Effect, FenceTask, FenceVerdict, Input, Listing, Now, Planned, Refusal,
-    Reply, Request, RequestId, Series, Service, Watchdog,
+    Reply, Request, RequestId, Saved, Series, Service, Watchdog,
 };
 use fencing::Witnessed;
 pub use inquiry::{FENCE_TEST, command_limit};
@@ -227,6 +229,7 @@ pub struct Controller {
     /// Members that take only so many operations at a time.
     rooms: BTreeMap<NodeId, u32>,
     restart: Restart,
+    tickets: tickets::Tickets,
     left_ring: bool,
     lease: Lease,
     watchdogs: Watchdogs,
@@ -302,6 +305,7 @@ impl Controller {
             gave_up: false,
             rooms: BTreeMap::new(),
             restart: Restart::default(),
+            tickets: tickets::Tickets::default(),
             left_ring: false,
             lease: Lease::default(),
             watchdogs: Watchdogs::default(),
@@ -360,6 +364,8 @@ impl Controller {
         self.follow_authority();
         self.watch_silence();
         self.check_lease();
+        self.save_memory();
+        self.follow_tickets();
         self.watch_disk();
         self.give_up_waiting(false);
         self.pass_yielded();
@@ -372,6 +378,7 @@ impl Controller {
         self.coordinate();
         self.restart();
         self.watch_stop();
+        self.save_memory();
         self.instruct_guardian();
     }
 
@@ -381,10 +388,10 @@ impl Controller {
         let damping = self.damping.wake_at().filter(|_| self.is_in_step());
         let inquiries = self.inquiries_wake_at();
         let commits = self.commits_wake_at();
-        let restart = self.restart.wake_at().filter(|at| *at > self.now.mono);
+        let restart = self.restart.wake_at(self.now.mono);
         let upkeep = self.upkeep_wakes_at();
         let (silence, stop) = (self.silence.wake_at(), self.stop_ends_at());
-        let own = [duty, self.lease.wake_at(), restart, silence, stop];
+        let own = [duty, self.lease.wake_at(), restart, silence, stop, self.tickets.wake_at()];
         let others = [commits, damping, inquiries, upkeep, self.early_wakes_at()];
         own.into_iter().chain(others).flatten().min()
     }

@@ -7,6 +7,7 @@ use crm_core::cib::remote::remove_remote_nodes;
 use crm_core::cib::{Element, Patch};
 use crm_messaging::group::NodeId;
 
+use super::leases::holds;
 use super::replica::Chain;
 use super::status::{self, Standing, property, property_is_on};
 use super::upkeep::by_cluster;
@@ -17,7 +18,7 @@ use super::{Controller, Settings, history, private_attributes};
 /// With fencing switched off, a partition without quorum stops its resources whatever the policy
 /// but `ignore` says, and on the other side nothing of a lost node is touched before its lease is
 /// over (design decision 4): until then it looks like a node in maintenance. So does a node whose
-/// daemon restarts; its monitors need not be cancelled, for they ended with the daemon.
+/// daemon restarts, and an offline node on which resources are held. Their monitors cannot be cancelled.
 pub(super) fn planning_view(
     cib: &Element,
     quorate: bool,
@@ -26,11 +27,12 @@ pub(super) fn planning_view(
     let mut view = private_attributes::published(cib);
     remove_remote_nodes(&mut view);
     for (&node, name) in nodes {
-        let standing = status::standing(cib, node);
-        if standing == Some(Standing::Away) {
-            history::forget_all_recurring(&mut view, node);
+        let held = holds::in_force(cib, node);
+        if !held.is_empty() {
+            holds::show(&mut view, node, name, &held);
         }
-        if matches!(standing, Some(Standing::Leased | Standing::Away)) {
+        if is_left_alone(cib, node) {
+            history::forget_all_recurring(&mut view, node);
             status::set_standing(&mut view, node, name, Standing::Member);
             status::set_transient(&mut view, name, "maintenance", Some("true"));
         }
@@ -48,6 +50,12 @@ pub(super) fn planning_view(
         }
     }
     view
+}
+
+/// Whether the scheduler is shown a node as a member in maintenance although the node cannot take orders.
+pub(super) fn is_left_alone(cib: &Element, node: NodeId) -> bool {
+    matches!(status::standing(cib, node), Some(Standing::Leased | Standing::Away))
+        || !holds::in_force(cib, node).is_empty()
 }
 
 impl Controller {

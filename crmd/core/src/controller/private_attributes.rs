@@ -15,6 +15,9 @@ const UNWRITTEN: &str = "unwritten";
 /// The document as others see it.
 pub(super) fn published(cib: &Element) -> Element {
     let mut cib = cib.clone();
+    if cib.at(&["status", super::tickets::SECTION]).is_some() {
+        cib.child_or_insert("status").retain(|c| c.name() != super::tickets::SECTION);
+    }
     let has = |state: &Element| state.at(&[TRANSIENT, UNWRITTEN]).is_some();
     while let Some(transient) = cib
         .child_mut("status")

@@ -153,6 +153,7 @@ impl Controller {
         if !late.is_empty() {
             troubles.push(Trouble::NotStopped.text(&[&late.join(", ")]));
         }
+        troubles.extend(self.hold_troubles());
         let fencing = property_is_on(cib, "stonith-enabled", true);
         if !fencing && property(cib, "no-quorum-policy") == Some("ignore") {
             troubles.push(Trouble::NothingPrevents.text(&[]));

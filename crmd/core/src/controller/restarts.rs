@@ -4,6 +4,8 @@
 //! twice, so the promise outlives the daemons that gave it: it is on their disks before the one that restarts
 //! leaves the ring. Any quorum that comes about without that node has then a member that knows of it.
 
+mod memory;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -12,9 +14,10 @@ use crm_messaging::group::{NodeId, RingId};
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Away, Hello};
 
-use super::Controller;
 use super::membership::Phase;
 use super::status::{self, Standing};
+use super::{Controller, Saved};
+use crate::stops;
 
 /// The longest restart that may be announced.
 const MAX_S: u64 = 3600;
@@ -34,15 +37,26 @@ pub(super) struct Restart {
     promised: BTreeSet<NodeId>,
     /// Until when more of them are waited for.
     wait_until: Duration,
+    memory: memory::Memory,
 }
 
 impl Restart {
-    pub(super) fn wake_at(&self) -> Option<Duration> {
-        Some(self.wait_until).filter(|_| self.is_known)
+    pub(super) fn wake_at(&self, now: Duration) -> Option<Duration> {
+        let wait = Some(self.wait_until).filter(|until| self.is_known && *until > now);
+        wait.into_iter().chain(self.memory.wake_at()).min()
     }
 }
 
 impl Controller {
+    /// Takes over the files that the previous daemon has saved. `read` returns the one with a name. It must be called
+    /// after [`Controller::with_running`].
+    #[must_use]
+    pub fn with_saved(mut self, read: impl Fn(&str) -> Option<Saved>) -> Controller {
+        self.restore_memory(read(memory::FILE).as_ref());
+        self.restore_stop_rules(read(stops::FILE).as_ref());
+        self
+    }
+
     /// The daemon is to end and to come back, for example in a newer version: nothing is moved
     /// away, and nothing is fenced as long as it comes back in time.
     pub(super) fn on_restart(&mut self, within: Duration) {

@@ -154,7 +154,7 @@ pub fn away_nodes(cib: &Element) -> BTreeSet<NodeId> {
 /// Puts in what was known of a node, in the place of what is.
 pub fn put_state(cib: &mut Element, state: Element) {
     let status = cib.child_or_insert("status");
-    status.retain(|s| s.id() != state.id());
+    status.retain(|s| (s.name(), s.id()) != (state.name(), state.id()));
     status.push(state);
 }
 
@@ -173,6 +173,11 @@ pub fn start_afresh(cib: &mut Element, id: NodeId, name: &str, boot: &str) {
     if same {
         set_transient(cib, name, "shutdown", None);
     }
+}
+
+/// The boot id of a node's kernel.
+pub fn boot(cib: &Element, id: NodeId) -> Option<&str> {
+    node_state(cib, id)?.attr(BOOT)
 }
 
 /// Notes the boot id of a node's kernel.

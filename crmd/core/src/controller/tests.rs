@@ -71,6 +71,7 @@ impl Alone {
                     | Effect::Mark(..)
                     | Effect::Guard(_)
                     | Effect::RecordRun(_)
+                    | Effect::Save { .. }
                     | Effect::KeepRunning { .. } => {}
                     Effect::Execute(op) => {
                         self.done.push(format!("execute {} {}", op.action, op.resource));
@@ -126,7 +127,7 @@ impl Alone {
     fn stored(&mut self, epoch: u64) {
         let version = Version { admin_epoch: 0, epoch, num_updates: 0 };
         let era = self.controller.replica().mark().era;
-        self.feed(Input::Stored(Ok(Durable { era, version, away: [].into() })));
+        self.feed(Input::Stored(Ok(Durable { era, version, away: [].into(), ticket_stamp: 0 })));
     }
 }
 

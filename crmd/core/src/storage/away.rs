@@ -1,21 +1,25 @@
 //! What is known of nodes whose daemons restart as announced, in a file beside the configuration.
 //!
 //! All of the status but this is made new by probes after a start. What runs on such a node goes on and cannot be
-//! probed, so a cluster that starts anew has to remember it.
+//! probed, so a cluster that starts anew has to remember it. The same holds for the resources that an offline node may
+//! still run, and for ticket revocations. Older releases ignore these two sections.
 
 use crm_core::cib::{Element, parse};
 
 use super::files::Files;
-use crate::controller::status;
+use crate::controller::leases::holds;
+use crate::controller::{status, tickets};
 
 pub(super) const FILE: &str = "away.xml";
 /// A larger file is not ours.
 const MAX_BYTES: usize = 64 << 20;
 
-/// The file's text; empty if nobody is away.
+/// The file's text; empty if there is nothing to remember.
 pub(super) fn text(cib: &Element) -> String {
     let mut status = Element::new("status");
     status::away(cib).for_each(|state| status.push(state.clone()));
+    let leases = cib.at(&["status", holds::SECTION]).cloned();
+    leases.into_iter().chain(tickets::revocations(cib)).for_each(|section| status.push(section));
     if status.children().next().is_none() { String::new() } else { status.to_pretty() }
 }
 
@@ -44,5 +48,7 @@ pub(super) fn read(files: &(impl Files + ?Sized)) -> Result<Vec<Element>, String
     }
     let text = std::str::from_utf8(&bytes).map_err(|e| e.to_string())?;
     let status = parse(text).map_err(|e| e.to_string())?;
-    Ok(status.children_named("node_state").cloned().collect())
+    let is_known =
+        |e: &&Element| ["node_state", holds::SECTION, tickets::SECTION].contains(&e.name());
+    Ok(status.children().filter(is_known).cloned().collect())
 }

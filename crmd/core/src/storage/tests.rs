@@ -11,7 +11,7 @@ use crate::replication::NO_ERA;
 
 /// What is reported of a configuration before any era.
 fn durable(version: Version) -> Result<Durable, String> {
-    Ok(Durable { era: NO_ERA, version, away: [].into() })
+    Ok(Durable { era: NO_ERA, version, away: [].into(), ticket_stamp: 0 })
 }
 
 fn commit(replica: &mut Replica, id: &str) -> LogEntry {
@@ -287,7 +287,10 @@ fn an_era_is_stored_with_its_copy() {
     let mut writer = Writer::open(dir.path().to_path_buf()).unwrap();
     let version = replica.version().configuration();
     let job = Job::Mark(replica.mark(), version, Arc::new(replica.clone()));
-    assert_eq!(writer.write(vec![job]).unwrap(), Some(Durable { era, version, away: [].into() }));
+    assert_eq!(
+        writer.write(vec![job]).unwrap(),
+        Some(Durable { era, version, away: [].into(), ticket_stamp: 0 })
+    );
     assert_eq!(recover(dir.path()).unwrap().0.mark(), replica.mark());
     writer.write(vec![Job::Snapshot(Arc::new(replica.clone()))]).unwrap();
     assert_eq!(recover(dir.path()).unwrap().0.mark(), replica.mark());

@@ -29,7 +29,7 @@ const DEPRECATED: [&str; 5] = [
     "stop-removed-resources",
 ];
 /// Names that we still read and Pacemaker 3 does not list.
-const UNLISTED: [&str; 10] = [
+const UNLISTED: [&str; 11] = [
     "crmd-finalization-timeout",
     "crmd-integration-timeout",
     "crmd-transition-delay",
@@ -38,6 +38,7 @@ const UNLISTED: [&str; 10] = [
     "interval-origin",
     "last-lrm-refresh",
     "provides",
+    "quorum-lease",
     "remove-after-stop",
     "restart-type",
 ];

@@ -228,6 +228,9 @@ impl Scenario {
             ("stonith-enabled", (self.fencing != Fencing::Off).to_string()),
             ("no-quorum-policy", self.policy.to_string()),
         ];
+        if self.slow_stop {
+            properties.push(("quorum-lease", format!("{LONG_LEASE}ms")));
+        }
         if self.fencing == Fencing::Watchdog {
             properties.push(("stonith-watchdog-timeout", format!("{}ms", 2 * WATCHDOG)));
         }

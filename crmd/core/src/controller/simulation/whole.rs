@@ -7,7 +7,7 @@
 
 use std::cell::RefCell;
 
-use super::chaos::{FAULTS, Run, WORK, revert};
+use super::chaos::{FAULTS, Run, WORK, revert, set_property};
 use super::coverage::Coverage;
 use super::many::many;
 use super::planted::Bug;
@@ -105,6 +105,30 @@ impl Run {
         }
     }
 
+    /// R6: nothing is started or stopped in maintenance mode, whatever happens to daemons and the network.
+    fn check_maintenance(&mut self) {
+        let node = self.any_node();
+        self.w.change(node, |configuration| {
+            set_property(configuration, "maintenance-mode", Some("true"))
+        });
+        self.w.rest();
+        self.w.maintenance = true;
+        for _ in 0..4 {
+            let node = self.any_node();
+            match self.w.random(6) {
+                0 => self.w.split(&[node]),
+                1 => self.w.scatter(),
+                2 => self.w.restart_daemon(node),
+                3 => self.w.announce_restart(node),
+                4 => self.w.stop(node),
+                _ => self.w.start_all(),
+            }
+            self.w.run_for(2_000);
+        }
+        self.w.heal_and_rest();
+        self.w.seen.note("checked: maintenance");
+    }
+
     /// The resources of a crashed node run elsewhere in time, and the survivors can commit.
     fn check_failover(&mut self) {
         let (victim, scenario) = (self.w.location("a"), self.scenario);
@@ -161,7 +185,10 @@ pub fn life(seed: u64, bug: Option<Bug>) -> Coverage {
     run.recover();
     if has_usable_fencing(scenario, &run.w) {
         run.check_restart();
-        run.check_failover();
+        match run.w.random(5) {
+            0 => run.check_maintenance(),
+            _ => run.check_failover(),
+        }
     }
     run.w.seen
 }
@@ -199,6 +226,7 @@ fn expected() -> Vec<String> {
     let outcomes = [
         "checked: progress during a fault",
         "checked: restart",
+        "checked: maintenance",
         "checked: failover time",
         "self-fencing",
     ];

@@ -11,6 +11,7 @@ mod machines;
 mod node_lists;
 mod rings;
 mod safety;
+mod saved;
 mod self_fencing;
 mod trouble;
 mod wires;
@@ -126,6 +127,10 @@ pub struct World {
     /// What daemons have kept of what runs with what.
     kept: BTreeMap<NodeId, BTreeMap<String, Service>>,
     starts: BTreeMap<String, u64>,
+    /// The files that daemons have saved, and when.
+    saved: BTreeMap<(NodeId, String), (String, Ms)>,
+    /// Every operation that was begun: when, where, and as `ACTION RESOURCE`.
+    pub operations: Vec<(Ms, NodeId, String)>,
     pub fenced: BTreeSet<NodeId>,
     pub fencings: u64,
     /// Which device has switched on whom, and where it ran.
@@ -262,6 +267,8 @@ impl World {
             left_over: Vec::new(),
             kept: BTreeMap::new(),
             starts: BTreeMap::new(),
+            saved: BTreeMap::new(),
+            operations: Vec::new(),
             fenced: BTreeSet::new(),
             fencings: 0,
             unfenced: Vec::new(),
@@ -415,7 +422,10 @@ impl World {
                 let m = if self.before_eras.contains(&node) { faults::without_eras(m) } else { m };
                 self.send(node, m);
             }
-            Effect::Execute(op) => self.execute(node, op),
+            Effect::Execute(op) => {
+                self.note_operation(node, &op);
+                self.execute(node, op);
+            }
             Effect::Cancel { resource, action, interval } => {
                 if let Some(n) = self.nodes.get_mut(&node) {
                     n.recurring.remove(&(resource, action, interval));
@@ -473,7 +483,7 @@ impl World {
                 let mine: Vec<_> = self.active.iter().filter(stays).collect();
                 let away = self.nodes.get(&node).is_some_and(|n| n.controller.restart.is_known);
                 assert!(
-                    away || mine.is_empty() || self.is_in_maintenance(node),
+                    away || mine.is_empty() || self.maintenance || self.is_in_maintenance(node),
                     "{node} leaves with {mine:?}"
                 );
                 let back_within = self.nodes.get(&node).and_then(|n| n.controller.back_within());
@@ -508,6 +518,7 @@ impl World {
                     None => kept.remove(&resource),
                 };
             }
+            Effect::Save { name, text } => self.save(node, name, text),
             Effect::KeepSecret(secret) => {
                 self.secrets.entry(node).or_default().insert(secret.parameter.clone(), secret);
             }

@@ -170,11 +170,4 @@ impl World {
         members.push(node);
         self.form(&members, &BTreeSet::new());
     }
-
-    /// Stops what a daemon has left running.
-    fn release(&mut self, node: NodeId) {
-        self.active.retain(|(on, _)| *on != node);
-        self.safety.promoted.remove(&node);
-        self.kept.remove(&node);
-    }
 }

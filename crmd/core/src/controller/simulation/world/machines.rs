@@ -43,6 +43,7 @@ impl World {
                     self.secrets.get(&node).into_iter().flat_map(|s| s.values().cloned()).collect(),
                 )
                 .with_running(self.kept.get(&node).cloned().unwrap_or_default())
+                .with_saved(|name| self.saved(node, name))
                 .with_lease(lease),
             writer,
             shown: Default::default(),
@@ -82,6 +83,7 @@ impl World {
         self.disk_loses_power(node);
         self.active.retain(|(n, _)| *n != node);
         self.kept.remove(&node);
+        self.remove_saved(node);
         self.frozen.remove(&node);
         self.stopped.remove(&node);
         self.stuck.remove(&node);

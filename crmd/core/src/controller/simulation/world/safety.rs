@@ -149,7 +149,11 @@ impl World {
             return;
         }
         let since = self.safety.maintenance_since.get(&node);
-        let in_maintenance = since.is_some_and(|since| self.now > since + IN_FLIGHT);
+        // Without fencing a node leaves a resource running only once the others have confirmed that they will hold it.
+        let is_promised = (self.is_up(node) && self.has_fencing(node))
+            || self.stop_rules(node).exempt.contains(resource);
+        let in_maintenance = self.maintenance
+            || (is_promised && since.is_some_and(|since| self.now > since + IN_FLIGHT));
         assert!(!in_maintenance, "R6: {action} of {resource} on {node} in maintenance mode");
         let promoted = self.safety.promoted.contains(&node);
         let in_order = match (action, resource) {

@@ -125,17 +125,15 @@ pub enum AgentError {
         looked: String,
     },
     /// The name cannot be one.
-    #[error(
-        "`{0}` cannot be the name of an agent: no part may begin with a dot or leave its directory"
-    )]
+    #[error("`{0}` is not a valid agent name: no part may start with a dot or contain a path")]
     BadName(AgentName),
     /// The class is none that is known.
     #[error(
-        "`{0}` is not a class of agents; there are ocf, lsb, systemd, service, heartbeat, stonith"
+        "`{0}` is not an agent class; expected ocf, lsb, systemd, service, heartbeat or stonith"
     )]
     UnknownClass(String),
     /// Somebody else could have put anything into the file.
-    #[error("{} can be changed by others than its owner; do `chmod go-w {}`", .0.display(), .0.display())]
+    #[error("{} is writable by users other than its owner; run `chmod go-w {}`", .0.display(), .0.display())]
     Writable(PathBuf),
 }
 

@@ -95,8 +95,8 @@ async fn deliver(lrm: Lrm, mut events: mpsc::Receiver<(AlertTarget, AlertEvent)>
         let finished = process::run_unattended(&command, &limits).await;
         let trouble = match finished.ending {
             Ending::Exited(0) => continue,
-            Ending::Exited(code) => format!("it ended with exit code {code}"),
-            Ending::TimedOut => format!("it did not end within {:?}", target.timeout),
+            Ending::Exited(code) => format!("it exited with status {code}"),
+            Ending::TimedOut => format!("it timed out after {:?}", target.timeout),
             Ending::NotStarted(error) => error.to_string(),
             Ending::Signalled(_) | Ending::Aborted => "it was killed".to_owned(),
         };

@@ -79,7 +79,10 @@ impl Leftover {
         let deadline = Instant::now() + self.timeout;
         while self.is_alive() {
             if Instant::now() >= deadline {
-                tracing::warn!(resource = self.resource, "an earlier daemon's agent is killed");
+                tracing::warn!(
+                    resource = self.resource,
+                    "killed an agent left over from the previous daemon"
+                );
                 // Only its own group: the number was checked just now.
                 let _ = killpg(Pid::from_raw(self.pid), Signal::SIGKILL);
             }

@@ -46,7 +46,7 @@ impl Standalone {
             Err(error) => return calls::no_agent(&error),
         };
         if agent.interface == Interface::Systemd {
-            let reason = "units of systemd are run by the daemon only".to_owned();
+            let reason = "only the daemon can run systemd units".to_owned();
             let (status, exit) = (ExecutionStatus::NotSupported, ExitCode::UNIMPLEMENTED);
             return calls::immediate(status, exit, reason);
         }
@@ -84,7 +84,10 @@ impl Standalone {
     ) -> Result<Vec<Finding>, AgentError> {
         let agent = self.catalog.resolve(name)?;
         if agent.interface != Interface::Ocf {
-            return Err(AgentError::UnknownClass(format!("{} (a trial needs ocf)", name.class)));
+            return Err(AgentError::UnknownClass(format!(
+                "{} (only ocf agents can be tested)",
+                name.class
+            )));
         }
         let described = metadata::fetch(&agent, &self.around, name).await;
         let mut trial = Trial { standalone: self, name, params, timeout, findings: Vec::new() };
@@ -149,26 +152,31 @@ impl Trial<'_> {
         if let Ok(mode) = mode
             && mode & 0o005 != 0o005
         {
-            self.note("permissions", "all may read and run it", format!("mode {mode:o}"), false);
+            self.note(
+                "permissions",
+                "readable and executable by everyone",
+                format!("mode {mode:o}"),
+                false,
+            );
         }
     }
 
     /// The life of a resource, each action twice where the second must change nothing.
     async fn life(&mut self, metadata: &Metadata) {
-        self.without_programs("meta-data where its programs are missing", "meta-data", &[0]).await;
+        self.without_programs("meta-data with its programs missing", "meta-data", &[0]).await;
         self.step("validate-all", "validate-all", &[0]).await;
         self.step("an unknown action", "no-such-action", &[3]).await;
-        if !self.step("monitor of what does not run", "monitor", &[7]).await {
+        if !self.step("monitor while stopped", "monitor", &[7]).await {
             // Going on would stop somebody's service.
             return;
         }
-        self.every("recurring monitor of what does not run", MONITORED, &[7]).await;
-        self.without_programs("monitor where its programs are missing", "monitor", &[5, 7]).await;
-        self.step("stop of what does not run", "stop", &[0]).await;
+        self.every("recurring monitor while stopped", MONITORED, &[7]).await;
+        self.without_programs("monitor with its programs missing", "monitor", &[5, 7]).await;
+        self.step("stop while stopped", "stop", &[0]).await;
         if self.step("start", "start", &[0]).await {
-            self.step("monitor of what runs", "monitor", &[0]).await;
-            self.every("recurring monitor of what runs", MONITORED, &[0]).await;
-            self.step("start of what runs", "start", &[0]).await;
+            self.step("monitor while running", "monitor", &[0]).await;
+            self.every("recurring monitor while running", MONITORED, &[0]).await;
+            self.step("start while running", "start", &[0]).await;
             self.step("monitor after the second start", "monitor", &[0]).await;
             for action in ["reload", "reload-agent"].into_iter().filter(|a| has(metadata, a)) {
                 self.step(action, action, &[0]).await;
@@ -189,11 +197,11 @@ impl Trial<'_> {
 
     async fn roles(&mut self) {
         self.step("promote", "promote", &[0]).await;
-        self.step("monitor of what is promoted", "monitor", &[8]).await;
-        self.step("promote of what is promoted", "promote", &[0]).await;
+        self.step("monitor while promoted", "monitor", &[8]).await;
+        self.step("promote while promoted", "promote", &[0]).await;
         self.step("demote", "demote", &[0]).await;
-        self.step("monitor of what is demoted", "monitor", &[0]).await;
-        self.step("demote of what is demoted", "demote", &[0]).await;
+        self.step("monitor while demoted", "monitor", &[0]).await;
+        self.step("demote while demoted", "demote", &[0]).await;
     }
 
     async fn step(&mut self, what: &str, action: &str, wanted: &[i32]) -> bool {

@@ -89,7 +89,7 @@ impl Systemd {
                     return immediate(status, exit, reason);
                 }
                 Err(Trouble::Passing(reason)) => {
-                    tracing::debug!(unit, action, reason, "systemd is away");
+                    tracing::debug!(unit, action, reason, "systemd is not responding");
                     *self.connection.lock().await = None;
                     sleep(RETRY).await;
                 }
@@ -158,7 +158,7 @@ impl Systemd {
             tokio::select! {
                 signal = removed.next() => {
                     let Some(signal) = signal else {
-                        return Err(Trouble::Passing("the bus closed".to_owned()));
+                        return Err(Trouble::Passing("the D-Bus connection closed".to_owned()));
                     };
                     let body = signal.body();
                     let parts = body.deserialize::<(u32, OwnedObjectPath, String, String)>();
@@ -180,8 +180,9 @@ impl Systemd {
         if !failed {
             return Ok(ExitCode::OK);
         }
-        let reason =
-            format!("systemd says \"{result}\" and the unit is {state}; see: journalctl -u {unit}");
+        let reason = format!(
+            "systemd reports \"{result}\" and the unit is {state}; see: journalctl -u {unit}"
+        );
         Err(Trouble::Lasting(ExecutionStatus::Done, ExitCode::ERROR, reason))
     }
 
@@ -235,7 +236,7 @@ fn write(path: &Path, text: &str) -> io::Result<()> {
 }
 
 fn not_installed(unit: &str) -> Trouble {
-    let reason = format!("systemd knows no unit {unit}");
+    let reason = format!("systemd has no unit {unit}");
     Trouble::Lasting(ExecutionStatus::NotInstalled, ExitCode::NOT_INSTALLED, reason)
 }
 

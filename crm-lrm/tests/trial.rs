@@ -82,23 +82,20 @@ async fn each_mistake_is_found() {
     let bench = Bench::new();
     let state = bench.path("state").display().to_string();
     for (spoil, wanted) in [
-        ("[ $1 = stop ] && [ ! -e $s ] && exit 1", "stop of what does not run"),
-        ("[ $1 = start ] && [ -e $s ] && exit 1", "start of what runs"),
+        ("[ $1 = stop ] && [ ! -e $s ] && exit 1", "stop while stopped"),
+        ("[ $1 = start ] && [ -e $s ] && exit 1", "start while running"),
         ("[ $1 = no-such-action ] && exit 0", "an unknown action"),
-        (
-            "[ $1 = monitor ] && [ $(cat $s 2>/dev/null)0 = 80 ] && exit 0",
-            "monitor of what is promoted",
-        ),
+        ("[ $1 = monitor ] && [ $(cat $s 2>/dev/null)0 = 80 ] && exit 0", "monitor while promoted"),
         ("[ $1 = stop ] && exit 0", "monitor after the stop"),
         ("[ $1 = meta-data ] && echo text before", "meta-data"),
         ("[ $1 = validate-all ] && exit 3", "validate-all"),
         (
             "[ $1$OCF_TESTER_FAIL_HAVE_BINARY = monitor1 ] && exit 1",
-            "monitor where its programs are missing",
+            "monitor with its programs missing",
         ),
         (
             "[ $1$OCF_RESKEY_CRM_meta_interval = monitor20000 ] && exit 1",
-            "recurring monitor of what runs",
+            "recurring monitor while running",
         ),
     ] {
         let _ = std::fs::remove_file(&state);
@@ -115,7 +112,7 @@ async fn what_runs_already_is_left_alone() {
     bench.program("state", b"0\n");
     let state = bench.path("state").display().to_string();
     let findings = trial(&bench, &[("state", &state), ("sate", "x")]).await;
-    assert_eq!(bad(&findings), ["parameter sate", "monitor of what does not run"]);
+    assert_eq!(bad(&findings), ["parameter sate", "monitor while stopped"]);
     assert!(Path::new(&state).exists());
 }
 

@@ -9,17 +9,17 @@ use crate::printer::Printer;
 const USAGE: &str = "\
 Usage: crm_report [OPTION ...] [DEST]
 
-Collects what this node knows into DEST.tar.gz.
+Collects this node's configuration, history and log into DEST.tar.gz.
 
   -f, --from TIME        when the problem began ('2026-11-20 14:30', 2h)
-  -t, --to TIME          when it had ended; now by default
+  -t, --to TIME          when it ended; now by default
   -d, --as-directory     leave a directory, not an archive
-  -p PATTERN             one more name of parameters whose values are masked
+  -p PATTERN             also mask the values of parameters that match PATTERN
       --dest DEST        the same as DEST
-  -S, --single-node      this node only, which is always so: run it on each node
+  -S, --single-node      this node only (always the case; run it on each node)
   -v, --version          the version
 
-Accepted and without effect, since the daemon knows where everything is: -V, -M, -C, -c, -l, -L, -D, -u, -e, -T,
+Accepted for compatibility, and ignored: -V, -M, -C, -c, -l, -L, -D, -u, -e, -T,
 --cts-log, --sos-mode.
 ";
 
@@ -63,13 +63,13 @@ pub fn main(arguments: &[String]) -> ExitCode {
         Ok(Plan::Run(words, others)) => {
             if others {
                 let text = "crm_report collects from this node only";
-                let help = "run it on the others, too, and put the directories side by side";
+                let help = "run it on the other nodes too, and put the directories side by side";
                 printer.say(&Message::warning(text).help(help));
             }
             crate::run(&words, &[])
         }
         Err(text) => {
-            printer.say(&Message::error(text).help("'crm_report --help' has the options"));
+            printer.say(&Message::error(text).help("see 'crm_report --help'"));
             ExitCode::from(64)
         }
     }

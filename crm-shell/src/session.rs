@@ -175,7 +175,7 @@ impl Session {
             let _ = pipe.write_all(visible(text).as_bytes());
         }
         if !child.wait().is_ok_and(|status| status.success()) {
-            self.warn(format!("the pager '{program}' failed; 'options pager cat' does without"));
+            self.warn(format!("the pager '{program}' failed; 'options pager cat' disables paging"));
             self.printer.print(text);
         }
     }

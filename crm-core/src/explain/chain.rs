@@ -137,7 +137,7 @@ fn step(plan: &Plan, reason: Reason, held: bool) -> (Option<Clause>, Option<Reas
         Reason::Recurs(rsc, at) => end(recurs(plan, rsc, at as usize)),
         Reason::Unknown(rsc, node) => {
             let name = &plan[node].name;
-            let text = format!("nothing is known of {} on {name} yet", plan[rsc].id);
+            let text = format!("{} has not been probed on {name} yet", plan[rsc].id);
             end(Clause::new(text, Origin::Node { node: name.clone() }))
         }
         Reason::Attribute(node, name) => end(attribute(plan, node, name)),
@@ -209,7 +209,7 @@ pub(super) fn describe(plan: &Plan, ix: ActionIx) -> String {
             format!("clean-up of {rsc} on {node}")
         }
         (Task::Cancel, Key::Op(task, interval), Some(rsc), Some(node)) => {
-            format!("end of the {task} every {} of {rsc} on {node}", seconds(*interval))
+            format!("cancellation of the {task} every {} of {rsc} on {node}", seconds(*interval))
         }
         (Task::Notify | Task::Notified, Key::Notify(kind, about), Some(rsc), node) => {
             let when = match kind {
@@ -254,15 +254,15 @@ fn operation(plan: &Plan, history: HistoryIx, at: usize, remark: Remark) -> Clau
     };
     let what = match remark {
         Remark::Failed => format!("failed ({})", result(op)),
-        Remark::Pending => "has not ended yet".into(),
-        Remark::Expired => "failed so long ago that it counts no more".into(),
-        Remark::Changed => "was done with other parameters than are configured now".into(),
-        Remark::NotConfigured => "is not configured any more".into(),
-        Remark::Maintenance => "is not to be done during maintenance".into(),
+        Remark::Pending => "is still pending".into(),
+        Remark::Expired => "failed, but the failure has expired".into(),
+        Remark::Changed => "ran with parameters that have since changed".into(),
+        Remark::NotConfigured => "is no longer configured".into(),
+        Remark::Maintenance => "is suspended during maintenance".into(),
         Remark::Migration => "is part of a migration that did not complete".into(),
-        Remark::Active => "says that it is active there".into(),
-        Remark::OtherAgent => "was done by another agent".into(),
-        Remark::Orphan => "is of a resource that is not configured any more".into(),
+        Remark::Active => "found it active".into(),
+        Remark::OtherAgent => "was run by a different agent".into(),
+        Remark::Orphan => "belongs to a resource that is no longer configured".into(),
         Remark::Unlocked => "was locked to its node for longer than allowed".into(),
     };
     let origin = Origin::Operation { id: op.id.clone(), node: node.clone() };
@@ -283,9 +283,9 @@ fn whole_history(plan: &Plan, history: HistoryIx, remark: Remark) -> Clause {
     let node = &plan[recorded.node].name;
     let rsc = recorded.rsc.map_or(&recorded.id, |r| &plan[r].id);
     let text = match remark {
-        Remark::Orphan => format!("{rsc} was recorded on {node} and is not configured any more"),
+        Remark::Orphan => format!("{rsc} has a history on {node} but is no longer configured"),
         Remark::OtherAgent => format!("{rsc} was run on {node} by another agent"),
-        Remark::Unlocked => format!("the shutdown lock of {rsc} on {node} is over"),
+        Remark::Unlocked => format!("the shutdown lock of {rsc} on {node} has expired"),
         _ => format!("{rsc} is recorded as active on {node}"),
     };
     Clause::new(text, Origin::Operation { id: recorded.id.clone(), node: node.clone() })
@@ -295,7 +295,7 @@ fn recurs(plan: &Plan, rsc: RscIx, at: usize) -> Clause {
     let name = &plan[rsc].id;
     match plan[rsc].ops.get(at) {
         Some(op) if plan[rsc].internal || plan.bundle_of(rsc).is_some() => {
-            let text = format!("the cluster watches over {name} by itself ({})", op.name);
+            let text = format!("the cluster monitors {name} implicitly ({})", op.name);
             Clause::new(text, named(plan, rsc))
         }
         Some(op) => {

@@ -52,7 +52,7 @@ pub(super) fn resource(plan: &Plan, rsc: RscIx, fact: Fact) -> Step {
                 let text = format!("target-role of {name} is {role}");
                 (Some(Clause::new(text, Origin::Cib { id })), None)
             }
-            None if plan[rsc].orphan => end(format!("{name} is not configured any more")),
+            None if plan[rsc].orphan => end(format!("{name} is no longer configured")),
             None => end(format!("{name} is to be {}", plan[rsc].next_role.as_str())),
         },
         Fact::MultiplyActive => {
@@ -90,7 +90,7 @@ fn unmanaged(plan: &Plan, rsc: RscIx) -> Clause {
     }
     let options = &plan.options;
     if options.fencing && !options.have_fence_device {
-        let text = "nothing is done without a fence device (stonith-enabled)";
+        let text = "no resource starts without a fence device (stonith-enabled)";
         return Clause::new(text, Origin::Option { name: "stonith-enabled" });
     }
     let text = format!("{name} is not managed (maintenance-mode or stop-orphan-resources)");
@@ -129,7 +129,7 @@ pub(super) fn node(plan: &Plan, node: NodeIx, fact: NodeFact) -> Step {
                 let text = format!("{name} goes down with its connection");
                 (Some(Clause::said(text)), Some(Reason::Resource(connection, Fact::Change)))
             }
-            _ => end(format!("{name} was told to shut down")),
+            _ => end(format!("{name} was asked to shut down")),
         },
         NodeFact::Standby => {
             (Some(Clause::said(format!("{name} is in standby after a failure"))), reason)
@@ -258,7 +258,7 @@ fn moves(plan: &Plan, rsc: RscIx, to: NodeIx) -> Step {
             let text = format!("{text} ({} against {}): {source}", score(a), score(b));
             (Some(Clause::new(text, source.origin)), None)
         }
-        None => (Some(Clause::new(format!("{text}, which has more room"), origin)), None),
+        None => (Some(Clause::new(format!("{text}, which has more free capacity"), origin)), None),
     }
 }
 
@@ -376,7 +376,7 @@ pub(super) fn obstacle(plan: &Plan, rsc: RscIx, node: NodeIx) -> Step {
             (Some(clause), further)
         }
         None => {
-            let text = "its group, clone or bundle places nothing more there";
+            let text = "its group, clone or bundle allows no more instances there";
             (Some(Clause::new(text, named(plan, rsc))), None)
         }
     }
@@ -411,7 +411,7 @@ fn banned(plan: &Plan, rsc: RscIx, node: NodeIx, cause: Cause) -> (Clause, Optio
         Cause::NextRoleStopped => Some(Reason::Resource(rsc, Fact::NextRole)),
         Cause::ShutdownLock => {
             let lock = plan[rsc].lock.map(|(node, _)| node);
-            lock.map(|n| Reason::Membership(n, "it was shut down with a lock"))
+            lock.map(|n| Reason::Membership(n, "it has a shutdown lock"))
         }
         Cause::MultiplyActive => Some(Reason::Resource(rsc, Fact::MultiplyActive)),
         Cause::NodeScore if !plan[node].available() => {
@@ -457,14 +457,16 @@ pub(super) fn remedy(chain: &[Clause]) -> Option<String> {
             format!("find out why '{id}' failed on {node}, then clean it up")
         }
         Origin::Node { node } => format!("make {node} available"),
-        Origin::Option { name: "no-quorum-policy" } => "bring back enough nodes".into(),
+        Origin::Option { name: "no-quorum-policy" } => {
+            "bring enough nodes online to regain quorum".into()
+        }
         Origin::Option { name: "stonith-enabled" } => "configure a fence device".into(),
         Origin::Option { name: "stop-all-resources" } => "unset stop-all-resources".into(),
         Origin::Option { name: "symmetric-cluster" } => {
             "add a location constraint that allows a node".into()
         }
-        Origin::Option { name } => format!("look at the option {name}"),
-        Origin::Cib { id } => format!("look at '{id}'"),
+        Origin::Option { name } => format!("check the option {name}"),
+        Origin::Cib { id } => format!("check '{id}'"),
         Origin::Rule { .. } => return None,
     })
 }

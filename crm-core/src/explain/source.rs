@@ -120,9 +120,9 @@ pub(super) fn remedy(cause: Cause) -> Option<&'static str> {
             "find out why it failed there, then clean up its failures"
         }
         Cause::Ticket(_) => "grant the ticket to this site",
-        Cause::MultiplyActive => "stop the surplus copies by hand, then clean up",
+        Cause::MultiplyActive => "stop the extra instances manually, then clean up",
         Cause::NextRoleStopped => "set target-role to Started, or clean up the failure",
-        Cause::ShutdownLock => "start the node again that it is locked to, or clear the lock",
+        Cause::ShutdownLock => "start the node that it is locked to, or clear the lock",
         Cause::ExclusiveDiscovery => "allow discovery on this node",
         Cause::NodeFull | Cause::EnoughInstances => "raise clone-node-max or clone-max",
         Cause::ParentBanned => "see its clone or bundle",
@@ -136,13 +136,13 @@ pub(super) fn remedy(cause: Cause) -> Option<&'static str> {
 /// The causes that a fixed sentence describes.
 fn by_rule(cause: Cause) -> Source {
     let (rule, text) = match cause {
-        Cause::Failure => ("P-38", "an operation failed there in a way that rules the node out"),
+        Cause::Failure => ("P-38", "an operation failed there with an error that bans the node"),
         Cause::PromotionScore => ("P-120", "promotion score that the agent set there"),
         Cause::NoPromotionScore => ("P-121", "no promotion score is set there"),
         Cause::PromotionIndex => ("P-122", "promotion score of the instance there"),
         Cause::Unmanaged => ("P-29", "it runs there and is not managed"),
-        Cause::Orphan => ("P-30", "it is not configured any more"),
-        Cause::MultiplyActive => ("P-31", "it is active on several nodes, which it may not be"),
+        Cause::Orphan => ("P-30", "it is no longer configured"),
+        Cause::MultiplyActive => ("P-31", "it is active on several nodes, which is not allowed"),
         Cause::NextRoleStopped => ("P-94", "it is to be stopped (target-role or on-fail)"),
         Cause::ShutdownLock => ("P-61", "it is locked to a node that was shut down"),
         Cause::ExclusiveDiscovery => {
@@ -152,13 +152,12 @@ fn by_rule(cause: Cause) -> Source {
         Cause::Container => ("P-69", "it belongs to the node of its container"),
         Cause::NodeUnavailable => ("P-113", "the node can take no instances now"),
         Cause::ParentBanned => ("P-113", "its clone or bundle may not run there"),
-        Cause::NodeFull => ("P-113", "the node has as many instances as it may have"),
-        Cause::EnoughInstances => ("P-110", "as many instances as allowed are placed elsewhere"),
-        Cause::ImpossiblePreference => (
-            "P-80",
-            "it would be wanted there, but a resource that must go with it cannot run there",
-        ),
-        Cause::Capacity => ("P-139", "the node has not enough capacity left"),
+        Cause::NodeFull => ("P-113", "the node already has clone-node-max instances"),
+        Cause::EnoughInstances => ("P-110", "clone-max instances are already placed elsewhere"),
+        Cause::ImpossiblePreference => {
+            ("P-80", "it is preferred there, but a resource colocated with it cannot run there")
+        }
+        Cause::Capacity => ("P-139", "the node does not have enough free capacity"),
         Cause::NodeScore
         | Cause::Location(_)
         | Cause::Colocation(..)
@@ -197,7 +196,7 @@ fn colocation(plan: &Plan, ix: ColocationIx, other: RscIx) -> Source {
     let name = plan[other].id.clone();
     let primary_side = colocation.primary == other || plan.is_ancestor(colocation.primary, other);
     let relation =
-        if primary_side { format!("where {name} is") } else { format!("what {name} would like") };
+        if primary_side { format!("where {name} is") } else { format!("preference of {name}") };
     let mut source = match colocation.internal {
         Some(rule) => Source::rule(rule, format!("{}, {relation}", colocation.id)),
         None => Source::cib(

@@ -39,7 +39,7 @@ fn flaws_of(part: &Element) -> Vec<Flaw<'_>> {
             // Any now will do: it only gives what the text leaves open.
             &|text| Moment::parse(text, Moment::default()).is_some(),
             "neither a date nor a time",
-            "it counts as not given",
+            "it is ignored",
         ),
         "duration" => {
             bad(&Amounts::NAMES, &|text| parse_int(text).is_some(), "no number", "it counts as 0")
@@ -48,13 +48,13 @@ fn flaws_of(part: &Element) -> Vec<Flaw<'_>> {
             &DateSpec::NAMES,
             &|text| parse_range(text).is_some(),
             "neither a number nor a range",
-            "every time fits it",
+            "it matches any time",
         ),
         "op_expression" => bad(
             &["interval"],
             &|text| parse_interval_checked(Some(text)).1,
             "no interval",
-            "no operation fits it",
+            "it matches no operation",
         ),
         _ => Vec::new(),
     }
@@ -80,10 +80,10 @@ mod tests {
         assert_eq!(
             found,
             [
-                "a: end=\"next week\" is neither a date nor a time: it counts as not given",
-                "s: weekdays=\"Monday\" is neither a number nor a range: every time fits it",
+                "a: end=\"next week\" is neither a date nor a time: it is ignored",
+                "s: weekdays=\"Monday\" is neither a number nor a range: it matches any time",
                 "d: days=\"x\" is no number: it counts as 0",
-                "o: interval=\"often\" is no interval: no operation fits it",
+                "o: interval=\"often\" is no interval: it matches no operation",
             ]
         );
     }

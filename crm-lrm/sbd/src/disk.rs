@@ -39,7 +39,7 @@ pub enum DiskError {
         source: io::Error,
     },
     /// It does not answer.
-    #[error("{} does not answer within {} s", path.display(), patience.as_secs())]
+    #[error("{} did not respond within {} s", path.display(), patience.as_secs())]
     Silent {
         /// The disk.
         path: PathBuf,
@@ -63,13 +63,13 @@ pub enum DiskError {
         node: String,
     },
     /// There is no free slot.
-    #[error("every slot on {} belongs to a node; 'crm sbd -d {} create' frees them all", path.display(), path.display())]
+    #[error("all slots on {} are in use; 'crm sbd -d {} create' erases them all", path.display(), path.display())]
     Full {
         /// The disk.
         path: PathBuf,
     },
     /// What was written is not what is there.
-    #[error("{} did not keep what was written to it", path.display())]
+    #[error("{} returned different data than was written to it", path.display())]
     Forgetful {
         /// The disk.
         path: PathBuf,

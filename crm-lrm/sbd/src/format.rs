@@ -53,12 +53,10 @@ pub struct Header {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NoHeader {
     /// It has never been one.
-    #[error(
-        "it is not initialised for sbd; 'crm sbd -d DEVICE create' does that, and overwrites what is there"
-    )]
+    #[error("it is not initialised for sbd; run 'crm sbd -d DEVICE create', which overwrites it")]
     Missing,
     /// Another version of sbd has made it.
-    #[error("its format is version {0} of sbd's, and only version 2 is known")]
+    #[error("it has sbd format version {0}; only version 2 is supported")]
     Version(u8),
     /// Somebody has made it anew, or the slot of this node is another one's.
     #[error("it was changed while this node was using it; restart the cluster on this node")]

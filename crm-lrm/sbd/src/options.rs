@@ -6,18 +6,18 @@ use clap::{ArgAction, Parser};
 
 const COMMANDS: &str = "\
 Commands:
-  create                 Make disks of sbd of the devices. EVERYTHING ON THEM IS LOST
-  allocate NODE          Give NODE a slot (a node that starts does that itself)
+  create                 Initialize the devices for sbd. ALL DATA ON THEM IS LOST
+  allocate NODE          Give NODE a slot (a starting node does this itself)
   list                   Show the slots, each with the last message to its node
-  message NODE MESSAGE   Tell NODE something: test, reset, off, crashdump, exit or clear.
+  message NODE MESSAGE   Send NODE a message: test, reset, off, crashdump, exit or clear.
                          LOCAL is this node
-  ping NODE              Find out whether NODE reads its slot
+  ping NODE              Check whether NODE reads its slot
   dump                   Show the headers of the disks
   query-watchdog         Show the watchdogs of this machine, without opening them
   test-watchdog          Let the watchdog reset THIS MACHINE, NOW, to see whether it can
 
 Without -d the disks are those of SBD_DEVICE, in the environment or in /etc/sysconfig/sbd or
-/etc/default/sbd. What sbd's 'watch' does is done by the cluster's daemon, crmd.";
+/etc/default/sbd. The cluster daemon, crmd, replaces sbd's 'watch' command.";
 
 /// What was asked for.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Parser)]

@@ -34,10 +34,11 @@ pub enum WatchdogError {
         source: io::Error,
     },
     /// It is something else.
-    #[error("{} is not a watchdog; SBD_WATCHDOG_DEV names it, and 'crm sbd query-watchdog' shows what there is", .0.display())]
+    #[error("{} is not a watchdog; check SBD_WATCHDOG_DEV, and list the watchdogs with 'crm sbd \
+         query-watchdog'", .0.display())]
     Other(PathBuf),
     /// It would not reset the machine in time.
-    #[error("the time-out of the watchdog {} cannot be set to {} s: {reason}", path.display(), timeout.as_secs())]
+    #[error("the timeout of the watchdog {} cannot be set to {} s: {reason}", path.display(), timeout.as_secs())]
     Timeout {
         /// The device.
         path: PathBuf,
@@ -63,7 +64,7 @@ fn advice(error: &io::Error) -> &'static str {
             "; load the driver of the machine's watchdog, or 'modprobe softdog' if it has none"
         }
         ErrorKind::ResourceBusy => {
-            "; another program feeds it, such as sbd's own daemon: stop that"
+            "; another program, such as the sbd daemon, is using it: stop that program"
         }
         _ => "",
     }
@@ -154,7 +155,7 @@ impl Watchdog {
     /// Refuses it, if a trial has shown that it does not reset this machine.
     pub fn proven(self, path: &Path, trials: &Trials) -> Result<Watchdog, WatchdogError> {
         match trials.result(&self.identity) {
-            Tried::Fails => Err(self.harmless(path, "'crm sbd test-watchdog' has shown it")),
+            Tried::Fails => Err(self.harmless(path, "it failed 'crm sbd test-watchdog'")),
             Tried::Never | Tried::Resets => Ok(self),
         }
     }

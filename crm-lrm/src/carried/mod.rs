@@ -30,14 +30,14 @@ pub struct Device {
 }
 
 const HOSTS: (&str, &str, bool) =
-    ("hostlist", "The nodes that it is for, unless pcmk_host_list names them", false);
+    ("hostlist", "The nodes that this device can fence, unless pcmk_host_list is set", false);
 
 /// All of them.
 pub const DEVICES: &[Device] = &[
     Device {
         name: "meatware",
-        about: "An operator switches the node off and confirms it with 'crm node clearstate NODE'. The \
-                device itself never confirms anything: it says who is to be switched off.",
+        about: "Manual fencing. The device never confirms anything itself: it names the node, and \
+             an operator powers it off and runs 'crm node clearstate NODE'.",
         parameters: &[HOSTS],
         actions: &["off", "reboot"],
         act: |call| {
@@ -50,23 +50,21 @@ pub const DEVICES: &[Device] = &[
     },
     Device {
         name: "null",
-        about: "Fences nothing and says that it has. For tests: with it services run twice.",
-        parameters: &[
-            HOSTS,
-            ("fences_nothing", "yes: this is a test, and that is what is wanted", true),
-        ],
+        about: "Reports success without fencing. For tests only: resources can end up running on \
+             two nodes.",
+        parameters: &[HOSTS, ("fences_nothing", "Set to yes to confirm that this is a test", true)],
         actions: &["off", "on", "reboot"],
         act: null,
         check: null,
     },
     Device {
         name: "ssh",
-        about: "Reboots a node that still answers by ssh, and confirms it when the node is back with \
-                another boot id. It cannot fence a node that does not answer: add a device that can.",
+        about: "Reboots a responsive node over ssh, and confirms once it is back with a new boot \
+             ID. It cannot fence an unresponsive node, so add a device that can.",
         parameters: &[
             HOSTS,
             ("plug", "The address of the node, from pcmk_host_map", false),
-            ("user", "Who may reboot there without a password; root if nobody is named", false),
+            ("user", "The user who may reboot the node without a password; root by default", false),
         ],
         actions: &["reboot"],
         act: |call| ssh::reboot(call, &ssh::run, &std::thread::sleep),
@@ -74,7 +72,7 @@ pub const DEVICES: &[Device] = &[
     },
     Device {
         name: "suicide",
-        about: "Refused: a node that ends itself cannot say that it has.",
+        about: "Not supported: a node cannot confirm its own shutdown.",
         parameters: &[],
         actions: &["off", "reboot"],
         act: suicide,
@@ -85,15 +83,15 @@ pub const DEVICES: &[Device] = &[
 fn null(call: &Call<'_>) -> Result<(), String> {
     match call.get("fences_nothing") {
         Some("yes" | "true" | "1") => Ok(()),
-        _ => Err("it fences nothing, and services would run twice; \
-                  if this is a test, say so: fences_nothing=yes"
+        _ => Err("it fences nothing, so resources could run on two nodes; for a test, set \
+             fences_nothing=yes"
             .to_owned()),
     }
 }
 
 fn suicide(_: &Call<'_>) -> Result<(), String> {
-    Err("a node that ends itself cannot confirm it; a watchdog does what this is for: \
-         crm configure property stonith-watchdog-timeout=10s"
+    Err("a node cannot confirm its own shutdown; use a watchdog instead: crm configure property \
+         stonith-watchdog-timeout=10s"
         .to_owned())
 }
 
@@ -154,8 +152,8 @@ impl Device {
                 Ok(hosts.filter(|host| !host.is_empty()).map(|host| format!("{host}\n")).collect())
             }
             "monitor" | "status" | "validate-all" => (self.check)(&call).map(|()| String::new()),
-            _ if !self.actions.contains(&action) => Err(format!("it cannot do '{action}'")),
-            _ if host.is_empty() => Err("it was not told which node is meant".to_owned()),
+            _ if !self.actions.contains(&action) => Err(format!("it does not support '{action}'")),
+            _ if host.is_empty() => Err("no target node was given".to_owned()),
             _ => (self.act)(&call).map(|()| String::new()),
         }
     }

@@ -25,10 +25,10 @@ pub(super) fn reboot(call: &Call<'_>, remote: Remote<'_>, pause: Pause<'_>) -> R
     let address = format!("{}@{address}", call.get("user").unwrap_or("root"));
     let host = call.host;
     let boot = remote(&address, BOOT_ID).map_err(|reason| {
-        format!("{host} does not answer by ssh, which proves nothing: {reason}")
+        format!("{host} is unreachable over ssh, which does not prove that it is off: {reason}")
     })?;
     if boot.trim().is_empty() {
-        return Err(format!("{host} does not say which boot it is in"));
+        return Err(format!("{host} did not report its boot ID"));
     }
     // The session may end with the node.
     let _ = remote(&address, REBOOT);
@@ -91,7 +91,7 @@ mod tests {
     #[test]
     fn silence_is_no_proof() {
         let (done, _) = try_with(&[Err("no route to host")]);
-        assert!(done.unwrap_err().contains("proves nothing"));
+        assert!(done.unwrap_err().contains("does not prove"));
         assert!(try_with(&[Ok("\n")]).0.is_err());
     }
 }

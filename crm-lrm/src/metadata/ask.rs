@@ -110,11 +110,11 @@ pub async fn ask(
             let said = String::from_utf8_lossy(&finished.stderr);
             let last = said.lines().rfind(|line| !line.trim().is_empty());
             let said = last.map(|line| format!(": {}", line.trim())).unwrap_or_default();
-            format!("it ends with exit code {code}{said}")
+            format!("it failed with exit code {code}{said}")
         }
         Ending::NotStarted(error) => error.to_string(),
         Ending::Signalled(_) | Ending::Aborted => "it was killed".to_owned(),
-        Ending::TimedOut => format!("it does not end within {TIMEOUT:?}"),
+        Ending::TimedOut => format!("it timed out after {TIMEOUT:?}"),
     };
     Err(MetadataError::Failed { name: name.clone(), reason })
 }

@@ -10,7 +10,7 @@ use super::syntax::{Section, Setting};
 /// Remarks about everything in the file that does not do what it says.
 pub(super) fn check(root: &Section, remarks: &mut Vec<Diagnostic>) {
     for setting in &root.settings {
-        let message = format!("`{}` stands outside of every section and is ignored", setting.key);
+        let message = format!("`{}` is outside any section and is ignored", setting.key);
         remarks.push(Diagnostic::warning(setting.key_span.clone(), message));
     }
     sections(root, &FILE, remarks);

@@ -136,8 +136,8 @@ impl Reader {
         let pings = model.value == "ping";
         let tie_breaker = options.tie_breaker.clone().filter(|_| !pings);
         if (QuorumOptions { tie_breaker, ..options.clone() }) != QuorumOptions::default() {
-            let message = "the quorum device has no vote: `auto_tie_breaker`, `last_man_standing` \
-                           and `allow_downscale` decide in another way who may act";
+            let message = "the quorum device has no vote: it cannot be combined with `auto_tie_breaker`, \
+                 `last_man_standing` or `allow_downscale`";
             let error = Diagnostic::error(model.key_span.clone(), message);
             self.errors.push(error.help("remove either the device or these options"));
         }
@@ -162,8 +162,8 @@ impl Reader {
         if let DeviceModel::Ping(_) = conf.model {
             options.ping = true;
             options.tie_breaker.get_or_insert(TieBreaker::Lowest);
-            let message = "the ping nodes decide nothing by themselves, since both sides may reach them: \
-                           of two halves the one with the tie-breaker acts, if it reaches them";
+            let message = "ping nodes have no vote, since both partitions may reach them: in an even \
+                 split, the half with the tie-breaker node keeps quorum if it reaches them";
             self.remarks.push(Diagnostic::warning(model.key_span.clone(), message));
         } else {
             options.device = Some(DeviceVotes { votes: conf.votes, patience: conf.sync_timeout });
@@ -185,7 +185,7 @@ impl Reader {
         };
         let net = self.net(section, model, timeout, nodes);
         if cluster_name.is_empty() {
-            self.error(model, "the device tells clusters apart by `totem.cluster_name`: set it");
+            self.error(model, "a quorum device requires `totem.cluster_name`");
         }
         let sum: u32 = nodes.iter().map(|node| node.votes).sum();
         let split = net.as_ref().is_none_or(|net| net.algorithm == DeviceAlgorithm::FfSplit);
@@ -254,7 +254,7 @@ impl Reader {
                 }
                 _ => {
                     let message =
-                        "`tie_breaker` is `lowest`, `highest` or the number of a listed node";
+                        "`tie_breaker` must be `lowest`, `highest` or the ID of a listed node";
                     self.error(setting, message);
                     DeviceTieBreaker::Lowest
                 }
@@ -297,13 +297,14 @@ impl Reader {
                 // An empty value takes a command back.
                 Some(words) if words.is_empty() => {}
                 Some(words) if words[0].starts_with('/') => commands.push((name.to_owned(), words)),
-                Some(_) => self.error(setting, "a check begins with the whole path of its program"),
+                Some(_) => self
+                    .error(setting, "a heuristic must start with the absolute path of its program"),
                 None => self.error(setting, "a quotation mark is not closed"),
             }
         }
         if commands.len() > MOST_CHECKS {
             let last = section.settings.last()?;
-            self.error(last, format!("there can be {MOST_CHECKS} checks at most"));
+            self.error(last, format!("at most {MOST_CHECKS} heuristics are allowed"));
         }
         Some(HeuristicsConf {
             interval: regular.then(|| interval.unwrap_or(timeout * 3)),
@@ -435,7 +436,7 @@ mod tests {
         assert_eq!(targets.targets[2].addresses.len(), 2);
         for (section, word) in [
             ("device {\nmodel: disk\n}", "`device`"),
-            ("device {\nmodel: disk\ndisk {\ndevice: sdb\n}\n}", "whole path"),
+            ("device {\nmodel: disk\ndisk {\ndevice: sdb\n}\n}", "absolute path"),
             ("device {\nmodel: ping\n}", "`ping {`"),
             ("device {\nmodel: ping\nping {\nping: router\n}\n}", "not an IP address"),
             ("last_man_standing: 1\ndevice {\nmodel: ping\nping {\nping: ::1\n}\n}", "no vote"),

@@ -131,8 +131,9 @@ fn begin(name: &str, span: Range<usize>, depth: usize) -> Result<Section, Diagno
 
 fn setting(line: &str, span: Range<usize>) -> Result<Setting, Diagnostic> {
     let Some((key, value)) = line.split_once(':') else {
-        return Err(Diagnostic::error(span, "this is neither `key: value` nor `section {`")
-            .help("a setting has a colon, a section ends its line with `{`"));
+        return Err(Diagnostic::error(span, "this is neither `key: value` nor `section {`").help(
+            "write a setting as `key: value`, and end the first line of a section with `{`",
+        ));
     };
     let key = key.trim_end();
     if key.is_empty() || key.contains(char::is_whitespace) {

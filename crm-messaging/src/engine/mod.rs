@@ -44,7 +44,7 @@ pub enum StartError {
         source: std::io::Error,
     },
     /// The ring's number cannot be read or stored.
-    #[error("cannot keep the ring's number in {path}: {source}")]
+    #[error("cannot store the ring number in {path}: {source}")]
     State {
         /// The file.
         path: std::path::PathBuf,

@@ -203,10 +203,10 @@ pub struct Filled {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum WireError {
     /// It ends too early.
-    #[error("the packet is cut off")]
+    #[error("the packet is truncated")]
     Short,
     /// A kind, flag or count is out of range.
-    #[error("the packet has an impossible value")]
+    #[error("the packet contains an invalid value")]
     Value,
 }
 

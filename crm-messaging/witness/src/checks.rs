@@ -34,7 +34,7 @@ async fn pass(commands: &[(String, Vec<String>)], time: Duration) -> bool {
         match command.spawn() {
             Ok(child) => running.push((name, Running(child))),
             Err(error) => {
-                tracing::warn!("the check {name} of the quorum device cannot run: {error}");
+                tracing::warn!("quorum device heuristic {name} cannot run: {error}");
                 return false;
             }
         }
@@ -43,7 +43,7 @@ async fn pass(commands: &[(String, Vec<String>)], time: Duration) -> bool {
         for (name, Running(child)) in &mut running {
             let ended = child.wait().await;
             if !ended.is_ok_and(|status| status.success()) {
-                tracing::info!("the check {name} of the quorum device has failed");
+                tracing::info!("quorum device heuristic {name} failed");
                 return false;
             }
         }

@@ -23,7 +23,7 @@ enum Stream {
 /// Why there are no more messages.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Broken {
-    #[error("the connection has ended")]
+    #[error("the connection was closed")]
     Ended,
     #[error(transparent)]
     Io(#[from] io::Error),

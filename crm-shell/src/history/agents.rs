@@ -11,9 +11,11 @@ use crate::session::Session;
 /// The log cannot be read.
 pub fn show(session: &mut Session, call: &Call<'_>) -> Outcome {
     if session.history.source != super::Source::Live {
-        return Err("this reads the log of this node; a report has its log as a file"
-            .to_owned()
-            .into());
+        return Err(
+            "this command reads the local node's log; in a report, open the log file instead"
+                .to_owned()
+                .into(),
+        );
     }
     let path = crm_tools::paths::cluster_conf();
     let conf = crm_tools::files::read_cluster_conf(&path)

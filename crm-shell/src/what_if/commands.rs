@@ -79,8 +79,10 @@ pub fn simulate(session: &mut Session, call: &Call<'_>) -> Outcome {
                 [node] => Event::Failure(instance, node.clone()),
                 [] => return Err(format!("{rsc} runs nowhere, so it cannot fail").into()),
                 several => {
-                    let text =
-                        format!("{rsc} runs on {}; say on which it fails", several.join(", "));
+                    let text = format!(
+                        "{rsc} runs on {}; name the node on which it should fail",
+                        several.join(", ")
+                    );
                     return Err(Message::error(text).at(call.place(1)).into());
                 }
             }

@@ -47,7 +47,7 @@ pub fn document(schema: Schema, cib: &Element) -> Vec<Violation> {
     if cib.name() == root.tag {
         check.element(root, cib, None);
     } else {
-        check.say(cib, None, None, format!("the document is no <{}>", root.tag));
+        check.say(cib, None, None, format!("the root element is not <{}>", root.tag));
     }
     for (value, id, element) in std::mem::take(&mut check.references) {
         if !check.ids.contains(value) {
@@ -170,7 +170,7 @@ impl<'a> Check<'a> {
                     }
                 }
                 Child::Text(text) if !text.chars().all(|c| c.is_ascii_whitespace()) => {
-                    self.say(e, around, None, "there is text in it".into());
+                    self.say(e, around, None, "it contains text, which is not allowed".into());
                 }
                 Child::Text(_) | Child::Comment(_) => {}
             }
@@ -241,7 +241,7 @@ impl<'a> Check<'a> {
             let Some(kind) = kind_of(shape, form, name, self.schema) else { continue };
             match kind {
                 Kind::NewId if !self.ids.insert(stripped(value)) => {
-                    let text = format!("the id '{value}' is there more than once");
+                    let text = format!("the id '{value}' is used more than once");
                     self.add(e, around, Some(value), text, true);
                 }
                 Kind::IdRef => self.references.push((stripped(value), around, e)),
@@ -264,10 +264,12 @@ impl<'a> Check<'a> {
     fn attributes(&self, shape: &Shape, form: &Form, e: &'a Element, misfit: &mut Misfit<'a>) {
         for (name, value) in e.attrs() {
             match kind_of(shape, form, name, self.schema) {
-                None => misfit.wrong.push((Some(name), format!("there is no '{name}' here"))),
+                None => misfit.wrong.push((Some(name), format!("'{name}' is not allowed here"))),
                 Some(kind) if !kind.admits(value) => {
                     let text = match kind {
-                        Kind::NoneOf(_) => format!("{name}=\"{value}\" is gone from this schema"),
+                        Kind::NoneOf(_) => {
+                            format!("{name}=\"{value}\" is no longer supported by this schema")
+                        }
                         _ => format!("{name}=\"{value}\" must be {}", kind.wanted()),
                     };
                     misfit.wrong.push((Some(name), text));

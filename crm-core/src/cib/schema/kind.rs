@@ -78,8 +78,8 @@ impl Kind {
         match self {
             Kind::Text => "a text".into(),
             Kind::NewId | Kind::IdRef => {
-                "a name that begins with a letter or '_' and goes on with letters, digits, '.', \
-                 '-' and '_'"
+                "a name that starts with a letter or '_', followed by letters, digits, '.', '-' \
+                 and '_'"
                     .into()
             }
             Kind::Boolean => "true or false".into(),
@@ -90,10 +90,10 @@ impl Kind {
             Kind::Score => "a whole number or INFINITY".into(),
             Kind::Exactly(word) => format!("'{word}'"),
             Kind::OneOf(words) => format!("one of {}", words.join(", ")),
-            Kind::NoneOf(_) => "something that this schema still has".into(),
-            Kind::Devices => "names of devices with commas between them".into(),
-            Kind::Range => "two numbers with '-' between them".into(),
-            Kind::SchemaName => "the name of a schema, as pacemaker-4.0".into(),
+            Kind::NoneOf(_) => "a value that this schema still supports".into(),
+            Kind::Devices => "a comma-separated list of device names".into(),
+            Kind::Range => "a range such as 1-5".into(),
+            Kind::SchemaName => "a schema name such as pacemaker-4.0".into(),
         }
     }
 }

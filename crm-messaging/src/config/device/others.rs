@@ -52,13 +52,10 @@ impl Reader {
             return None;
         };
         if !path.value.starts_with('/') {
-            self.error(path, "`device` is the whole path of a block device");
+            self.error(path, "`device` must be the absolute path of a block device");
         }
         if cluster_name.is_empty() {
-            self.error(
-                model,
-                "the disk belongs to the cluster of one name: set `totem.cluster_name`",
-            );
+            self.error(model, "a quorum disk requires `totem.cluster_name`");
         }
         if nodes.iter().any(|node| node.id.0 > PLACES) {
             let message =

@@ -56,8 +56,8 @@ impl Outside for Wires {
     }
 
     fn restored(&mut self) {
-        let why = "this machine was restored from a snapshot, so what the daemon has in memory is out of \
-                   date; the node rejoins when the daemon is started again";
+        let why = "this machine was restored from a snapshot, so the daemon's state is out of date; \
+             the node rejoins when the daemon restarts";
         self.give_up(why.to_owned());
     }
 
@@ -139,8 +139,8 @@ impl Wires {
                 Err(error) => {
                     let kept = self.own.get(index).map_or("no link".into(), ToString::to_string);
                     return Err(format!(
-                        "cannot receive on {address}, the new address of this node: {error}; it \
-                         goes on with {kept}"
+                        "cannot receive on {address}, the new address of this node: {error}; \
+                         still using {kept}"
                     ));
                 }
             }

@@ -277,12 +277,13 @@ impl Client {
 
     fn greeted(&mut self, message: &Message, now: Instant) {
         match (self.settings.tls, message.tls) {
-            (_, None) => self.close("does not say whether it speaks TLS"),
+            (_, None) => self.close("did not report whether it supports TLS"),
             (Tls::Unsupported, Some(Tls::Required)) => {
-                self.close("wants TLS: remove `tls: off` from cluster.conf");
+                self.close("requires TLS: remove `tls: off` from cluster.conf");
             }
             (Tls::Required, Some(Tls::Unsupported)) => self.close(
-                "does not speak TLS, which `tls: required` asks for: start it with certificates",
+                "does not offer TLS, but cluster.conf has `tls: required`: start it with \
+                 certificates",
             ),
             (Tls::Unsupported, _) | (_, Some(Tls::Unsupported)) => self.introduce(now),
             (Tls::Supported | Tls::Required, Some(_)) => {

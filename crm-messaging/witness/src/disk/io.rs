@@ -66,7 +66,8 @@ fn open(path: &Path, cluster: &str) -> Result<Disk, String> {
         Some(name) if name == cluster => Ok(disk),
         Some(name) => Err(format!("belongs to the cluster {name}")),
         None => Err(format!(
-            "is not a quorum disk: 'crm mkqdisk -c {} -l {cluster}' makes one of it, and whatever it has is lost",
+            "is not a quorum disk: 'crm mkqdisk -c {} -l {cluster}' initializes it, destroying \
+             its contents",
             path.display()
         )),
     }

@@ -41,7 +41,7 @@ pub fn run(arguments: &[String]) -> ExitCode {
     let done = match (&options.create, &options.label, &options.show) {
         (Some(device), Some(name), _) => create(device, name, options.force),
         (_, _, Some(device)) => show(device),
-        _ => Err("say -c DEVICE -l CLUSTER, or -L DEVICE".to_owned()),
+        _ => Err("expected -c DEVICE -l CLUSTER, or -L DEVICE".to_owned()),
     };
     match done {
         Ok(text) => {
@@ -62,7 +62,7 @@ fn create(device: &Path, name: &str, force: bool) -> Result<String, String> {
         _ => format!("{shown}: {error}"),
     };
     if name.is_empty() || name.len() > 255 {
-        return Err("the name of a cluster has 1 to 255 bytes".to_owned());
+        return Err("the cluster name must be 1 to 255 bytes long".to_owned());
     }
     let disk = Disk::open(device).map_err(wrong)?;
     // Reading also finds out whether there is room.
@@ -73,9 +73,7 @@ fn create(device: &Path, name: &str, force: bool) -> Result<String, String> {
     if used && !same && !force {
         let what = owner(&all[0]);
         let what = what.map_or("something else".to_owned(), |o| format!("the cluster {o}"));
-        return Err(format!(
-            "{shown} is used by {what}: with -f it becomes a quorum disk all the same"
-        ));
+        return Err(format!("{shown} is used by {what}: use -f to overwrite it"));
     }
     for place in 1..=PLACES {
         disk.write(place, &[]).map_err(wrong)?;

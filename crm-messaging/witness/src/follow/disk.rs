@@ -21,7 +21,9 @@ impl Follower {
         let served = serve(disk.path.clone(), self.cluster.clone(), self.local);
         let (orders, mut outcomes) = match served {
             Ok(served) => served,
-            Err(error) => return self.say(&format!("cannot be used: no thread: {error}"), true),
+            Err(error) => {
+                return self.say(&format!("cannot be used: cannot start a thread: {error}"), true);
+            }
         };
         let settings = Settings {
             node: self.local,
@@ -49,7 +51,7 @@ impl Follower {
                 Some(why) => self.say(why, true),
                 None if silent => self.say("does not answer", true),
                 None if arbiter.has_twin() => {
-                    self.say("another machine writes there as this node", true);
+                    self.say("another machine is writing to it with this node's ID", true);
                 }
                 None => self.say(words(&arbiter), false),
             }
@@ -92,8 +94,8 @@ fn words(arbiter: &Arbiter) -> &'static str {
     } else if arbiter.yields() {
         "another partition has its vote"
     } else if arbiter.is_fit() {
-        "it is being decided who has its vote"
+        "the vote is being decided"
     } else {
-        "this node does not claim its vote: a check has failed"
+        "this node does not claim its vote: a heuristic failed"
     }
 }

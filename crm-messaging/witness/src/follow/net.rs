@@ -95,8 +95,8 @@ impl Follower {
                         let sent = timeout(BRISK, connection.send(&message.encode())).await;
                         match sent {
                             Ok(Ok(())) => {}
-                            Ok(Err(error)) => return format!("the connection has broken: {error}"),
-                            Err(_) => return "takes no messages".to_owned(),
+                            Ok(Err(error)) => return format!("the connection failed: {error}"),
+                            Err(_) => return "is not accepting messages".to_owned(),
                         }
                     }
                     Order::StartTls => {
@@ -120,8 +120,8 @@ impl Follower {
             tokio::select! {
                 message = connection.receive() => match message {
                     Ok(message) => client.message(&message, Instant::now()),
-                    Err(Broken::Ended) => return "has ended the connection".to_owned(),
-                    Err(error) => return format!("the connection has broken: {error}"),
+                    Err(Broken::Ended) => return "closed the connection".to_owned(),
+                    Err(error) => return format!("the connection failed: {error}"),
                 },
                 changed = partitions.changed() => {
                     if changed.is_err() {
@@ -143,7 +143,7 @@ impl Follower {
             Ok(identity) => identity.and_then(Identity::client),
             Err(error) => return Err(format!("certificates cannot be read: {error}")),
         };
-        let config = config.map_err(|error| format!("it wants TLS, but {error}"))?;
+        let config = config.map_err(|error| format!("it requires TLS, but {error}"))?;
         match timeout(net.connect_timeout, connection.connect(config)).await {
             Ok(Ok(connection)) => Ok(connection),
             Ok(Err(error)) => Err(format!("the TLS handshake failed: {error}")),
@@ -154,11 +154,11 @@ impl Follower {
 
 async fn connect(net: &NetDevice) -> Result<TcpStream, String> {
     let found = tokio::net::lookup_host((net.host.as_str(), net.port)).await;
-    let found = found.map_err(|error| format!("has no address: {error}"))?;
+    let found = found.map_err(|error| format!("cannot be resolved: {error}"))?;
     let wanted = |a: &SocketAddr| net.ipv4.is_none_or(|v4| v4 == a.is_ipv4());
     let mut addresses: Vec<SocketAddr> = found.filter(wanted).collect();
     addresses.sort_by_key(SocketAddr::is_ipv4);
-    let mut why = "has no address of the wanted IP version".to_owned();
+    let mut why = "has no address of the configured IP version".to_owned();
     for address in addresses {
         match TcpStream::connect(address).await {
             Ok(stream) => return Ok(stream),

@@ -35,7 +35,8 @@ pub enum AuthorityError {
     NoKey(PathBuf),
     /// A cluster's name.
     #[error(
-        "a cluster's name has letters, digits, `_`, `-` and `.`, and begins with none of these signs"
+        "a cluster name may contain letters, digits, `_`, `-` and `.`, and must start with a \
+         letter or digit"
     )]
     Name,
     /// The library.

@@ -71,10 +71,10 @@ impl Identity {
         let own_issuer = |c: &CertificateDer<'_>| der::names(c).is_some_and(|(by, of)| by == of);
         let (roots, chain): (Vec<_>, Vec<_>) = all.into_iter().partition(own_issuer);
         if chain.is_empty() {
-            return Err(missing("certificate that an authority has signed"));
+            return Err(missing("CA-signed certificate"));
         }
         if roots.is_empty() {
-            return Err(missing("certificate of the authority"));
+            return Err(missing("CA certificate"));
         }
         Ok(Identity { chain, key, roots })
     }
@@ -101,8 +101,8 @@ impl Identity {
             )
         } else {
             format!(
-                "there is no {own}. On the host of the device, `crm qnetd sign CLUSTER` makes it; \
-                 copy it to every node"
+                "{own} is missing. Create it with `crm qnetd sign CLUSTER` on the quorum \
+                 device's host, and copy it to every node"
             )
         }))
     }
@@ -141,7 +141,7 @@ impl Identity {
     fn trusted(&self) -> Result<RootCertStore, IdentityError> {
         let mut store = RootCertStore::empty();
         for root in &self.roots {
-            let refused = |e| IdentityError(format!("the authority's certificate is refused: {e}"));
+            let refused = |e| IdentityError(format!("the CA certificate was rejected: {e}"));
             store.add(root.clone()).map_err(refused)?;
         }
         Ok(store)
@@ -177,7 +177,7 @@ impl Identity {
         let verifier = if clients { verifier } else { verifier.allow_unauthenticated() };
         let verifier = verifier
             .build()
-            .map_err(|error| IdentityError(format!("the authority cannot be used: {error}")))?;
+            .map_err(|error| IdentityError(format!("the CA cannot be used: {error}")))?;
         let verifier = Arc::new(blank::Signatures(verifier));
         let cipher_suites = blank::suites(&provider.cipher_suites);
         // Clients bring a key for one of these, and need not ask a second time. A stronger one would be

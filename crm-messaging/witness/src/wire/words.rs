@@ -186,22 +186,22 @@ impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Refusal::None => "no error",
-            Refusal::NeededMessage => "it needs a message that this node does not know",
-            Refusal::NeededOption => "it needs an option that this node does not know",
-            Refusal::TlsRequired => "it wants TLS: set `tls: on` or `tls: required`",
-            Refusal::UnknownMessage => "it does not know a message of this node",
+            Refusal::NeededMessage => "it requires a message type that this node does not support",
+            Refusal::NeededOption => "it requires an option that this node does not support",
+            Refusal::TlsRequired => "it requires TLS: set `tls: on` or `tls: required`",
+            Refusal::UnknownMessage => "it does not support a message that this node sent",
             Refusal::TooLong => "a message of this node is too long for it",
             Refusal::PreinitRequired => "it expected the name of the cluster first",
-            Refusal::OptionMissing => "it misses an option in a message of this node",
+            Refusal::OptionMissing => "a message from this node lacks a required option",
             Refusal::Unexpected => "it did not expect a message of this node",
             Refusal::Malformed => "it cannot read a message of this node",
             Refusal::Internal => "it has an internal error",
             Refusal::InitRequired => "it expected this node to introduce itself first",
-            Refusal::UnknownAlgorithm => "it does not know the algorithm",
-            Refusal::Interval => {
-                "the heartbeat interval is outside of its bounds: change `timeout`"
+            Refusal::UnknownAlgorithm => "it does not support the algorithm",
+            Refusal::Interval => "the heartbeat interval is out of its range: change `timeout`",
+            Refusal::AlgorithmMessage => {
+                "the algorithm does not support a message that this node sent"
             }
-            Refusal::AlgorithmMessage => "the algorithm does not know a message of this node",
             Refusal::TieBreaker => {
                 "other nodes of this cluster have another `tie_breaker`: make cluster.conf the \
                  same on all nodes"
@@ -211,11 +211,11 @@ impl fmt::Display for Refusal {
                  on all nodes"
             }
             Refusal::DuplicateNode => {
-                "a node with this number is connected already; the connection of an earlier start \
-                 ends by itself, and another cluster with the same `cluster_name` needs another one"
+                "a node with this ID is already connected; a stale connection expires by \
+                 itself, but a second cluster needs a different `cluster_name`"
             }
-            Refusal::ConfiguredNodes => "the node list is not acceptable to it",
-            Refusal::Members => "the list of members is not acceptable to it",
+            Refusal::ConfiguredNodes => "it rejected the node list",
+            Refusal::Members => "it rejected the membership list",
         })
     }
 }

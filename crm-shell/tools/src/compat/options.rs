@@ -73,8 +73,8 @@ pub const COMMON: Group = Group {
         opt('$', "version", Value::None, "Show the version and exit"),
         opt('?', "help", Value::None, "Show this help and exit"),
         long("help-all", Value::None, ""),
-        opt('V', "verbose", Value::None, "Say more (may be given several times)"),
-        opt('Q', "quiet", Value::None, "Say only what is essential"),
+        opt('V', "verbose", Value::None, "Increase verbosity (may be repeated)"),
+        opt('Q', "quiet", Value::None, "Print only essential output"),
     ],
 };
 
@@ -88,7 +88,7 @@ pub const PLAIN: Group = Group {
         opt('$', "version", Value::None, "Show the version and exit"),
         opt('?', "help", Value::None, "Show this help and exit"),
         long("help-all", Value::None, ""),
-        opt('V', "verbose", Value::None, "Say more (may be given several times)"),
+        opt('V', "verbose", Value::None, "Increase verbosity (may be repeated)"),
     ],
 };
 

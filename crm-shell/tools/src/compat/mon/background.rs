@@ -52,8 +52,7 @@ pub fn start(arguments: &[String], options: &Options, sink: &mut dyn Sink) -> Ex
         Ok(()) => Exit::OK,
         Err(error) => {
             let file = pid_file.unwrap_or_default();
-            Console::new(sink)
-                .error(&format!("crm_mon: cannot go on in the background: {file}: {error}"));
+            Console::new(sink).error(&format!("crm_mon: cannot daemonize: {file}: {error}"));
             Exit::CANNOT_CREATE
         }
     }

@@ -107,7 +107,7 @@ fn document(
 /// Pacemaker 3 reads no document that does not name its schema, as the schema is written (N-5).
 fn named_exactly(cib: &Element) -> Result<(), String> {
     let Some(name) = cib.attr("validate-with") else {
-        return Err("the document does not say its schema (validate-with)".to_string());
+        return Err("the document has no validate-with attribute".to_string());
     };
     let schema = Schema::named(name).filter(|s| s.to_string() == name && *s != Schema::Next);
     schema.map(|_| ()).ok_or_else(|| unknown(name))
@@ -133,7 +133,7 @@ pub fn clock(cib: &Element, set: Option<&str>, wall: i64) -> Result<Clock, Refus
     let wall = Moment { epoch: wall, offset: 0 };
     if let Some(text) = set {
         let now = Moment::parse(text, wall)
-            .ok_or_else(|| (format!("'{text}' is not a time of ISO 8601"), Exit::USAGE))?;
+            .ok_or_else(|| (format!("'{text}' is not an ISO 8601 time"), Exit::USAGE))?;
         let line = Some(format!("Setting effective cluster time: {text}"));
         return Ok(Clock { now, line });
     }

@@ -19,7 +19,7 @@ const CRMADMIN: Tool = Tool {
         Group {
             title: "Commands",
             options: &[
-                opt('D', "dc_lookup", Value::None, "Show the name of the coordinator"),
+                opt('D', "dc_lookup", Value::None, "Show the name of the coordinator (DC)"),
                 opt(
                     'S',
                     "status",
@@ -140,20 +140,25 @@ fn list_nodes(run: &mut Run<'_>) -> Done {
 
 const CRM_NODE: Tool = Tool {
     name: "crm_node",
-    purpose: "Query or change what the cluster knows of nodes",
+    purpose: "Query or change cluster membership information",
     groups: &[
         COMMON,
         Group {
             title: "Commands",
             options: &[
                 opt('i', "cluster-id", Value::None, "Show this node's number"),
-                opt('l', "list", Value::None, "List known nodes with number and state"),
+                opt('l', "list", Value::None, "List known nodes with their ID and state"),
                 opt('n', "name", Value::None, "Show this node's name"),
                 opt('p', "partition", Value::None, "Show the members of this partition"),
                 opt('q', "quorum", Value::None, "Show 1 if this partition has quorum, else 0"),
-                opt('N', "name-for-id", Value::Required("ID"), "Show the name of a node by number"),
-                opt('R', "remove", Value::Required("NAME"), "Forget a stopped node (with --force)"),
-                opt('f', "force", Value::None, "Do it although it is dangerous"),
+                opt(
+                    'N',
+                    "name-for-id",
+                    Value::Required("ID"),
+                    "Show the name of the node with this ID",
+                ),
+                opt('R', "remove", Value::Required("NAME"), "Remove a stopped node (with --force)"),
+                opt('f', "force", Value::None, "Force a dangerous operation"),
                 opt('P', "purge", IGNORED, ""),
             ],
         },

@@ -30,8 +30,8 @@ const ATTRD_UPDATER: Tool = Tool {
                 opt('P', "pattern", Value::Required("PATTERN"), "Change all attributes that match"),
                 opt('U', "update", Value::Required("VALUE"), "Set the value"),
                 opt('B', "update-both", Value::Required("VALUE"), "Set value and delay (-d)"),
-                opt('Y', "update-delay", Value::None, "Set the delay alone"),
-                opt('D', "delete", Value::None, "Take the value away"),
+                opt('Y', "update-delay", Value::None, "Set only the delay"),
+                opt('D', "delete", Value::None, "Delete the attribute"),
                 opt(
                     'I',
                     "from-stdin",
@@ -41,17 +41,27 @@ const ATTRD_UPDATER: Tool = Tool {
                 opt('Q', "query", Value::None, "Show the value"),
                 opt('A', "all", Value::None, "On all nodes"),
                 opt('N', "node", Value::Required("NODE"), "The node (default: this one)"),
-                opt('R', "refresh", Value::None, "Does nothing: what is set is in the status"),
+                opt(
+                    'R',
+                    "refresh",
+                    Value::None,
+                    "Ignored: attributes are always written to the status",
+                ),
                 opt(
                     'd',
                     "delay",
                     Value::Required("TIME"),
                     "Wait this long, then write all changes together",
                 ),
-                opt('l', "lifetime", Value::Required("reboot|forever"), "Read and not used"),
+                opt('l', "lifetime", Value::Required("reboot|forever"), "Ignored"),
                 opt('s', "set", Value::Required("SET"), "The attribute set"),
                 opt('p', "private", Value::None, "Never write a new attribute to the CIB"),
-                opt('z', "utilization", Value::None, "A new attribute is a capacity of the node"),
+                opt(
+                    'z',
+                    "utilization",
+                    Value::None,
+                    "Create the attribute as a utilization attribute",
+                ),
                 WAIT,
                 opt('q', "quiet", Value::None, "Say nothing"),
                 opt('v', "value", Value::Required("VALUE"), ""),
@@ -125,7 +135,7 @@ fn attrd(run: &mut Run<'_>) -> Done {
     }
     let delay_ms = said.as_deref().and_then(milliseconds);
     if let (Some(said), None) = (&said, delay_ms) {
-        run.out.log(&format!("{NAME}: '{said}' is not a time for --delay"));
+        run.out.log(&format!("{NAME}: '{said}' is not a valid duration for --delay"));
     }
     let (value, delay_only) = match command {
         Command::Query | Command::Refresh => return attrd_query(run, &names.concat()),
@@ -182,7 +192,7 @@ fn update_from_stdin(run: &mut Run<'_>) -> Done {
     }
     let delay = run.options.last("delay").map(|said| {
         milliseconds(said)
-            .ok_or_else(|| usage(NAME, &format!("'{said}' is not a time for --delay")))
+            .ok_or_else(|| usage(NAME, &format!("'{said}' is not a valid duration for --delay")))
     });
     let common = AttributeUpdate {
         delay_ms: delay.transpose()?,

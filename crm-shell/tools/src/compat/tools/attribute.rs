@@ -21,7 +21,7 @@ const UPDATE: Opt = opt('v', "update", Value::Required("VALUE"), "Set the value"
 const DELETE: Opt = opt('D', "delete", Value::None, "Delete the attribute");
 const NODE: Opt = opt('N', "node", Value::Required("NODE"), "The node (default: this one)");
 const LIFETIME: Opt =
-    opt('l', "lifetime", Value::Required("forever|reboot"), "Until when the value holds");
+    opt('l', "lifetime", Value::Required("forever|reboot"), "Lifetime of the attribute");
 const ID: Opt = opt('i', "id", Value::Required("ID"), "Only the attribute with this id");
 const QUIET: Opt = opt('q', "quiet", Value::None, "Show only the value");
 
@@ -46,10 +46,10 @@ const COMMANDS: Group = Group {
         DELETE,
         opt('n', "name", Value::Required("NAME"), "The attribute"),
         opt('P', "pattern", Value::Required("PATTERN"), "All attributes that match"),
-        opt('d', "default", Value::Required("VALUE"), "What to show where there is none"),
+        opt('d', "default", Value::Required("VALUE"), "Value to show if the attribute is not set"),
         NODE,
         LIFETIME,
-        opt('t', "type", Value::Required("SECTION"), "Part of the CIB"),
+        opt('t', "type", Value::Required("SECTION"), "Section of the CIB"),
         opt('s', "set-name", Value::Required("ID"), "Only in this attribute set"),
         ID,
         opt('z', "utilization", Value::None, "A utilization attribute"),
@@ -57,7 +57,7 @@ const COMMANDS: Group = Group {
         opt('L', "list-options", Value::Required("cluster"), "List the options of the cluster"),
         opt('a', "all", Value::None, "With --list-options: advanced and deprecated ones, too"),
         WAIT,
-        long("score", IGNORED, "value++ and value+=N count (they always do)"),
+        long("score", IGNORED, "Expand value++ and value+=N (always enabled)"),
         opt('!', "inhibit-policy-engine", IGNORED, ""),
         QUIET,
         old(None, "attr-name", "name", Value::Required("NAME")),
@@ -90,7 +90,7 @@ pub(super) fn crm_attribute(arguments: &[String], carried: &[BuiltIn]) -> ExitCo
 
 const CRM_STANDBY: Tool = Tool {
     name: "crm_standby",
-    purpose: "Query or change whether a node may run resources",
+    purpose: "Query or change the standby state of a node",
     groups: &[
         Group {
             title: "Commands and Options",

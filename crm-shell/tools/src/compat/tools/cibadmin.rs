@@ -37,7 +37,7 @@ const CIBADMIN: Tool = Tool {
                 opt('d', "delete-all", Value::None, "Delete everything that --xpath selects"),
                 opt('P', "patch", Value::None, "Apply a patch"),
                 opt('E', "erase", Value::None, "Empty the configuration"),
-                opt('u', "upgrade", Value::None, "Bring the document to the newest schema"),
+                opt('u', "upgrade", Value::None, "Upgrade the CIB to the newest schema"),
                 opt('B', "bump", Value::None, "Raise the epoch"),
                 opt('a', "empty", Value::Optional("SCHEMA"), "Print an empty CIB"),
                 opt('5', "md5-sum", Value::None, "Print the digest that is kept on disk"),
@@ -58,9 +58,9 @@ const CIBADMIN: Tool = Tool {
                 long(
                     "score",
                     IGNORED,
-                    "With --modify: NAME=\"NAME++\" and NAME=\"NAME+=N\" count (they always do)",
+                    "With --modify: expand NAME=\"NAME++\" and NAME=\"NAME+=N\" (always enabled)",
                 ),
-                opt('f', "force", Value::None, "Do it although it is dangerous"),
+                opt('f', "force", Value::None, "Force a dangerous operation"),
                 opt('l', "local", IGNORED, ""),
                 opt('s', "sync-call", IGNORED, ""),
                 opt('b', "no-bcast", IGNORED, ""),
@@ -570,8 +570,8 @@ fn modify(run: &mut Run<'_>, cib: &mut Element) -> Result<(), Failure> {
     }
     not_older(cib, &before)?;
     if run.access.is_live() && Version::of(cib).admin_epoch != Version::of(&before).admin_epoch {
-        let text = "Operation not permitted\ncibadmin: the cluster itself counts versions; the newest configuration \
-                    wins without a higher admin_epoch";
+        let text = "Operation not permitted\ncibadmin: the cluster manages versions itself; the newest \
+             configuration wins without a higher admin_epoch";
         return Err(failed(Exit(4), text));
     }
     Ok(())

@@ -24,7 +24,7 @@ const FEATURES: [&str; 6] =
 
 const PACEMAKERD: Tool = Tool {
     name: "pacemakerd",
-    purpose: "Say what the cluster's daemon can do, and whether it runs",
+    purpose: "Show the daemon's features and state",
     groups: &[
         Group {
             title: "Options",

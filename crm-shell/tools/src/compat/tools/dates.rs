@@ -28,7 +28,12 @@ const ISO8601: Tool = Tool {
                     "Two dates, or a date and a duration",
                 ),
                 opt('D', "duration", Value::Required("DURATION"), "A duration, such as P1M"),
-                opt('E', "expected", Value::Required("TEXT"), "Fail if the result is another one"),
+                opt(
+                    'E',
+                    "expected",
+                    Value::Required("TEXT"),
+                    "Fail if the result differs from this value",
+                ),
             ],
         },
         Group {
@@ -36,7 +41,7 @@ const ISO8601: Tool = Tool {
             options: &[
                 opt('s', "seconds", Value::None, "Seconds since the year 1"),
                 opt('S', "epoch", Value::None, "Seconds since 1970"),
-                opt('L', "local", Value::None, "In the zone that was given"),
+                opt('L', "local", Value::None, "Use the time zone of the input"),
                 opt('O', "ordinal", Value::None, "With the day of the year"),
                 opt('W', "week", Value::None, "With the week"),
             ],
@@ -214,13 +219,13 @@ fn ends(text: &str) -> Option<(Moment, Moment)> {
 
 const CRM_RULE: Tool = Tool {
     name: "crm_rule",
-    purpose: "Say whether rules on dates are in effect",
+    purpose: "Check whether date-based rules are in effect",
     groups: &[
         COMMON,
         Group {
             title: "Commands and Options",
             options: &[
-                opt('c', "check", Value::None, "Say whether the rules are in effect"),
+                opt('c', "check", Value::None, "Check whether the rules are in effect"),
                 opt('r', "rule", Value::Required("ID"), "A rule (may be given several times)"),
                 opt('d', "date", Value::Required("DATE"), "On this date instead of now"),
                 opt('X', "xml-text", Value::Required("XML"), "A CIB as text; - for standard input"),

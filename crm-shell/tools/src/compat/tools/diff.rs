@@ -15,7 +15,7 @@ use crate::render::report::Style;
 
 const CRM_DIFF: Tool = Tool {
     name: "crm_diff",
-    purpose: "Compare two documents, or apply a difference to one",
+    purpose: "Compare two XML documents, or apply a patch to one",
     groups: &[
         Group {
             title: "The original",
@@ -29,9 +29,9 @@ const CRM_DIFF: Tool = Tool {
             options: &[
                 opt('n', "new", Value::Required("FILE"), "Compare it with a file"),
                 opt('N', "new-string", Value::Required("XML"), "Compare it with a text"),
-                opt('p', "patch", Value::Required("FILE"), "Apply the difference in a file"),
+                opt('p', "patch", Value::Required("FILE"), "Apply the patch in a file"),
                 opt('c', "cib", Value::None, "The documents are CIBs: with versions and digest"),
-                opt('u', "no-version", Value::None, "Leave the versions out"),
+                opt('u', "no-version", Value::None, "Omit version numbers"),
                 opt('s', "stdin", Value::None, ""),
             ],
         },

@@ -15,13 +15,13 @@ use crate::render::report::Style;
 
 const HA_LOGGER: Tool = Tool {
     name: "ha_logger",
-    purpose: "Write a line to the system's log",
+    purpose: "Write a message to syslog",
     groups: &[
         Group {
             title: "Options",
             options: &[
-                opt('t', "tag", Value::Required("TAG"), "What stands before the line"),
-                opt('D', "log", Value::Required("ha-log|ha-debug"), "How important it is"),
+                opt('t', "tag", Value::Required("TAG"), "Tag that precedes the message"),
+                opt('D', "log", Value::Required("ha-log|ha-debug"), "Priority of the message"),
                 opt('h', "usage", Value::None, ""),
             ],
         },

@@ -24,7 +24,7 @@ const CIBSECRET: Tool = Tool {
     groups: &[
         Group {
             title: "Options",
-            options: &[opt('C', "no-cib", Value::None, "Leave the configuration alone")],
+            options: &[opt('C', "no-cib", Value::None, "Do not change the configuration")],
         },
         PLAIN,
     ],

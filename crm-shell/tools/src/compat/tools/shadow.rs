@@ -18,7 +18,7 @@ use crate::render::report::Style;
 
 const CRM_SHADOW: Tool = Tool {
     name: "crm_shadow",
-    purpose: "Try changes of the configuration on a copy",
+    purpose: "Try configuration changes on a shadow copy",
     groups: &[
         Group {
             title: "Queries",
@@ -35,13 +35,13 @@ const CRM_SHADOW: Tool = Tool {
             options: &[
                 opt('c', "create", Value::Required("NAME"), "Make a copy of the configuration"),
                 opt('e', "create-empty", Value::Required("NAME"), "Make an empty configuration"),
-                opt('C', "commit", Value::Required("NAME"), "Put a copy in force"),
+                opt('C', "commit", Value::Required("NAME"), "Commit a copy to the cluster"),
                 opt('D', "delete", Value::Required("NAME"), "Delete a copy"),
                 opt(
                     'r',
                     "reset",
                     Value::Required("NAME"),
-                    "Make a copy equal to the cluster again",
+                    "Reset a copy to the live configuration",
                 ),
                 opt('s', "switch", Value::Required("NAME"), "Use another copy"),
             ],
@@ -49,8 +49,8 @@ const CRM_SHADOW: Tool = Tool {
         Group {
             title: "Options",
             options: &[
-                opt('f', "force", Value::None, "Do it although it is dangerous"),
-                opt('b', "batch", Value::None, "Start no shell that uses the copy"),
+                opt('f', "force", Value::None, "Force a dangerous operation"),
+                opt('b', "batch", Value::None, "Do not start a shell that uses the copy"),
                 opt('a', "all", Value::None, "With -C: replace the status of a file, too"),
                 opt('v', "validate-with", Value::Required("SCHEMA"), "With -e: the schema"),
             ],

@@ -26,7 +26,7 @@ const CRM_TICKET: Tool = Tool {
                 opt('l', "info", Value::None, "List tickets"),
                 opt('L', "details", Value::None, "List tickets with their attributes"),
                 opt('w', "raw", Value::None, "List the ids of tickets"),
-                opt('q', "query-xml", Value::None, "Show what is known of tickets as XML"),
+                opt('q', "query-xml", Value::None, "Show the state of tickets as XML"),
                 opt('c', "constraints", Value::None, "Show the constraints on tickets as XML"),
             ],
         },
@@ -40,7 +40,7 @@ const CRM_TICKET: Tool = Tool {
                 opt('G', "get-attr", Value::Required("NAME"), "Show an attribute of a ticket"),
                 opt('S', "set-attr", Value::Required("NAME"), "Set an attribute (with -v)"),
                 opt('D', "delete-attr", Value::Required("NAME"), "Delete an attribute"),
-                opt('C', "cleanup", Value::None, "Forget all about a ticket"),
+                opt('C', "cleanup", Value::None, "Delete all state of a ticket"),
             ],
         },
         Group {
@@ -48,8 +48,13 @@ const CRM_TICKET: Tool = Tool {
             options: &[
                 opt('t', "ticket", Value::Required("ID"), "The ticket"),
                 opt('v', "attr-value", Value::Required("VALUE"), "The value for -S"),
-                opt('d', "default", Value::Required("VALUE"), "What -G shows where there is none"),
-                opt('f', "force", Value::None, "Do it although it is dangerous"),
+                opt(
+                    'd',
+                    "default",
+                    Value::Required("VALUE"),
+                    "Value that -G shows if the attribute is not set",
+                ),
+                opt('f', "force", Value::None, "Force a dangerous operation"),
                 opt('n', "set-name", Value::Required("ID"), ""),
                 opt('i', "nvpair", Value::Required("ID"), ""),
                 opt('Q', "quiet", IGNORED, ""),

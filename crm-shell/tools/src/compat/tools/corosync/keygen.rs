@@ -15,13 +15,18 @@ use crate::{files, paths};
 
 const KEYGEN: Tool = Tool {
     name: "corosync-keygen",
-    purpose: "Make the key that the nodes of a cluster share",
+    purpose: "Generate the cluster key",
     groups: &[Group {
         title: "Options",
         options: &[
             opt('k', "key-file", Value::Required("FILE"), "Where it goes"),
-            opt('s', "size", Value::Required("BYTES"), "How long it is (256)"),
-            opt('r', "random-file", Value::Required("FILE"), "Where it comes from (/dev/urandom)"),
+            opt('s', "size", Value::Required("BYTES"), "Key size in bytes (default 256)"),
+            opt(
+                'r',
+                "random-file",
+                Value::Required("FILE"),
+                "Source of random data (default /dev/urandom)",
+            ),
             opt('h', "help", Value::None, "Show this"),
             opt('l', "less-secure", IGNORED, ""),
         ],
@@ -49,7 +54,7 @@ fn work(run: &mut Run<'_>) -> Done {
     let target = named.clone().unwrap_or_else(paths::authkey);
     if named.is_none() && target.exists() {
         // The other nodes have this one: with a new one here, this node is alone.
-        return Err(failure(format!("{} is there already; -k replaces it", target.display())));
+        return Err(failure(format!("{} already exists; use -k to replace it", target.display())));
     }
     run.say(&format!(
         "Corosync Cluster Engine Authentication key generator.\nGathering {} bits for key from {source}.",

@@ -72,7 +72,7 @@ pub(super) fn register(run: &mut Run<'_>, id: &str) -> Done {
         let resources = changed.child_or_insert("configuration").child_or_insert("resources");
         if resources.find_id(id).is_some_and(|known| !is_registered(known)) {
             let text =
-                format!("{NAME}: {id} is configured already; change it with 'crm configure'");
+                format!("{NAME}: {id} is already configured; change it with 'crm configure'");
             return Err(Failure::new(Exit(108), text));
         }
         resources.retain(|known| known.id() != Some(id));

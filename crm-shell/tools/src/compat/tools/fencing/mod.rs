@@ -23,7 +23,7 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 
 const STONITH_ADMIN: Tool = Tool {
     name: NAME,
-    purpose: "Fence nodes, say that a human has done it, and look after fencing devices",
+    purpose: "Fence nodes, confirm manual fencing, and manage fence devices",
     groups: &[
         Group {
             title: "Output Options",
@@ -38,8 +38,8 @@ const STONITH_ADMIN: Tool = Tool {
                 opt('$', "version", Value::None, "Show the version and exit"),
                 opt('?', "help", Value::None, "Show this help and exit"),
                 long("help-all", Value::None, ""),
-                opt('V', "verbose", Value::None, "Say more (may be given several times)"),
-                opt('q', "quiet", Value::None, "Say only what is essential"),
+                opt('V', "verbose", Value::None, "Increase verbosity (may be repeated)"),
+                opt('q', "quiet", Value::None, "Print only essential output"),
             ],
         },
         Group {
@@ -52,7 +52,7 @@ const STONITH_ADMIN: Tool = Tool {
                     'C',
                     "confirm",
                     Value::Required("NODE"),
-                    "Confirm that NODE is off: a human has made sure",
+                    "Confirm that NODE is powered off, after checking it yourself",
                 ),
             ],
         },
@@ -62,8 +62,13 @@ const STONITH_ADMIN: Tool = Tool {
                 opt('l', "list", Value::Required("NODE"), "List devices that can fence NODE"),
                 opt('L', "list-registered", Value::None, "List fencing devices"),
                 opt('I', "list-installed", Value::None, "List fence agents and plug-ins"),
-                opt('s', "list-targets", Value::Required("DEVICE"), "List what DEVICE can fence"),
-                opt('M', "metadata", Value::None, "Show what --agent says of itself"),
+                opt(
+                    's',
+                    "list-targets",
+                    Value::Required("DEVICE"),
+                    "List the nodes that DEVICE can fence",
+                ),
+                opt('M', "metadata", Value::None, "Show the metadata of --agent"),
                 opt('Q', "query", Value::Required("DEVICE"), "Check whether DEVICE can be used"),
                 opt(
                     'H',
@@ -72,8 +77,8 @@ const STONITH_ADMIN: Tool = Tool {
                     "Show the last fencing of NODE, of all with '*'; with --verbose every attempt, \
                      with --quiet only its time",
                 ),
-                opt('h', "last", Value::Required("NODE"), "Say when NODE was last fenced"),
-                opt('K', "validate", Value::None, "Let --agent check the parameters --option"),
+                opt('h', "last", Value::Required("NODE"), "Show when NODE was last fenced"),
+                opt('K', "validate", Value::None, "Validate the --option parameters with --agent"),
             ],
         },
         Group {
@@ -111,28 +116,28 @@ const STONITH_ADMIN: Tool = Tool {
                     Value::Required("NAME"),
                     "A parameter with the value of the environment's OCF_RESKEY_NAME",
                 ),
-                opt('T', "tag", Value::Required("TAG"), "Name who asks, for the history"),
+                opt('T', "tag", Value::Required("TAG"), "Name of the requester, for the history"),
                 opt('v', "device", Value::Required("DEVICE"), "A device of a level"),
                 opt('i', "index", Value::Required("LEVEL"), "The number of a level, 1 to 9"),
-                opt('t', "timeout", Value::Required("SECONDS"), "Time for the operation"),
+                opt('t', "timeout", Value::Required("SECONDS"), "Timeout of the operation"),
                 opt(
                     'y',
                     "delay",
                     Value::Required("SECONDS"),
-                    "Wait before a node is fenced; -1: not even as long as the device says",
+                    "Delay before fencing; -1 also disables the device's own delay",
                 ),
                 long(
                     "tolerance",
                     Value::Required("TIME"),
-                    "Do nothing if the same has been done within this time",
+                    "Do nothing if the same action succeeded within this time",
                 ),
                 opt('n', "as-node-id", Value::None, "With --last: NODE is a number"),
-                opt('c', "cleanup", Value::None, "With --history: forget what is recorded of NODE"),
+                opt('c', "cleanup", Value::None, "With --history: clear the records of NODE"),
                 opt(
                     'b',
                     "broadcast",
                     Value::None,
-                    "With --history: what all nodes know; every node knows the same here",
+                    "With --history: query all nodes (they always have the same history)",
                 ),
             ],
         },

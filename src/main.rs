@@ -77,6 +77,9 @@ fn main() -> ExitCode {
 
 /// Runs the program of that name, if there is one.
 fn run_named(name: &str, arguments: &[String]) -> Option<ExitCode> {
+    if crm_shell::programs::print_help_if_asked(name, arguments) {
+        return Some(ExitCode::SUCCESS);
+    }
     if let Some((_, run)) = PROGRAMS.iter().find(|(n, _)| *n == name) {
         return Some(run(arguments));
     }

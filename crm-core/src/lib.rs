@@ -17,5 +17,7 @@ pub mod transition;
 pub mod trouble;
 pub mod xpath;
 
+pub mod redact;
+
 pub use crm_scalar as scalar;
 pub use score::{Score, ScoreSum};

@@ -5,6 +5,7 @@
 //! is kept, and [`Metadata::problems`] says what could not.
 
 mod ask;
+mod plugin;
 
 use std::collections::BTreeMap;
 
@@ -12,6 +13,7 @@ use quick_xml::Reader;
 use quick_xml::events::{BytesStart, Event};
 
 pub use ask::{Cache, MetadataError, ask, fetch};
+pub use plugin::plugin_document;
 
 /// Meta-data that is kept of one agent, at most (longer documents are cut, and say so).
 const PARAMETERS_MAX: usize = 2000;

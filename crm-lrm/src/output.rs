@@ -58,7 +58,7 @@ pub fn exit_reason(stderr: &[u8]) -> String {
     let Some((_, reason)) = text.rsplit_once(EXIT_REASON) else { return String::new() };
     let line = reason.lines().next().unwrap_or_default().trim();
     let mut kept = String::new();
-    for c in line.chars().filter(|c| !c.is_control()) {
+    for c in line.chars().filter(|c| !c.is_control() && !matches!(c, '\u{fffe}' | '\u{ffff}')) {
         if kept.len() + c.len_utf8() > REASON_MAX {
             break;
         }
@@ -100,6 +100,7 @@ mod tests {
         let stderr =
             b"noise\nocf-exit-reason:first\nmore\nocf-exit-reason: no such disk \x1b[1m\nend";
         assert_eq!(exit_reason(stderr), "no such disk [1m");
+        assert_eq!(exit_reason("ocf-exit-reason:a\u{ffff}\u{fffe}b".as_bytes()), "ab");
         assert_eq!(exit_reason(b"nothing to say"), "");
         assert_eq!(
             exit_reason(format!("ocf-exit-reason:{}", "ü".repeat(999)).as_bytes()).len(),

@@ -22,8 +22,10 @@ pub const REFERENCE: &str = "lrm://";
 
 /// The longest secret, in bytes.
 pub const LENGTH_MAX: usize = 64 * 1024;
-/// How many there may be, deleted ones that are remembered included.
+/// How many secrets may exist.
 pub const COUNT_MAX: usize = 1000;
+/// How many deletions are remembered; beyond that, the oldest are forgotten.
+pub const DELETED_MAX: usize = 1000;
 /// How long a deleted secret is remembered.
 const REMEMBERED: Duration = Duration::from_secs(90 * 24 * 3600);
 
@@ -211,8 +213,18 @@ pub fn all(directory: &Path) -> Vec<Secret> {
             found.push(Secret { resource, parameter, stamp_ms, value });
         }
     }
-    found.sort_by(|a, b| (&a.resource, &a.parameter).cmp(&(&b.resource, &b.parameter)));
+    let (mut deleted, mut found): (Vec<_>, Vec<_>) =
+        found.into_iter().partition(|s| s.value.is_none());
+    deleted.sort_by_key(|secret| std::cmp::Reverse(secret.stamp_ms));
+    for old in deleted.drain(DELETED_MAX.min(deleted.len())..) {
+        let _ = mark(directory, &old.resource, &old.parameter).and_then(fs::remove_file);
+    }
+    let by_name =
+        |a: &Secret, b: &Secret| (&a.resource, &a.parameter).cmp(&(&b.resource, &b.parameter));
+    found.sort_by(by_name);
     found.truncate(COUNT_MAX);
+    found.extend(deleted);
+    found.sort_by(by_name);
     found
 }
 

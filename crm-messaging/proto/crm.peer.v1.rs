@@ -822,6 +822,9 @@ pub struct Inquiry {
     /// Who is to answer.
     #[prost(uint32, repeated, tag = "2")]
     pub nodes: ::prost::alloc::vec::Vec<u32>,
+    /// The user who asked for a command or a file to be written; empty from older releases.
+    #[prost(string, tag = "140")]
+    pub author: ::prost::alloc::string::String,
     #[prost(oneof = "inquiry::What", tags = "3, 4, 5, 6")]
     pub what: ::core::option::Option<inquiry::What>,
 }

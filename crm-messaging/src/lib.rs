@@ -6,6 +6,8 @@ pub mod door;
 pub mod engine;
 pub mod group;
 pub mod link;
+pub mod lobby;
 pub mod proto;
 pub mod quorum;
+pub mod tasks;
 pub mod totem;

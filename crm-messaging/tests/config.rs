@@ -312,3 +312,14 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn more_nodes_than_the_ring_supports_are_refused() {
+    let conf = |count: u32| {
+        let node = |n| format!("node {{\nnodeid: {n}\nring0_addr: 10.0.0.{n}\n}}\n");
+        let nodes: String = (1..=count).map(node).collect();
+        ClusterConf::parse("f", &format!("nodelist {{\n{nodes}}}\n"))
+    };
+    assert_eq!(conf(128).unwrap().nodes.len(), 128);
+    assert!(conf(129).unwrap_err().to_string().contains("at most 128"));
+}

@@ -467,7 +467,8 @@ fn write(session: &mut Session, pending: &Configuration) -> Outcome {
 
 /// What to say if it is not known whether a commit took place, and how to go on.
 fn not_known(session: &Session, error: &AccessError) -> Option<Failure> {
-    if !matches!(error, AccessError::Lost(_) | AccessError::TimedOut(_)) {
+    if !matches!(error, AccessError::Lost(_) | AccessError::TimedOut(_) | AccessError::Undecided(_))
+    {
         return None;
     }
     let whole = "a commit is applied completely or not at all";
@@ -484,7 +485,8 @@ fn not_known(session: &Session, error: &AccessError) -> Option<Failure> {
             "{whole}: once the daemon answers, look with 'configure show', and if it is not, run this again"
         )
     };
-    Some(Message::error(format!("the commit was not answered: {error}")).help(help).into())
+    let what = if matches!(error, AccessError::Undecided(_)) { "confirmed" } else { "answered" };
+    Some(Message::error(format!("the commit was not {what}: {error}")).help(help).into())
 }
 
 /// Before a command that works on the configuration in force: write what a batch committed.

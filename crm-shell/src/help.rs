@@ -60,6 +60,9 @@ pub fn level(level: Level) -> String {
     }
     out.push_str("\nEverywhere:\n");
     EVERYWHERE.iter().for_each(|c| out.push_str(&line(c)));
+    if level == Level::Root {
+        out.push_str(&format!("\n{}", crate::programs::overview()));
+    }
     out.push_str("\n'help COMMAND' says more about one of them; 'COMMAND --help' does the same.\n");
     out
 }
@@ -112,7 +115,8 @@ pub fn topic(here: Level, words: &[String]) -> Option<String> {
             if let Some(found) = Level::from_name(one) {
                 return Some(level(found));
             }
-            Level::ALL.iter().find_map(|l| find(*l, one).map(|c| command(*l, c)))
+            let anywhere = || Level::ALL.iter().find_map(|l| find(*l, one).map(|c| command(*l, c)));
+            crate::programs::help(one).or_else(anywhere)
         }
         [first, second, ..] => {
             let level = Level::from_name(first)?;

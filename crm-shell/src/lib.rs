@@ -16,6 +16,7 @@ pub mod overview;
 pub mod pacemaker_report;
 pub mod places;
 pub mod printer;
+pub mod programs;
 pub mod progress;
 pub mod repl;
 pub mod revision;

@@ -267,7 +267,13 @@ fn parse(arguments: &[String]) -> Parsed {
                 }
                 None => Err(format!("usage: -o wants name=value, not '{v}'")),
             }),
-            "-h" | "--help" => return Parsed::Print(crate::help::USAGE.into()),
+            "-h" | "--help" => {
+                return Parsed::Print(format!(
+                    "{}\n{}",
+                    crate::help::USAGE,
+                    crate::programs::overview()
+                ));
+            }
             "--version" => {
                 return Parsed::Print(format!("crm {}\n", env!("CARGO_PKG_VERSION")));
             }

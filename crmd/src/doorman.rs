@@ -3,25 +3,27 @@
 //! It listens on TCP, on the address and the port number of the first link. Nobody is heard who does
 //! not have a one-time token or the cluster's key; see [`crm_messaging::door`].
 
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::{SocketAddr, TcpListener};
 use std::path::PathBuf;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use crm_messaging::config::{AuthKey, ClusterConf, NodeConf, with_nodes};
 use crm_messaging::door::{self, DoorError, Token, Tokens};
 use crm_messaging::group::{ListId, NodeId};
+use crm_messaging::lobby::{Arrival, Lobby};
 use crm_messaging::proto::peer::{DoorReply, DoorRequest};
 use crmd_core::controller::{Reply, Request};
 use crmd_core::files;
 use prost::Message as _;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use crate::server::ToController;
 
-/// Callers that are served at a time; others are turned away.
+/// Requests that are served at a time. Connections that have not sent a greeting do not count.
 const MOST: usize = 8;
+/// Refusals that are logged per minute.
+const LOGGED_PER_MINUTE: u32 = 10;
 /// For each thing that a caller has to say.
 const PATIENCE: Duration = Duration::from_secs(10);
 /// Clocks that differ by more make logs, date rules and certificates useless.
@@ -45,6 +47,33 @@ enum Caller {
     New(Token),
 }
 
+/// Logs refused requests at a bounded rate, since anybody who reaches the port can cause them.
+#[derive(Default)]
+struct RefusalLog(Mutex<Option<(Instant, u32)>>);
+
+impl RefusalLog {
+    fn record(&self, caller: &Arrival, error: &DoorError) {
+        let mut window = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        window.take_if(|(start, _)| start.elapsed() >= Duration::from_secs(60));
+        let (_, count) = window.get_or_insert_with(|| (Instant::now(), 0));
+        *count = count.saturating_add(1);
+        if *count > LOGGED_PER_MINUTE {
+            return;
+        }
+        let reason = match error {
+            DoorError::Unknown => "unknown or already used token".into(),
+            DoorError::Expired => "expired token".into(),
+            DoorError::Foreign => "not a join request".into(),
+            DoorError::Busy => format!("{MOST} other requests are in progress"),
+            other => other.to_string(),
+        };
+        let peer = caller.stream.peer_addr().map_or("an unknown address".into(), |a| a.to_string());
+        let last =
+            if *count == LOGGED_PER_MINUTE { " (more are not logged this minute)" } else { "" };
+        tracing::warn!("refused a join request from {peer}: {reason}{last}");
+    }
+}
+
 /// The time since the epoch.
 fn wall() -> Duration {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
@@ -56,40 +85,40 @@ impl Doorman {
     /// # Errors
     /// The address cannot be used; the cluster works without it.
     pub fn start(self, address: SocketAddr) -> std::io::Result<()> {
-        let listener = TcpListener::bind(address)?;
-        let (own, busy) = (Arc::new(self), Arc::new(AtomicUsize::new(0)));
+        let mut lobby = Lobby::new(TcpListener::bind(address)?, door::GREETING, |_| false)?;
+        let (own, log) = (Arc::new(self), Arc::new(RefusalLog::default()));
+        let slots = Arc::new(Semaphore::new(MOST));
         let serve = move || {
-            for caller in listener.incoming() {
-                let Ok(stream) = caller else {
-                    // No descriptors, for example: it may pass.
-                    std::thread::sleep(Duration::from_millis(100));
+            loop {
+                let caller = lobby.wait();
+                let Ok(slot) = Arc::clone(&slots).try_acquire_owned() else {
+                    log.record(&caller, &DoorError::Busy);
+                    // The caller may be gone already.
+                    let _ = door::refuse_busy(&caller.stream);
                     continue;
                 };
-                if busy.fetch_add(1, Ordering::Relaxed) >= MOST {
-                    busy.fetch_sub(1, Ordering::Relaxed);
-                    continue;
-                }
-                let (own, count) = (Arc::clone(&own), Arc::clone(&busy));
-                let done = std::thread::Builder::new().name("door".into()).spawn(move || {
-                    if let Err(error) = own.serve(&stream) {
-                        tracing::debug!("a request to join was refused: {error}");
+                let (own, log) = (Arc::clone(&own), Arc::clone(&log));
+                let started = std::thread::Builder::new().name("door".into()).spawn(move || {
+                    if let Err(error) = own.serve(&caller) {
+                        log.record(&caller, &error);
                     }
-                    count.fetch_sub(1, Ordering::Relaxed);
+                    drop(slot);
                 });
-                if done.is_err() {
-                    busy.fetch_sub(1, Ordering::Relaxed);
+                if let Err(error) = started {
+                    tracing::warn!("cannot start a thread for a join request: {error}");
                 }
             }
         };
         std::thread::Builder::new().name("doorman".into()).spawn(serve).map(drop)
     }
 
-    fn serve(&self, stream: &TcpStream) -> Result<(), DoorError> {
+    fn serve(&self, Arrival { stream, received }: &Arrival) -> Result<(), DoorError> {
+        let greeting = received.first_chunk().ok_or(DoorError::Foreign)?;
         stream.set_read_timeout(Some(PATIENCE))?;
         stream.set_write_timeout(Some(PATIENCE))?;
         let key = AuthKey::load(&self.authkey).map_err(std::io::Error::other)?;
         let mut caller = Caller::Member;
-        let mut door = door::answer(stream, |name| {
+        let mut door = door::answer_greeting(stream, greeting, |name| {
             if *name == door::name_of(key.bytes()) {
                 return Ok(key.bytes().to_vec());
             }

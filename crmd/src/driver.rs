@@ -490,6 +490,7 @@ impl Driver {
                 }
             }
             Effect::Event { kind, node, resource, text, failed, step } => {
+                let text = crm_core::redact::one_line(&text, crate::journal::MAX_TEXT).into_owned();
                 tracing::info!("{kind}: {text}");
                 let step = step.map(|s| *s).unwrap_or_default();
                 let event = self.around.journal.event(proto::Event {
@@ -586,7 +587,7 @@ impl Driver {
         }
         if let Some(inquiry::What::Command(wanted)) = inquiry.what {
             tokio::spawn(async move {
-                let (printed, trouble) = remote::run(&wanted).await;
+                let (printed, trouble) = remote::run(&wanted, &inquiry.author, config).await;
                 (finding.content, finding.trouble) = (printed.into(), trouble);
                 // The daemon may be ending.
                 let _ = sender.send(Background::Found(finding));
@@ -618,7 +619,7 @@ impl Driver {
                 }
                 Some(inquiry::What::Given(given)) => {
                     finding.path.clone_from(&given.path);
-                    if let Err(why) = remote::write(&given, &config) {
+                    if let Err(why) = remote::write(&given, &inquiry.author, &config) {
                         finding.trouble = why;
                     }
                     Background::Found(finding)

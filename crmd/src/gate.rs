@@ -1,11 +1,9 @@
-//! Who asks, and what he may have.
+//! Identifies the user behind a request.
 //!
-//! The kernel says who is at the other end of the socket. Root, the user who runs the daemon and `hacluster` may do
-//! everything, and may act for somebody else (`CIB_user`, `cibadmin -U`). Members of the group `haclient` may do what
-//! the access control lists of the configuration allow ([`crm_core::acl`]), which is everything as long as those are
-//! not enabled. What is no change of the CIB (fencing, stopping the daemon, files of nodes) takes the right to change
-//! all of it. Everybody else sees the status without parameters of resources where the property
-//! `status-for-everyone` allows it.
+//! The kernel reports the user at the other end of the socket. Root, `hacluster` and the user who runs the daemon may
+//! do everything, also on behalf of another user (`CIB_user`, `cibadmin -U`). Members of the group `haclient` may do
+//! what the access control lists allow ([`crm_core::acl`]), or everything while those are disabled. Other users can
+//! only see the status, without resource parameters, and only if `status-for-everyone` is set.
 
 use std::collections::BTreeMap;
 use std::ffi::CString;

@@ -105,6 +105,9 @@ impl InForce {
                     .into(),
             );
         }
+        if std::mem::replace(&mut self.conf.security, new.security) != new.security {
+            change.taken.push("the new settings of section security are in effect".into());
+        }
         self.conf.logging = new.logging.clone();
         let nodes = self.conf.nodes.len();
         let before = Timing::from_conf(&self.conf.totem, nodes);
@@ -128,7 +131,7 @@ fn log_changes(old: &LoggingConf, new: &LoggingConf) -> Vec<String> {
     if old.logfile != new.logfile {
         let shown = |p: &PathBuf| p.display().to_string();
         let file = new.logfile.as_ref().map_or("standard error".into(), shown);
-        all.push(format!("the log goes to {file}"));
+        all.push(format!("the log goes to {file}; agents log there after 'crm cluster restart'"));
     }
     all
 }

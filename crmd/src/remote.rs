@@ -1,12 +1,17 @@
-//! What members do on their machines for an administrator: writing configuration files and running
-//! commands. Whoever may ask for it may write the whole configuration, and with that can let root run anything.
+//! Runs commands and writes configuration files on this node for an administrator on any node.
+//!
+//! The requesting node has checked that the user may write the whole CIB. This node applies section `security` of its
+//! own cluster.conf.
 
+use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
+use crm_core::redact;
 use crm_messaging::config::ClusterConf;
 use crm_messaging::proto::peer::{CommandWanted, FileGiven};
+use crm_messaging::tasks;
 use crmd_core::controller::command_limit;
 use crmd_core::files;
 use nix::sys::signal::{Signal, killpg};
@@ -14,7 +19,9 @@ use nix::unistd::Pid;
 use tokio::io::AsyncReadExt as _;
 use tokio::process::{Child, Command};
 
-/// So much of what a command prints is kept: answers go through the ring.
+use crate::journal::MAX_TEXT;
+
+/// Bytes of a command's output that are kept; the reply travels through the ring.
 const MOST_PRINTED: u64 = 256 << 10;
 
 /// Ends a command with everything that it has started, whatever becomes of the one who waits.
@@ -29,9 +36,48 @@ impl Drop for Running {
     }
 }
 
-/// Runs a command with a shell. What it has printed, and what went wrong.
-pub async fn run(wanted: &CommandWanted) -> (Vec<u8>, String) {
-    tracing::info!("an administrator runs: {}", wanted.command);
+/// Runs a command unless `config` (cluster.conf) forbids it. Returns its output and an error text, empty on success.
+pub async fn run(wanted: &CommandWanted, author: &str, config: PathBuf) -> (Vec<u8>, String) {
+    if tasks::find(&wanted.command).is_none() {
+        let check = tokio::task::spawn_blocking(move || commands_allowed(&config));
+        let verdict = check.await.unwrap_or_else(|error| Err(error.to_string()));
+        let action = format!("run: {}", redact::shell_command(&wanted.command));
+        if let Err(why) = audit(author, &action, verdict) {
+            return (Vec::new(), why);
+        }
+    }
+    execute(wanted).await
+}
+
+/// Logs a request at warning level, which is written even without a logfile.
+fn audit(author: &str, action: &str, verdict: Result<(), String>) -> Result<(), String> {
+    let outcome = if verdict.is_ok() { "accepted" } else { "refused" };
+    let author = if author.is_empty() { "an unknown user" } else { author };
+    let text = format!("{outcome} the request of {author} to {action}");
+    tracing::warn!("{}", redact::one_line(&text, MAX_TEXT));
+    verdict
+}
+
+/// A request is refused if cluster.conf cannot be read, since the file might forbid it.
+fn read_config(path: &Path) -> Result<ClusterConf, String> {
+    let content = files::read_own(path).map(|file| file.content);
+    content
+        .and_then(|content| ClusterConf::from_bytes(&path.display().to_string(), &content))
+        .map_err(|why| format!("refused until cluster.conf is repaired on this node: {why}"))
+}
+
+fn disabled(key: &str, config: &Path) -> String {
+    format!("refused: security.{key} is 'no' in {} on this node", config.display())
+}
+
+fn commands_allowed(config: &Path) -> Result<(), String> {
+    match read_config(config)?.security.allow_remote_commands {
+        true => Ok(()),
+        false => Err(disabled("allow_remote_commands", config)),
+    }
+}
+
+async fn execute(wanted: &CommandWanted) -> (Vec<u8>, String) {
     let mut shell = Command::new("/bin/sh");
     shell.arg("-c").arg(format!("exec 2>&1\n{}", wanted.command)).process_group(0);
     shell.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null());
@@ -63,33 +109,44 @@ pub async fn run(wanted: &CommandWanted) -> (Vec<u8>, String) {
     (printed, trouble)
 }
 
-/// Writes a configuration file. `own`: cluster.conf, of which the node list is not to be changed like this.
+/// Writes a configuration file unless `config` (cluster.conf) forbids it.
 ///
 /// # Errors
-/// In words; the file is as it was.
-pub fn write(given: &FileGiven, own: &Path) -> Result<(), String> {
-    files::may_be_given(&given.path)?;
+/// The reason; the file is unchanged.
+pub fn write(given: &FileGiven, author: &str, config: &Path) -> Result<(), String> {
     let path = Path::new(&given.path);
-    let failed = |error: std::io::Error| format!("{}: {error}", path.display());
-    if let Ok(real) = path.canonicalize() {
-        if real != path {
-            files::may_be_given(&real.to_string_lossy())?;
+    // The target of a symbolic link is replaced, not the link.
+    let target = path.canonicalize().unwrap_or_else(|_| path.to_owned());
+    let verdict = files::may_be_given(&given.path)
+        .and_then(|()| files::may_be_given(&target.to_string_lossy()))
+        .and_then(|()| copy_allowed(given, &target, config));
+    audit(author, &format!("write {}", given.path), verdict)?;
+    store(&target, given).map_err(|error| format!("{}: {error}", path.display()))
+}
+
+/// A copy of cluster.conf itself may neither change the node list nor enable remote commands.
+fn copy_allowed(given: &FileGiven, target: &Path, config: &Path) -> Result<(), String> {
+    let old = read_config(config)?;
+    if !old.security.allow_remote_copy {
+        return Err(disabled("allow_remote_copy", config));
+    }
+    if config.canonicalize().is_ok_and(|config| config == target) {
+        let new = ClusterConf::from_bytes(&given.path, &given.content)?;
+        if (&old.nodes, old.list) != (&new.nodes, new.list) {
+            return Err("its node list differs: let 'crm corosync reload' change that".into());
         }
-        if own.canonicalize().is_ok_and(|own| own == real) {
-            let read = |bytes: &[u8]| ClusterConf::from_bytes(&given.path, bytes);
-            let (old, new) = (read(&files::read_own(own)?.content)?, read(&given.content)?);
-            if (&old.nodes, old.list) != (&new.nodes, new.list) {
-                return Err("its node list differs: let 'crm corosync reload' change that".into());
-            }
+        if new.security.allow_remote_commands && !old.security.allow_remote_commands {
+            let why = disabled("allow_remote_commands", config);
+            return Err(format!("{why}, and a copy may not enable it; edit the file there"));
         }
     }
-    if let Some(directory) = path.parent() {
-        std::fs::create_dir_all(directory).map_err(failed)?;
-    }
-    tracing::info!("an administrator writes {}", path.display());
-    files::replace(path, &given.content).map_err(failed)?;
-    let rights = std::fs::Permissions::from_mode(given.mode & 0o777);
-    std::fs::set_permissions(path, rights).map_err(failed)
+    Ok(())
+}
+
+/// The file gets its mode before it gets its name.
+fn store(target: &Path, given: &FileGiven) -> std::io::Result<()> {
+    target.parent().map_or(Ok(()), std::fs::create_dir_all)?;
+    files::put(target, &given.content, Permissions::from_mode(given.mode & 0o777))
 }
 
 #[cfg(test)]
@@ -99,7 +156,7 @@ mod tests {
     fn run_for(command: &str, timeout_ms: u64) -> (String, String) {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         let wanted = CommandWanted { command: command.into(), timeout_ms };
-        let (printed, trouble) = runtime.block_on(run(&wanted));
+        let (printed, trouble) = runtime.block_on(execute(&wanted));
         (String::from_utf8(printed).unwrap(), trouble)
     }
 
@@ -120,7 +177,50 @@ mod tests {
             mode: 0o644,
         };
         let own = Path::new("/none");
-        assert!(write(&given("/etc/shadow", ""), own).is_err());
-        assert!(write(&given("/etc/crm/authkey", ""), own).unwrap_err().contains("keys"));
+        assert!(write(&given("/etc/shadow", ""), "root", own).is_err());
+        assert!(write(&given("/etc/crm/authkey", ""), "root", own).unwrap_err().contains("keys"));
+    }
+
+    fn conf(security: &str) -> String {
+        format!("nodelist {{\nnode {{\nring0_addr: 10.0.0.1\n}}\n}}\nsecurity {{\n{security}\n}}\n")
+    }
+
+    #[tokio::test]
+    async fn a_node_can_refuse_commands_but_not_built_in_tasks() {
+        let config = tempfile::NamedTempFile::new().unwrap();
+        let ask = async |security: &str, command: &str| {
+            std::fs::write(&config, conf(security)).unwrap();
+            let wanted = CommandWanted { command: command.into(), timeout_ms: 20_000 };
+            run(&wanted, "alice", config.path().into()).await
+        };
+        assert_eq!(ask("", "echo a").await, (b"a\n".to_vec(), String::new()));
+        let off = "allow_remote_commands: no";
+        for command in ["echo a", "echo $PPID; echo a"] {
+            let (output, error) = ask(off, command).await;
+            assert!(
+                output.is_empty() && error.contains("security.allow_remote_commands"),
+                "{error}"
+            );
+        }
+        assert!(ask("allow_remote_commands: never", "echo a").await.1.starts_with("refused"));
+        assert_eq!(
+            ask(off, tasks::DAEMON_PID).await.0,
+            format!("{}\n", std::process::id()).as_bytes()
+        );
+    }
+
+    #[test]
+    fn a_copy_can_be_refused_and_cannot_enable_commands() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let config = file.path().canonicalize().unwrap();
+        let push = |old: &str, new: &str| {
+            std::fs::write(&config, conf(old)).unwrap();
+            let given =
+                FileGiven { content: conf(new).into_bytes().into(), ..FileGiven::default() };
+            copy_allowed(&given, &config, &config)
+        };
+        assert_eq!(push("", "allow_remote_commands: no"), Ok(()));
+        assert!(push("allow_remote_commands: no", "").unwrap_err().contains("may not enable"));
+        assert!(push("allow_remote_copy: no", "").unwrap_err().contains("allow_remote_copy"));
     }
 }

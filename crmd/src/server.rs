@@ -1,14 +1,14 @@
 //! The gRPC service on the local socket: requests go to the controller, its answers come back.
 
 mod attributes;
+mod authorize;
 
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::time::Duration;
 
-use crm_core::acl::Policy;
-use crm_core::cib::tickets::{TicketChange, change_ticket};
-use crm_core::cib::{Element, Patch, Version, parse};
+use crm_core::cib::{Element, Version};
+use crm_core::redact;
 use crm_messaging::proto::cluster_server::{Cluster, ClusterServer};
 use crm_messaging::proto::{self, Event};
 use crmd_core::controller::{Refusal, Reply, Request as Wanted};
@@ -17,12 +17,13 @@ use tokio::sync::{broadcast, mpsc, oneshot};
 use tokio_stream::wrappers::BroadcastStream;
 use tokio_stream::{Stream, StreamExt as _};
 use tonic::transport::Server;
-use tonic::{Code, Request, Response, Status, Streaming};
+use tonic::{Request, Response, Status, Streaming};
 
 use crate::connections;
-use crate::gate::{self, Caller, GROUP, Gate, Origin};
+use crate::gate::{self, Gate, Origin};
 use crate::journal::{self, Archive};
 use crate::modes;
+use authorize::seen_by;
 
 /// A request is no larger than a message of the ring.
 const MESSAGE_LIMIT: usize = 64 << 20;
@@ -142,115 +143,10 @@ struct CurrentCib {
 }
 
 impl Service {
-    /// Who asks, if he may use the socket.
-    async fn member(&self, origin: Origin) -> Result<Caller, Status> {
-        let caller = self.gate.caller(origin).await?;
-        match caller.is_member() {
-            true => Ok(caller),
-            false => Err(Status::permission_denied(format!(
-                "{} may not do that: it requires the group {GROUP}; ask root",
-                caller.name
-            ))),
-        }
-    }
-
-    /// For what everybody may know where the status is open.
-    async fn onlooker(&self, origin: Origin) -> Result<(), Status> {
-        let caller = self.gate.caller(origin).await?;
-        if !caller.is_member() && !gate::is_open(&self.current_cib().await?.cib) {
-            return Err(Status::permission_denied(closed(&caller)));
-        }
-        Ok(())
-    }
-
     async fn current_cib(&self) -> Result<CurrentCib, Status> {
         match self.ask(Wanted::QueryCib { section: String::new() }, REQUEST_TIMEOUT).await? {
             Reply::Cib { cib, version, quorate } => Ok(CurrentCib { cib, version, quorate }),
             other => Err(unexpected(&other)),
-        }
-    }
-
-    /// Lets somebody pass whom the access control lists allow it. The work is done where it holds up nobody.
-    async fn check(
-        &self,
-        caller: &Caller,
-        allowed: impl FnOnce(&Policy, &Element) -> Result<(), String> + Send + 'static,
-    ) -> Result<(), Status> {
-        if caller.is_exempt() {
-            return Ok(());
-        }
-        let (caller, CurrentCib { cib, .. }) = (caller.clone(), self.current_cib().await?);
-        let judge = move || caller.policy(&cib).map_or(Ok(()), |policy| allowed(&policy, &cib));
-        aside(judge).await?.map_err(Status::permission_denied)
-    }
-
-    /// For what is no change of the CIB and can do as much: who asks has to be allowed to change all of it.
-    async fn administrator(&self, origin: Origin) -> Result<(), Status> {
-        let caller = self.member(origin).await?;
-        let text = format!(
-            "{} may not do that: it requires the right to write the whole CIB (see 'configure role')",
-            caller.name
-        );
-        self.check(&caller, |policy, cib| policy.changes_all(cib).then_some(()).ok_or(text)).await
-    }
-
-    /// For what tells of everything.
-    async fn reader(&self, origin: Origin) -> Result<(), Status> {
-        let caller = self.member(origin).await?;
-        let text = format!(
-            "{} may not see that: it requires the right to read the whole CIB (see 'configure role')",
-            caller.name
-        );
-        self.check(&caller, |policy, cib| policy.sees_all(cib).then_some(()).ok_or(text)).await
-    }
-
-    /// For a change of the status, which is tried on the document that is there.
-    async fn changes(
-        &self,
-        origin: Origin,
-        change: Box<dyn FnOnce(&mut Element) + Send>,
-    ) -> Result<Caller, Status> {
-        let caller = self.member(origin).await?;
-        let judge = |policy: &Policy, cib: &Element| {
-            let mut after = cib.clone();
-            change(&mut after);
-            policy.allows(cib, &after).map_err(|denied| denied.to_string())
-        };
-        self.check(&caller, judge).await?;
-        Ok(caller)
-    }
-
-    /// A commit of somebody whom the lists apply to: it is judged, and made, from one version of the document.
-    /// What he does not see stays.
-    async fn commit_as(
-        &self,
-        caller: &Caller,
-        request: proto::CommitRequest,
-    ) -> Result<Reply, Status> {
-        let mut tries = 0;
-        loop {
-            let CurrentCib { cib, version, .. } = self.current_cib().await?;
-            let base = proto::Version {
-                admin_epoch: version.admin_epoch,
-                epoch: version.epoch,
-                num_updates: 0,
-            };
-            let named = request.base.map(|b| (b.admin_epoch, b.epoch));
-            if named.is_some_and(|named| named != (base.admin_epoch, base.epoch)) {
-                return Err(Status::aborted(format!(
-                    "the configuration is at {version} meanwhile"
-                )));
-            }
-            let (who, wanted) = (caller.clone(), request.clone());
-            let judged = move || judged_commit(&who, &cib, wanted);
-            let mut judged = aside(judged).await??;
-            judged.base = Some(base);
-            match self.ask(Wanted::Commit(Box::new(judged)), REQUEST_TIMEOUT).await {
-                Err(stale) if stale.code() == Code::Aborted && named.is_none() && tries < 16 => {
-                    tries += 1;
-                }
-                outcome => return outcome,
-            }
         }
     }
 
@@ -311,86 +207,10 @@ async fn aside<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> 
     done.map_err(|e| Status::internal(format!("the daemon could not do that: {e}")))
 }
 
-fn closed(caller: &Caller) -> String {
-    format!(
-        "{} may not see the cluster: that requires the group {GROUP}, or the property status-for-everyone=true",
-        caller.name
-    )
-}
-
-/// What somebody sees of the CIB.
-fn seen_by(caller: &Caller, cib: &Element) -> Result<Element, Status> {
-    if !caller.is_member() {
-        return match gate::is_open(cib) {
-            true => Ok(gate::public(cib)),
-            false => Err(Status::permission_denied(closed(caller))),
-        };
-    }
-    let Some(policy) = caller.policy(cib) else { return Ok(cib.clone()) };
-    policy.visible(cib).ok_or_else(|| {
-        Status::permission_denied(format!(
-            "access control lists show nothing of the CIB to {}",
-            caller.name
-        ))
-    })
-}
-
-/// The commit that somebody wants, with the whole configuration that comes of it, if he may make it.
-fn judged_commit(
-    caller: &Caller,
-    cib: &Element,
-    wanted: proto::CommitRequest,
-) -> Result<proto::CommitRequest, Status> {
-    use proto::commit_request::Change;
-    let invalid = |text: String| Status::invalid_argument(text);
-    let policy = caller.policy(cib);
-    let after = match &wanted.change {
-        None if wanted.always => cib.clone(),
-        None => return Err(invalid("the request has no change".into())),
-        Some(Change::Patch(text)) => {
-            let diff = parse(text).map_err(|e| invalid(format!("the patch is not XML: {e}")))?;
-            let patch = Patch::from_xml(&diff).map_err(|e| invalid(e.to_string()))?;
-            patch.apply(cib).map_err(|e| invalid(e.to_string()))?
-        }
-        Some(Change::Configuration(text)) => {
-            let new =
-                parse(text).map_err(|e| invalid(format!("the configuration is not XML: {e}")))?;
-            if new.name() != "configuration" {
-                return Err(invalid(format!("expected <configuration>, found <{}>", new.name())));
-            }
-            let seen = policy.as_ref().map_or_else(|| Some(cib.clone()), |p| p.visible(cib));
-            let mut changed = seen.unwrap_or_else(|| Element::new("cib"));
-            *changed.child_or_insert("configuration") = new;
-            let mut after = match &policy {
-                Some(policy) => policy.completed(cib, &changed),
-                None => changed,
-            };
-            if !wanted.schema.is_empty() {
-                after.set_attr("validate-with", &wanted.schema);
-            }
-            after
-        }
-    };
-    if let Some(policy) = &policy {
-        policy
-            .allows(cib, &after)
-            .map_err(|denied| Status::permission_denied(denied.to_string()))?;
-    }
-    let configuration = after.child("configuration").map(ToString::to_string);
-    let configuration =
-        configuration.ok_or_else(|| invalid("no configuration would be left".into()))?;
-    let schema = after.attr("validate-with").unwrap_or_default().to_string();
-    Ok(proto::CommitRequest {
-        change: Some(Change::Configuration(configuration)),
-        schema,
-        ..wanted
-    })
-}
-
-/// Bounds a text that is kept with a commit.
+/// Makes a text that is kept with a commit one line of bounded length.
 fn cut(text: &mut String) {
     const LONGEST: usize = 2048;
-    text.truncate(text.floor_char_boundary(LONGEST));
+    *text = redact::one_line(text, LONGEST).into_owned();
 }
 
 /// The controller answers each kind of request with its kind of reply.
@@ -508,13 +328,9 @@ impl Cluster for Service {
         &self,
         request: Request<proto::TicketUpdate>,
     ) -> Result<Response<proto::Empty>, Status> {
-        // Of a ticket everything may be changed or nothing.
         let ticket = request.get_ref().ticket.clone();
-        let change = move |cib: &mut Element| {
-            let set = vec![("standby", "touched")];
-            change_ticket(cib, &TicketChange { ticket: &ticket, set, ..TicketChange::default() });
-        };
-        self.changes(Origin::of(&request), Box::new(change)).await?;
+        self.authorize(Origin::of(&request), move |policy, cib| policy.allows_ticket(cib, &ticket))
+            .await?;
         self.done(Wanted::UpdateTicket(request.into_inner())).await?;
         Ok(Response::new(proto::Empty {}))
     }
@@ -546,12 +362,11 @@ impl Cluster for Service {
         &self,
         request: Request<proto::CleanupRequest>,
     ) -> Result<Response<proto::CleanupReply>, Status> {
-        let forget = |cib: &mut Element| {
-            cib.child_mut("status").into_iter().flat_map(Element::children_mut).for_each(|state| {
-                state.retain(|part| part.name() != "lrm");
-            });
+        let origin = Origin::of(&request);
+        match request.get_ref().fencing {
+            true => self.administrator(origin).await?,
+            false => self.authorize(origin, |policy, cib| policy.allows_cleanup(cib)).await?,
         };
-        self.changes(Origin::of(&request), Box::new(forget)).await?;
         match self.ask(Wanted::Cleanup(request.into_inner()), REQUEST_TIMEOUT).await? {
             Reply::Cleaned(cleaned) => Ok(Response::new(proto::CleanupReply { cleaned })),
             other => Err(unexpected(&other)),
@@ -563,7 +378,9 @@ impl Cluster for Service {
         request: Request<proto::FailRequest>,
     ) -> Result<Response<proto::Empty>, Status> {
         self.administrator(Origin::of(&request)).await?;
-        self.done(Wanted::Fail(request.into_inner())).await?;
+        let mut request = request.into_inner();
+        cut(&mut request.reason);
+        self.done(Wanted::Fail(request)).await?;
         Ok(Response::new(proto::Empty {}))
     }
 
@@ -572,7 +389,8 @@ impl Cluster for Service {
         request: Request<proto::FenceRequest>,
     ) -> Result<Response<proto::FenceReply>, Status> {
         self.administrator(Origin::of(&request)).await?;
-        let request = request.into_inner();
+        let mut request = request.into_inner();
+        cut(&mut request.client);
         if !matches!(request.action.as_str(), "" | "on" | "off" | "reboot") {
             let text = format!("'{}' is none of on, off and reboot", request.action);
             return Err(Status::invalid_argument(text));
@@ -624,8 +442,9 @@ impl Cluster for Service {
         &self,
         request: Request<proto::FileGift>,
     ) -> Result<Response<proto::FileReply>, Status> {
-        self.administrator(Origin::of(&request)).await?;
-        match self.ask(Wanted::GiveFile(request.into_inner()), REQUEST_TIMEOUT).await? {
+        let caller = self.administrator(Origin::of(&request)).await?;
+        match self.ask(Wanted::GiveFile(request.into_inner(), caller.name), REQUEST_TIMEOUT).await?
+        {
             Reply::Files(copies) => Ok(Response::new(proto::FileReply { copies })),
             other => Err(unexpected(&other)),
         }
@@ -635,10 +454,10 @@ impl Cluster for Service {
         &self,
         request: Request<proto::CommandRequest>,
     ) -> Result<Response<proto::FileReply>, Status> {
-        self.administrator(Origin::of(&request)).await?;
+        let caller = self.administrator(Origin::of(&request)).await?;
         let request = request.into_inner();
         let limit = Duration::from_millis(request.timeout_ms) + REQUEST_TIMEOUT;
-        match self.ask(Wanted::RunCommand(request), limit).await? {
+        match self.ask(Wanted::RunCommand(request, caller.name), limit).await? {
             Reply::Files(copies) => Ok(Response::new(proto::FileReply { copies })),
             other => Err(unexpected(&other)),
         }
@@ -739,12 +558,16 @@ impl Cluster for Service {
 
 #[cfg(test)]
 mod tests {
+    use super::authorize::authorized_commit;
     use super::*;
+    use crate::gate::Caller;
     use crate::journal::Journal;
+    use crm_core::cib::parse;
     use crm_messaging::proto::cluster_client::ClusterClient;
     use hyper_util::rt::TokioIo;
     use tokio::io::AsyncWriteExt as _;
     use tokio::net::UnixStream;
+    use tonic::Code;
     use tonic::transport::{Channel, Endpoint};
 
     async fn client(socket: &Path) -> ClusterClient<Channel> {
@@ -851,7 +674,12 @@ mod tests {
             let mut new = seen.child("configuration").cloned().unwrap();
             new.find_id_mut(id).unwrap().set_attr(name, "Stopped");
             let change = Some(proto::commit_request::Change::Configuration(new.to_string()));
-            judged_commit(&eve, &cib, proto::CommitRequest { change, ..Default::default() })
+            authorized_commit(
+                &eve,
+                &cib,
+                None,
+                proto::CommitRequest { change, ..Default::default() },
+            )
         };
         let Some(proto::commit_request::Change::Configuration(whole)) =
             commit("m1", "value").unwrap().change

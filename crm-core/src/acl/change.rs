@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::{Policy, Rights};
-use crate::cib::Element;
+use crate::cib::{Child, Element};
 use crate::xpath::Index;
 
 /// What every commit changes at the root, whoever makes it.
@@ -18,6 +18,9 @@ const BOOKKEEPING: [&str; 9] = [
     "have-quorum",
     "dc-uuid",
 ];
+
+/// Elements whose id refers to another object. Creating one is a change in itself.
+const REFERENCES: [&str; 3] = ["resource_ref", "obj_ref", "role"];
 
 /// A change that the user may not make.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -55,6 +58,10 @@ fn denied(rights: &Rights<'_>, at: usize) -> Denied {
     Denied { path: steps.concat() }
 }
 
+fn text_and_comments(element: &Element) -> impl Iterator<Item = &Child> {
+    element.nodes().iter().filter(|node| !matches!(node, Child::Element(_)))
+}
+
 /// The children by name and id. Of those that have the same, each has its number among them.
 fn children<'a>(
     rights: &Rights<'a>,
@@ -89,7 +96,7 @@ impl Change<'_> {
                 common.filter(|key| others.contains_key(key)).collect::<Vec<_>>()
             };
         let same = own(before) == own(after)
-            && before.text() == after.text()
+            && text_and_comments(before).eq(text_and_comments(after))
             && order(&self.old, old, &was, &is) == order(&self.new, new, &is, &was);
         if !(same || self.old.writable[old] && self.new.writable[new]) {
             return Err(denied(&self.old, old));
@@ -112,13 +119,17 @@ impl Change<'_> {
         if open { Ok(()) } else { Err(denied(&self.old, at)) }
     }
 
-    /// What only has an id may be made by everybody, to put into it what he may write; but not in the lists.
+    /// An element that the user may not write can still be created as a container for one that the user may write:
+    /// it must have nothing but an id, must not be empty, and must be outside the `acls` section.
     fn create(&self, at: usize) -> Result<(), Denied> {
         let index = self.new.index;
-        let bare = index.element(at).attrs().all(|(name, _)| name == "id");
-        let mut above = std::iter::successors(index.parent(at), |at| index.parent(*at));
-        let scaffolding = bare && !above.any(|at| index.element(at).name() == "acls");
-        if !scaffolding && !self.new.writable[at] {
+        let element = index.element(at);
+        let mut ancestors = std::iter::successors(index.parent(at), |at| index.parent(*at));
+        let is_container = element.attrs().all(|(name, _)| name == "id")
+            && !REFERENCES.contains(&element.name())
+            && index.children(at).next().is_some()
+            && !ancestors.any(|at| index.element(at).name() == "acls");
+        if !is_container && !self.new.writable[at] {
             return Err(denied(&self.new, at));
         }
         index.children(at).try_for_each(|child| self.create(child))

@@ -1,15 +1,14 @@
-//! Access control lists of Pacemaker's grammar: what a user sees of a document, and which changes of it he may make.
+//! Access control lists in Pacemaker's format: what a user can read of the CIB, and which changes the user may make.
 //!
-//! A [`Policy`] has the permissions of one user, from the roles of his `acl_target` and of the `acl_group`s that he is
-//! in. A permission marks the elements that its path selects. For reading, the nearest mark above an element counts
-//! (itself included), for writing the nearest that allows writing or denies; where there is none, nothing is allowed.
-//! Of several marks at one element `deny` comes before `write`, and `write` before `read`.
+//! A [`Policy`] holds the permissions of one user, taken from the roles of the matching `acl_target` and `acl_group`
+//! elements. A permission marks the elements that its path selects. Reading follows the nearest mark on an element or
+//! its ancestors; writing follows the nearest `write` or `deny`. Without a mark, access is denied. On one element,
+//! `deny` overrides `write`, and `write` overrides `read`.
 //!
-//! Stricter than Pacemaker 2.1 in three things, which otherwise let somebody change what he may not: an element has to
-//! be open to writing as it was and as it will be, the order of elements is a property of what they are in, and what
-//! has something in it that is denied cannot be deleted.
+//! `docs/reference/access.md` lists where this is stricter than Pacemaker 2.1.
 
 mod change;
+mod request;
 mod sight;
 #[cfg(test)]
 mod tests;

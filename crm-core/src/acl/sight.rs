@@ -91,7 +91,7 @@ fn graft(full: &Element, seen: &Element, wanted: &Element) -> Element {
         },
     };
     out.nodes_mut().clear();
-    if all.len() == shown.len() {
+    if full.nodes().len() == seen.nodes().len() {
         // Nothing is hidden here, and the order is the user's.
         for node in wanted.nodes() {
             out.nodes_mut().push(match node {

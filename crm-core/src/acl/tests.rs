@@ -103,7 +103,7 @@ fn who_may_change_what() {
 }
 
 #[test]
-fn scaffolding_may_be_made_by_everybody_but_not_in_the_lists() {
+fn containers_may_only_be_created_for_writable_elements() {
     let role = |name: &str| {
         in_b(&format!(
             "<meta_attributes id='m'><nvpair id='n' name='{name}' value='x'/></meta_attributes>"
@@ -111,7 +111,12 @@ fn scaffolding_may_be_made_by_everybody_but_not_in_the_lists() {
     };
     assert_eq!(may(B, &role("target-role")), "operator editor super blind half");
     assert_eq!(may(B, &role("priority")), "editor super blind half");
-    assert_eq!(may(B, &in_b("<meta_attributes id='m'/>")), USERS.join(" "));
+    // Pacemaker allows the next three to everybody.
+    assert_eq!(may(B, &in_b("<meta_attributes id='m'/>")), "editor super blind half");
+    assert_eq!(may(B, &in_b("<!-- note -->")), "editor super blind half");
+    let set =
+        "score=\"5\"><resource_set id='s'><resource_ref id='b'/></resource_set></rsc_location>";
+    assert_eq!(may("score=\"5\"/>", set), "super barred half");
     assert_eq!(may("<acls>", "<acls><acl_role id='new'/>"), "super barred half");
 }
 
@@ -212,4 +217,37 @@ fn what_is_hidden_stays_when_the_rest_is_changed() {
     changed.find_id_mut("a").unwrap().retain(|c| c.name() != "meta_attributes");
     let whole = three.completed(&cib, &changed);
     assert!(whole.find_id("a-m").is_none() && whole.find_id("a-pw").is_some());
+}
+
+#[test]
+fn requests_that_change_nothing_need_write_access() {
+    use crate::cib::attributes::AttributeChange;
+    let status = "<status><node_state id='1' uname='n1'><transient_attributes id='1'>\
+        <instance_attributes id='status-1'><nvpair id='p' name='pingd' value='100'/>\
+        </instance_attributes></transient_attributes></node_state></status>";
+    let cib = parse(&CIB.replace("<status/>", status)).unwrap();
+    let who = |allowed: &dyn Fn(&Policy) -> Result<(), Denied>| {
+        let users = USERS.iter().filter(|user| allowed(&policy(user)).is_ok());
+        users.copied().collect::<Vec<_>>().join(" ")
+    };
+    let writers = "super barred half";
+    assert_eq!(who(&|p| p.allows_bump(&cib)), writers);
+    assert_eq!(who(&|p| p.allows_settling(&cib, &cib)), writers);
+    assert_eq!(who(&|p| p.allows_ticket(&cib, "shop")), writers);
+    assert_eq!(who(&|p| p.allows_cleanup(&cib)), writers);
+    for (name, value, delta, transient) in [
+        ("pingd", Some("100"), None, true),
+        ("pingd", None, Some(0), true),
+        ("pingd", None, None, true),
+        ("private", None, None, true),
+        ("standby", None, None, false),
+    ] {
+        let change = AttributeChange { node: "n1", name, value, delta, transient, set: "" };
+        assert_eq!(who(&|p| p.allows_attribute(&cib, &change, false)), writers, "{change:?}");
+    }
+    let stopped = parse(&CIB.replace("Started", "Stopped")).unwrap();
+    assert_eq!(
+        who(&|p| p.allows_settling(&self::cib(), &stopped)),
+        "operator editor super blind half two"
+    );
 }

@@ -1,6 +1,6 @@
 //! Which objects of the configuration a change is about, by name.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Child, Element};
 
@@ -25,11 +25,32 @@ pub fn changed_objects(old: &Element, new: &Element) -> Vec<String> {
     for after in new.children().filter(|s| old.child(s.name()).is_none()) {
         compare(&empty, after, &mut names);
     }
+    merge_moves(old, new, &mut names);
     if names.len() > NAMED {
         let more = names.split_off(NAMED).len();
         names.push(format!("and {more} more"));
     }
     names
+}
+
+/// A resource that moved into or out of a container is neither new nor gone. It is listed only if it also changed.
+fn merge_moves(old: &Element, new: &Element, names: &mut Vec<String>) {
+    fn resources(configuration: &Element) -> BTreeMap<&str, &Element> {
+        let all = configuration.child("resources").into_iter().flat_map(Element::descendants);
+        all.filter(|e| is_member(e)).filter_map(|e| Some((e.id()?, e))).collect()
+    }
+    let with = |sign: char| -> BTreeSet<String> {
+        names.iter().filter_map(|name| name.strip_prefix(sign)).map(str::to_string).collect()
+    };
+    let moved = &with('+') & &with('-');
+    if moved.is_empty() {
+        return;
+    }
+    let (before, after) = (resources(old), resources(new));
+    names.retain(|name| !moved.contains(&name[1..]));
+    let is_same =
+        |id: &str| before.get(id).zip(after.get(id)).is_some_and(|(a, b)| own(a) == own(b));
+    names.extend(moved.iter().filter(|id| !is_same(id)).map(|id| format!("~{id}")));
 }
 
 /// Compares the elements inside of two.
@@ -150,6 +171,9 @@ mod tests {
         assert_eq!(changes(&old, &group(" x='1'", "<primitive id='a'/><primitive id='b'/>")), "~g");
         assert_eq!(changes(&old, &group("", "<primitive id='a'/>")), "~g -b");
         assert_eq!(changes(&old, ""), "-g -a -b");
+        let ungrouped = "<resources><primitive id='a'/><primitive id='b' x='1'/></resources>";
+        assert_eq!(changes(&old, ungrouped), "-g ~b");
+        assert_eq!(changes(ungrouped, &old), "+g ~b");
     }
 
     #[test]

@@ -49,7 +49,7 @@ impl Graph {
     }
 }
 
-/// What the drawing calls an action (A-263).
+/// What the drawing calls an action (A-263), escaped for a quoted DOT string.
 fn name(action: &Action, ids: bool) -> String {
     let node = match (&action.node, action.kind) {
         (Some(node), _) => Some(node.name.as_str()),
@@ -73,7 +73,7 @@ fn name(action: &Action, ids: bool) -> String {
         // Writing to a String cannot fail.
         let _ = write!(name, " ({})", action.id);
     }
-    name
+    name.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
 }
 
 /// The key with the name under which the history is recorded; notifications name what they
@@ -117,5 +117,16 @@ mod tests {
              \"a_start_0 <none>\" [ style=dashed color=\"red\" fontcolor=\"black\"]\n\
              \"a_start_0 <none>\" -> \"b_start_0 n1\" [ style = dashed]\n}\n"
         );
+    }
+
+    #[test]
+    fn node_names_are_escaped() {
+        let mut graph = Graph::default();
+        let mut start = action(1, "a_start_0", Mark::Included);
+        start.owner = Some("a".into());
+        start.node = Some(NodeRef { name: r#"n"1\"#.into(), id: "1".into() });
+        graph.add(start);
+        let dot = graph.to_dot(false, true);
+        assert!(dot.contains(r#""a_start_0 n\"1\\" ["#), "{dot}");
     }
 }

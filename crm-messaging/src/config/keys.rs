@@ -76,7 +76,7 @@ pub(super) const FILE: Kind = Kind {
     name: "",
     about: "",
     keys: &[],
-    sections: &[TOTEM, NODELIST, QUORUM, LOGGING, SYSTEM, RESOURCES, NOZZLE, UIDGID, QB],
+    sections: &[TOTEM, NODELIST, QUORUM, LOGGING, SECURITY, SYSTEM, RESOURCES, NOZZLE, UIDGID, QB],
 };
 
 const TOTEM: Kind = Kind {
@@ -446,6 +446,23 @@ const SUBSYS_KEYS: &[Key] = &[
     none("syslog_facility", SUBSYS),
     none("tags", SUBSYS),
 ];
+
+const SECURITY: Kind = Kind {
+    name: "security",
+    about: "What this node does at the request of an administrator on any node. Not in corosync. The daemon reads \
+            these keys for every request, so a change takes effect when the file is saved; see [access](access.md).",
+    keys: &[
+        works(
+            "allow_remote_commands",
+            "`no` refuses the commands of `crm cluster run` and `crm cluster roll`; `yes` by default",
+        ),
+        works(
+            "allow_remote_copy",
+            "`no` refuses the files of `crm cluster copy` and `crm corosync push`; `yes` by default",
+        ),
+    ],
+    sections: &[],
+};
 
 const SYSTEM: Kind = Kind {
     name: "system",

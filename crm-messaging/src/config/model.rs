@@ -4,7 +4,8 @@ use std::path::Path;
 
 use super::reader::Reader;
 use super::{
-    ConfigError, DeviceConf, Diagnostic, LoggingConf, NodeConf, Severity, TotemConf, check, syntax,
+    ConfigError, DeviceConf, Diagnostic, LoggingConf, NodeConf, SecurityConf, Severity, TotemConf,
+    check, syntax,
 };
 use crate::group::{ListId, NodeId};
 use crate::quorum::{QuorumConfig, QuorumOptions};
@@ -28,6 +29,8 @@ pub struct ClusterConf {
     pub device: Option<DeviceConf>,
     /// Section `logging`.
     pub logging: LoggingConf,
+    /// Section `security`.
+    pub security: SecurityConf,
     /// Section `system`: the ring asks for real-time priority.
     pub realtime: bool,
     /// What does not do what the file says, or is doubtful.
@@ -84,6 +87,7 @@ impl ClusterConf {
         let device = reader.device(&root, &nodes, name, &mut quorum, &mut quorum_options);
         let is_written = root.named("quorum").any(|q| q.setting("wait_for_all").is_some());
         let logging = reader.logging(&root);
+        let security = reader.security(&root);
         let realtime = reader.realtime(&root);
         if !reader.errors.is_empty() {
             return fail(reader.errors);
@@ -97,6 +101,7 @@ impl ClusterConf {
             starts_alone: is_written && !quorum.wait_for_all,
             device,
             logging,
+            security,
             realtime,
             warnings: reader.remarks,
             path: path.to_owned(),

@@ -7,9 +7,11 @@ use std::time::Duration;
 
 use super::syntax::{Section, Setting};
 use super::{
-    DEFAULT_PORT, Diagnostic, IpVersion, LoggingConf, MAX_LINKS, NodeConf, Profile, TotemConf,
+    DEFAULT_PORT, Diagnostic, IpVersion, LoggingConf, MAX_LINKS, NodeConf, Profile, SecurityConf,
+    TotemConf,
 };
 use crate::group::{ListId, NodeId};
+use crate::totem::wire::MAX_NODES;
 
 /// Collects what is wrong while the sections are read.
 #[derive(Default)]
@@ -169,9 +171,23 @@ impl Reader {
         realtime
     }
 
+    pub(super) fn security(&mut self, root: &Section) -> SecurityConf {
+        let mut allows =
+            |key| root.named("security").fold(true, |value, s| self.flag(s, key, value));
+        SecurityConf {
+            allow_remote_commands: allows("allow_remote_commands"),
+            allow_remote_copy: allows("allow_remote_copy"),
+        }
+    }
+
     pub(super) fn nodes(&mut self, root: &Section) -> Vec<NodeConf> {
         let mut nodes: Vec<NodeConf> = Vec::new();
         for section in root.named("nodelist").flat_map(|list| list.named("node")) {
+            if nodes.len() == MAX_NODES {
+                let message = format!("too many nodes: a cluster can have at most {MAX_NODES}");
+                self.errors.push(Diagnostic::error(section.span.clone(), message));
+                break;
+            }
             let before = self.errors.len();
             let Some(node) = self.node(section) else { continue };
             if self.errors.len() > before {

@@ -117,3 +117,12 @@ pub struct LoggingConf {
     /// With all details.
     pub debug: bool,
 }
+
+/// What a node does at the request of an administrator.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SecurityConf {
+    /// It runs arbitrary commands.
+    pub allow_remote_commands: bool,
+    /// It writes configuration files.
+    pub allow_remote_copy: bool,
+}

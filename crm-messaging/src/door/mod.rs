@@ -35,6 +35,9 @@ const CONNECT_WITHIN: Duration = Duration::from_secs(10);
 /// The largest content: a configuration file, and something beside it.
 pub const LARGEST: usize = 2 << 20;
 
+/// The length of the caller's first message.
+pub const GREETING: usize = MAGIC.len() + 8 + NONCE;
+
 /// Names a secret without telling it.
 pub type SecretName = [u8; 8];
 
@@ -56,6 +59,9 @@ pub enum DoorError {
     /// The member knows it, but its time is over.
     #[error("the token has expired\nmake a new one on the member with 'crm cluster token'")]
     Expired,
+    /// The member has no free slot.
+    #[error("the member is busy with other join requests; try again in a few seconds")]
+    Busy,
     /// The other side does not have the secret that it says it has.
     #[error("the other side has another secret")]
     Unauthentic,
@@ -141,6 +147,7 @@ pub fn call<S: Read + Write>(mut stream: S, secret: &[u8]) -> Result<Door<S>, Do
         0 => {}
         1 => return Err(DoorError::Unknown),
         2 => return Err(DoorError::Expired),
+        3 => return Err(DoorError::Busy),
         _ => return Err(DoorError::Foreign),
     }
     let salt = [&own, &answer[1..]].concat();
@@ -157,8 +164,28 @@ pub fn answer<S: Read + Write, B: AsRef<[u8]>>(
     mut stream: S,
     find: impl FnOnce(&SecretName) -> Result<B, DoorError>,
 ) -> Result<Door<S>, DoorError> {
-    let mut call = [0; MAGIC.len() + 8 + NONCE];
-    stream.read_exact(&mut call)?;
+    let mut greeting = [0; GREETING];
+    stream.read_exact(&mut greeting)?;
+    answer_greeting(stream, &greeting, find)
+}
+
+/// Tells a caller whose greeting has been read that there is no free slot.
+///
+/// # Errors
+/// The connection broke.
+pub fn refuse_busy(mut stream: impl Write) -> std::io::Result<()> {
+    stream.write_all(&[&[3], &[0; NONCE][..]].concat())
+}
+
+/// Like [`answer`], for a caller whose greeting has been read.
+///
+/// # Errors
+/// See [`answer`].
+pub fn answer_greeting<S: Read + Write, B: AsRef<[u8]>>(
+    mut stream: S,
+    call: &[u8; GREETING],
+    find: impl FnOnce(&SecretName) -> Result<B, DoorError>,
+) -> Result<Door<S>, DoorError> {
     let (magic, rest) = call.split_at(MAGIC.len());
     let (name, theirs) = rest.split_at(8);
     if magic != MAGIC {
@@ -290,6 +317,13 @@ mod tests {
             assert!(call(a, b"x").unwrap_err().to_string().contains(told));
             assert!(member.join().unwrap());
         }
+    }
+
+    #[test]
+    fn a_full_member_reports_that_it_is_busy() {
+        let (a, b) = UnixStream::pair().unwrap();
+        refuse_busy(&b).unwrap();
+        assert!(matches!(call(a, b"x"), Err(DoorError::Busy)));
     }
 
     #[test]

@@ -199,6 +199,17 @@ impl Installed {
     /// The document in which an agent describes itself, if it has one.
     pub fn description(&self, name: &AgentName) -> Option<String> {
         let agent = self.catalog.resolve(name).ok()?;
+        if agent.interface == Interface::StonithExternal {
+            let info = |what| self.ask(&agent, name, &[what], "");
+            let [short, long] =
+                ["getinfo-devname", "getinfo-devdescr"].map(|w| info(w).unwrap_or_default());
+            return Some(metadata::plugin_document(
+                &name.kind,
+                &short,
+                &long,
+                &info("getinfo-xml").ok()?,
+            ));
+        }
         self.document(&agent, name).ok()
     }
 

@@ -1,7 +1,7 @@
 //! The configuration as a graph in DOT: resources, containers, orders and location preferences.
 
 use crm_core::cib::Element;
-use layout::gv::parser::ast::Stmt;
+use layout::gv::parser::ast::{Graph, Stmt};
 
 use crate::configuration::Configuration;
 use crate::{Kind, agent, is_member};
@@ -118,6 +118,21 @@ fn quoted(text: &str) -> String {
     format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n"))
 }
 
+/// Up to this many vertices and edges, edge crossings are minimized. That takes cubic time.
+const MAX_OPTIMIZED: usize = 150;
+/// The most vertices and edges of an SVG graph. Even the plain layout takes quadratic time.
+const MAX_DRAWN: usize = 2000;
+
+/// The number of vertices and edges that a graph declares.
+fn size(graph: &Graph) -> usize {
+    let count = |statement: &Stmt| match statement {
+        Stmt::Node(_) | Stmt::Edge(_) => 1,
+        Stmt::SubGraph(inner) => size(inner),
+        Stmt::Attribute(_) => 0,
+    };
+    graph.list.list.iter().map(count).sum()
+}
+
 /// A graph in DOT as SVG, without Graphviz.
 ///
 /// # Errors
@@ -126,16 +141,38 @@ pub fn svg(dot: &str) -> Result<String, String> {
     let mut parser = layout::gv::DotParser::new(dot);
     let graph = parser.process().map_err(|e| format!("the graph cannot be read: {e}"))?;
     let mut writer = layout::backends::svg::SVGWriter::new();
-    if !graph.list.list.iter().any(|s| !matches!(s, Stmt::Attribute(_))) {
+    let size = size(&graph);
+    if size == 0 {
         return Ok(writer.finalize());
+    }
+    if size > MAX_DRAWN {
+        return Err(format!(
+            "the graph has {size} vertices and edges, and svg is limited to {MAX_DRAWN}; write it as dot and convert \
+             it with Graphviz: dot -Tsvg FILE"
+        ));
     }
     // The library gives up on graphs that it did not foresee by panicking.
     let draw = move || {
         let mut builder = layout::gv::GraphBuilder::new();
         builder.visit_graph(&graph);
-        builder.get().do_it(false, false, false, &mut writer);
+        builder.get().do_it(false, size > MAX_OPTIMIZED, false, &mut writer);
         writer.finalize()
     };
     std::panic::catch_unwind(std::panic::AssertUnwindSafe(draw))
         .map_err(|_| "the graph cannot be laid out; take it as dot".to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn large_graphs_are_drawn_plainly_or_refused() {
+        let pairs = |count: usize| {
+            let edges: String = (0..count).map(|n| format!("a{n} -> b{n};\n")).collect();
+            svg(&format!("digraph g {{\n{edges}}}\n"))
+        };
+        assert!(pairs(MAX_OPTIMIZED + 1).unwrap().contains(&format!("b{MAX_OPTIMIZED}")));
+        assert!(pairs(MAX_DRAWN + 1).unwrap_err().contains("dot -Tsvg"));
+    }
 }

@@ -1,9 +1,10 @@
 //! Messages to the person at the keyboard: one line that says what is wrong and where, the line of
 //! the source with a mark under the word, and what to do next.
 
+use std::cell::RefCell;
 use std::fmt::Write as _;
 use std::ops::Range;
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 
 /// How bad it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,37 +38,42 @@ pub struct Place {
 impl Place {
     /// Line and column, both from 1; the column counts characters.
     pub fn line_and_column(&self) -> (usize, usize) {
-        let text = &self.source.text;
-        let mut at = self.span.start.min(text.len());
-        while !text.is_char_boundary(at) {
-            at -= 1;
+        thread_local! {
+            /// The place that was located last. Messages mostly come in source order, so counting resumes there.
+            static LAST: RefCell<(Weak<Source>, usize, (usize, usize))> = RefCell::default();
         }
-        let before = &text[..at];
-        let line = before.bytes().filter(|b| *b == b'\n').count() + 1;
-        let column = before.rsplit('\n').next().map_or(0, |l| l.chars().count()) + 1;
-        (line, column)
+        let text = &self.source.text;
+        let at = text.floor_char_boundary(self.span.start);
+        LAST.with_borrow_mut(|last| {
+            let resumes = std::ptr::eq(last.0.as_ptr(), &*self.source) && last.1 <= at;
+            let (from, start) = if resumes { (last.1, last.2) } else { (0, (1, 1)) };
+            let step =
+                |(line, column), c| if c == '\n' { (line + 1, 1) } else { (line, column + 1) };
+            *last = (Rc::downgrade(&self.source), at, text[from..at].chars().fold(start, step));
+            last.2
+        })
     }
 
-    /// The physical line with marks under the place.
+    /// The physical line with marks under the place. Of a long line only the part around the place is shown.
     fn drawing(&self) -> Option<String> {
-        let text = &self.source.text;
-        let before = text.get(..self.span.start)?;
-        let begin = before.rfind('\n').map_or(0, |at| at + 1);
-        let column = before[begin..].chars().count() + 1;
-        let shown = text[begin..].lines().next()?;
-        if shown.trim().is_empty() {
+        /// Bytes shown on each side of the start of the place.
+        const CONTEXT: usize = 200;
+        let (before, after) = self.source.text.split_at_checked(self.span.start)?;
+        let near = &before[before.ceil_char_boundary(before.len().saturating_sub(CONTEXT))..];
+        let left = near.rsplit('\n').next().unwrap_or_default();
+        let right = after[..after.floor_char_boundary(CONTEXT)].lines().next().unwrap_or_default();
+        if left.trim().is_empty() && right.trim().is_empty() {
             return None;
         }
-        let end = self.span.end.min(self.source.text.len());
-        let width = self
-            .source
-            .text
-            .get(self.span.start..end)
-            .map_or(1, |t| t.lines().next().map_or(1, |l| l.chars().count()).max(1));
-        let lead: String =
-            shown.chars().take(column - 1).map(|c| if c == '\t' { '\t' } else { ' ' }).collect();
-        let marks = "~".repeat(width - 1);
-        Some(format!("  {shown}\n  {lead}^{marks}"))
+        let is_cut = |next: Option<char>| next.is_some_and(|c| c != '\n' && c != '\r');
+        let ellipsis = |next| if is_cut(next) { "..." } else { "" };
+        let left =
+            format!("{}{left}", ellipsis(before[..before.len() - left.len()].chars().next_back()));
+        let end = ellipsis(after[right.len()..].chars().next());
+        let width = right[..right.floor_char_boundary(self.span.len())].chars().count();
+        let lead: String = left.chars().map(|c| if c == '\t' { '\t' } else { ' ' }).collect();
+        let marks = "~".repeat(width.saturating_sub(1));
+        Some(format!("  {left}{right}{end}\n  {lead}^{marks}"))
     }
 }
 
@@ -180,5 +186,22 @@ mod tests {
             "ERROR: web.crm:2:2: no such thing\n  \tlocatin x\n  \t^~~~~~~"
         );
         assert_eq!(message.to_json()["column"], 2);
+    }
+
+    #[test]
+    fn only_a_part_of_a_long_line_is_quoted() {
+        let text = format!("first\n{0}wrong{0}\n", "ä ".repeat(5000));
+        let at = text.find("wrong").unwrap();
+        let source = Rc::new(Source { name: None, text });
+        let place = |at: usize| Place { source: source.clone(), span: at..at + 5 };
+        let shown = Message::error("no").at(Some(place(at))).render(false);
+        let lines: Vec<Vec<char>> = shown.lines().map(|line| line.chars().collect()).collect();
+        assert!(
+            shown.len() < 1000 && shown.contains("\n  ...") && shown.ends_with("^~~~~"),
+            "{shown}"
+        );
+        assert_eq!(lines[1][lines[2].len() - 5], 'w');
+        let places = [0, at, at + 1, 6].map(|at| place(at).line_and_column());
+        assert_eq!(places, [(1, 1), (2, 10_001), (2, 10_002), (2, 1)]);
     }
 }

@@ -13,7 +13,7 @@ use super::token::{is_bare, quote};
 use super::vocabulary::{Kind, boolean};
 
 /// What stands for a value that is not shown. Read again, it stands for the value in force.
-pub const MASK: &str = "******";
+pub const MASK: &str = crm_core::redact::MASK;
 
 /// How to print.
 #[derive(Clone, Debug, Default)]

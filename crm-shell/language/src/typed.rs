@@ -1,56 +1,62 @@
-//! Command lines as they may be kept for everybody to read: without the values of secrets.
+//! Command lines as they are recorded in the history: without secret values.
+
+use crm_core::redact::is_secret_name;
 
 use crate::{MASK, matches_glob, quote_word};
 
-/// Names whose values are never kept, whatever the user's settings say.
-const SECRET: &[&str] = &["*passw*", "*secret*"];
-
-/// The line that these words make, with the values of parameters masked whose names fit one of the patterns.
+/// Joins the words of a command line and masks secrets: those with a well-known name, and those that match `hidden`.
 ///
-/// `name=value` and `--name=value` lose their value. Where the name stands alone (`set passwd x`, `-p passwd -v x`)
-/// it is not known which word is the value: then everything behind it goes, and everything that belongs to an
-/// option. Whole statements and XML in one word go as one.
+/// - `name=value` loses its value.
+/// - After a name that stands alone (`set passwd x`, `-p passwd -v x`), every later word is masked, and so are the
+///   values of earlier options.
+/// - A statement in one word is masked as a whole if it mentions a secret, and XML if it contains any value: an
+///   element that is addressed by its id does not show its name.
 pub fn without_secrets<'a>(words: impl IntoIterator<Item = &'a str>, hidden: &[String]) -> String {
-    let patterns = || SECRET.iter().copied().chain(hidden.iter().map(String::as_str));
-    let is_secret = |name: &str| patterns().any(|p| matches_glob(p, name));
+    let is_secret =
+        |name: &str| is_secret_name(name) || hidden.iter().any(|p| matches_glob(p, name));
     let mentions = |text: &str| {
-        let names = text.split(|c: char| c.is_whitespace() || "\"'=<>/:".contains(c));
-        names.into_iter().any(is_secret)
+        is_secret(text)
+            || text.split(|c: char| c.is_whitespace() || "\"'=<>/:.".contains(c)).any(is_secret)
     };
-    let mut out: Vec<String> = Vec::new();
-    let (mut alone, mut of_option) = (false, Vec::new());
-    for word in words {
-        let bare = word.trim_start_matches('-');
-        let (name, value) = match bare.split_once('=') {
-            Some((name, value)) if !name.contains(char::is_whitespace) => (name, Some(value)),
-            _ => (bare, None),
-        };
-        let is_option = bare.len() < word.len();
-        let own = name.rsplit(':').next().unwrap_or(name);
-        if value.is_none() && (word.contains(char::is_whitespace) || word.contains('<')) {
-            out.push(if mentions(word) { MASK.into() } else { quote_word(word) });
-        } else if let Some(value) = value
-            && (is_secret(own)
-                || (alone && is_option)
-                || (value.contains(char::is_whitespace) && mentions(value)))
-        {
-            let head = word.find('=').unwrap_or(word.len());
-            out.push(format!("{}={MASK}", &word[..head]));
-        } else if alone && !is_option {
-            out.push(MASK.into());
-        } else {
-            alone |= is_secret(value.filter(|_| is_option).unwrap_or(own));
-            if out.last().is_some_and(|w| w.starts_with('-')) && !is_option && !is_secret(own) {
-                of_option.push(out.len());
-            }
-            out.push(quote_word(word));
+    let is_compound = |text: &str| text.contains(|c: char| c.is_whitespace() || "<=".contains(c));
+    let holds_secret = |text: &str| {
+        (is_compound(text) && mentions(text)) || (text.contains('<') && text.contains("value"))
+    };
+    let names_secret = |word: &&str| match assignment(word) {
+        Some((name, value)) => name.starts_with('-') && !is_compound(value) && mentions(value),
+        None => !is_compound(word) && mentions(word.trim_start_matches('-')),
+    };
+    let words: Vec<&str> = words.into_iter().collect();
+    let name_at = words.iter().position(names_secret);
+    let shown = |(at, word): (usize, &&str)| {
+        let is_before_name = name_at.is_some_and(|name_at| at < name_at);
+        let follows_option =
+            at > 0 && words[at - 1].starts_with('-') && !words[at - 1].contains('=');
+        if name_at.is_some_and(|name_at| at > name_at) || (is_before_name && follows_option) {
+            return MASK.to_string();
         }
-    }
-    if alone {
-        // The value may have come before the name.
-        of_option.into_iter().for_each(|at| out[at] = MASK.into());
-    }
-    out.join(" ")
+        let is_option = word.starts_with('-');
+        // `-vVALUE`
+        let is_attached = is_option && !word.starts_with("--") && word.len() > 2;
+        match assignment(word) {
+            _ if is_attached && (is_before_name || name_at == Some(at)) => MASK.to_string(),
+            Some((name, value))
+                if mentions(name.trim_start_matches('-'))
+                    || holds_secret(value)
+                    || (is_before_name && is_option) =>
+            {
+                format!("{name}={MASK}")
+            }
+            None if holds_secret(word) => MASK.to_string(),
+            _ => quote_word(word),
+        }
+    };
+    words.iter().enumerate().map(shown).collect::<Vec<_>>().join(" ")
+}
+
+/// The parts of `name=value` or `--name=value`.
+fn assignment(word: &str) -> Option<(&str, &str)> {
+    word.split_once('=').filter(|(name, _)| !name.contains(|c: char| c.is_whitespace() || c == '<'))
 }
 
 #[cfg(test)]
@@ -66,14 +72,13 @@ mod tests {
             ),
             ("crm resource param web set passwd hush", "crm resource param web set passwd ******"),
             (
-                "crm resource secret web set token hush",
-                "crm resource secret ****** ****** ****** ******",
+                "crm_resource -r web -p passwd -v hush",
+                "crm_resource -r ****** -p passwd ****** ******",
             ),
-            ("crm_resource -r web -p passwd -v hush", "crm_resource -r ****** -p passwd -v ******"),
-            ("crm_resource -v hush -p passwd -r web", "crm_resource -v ****** -p passwd -r ******"),
+            ("crm_resource -v hush -p passwd", "crm_resource -v ****** -p passwd"),
             (
-                "crm_resource --set-parameter=passwd --parameter-value=hush",
-                "crm_resource --set-parameter=passwd --parameter-value=******",
+                "crm_resource --parameter-value=hush --set-parameter=passwd",
+                "crm_resource --parameter-value=****** --set-parameter=passwd",
             ),
             ("crm resource stop web", "crm resource stop web"),
             ("crm_attribute -n rack -v 4", "crm_attribute -n rack -v 4"),
@@ -83,13 +88,44 @@ mod tests {
     }
 
     #[test]
+    fn the_form_of_a_value_does_not_matter() {
+        for value in
+            ["hush", "two hush", "a<hush", "-hush", "--hush", "hush=b", "a=hush", "a\nhush"]
+        {
+            for line in [
+                "crm resource secret db set key @",
+                "crm resource param db set DB_Password @",
+                "crm configure set db.pin @",
+                "crm configure primitive db Dummy params client_secret=@",
+                "crm_resource -r db -p passwd -v @",
+                "crm_resource -r db -p passwd -v@",
+                "crm_resource -v @ -ppasswd",
+                "crm_resource -v@ -r db -p passwd",
+                "crm_resource --parameter-value=@ -p passwd",
+                "crm_resource --meta --parameter-value @ --set-parameter=passwd",
+            ] {
+                let words: Vec<String> = line.split(' ').map(|w| w.replace('@', value)).collect();
+                let kept = without_secrets(words.iter().map(String::as_str), &["pin".into()]);
+                assert!(!kept.contains("hush"), "{words:?}: {kept}");
+            }
+        }
+    }
+
+    #[test]
     fn what_is_one_word_goes_as_one() {
-        let xml = "<nvpair id=\"i\" name=\"passwd\" value=\"hush\"/>";
-        assert_eq!(without_secrets(["cibadmin", "-M", "-X", xml], &[]), "cibadmin -M -X ******");
+        for xml in
+            ["<nvpair id=\"i\" name=\"passwd\" value=\"hush\"/>", "<nvpair id='i' value='hush'/>"]
+        {
+            assert_eq!(
+                without_secrets(["cibadmin", "-M", "-X", xml], &[]),
+                "cibadmin -M -X ******"
+            );
+        }
         let text = without_secrets(["configure", "primitive a b params x=1"], &[]);
         assert_eq!(text, "configure \"primitive a b params x=1\"");
         let own = ["fa*".to_string()];
         assert_eq!(without_secrets(["o=a passwd=hush"], &[]), "o=******");
+        assert_eq!(without_secrets(["o=--password=hush"], &[]), "o=******");
         assert_eq!(
             without_secrets(["set", "fake=hush", "b=c d"], &own),
             "set fake=****** \"b=c d\""

@@ -42,6 +42,9 @@ pub fn collect(
     wanted: &Wanted,
 ) -> Result<Vec<String>, Failure> {
     let mut remarks = Vec::new();
+    let cib = session.access.cib();
+    let hidden = names_to_mask(&wanted.hidden, cib.as_ref().ok());
+    let wanted = &Wanted { hidden, ..wanted.clone() };
     let state = session.access.state(None);
     let host = || nix::unistd::gethostname().ok().and_then(|h| h.into_string().ok());
     let node = match &state {
@@ -60,7 +63,7 @@ pub fn collect(
         Ok(state) => writer.write("state.txt", &format!("{state:#?}\n"))?,
         Err(e) => remarks.push(format!("no state of the daemon: {e}")),
     }
-    match session.access.cib() {
+    match cib {
         Ok(cib) => documents(session, &writer, &cib, wanted)?,
         Err(e) => remarks.push(format!("no configuration: {e}")),
     }
@@ -93,6 +96,22 @@ pub fn collect(
     Ok(remarks)
 }
 
+/// The patterns of `obscure_pattern`, the well-known names, and the names of parameters that are stored as secrets:
+/// older transition inputs may have their values. An empty `obscure_pattern` turns masking off.
+fn names_to_mask(configured: &[String], cib: Option<&Element>) -> Vec<String> {
+    if configured.is_empty() {
+        return Vec::new();
+    }
+    let pairs = cib.into_iter().flat_map(Element::descendants);
+    let stored = pairs.filter(|pair| pair.attr("value") == Some(crm_lrm::secrets::REFERENCE));
+    let stored = stored.filter_map(|pair| pair.attr("name")).map(str::to_string);
+    let all = configured.iter().cloned().chain(crm_core::redact::secret_patterns()).chain(stored);
+    all.map(|name| name.to_lowercase())
+        .collect::<std::collections::BTreeSet<_>>()
+        .into_iter()
+        .collect()
+}
+
 struct Writer {
     place: PathBuf,
     secrets: Option<Regex>,
@@ -101,12 +120,39 @@ struct Writer {
 impl Writer {
     /// Writes a file without the secrets that stand in its text.
     fn write(&self, name: &str, text: &str) -> Result<(), Failure> {
+        self.write_masked(name, &self.conceal(text))
+    }
+
+    fn conceal<'a>(&self, text: &'a str) -> std::borrow::Cow<'a, str> {
+        self.secrets.as_ref().map_or(text.into(), |secrets| conceal(secrets, text))
+    }
+
+    /// Writes a document with its secrets masked. Masking its text instead could break its syntax.
+    fn write_document(
+        &self,
+        name: &str,
+        cib: &Element,
+        hidden: &[String],
+    ) -> Result<Element, Failure> {
+        let mut shown = masked(cib, hidden);
+        self.conceal_attributes(&mut shown);
+        self.write_masked(name, &shown.to_pretty())?;
+        Ok(shown)
+    }
+
+    /// Masks secrets inside other values, such as `options="--password=x"`.
+    fn conceal_attributes(&self, element: &mut Element) {
+        let assignments = element.attrs().filter(|(_, value)| value.contains('='));
+        let concealed: Vec<(String, String)> =
+            assignments.map(|(name, value)| (name.into(), self.conceal(value).into())).collect();
+        concealed.iter().for_each(|(name, value)| element.set_attr(name, value));
+        element.children_mut().for_each(|child| self.conceal_attributes(child));
+    }
+
+    /// Writes a text that is masked already.
+    fn write_masked(&self, name: &str, text: &str) -> Result<(), Failure> {
         let path = self.place.join(name);
-        let text = match &self.secrets {
-            Some(secrets) => conceal(secrets, text),
-            None => text.into(),
-        };
-        std::fs::write(&path, text.as_bytes())
+        crm_tools::files::write_private(&path, text.as_bytes())
             .map_err(|e| format!("cannot write {}: {e}", path.display()).into())
     }
 }
@@ -117,8 +163,7 @@ fn documents(
     cib: &Element,
     wanted: &Wanted,
 ) -> Result<(), Failure> {
-    let shown = masked(cib, &wanted.hidden);
-    writer.write("cib.xml", &shown.to_pretty())?;
+    let shown = writer.write_document("cib.xml", cib, &wanted.hidden)?;
     let configuration = Configuration::new(&shown);
     let style = configuration.style();
     let mut text = String::new();
@@ -126,7 +171,7 @@ fn documents(
         text.push_str(&configuration.show(&object, &style));
         text.push('\n');
     }
-    writer.write("configuration.txt", &text)?;
+    writer.write_masked("configuration.txt", &text)?;
     // A status that cannot be printed is missing from the report, no more.
     let status = session.text_of(|s| crate::status::print(s, &["ops".to_string()]));
     writer.write("status.txt", &status.unwrap_or_default())?;
@@ -161,7 +206,16 @@ fn past(
     let query =
         EventQuery { since_ms: wanted.from_ms, until_ms: wanted.to_ms, ..EventQuery::default() };
     match session.access.events(&query) {
-        Ok(events) => writer.write(EVENTS, &lines(&events))?,
+        Ok(mut events) => {
+            if events.len() >= super::MAX_ANSWER {
+                remarks
+                    .push(format!("events older than the newest {}; use -f and -t", events.len()));
+            }
+            events
+                .iter_mut()
+                .for_each(|event| event.text = writer.conceal(&event.text).into_owned());
+            writer.write_masked(EVENTS, &lines(&events))?;
+        }
         Err(e) => {
             // The file marks the directory as a node's.
             writer.write(EVENTS, "")?;
@@ -186,7 +240,7 @@ fn past(
         match session.access.input(&info.name) {
             Ok(cib) => {
                 let file = format!("{INPUTS}/{}.xml", info.name);
-                writer.write(&file, &masked(&cib, &wanted.hidden).to_pretty())?;
+                writer.write_document(&file, &cib, &wanted.hidden)?;
                 let time = UNIX_EPOCH + std::time::Duration::from_millis(info.time_ms);
                 let file = std::fs::File::options().append(true).open(writer.place.join(file));
                 // Its age is told by its time; without it the order by number remains.

@@ -26,6 +26,9 @@ use crm_tools::access::Access;
 /// Lines of events that one file of a report may have.
 const MAX_EVENTS: usize = 200_000;
 
+/// The daemon returns at most this many events, the newest ones.
+pub const MAX_ANSWER: usize = 100_000;
+
 /// Where the past is read from.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Source {
@@ -58,6 +61,8 @@ struct Read {
     events: Vec<Event>,
     inputs: Vec<Kept>,
     nodes: BTreeSet<String>,
+    /// The period that was asked for, if the daemon has more events than one answer holds.
+    period: Option<(Option<u64>, Option<u64>)>,
 }
 
 /// The past, and which part of it is looked at.
@@ -133,14 +138,22 @@ impl History {
     }
 
     fn read(&mut self, access: &mut dyn Access) -> Result<&Read, Failure> {
-        let read = match self.read.take() {
+        let period = (self.from_ms, self.to_ms);
+        let read = match self.read.take().filter(|read| read.period.is_none_or(|p| p == period)) {
             Some(read) => read,
             None => match &self.source {
-                Source::Live => live(access)?,
+                Source::Live => live(access, period)?,
                 Source::Reports(directory) => reports(directory),
             },
         };
         Ok(self.read.insert(read))
+    }
+
+    /// Whether the daemon may have older events in the period than those that were read.
+    pub fn is_truncated(&self) -> bool {
+        self.read
+            .as_ref()
+            .is_some_and(|read| read.period.is_some() && read.events.len() >= MAX_ANSWER)
     }
 
     fn in_period(&self, time_ms: u64) -> bool {
@@ -267,8 +280,13 @@ fn read_document(path: &Path) -> Result<Element, Failure> {
     parse(&text).map_err(|e| format!("{}: {e}", path.display()).into())
 }
 
-fn live(access: &mut dyn Access) -> Result<Read, Failure> {
-    let events = access.events(&EventQuery::default())?;
+fn live(access: &mut dyn Access, period: (Option<u64>, Option<u64>)) -> Result<Read, Failure> {
+    let mut events = access.events(&EventQuery::default())?;
+    let period = (events.len() >= MAX_ANSWER).then_some(period);
+    if let Some((from, to)) = period.filter(|period| *period != (None, None)) {
+        let (since_ms, until_ms) = (from.unwrap_or(0), to.unwrap_or(0));
+        events = access.events(&EventQuery { since_ms, until_ms, ..EventQuery::default() })?;
+    }
     let list = access.inputs()?;
     let mut nodes: BTreeSet<String> =
         events.iter().filter(|e| !e.node.is_empty()).map(|e| e.node.clone()).collect();
@@ -281,7 +299,7 @@ fn live(access: &mut dyn Access) -> Result<Read, Failure> {
         bytes: i.bytes,
         file: None,
     });
-    Ok(Read { inputs: inputs.collect(), events, nodes })
+    Ok(Read { inputs: inputs.collect(), events, nodes, period })
 }
 
 /// Everything in all reports of a directory. What two nodes have both recorded is there once.
@@ -325,7 +343,9 @@ fn read_events(path: &Path) -> Vec<Event> {
 pub fn line(event: &Event) -> String {
     let mark = if event.failed { '!' } else { ' ' };
     let time = period::local(event.time_ms);
-    format!("{time} {mark} {:<11} {}", event.kind, event.text)
+    // Older releases recorded line breaks as they came.
+    let text = crm_core::redact::one_line(&event.text, usize::MAX);
+    format!("{time} {mark} {:<11} {text}", event.kind)
 }
 
 /// The time of the epoch as people here read it.

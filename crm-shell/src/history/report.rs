@@ -35,7 +35,7 @@ pub fn secrets(hidden: &[String]) -> Result<Option<Regex>, Failure> {
     }
     let name = |p: &String| regex::escape(p).replace("\\*", "[\\w-]*").replace("\\?", "[\\w-]");
     let names: Vec<String> = hidden.iter().map(name).collect();
-    let pattern = format!("(\\b(?:{})=)(?:\"[^\"]*\"|'[^']*'|[^\\s\"']+)", names.join("|"));
+    let pattern = format!("(?i)(\\b(?:{})=)(?:\"[^\"]*\"|'[^']*'|[^\\s\"']+)", names.join("|"));
     Regex::new(&pattern).map(Some).map_err(|e| format!("the patterns of secrets: {e}").into())
 }
 
@@ -48,8 +48,10 @@ pub fn masked(element: &Element, hidden: &[String]) -> Element {
 
 fn mask(element: &mut Element, hidden: &[String]) {
     let secret = element.name() == "nvpair"
-        && element.attr("name").is_some_and(|n| hidden.iter().any(|p| matches_glob(p, n)));
-    if secret && element.attr("value").is_some() {
+        && element.attr("name").is_some_and(|name| {
+            hidden.iter().any(|p| matches_glob(&p.to_lowercase(), &name.to_lowercase()))
+        });
+    if secret && element.attr("value").is_some_and(|value| value != crm_lrm::secrets::REFERENCE) {
         element.set_attr("value", MASK);
     }
     element.children_mut().for_each(|c| mask(c, hidden));

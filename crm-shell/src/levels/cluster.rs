@@ -91,7 +91,7 @@ pub const COMMANDS: &[Command] = &[
         &[],
         Action::Run(crate::levels::init::init),
     )
-    .help("A new cluster has the schema pacemaker-4.0 and decides as Pacemaker 3 does. pcs 0.11 and crmsh 4 need schema=pacemaker-3.9.\nThe options -y, -n <cluster> and -t <transport> of crmsh are understood."),
+    .help("A new cluster has the schema pacemaker-4.0 and decides as Pacemaker 3 does. pcs 0.11 and crmsh 4 need schema=pacemaker-3.9\nwhile the package pacemaker-common of Pacemaker 2 is installed; init detects that and chooses 3.9.\nThe options -y, -n <cluster> and -t <transport> of crmsh are understood."),
     Command::new(
         "token",
         "token",
@@ -199,7 +199,7 @@ pub const COMMANDS: &[Command] = &[
     .help("The way back from 'import': the files are written where these look for them, or into a directory."),
     Command::new(
         "geo-init",
-        "geo-init --clusters \"<name>=<ip> <name>=<ip>\" [--tickets \"<ticket> ...\"] [--arbitrator <ip>]",
+        "geo-init --clusters \"<name>=<ip> <name>=<ip>\" [--tickets \"<ticket> ...\"] [--arbitrator <ip>] [--acquire-after <seconds>]",
         "let clusters at several sites share tickets: the first site",
         (0, None),
         &[Argument::Any],

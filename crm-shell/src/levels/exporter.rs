@@ -1,18 +1,22 @@
-//! `metrics listen`: the page of numbers by HTTP, for Prometheus.
+//! `metrics listen`: serves the metrics over HTTP for Prometheus.
 //!
-//! One reader at a time gets one page and is sent away. That is all that a collector needs, and nobody can
-//! make it hold anything.
+//! Each connection gets one response and is closed. Clients that do not send or do not read delay nobody else.
 
-use std::io::{Read as _, Write as _};
+use std::io::Write as _;
 use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::time::{Duration, Instant};
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+use crm_messaging::lobby::Lobby;
 
 use crate::failure::{Failure, Outcome};
 use crate::levels::metrics;
 use crate::session::Session;
 
-/// For a reader to say what it wants, and to take it.
-const PATIENCE: Duration = Duration::from_secs(2);
+/// How long a client may leave its response unread.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Responses that may be in transit; further clients are disconnected.
+const MAX_SENDING: usize = 64;
 /// The longest request that is read.
 const LONGEST: usize = 8 << 10;
 
@@ -28,31 +32,36 @@ pub(super) fn listen(session: &mut Session, place: &str) -> Outcome {
         TcpListener::bind(address).map_err(|e| format!("cannot listen on {address}: {e}"))?;
     let address = listener.local_addr().unwrap_or(address);
     session.note(format!("metrics are at http://{address}/metrics"));
-    for reader in listener.incoming() {
-        match reader {
-            // A reader that went away is no reason to end.
-            Ok(mut reader) => drop(serve(session, &mut reader)),
-            // No descriptors, for example: it may pass.
-            Err(_) => std::thread::sleep(PATIENCE),
+    let mut lobby = Lobby::new(listener, LONGEST, is_complete)
+        .map_err(|e| format!("cannot listen on {address}: {e}"))?;
+    let mut sending: Vec<JoinHandle<std::io::Result<()>>> = Vec::new();
+    loop {
+        let client = lobby.wait();
+        sending.retain(|thread| !thread.is_finished());
+        if sending.len() < MAX_SENDING {
+            let response = respond(session, &client.received);
+            sending
+                .extend(std::thread::Builder::new().spawn(move || send(client.stream, &response)));
         }
     }
-    Ok(())
 }
 
-fn serve(session: &mut Session, reader: &mut TcpStream) -> std::io::Result<()> {
-    reader.set_write_timeout(Some(PATIENCE))?;
-    let request = request(reader)?;
+fn send(mut client: TcpStream, response: &str) -> std::io::Result<()> {
+    client.set_write_timeout(Some(WRITE_TIMEOUT))?;
+    client.write_all(response.as_bytes())
+}
+
+fn respond(session: &mut Session, request: &[u8]) -> String {
     let page = |session: &mut Session| match metrics::page(session) {
         Ok(page) => ("200 OK", page),
         Err(failure) => ("503 Service Unavailable", format!("{}\n", reason(&failure))),
     };
-    let (status, text) = match wanted(&request) {
+    let (status, text) = match wanted(request) {
         Some("/metrics" | "/") => page(session),
         Some(_) => ("404 Not Found", "the metrics are at /metrics\n".into()),
         None => ("400 Bad Request", "GET /metrics is understood\n".into()),
     };
-    write!(
-        reader,
+    format!(
         "HTTP/1.1 {status}\r\nContent-Type: text/plain; version=0.0.4; charset=utf-8\r\n\
          Content-Length: {}\r\nConnection: close\r\n\r\n{text}",
         text.len()
@@ -66,23 +75,9 @@ fn reason(failure: &Failure) -> &str {
     }
 }
 
-/// The request up to its empty line.
-fn request(reader: &mut TcpStream) -> std::io::Result<Vec<u8>> {
-    let end = Instant::now() + PATIENCE;
-    let mut request = Vec::new();
-    let mut part = [0; 1024];
-    while request.len() < LONGEST && !request.windows(4).any(|w| w == b"\r\n\r\n") {
-        let left = end.saturating_duration_since(Instant::now());
-        if left.is_zero() {
-            return Err(std::io::ErrorKind::TimedOut.into());
-        }
-        reader.set_read_timeout(Some(left))?;
-        match reader.read(&mut part)? {
-            0 => break,
-            n => request.extend_from_slice(&part[..n]),
-        }
-    }
-    Ok(request)
+/// Whether the request has its empty line.
+fn is_complete(request: &[u8]) -> bool {
+    request.windows(4).any(|bytes| bytes == b"\r\n\r\n")
 }
 
 /// The path that a request asks for, without its query.
@@ -109,16 +104,7 @@ mod tests {
         let access = Box::new(crm_tools::access::FileAccess::new(file.path().into()));
         let agents = Box::new(crm_language::agents::Installed::new(&[]));
         let mut session = Session::new(access, agents, crate::session::Options::default());
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let place = listener.local_addr().unwrap();
-        let mut ask = |request: &str| {
-            let mut client = TcpStream::connect(place).unwrap();
-            client.write_all(request.as_bytes()).unwrap();
-            serve(&mut session, &mut listener.accept().unwrap().0).unwrap();
-            let mut answer = String::new();
-            client.read_to_string(&mut answer).unwrap();
-            answer
-        };
+        let mut ask = |request: &str| respond(&mut session, request.as_bytes());
         let answer = ask("GET /metrics HTTP/1.1\r\n\r\n");
         assert!(
             answer.starts_with("HTTP/1.1 503 ") && answer.contains("running cluster"),

@@ -23,6 +23,10 @@ const DAEMONS: [&str; 2] = ["/usr/sbin/boothd", "/usr/bin/boothd"];
 const KEY_BYTES: usize = 64;
 /// Seconds after which a site that does not answer has lost its tickets.
 const EXPIRE: u32 = 600;
+/// Seconds that a site which lost a ticket gets to stop or fence before another site may acquire it.
+const ACQUIRE_AFTER: u32 = 60;
+/// booth stores a ticket name in 64 bytes, with a terminating null.
+const MAX_TICKET_NAME: usize = 63;
 
 /// What the three commands are called with.
 #[derive(Default)]
@@ -31,6 +35,7 @@ struct Wanted {
     clusters: BTreeMap<String, IpAddr>,
     tickets: Vec<String>,
     arbitrator: Option<IpAddr>,
+    acquire_after: Option<u32>,
     /// A machine that has booth's configuration already.
     from: Option<String>,
 }
@@ -38,6 +43,11 @@ struct Wanted {
 /// Words in one argument.
 fn several(text: &str) -> impl Iterator<Item = &str> {
     text.split([' ', ',', ';']).filter(|word| !word.is_empty())
+}
+
+fn is_ticket_name(name: &str) -> bool {
+    name.len() <= MAX_TICKET_NAME
+        && name.chars().all(|c| c.is_ascii_alphanumeric() || "-/".contains(c))
 }
 
 fn wanted(call: &Call<'_>) -> Result<Wanted, Failure> {
@@ -65,7 +75,21 @@ fn wanted(call: &Call<'_>) -> Result<Wanted, Failure> {
                     out.clusters.insert(name.to_string(), address(ip, at)?);
                 }
             }
-            "-t" | "--tickets" => out.tickets.extend(several(&value).map(str::to_string)),
+            "-t" | "--tickets" => {
+                if let Some(name) = several(&value).find(|name| !is_ticket_name(name)) {
+                    let text = format!(
+                        "booth does not accept the ticket name '{name}': use at most {MAX_TICKET_NAME} letters, digits, \
+                         '-' and '/'"
+                    );
+                    return Err(Message::error(text).at(call.place(at)).into());
+                }
+                out.tickets.extend(several(&value).map(str::to_string));
+            }
+            "--acquire-after" => {
+                let wrong =
+                    Message::error(format!("expected a number of seconds, found '{value}'"));
+                out.acquire_after = Some(value.parse().map_err(|_| wrong.at(call.place(at)))?);
+            }
             "-a" | "--arbitrator" => out.arbitrator = Some(address(&value, at)?),
             "-c" | "--cluster-node" => out.from = Some(value),
             _ => return Err(call.usage()),
@@ -86,8 +110,10 @@ fn conf(wanted: &Wanted) -> String {
     if let Some(address) = wanted.arbitrator {
         text += &format!("arbitrator = {address}\n");
     }
+    let delay = wanted.acquire_after.unwrap_or(ACQUIRE_AFTER);
     for ticket in &wanted.tickets {
-        text += &format!("ticket = \"{ticket}\"\n    expire = {EXPIRE}\n");
+        text +=
+            &format!("ticket = \"{ticket}\"\n    expire = {EXPIRE}\n    acquire-after = {delay}\n");
     }
     text
 }
@@ -188,6 +214,13 @@ pub fn init(session: &mut Session, call: &Call<'_>) -> Outcome {
     is_installed(session, true)?;
     may_write(session)?;
     write(conf(&wanted).as_bytes(), &init::random::<KEY_BYTES>()?)?;
+    if !wanted.tickets.is_empty() {
+        session.note(format!(
+            "a site that loses a ticket has {} s to stop or fence before another site takes over; 'acquire-after' in \
+             {CONF} must be longer than the longest stop",
+            wanted.acquire_after.unwrap_or(ACQUIRE_AFTER)
+        ));
+    }
     if wanted.arbitrator.is_none() && wanted.clusters.len() % 2 == 0 {
         session.warn(
             "without an arbitrator no site can get a ticket while another one is away: a majority of all has to agree",
@@ -199,7 +232,7 @@ pub fn init(session: &mut Session, call: &Call<'_>) -> Outcome {
 /// `cluster geo-join --clusters "NAME=IP NAME=IP" [--cluster-node HOST]`
 pub fn join(session: &mut Session, call: &Call<'_>) -> Outcome {
     let wanted = wanted(call)?;
-    if wanted.clusters.len() < 2 {
+    if wanted.clusters.len() < 2 || wanted.acquire_after.is_some() {
         return Err(call.usage());
     }
     is_named(session, &wanted, call)?;
@@ -267,6 +300,7 @@ mod tests {
             clusters: clusters.map(|(name, ip)| (name.to_string(), IpAddr::from(ip))).into(),
             tickets: vec!["shop".into()],
             arbitrator: Some(IpAddr::from([10, 2, 0, 9])),
+            acquire_after: None,
             from: None,
         };
         let text = conf(&wanted);
@@ -275,6 +309,10 @@ mod tests {
         {
             assert!(text.lines().any(|l| l == line), "no '{line}' in {text}");
         }
+        assert!(text.ends_with("    acquire-after = 60\n"), "{text}");
+        assert!(
+            is_ticket_name("shop-eu/1") && !is_ticket_name("shop_eu") && !is_ticket_name("a\"b")
+        );
         assert!(resources(&wanted.clusters).contains("eq 'south' ip=10.1.0.9"));
     }
 

@@ -21,7 +21,8 @@ const ANY: &[Argument] = &[Argument::Any];
 pub const COMMANDS: &[Command] = &[
     Command::new("info", "info", "what is known, since when and from where", (0, Some(0)), &[], Action::Run(info)),
     Command::new("latest", "latest", "what the last transition did", (0, Some(0)), &[], Action::Run(latest)),
-    Command::new("events", "events", "what matters: members, quorum, fencing, transitions, services started and stopped, failures", (0, Some(0)), &[], Action::Run(events))
+    Command::new("events", "events [<from> [<to>]]", "what matters: members, quorum, fencing, transitions, services started and stopped, failures", (0, Some(2)), ANY, Action::Run(events))
+        .help("The period applies to this command only and is written as for 'limit': 'events 1h' shows the last hour.")
         .aliases(&["list"]),
     Command::new("follow", "follow [<node>:<number>]", "events as they happen", (0, Some(1)), ANY, Action::Run(super::follow::follow))
         .help("With --json each event has a field 'resume'. Given as the argument it continues behind that event, so that a\nprogram that was away misses nothing. The numbers are those of one node."),
@@ -49,6 +50,12 @@ pub const COMMANDS: &[Command] = &[
 ];
 
 fn print_events(session: &mut Session, events: &[Event]) -> Outcome {
+    if session.history.is_truncated() {
+        session.note(format!(
+            "only the newest {} events were read; 'history limit FROM TO' selects older ones",
+            history::MAX_ANSWER
+        ));
+    }
     if session.printer.json {
         return session.printer.print_json(&events);
     }
@@ -77,8 +84,14 @@ fn matters(event: &Event) -> bool {
     }
 }
 
-fn events(session: &mut Session, _call: &Call<'_>) -> Outcome {
-    let mut events = past(session, |h, a| h.events(a))?;
+fn events(session: &mut Session, call: &Call<'_>) -> Outcome {
+    let period = (session.history.from_ms, session.history.to_ms);
+    if !call.arguments.is_empty() {
+        limit(session, call)?;
+    }
+    let events = past(session, |h, a| h.events(a));
+    (session.history.from_ms, session.history.to_ms) = period;
+    let mut events = events?;
     events.retain(matters);
     print_events(session, &events)
 }

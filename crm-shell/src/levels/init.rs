@@ -36,7 +36,7 @@ fn wanted(call: &Call<'_>) -> Result<Wanted, Failure> {
         node: host.to_string_lossy().into_owned(),
         address: None,
         transport: None,
-        is_newest: true,
+        is_newest: !crm_tools::neighbours::has_leftover_schemas(),
     };
     let mut words = call.arguments.iter().map(|word| &*word.text).enumerate();
     while let Some((at, word)) = words.next() {
@@ -167,6 +167,12 @@ pub fn init(session: &mut Session, call: &Call<'_>) -> Outcome {
     daemon::start_at_boot(session);
     if wanted.is_newest {
         use_newest_schema(session)?;
+    } else if crm_tools::neighbours::has_leftover_schemas() {
+        session.note(
+            "the cluster uses schema pacemaker-3.9: pcs and crmsh validate against the schemas of Pacemaker 2 in \
+             /usr/share/pacemaker. For 4.0, remove the package pacemaker-common, then run 'crm cluster restart' and \
+             'crm configure upgrade'",
+        );
     }
     let token = join::make_token()?;
     session.note(format!(

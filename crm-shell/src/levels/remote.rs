@@ -36,7 +36,8 @@ pub fn run(session: &mut Session, call: &Call<'_>) -> Outcome {
     }
     let command = call.arguments[0].text.clone();
     let timeout_ms = u64::try_from(limit.as_millis()).unwrap_or(u64::MAX);
-    let line = Progress::begin(&session.printer, format!("running {command}"));
+    let shown = crm_core::redact::shell_command(&command);
+    let line = Progress::begin(&session.printer, format!("running {shown}"));
     let answers = session.access.run_command(&CommandRequest { command, nodes, timeout_ms })?;
     drop(line);
     let text = |answer: &FileCopy| String::from_utf8_lossy(&answer.content).into_owned();
@@ -79,7 +80,7 @@ pub fn push(session: &mut Session, call: &Call<'_>) -> Outcome {
 pub fn give(session: &mut Session, path: String, nodes: Vec<String>) -> Outcome {
     let wrong = |e: std::io::Error| Failure::from(format!("could not open {path}: {e}"));
     let mode = std::fs::metadata(&path).map_err(wrong)?.permissions().mode();
-    let content = std::fs::read(&path).map_err(wrong)?.into();
+    let content = crm_tools::files::open_bounded(path.as_ref()).map_err(wrong)?.into();
     let gift = FileGift { path: path.clone(), content, mode: mode & 0o777, nodes };
     let answers = session.access.give_file(&gift)?;
     let done = answers.iter().filter(|answer| answer.trouble.is_empty());
@@ -147,7 +148,7 @@ fn has_them(
         return Ok(());
     }
     let request = CommandRequest {
-        command: "cat /proc/net/fib_trie /proc/net/if_inet6 2> /dev/null".into(),
+        command: crm_messaging::tasks::LIST_ADDRESSES.into(),
         nodes: vec![name.into()],
         timeout_ms: 10_000,
     };

@@ -36,8 +36,8 @@ pub fn report(session: &mut Session, call: &Call<'_>) -> Outcome {
             }
             "-n" | "-u" | "-X" => {
                 return Err(wrong(
-                    "report: the cluster gives no remote shell; run 'crm report' on each node and \
-                     put the directories side by side"
+                    "report: a report covers one node; run 'crm report' on each node (for example with 'crm \
+                     cluster run') and put the directories side by side"
                         .into(),
                 ));
             }

@@ -137,7 +137,10 @@ fn holds_secret(line: &str, hidden: &[String]) -> bool {
     let words: Vec<&str> = line.split_whitespace().collect();
     let names_one = |word: &str| {
         let name = word.trim_matches(['"', '\'']).rsplit(['.', ':']).next().unwrap_or_default();
-        name.to_lowercase().contains("passw") || hidden.iter().any(|p| matches_glob(p, name))
+        // The command `secret` is handled below.
+        name != "secret"
+            && (crm_core::redact::is_secret_name(name)
+                || hidden.iter().any(|p| matches_glob(p, name)))
     };
     let says = words.iter().enumerate().any(|(at, word)| match word.split_once('=') {
         Some((name, _)) => names_one(name),

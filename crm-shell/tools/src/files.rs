@@ -16,7 +16,11 @@ pub fn read_bounded(file: impl Read, size: Option<u64>) -> std::io::Result<Vec<u
     crm_text::read_bounded(file, size, LARGEST)
 }
 
-fn open_bounded(path: &Path) -> std::io::Result<Vec<u8>> {
+/// The content of a file.
+///
+/// # Errors
+/// See [`read_bounded`].
+pub fn open_bounded(path: &Path) -> std::io::Result<Vec<u8>> {
     let file = std::fs::File::open(path)?;
     let size = file.metadata()?.len();
     read_bounded(file, Some(size))
@@ -106,6 +110,16 @@ pub fn replace(path: &Path, content: &[u8], private: bool) -> std::io::Result<()
     file.as_file().sync_all()?;
     file.persist(&target).map_err(|e| e.error)?;
     Ok(())
+}
+
+/// Like [`std::fs::write`], but a new file is readable by its owner only: it may contain passwords.
+///
+/// # Errors
+/// It cannot be written.
+pub fn write_private(path: &Path, content: &[u8]) -> std::io::Result<()> {
+    use std::os::unix::fs::OpenOptionsExt as _;
+    let mut options = std::fs::OpenOptions::new();
+    options.write(true).create(true).truncate(true).mode(0o600).open(path)?.write_all(content)
 }
 
 /// Writes new content into the file that is there, so that whoever keeps it open reads the new content:

@@ -51,6 +51,20 @@ fn has_its_own(schemas: &Path) -> bool {
     files.into_iter().any(|file| file.path().extension().is_some_and(|kind| kind == "xsl"))
 }
 
+/// Whether pcs and crmsh would check our output against the schemas of Pacemaker 2, which lack `pacemaker-4.0`. That is
+/// so where our commands have replaced Pacemaker's and the package pacemaker-common is still installed.
+pub fn has_leftover_schemas() -> bool {
+    std::env::current_exe()
+        .is_ok_and(|executable| has_leftover_schemas_below(Path::new("/"), &executable))
+}
+
+fn has_leftover_schemas_below(root: &Path, executable: &Path) -> bool {
+    let schemas = root.join("usr/share/pacemaker");
+    let is_ours =
+        root.join("usr/sbin/cibadmin").canonicalize().is_ok_and(|file| file == executable);
+    is_ours && has_its_own(&schemas) && !schemas.join("pacemaker-4.0.rng").exists()
+}
+
 fn is_free(path: &Path) -> bool {
     fs::symlink_metadata(path).is_err_and(|e| e.kind() == io::ErrorKind::NotFound)
 }
@@ -116,5 +130,19 @@ mod tests {
         fs::write(schemas.join("upgrade-2.10.xsl"), "").unwrap();
         provide_below(root.path(), Path::new("/usr/sbin/crm"));
         assert_eq!(fs::read_dir(schemas).unwrap().count(), 1);
+    }
+
+    #[test]
+    fn schemas_of_pacemaker_2_are_noticed_beside_our_commands() {
+        let root = tempfile::tempdir().unwrap();
+        let (root, executable) = (root.path(), std::env::current_exe().unwrap());
+        let schemas = root.join("usr/share/pacemaker");
+        fs::create_dir_all(&schemas).unwrap();
+        fs::write(schemas.join("upgrade-2.10.xsl"), "").unwrap();
+        assert!(!has_leftover_schemas_below(root, &executable));
+        link(&executable, &root.join("usr/sbin/cibadmin")).unwrap();
+        assert!(has_leftover_schemas_below(root, &executable));
+        fs::write(schemas.join("pacemaker-4.0.rng"), "").unwrap();
+        assert!(!has_leftover_schemas_below(root, &executable));
     }
 }

@@ -1,6 +1,6 @@
 //! Configuration files that nodes show each other, so that people can see whether they are the same
-//! everywhere (`crm cluster diff`). There is no remote shell behind it: what is shown is decided on
-//! the node that has the file, by a fixed list.
+//! everywhere (`crm cluster diff`). The node that has the file decides by a fixed list
+//! whether it is shown.
 
 use std::fs::Permissions;
 use std::io::{Read as _, Write as _};

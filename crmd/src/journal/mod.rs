@@ -35,7 +35,7 @@ const RECENT: usize = 1000;
 /// Events that one answer has at most.
 const MAX_ANSWER: usize = 100_000;
 /// Bytes of a text of an event; what is longer is cut.
-const MAX_TEXT: usize = 4096;
+pub(crate) const MAX_TEXT: usize = 4096;
 
 /// Something to be written.
 enum Job {

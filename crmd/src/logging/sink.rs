@@ -10,6 +10,9 @@ use super::GATHER;
 /// Bytes that may wait. Further lines are counted and dropped.
 const MAX_WAITING: usize = 1 << 20;
 
+/// Bytes of one message; a longer one is cut.
+const MAX_MESSAGE: usize = 16 << 10;
+
 /// A file, or standard error.
 pub(super) type Output = Box<dyn Write + Send>;
 
@@ -78,12 +81,20 @@ impl Sink {
     }
 }
 
-/// Each call is one line.
+/// Appends a message of bounded length. Its further lines are indented, so that none can pass for a message.
+fn append(lines: &mut Vec<u8>, message: &[u8]) {
+    let text = String::from_utf8_lossy(message.strip_suffix(b"\n").unwrap_or(message));
+    let kept = &text[..text.floor_char_boundary(MAX_MESSAGE)];
+    lines.extend_from_slice(kept.replace('\r', "\\r").replace('\n', "\n    ").as_bytes());
+    lines.extend_from_slice(if kept.len() < text.len() { "…\n" } else { "\n" }.as_bytes());
+}
+
+/// Each call is one message.
 impl Write for &Sink {
     fn write(&mut self, line: &[u8]) -> std::io::Result<usize> {
         let mut queue = self.lock();
         if queue.lines.len() < MAX_WAITING {
-            queue.lines.extend_from_slice(line);
+            append(&mut queue.lines, line);
         } else {
             queue.dropped += 1;
         }
@@ -121,5 +132,14 @@ mod tests {
         }
         assert_eq!(written + missing, LINES);
         assert!((1024..4096).contains(&written), "{written}");
+    }
+
+    #[test]
+    fn a_message_is_bounded_and_cannot_forge_another() {
+        let mut lines = Vec::new();
+        append(&mut lines, b"a\n2026-01-01T00:00:00Z  INFO b\n");
+        assert_eq!(lines, b"a\n    2026-01-01T00:00:00Z  INFO b\n");
+        append(&mut lines, &vec![b'x'; 4 * MAX_MESSAGE]);
+        assert!(lines.len() < MAX_MESSAGE + 64);
     }
 }

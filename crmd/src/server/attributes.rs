@@ -2,14 +2,16 @@
 
 use std::collections::VecDeque;
 
+use crm_core::acl::Policy;
 use crm_core::cib::Element;
-use crm_core::cib::attributes::{AttributeChange, set_attribute, set_utilization};
+use crm_core::cib::attributes::{AttributeChange, node_id};
 use crm_messaging::proto::{AttributeReply, AttributeUpdate};
 use crmd_core::controller::{Reply, Request as Wanted};
 use tokio::sync::{mpsc, oneshot};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 
+use super::authorize::denied;
 use super::{OPEN_REQUESTS, REQUEST_TIMEOUT, Service, answer, cut};
 use crate::gate::Origin;
 
@@ -23,21 +25,10 @@ impl Service {
         origin: Origin,
         mut update: AttributeUpdate,
     ) -> Result<oneshot::Receiver<Reply>, Status> {
+        let caller = self.member(origin).await?;
         let wanted = update.clone();
-        let change = move |cib: &mut Element| {
-            let change = AttributeChange {
-                node: &wanted.node,
-                name: &wanted.name,
-                value: wanted.value.as_deref(),
-                delta: wanted.delta,
-                transient: wanted.transient,
-                set: &wanted.set,
-            };
-            // An unknown node is reported by the controller.
-            let set = if wanted.utilization { set_utilization } else { set_attribute };
-            set(cib, &change);
-        };
-        update.author = self.changes(origin, Box::new(change)).await?.name;
+        self.check(&caller, move |policy, cib| may_update(policy, cib, &wanted)).await?;
+        update.author = caller.name;
         cut(&mut update.command);
         self.submit(Wanted::UpdateAttribute(update)).await
     }
@@ -75,6 +66,31 @@ impl Service {
         });
         ReceiverStream::new(stream)
     }
+}
+
+/// Dampening and the private flag apply to the attribute on all nodes, so setting them needs write access on all.
+fn may_update(policy: &Policy, cib: &Element, update: &AttributeUpdate) -> Result<(), Status> {
+    if policy.changes_all(cib) {
+        return Ok(());
+    }
+    if node_id(cib, &update.node).is_none() {
+        return Err(Status::not_found(format!("node '{}' is not known", update.node)));
+    }
+    let is_global =
+        update.delay_ms.is_some() || update.change_delay || update.delay_only || update.private;
+    let states = cib.child("status").into_iter().flat_map(|s| s.children_named("node_state"));
+    let others = states.filter_map(Element::id).filter(|_| update.transient && is_global);
+    std::iter::once(update.node.as_str()).chain(others).try_for_each(|node| {
+        let change = AttributeChange {
+            node,
+            name: &update.name,
+            value: update.value.as_deref(),
+            delta: update.delta,
+            transient: update.transient,
+            set: &update.set,
+        };
+        policy.allows_attribute(cib, &change, update.utilization).map_err(denied)
+    })
 }
 
 /// The next update, if there is no need to wait for it.

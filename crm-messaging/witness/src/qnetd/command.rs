@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::{TcpListener, TcpSocket, UnixListener};
 use tokio::signal::unix::{SignalKind, signal};
@@ -21,6 +22,8 @@ use crate::wire::Tls;
 /// The most clients without `-m`: what a small machine bears, and more than anybody has.
 const MOST_CLIENTS: usize = 10_000;
 const BACKLOG: u32 = 128;
+/// File descriptors kept free for the listeners, the status socket and connections that are being closed.
+const RESERVED_FILES: usize = 64;
 
 /// A witness for clusters: gives one vote to one side when the nodes of a cluster are parted.
 ///
@@ -188,7 +191,7 @@ fn server(command: &Command, socket: &Path) -> Result<(), String> {
         };
         let listener = listener(&addresses, options.port)?;
         let asked = answer(socket)?;
-        let most = if options.most == 0 { MOST_CLIENTS } else { options.most };
+        let most = client_limit(if options.most == 0 { MOST_CLIENTS } else { options.most });
         let shown = listener.local_addr().map_err(|error| error.to_string())?;
         tracing::info!("a witness for clusters on {shown}");
         let caught = |kind| signal(kind).map_err(|error| error.to_string());
@@ -203,6 +206,21 @@ fn server(command: &Command, socket: &Path) -> Result<(), String> {
         let _ = std::fs::remove_file(socket);
         Ok(())
     })
+}
+
+/// Raises the limit of open files for `wanted` clients, and returns how many clients it allows.
+fn client_limit(wanted: usize) -> usize {
+    let Ok((soft, hard)) = getrlimit(Resource::RLIMIT_NOFILE) else { return wanted };
+    let needed = (wanted.saturating_add(RESERVED_FILES) as u64).min(hard);
+    let raised = soft < needed && setrlimit(Resource::RLIMIT_NOFILE, needed, hard).is_ok();
+    let files = usize::try_from(if raised { needed } else { soft }).unwrap_or(usize::MAX);
+    let allowed = files.saturating_sub(RESERVED_FILES).clamp(1, wanted);
+    if allowed < wanted {
+        tracing::warn!(
+            "the limit of {files} open files allows {allowed} clients, not {wanted}; raise it (LimitNOFILE=, ulimit -n)"
+        );
+    }
+    allowed
 }
 
 /// The first of these addresses that this host can listen on.
@@ -239,7 +257,12 @@ fn answer(socket: &Path) -> Result<mpsc::Receiver<oneshot::Sender<Vec<ClusterSta
     std::fs::set_permissions(socket, std::fs::Permissions::from_mode(0o660)).map_err(failed)?;
     let (ask, asked) = mpsc::channel::<oneshot::Sender<Vec<ClusterStatus>>>(1);
     tokio::spawn(async move {
-        while let Ok((mut stream, _)) = listener.accept().await {
+        loop {
+            let Ok((mut stream, _)) = listener.accept().await else {
+                // Probably out of file descriptors, which passes.
+                tokio::time::sleep(super::ACCEPT_RETRY).await;
+                continue;
+            };
             let (answer, status) = oneshot::channel();
             if ask.send(answer).await.is_err() {
                 return;

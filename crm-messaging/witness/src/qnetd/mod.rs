@@ -28,6 +28,9 @@ const MOST_EVENTS: usize = 1024;
 /// For beginning TLS, and for taking a message.
 const PATIENCE: Duration = Duration::from_secs(5);
 
+/// The pause after a connection could not be accepted.
+const ACCEPT_RETRY: Duration = Duration::from_millis(200);
+
 /// What happens.
 enum Event {
     Connected(TcpStream, SocketAddr),
@@ -69,7 +72,9 @@ async fn serve(
         };
         let now = Instant::now();
         match event {
-            Some(Event::Connected(stream, address)) if clients.len() < most => {
+            Some(Event::Connected(stream, address))
+                if clients.len() < most || server.evict_unregistered(now) =>
+            {
                 last += 1;
                 let id = ClientId(last);
                 let (tasks, todo) = mpsc::channel(MOST_UNSENT);
@@ -131,11 +136,13 @@ async fn listen(listener: TcpListener, events: mpsc::Sender<Event>) {
                 if events.send(Event::Connected(stream, address)).await.is_err() {
                     return;
                 }
+                // Evicted connections must be closed as fast as new ones are accepted.
+                tokio::task::yield_now().await;
             }
             Err(error) => {
                 // Out of descriptors, most likely: others go meanwhile.
                 tracing::warn!("cannot take a connection: {error}");
-                tokio::time::sleep(Duration::from_millis(200)).await;
+                tokio::time::sleep(ACCEPT_RETRY).await;
             }
         }
     }

@@ -158,6 +158,16 @@ impl Server {
         self.close(id, format!("it sends nonsense: {why}"), now);
     }
 
+    /// Disconnects the oldest client that has not registered as a cluster node, preferring one that has sent nothing.
+    /// Returns whether there was one.
+    pub fn evict_unregistered(&mut self, now: Instant) -> bool {
+        let unregistered = self.clients.iter().filter(|(_, client)| client.member.is_none());
+        let victim = unregistered.min_by_key(|(id, client)| (client.name.is_some(), **id));
+        let Some(id) = victim.map(|(id, _)| *id) else { return false };
+        self.close(id, "it has not registered, and the server is full".to_owned(), now);
+        true
+    }
+
     fn close(&mut self, id: ClientId, why: String, now: Instant) {
         if self.clients.contains_key(&id) {
             self.outputs.push(Output::Close(id, why));

@@ -73,8 +73,6 @@ impl FileAccess {
             return Ok(());
         }
         if let Some(policy) = self.policy(before) {
-            let refused =
-                |denied: Denied| AccessError::Denied(format!("Permission denied: {denied}"));
             policy.allows(before, &cib).map_err(refused)?;
         }
         refuse_invalid(before, &cib)?;
@@ -119,6 +117,10 @@ fn refuse_invalid(before: &Element, after: &Element) -> Result<()> {
         Err(name) => format!("there is no schema '{name}'"),
     };
     Err(AccessError::Invalid(format!("Update does not conform to the configured schema\n{wrong}")))
+}
+
+fn refused(denied: Denied) -> AccessError {
+    AccessError::Denied(format!("Permission denied: {denied}"))
 }
 
 impl Access for FileAccess {
@@ -172,6 +174,7 @@ impl Access for FileAccess {
 
     fn bump(&mut self) -> Result<()> {
         let mut cib = self.read()?;
+        self.policy(&cib).map_or(Ok(()), |policy| policy.allows_bump(&cib)).map_err(refused)?;
         Version::of(&cib).next_epoch().write(&mut cib);
         self.write(&cib)
     }

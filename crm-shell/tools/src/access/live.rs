@@ -135,6 +135,28 @@ impl LiveAccess {
         Some(Patch::between(old, &new).to_xml(version, version.next_epoch()))
     }
 
+    /// The CIB as the user may see it, and its version.
+    fn query(&mut self) -> Result<(Element, Option<proto::Version>)> {
+        let query = proto::CibQuery::default();
+        let reply =
+            self.call(REQUEST_TIMEOUT, async |c| Ok(c.query_cib(query).await?.into_inner()))?;
+        let cib = parse(&reply.xml)
+            .map_err(|source| AccessError::Malformed { path: self.socket.clone(), source })?;
+        Ok((cib, reply.version))
+    }
+
+    /// The version that a commit on top of `base` must name. Access control lists may hide the version attributes;
+    /// then the current version is used, provided that the visible configuration is still that of `base`.
+    fn base_version(&mut self, base: &Element) -> Result<proto::Version> {
+        if base.attr("epoch").is_some() {
+            return Ok(version_of(base));
+        }
+        let (current, version) = self.query()?;
+        version
+            .filter(|_| current.child("configuration") == base.child("configuration"))
+            .ok_or_else(|| AccessError::Stale("the part that you can read has changed".into()))
+    }
+
     /// Runs one request, with a bound on how long it may take.
     ///
     /// # Errors
@@ -152,7 +174,7 @@ impl LiveAccess {
         let client = &mut connection.client;
         wait_for(&connection.runtime, limit, pin!(async { answer = Some(request(client).await) }));
         let outcome = match answer {
-            Some(answer) => answer.map_err(|status| from_status(&status, limit)),
+            Some(answer) => answer.map_err(|status| from_status(&status)),
             None => Err(AccessError::TimedOut(limit)),
         };
         if !matches!(outcome, Err(AccessError::Lost(_))) {
@@ -189,13 +211,13 @@ fn say_what_is_awaited() {
     );
 }
 
-fn from_status(status: &Status, limit: Duration) -> AccessError {
+fn from_status(status: &Status) -> AccessError {
     let message = status.message().to_string();
     match status.code() {
         Code::Aborted => AccessError::Stale(message),
         Code::InvalidArgument => AccessError::Invalid(message),
         Code::NotFound => AccessError::NotFound(message),
-        Code::DeadlineExceeded => AccessError::TimedOut(limit),
+        Code::DeadlineExceeded => AccessError::Undecided(message),
         Code::Unavailable | Code::Unknown | Code::Cancelled => AccessError::Lost(message),
         Code::PermissionDenied | Code::Unauthenticated => AccessError::Denied(message),
         Code::FailedPrecondition
@@ -264,11 +286,7 @@ impl Access for LiveAccess {
     }
 
     fn cib(&mut self) -> Result<Element> {
-        let query = proto::CibQuery::default();
-        let reply =
-            self.call(REQUEST_TIMEOUT, async |c| Ok(c.query_cib(query).await?.into_inner()))?;
-        let cib = parse(&reply.xml)
-            .map_err(|source| AccessError::Malformed { path: self.socket.clone(), source })?;
+        let (cib, _) = self.query()?;
         self.last_read.insert(cib.clone()).retain(|section| section.name() == "configuration");
         Ok(cib)
     }
@@ -285,7 +303,7 @@ impl Access for LiveAccess {
         let (Change::Patch(text) | Change::Configuration(text)) = &change;
         refuse_unfit(text)?;
         let request = proto::CommitRequest {
-            base: Some(version_of(base)),
+            base: Some(self.base_version(base)?),
             change: Some(change),
             schema: base.attr("validate-with").unwrap_or_default().into(),
             ..request(note)
@@ -332,8 +350,6 @@ impl Access for LiveAccess {
         });
         match outcome {
             Ok(()) => reader.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)),
-            // The limit is the daemon's, for one update.
-            Err(AccessError::TimedOut(_)) => Err(AccessError::TimedOut(REQUEST_TIMEOUT)),
             Err(error) => Err(error),
         }
     }
@@ -387,7 +403,10 @@ impl Access for LiveAccess {
             None => self.call(REQUEST_TIMEOUT, async |c| Ok(c.state(request).await?.into_inner())),
             Some(limit) => {
                 let bound = limit + Duration::from_secs(1);
-                self.call(bound, async |c| Ok(c.wait_idle(request).await?.into_inner()))
+                match self.call(bound, async |c| Ok(c.wait_idle(request).await?.into_inner())) {
+                    Err(AccessError::Undecided(_)) => Err(AccessError::TimedOut(limit)),
+                    outcome => outcome,
+                }
             }
         }
     }
@@ -476,8 +495,14 @@ mod tests {
     #[test]
     fn a_command_line_is_kept_as_it_was_typed_but_for_secrets() {
         let line = |text: &str| command_line(text.split(' ').map(str::to_string));
-        let kept = "crm_resource -r ****** -p passwd -v ******".to_string();
+        let kept = "crm_resource -r ****** -p passwd ****** ******".to_string();
         assert_eq!(line("/usr/sbin/crm_resource -r f -p passwd -v hush"), Some(kept));
         assert_eq!(line("crm"), None, "a prompt says nothing");
+    }
+
+    #[test]
+    fn a_commit_of_unknown_fate_is_reported_in_the_words_of_the_daemon() {
+        let text = "the change was made here, but too few disks have confirmed it";
+        assert_eq!(from_status(&Status::deadline_exceeded(text)).to_string(), text);
     }
 }

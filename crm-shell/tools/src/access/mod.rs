@@ -62,6 +62,9 @@ pub enum AccessError {
     /// No answer in time. The request may still be carried out.
     #[error("no answer within {}", humantime(*.0))]
     TimedOut(Duration),
+    /// The daemon answered that it does not know whether the request takes effect.
+    #[error("{0}")]
+    Undecided(String),
     /// The connection broke in mid-request. Whether it was carried out is not known.
     #[error("the daemon went away before it answered: {0}")]
     Lost(String),

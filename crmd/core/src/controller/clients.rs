@@ -173,8 +173,8 @@ impl Controller {
             }
             Request::UpdateTicket(update) => self.update_ticket(id, update),
             Request::ReadFile(query) => self.read_file(id, query),
-            Request::GiveFile(gift) => self.give_file(id, gift),
-            Request::RunCommand(request) => self.run_command(id, request),
+            Request::GiveFile(gift, author) => self.give_file(id, gift, author),
+            Request::RunCommand(request, author) => self.run_command(id, request, author),
             Request::Reload(request) => self.reload(id, request),
             Request::ChangeNodes(text) => self.change_nodes(id, &text),
             Request::UpdateSecret(update) => self.update_secret(id, update),

@@ -115,7 +115,9 @@ impl Controller {
             self.replica.update_status(change_it)
         };
         if changed {
-            let value = change.value.as_deref().unwrap_or("(deleted)");
+            let value = change.value.as_deref();
+            let value = value
+                .map_or("(deleted)".into(), |v| crm_core::redact::attribute_value(&change.name, v));
             let text = format!("{} of {} is {value}", change.name, change.node);
             self.event("attribute", &change.node, "", text);
             let value = change.value.as_deref().unwrap_or_default();

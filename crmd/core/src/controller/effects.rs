@@ -58,10 +58,10 @@ pub enum Request {
     Fence(proto::FenceRequest),
     /// Show a file of some members.
     ReadFile(proto::FileQuery),
-    /// Write a configuration file on members.
-    GiveFile(proto::FileGift),
-    /// Run a command on members.
-    RunCommand(proto::CommandRequest),
+    /// Write a configuration file on members, for the named user.
+    GiveFile(proto::FileGift, String),
+    /// Run a command on members, for the named user.
+    RunCommand(proto::CommandRequest, String),
     /// Read cluster.conf again, everywhere.
     Reload(proto::ReloadRequest),
     /// Another node list, as the text of a cluster.conf.

@@ -9,12 +9,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use crm_core::redact;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{
     CommandWanted, FileGiven, FileWanted, Finding, Inquiry, ReloadWanted, inquiry,
 };
 use crm_messaging::proto::{self, FileCopy, NodeReload};
+use crm_messaging::tasks::{self, Task};
 
 use super::clients::Waiting;
 use super::{Controller, Effect, Refusal, Reply, RequestId};
@@ -58,11 +60,11 @@ impl Controller {
             return self.refuse(id, Refusal::Invalid, why);
         }
         let wanted = FileWanted { path: query.path, digest_only: query.digest_only };
-        self.inquire_of(id, &query.nodes, inquiry::What::File(wanted));
+        self.inquire_of(id, &query.nodes, inquiry::What::File(wanted), String::new());
     }
 
     /// A client wants a file to be written on some members, or on all others.
-    pub(super) fn give_file(&mut self, id: RequestId, gift: proto::FileGift) {
+    pub(super) fn give_file(&mut self, id: RequestId, gift: proto::FileGift, author: String) {
         if let Err(why) = files::may_be_given(&gift.path) {
             return self.refuse(id, Refusal::Invalid, why);
         }
@@ -75,17 +77,22 @@ impl Controller {
             return self.reply(id, Reply::Files(Vec::new()));
         }
         let given = inquiry::What::Given(FileGiven { path, content, mode });
-        self.inquire_of(id, &nodes, given);
+        self.inquire_of(id, &nodes, given, author);
     }
 
     /// A client wants a command to be run on some members, or on all.
-    pub(super) fn run_command(&mut self, id: RequestId, request: proto::CommandRequest) {
+    pub(super) fn run_command(
+        &mut self,
+        id: RequestId,
+        request: proto::CommandRequest,
+        author: String,
+    ) {
         let proto::CommandRequest { command, nodes, timeout_ms } = request;
         let wanted = CommandWanted { command, timeout_ms };
-        self.inquire_of(id, &nodes, inquiry::What::Command(wanted));
+        self.inquire_of(id, &nodes, inquiry::What::Command(wanted), author);
     }
 
-    fn inquire_of(&mut self, id: RequestId, names: &[String], what: inquiry::What) {
+    fn inquire_of(&mut self, id: RequestId, names: &[String], what: inquiry::What, author: String) {
         let mut nodes = BTreeSet::new();
         for name in names {
             match self.node_named(name) {
@@ -96,17 +103,23 @@ impl Controller {
                 }
             };
         }
-        self.inquire(id, nodes, what);
+        self.inquire(id, nodes, what, author);
     }
 
     /// A client wants cluster.conf to be read again everywhere.
     pub(super) fn reload(&mut self, id: RequestId, request: proto::ReloadRequest) {
         let wanted = ReloadWanted { sha1: request.sha1 };
-        self.inquire(id, BTreeSet::new(), inquiry::What::Reload(wanted));
+        self.inquire(id, BTreeSet::new(), inquiry::What::Reload(wanted), String::new());
     }
 
     /// Without nodes every one of the node list is asked.
-    fn inquire(&mut self, id: RequestId, mut nodes: BTreeSet<NodeId>, what: inquiry::What) {
+    fn inquire(
+        &mut self,
+        id: RequestId,
+        mut nodes: BTreeSet<NodeId>,
+        what: inquiry::What,
+        author: String,
+    ) {
         if !self.is_in_step() {
             let text = "this node has not joined the cluster yet".into();
             return self.refuse(id, Refusal::NotNow, text);
@@ -134,15 +147,34 @@ impl Controller {
             until: self.now.mono + patience,
         };
         let request = self.wait(Waiting::Inquiry(open));
-        self.send(Body::Inquiry(Inquiry { request, nodes: asked, what: Some(what) }));
+        self.send(Body::Inquiry(Inquiry { request, nodes: asked, what: Some(what), author }));
         self.settle_inquiries();
     }
 
     /// A member's client asks; this node answers if it is meant.
     pub(super) fn on_inquiry(&mut self, from: NodeId, inquiry: Inquiry) {
+        self.record_inquiry(from, &inquiry);
         if inquiry.nodes.contains(&self.settings.local.0) {
             self.out.push(Effect::LookUp { to: from, inquiry });
         }
+    }
+
+    /// Every member records who asked for a command or a file copy, also if it is not a target itself.
+    fn record_inquiry(&mut self, from: NodeId, inquiry: &Inquiry) {
+        let action = match &inquiry.what {
+            Some(inquiry::What::Command(wanted)) => match tasks::find(&wanted.command) {
+                None => format!("run: {}", redact::shell_command(&wanted.command)),
+                Some(Task { action: Some(action), .. }) => (*action).to_string(),
+                Some(Task { action: None, .. }) => return,
+            },
+            Some(inquiry::What::Given(given)) => format!("write {}", given.path),
+            Some(inquiry::What::File(_) | inquiry::What::Reload(_)) | None => return,
+        };
+        let origin = self.name_of(from);
+        let author = if inquiry.author.is_empty() { "an unknown user" } else { &inquiry.author };
+        let targets: Vec<String> = inquiry.nodes.iter().map(|n| self.name_of(NodeId(*n))).collect();
+        let text = format!("{author} on {origin} asks {} to {action}", targets.join(", "));
+        self.event("remote", &origin, "", text);
     }
 
     /// This node has looked.

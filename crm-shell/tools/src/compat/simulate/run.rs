@@ -152,7 +152,7 @@ fn target(options: &Options) -> Result<Option<String>, input::Refusal> {
 fn save(path: &str, cib: &Element, release: Release, now: Moment) -> Result<(), input::Refusal> {
     let upgraded = (release == Release::V3).then(|| upgrade_fully(cib, now).ok()).flatten();
     let cib = upgraded.as_ref().map_or(cib, |upgraded| &upgraded.document);
-    std::fs::write(path, cib.to_pretty())
+    crate::files::write_private(path.as_ref(), cib.to_pretty().as_bytes())
         .map_err(|error| (format!("Could not create '{path}': {error}"), Exit::NO_SUCH))
 }
 
@@ -379,7 +379,7 @@ fn explanation(tag: &'static str, id: &str, text: &str) -> Element {
 fn write_graph(graph: &Graph, options: &Options, output: &mut Output<'_>) -> bool {
     let mut write = |path: &Option<String>, text: &dyn Fn() -> String| {
         let Some(path) = path else { return true };
-        match std::fs::write(path, text()) {
+        match crate::files::write_private(path.as_ref(), text().as_bytes()) {
             Ok(()) => true,
             Err(error) => {
                 output.error(&format!("{NAME}: Could not write '{path}': {error}"));

@@ -169,7 +169,7 @@ impl From<AccessError> for Failure {
             AccessError::Refused(_) => Exit(106),
             AccessError::Invalid(_) => Exit::CONFIG,
             AccessError::NotFound(_) => Exit::NO_SUCH,
-            AccessError::TimedOut(_) => Exit(124),
+            AccessError::TimedOut(_) | AccessError::Undecided(_) => Exit(124),
             AccessError::NeedsCluster(_) => Exit(113),
         };
         Failure::new(exit, e.to_string())

@@ -69,13 +69,20 @@ fn source(run: &mut Run<'_>) -> Result<Element, Failure> {
     let unreadable = |what: String| {
         Failure::new(Exit::ERROR, format!("crm_verify: Couldn't parse input {what}"))
     };
+    // For a missing file the message is exactly Pacemaker's.
+    let why = |error: &std::io::Error| match error.kind() {
+        std::io::ErrorKind::NotFound => String::new(),
+        _ => format!(" ({error})"),
+    };
     if let Some(path) = run.options.last("xml-file") {
-        let text = read_document(Some(path)).map_err(|_| unreadable(format!("file: {path}")))?;
+        let text = read_document(Some(path))
+            .map_err(|e| unreadable(format!("file: {path}{}", why(&e))))?;
         parse(&text).map_err(|e| unreadable(format!("file: {path} ({e})")))
     } else if let Some(text) = run.options.last("xml-text") {
         parse(text).map_err(|_| unreadable(format!("string: {text}")))
     } else if run.options.has("xml-pipe") {
-        let text = read_document(None).map_err(|_| unreadable("from STDIN.".into()))?;
+        let text =
+            read_document(None).map_err(|e| unreadable(format!("from STDIN.{}", why(&e))))?;
         parse(&text).map_err(|_| unreadable("from STDIN.".into()))
     } else if run.options.has("live-check") {
         run.cib().map_err(|e| {
@@ -99,7 +106,7 @@ fn verify(run: &mut Run<'_>) -> Done {
     let configured_only = cib.child("status").is_none() && !run.options.has("live-check");
     cib.child_or_insert("status");
     if let Some(path) = run.options.last("save-xml") {
-        std::fs::write(path, cib.to_pretty())
+        crate::files::write_private(path.as_ref(), cib.to_pretty().as_bytes())
             .map_err(|e| Failure::new(Exit::CANNOT_CREATE, format!("crm_verify: {path}: {e}")))?;
     }
     let release = Release::of(&cib);

@@ -77,7 +77,7 @@ fn refused(node: &str, action: &str, error: &AccessError) -> Failure {
     }
     let exit = match error {
         AccessError::Refused(reason) => reason_code(reason),
-        AccessError::TimedOut(_) => Exit(124),
+        AccessError::TimedOut(_) | AccessError::Undecided(_) => Exit(124),
         AccessError::NoDaemon { .. } | AccessError::Lost(_) => Exit::DISCONNECTED,
         AccessError::NeedsCluster(_) => Exit(113),
         _ => Exit::ERROR,

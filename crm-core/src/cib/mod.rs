@@ -13,6 +13,7 @@ mod parse;
 mod patch;
 pub mod remote;
 pub mod requests;
+pub mod restart;
 pub mod schema;
 mod tag;
 pub mod tickets;

@@ -1,12 +1,13 @@
 //! Commits that the cluster makes by itself: it takes back what was committed on trial and nobody has
-//! confirmed, and removes requests to move resources whose time is over.
+//! confirmed, removes requests to move resources whose time is over, and starts resources that were stopped for
+//! a restart.
 //!
 //! Every member knows what is due from its own replica; whoever coordinates then does it. What is on trial is
 //! therefore taken back also if the node on which it was typed is gone.
 
 use std::time::Duration;
 
-use crm_core::cib::{Element, Patch, Version, impose, requests};
+use crm_core::cib::{Element, Patch, Version, impose, requests, restart};
 use crm_core::rules::Moment;
 use crm_messaging::proto::peer::{Commit, Link, Revision};
 use crm_messaging::proto::{CommitRequest, CommitTrial};
@@ -36,6 +37,8 @@ pub(super) struct Upkeep {
     trials: Vec<(Version, Duration)>,
     /// When the next request ends, in seconds of the epoch.
     next_end: Option<i64>,
+    /// A resource waits for the second half of its restart.
+    restarting: bool,
     /// A commit of ours may be under way until then.
     under_way: Duration,
 }
@@ -108,7 +111,8 @@ impl Controller {
             // The wall clock may be set meanwhile.
             self.now.mono + Duration::from_secs(left.clamp(1, 60))
         });
-        [trial, end].into_iter().flatten().min().map(|at| at.max(self.upkeep.under_way))
+        let restart = self.restart_is_due().then_some(self.now.mono);
+        [trial, end, restart].into_iter().flatten().min().map(|at| at.max(self.upkeep.under_way))
     }
 
     /// Does what is due.
@@ -117,7 +121,9 @@ impl Controller {
             self.look_ahead();
         }
         let now = self.now.mono;
-        let nothing = self.upkeep.trials.is_empty() && self.upkeep.next_end.is_none();
+        let nothing = self.upkeep.trials.is_empty()
+            && self.upkeep.next_end.is_none()
+            && !self.upkeep.restarting;
         if nothing || now < self.upkeep.under_way || !self.is_coordinator() || !self.is_in_step() {
             return;
         }
@@ -125,7 +131,7 @@ impl Controller {
         let over =
             self.upkeep.trials.iter().find(|(_, end)| *end <= now).map(|(version, _)| *version);
         let expired = self.upkeep.next_end.is_some_and(|end| end <= moment.epoch);
-        if over.is_none() && !expired {
+        if over.is_none() && !expired && !self.restart_is_due() {
             return;
         }
         self.upkeep.under_way = now + PATIENCE;
@@ -134,8 +140,24 @@ impl Controller {
         }
         match over {
             Some(version) => self.take_back(version),
-            None => self.remove_expired(moment),
+            None if expired => self.remove_expired(moment),
+            None => self.finish_restarts(),
         }
+    }
+
+    /// An idle cluster has stopped what it can stop.
+    fn restart_is_due(&self) -> bool {
+        self.upkeep.restarting && self.is_idle()
+    }
+
+    fn finish_restarts(&mut self) {
+        let mut new = self.replica.cib().clone();
+        let command =
+            format!("crmd: finish the restart of {}", restart::pending_in(&new).join(", "));
+        if let Some(resources) = new.at_mut(&["configuration", "resources"]) {
+            restart::remove(resources);
+        }
+        self.commit_by_itself(&new, by_cluster(command));
     }
 
     /// Finds out what is due when.
@@ -154,6 +176,7 @@ impl Controller {
         self.upkeep.trials = self.replica.revisions().trials().map(end).collect();
         let ends = requests::requests(self.replica.cib());
         self.upkeep.next_end = ends.filter_map(|r| requests::end_of(r, moment)).min();
+        self.upkeep.restarting = !restart::pending_in(self.replica.cib()).is_empty();
         self.upkeep.seen = Some(self.replica.chain());
         self.upkeep.under_way = Duration::ZERO;
     }

@@ -221,7 +221,7 @@ impl Doorman {
 /// that is there already.
 fn with_new(conf: &ClusterConf, request: &DoorRequest) -> Result<Option<Vec<NodeConf>>, String> {
     let DoorRequest { name, addresses, .. } = request;
-    let links = conf.nodes.first().map_or(1, |node| node.addresses.len());
+    let links = conf.link_numbers().len();
     if addresses.len() != links {
         return Err(format!(
             "every node of this cluster has {links} addresses, one on each link, and {} came: say \
@@ -243,7 +243,7 @@ fn with_new(conf: &ClusterConf, request: &DoorRequest) -> Result<Option<Vec<Node
     }
     if let Some(place) = conf.nodes.iter().position(|node| node.name == *name) {
         let mut nodes = conf.nodes.clone();
-        nodes[place].addresses.clone_from(addresses);
+        nodes[place].addresses = conf.on_links(addresses);
         return Ok(Some(nodes).filter(|nodes| *nodes != conf.nodes));
     }
     let highest = conf.nodes.iter().map(|node| node.id.0).max().unwrap_or(0);
@@ -253,7 +253,7 @@ fn with_new(conf: &ClusterConf, request: &DoorRequest) -> Result<Option<Vec<Node
     nodes.push(NodeConf {
         id: id.ok_or("no node number is free")?,
         name: name.clone(),
-        addresses: addresses.clone(),
+        addresses: conf.on_links(addresses),
         votes: 1,
     });
     Ok(Some(nodes))

@@ -16,7 +16,7 @@ use crm_lrm::alerts::Alerts;
 use crm_lrm::operation::{AgentName, OperationResult};
 use crm_lrm::secrets::Secret;
 use crm_lrm::{FenceAction, FenceDevice, Lrm};
-use crm_messaging::config::{AuthKey, ClusterConf};
+use crm_messaging::config::ClusterConf;
 use crm_messaging::engine::{Events, Handle, list_that_counts};
 use crm_messaging::group::{Event as RingEvent, ListId, NodeId, SendError};
 use crm_messaging::proto;
@@ -87,8 +87,8 @@ pub struct Surroundings {
     /// Where state is kept.
     pub state: PathBuf,
     /// The cluster's key, and where the doors of other nodes are.
-    pub key: AuthKey,
-    /// See `key`.
+    pub keys: crate::keys::Keys,
+    /// See `keys`.
     pub doors: BTreeMap<NodeId, SocketAddr>,
     /// Where secrets are kept.
     pub secrets: PathBuf,
@@ -481,6 +481,7 @@ impl Driver {
                 self.batch.answered(id, self.started.elapsed());
                 if let Reply::State(state) = &mut reply {
                     ringstate::add(state, &self.around.ring.stats());
+                    state.troubles.extend(self.around.keys.problems());
                     state.needed_for_quorum =
                         Some(self.around.in_force.conf().needs_for_quorum(state));
                 }
@@ -572,6 +573,18 @@ impl Driver {
     fn look_up(&self, to: NodeId, inquiry: Inquiry) {
         let mut finding = Finding { to: to.0, request: inquiry.request, ..Finding::default() };
         let (sender, config) = (self.background.clone(), self.around.in_force.path().to_owned());
+        if let Some(inquiry::What::Given(given)) = &inquiry.what
+            && given.path == crm_messaging::link::rotation::PATH
+        {
+            return self.around.keys.request(given.content.to_vec(), move |answer| {
+                match answer {
+                    Ok(status) => finding.content = status.into(),
+                    Err(why) => finding.trouble = why,
+                }
+                // The daemon may be ending.
+                let _ = sender.send(Background::Found(finding));
+            });
+        }
         if let Some(inquiry::What::File(wanted)) = &inquiry.what
             && wanted.path == FENCE_TEST
         {
@@ -671,7 +684,7 @@ impl Driver {
             return;
         }
         self.alone_since = Some(Instant::now());
-        let (key, list) = (self.around.key.clone(), self.around.in_force.list());
+        let (key, list) = (self.around.keys.current(), self.around.in_force.list());
         let others: Vec<SocketAddr> = self.around.doors.values().copied().collect();
         let sender = self.background.clone();
         tokio::task::spawn_blocking(move || {

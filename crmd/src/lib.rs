@@ -13,6 +13,7 @@ mod fence_test;
 mod gate;
 mod guardian;
 mod journal;
+mod keys;
 mod logging;
 mod modes;
 mod nodelist;

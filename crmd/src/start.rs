@@ -256,6 +256,8 @@ fn start(carried: Carried, link: Guardian) -> Result<End, String> {
         let lease = guardian::take_lease(&places.run).unwrap_or(LEAST_LEASE);
         let controller = Controller::new(settings, replica);
         ring.quorum = controller.initial_quorum();
+        // Left by `cluster start --wait-for-all`, for this start only.
+        ring.quorum.wait_for_all |= std::fs::remove_file(places.run.join("wait-for-all")).is_ok();
         let controller = match &next_nodes {
             Some(next) => controller.with_next_nodes(next),
             None => controller,
@@ -307,6 +309,8 @@ async fn serve(
     let doors: BTreeMap<NodeId, SocketAddr> = ring.nodes.iter().filter_map(first).collect();
     let own_door = doors.get(&ring.local).copied();
     let (ring, events) = engine::start(ring).map_err(|e| e.to_string())?;
+    let keys = crate::keys::Keys::start(&places.authkey, key, node, ring.clone())
+        .map_err(|e| format!("cannot start the thread for the cluster key: {e}"))?;
     let witness = device.as_ref().map(Follower::report);
     if let Some(device) = device {
         tokio::spawn(device.run(ring.clone()));
@@ -344,7 +348,7 @@ async fn serve(
         running,
         scores: crate::scores::ScoreFile::new(&places.run, node),
         state: places.state.clone(),
-        key,
+        keys,
         doors,
         secrets,
         in_force,

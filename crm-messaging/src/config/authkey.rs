@@ -21,6 +21,22 @@ impl std::fmt::Debug for AuthKey {
     }
 }
 
+/// The keys of a node. It has more than one only during a [rotation](crate::link::rotation).
+#[derive(Clone, Debug)]
+pub struct Keyring {
+    /// The key that it sends with.
+    pub current: AuthKey,
+    /// Further keys that it accepts.
+    pub others: Vec<AuthKey>,
+}
+
+impl Keyring {
+    /// All accepted keys, the current one first.
+    pub fn all(&self) -> impl Iterator<Item = &AuthKey> {
+        std::iter::once(&self.current).chain(&self.others)
+    }
+}
+
 /// The key file is refused.
 #[derive(Debug, thiserror::Error)]
 pub enum AuthKeyError {
@@ -101,6 +117,11 @@ impl AuthKey {
     /// A key of these bytes, if there are enough of them.
     pub fn new(bytes: Vec<u8>) -> Option<AuthKey> {
         (bytes.len() >= MIN_BYTES).then(|| AuthKey(Zeroizing::new(bytes)))
+    }
+
+    /// Identifies the key without revealing it.
+    pub fn id(&self) -> Vec<u8> {
+        crate::door::name_of(&self.0).to_vec()
     }
 
     /// The secret itself.

@@ -82,7 +82,7 @@ pub fn with_name(text: &str, name: &str, first: &str) -> Result<String, String> 
 fn block(node: &NodeConf) -> String {
     let mut lines =
         format!("    node {{\n        name: {}\n        nodeid: {}\n", node.name, node.id);
-    for (link, address) in node.addresses.iter().enumerate() {
+    for (link, address) in node.links() {
         lines.push_str(&format!("        ring{link}_addr: {address}\n"));
     }
     if node.votes != 1 {
@@ -105,12 +105,15 @@ impl Edits<'_> {
             self.set(section, "quorum_votes", &new.votes.to_string());
         }
         // A number that was made from the address must not change with it.
-        if old.addresses.first() != new.addresses.first() {
+        if old.links().next() != new.links().next() {
             self.set(section, "nodeid", &new.id.to_string());
         }
         for link in 0..MAX_LINKS {
             let key = format!("ring{link}_addr");
-            match (new.addresses.get(link), section.setting(&key)) {
+            match (
+                new.addresses.get(link).filter(|address| !address.is_empty()),
+                section.setting(&key),
+            ) {
                 (Some(address), Some(setting)) if setting.value == *address => {}
                 (Some(address), _) => self.set(section, &key, address),
                 (None, Some(setting)) => {

@@ -1,7 +1,7 @@
 //! Which node of the list this machine is.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
+use std::net::{IpAddr, ToSocketAddrs as _};
 
 use super::{ClusterConf, NodeConf};
 
@@ -48,6 +48,7 @@ pub fn find_local<'a>(
             .nodes
             .iter()
             .find(named)
+            .or_else(|| resolving_to(conf, addresses))
             .ok_or_else(|| LocalError::Unlisted { hostname: hostname.to_owned() }),
         (Some(first), Some(second)) => conf
             .nodes
@@ -56,6 +57,16 @@ pub fn find_local<'a>(
             .find(named)
             .ok_or_else(|| LocalError::Ambiguous(first.name.clone(), second.name.clone())),
     }
+}
+
+/// The only node whose ring address is a name of this machine: a renamed node no longer has its host name.
+fn resolving_to<'a>(conf: &'a ClusterConf, addresses: &BTreeSet<IpAddr>) -> Option<&'a NodeConf> {
+    let is_here = |name: &str| {
+        let mut found = (name, 0).to_socket_addrs().into_iter().flatten();
+        found.any(|address| addresses.contains(&address.ip()))
+    };
+    let mut nodes = conf.nodes.iter().filter(|node| node.links().any(|(_, name)| is_here(name)));
+    nodes.next().filter(|_| nodes.next().is_none())
 }
 
 /// The addresses of this machine's interfaces.

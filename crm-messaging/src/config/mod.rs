@@ -20,7 +20,7 @@ mod reference;
 mod sections;
 pub mod syntax;
 
-pub use authkey::{AuthKey, AuthKeyError};
+pub use authkey::{AuthKey, AuthKeyError, Keyring};
 pub use device::{
     DeviceAlgorithm, DeviceConf, DeviceModel, DeviceTieBreaker, DeviceTls, DiskDevice,
     HeuristicsConf, NetDevice, PingDevice, Target,

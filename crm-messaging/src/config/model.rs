@@ -49,7 +49,8 @@ impl ClusterConf {
         let text = crm_text::read(path).map_err(|error| {
             format!(
                 "cannot read the cluster configuration {shown}: {error}\n\
-                 Write one (the syntax is that of corosync.conf) or name another by CRM_CONFIG."
+                 This machine is not in a cluster yet: 'crm cluster init' creates one, 'crm cluster join' \
+                 joins one, and 'crm cluster import' takes over from Pacemaker. CRM_CONFIG names another file."
             )
         })?;
         ClusterConf::parse(&shown, text.as_str()).map_err(|error| error.to_string())
@@ -138,6 +139,22 @@ impl ClusterConf {
     /// The file's text.
     pub fn text(&self) -> &str {
         &self.text
+    }
+
+    /// The numbers of the links in use.
+    pub fn link_numbers(&self) -> Vec<usize> {
+        self.nodes.first().into_iter().flat_map(NodeConf::links).map(|(link, _)| link).collect()
+    }
+
+    /// [`NodeConf::addresses`] for a node that has these addresses on the links in use, in their order.
+    pub fn on_links(&self, addresses: &[String]) -> Vec<String> {
+        let mut numbers = self.link_numbers().into_iter();
+        let mut by_number = Vec::new();
+        for address in addresses {
+            by_number.resize(numbers.next().unwrap_or(by_number.len()), String::new());
+            by_number.push(address.clone());
+        }
+        by_number
     }
 
     /// The node of that number.

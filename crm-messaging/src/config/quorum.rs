@@ -24,7 +24,9 @@ impl Reader {
         if two_node && nodes.len() > 2 {
             two_node = false;
             let message = format!("`two_node` is ignored: {} nodes are listed", nodes.len());
-            self.doubt(&all, "two_node", message);
+            // No warning: `cluster init` writes it, and it applies again when the cluster shrinks.
+            let setting = all.setting("two_node");
+            self.remarks.extend(setting.map(|s| Diagnostic::note(s.key_span.clone(), message)));
         }
         let wait_for_all = self.flag(&all, "wait_for_all", two_node);
         let mut options = self.options(&all, nodes, sum);

@@ -194,6 +194,9 @@ impl Reader {
                 continue;
             }
             self.unlike(&nodes, &node, section);
+            if let Some(first) = nodes.first() {
+                self.same_links(first, &node, section);
+            }
             nodes.push(node);
         }
         if nodes.is_empty() && self.errors.is_empty() {
@@ -219,6 +222,17 @@ impl Reader {
         }
         self.forgive(before);
         id
+    }
+
+    /// The engine pairs links by their position, so a gap in the numbers must be the same on all nodes.
+    fn same_links(&mut self, first: &NodeConf, node: &NodeConf, section: &Section) {
+        let mut pairs = first.addresses.iter().zip(&node.addresses);
+        if let Some(link) = pairs.position(|(a, b)| a.is_empty() != b.is_empty()) {
+            let text =
+                format!("only one of `{}` and `{}` has ring{link}_addr", first.name, node.name);
+            let error = Diagnostic::error(section.span.clone(), text);
+            self.errors.push(error.help("all nodes need the same link numbers"));
+        }
     }
 
     /// Two nodes must not share a number, a name or an address.
@@ -256,17 +270,13 @@ impl Reader {
         let mut addresses = Vec::new();
         for link in 0..MAX_LINKS {
             let Some(setting) = section.setting(&format!("ring{link}_addr")) else { continue };
-            if link != addresses.len() {
-                self.error(
-                    setting,
-                    format!("ring{link}_addr needs ring{}_addr before it", addresses.len()),
-                );
-            } else if let Err(message) = check_address(&setting.value) {
+            addresses.resize(link, String::new());
+            if let Err(message) = check_address(&setting.value) {
                 self.error(setting, message);
             }
             addresses.push(setting.value.clone());
         }
-        let Some(first) = addresses.first() else {
+        let Some(first) = addresses.iter().find(|address| !address.is_empty()) else {
             self.errors.push(
                 Diagnostic::error(section.span.clone(), "this node has no ring0_addr")
                     .help("add `ring0_addr:` with the address or name the others reach it by"),

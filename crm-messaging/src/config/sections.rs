@@ -99,10 +99,22 @@ pub struct NodeConf {
     pub id: NodeId,
     /// What people and the CIB call it.
     pub name: String,
-    /// `ring0_addr` and so on: addresses or names, in the order of links.
+    /// `ring0_addr` and so on: addresses or names, by link number. A number that is not in use has an empty one.
     pub addresses: Vec<String>,
     /// Its weight in the quorum.
     pub votes: u32,
+}
+
+impl NodeConf {
+    /// The links in use: number and address.
+    pub fn links(&self) -> impl Iterator<Item = (usize, &String)> {
+        self.addresses.iter().enumerate().filter(|(_, address)| !address.is_empty())
+    }
+
+    /// The addresses on the links in use.
+    pub fn used_addresses(&self) -> Vec<String> {
+        self.links().map(|(_, address)| address.clone()).collect()
+    }
 }
 
 /// Where messages for people go.

@@ -11,6 +11,7 @@ use nix::sys::eventfd::{EfdFlags, EventFd};
 use tokio::sync::{Notify, watch};
 
 use super::{MAX_MESSAGE, Nodes, Stats};
+use crate::config::Keyring;
 use crate::group::{NodeId, SendError};
 use crate::quorum::{Claim, Partition};
 use crate::totem::Timing;
@@ -36,6 +37,8 @@ struct Inbox {
     claim: Option<Claim>,
     /// The newest node list.
     nodes: Option<Nodes>,
+    /// The newest cluster keys.
+    keys: Option<Keyring>,
     /// Of `messages`, and of those the thread has taken but not ordered yet.
     bytes: usize,
     count: usize,
@@ -73,6 +76,7 @@ pub(super) struct Work {
     pub(super) commands: Vec<Command>,
     pub(super) claim: Option<Claim>,
     pub(super) nodes: Option<Nodes>,
+    pub(super) keys: Option<Keyring>,
     pub(super) stopped: bool,
     pub(super) stored: Option<u64>,
     pub(super) stored_electorates: bool,
@@ -143,6 +147,7 @@ impl Shared {
             commands: std::mem::take(&mut inbox.commands),
             claim: inbox.claim.take(),
             nodes: inbox.nodes.take(),
+            keys: inbox.keys.take(),
             stopped: inbox.stopped,
             stored: inbox.stored.take(),
             stored_electorates: std::mem::take(&mut inbox.stored_electorates),
@@ -285,6 +290,12 @@ impl Handle {
     /// counts when [`Event::Counts`](crate::group::Event::Counts) says so.
     pub fn set_nodes(&self, nodes: Nodes) {
         lock(&self.shared.inbox).nodes = Some(nodes);
+        self.shared.wake();
+    }
+
+    /// Uses other cluster keys, before any message that is queued after this call is sent.
+    pub fn set_keys(&self, keys: Keyring) {
+        lock(&self.shared.inbox).keys = Some(keys);
         self.shared.wake();
     }
 

@@ -117,7 +117,7 @@ fn peers(conf: &ClusterConf) -> Result<Vec<Peer>, SettingsError> {
     let mut nodes: Vec<Peer> = Vec::new();
     for node in &conf.nodes {
         let mut addresses = Vec::new();
-        for (link, address) in node.addresses.iter().enumerate() {
+        for (link, address) in node.links() {
             let found = resolve(address, conf.totem.ports[link], conf.totem.ip_version);
             addresses.push(found.map_err(|reason| SettingsError::Unresolved {
                 node: node.name.clone(),
@@ -153,6 +153,11 @@ impl EngineConfig {
         if !nodes.iter().any(|node| node.id == local) {
             return Err(SettingsError::NotListed(local));
         }
+        // The engine numbers the links in use from 0.
+        let in_use = conf.link_numbers().into_iter().enumerate();
+        let multicast = in_use
+            .filter_map(|(index, link)| Some((index, *conf.totem.multicast.get(&link)?)))
+            .collect();
         Ok(EngineConfig {
             local,
             cluster_name: conf.totem.first_name().to_owned(),
@@ -163,7 +168,7 @@ impl EngineConfig {
             timing: Timing::from_conf(&conf.totem, nodes.len()),
             nodes,
             every_link: conf.totem.every_link,
-            multicast: conf.totem.multicast.clone(),
+            multicast,
             last_ring: 0,
             mtu: conf.totem.netmtu.unwrap_or(1500),
             state_dir,
@@ -193,6 +198,19 @@ fn resolve(address: &str, port: u16, version: IpVersion) -> Result<SocketAddr, S
     }
     let found: Vec<SocketAddr> =
         (address, port).to_socket_addrs().map_err(|error| error.to_string())?.collect();
+    choose(found, version)
+}
+
+/// Installers map a machine's own name to 127.0.1.1 in /etc/hosts, so loopback addresses come last.
+fn choose(mut found: Vec<SocketAddr>, version: IpVersion) -> Result<SocketAddr, String> {
+    let is_wanted = |address: &SocketAddr| match version {
+        IpVersion::V4 => address.is_ipv4(),
+        IpVersion::V6 => address.is_ipv6(),
+        IpVersion::V6ThenV4 | IpVersion::V4ThenV6 => true,
+    };
+    if found.iter().any(|address| is_wanted(address) && !address.ip().is_loopback()) {
+        found.retain(|address| !address.ip().is_loopback());
+    }
     let v4 = || found.iter().find(|a| a.is_ipv4()).copied();
     let v6 = || found.iter().find(|a| a.is_ipv6()).copied();
     match version {
@@ -202,6 +220,24 @@ fn resolve(address: &str, port: u16, version: IpVersion) -> Result<SocketAddr, S
         IpVersion::V4ThenV6 => v4().or_else(v6),
     }
     .ok_or_else(|| "it has none of the wanted IP version".to_owned())
+}
+
+/// Loopback addresses on links where other nodes have real ones: such a node can never be reached.
+pub(super) fn loopback_problems(nodes: &[Peer]) -> Vec<String> {
+    let is_routed = |link: usize| {
+        nodes.iter().filter_map(|node| node.addresses.get(link)).any(|a| !a.ip().is_loopback())
+    };
+    let problem = |node: &Peer| {
+        let mut addresses = node.addresses.iter().map(SocketAddr::ip).enumerate();
+        let (_, address) = addresses.find(|(link, ip)| ip.is_loopback() && is_routed(*link))?;
+        Some(format!(
+            "the ring address of {} resolves to {address} here, a loopback address that other nodes \
+             cannot reach: remove that line from /etc/hosts or put the IP address into cluster.conf, \
+             then run 'crm cluster restart'",
+            node.name
+        ))
+    };
+    nodes.iter().filter_map(problem).collect()
 }
 
 #[cfg(test)]
@@ -235,6 +271,34 @@ mod tests {
             settings(&nodes),
             Err(SettingsError::Links { found: 1, expected: 2, .. })
         ));
+    }
+
+    #[test]
+    fn link_numbers_may_have_gaps() {
+        for (links, wanted) in [
+            ("ring1_addr: 10.1.0.1", &["10.1.0.1:5406"][..]),
+            ("ring0_addr: 10.0.0.1\nring2_addr: 10.2.0.1", &["10.0.0.1:5405", "10.2.0.1:5407"]),
+        ] {
+            let config = settings(&(node(1, links) + &node(2, &links.replace(".0.1", ".0.2"))));
+            let own = config.unwrap().nodes.remove(0).addresses;
+            assert_eq!(own.iter().map(ToString::to_string).collect::<Vec<_>>(), wanted);
+        }
+        let unlike = node(1, "ring0_addr: 10.0.0.1") + &node(2, "ring1_addr: 10.0.0.2");
+        let refused = ClusterConf::parse("f", &format!("nodelist {{\n{unlike}}}\n")).unwrap_err();
+        assert!(refused.to_string().contains("same link numbers"), "{refused}");
+    }
+
+    #[test]
+    fn a_loopback_address_is_the_last_choice_and_is_reported() {
+        let found = ["127.0.1.1:1", "[::1]:1", "192.0.2.1:1"].map(|a| a.parse().unwrap());
+        assert_eq!(choose(found.into(), IpVersion::V6ThenV4), Ok(found[2]));
+        assert_eq!(choose(found.into(), IpVersion::V6), Ok(found[1]));
+        let problems = |other: &str| {
+            let nodes = node(1, "ring0_addr: 127.0.1.1") + &node(2, other);
+            loopback_problems(&settings(&nodes).unwrap().nodes)
+        };
+        assert!(problems("ring0_addr: 192.0.2.2")[0].contains("n1 resolves to 127.0.1.1"));
+        assert!(problems("ring0_addr: 127.0.0.2").is_empty(), "a cluster on one machine");
     }
 
     #[test]

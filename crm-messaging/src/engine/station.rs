@@ -280,6 +280,11 @@ impl Station {
         let _ = self.sessions.listen_to(&self.peers.iter().copied().collect());
     }
 
+    /// Uses other cluster keys from now on.
+    pub fn set_keys(&mut self, keys: crate::config::Keyring) {
+        self.sessions.set_keys(keys);
+    }
+
     /// This node has so many links now.
     pub fn set_links(&mut self, links: usize) {
         self.links = links;

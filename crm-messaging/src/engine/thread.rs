@@ -94,6 +94,11 @@ impl Driver {
             multicast: config.multicast.keys().copied().collect(),
         };
         let disk = Disk::start(config.state_dir, Arc::clone(&shared), disk::RETRY)?;
+        let mut troubles = Troubles::default();
+        for text in super::settings::loopback_problems(&config.nodes) {
+            tracing::warn!("{text}");
+            troubles.own(text);
+        }
         Ok(Driver {
             station: Station::new(ring, register, sessions, wiring),
             wires: Wires {
@@ -112,7 +117,7 @@ impl Driver {
             start: uptime(),
             realtime: config.realtime,
             stats_at: Time::default(),
-            troubles: Troubles::default(),
+            troubles,
             backlog: Backlog::default(),
             claim: None,
         })
@@ -229,8 +234,20 @@ impl Driver {
 
     /// Takes what the layer above wants.
     fn work(&mut self) {
-        let Work { messages, commands, claim, nodes, stopped, stored, stored_electorates, failure } =
-            self.shared.take();
+        let Work {
+            messages,
+            commands,
+            claim,
+            nodes,
+            keys,
+            stopped,
+            stored,
+            stored_electorates,
+            failure,
+        } = self.shared.take();
+        if let Some(keys) = keys {
+            self.station.set_keys(keys);
+        }
         if let Some(claim) = claim {
             self.take_claim(claim);
         }

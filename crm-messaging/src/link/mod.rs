@@ -5,6 +5,7 @@ mod header;
 mod multicast;
 mod paths;
 mod replay;
+pub mod rotation;
 mod session;
 
 pub use echo::{ASK_EVERY, Echoes, Quality};

@@ -18,7 +18,7 @@ use ring::rand::{SecureRandom, SystemRandom};
 
 use super::header::{ClusterTag, HEADER, Header, Kind, Reject, Salt, SessionId, TAG, field};
 use super::replay::ReplayWindow;
-use crate::config::AuthKey;
+use crate::config::{AuthKey, Keyring};
 use crate::group::NodeId;
 use crate::totem::{Incarnation, Time};
 
@@ -83,7 +83,8 @@ pub enum Content<'a> {
 
 struct Session {
     id: SessionId,
-    key: LessSafeKey,
+    /// One for each accepted cluster key.
+    keys: Vec<LessSafeKey>,
     window: ReplayWindow,
 }
 
@@ -106,7 +107,7 @@ struct Peer {
 /// The sessions of this node and its peers.
 pub struct Sessions {
     me: NodeId,
-    secret: AuthKey,
+    secrets: Keyring,
     cluster: String,
     tag: ClusterTag,
     id: SessionId,
@@ -151,7 +152,7 @@ impl Sessions {
         let tag = field(digest.as_ref(), 0);
         let mut sessions = Sessions {
             me,
-            secret,
+            secrets: Keyring { current: secret, others: Vec::new() },
             cluster: cluster.to_owned(),
             tag,
             id,
@@ -193,6 +194,19 @@ impl Sessions {
         self.peers.append(&mut new);
         self.survey_peers();
         Ok(())
+    }
+
+    /// Uses other cluster keys from now on. Sessions, counters and replay windows continue.
+    pub fn set_keys(&mut self, secrets: Keyring) {
+        // Derivation fails only for a key length that AES-256 does not have.
+        let Some(key) = derive(&secrets.current, &self.cluster, self.me, &self.id) else { return };
+        self.key = key;
+        for (node, peer) in &mut self.peers {
+            if let Some(session) = &mut peer.accepted {
+                session.keys = derive_all(&secrets, &self.cluster, *node, &session.id);
+            }
+        }
+        self.secrets = secrets;
     }
 
     /// Works out what would otherwise be asked of all peers for every packet.
@@ -303,14 +317,12 @@ impl Sessions {
         }
         let Some(peer) = self.peers.get_mut(&header.from) else { return Err(Reject::Unlisted) };
         let (head, content) = packet.split_at_mut(HEADER);
-        let aad = Aad::from(&*head);
         if let Some(session) = peer.accepted.as_mut().filter(|s| s.id == header.session) {
             session.window.age(now);
             if !session.window.is_new(header.counter) {
                 return Err(Reject::Replayed);
             }
-            let opened = session.key.open_in_place(header.nonce(), aad, content);
-            let Ok(body) = opened else { return Err(Reject::Unauthentic(header.from)) };
+            let body = decrypt(&session.keys, &header, head, content)?;
             session.window.accept(header.counter);
             if header.kind == Kind::Hello {
                 self.on_hello(&header, body, None, now);
@@ -321,13 +333,10 @@ impl Sessions {
             let (from, number) = (header.from, header.counter);
             return Ok(Some(Opened { from, incarnation, number, content }));
         }
-        let key = derive(&self.secret, &self.cluster, header.from, &header.session)
-            .ok_or(Reject::Unauthentic(header.from))?;
-        let Ok(body) = key.open_in_place(header.nonce(), aad, content) else {
-            return Err(Reject::Unauthentic(header.from));
-        };
+        let keys = derive_all(&self.secrets, &self.cluster, header.from, &header.session);
+        let body = decrypt(&keys, &header, head, content)?;
         if header.kind == Kind::Hello {
-            self.on_hello(&header, body, Some(key), now);
+            self.on_hello(&header, body, Some(keys), now);
             return Ok(None);
         }
         // A peer that has started anew, or a recording: it may prove which.
@@ -352,8 +361,14 @@ impl Sessions {
         })
     }
 
-    /// An authentic hello; `key` is its session's, if that is not accepted yet.
-    fn on_hello(&mut self, header: &Header, body: &[u8], key: Option<LessSafeKey>, now: Time) {
+    /// An authentic hello; `keys` are those of its session, if that is not accepted yet.
+    fn on_hello(
+        &mut self,
+        header: &Header,
+        body: &[u8],
+        keys: Option<Vec<LessSafeKey>>,
+        now: Time,
+    ) {
         if body.len() != HELLO_CONTENT {
             return;
         }
@@ -369,7 +384,7 @@ impl Sessions {
             self.prompt(header, now);
             return;
         }
-        if let (Some(key), Some(answer)) = (key, answer)
+        if let (Some(keys), Some(answer)) = (keys, answer)
             && answer == peer.challenge
             && let Ok(next) = draw(&mut self.random)
         {
@@ -380,7 +395,7 @@ impl Sessions {
                 peer.past.truncate(PAST - 1);
                 peer.past.push_front(old.id);
             }
-            peer.accepted = Some(Session { id: header.session, key, window });
+            peer.accepted = Some(Session { id: header.session, keys, window });
         }
         if let Some(theirs) = theirs {
             let accepted = peer.accepted.as_ref().is_some_and(|s| s.id == header.session);
@@ -465,6 +480,36 @@ fn draw<const N: usize>(random: &mut Random) -> std::io::Result<[u8; N]> {
     let mut bytes = [0; N];
     random(&mut bytes)?;
     Ok(bytes)
+}
+
+/// Decrypts a packet in place with whichever key authenticates it.
+fn decrypt<'a>(
+    keys: &[LessSafeKey],
+    header: &Header,
+    head: &[u8],
+    content: &'a mut [u8],
+) -> Result<&'a [u8], Reject> {
+    // A failed attempt overwrites the content. Outside a rotation there is no second attempt, and no copy.
+    let sealed = (keys.len() > 1).then(|| content.to_vec());
+    for key in keys {
+        let opened = key.open_in_place(header.nonce(), Aad::from(head), content);
+        if let Ok(length) = opened.map(|body| body.len()) {
+            return Ok(&content[..length]);
+        }
+        if let Some(sealed) = &sealed {
+            content.copy_from_slice(sealed);
+        }
+    }
+    Err(Reject::Unauthentic(header.from))
+}
+
+fn derive_all(
+    secrets: &Keyring,
+    cluster: &str,
+    sender: NodeId,
+    session: &SessionId,
+) -> Vec<LessSafeKey> {
+    secrets.all().filter_map(|secret| derive(secret, cluster, sender, session)).collect()
 }
 
 fn derive(

@@ -8,7 +8,10 @@ use crate::group::NodeId;
 fn words(node: NodeId, name: &str, trouble: Trouble) -> String {
     match trouble {
         Trouble::Key => {
-            format!("{name} uses another key: copy the same /etc/crm/authkey to both nodes")
+            format!(
+                "{name} uses another key: copy the same /etc/crm/authkey to both nodes, and restart \
+                 each daemon that was started with a different one"
+            )
         }
         Trouble::Cluster => format!(
             "{name} belongs to a cluster of another name: make `cluster_name` in cluster.conf \

@@ -204,3 +204,36 @@ proptest! {
         prop_assert!(b.open(&mut packet, at(1)).is_err());
     }
 }
+
+#[test]
+fn no_packet_is_lost_while_the_key_is_replaced() {
+    let key = |byte: u8| AuthKey::new(vec![byte; 32]).unwrap();
+    let keys = |current, others: &[u8]| Keyring {
+        current: key(current),
+        others: others.iter().copied().map(key).collect(),
+    };
+    let mut nodes = [node(1, "c", 1), node(2, "c", 1)];
+    let [a, b] = &mut nodes;
+    talk(a, b, at(0));
+    let mut late = sealed(a, b"old");
+    for step in [keys(1, &[2]), keys(2, &[1]), keys(2, &[])] {
+        for changed in 0..2 {
+            nodes[changed].set_keys(step.clone());
+            for from in 0..2 {
+                let mut packet = sealed(&mut nodes[from], b"x");
+                let opened = nodes[1 - from].open(&mut packet, at(1)).unwrap().unwrap();
+                assert_eq!(opened.content, Content::Ring(b"x"));
+            }
+        }
+    }
+    assert_eq!(nodes[1].open(&mut late, at(1)), Err(Reject::Unauthentic(NodeId(1))));
+
+    // A node that restarts during a rotation is accepted with either key, and afterwards only with the new one.
+    for (accepted, is_known) in [(&[1][..], true), (&[], false)] {
+        let (mut a, mut b) = (node(1, "c", 1), node(2, "c", 2));
+        a.set_keys(keys(1, &[2]));
+        b.set_keys(keys(2, accepted));
+        talk(&mut a, &mut b, at(0));
+        assert_eq!(b.knows(NodeId(1)), is_known);
+    }
+}

@@ -1,11 +1,12 @@
 //! Changes that are in force at once, without `commit`.
 
 use crm_language::message::Message;
+use crm_tools::resources::validation::new_findings;
 
 use crate::command::Call;
 use crate::editor;
 use crate::failure::{Failure, Outcome};
-use crate::session::Session;
+use crate::session::{Checks, Session};
 
 /// Changes the configuration and commits at once.
 pub fn change(session: &mut Session, edit: impl FnOnce(&mut Session) -> Outcome) -> Outcome {
@@ -21,6 +22,29 @@ pub fn change(session: &mut Session, edit: impl FnOnce(&mut Session) -> Outcome)
             crate::levels::daemon::wait_idle(session)?;
         }
     }
+    Ok(())
+}
+
+/// Sets a parameter, meta attribute or utilization value in the open configuration, if `configure` would accept it.
+pub fn set_checked(session: &mut Session, id: &str, tag: &str, name: &str, value: &str) -> Outcome {
+    let before = editor::open(session)?.now.clone();
+    let mut after = before.clone();
+    after.set_value(id, tag, name, value)?;
+    if session.options.checks != Checks::Never {
+        let findings = new_findings(&before, &after, id, session.agents.as_mut());
+        let is_enforced = session.options.checks == Checks::Strict && !session.options.force;
+        let is_refused = is_enforced && findings.iter().any(|finding| finding.blocks);
+        for finding in findings {
+            let say = if is_refused && finding.blocks { Message::error } else { Message::warning };
+            session.printer.say(&Message { help: finding.help, ..say(finding.text) });
+        }
+        if is_refused {
+            return Err(Message::error(format!("{name} of {id} was not set"))
+                .help("-F sets it anyway")
+                .into());
+        }
+    }
+    editor::open(session)?.now = after;
     Ok(())
 }
 

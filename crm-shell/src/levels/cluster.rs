@@ -13,13 +13,14 @@ use serde_json::json;
 
 use crate::levels::conf_file::read_config;
 use crate::levels::daemon::{
-    RESTART_WITHIN, has_ended, has_unit, idle_within, service, start_here, wait_for_members,
+    RESTART_WITHIN, has_ended, has_unit, idle_within, service, start_local, wait_for_members,
     wait_until_up,
 };
+use crate::levels::lifecycle::{key, power, rename, roll};
 use crate::session::{Call, Failure, Outcome, Session};
 use crate::table::{Action, Argument, Command};
 
-const HERE: &str = "A name may be given if it is that of this node: daemons do not start or stop each other. Run it there.";
+const HERE: &str = "Acts on this node only; a node name, if given, must be its own.";
 
 /// Its commands.
 pub const COMMANDS: &[Command] = &[
@@ -33,26 +34,26 @@ pub const COMMANDS: &[Command] = &[
     ),
     Command::new(
         "start",
-        "start [<node>]",
-        "start the cluster on this node",
+        "start [--all | --wait-for-all | <node>]",
+        "start the cluster on this node, or on all nodes",
         (0, None),
         &[Argument::Node],
         Action::Run(start),
     )
-    .help(HERE),
+    .help("--all starts the other nodes through ssh, and starts nothing unless all are reachable. With --wait-for-all this\nnode has no quorum, and so fences nobody, until it has seen every node. A node name must be that of this node."),
     Command::new(
         "stop",
-        "stop [<node>]",
-        "stop the cluster on this node; resources move away first",
+        "stop [--all | <node>]",
+        "stop the cluster on this node after moving its resources away, or on all nodes",
         (0, None),
         &[Argument::Node],
         Action::Run(stop),
     )
-    .help(HERE),
+    .help("--all first stops all resources while the cluster has quorum, then all daemons. If a resource cannot be\nstopped, the cluster keeps running. A node name must be that of this node."),
     Command::new(
         "restart",
         "restart [<node>]",
-        "restart the daemon of this node; its resources go on meanwhile",
+        "restart the daemon of this node; its resources keep running",
         (0, None),
         &[Argument::Node],
         Action::Run(restart),
@@ -124,8 +125,27 @@ pub const COMMANDS: &[Command] = &[
         "give the running cluster another name",
         (1, Some(1)),
         &[],
-        Action::Run(crate::levels::remote::rename),
+        Action::Run(rename::cluster),
     ),
+    Command::new(
+        "rotate-key",
+        "rotate-key",
+        "replace the cluster key on all nodes while the cluster runs",
+        (0, Some(0)),
+        &[],
+        Action::Run(key::rotate),
+    )
+    .aliases(&["rotate_key"])
+    .help("Use it after removing a node. All nodes must be online. After an interruption, repeat the command."),
+    Command::new(
+        "roll",
+        "roll [--reboot] [--timeout=<seconds>] -- <command> | roll --abort",
+        "drain one node after the other and run a command on it, for example to install patches",
+        (1, None),
+        &[Argument::OneOf(&["--reboot", "--abort", "--"]), Argument::Any],
+        Action::Run(roll::roll),
+    )
+    .help("For each node: checks that the others can carry its load, puts it in standby, runs the command as root, reboots\nit if asked, and waits until it is back and all resources run. Stops at the first problem; repeating the command\ncontinues there. Each step may take 30 minutes unless --timeout is given."),
     Command::new(
         "address",
         "address <node> <ip>[,<ip>]",
@@ -329,10 +349,14 @@ impl std::fmt::Display for Link<'_> {
 
 fn links(state: &StateReply) -> impl Iterator<Item = Link<'_>> {
     let peers = state.ring.iter().flat_map(|ring| &ring.peers);
-    peers.flat_map(|peer| {
-        peer.links.iter().enumerate().map(|(number, link)| Link {
+    // The daemon lists the links in use; their numbers may have gaps.
+    let numbers =
+        crate::levels::conf_file::read_nodes().map(|conf| conf.link_numbers()).unwrap_or_default();
+    peers.flat_map(move |peer| {
+        let numbers = numbers.clone();
+        peer.links.iter().enumerate().map(move |(index, link)| Link {
             node: &peer.name,
-            link: number,
+            link: numbers.get(index).copied().unwrap_or(index),
             up: link.up,
             round_trip_ms: link.round_trip_us.map(|us| us as f64 / 1000.0),
             asked: link.asked,
@@ -357,24 +381,28 @@ fn only_here(session: &mut Session, call: &Call<'_>) -> Outcome {
         if !known.contains(word) {
             let name = call.command.name;
             let text = format!("{name}: works only on this node, not on '{word}'");
-            return Err(Message::error(text)
-                .at(call.place(at))
-                .help(format!("run it on each: ssh NODE crm cluster {name}"))
-                .into());
+            let help = format!("run it there: ssh NODE crm cluster {name}");
+            return Err(Message::error(text).at(call.place(at)).help(help).into());
         }
     }
     Ok(())
 }
 
 fn start(session: &mut Session, call: &Call<'_>) -> Outcome {
-    only_here(session, call)?;
-    start_here(session)
+    match call.texts().as_slice() {
+        [word] if word == "--all" => power::start_all(session),
+        [word] if word == "--wait-for-all" => start_local(session, true),
+        _ => only_here(session, call).and_then(|()| start_local(session, false)),
+    }
 }
 
 /// How long resources may take to leave a node that stops. Pacemaker's unit gives them the same.
 const STOP_WITHIN: Duration = Duration::from_secs(30 * 60);
 
 fn stop(session: &mut Session, call: &Call<'_>) -> Outcome {
+    if call.texts() == ["--all"] {
+        return power::stop_all(session);
+    }
     only_here(session, call)?;
     let before = match session.access.state(None) {
         Ok(state) => state,
@@ -417,6 +445,16 @@ fn takes_the_quorum(session: &mut Session, state: &StateReply) -> Result<bool, F
 fn restart(session: &mut Session, call: &Call<'_>) -> Outcome {
     only_here(session, call)?;
     let before = session.access.state(None)?;
+    let changed_key = key::changed_files(session, std::slice::from_ref(&before.local_node)).pop();
+    if let Some(problem) =
+        changed_key.filter(|_| !session.options.force && before.members.len() > 1)
+    {
+        return Err(Message::error(format!(
+            "not restarted, because it could not rejoin: {problem}"
+        ))
+        .help("'crm cluster rotate-key' installs a new key on all nodes; -F restarts anyway")
+        .into());
+    }
     if takes_the_quorum(session, &before)?
         && !session.ask("Meanwhile the others have no quorum, and all resources stop. Restart")
     {

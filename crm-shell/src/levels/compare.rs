@@ -147,7 +147,19 @@ fn veiled(line: &str, hidden: &[String]) -> String {
 pub fn reload(session: &mut Session, _call: &Call<'_>) -> Outcome {
     // The node list first: the daemons write it into the files of all nodes.
     let wanted = crate::levels::conf_file::read_config()?;
+    let before = session.access.state(None)?.members;
     let has_changed = crate::levels::conf_file::change(session, &wanted)?;
+    for now in session.access.state(None)?.members {
+        if let Some(old) = before.iter().find(|old| old.id == now.id && old.name != now.name) {
+            let (old, new) = (&old.name, &now.name);
+            session.warn(format!("{old} is called {new} only in the node list: 'crm node rename {old} {new}' completes that"));
+        }
+    }
+    let online: Vec<String> = before.into_iter().filter(|m| m.online).map(|m| m.name).collect();
+    for problem in crate::levels::lifecycle::key::changed_files(session, &online) {
+        session
+            .warn(format!("{problem}. Reload does not change keys; use 'crm cluster rotate-key'"));
+    }
     let query = FileQuery { digest_only: true, ..FileQuery::default() };
     let copies = session.access.read_file(&query)?;
     let own = session.access.state(None)?.local_node;
@@ -185,7 +197,9 @@ pub fn reload(session: &mut Session, _call: &Call<'_>) -> Outcome {
         for node in &nodes {
             let nothing = node.taken.is_empty() && node.later.is_empty();
             if nothing && node.trouble.is_empty() {
-                session.printer.print(&format!("{}: nothing has changed\n", node.node));
+                let what =
+                    if has_changed { "the node list has changed" } else { "nothing has changed" };
+                session.printer.print(&format!("{}: {what}\n", node.node));
             }
             for taken in &node.taken {
                 session.printer.print(&format!("{}: {taken}\n", node.node));

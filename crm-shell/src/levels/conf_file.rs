@@ -37,8 +37,8 @@ fn may_be_completed(name: &str, before: Option<String>, text: &str) -> bool {
 }
 
 /// What is left to do when the file of this node has changed.
-pub const AFTER: &str = "copy cluster.conf to all nodes; 'corosync reload' then says what changes at \
-     once and what needs a restart";
+pub const AFTER: &str = "'crm corosync push' copies cluster.conf to the other nodes; 'crm corosync \
+     reload' then applies it and reports what needs a restart";
 
 /// The same where nodes were added or taken away.
 pub const RESTART: &str = "copy cluster.conf to all nodes and restart the cluster on each";

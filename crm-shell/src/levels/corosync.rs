@@ -330,7 +330,8 @@ fn add_node(session: &mut Session, call: &Call<'_>) -> Outcome {
     let highest = conf.nodes.iter().map(|n| n.id.0).max().unwrap_or(0);
     let id = NodeId(highest.checked_add(1).ok_or("no node number is free")?);
     let mut nodes = conf.nodes.clone();
-    nodes.push(NodeConf { id, name: name.clone(), addresses: vec![address.clone()], votes: 1 });
+    let addresses = conf.on_links(std::slice::from_ref(address));
+    nodes.push(NodeConf { id, name: name.clone(), addresses, votes: 1 });
     set_nodes(session, &conf, &nodes)?;
     if session.access.is_live() {
         session.note(format!(

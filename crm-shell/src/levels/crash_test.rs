@@ -206,8 +206,9 @@ fn cut_off(session: &mut Session) -> Outcome {
         return Err("crash_test: not done without a confirmation (-y, or --force)".into());
     }
     let conf = conf_file::read_nodes()?;
-    let links = conf.nodes.first().map_or(1, |node| node.addresses.len());
-    let cut = Cut::make(&conf.totem.ports[..links])?;
+    let ports: Vec<u16> =
+        conf.link_numbers().into_iter().map(|link| conf.totem.ports[link]).collect();
+    let cut = Cut::make(&ports)?;
     let line = Progress::begin(&session.printer, format!("{node} is cut off"));
     let begun = Instant::now();
     let alone = loop {

@@ -46,6 +46,33 @@ pub fn idle_within(session: &mut Session, limit: Duration) -> Outcome {
     }
 }
 
+/// [`start_here`] for a node that should have a cluster.conf. With `wait_for_all`, the daemon has no quorum until it
+/// has seen every node once.
+pub fn start_local(session: &mut Session, wait_for_all: bool) -> Outcome {
+    if session.access.is_live() && session.access.state(None).is_ok() {
+        return start_here(session);
+    }
+    // The service manager would skip the unit without an error. The daemon adopts the file of Corosync.
+    let conf = crm_tools::paths::cluster_conf();
+    if matches!(conf.try_exists(), Ok(false))
+        && !std::path::Path::new("/etc/corosync/corosync.conf").exists()
+    {
+        return Err(Message::error(format!("this machine is not in a cluster: there is no {}", conf.display()))
+            .help("'crm cluster init' creates one, 'crm cluster join' joins one, and 'crm cluster import' takes over from Pacemaker")
+            .into());
+    }
+    if !wait_for_all {
+        return start_here(session);
+    }
+    let flag = socket_path().with_file_name("wait-for-all");
+    let created = flag
+        .parent()
+        .map_or(Ok(()), std::fs::create_dir_all)
+        .and_then(|()| std::fs::write(&flag, ""));
+    created.map_err(|error| format!("{}: {error}", flag.display()))?;
+    start_here(session).inspect_err(|_| _ = std::fs::remove_file(&flag))
+}
+
 /// Starts the daemon of this node and waits until it answers.
 pub fn start_here(session: &mut Session) -> Outcome {
     if session.access.is_live() && session.access.state(None).is_ok() {
@@ -74,6 +101,10 @@ pub fn start_here(session: &mut Session) -> Outcome {
     wait_until_up(session, Duration::from_secs(30), || match daemon.try_wait() {
         Ok(Some(_)) => {
             let why = std::fs::read_to_string(&said).unwrap_or_default();
+            // A supervisor was faster; its daemon will answer.
+            if why.contains("another crmd is running") {
+                return Ok(());
+            }
             Err(format!("the daemon does not start: {}", why.trim().trim_start_matches("crmd: "))
                 .into())
         }

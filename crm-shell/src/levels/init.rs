@@ -18,7 +18,7 @@ use crate::session::Session;
 use crate::what_if::now;
 
 /// Bytes in a new key: as many as corosync-keygen makes, so that Corosync takes it, too ('cluster export').
-const KEY_BYTES: usize = 256;
+pub(super) const KEY_BYTES: usize = 256;
 
 struct Wanted {
     cluster: String,
@@ -152,6 +152,14 @@ pub fn init(session: &mut Session, call: &Call<'_>) -> Outcome {
     let address = wanted.address.or_else(own_address).ok_or_else(|| {
         Failure::from("this machine has no address that others can reach; say address=IP")
     })?;
+    let own =
+        crm_messaging::config::local_addresses().map_err(|e| format!("network interfaces: {e}"))?;
+    if !address.is_loopback() && !own.contains(&address) {
+        let help = own_address()
+            .map_or("'ip address' lists its addresses".into(), |own| format!("try address={own}"));
+        let text = format!("{address} is not an address of this machine; nothing was changed");
+        return Err(Message::error(text).help(help).into());
+    }
     let transport = wanted.transport.map(|it| format!("    transport: {it}\n")).unwrap_or_default();
     let text = format!(
         "totem {{\n    version: 2\n    cluster_name: {}\n{transport}}}\n\nnodelist {{\n    node {{\n        \
@@ -163,7 +171,13 @@ pub fn init(session: &mut Session, call: &Call<'_>) -> Outcome {
     make_key(&key_file)?;
     make(&config, 0o644, text.as_bytes())?;
     session.note(format!("wrote {} and {}", config.display(), key_file.display()));
-    daemon::start_here(session)?;
+    if let Err(failure) = daemon::start_here(session) {
+        // Otherwise a second attempt would find this machine in a cluster.
+        if std::fs::remove_file(&config).and_then(|()| std::fs::remove_file(&key_file)).is_ok() {
+            session.note("removed them again, because the daemon did not start");
+        }
+        return Err(failure);
+    }
     daemon::start_at_boot(session);
     if wanted.is_newest {
         use_newest_schema(session)?;

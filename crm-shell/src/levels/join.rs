@@ -44,7 +44,7 @@ pub fn token(session: &mut Session, _call: &Call<'_>) -> Outcome {
     session.printer.print(&token.to_string());
     let host = nix::unistd::gethostname().unwrap_or_default();
     let host = host.to_string_lossy();
-    let own = conf.nodes.iter().find(|n| *n.name == *host).and_then(|n| n.addresses.first());
+    let own = conf.nodes.iter().find(|n| *n.name == *host).and_then(|n| Some(n.links().next()?.1));
     session.note(format!(
         "good once, for {} minutes; on the new machine: crm cluster join {} --token {token}",
         LIFE.as_secs() / 60,

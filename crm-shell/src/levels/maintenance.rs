@@ -1,6 +1,10 @@
 //! Maintenance mode.
 
+use crm_core::cib::Element;
+use crm_language::Kind;
+use crm_language::configuration::Configuration;
 use crm_language::message::Message;
+use crm_language::vocabulary::boolean;
 use crm_lrm::operation::ExecutionStatus;
 use crm_tools::render::status::result_text;
 
@@ -35,7 +39,7 @@ pub const COMMANDS: &[Command] = &[
     Command::new(
         "on",
         "on [<rsc>]",
-        "leave everything, or one resource, alone",
+        "stop managing and monitoring all resources, or one",
         (0, Some(1)),
         &[Argument::Resource],
         Action::Run(on),
@@ -73,9 +77,9 @@ fn set(session: &mut Session, call: &Call<'_>, value: &str) -> Outcome {
             }
             None => {
                 let set = crm_language::Statement::new(
-                    crm_language::Kind::Property,
-                    crm_core::cib::Element::new("cluster_property_set").with_child(
-                        crm_core::cib::Element::new("nvpair")
+                    Kind::Property,
+                    Element::new("cluster_property_set").with_child(
+                        Element::new("nvpair")
                             .with("name", "maintenance-mode")
                             .with("value", value),
                     ),
@@ -92,7 +96,40 @@ fn on(session: &mut Session, call: &Call<'_>) -> Outcome {
 }
 
 fn off(session: &mut Session, call: &Call<'_>) -> Outcome {
-    set(session, call, "false")
+    set(session, call, "false")?;
+    session.editor = None;
+    let remaining = still_in_maintenance(&open(session)?.now, call.get(0));
+    session.editor = None;
+    for (what, command) in remaining {
+        session.warn(format!("{what} is still in maintenance; 'crm {command}' ends that"));
+    }
+    Ok(())
+}
+
+/// What keeps a resource, or anything at all, in maintenance: each with the command that ends it.
+fn still_in_maintenance(configuration: &Configuration, id: Option<&str>) -> Vec<(String, String)> {
+    let is_on = |value: Option<&str>| value.and_then(boolean) == Some(true);
+    let mut all = Vec::new();
+    if is_on(configuration.property("maintenance-mode")) {
+        all.push(("the cluster".to_owned(), "maintenance off".to_owned()));
+    }
+    let asked = id.and_then(|id| configuration.find_resource(id));
+    for object in configuration.objects() {
+        let is_related = asked.as_ref().is_none_or(|asked| {
+            asked.element.find_id(object.id).is_some() || object.element.find_id(asked.id).is_some()
+        });
+        let has = |tag: &str| {
+            let mut pairs = object.element.children_named(tag).flat_map(Element::children);
+            pairs.any(|pair| pair.attr("name") == Some("maintenance") && is_on(pair.attr("value")))
+        };
+        if object.kind == Kind::Node && has("instance_attributes") {
+            let name = object.element.attr("uname").unwrap_or(object.id);
+            all.push((format!("node {name}"), format!("node ready {name}")));
+        } else if object.kind.is_resource() && is_related && has("meta_attributes") {
+            all.push((object.id.to_owned(), format!("maintenance off {}", object.id)));
+        }
+    }
+    all
 }
 
 /// `action <rsc> <operation>`: the agent is run here, past the daemon.

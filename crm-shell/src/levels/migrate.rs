@@ -101,6 +101,11 @@ pub fn import(session: &mut Session, call: &Call<'_>) -> Outcome {
     }
     daemon::start_here(session)?;
     daemon::start_at_boot(session);
+    if !session.access.state(None)?.quorate {
+        let seconds = MEET_WITHIN.as_secs();
+        session
+            .note(format!("waiting up to {seconds} s for nodes where the import has already run"));
+    }
     let state = quorum(session)?;
     if !state.quorate {
         session.note(format!(

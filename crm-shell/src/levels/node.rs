@@ -1,6 +1,7 @@
 //! Nodes.
 
 use crm_core::cib::Element;
+use crm_core::cib::attributes::{AttributeChange, set_attribute};
 use crm_language::message::Message;
 use crm_language::{Style, pair};
 use crm_messaging::proto::{AttributeUpdate, CleanupRequest, FenceRequest};
@@ -70,6 +71,15 @@ pub const COMMANDS: &[Command] = &[
         NODE,
         Action::Run(ready),
     ),
+    Command::new(
+        "rename",
+        "rename <node> <name>",
+        "rename a node in cluster.conf, constraints and fence host lists",
+        (2, Some(2)),
+        &[Argument::Node, Argument::Any],
+        Action::Run(crate::levels::lifecycle::rename::node),
+    )
+    .help("Resources keep running. The cluster is in maintenance mode while the daemon of that node restarts. All\nnodes must be online. After an interruption, repeat the command."),
     Command::new(
         "fence",
         "fence <node>",
@@ -299,8 +309,18 @@ fn on_nodes(
     for node in nodes {
         check_node(session, node, what)?;
     }
-    for node in nodes {
-        update(session, node, name, value, transient)?;
+    if nodes.len() > 1 && !transient {
+        // One commit, so that one undo reverts all of it.
+        crate::levels::lifecycle::commit(session, |cib| {
+            for node in nodes {
+                set_attribute(
+                    cib,
+                    &AttributeChange { node, name, value, delta: None, transient, set: "" },
+                );
+            }
+        })?;
+    } else {
+        nodes.iter().try_for_each(|node| update(session, node, name, value, transient))?;
     }
     if session.options.wait {
         crate::levels::daemon::wait_idle(session)?;
@@ -399,6 +419,10 @@ pub fn delete(session: &mut Session, call: &Call<'_>) -> Outcome {
         open(session)?.now.delete(std::slice::from_ref(&node))?;
         Ok(())
     })?;
+    let remaining = crate::levels::lifecycle::rename::objects_naming(&session.access.cib()?, &node);
+    if !remaining.is_empty() {
+        session.warn(format!("{node} is still named in {}", remaining.join(", ")));
+    }
     // Daemons make the nodes of their cluster.conf known, and count their votes.
     let config = crate::levels::conf_file::read_config().unwrap_or_default();
     if session.access.is_live() && crm_tools::cluster_conf::node_names(&config).contains(&node) {

@@ -113,15 +113,15 @@ pub fn address(session: &mut Session, call: &Call<'_>) -> Outcome {
         let text = format!("node {name} not found in cluster.conf");
         return Err(Message::error(text).at(call.place(0)).into());
     };
-    if node.addresses.len() != addresses.len() {
+    if node.links().count() != addresses.len() {
         let text = format!(
             "{name} has {} links, and {} addresses were given",
-            node.addresses.len(),
+            node.links().count(),
             addresses.len()
         );
         return Err(Message::error(text).at(call.place(1)).into());
     }
-    node.addresses.clone_from(&addresses);
+    node.addresses = conf.on_links(&addresses);
     has_them(session, &conf, name, &addresses)?;
     conf_file::set_nodes(session, &conf, &nodes)?;
     daemon::wait_for_members(session, std::slice::from_ref(name))?;

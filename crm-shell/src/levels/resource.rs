@@ -1,18 +1,22 @@
 //! Starting, stopping, moving and looking at resources.
 
+mod failures;
+mod moves;
+mod restart;
+
 use crm_core::cib::Element;
-use crm_core::scalar::milliseconds;
 use crm_language::configuration::{Configuration, references};
 use crm_language::message::Message;
 use crm_language::{Kind, is_member, vocabulary::boolean};
-use crm_messaging::proto::{AttributeUpdate, CleanupRequest};
-use crm_tools::compat::tools::resource::places::{cli_constraint, end_after};
 use serde_json::json;
 
+use self::failures::{cleanup, failcount, refresh};
+use self::moves::{ban, clear, do_move};
+use self::restart::restart;
 use crate::command::{Action, Argument, Call, Command};
-use crate::editor::{self, open};
+use crate::editor::{self, Editor, open};
 use crate::failure::{Failure, Outcome};
-use crate::levels::change::{change, not_found};
+use crate::levels::change::{change, not_found, set_checked};
 use crate::levels::{secret, trace};
 use crate::places::Places;
 use crate::session::Session;
@@ -32,9 +36,10 @@ const OPERATION: &[Argument] = &[Argument::Resource, Argument::Operation, Argume
 pub const COMMANDS: &[Command] = &[
     Command::new("status", "status [<rsc> ...]", "where resources run, and what is wrong with them", (0, None), RSC, Action::Run(status)).old(&["show", "list"]),
     Command::new("locate", "locate [<rsc> ...]", "the nodes that resources run on", (0, None), RSC, Action::Run(locate)),
-    Command::new("start", "start <rsc> [<rsc> ...]", "let resources run", (0, None), RSC, Action::Run(start)),
+    Command::new("start", "start <rsc> [<rsc> ...]", "start resources", (0, None), RSC, Action::Run(start)),
     Command::new("stop", "stop <rsc> [<rsc> ...]", "stop resources", (0, None), RSC, Action::Run(stop)),
-    Command::new("restart", "restart <rsc> [<rsc> ...]", "stop resources and start them again", (0, None), RSC, Action::Run(restart)),
+    Command::new("restart", "restart <rsc> [<rsc> ...]", "stop resources and start them again", (0, None), RSC, Action::Run(restart))
+        .help("Waits, and fails unless everything that ran before runs again. The cluster completes the restart even if the command is interrupted."),
     Command::new("promote", "promote <rsc>", "let a promotable clone have promoted instances", (1, Some(1)), RSC, Action::Run(promote)),
     Command::new("demote", "demote <rsc>", "demote all instances of a promotable clone", (1, Some(1)), RSC, Action::Run(demote)),
     Command::new("manage", "manage <rsc>", "let the cluster manage a resource again", (1, Some(1)), RSC, Action::Run(manage)),
@@ -42,12 +47,12 @@ pub const COMMANDS: &[Command] = &[
     Command::new("maintenance", "maintenance <rsc> [on|off]", "do not start, stop or monitor a resource", (1, Some(2)), &[Argument::Resource, Argument::OneOf(&["on", "off"])], Action::Run(maintenance)),
     Command::new("move", "move <rsc> [<node>] [<lifetime>] [force] [--wait]", "move a resource to another node", (1, Some(5)), RSC_NODE, Action::Run(do_move))
         .old(&["migrate"])
-        .help("Leaves a constraint (cli-prefer-... or cli-ban-...) until 'clear'. With a lifetime, such as 10m, 2h or PT10M, the cluster removes it when its time is over. --wait waits until the resource runs there and takes the constraint away, unless it would move again without it."),
+        .help("Leaves a constraint (cli-prefer-... or cli-ban-...) until 'clear'. With a lifetime, such as 10m, 2h or PT10M, the cluster removes it when that expires. --wait refuses a move that is not possible now; otherwise it waits until the resource runs there and removes the constraint, unless the resource would then move again. For a promotable clone, the promoted role moves."),
     Command::new("ban", "ban <rsc> [<node>] [<lifetime>] [force]", "keep a resource off a node", (1, Some(4)), RSC_NODE, Action::Run(ban))
         .help("Until 'clear', or for a lifetime as in 'move'."),
-    Command::new("clear", "clear <rsc> [<node>]", "remove what move and ban left behind", (1, Some(2)), RSC_NODE, Action::Run(clear)).aliases(&["unban"]).old(&["unmove", "unmigrate"]),
-    Command::new("cleanup", "cleanup [<rsc>] [<node>] [force]", "forget failures", (0, Some(3)), RSC_NODE, Action::Run(cleanup)),
-    Command::new("refresh", "refresh [<rsc>] [<node>] [force]", "forget failures and probe the resource again", (0, Some(3)), RSC_NODE, Action::Run(refresh)).old(&["reprobe"]),
+    Command::new("clear", "clear <rsc> [<node>]", "remove the constraints that move and ban created", (1, Some(2)), RSC_NODE, Action::Run(clear)).aliases(&["unban"]).old(&["unmove", "unmigrate"]),
+    Command::new("cleanup", "cleanup [<rsc>] [<node>] [force]", "clear the failures of a resource and of everything in it", (0, Some(3)), RSC_NODE, Action::Run(cleanup)),
+    Command::new("refresh", "refresh [<rsc>] [<node>] [force]", "clear the operation history and probe again", (0, Some(3)), RSC_NODE, Action::Run(refresh)).old(&["reprobe"]),
     Command::new("failcount", "failcount <rsc> {set <node> <value> [<operation> [<interval>]] | delete <node> | show <node>}", "the number of failures on a node", (3, Some(6)), &[Argument::Resource, Argument::OneOf(SHOW_SET), Argument::Node], Action::Run(failcount)),
     Command::new("meta", "meta <rsc> {set <name> <value> | delete <name> | show <name>}", "meta attributes", (3, Some(4)), META, Action::Run(meta)),
     Command::new("param", "param <rsc> {set <name> <value> | delete <name> | show <name>}", "parameters", (3, Some(4)), PARAMETER, Action::Run(param)),
@@ -76,6 +81,49 @@ fn named(configuration: &Configuration, id: &str) -> Vec<String> {
     }
 }
 
+/// [`named`], or an error about the argument at `at`.
+fn targets(
+    configuration: &Configuration,
+    id: &str,
+    call: &Call<'_>,
+    at: usize,
+) -> Result<Vec<String>, Failure> {
+    Some(named(configuration, id))
+        .filter(|ids| !ids.is_empty())
+        .ok_or_else(|| not_found(id, call, at))
+}
+
+/// Checks that the first argument is one resource.
+fn require(configuration: &Configuration, call: &Call<'_>) -> Outcome {
+    let id = &call.arguments[0].text;
+    if configuration.find_resource(id).is_some() {
+        return Ok(());
+    }
+    let members = targets(configuration, id, call, 0)?.join(", ");
+    Err(Message::error(format!("{id} is a tag, and {} takes one resource", call.command.name))
+        .at(call.place(0))
+        .help(format!("name one of {members}"))
+        .into())
+}
+
+/// The primitives in a resource or a tag. A name that is not configured stands for itself.
+fn primitives(editor: &Editor, id: &str) -> Vec<String> {
+    let ids = Some(named(&editor.now, id))
+        .filter(|ids| !ids.is_empty())
+        .unwrap_or_else(|| vec![id.into()]);
+    ids.iter().flat_map(|id| crm_tools::resources::primitives(&editor.base, id)).collect()
+}
+
+fn is_promotable(configuration: &Configuration, id: &str) -> bool {
+    match configuration.find_resource(id).map(|object| object.kind) {
+        Some(Kind::Master) => true,
+        Some(Kind::Clone) => {
+            configuration.value(id, "meta_attributes", "promotable").and_then(boolean) == Some(true)
+        }
+        _ => false,
+    }
+}
+
 /// Where a meta attribute of a resource belongs: at the clone around it, but at a group member
 /// itself.
 fn owner(configuration: &Configuration, id: &str) -> String {
@@ -98,10 +146,7 @@ fn set_meta(
         let editor = open(session)?;
         let (mut owners, mut own) = (Vec::new(), Vec::new());
         for (at, id) in ids.iter().enumerate() {
-            let targets = named(&editor.now, id);
-            if targets.is_empty() {
-                return Err(not_found(id, call, at));
-            }
+            let targets = targets(&editor.now, id, call, at)?;
             owners.extend(targets.iter().map(|target| owner(&editor.now, target)));
         }
         for owner in &owners {
@@ -114,6 +159,9 @@ fn set_meta(
         }
         let follow = follows(session, name, value, &owners, &own);
         let editor = open(session)?;
+        if name == "target-role" {
+            cancel_restarts(&mut editor.now, &owners);
+        }
         for owner in &owners {
             editor.now.set_value(owner, "meta_attributes", name, value)?;
         }
@@ -122,6 +170,20 @@ fn set_meta(
         }
         Ok(())
     })
+}
+
+/// An explicit role replaces a restart that is under way.
+fn cancel_restarts(configuration: &mut Configuration, ids: &[String]) {
+    let mut cib = configuration.document();
+    if crm_core::cib::restart::pending_in(&cib).is_empty() {
+        return;
+    }
+    for id in ids {
+        let resource =
+            cib.at_mut(&["configuration", "resources"]).and_then(|all| all.find_id_mut(id));
+        resource.into_iter().for_each(crm_core::cib::restart::remove);
+    }
+    *configuration = Configuration::new(&cib);
 }
 
 /// Whether members with a value of their own shall follow their container: the option
@@ -162,27 +224,11 @@ fn stop(session: &mut Session, call: &Call<'_>) -> Outcome {
     set_meta(session, call, &call.texts(), "target-role", "Stopped")
 }
 
-fn restart(session: &mut Session, call: &Call<'_>) -> Outcome {
-    at_least_one(call)?;
-    let live = session.access.is_live();
-    for role in ["Stopped", "Started"] {
-        set_meta(session, call, &call.texts(), "target-role", role)?;
-        if live {
-            crate::levels::daemon::wait_idle(session)?;
-        }
-    }
-    Ok(())
-}
-
 fn role(session: &mut Session, call: &Call<'_>, role: &str) -> Outcome {
     let id = call.arguments[0].text.clone();
     let editor = open(session)?;
-    let Some(object) = editor.now.find_resource(&id) else { return Err(not_found(&id, call, 0)) };
-    let promotable = object.kind == Kind::Master
-        || object.kind == Kind::Clone
-            && editor.now.value(&id, "meta_attributes", "promotable").and_then(boolean)
-                == Some(true);
-    if !promotable {
+    require(&editor.now, call)?;
+    if !is_promotable(&editor.now, &id) {
         return Err(Message::error(format!("{id} is not a promotable clone"))
             .at(call.place(0))
             .into());
@@ -218,389 +264,23 @@ fn maintenance(session: &mut Session, call: &Call<'_>) -> Outcome {
     set_meta(session, call, &[call.arguments[0].text.clone()], "maintenance", on)
 }
 
-// === move, ban, clear ===
-
-struct Moving {
-    id: String,
-    node: Option<String>,
-    lifetime: Option<String>,
-    force: bool,
-    /// Wait until it runs there, and take the constraint away again.
-    wait: bool,
-}
-
-impl Moving {
-    /// The constraint that a move or a ban leaves.
-    fn constraint(&self, node: &str, ban: bool) -> Element {
-        cli_constraint(&self.id, node, ban, "Started", self.lifetime.as_deref())
-    }
-
-    /// How it ends, for the end of a message.
-    fn end(&self) -> String {
-        let until = self.lifetime.as_ref().map(|end| format!(" until {end}")).unwrap_or_default();
-        format!("{until}; 'resource clear {}' takes that back", self.id)
-    }
-}
-
-fn moving(session: &mut Session, call: &Call<'_>) -> Result<Moving, Failure> {
-    let mut words = call.texts();
-    let id = words.remove(0);
-    let force = session.options.force || words.iter().any(|w| w == "force");
-    let wait = words.iter().any(|w| w == "--wait");
-    words.retain(|w| w != "force" && w != "--wait");
-    let editor = open(session)?;
-    if editor.now.find_resource(&id).is_none() {
-        return Err(not_found(&id, call, 0));
-    }
-    let mut out = Moving { id, node: None, lifetime: None, force, wait };
-    for (at, word) in words.into_iter().enumerate() {
-        let iso =
-            word.starts_with('P') && word.len() > 1 && word.chars().any(|c| c.is_ascii_digit());
-        let duration = iso || plain_time(&word).is_some();
-        if editor.now.find_node(&word).is_some() {
-            out.node = Some(word);
-        } else if duration || word.contains('-') && word.contains(':') {
-            out.lifetime = Some(expiry(&word)?);
-        } else {
-            let near = crm_language::vocabulary::nearest(
-                &word,
-                editor.now.node_names().iter().map(String::as_str).collect::<Vec<_>>(),
-            )
-            .map(str::to_string);
-            let mut message =
-                Message::error(format!("node {word} not found")).at(call.place(at + 1));
-            message.help = near.map(|n| format!("did you mean '{n}'?"));
-            return Err(message.into());
-        }
-    }
-    Ok(out)
-}
-
-/// A time with its unit, such as `10m`. A number alone may be meant for anything.
-fn plain_time(text: &str) -> Option<jiff::Span> {
-    let has_unit = text.ends_with(|c: char| c.is_ascii_alphabetic());
-    let begins = text.starts_with(|c: char| c.is_ascii_digit());
-    let ms = milliseconds(text).filter(|ms| begins && has_unit && *ms > 0)?;
-    jiff::Span::new().try_milliseconds(i64::try_from(ms).ok()?).ok()
-}
-
-/// The end of a lifetime: a duration from now (`10m`, or as ISO 8601 has it), or a date as it is.
-fn expiry(text: &str) -> Result<String, Failure> {
-    if let Some(span) = plain_time(text) {
-        return end_after(span).map_err(|e| Failure::from(format!("'{text}': {e}")));
-    }
-    if !text.starts_with('P') {
-        return Ok(text.to_string());
-    }
-    let span: jiff::Span = text
-        .parse()
-        .map_err(|e| Failure::from(format!("'{text}' is not a duration such as PT10M: {e}")))?;
-    end_after(span).map_err(|e| Failure::from(format!("'{text}': {e}")))
-}
-
-fn current_nodes(session: &mut Session, id: &str) -> Result<Vec<String>, Failure> {
-    let editor = open(session)?;
-    Ok(Places::of(&editor.base).running(id).into_iter().map(|p| p.node).collect())
-}
-
-fn do_move(session: &mut Session, call: &Call<'_>) -> Outcome {
-    let moving = moving(session, call)?;
-    let Some(node) = moving.node.clone() else {
-        return ban_here(session, call, moving, "move");
-    };
-    let text = format!(
-        "{} now prefers {node} (constraint cli-prefer-{}){}",
-        moving.id,
-        moving.id,
-        moving.end()
-    );
-    change(session, |session| {
-        let editor = open(session)?;
-        // A ban on the target would win.
-        let ban = format!("cli-ban-{}-on-{node}", moving.id);
-        if editor.now.find(&ban).is_some() {
-            editor.now.delete(&[ban])?;
-        }
-        editor.now.put_constraint(moving.constraint(&node, false));
-        Ok(())
-    })?;
-    if moving.wait && session.access.is_live() {
-        return arrive(session, &moving.id, &node);
-    }
-    session.note(text);
-    Ok(())
-}
-
-/// Waits until a resource runs where it was sent, and takes the preference away if it stays there
-/// without it.
-fn arrive(session: &mut Session, id: &str, node: &str) -> Outcome {
-    crate::levels::daemon::wait_idle(session)?;
-    session.editor = None;
-    if current_nodes(session, id)? != [node] {
-        let text = format!("{id} does not run on {node}; the constraint cli-prefer-{id} stays");
-        let help = format!("'why {id}' has the reason, 'resource clear {id}' takes it back");
-        return Err(Message::error(text).help(help).into());
-    }
-    let editor = open(session)?;
-    let mut without = editor.now.clone();
-    without.delete(&[format!("cli-prefer-{id}")])?;
-    let away = crate::what_if::of_change(&editor.base, &without)?;
-    if let Some(effect) = away.iter().find(|e| e.disturbs) {
-        session.warn(format!(
-            "{id} runs on {node} and stays there only with the constraint cli-prefer-{id} \
-             (else: {} {} {}); 'resource clear {id}' takes it back",
-            effect.action, effect.subject, effect.place
-        ));
-        return Ok(());
-    }
-    let constraint = format!("cli-prefer-{id}");
-    change(session, |session| {
-        open(session)?.now.delete(&[constraint])?;
-        Ok(())
-    })?;
-    session.note(format!("{id} runs on {node}, and no constraint is left behind"));
-    Ok(())
-}
-
-fn ban(session: &mut Session, call: &Call<'_>) -> Outcome {
-    let moving = moving(session, call)?;
-    match moving.node.clone() {
-        Some(node) => put_ban(session, &moving, &node),
-        None => ban_here(session, call, moving, "ban"),
-    }
-}
-
-/// Bans a resource from where it runs.
-fn ban_here(session: &mut Session, call: &Call<'_>, moving: Moving, what: &str) -> Outcome {
-    let nodes = current_nodes(session, &moving.id)?;
-    match nodes.as_slice() {
-        [node]
-            if what == "ban" || moving.force || session.interactive || session.access.is_live() =>
-        {
-            put_ban(session, &moving, &node.clone())
-        }
-        [_, _, ..] => Err(Message::error(format!(
-            "{} runs on {}; say which node is meant: No target node",
-            moving.id,
-            nodes.join(", ")
-        ))
-        .at(call.place(0))
-        .into()),
-        _ => Err(Message::error(format!("{what}: No target node, and {} runs nowhere", moving.id))
-            .at(call.place(0))
-            .help(format!("say where: {} {} <node>", what, moving.id))
-            .into()),
-    }
-}
-
-fn put_ban(session: &mut Session, moving: &Moving, node: &str) -> Outcome {
-    change(session, |session| {
-        let editor = open(session)?;
-        let prefer = format!("cli-prefer-{}", moving.id);
-        if editor.now.find(&prefer).is_some_and(|o| o.element.attr("node") == Some(node)) {
-            editor.now.delete(&[prefer])?;
-        }
-        editor.now.put_constraint(moving.constraint(node, true));
-        Ok(())
-    })?;
-    session.warn(format!(
-        "{} may not run on {node} any more (constraint cli-ban-{}-on-{node}){}",
-        moving.id,
-        moving.id,
-        moving.end()
-    ));
-    Ok(())
-}
-
-fn clear(session: &mut Session, call: &Call<'_>) -> Outcome {
-    let id = call.arguments[0].text.clone();
-    let node = call.get(1).map(str::to_string);
-    let mut removed = Vec::new();
-    change(session, |session| {
-        let editor = open(session)?;
-        if editor.now.find_resource(&id).is_none() {
-            return Err(not_found(&id, call, 0));
-        }
-        let ours = |name: &str, e: &Element| {
-            let prefer = name == format!("cli-prefer-{id}") || name == format!("cli-standby-{id}");
-            let ban = name.starts_with(&format!("cli-ban-{id}-on-"));
-            let on = e.attr("node").map(str::to_string).or_else(|| {
-                e.descendants()
-                    .find(|x| x.attr("attribute") == Some("#uname"))?
-                    .attr("value")
-                    .map(str::to_string)
-            });
-            (prefer || ban) && (node.is_none() || on == node)
-        };
-        removed = editor
-            .now
-            .objects()
-            .iter()
-            .filter(|o| o.kind == Kind::Location && ours(o.id, o.element))
-            .map(|o| o.id.to_string())
-            .collect();
-        editor.now.delete(&removed)?;
-        Ok(())
-    })?;
-    match removed.as_slice() {
-        [] => session.note(format!("there was nothing to clear for {id}")),
-        all => session.note(format!("removed {}", all.join(", "))),
-    }
-    Ok(())
-}
-
-// === failures ===
-
-fn forget(session: &mut Session, call: &Call<'_>, failed_only: bool) -> Outcome {
-    editor::settle(session)?;
-    let words: Vec<String> = call.texts().into_iter().filter(|w| w != "force").collect();
-    let editor = open(session)?;
-    let mut request = CleanupRequest { failed_only, ..CleanupRequest::default() };
-    for (at, word) in words.iter().enumerate() {
-        if at == 0 && editor.now.find_resource(word).is_some() {
-            request.resource = word.clone();
-        } else if editor.now.find_node(word).is_some() {
-            request.node = word.clone();
-        } else if at == 0 {
-            return Err(not_found(word, call, at));
-        } else {
-            return Err(Message::error(format!("node {word} not found")).at(call.place(at)).into());
-        }
-    }
-    let cleaned = session.access.cleanup(&request)?;
-    session.editor = None;
-    let mut out = String::new();
-    for what in &cleaned {
-        out.push_str(&format!("Cleaned up {what}\n"));
-    }
-    if cleaned.is_empty() {
-        session.note("there was nothing to clean up");
-    }
-    session.printer.print(&out);
-    Ok(())
-}
-
-fn cleanup(session: &mut Session, call: &Call<'_>) -> Outcome {
-    forget(session, call, true)
-}
-
-fn refresh(session: &mut Session, call: &Call<'_>) -> Outcome {
-    forget(session, call, false)
-}
-
-fn failcount(session: &mut Session, call: &Call<'_>) -> Outcome {
-    editor::settle(session)?;
-    let words = call.texts();
-    let (id, action, node) = (&words[0], words[1].as_str(), &words[2]);
-    let editor = open(session)?;
-    if editor.now.find_resource(id).is_none() {
-        return Err(not_found(id, call, 0));
-    }
-    if editor.now.find_node(node).is_none() {
-        return Err(Message::error(format!("node {node} not found")).at(call.place(2)).into());
-    }
-    match action {
-        "show" => {
-            let value = fail_count(&editor.base, node, id);
-            if session.printer.json {
-                let value = json!({ "resource": id, "node": node, "value": value });
-                return session.printer.print_json(&value);
-            }
-            session.printer.print(&format!("scope=status name=fail-count-{id} value={value}"));
-            Ok(())
-        }
-        "delete" => {
-            let request = CleanupRequest {
-                resource: id.clone(),
-                node: node.clone(),
-                failed_only: true,
-                ..CleanupRequest::default()
-            };
-            session.access.cleanup(&request)?;
-            session.editor = None;
-            Ok(())
-        }
-        "set" => {
-            let Some(value) = words.get(3) else { return Err(call.usage()) };
-            if crm_language::numeric_score(value).is_none() {
-                return Err(Message::error(format!(
-                    "failcount: expected a number, found '{value}'"
-                ))
-                .at(call.place(3))
-                .into());
-            }
-            let operation = words.get(4).map_or("monitor", String::as_str);
-            let interval = match words.get(5) {
-                Some(text) => interval_ms(text).ok_or_else(|| {
-                    let text =
-                        format!("failcount: expected an interval such as 10s, found '{text}'");
-                    Failure::from(Message::error(text).at(call.place(5)))
-                })?,
-                None if operation == "monitor" => 10_000,
-                None => 0,
-            };
-            session.access.update_attribute(&AttributeUpdate {
-                node: node.clone(),
-                name: format!("fail-count-{id}#{operation}_{interval}"),
-                value: Some(value.replace("inf", "INFINITY")),
-                transient: true,
-                ..AttributeUpdate::default()
-            })?;
-            session.editor = None;
-            Ok(())
-        }
-        other => {
-            let text =
-                format!("failcount: Unknown command '{other}'; expected set, delete or show");
-            Err(Message::error(text).at(call.place(1)).into())
-        }
-    }
-}
-
-/// An interval as in an operation. Numbers from 1000 on without a unit are milliseconds, as the name of the fail
-/// count has them.
-fn interval_ms(text: &str) -> Option<u64> {
-    let milliseconds = text.parse().ok().filter(|number| *number >= 1000);
-    milliseconds.or_else(|| crm_core::scalar::milliseconds(text))
-}
-
-/// The sum of the fail counts of a resource on a node, INFINITY included.
-fn fail_count(cib: &Element, node: &str, id: &str) -> String {
-    let states = cib.child("status").into_iter().flat_map(Element::children);
-    let mine = states.filter(|s| s.attr("uname") == Some(node));
-    let prefix = format!("fail-count-{id}");
-    let mut sum = 0i64;
-    for pair in mine.flat_map(Element::descendants).filter(|e| e.name() == "nvpair") {
-        let name = pair.attr("name").unwrap_or_default();
-        let rest = name.strip_prefix(&prefix);
-        if rest.is_none_or(|r| !r.is_empty() && !r.starts_with('#') && !r.starts_with(':')) {
-            continue;
-        }
-        match pair.attr("value") {
-            Some("INFINITY") => return "INFINITY".into(),
-            Some(v) => sum += v.parse::<i64>().unwrap_or(0),
-            None => {}
-        }
-    }
-    sum.to_string()
-}
-
 // === values ===
 
 fn values(session: &mut Session, call: &Call<'_>, tag: &str) -> Outcome {
     let words = call.texts();
+    // A value that the resource has itself wins over that of its clone.
     let place = |configuration: &Configuration, id: &str| match tag {
-        "meta_attributes" => owner(configuration, id),
+        "meta_attributes" if configuration.value(id, tag, &words[2]).is_none() => {
+            owner(configuration, id)
+        }
         _ => id.to_string(),
     };
     let (id, action, name) = (words[0].clone(), words[1].as_str(), words[2].clone());
     match (action, words.get(3)) {
         ("show", None) => {
             let editor = open(session)?;
-            if editor.now.find_resource(&id).is_none() {
-                return Err(not_found(&id, call, 0));
-            }
-            match editor.now.value(&id, tag, &name).map(str::to_string) {
+            require(&editor.now, call)?;
+            match editor.now.value(&place(&editor.now, &id), tag, &name).map(str::to_string) {
                 Some(value) if session.printer.json => {
                     let value = json!({ "resource": id, "name": name, "value": value });
                     return session.printer.print_json(&value);
@@ -618,18 +298,33 @@ fn values(session: &mut Session, call: &Call<'_>, tag: &str) -> Outcome {
             let value = value.clone();
             change(session, |session| {
                 let editor = open(session)?;
-                if editor.now.find_resource(&id).is_none() {
-                    return Err(not_found(&id, call, 0));
-                }
+                require(&editor.now, call)?;
                 let id = place(&editor.now, &id);
-                Ok(editor.now.set_value(&id, tag, &name, &value)?)
+                let element = editor.now.find_resource(&id).map(|o| o.element);
+                let members = element
+                    .into_iter()
+                    .flat_map(|e| e.descendants().skip(1))
+                    .filter(|e| is_member(e));
+                let overrides = |member: &&str| {
+                    editor.now.value(member, tag, &name).is_some_and(|own| own != value)
+                };
+                let own = members
+                    .filter_map(Element::id)
+                    .filter(overrides)
+                    .collect::<Vec<_>>()
+                    .join(", ");
+                set_checked(session, &id, tag, &name, &value)?;
+                if !own.is_empty() && tag != "utilization" {
+                    session.warn(format!(
+                        "{own} has its own {name}, which takes precedence over that of {id}"
+                    ));
+                }
+                Ok(())
             })
         }
         ("delete", None) => change(session, |session| {
             let editor = open(session)?;
-            if editor.now.find_resource(&id).is_none() {
-                return Err(not_found(&id, call, 0));
-            }
+            require(&editor.now, call)?;
             let id = place(&editor.now, &id);
             editor.now.delete_value(&id, tag, &name)?;
             Ok(())
@@ -666,7 +361,12 @@ fn status(session: &mut Session, call: &Call<'_>) -> Outcome {
 fn rows(session: &mut Session, call: &Call<'_>) -> Outcome {
     editor::settle(session)?;
     session.editor = None;
-    let names = call.texts();
+    let configuration = &open(session)?.now;
+    let expand = |name: String| {
+        Some(named(configuration, &name)).filter(|ids| !ids.is_empty()).unwrap_or(vec![name])
+    };
+    let names: Vec<String> = call.texts().into_iter().flat_map(expand).collect();
+    session.editor = None;
     let mut rows = crate::status::look_at(session)?.resources;
     if let Some(at) = names.iter().position(|n| !rows.iter().any(|r| r.name == *n)) {
         return Err(not_found(&names[at], call, at));
@@ -690,10 +390,8 @@ fn locate(session: &mut Session, call: &Call<'_>) -> Outcome {
     }
     let mut out = String::new();
     let all = Places::of(&editor.base);
-    for (at, id) in ids.iter().enumerate() {
-        if editor.now.find_resource(id).is_none() {
-            return Err(not_found(id, call, at));
-        }
+    let ids = ids.iter().enumerate().map(|(at, id)| targets(&editor.now, id, call, at));
+    for id in &ids.collect::<Result<Vec<_>, _>>()?.concat() {
         let places = all.running(id);
         if places.is_empty() {
             out.push_str(&format!("resource {id} is NOT running\n"));
@@ -713,9 +411,7 @@ fn constraints(session: &mut Session, call: &Call<'_>) -> Outcome {
     let id = call.arguments[0].text.clone();
     let json = session.printer.json;
     let editor = open(session)?;
-    if editor.now.find_resource(&id).is_none() {
-        return Err(not_found(&id, call, 0));
-    }
+    targets(&editor.now, &id, call, 0)?;
     if json {
         let mut objects = editor.now.objects();
         objects.retain(|o| o.kind.is_constraint() && references(o.element).contains(&id.as_str()));
@@ -795,6 +491,7 @@ fn operations(session: &mut Session, call: &Call<'_>) -> Outcome {
     let editor = open(session)?;
     let mut out = String::new();
     let mut all: Vec<serde_json::Value> = Vec::new();
+    let wanted = words.first().map(|id| primitives(editor, id));
     let number = |o: &Element, name: &str| o.attr(name).and_then(|v| v.parse::<i64>().ok());
     let states = editor.base.child("status").into_iter().flat_map(Element::children);
     for state in states.filter(|s| s.name() == "node_state") {
@@ -805,7 +502,7 @@ fn operations(session: &mut Session, call: &Call<'_>) -> Outcome {
         for history in state.descendants().filter(|e| e.name() == "lrm_resource") {
             let name = history.id().unwrap_or_default();
             let base = name.split_once(':').map_or(name, |(b, _)| b);
-            if words.first().is_some_and(|w| w != base) {
+            if wanted.as_ref().is_some_and(|names| !names.iter().any(|name| name == base)) {
                 continue;
             }
             for op in history.children().filter(|o| o.name() == "lrm_rsc_op") {

@@ -55,8 +55,10 @@ pub fn keys(text: &str) -> Vec<(String, String)> {
 pub fn address_of(text: &str, name: &str) -> Option<String> {
     let all = entries(text);
     let named = all.iter().find(|e| e.path == "nodelist.node.name" && e.value == name)?;
+    let is_address =
+        |e: &&Entry| e.path.starts_with("nodelist.node.ring") && e.path.ends_with("_addr");
     let address =
-        all.iter().find(|e| e.block == named.block && e.path == "nodelist.node.ring0_addr")?;
+        all.iter().filter(|e| e.block == named.block).filter(is_address).min_by_key(|e| &e.path)?;
     Some(address.value.clone())
 }
 

@@ -9,4 +9,5 @@ pub mod files;
 pub mod neighbours;
 pub mod paths;
 pub mod render;
+pub mod resources;
 pub mod sys;

@@ -45,6 +45,30 @@ impl Drop for Interrupts {
     }
 }
 
+/// While it lives, the process survives the loss of its terminal.
+pub struct Hangups {
+    before: SigAction,
+}
+
+impl Hangups {
+    /// Begins. `None` if the system refuses.
+    pub fn ignored() -> Option<Hangups> {
+        // Unlike an ignored signal, a handler is not inherited by the programs that are started meanwhile.
+        extern "C" fn ignore(_signal: libc::c_int) {}
+        let action =
+            SigAction::new(SigHandler::Handler(ignore), SaFlags::SA_RESTART, SigSet::empty());
+        // SAFETY: the handler does nothing.
+        unsafe { sigaction(Signal::SIGHUP, &action) }.ok().map(|before| Hangups { before })
+    }
+}
+
+impl Drop for Hangups {
+    fn drop(&mut self) {
+        // SAFETY: restores the previous action.
+        let _ = unsafe { sigaction(Signal::SIGHUP, &self.before) };
+    }
+}
+
 /// Lets the heap grow by `bytes` at once, and asks the kernel to back that with large pages.
 ///
 /// A large document becomes tens of thousands of small pages, and the kernel takes about 1 µs for

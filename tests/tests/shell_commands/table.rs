@@ -208,7 +208,12 @@ pub const TABLE: &[Try] = &[
     good("corosync log", "commit"),
     // === cluster ===
     good("cluster status", "members: c1, c2"),
-    bad("cluster stop --all", "only on this node"),
+    bad("cluster stop c2", "only on this node"),
+    good("cluster start --all", "runs on c1, c2"),
+    good("cluster rotate-key", "the key is replaced on c1, c2"),
+    bad("cluster roll true", "usage"),
+    good("cluster roll --abort", "no unfinished roll"),
+    bad("node rename c1 c2", "already a node"),
     bad("cluster start c2", "only on this node"),
     good("cluster start", "runs here already"),
     good("cluster wait_for_startup", ""),

@@ -74,7 +74,7 @@ fn failcount(run: &mut Run<'_>) -> Done {
             interval_ms,
             fencing: false,
         };
-        run.access.cleanup(&request)?;
+        crate::resources::cleanup(run.access.as_mut(), &cib, &request)?;
         run.say(&format!("Cleaned up {resource} on {node}"));
         return Ok(Exit::OK);
     }

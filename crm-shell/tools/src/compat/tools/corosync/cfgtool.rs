@@ -74,7 +74,7 @@ fn work(run: &mut Run<'_>) -> Done {
         let nodes = ring.nodes();
         let node = nodes.iter().find(|n| n.id == id);
         let unknown = || failure(&format!("Could not get node address for nodeid {id}"));
-        let addresses = node.ok_or_else(unknown)?.addresses.join(" ");
+        let addresses = node.ok_or_else(unknown)?.used_addresses().join(" ");
         run.say(&addresses);
         return Ok(Exit::OK);
     }
@@ -98,7 +98,7 @@ fn links(run: &Run<'_>, nodes: &[Node<'_>]) -> String {
     let Some(local) = nodes.iter().find(|n| n.local) else { return String::new() };
     let only = run.options.last("link");
     let mut text = String::new();
-    for (link, address) in local.addresses.iter().enumerate() {
+    for (link, address) in local.links() {
         if only.is_some_and(|only| only != address && only != link.to_string()) {
             continue;
         }
@@ -131,7 +131,7 @@ fn others(nodes: &[Node<'_>]) -> String {
     let mut text = String::new();
     for node in nodes.iter().filter(|n| !n.local && n.online) {
         let _ = writeln!(text, "nodeid: {} reachable", node.id);
-        for (link, (from, to)) in local.addresses.iter().zip(node.addresses).enumerate() {
+        for ((link, from), (_, to)) in local.links().zip(node.links()) {
             let _ = writeln!(text, "   LINK: {link} udp ({from}->{to}) enabled connected");
         }
         text.push('\n');

@@ -99,7 +99,7 @@ fn keys(run: &mut Run<'_>) -> Result<BTreeMap<String, Entry>, Failure> {
     }
     for node in ring.nodes() {
         let member = format!("runtime.members.{}", node.id);
-        let addresses = node.addresses.iter().enumerate();
+        let addresses = node.links();
         let ip: String = addresses.map(|(at, ip)| format!("r({at}) ip({ip}) ")).collect();
         set(format!("{member}.ip"), "str", ip);
         let status = if node.online { "joined" } else { "left" };

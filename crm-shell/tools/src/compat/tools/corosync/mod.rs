@@ -48,6 +48,17 @@ struct Node<'a> {
     local: bool,
 }
 
+impl<'a> Node<'a> {
+    /// The links in use: number and address.
+    fn links(&self) -> impl Iterator<Item = (usize, &'a String)> + use<'a> {
+        self.addresses.iter().enumerate().filter(|(_, address)| !address.is_empty())
+    }
+
+    fn used_addresses(&self) -> Vec<String> {
+        self.links().map(|(_, address)| address.clone()).collect()
+    }
+}
+
 impl Ring {
     /// Asks. Without a daemon the failure is what scripts compare with, word for word.
     fn ask(run: &mut Run<'_>, without_daemon: &str) -> Result<Ring, Failure> {

@@ -118,7 +118,7 @@ fn members(run: &Run<'_>, ring: &Ring) -> String {
     nodes.retain(|n| n.online);
     match run.options.last("order") {
         Some("n") => nodes.sort_by_key(|n| n.name),
-        Some("a") => nodes.sort_by_key(|n| n.addresses.first()),
+        Some("a") => nodes.sort_by_key(|n| n.links().next()),
         Some(_) | None => nodes.sort_by_key(|n| n.id),
     }
     let device = if has("parsable") { "    Qdevice" } else { "" };
@@ -127,8 +127,8 @@ fn members(run: &Run<'_>, ring: &Ring) -> String {
     );
     for node in nodes {
         let shown = match (has("addresses"), has("all")) {
-            (true, true) => node.addresses.join(", "),
-            (true, false) => node.addresses.first().cloned().unwrap_or_default(),
+            (true, true) => node.used_addresses().join(", "),
+            (true, false) => node.used_addresses().into_iter().next().unwrap_or_default(),
             (false, _) => node.name.to_string(),
         };
         let device = if has("parsable") { "         NR" } else { "" };

@@ -4,10 +4,13 @@ use crm_core::cib::Element;
 use crm_core::cib::attributes::{PairName, set_pair};
 use crm_core::scheduler::model::RscIx;
 use crm_core::scheduler::{self, Constraints, Input};
+use crm_language::agents::Installed;
+use crm_language::configuration::Configuration;
 
 use super::super::{Done, Failure, MULTIPLE, Run, choices, now, usage};
 use super::{KINDS, NAME, configured, edit, named, not_found, resource, set_tag};
 use crate::exit::Exit;
+use crate::resources::validation::new_findings;
 
 /// `--set-parameter` and `--delete-parameter`.
 pub(super) fn parameter(run: &mut Run<'_>) -> Done {
@@ -216,6 +219,11 @@ fn change(
         set_pair(found.ok_or_else(|| not_found("Resource", name))?, &pair, value);
         Ok(())
     };
+    if value.is_some() && run.access.is_live() && !run.options.has("force") {
+        let mut changed = cib.clone();
+        put(changed.child_or_insert("configuration"))?;
+        validate(run, &cib, &changed, name)?;
+    }
     edit(run, put, &format!("crm_resource -r {name} -p {parameter}"))?;
     let (set, id) = pair.new_ids();
     let line = match (value, &old) {
@@ -232,6 +240,16 @@ fn change(
     };
     run.say(&line);
     Ok(())
+}
+
+/// Refuses a value that `crm configure` would refuse.
+fn validate(run: &Run<'_>, before: &Element, after: &Element, id: &str) -> Result<(), Failure> {
+    let (before, after) = (Configuration::new(before), Configuration::new(after));
+    let findings = new_findings(&before, &after, id, &mut Installed::new(run.carried));
+    match findings.iter().find(|finding| finding.blocks) {
+        Some(finding) => Err(usage(NAME, &format!("{} (use --force to override)", finding.text))),
+        None => Ok(()),
+    }
 }
 
 /// `--delete`.

@@ -31,7 +31,7 @@ pub(super) fn cleanup(run: &mut Run<'_>) -> Done {
         interval_ms,
         fencing: false,
     };
-    let cleaned = run.access.cleanup(&request)?;
+    let cleaned = crate::resources::cleanup(run.access.as_mut(), &cib, &request)?;
     if run.access.is_live() {
         return tell(run, &cib, node.as_deref(), cleaned.len());
     }

@@ -5,10 +5,11 @@ use std::time::{Duration, Instant};
 use crm_core::cib::Element;
 use crm_core::scalar::milliseconds;
 
-use super::super::{Done, Failure, Run, cluster};
+use super::super::{Done, Run};
 use super::show::{active, performing};
 use super::{NAME, asked, edit, resource};
 use crate::exit::Exit;
+use crate::resources::restart::{Restart, are_over};
 
 /// How long to wait where nothing is said.
 const PATIENCE: Duration = Duration::from_secs(3600);
@@ -24,8 +25,7 @@ pub(super) fn wait(run: &mut Run<'_>) -> Done {
     Ok(Exit::OK)
 }
 
-/// `--restart`: stopped by its target role, then as before. If it does not stop in time its
-/// target role is put back all the same.
+/// `--restart`. The cluster completes it even if this command times out or is killed.
 pub(super) fn restart(run: &mut Run<'_>) -> Done {
     let deadline = Instant::now() + patience(run);
     let cib = run.cib()?;
@@ -40,48 +40,26 @@ pub(super) fn restart(run: &mut Run<'_>) -> Done {
         run.out.error(&format!("Unmanaged resources cannot be restarted: {name}"));
         return Err(performing(Exit::ERROR));
     }
-    let original = element.clone();
-    let id = original.id().unwrap_or_default().to_string();
-    let stop = |configuration: &mut Element| {
-        let found = configuration.child_mut("resources").and_then(|r| r.find_id_mut(&id));
-        let found = found.ok_or_else(|| performing(Exit::NO_SUCH))?;
-        put_role(found, &id, "Stopped");
+    // A file cannot carry out a request, and must not be left with one.
+    run.access.state(None)?;
+    let restart = Restart::prepare(&cib, element.id().unwrap_or_default()).map_err(|why| {
+        run.out.error(&why);
+        performing(Exit::ERROR)
+    })?;
+    let request = |configuration: &mut Element| {
+        restart.request(configuration);
         Ok(())
     };
-    edit(run, stop, &format!("{NAME} --restart -r {name}: stop"))?;
-    let stopped = settle(run, deadline).and_then(|()| {
-        let left = active(&self::cluster(&run.cib()?), &name);
-        if left.is_empty() { Ok(()) } else { Err(performing(Exit(124))) }
-    });
-    let start = |configuration: &mut Element| {
-        let found = configuration.child_mut("resources").and_then(|r| r.find_id_mut(&id));
-        *found.ok_or_else(|| performing(Exit::NO_SUCH))? = original.clone();
-        Ok(())
-    };
-    edit(run, start, &format!("{NAME} --restart -r {name}: start"))?;
-    stopped?;
-    settle(run, deadline)?;
-    let after = active(&self::cluster(&run.cib()?), &name);
-    if after.is_empty() { Err(performing(Exit::ERROR)) } else { Ok(Exit::OK) }
-}
-
-/// Waits until nothing is due any more.
-fn settle(run: &mut Run<'_>, deadline: Instant) -> Result<(), Failure> {
-    let left = deadline.saturating_duration_since(Instant::now());
-    run.access.state(Some(left))?;
-    Ok(())
-}
-
-/// Sets the target role, in whichever meta attributes have one, else in new ones.
-fn put_role(element: &mut Element, id: &str, role: &str) {
-    use crm_core::cib::attributes::{PairName, set_pair};
-    let default_set = format!("{id}-meta_attributes");
-    let pair = PairName {
-        tag: "meta_attributes",
-        set: None,
-        default_set: &default_set,
-        id: None,
-        name: "target-role",
-    };
-    set_pair(element, &pair, Some(role));
+    edit(run, request, &format!("{NAME} --restart -r {name}"))?;
+    loop {
+        run.access.state(Some(deadline.saturating_duration_since(Instant::now())))?;
+        if are_over(run.access.as_mut())? {
+            break;
+        }
+    }
+    restart.verify(&run.cib()?).map_err(|why| {
+        run.out.error(&format!("Could not complete restart of {name}: {why}"));
+        performing(Exit::ERROR)
+    })?;
+    Ok(Exit::OK)
 }

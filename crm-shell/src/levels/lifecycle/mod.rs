@@ -1,0 +1,117 @@
+//! Operations on the whole running cluster that take several steps. Each can be repeated after an interruption, and
+//! continues where it stopped.
+
+pub mod key;
+pub mod power;
+mod record;
+pub mod rename;
+pub mod roll;
+
+use std::time::{Duration, Instant};
+
+use crm_core::cib::Element;
+use crm_language::message::Message;
+use crm_messaging::proto::{CommandRequest, StateReply};
+use crm_tools::access::AccessError;
+
+use crate::failure::{Failure, Outcome};
+use crate::progress::Progress;
+use crate::session::Session;
+
+const POLL: Duration = Duration::from_millis(200);
+/// For the short commands that these operations run on nodes.
+const COMMAND_TIMEOUT_MS: u64 = 60_000;
+
+/// The state of a cluster that has quorum.
+fn quorate_state(session: &mut Session) -> Result<StateReply, Failure> {
+    crate::editor::settle(session)?;
+    session.editor = None;
+    let state = session.access.state(None)?;
+    if !state.quorate {
+        let message = Message::error("this partition has no quorum");
+        return Err(message.help("start the missing nodes first; 'crm status' names them").into());
+    }
+    Ok(state)
+}
+
+/// The listed nodes that are not full members now.
+fn absent(state: &StateReply) -> Vec<&str> {
+    let absent = state.members.iter().filter(|member| !member.online || member.pending);
+    absent.map(|member| member.name.as_str()).collect()
+}
+
+/// The state of the cluster; `None` while the daemon of this node restarts.
+fn state_if_up(session: &mut Session) -> Result<Option<StateReply>, Failure> {
+    match session.access.state(None) {
+        Ok(state) => Ok(Some(state)),
+        Err(AccessError::Denied(why)) => Err(why.into()),
+        Err(_) => Ok(None),
+    }
+}
+
+/// Waits until `check` has a result. `what` completes "waiting for".
+fn wait_for<T>(
+    session: &mut Session,
+    what: &str,
+    timeout: Duration,
+    mut check: impl FnMut(&mut Session) -> Result<Option<T>, Failure>,
+) -> Result<T, Failure> {
+    let _line = Progress::begin(&session.printer, format!("waiting for {what}"));
+    let begin = Instant::now();
+    loop {
+        if let Some(result) = check(session)? {
+            return Ok(result);
+        }
+        if crm_tools::sys::interrupted() {
+            return Err(format!("interrupted while waiting for {what}").into());
+        }
+        if begin.elapsed() >= timeout {
+            return Err(
+                format!("timed out after {} s waiting for {what}", timeout.as_secs()).into()
+            );
+        }
+        std::thread::sleep(POLL);
+    }
+}
+
+/// Waits until the cluster is idle and has these members.
+fn wait_until_idle(
+    session: &mut Session,
+    what: &str,
+    members: &[String],
+    timeout: Duration,
+) -> Outcome {
+    let is_ready = |state: &StateReply| {
+        state.idle && !absent(state).iter().any(|name| members.iter().any(|member| member == name))
+    };
+    wait_for(session, what, timeout, |session| Ok(state_if_up(session)?.filter(is_ready).map(drop)))
+}
+
+/// Runs a shell command on one node and returns its output.
+fn run_on(session: &mut Session, node: &str, command: &str) -> Result<String, String> {
+    let answers = session.access.run_command(&command_request(command, vec![node.to_owned()]));
+    let answer = answers.map_err(|error| error.to_string())?.pop().unwrap_or_default();
+    let output = String::from_utf8_lossy(&answer.content).into_owned();
+    match answer.trouble.as_str() {
+        "" => Ok(output),
+        why => Err(format!("{node}: {why} {output}").trim_end().to_owned()),
+    }
+}
+
+fn command_request(command: &str, nodes: Vec<String>) -> CommandRequest {
+    CommandRequest { command: command.to_owned(), nodes, timeout_ms: COMMAND_TIMEOUT_MS }
+}
+
+/// Commits a change of the CIB in the name of the current command.
+pub(super) fn commit(session: &mut Session, change: impl FnMut(&mut Element)) -> Outcome {
+    session.editor = None;
+    Ok(crm_tools::resources::edit(session.access.as_mut(), &session.line, change)?)
+}
+
+/// Adds advice to a failure that has none.
+fn advise(failure: Failure, help: impl Into<String>) -> Failure {
+    match failure {
+        Failure::Message(message) if message.help.is_none() => message.help(help).into(),
+        other => other,
+    }
+}

@@ -1,0 +1,167 @@
+//! `resource cleanup`, `refresh` and `failcount`
+
+use crm_core::cib::Element;
+use crm_language::message::Message;
+use crm_messaging::proto::{AttributeUpdate, CleanupRequest};
+use crm_tools::resources;
+use serde_json::json;
+
+use super::{named, primitives, targets};
+use crate::command::Call;
+use crate::editor::{self, open};
+use crate::failure::{Failure, Outcome};
+use crate::levels::change::not_found;
+use crate::session::Session;
+
+/// Cleans up every primitive in these resources.
+fn clean(
+    session: &mut Session,
+    ids: Vec<String>,
+    request: CleanupRequest,
+) -> Result<Vec<String>, Failure> {
+    let cib = Element::clone(&open(session)?.base);
+    session.editor = None;
+    let mut cleaned = Vec::new();
+    for resource in ids {
+        let request = CleanupRequest { resource, ..request.clone() };
+        cleaned.extend(resources::cleanup(session.access.as_mut(), &cib, &request)?);
+    }
+    Ok(cleaned)
+}
+
+fn forget(session: &mut Session, call: &Call<'_>, failed_only: bool) -> Outcome {
+    editor::settle(session)?;
+    let words: Vec<String> = call.texts().into_iter().filter(|w| w != "force").collect();
+    let editor = open(session)?;
+    let mut request = CleanupRequest { failed_only, ..CleanupRequest::default() };
+    // An empty name means every resource.
+    let mut ids = vec![String::new()];
+    for (at, word) in words.iter().enumerate() {
+        if at == 0 && !named(&editor.now, word).is_empty() {
+            ids = named(&editor.now, word);
+        } else if editor.now.find_node(word).is_some() {
+            request.node = word.clone();
+        } else if at == 0 {
+            return Err(not_found(word, call, at));
+        } else {
+            return Err(Message::error(format!("node {word} not found")).at(call.place(at)).into());
+        }
+    }
+    let cleaned = clean(session, ids, request)?;
+    let mut out = String::new();
+    for what in &cleaned {
+        out.push_str(&format!("Cleaned up {what}\n"));
+    }
+    if cleaned.is_empty() {
+        session.note("there was nothing to clean up");
+    }
+    session.printer.print(&out);
+    Ok(())
+}
+
+pub(super) fn cleanup(session: &mut Session, call: &Call<'_>) -> Outcome {
+    forget(session, call, true)
+}
+
+pub(super) fn refresh(session: &mut Session, call: &Call<'_>) -> Outcome {
+    forget(session, call, false)
+}
+
+pub(super) fn failcount(session: &mut Session, call: &Call<'_>) -> Outcome {
+    editor::settle(session)?;
+    let words = call.texts();
+    let (id, action, node) = (&words[0], words[1].as_str(), &words[2]);
+    let editor = open(session)?;
+    let ids = targets(&editor.now, id, call, 0)?;
+    let inside = primitives(editor, id);
+    if editor.now.find_node(node).is_none() {
+        return Err(Message::error(format!("node {node} not found")).at(call.place(2)).into());
+    }
+    match action {
+        "show" => {
+            let value = fail_count(&editor.base, node, &inside);
+            if session.printer.json {
+                let value = json!({ "resource": id, "node": node, "value": value });
+                return session.printer.print_json(&value);
+            }
+            session.printer.print(&format!("scope=status name=fail-count-{id} value={value}"));
+            Ok(())
+        }
+        "delete" => {
+            let request = CleanupRequest {
+                node: node.clone(),
+                failed_only: true,
+                ..CleanupRequest::default()
+            };
+            clean(session, ids, request).map(drop)
+        }
+        "set" => {
+            let Some(value) = words.get(3) else { return Err(call.usage()) };
+            if inside != [id.as_str()] {
+                return Err(Message::error(format!("{id} has no fail count of its own"))
+                    .at(call.place(0))
+                    .help(format!("name a primitive: {}", inside.join(", ")))
+                    .into());
+            }
+            if crm_language::numeric_score(value).is_none() {
+                return Err(Message::error(format!(
+                    "failcount: expected a number, found '{value}'"
+                ))
+                .at(call.place(3))
+                .into());
+            }
+            let operation = words.get(4).map_or("monitor", String::as_str);
+            let interval = match words.get(5) {
+                Some(text) => interval_ms(text).ok_or_else(|| {
+                    let text =
+                        format!("failcount: expected an interval such as 10s, found '{text}'");
+                    Failure::from(Message::error(text).at(call.place(5)))
+                })?,
+                None if operation == "monitor" => 10_000,
+                None => 0,
+            };
+            session.access.update_attribute(&AttributeUpdate {
+                node: node.clone(),
+                name: format!("fail-count-{id}#{operation}_{interval}"),
+                value: Some(value.replace("inf", "INFINITY")),
+                transient: true,
+                ..AttributeUpdate::default()
+            })?;
+            session.editor = None;
+            Ok(())
+        }
+        other => {
+            let text =
+                format!("failcount: Unknown command '{other}'; expected set, delete or show");
+            Err(Message::error(text).at(call.place(1)).into())
+        }
+    }
+}
+
+/// An interval as in an operation. Numbers from 1000 on without a unit are milliseconds, as the name of the fail
+/// count has them.
+fn interval_ms(text: &str) -> Option<u64> {
+    let milliseconds = text.parse().ok().filter(|number| *number >= 1000);
+    milliseconds.or_else(|| crm_core::scalar::milliseconds(text))
+}
+
+/// The sum of the fail counts of some primitives on a node, INFINITY included.
+fn fail_count(cib: &Element, node: &str, ids: &[String]) -> String {
+    let states = cib.child("status").into_iter().flat_map(Element::children);
+    let mine = states.filter(|s| s.attr("uname") == Some(node));
+    let mut sum = 0i64;
+    for pair in mine.flat_map(Element::descendants).filter(|e| e.name() == "nvpair") {
+        let name = pair.attr("name").unwrap_or_default();
+        let counted =
+            name.strip_prefix("fail-count-").and_then(|rest| rest.split(['#', ':']).next());
+        if !ids.iter().any(|id| Some(id.as_str()) == counted) {
+            continue;
+        }
+        match pair.attr("value") {
+            Some("INFINITY") => return "INFINITY".into(),
+            Some(v) => sum = sum.saturating_add(v.parse().unwrap_or(0)),
+            None => {}
+        }
+    }
+    sum.to_string()
+}

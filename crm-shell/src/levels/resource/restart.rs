@@ -1,0 +1,56 @@
+//! `resource restart`
+
+use std::time::Duration;
+
+use crm_language::message::Message;
+use crm_tools::resources::restart::{Restart, are_over};
+
+use super::{at_least_one, owner, set_meta, targets};
+use crate::command::Call;
+use crate::editor::{self, open};
+use crate::failure::Outcome;
+use crate::levels::daemon::idle_within;
+use crate::session::Session;
+
+/// How long the stop or the start may take. The cluster continues after that.
+const TIMEOUT: Duration = Duration::from_secs(3600);
+
+pub(super) fn restart(session: &mut Session, call: &Call<'_>) -> Outcome {
+    at_least_one(call)?;
+    if !session.access.is_live() {
+        return set_meta(session, call, &call.texts(), "target-role", "Started");
+    }
+    editor::settle(session)?;
+    session.editor = None;
+    let editor = open(session)?;
+    let mut restarts = Vec::new();
+    for (at, word) in call.texts().iter().enumerate() {
+        for id in targets(&editor.now, word, call, at)? {
+            let restart = Restart::prepare(&editor.base, &owner(&editor.now, &id));
+            restarts.push(restart.map_err(|why| Message::error(why).at(call.place(at)))?);
+        }
+    }
+    let (running, stopped): (Vec<&Restart>, Vec<&Restart>) =
+        restarts.iter().partition(|restart| restart.was_running());
+    let stopped: Vec<String> = stopped.iter().map(|restart| restart.id().to_owned()).collect();
+    set_meta(session, call, &stopped, "target-role", "Started")?;
+    session.editor = None;
+    crm_tools::resources::edit(session.access.as_mut(), &session.line, |cib| {
+        running.iter().for_each(|restart| restart.request(cib.child_or_insert("configuration")));
+    })?;
+    loop {
+        idle_within(session, TIMEOUT)?;
+        if are_over(session.access.as_mut())? {
+            break;
+        }
+    }
+    let cib = session.access.cib()?;
+    for restart in &restarts {
+        let id = restart.id();
+        restart.verify(&cib).map_err(|why| {
+            Message::error(format!("the restart of {id} has failed: {why}"))
+                .help(format!("'crm why {id}' shows the reason"))
+        })?;
+    }
+    Ok(())
+}

@@ -1,0 +1,92 @@
+//! Operations on resources that the shell and `crm_resource` share.
+
+pub mod restart;
+pub mod validation;
+
+use crm_core::cib::Element;
+use crm_core::rules::Moment;
+use crm_core::scheduler::model::{Cluster, RscIx, View as _};
+use crm_core::scheduler::{self, Input};
+use crm_messaging::proto::CleanupRequest;
+
+use crate::access::{Access, AccessError, Result};
+
+/// How often a commit is repeated because another one came first.
+const ATTEMPTS: usize = 20;
+
+fn now() -> Moment {
+    Moment { epoch: jiff::Timestamp::now().as_second(), offset: 0 }
+}
+
+fn status(cib: &Element) -> Cluster {
+    scheduler::status(&Input::new(cib, now()))
+}
+
+/// The primitives in a resource, once for each instance. Those of a bundle include its containers.
+fn instances(cluster: &Cluster, id: &str) -> Vec<RscIx> {
+    let named = cluster.all_resources().filter(|r| *cluster[*r].xml_id == *id);
+    let mut leaves: Vec<RscIx> = named.flat_map(|r| cluster.leaves(r)).collect();
+    leaves.retain(|leaf| cluster[*leaf].is_primitive());
+    leaves.sort();
+    leaves.dedup();
+    leaves
+}
+
+/// A name in the status section without its instance number.
+pub fn base_name(name: &str) -> &str {
+    name.split_once(':').map_or(name, |(base, _)| base)
+}
+
+/// The names under which the status section records a resource: its own, or those of the primitives in it.
+pub fn primitives(cib: &Element, id: &str) -> Vec<String> {
+    let cluster = status(cib);
+    let mut names: Vec<String> = Vec::new();
+    for leaf in instances(&cluster, id) {
+        let name = base_name(&cluster[leaf].id);
+        if !names.iter().any(|known| known == name) {
+            names.push(name.to_owned());
+        }
+    }
+    if names.is_empty() { vec![id.to_owned()] } else { names }
+}
+
+/// [`Access::cleanup`] for every primitive in the resource of the request.
+///
+/// # Errors
+/// See [`AccessError`].
+pub fn cleanup(
+    access: &mut dyn Access,
+    cib: &Element,
+    request: &CleanupRequest,
+) -> Result<Vec<String>> {
+    let mut cleaned = Vec::new();
+    for resource in primitives(cib, &request.resource) {
+        cleaned.extend(access.cleanup(&CleanupRequest { resource, ..request.clone() })?);
+    }
+    Ok(cleaned)
+}
+
+/// Applies a change to the current CIB and commits its configuration, again if another commit came first.
+///
+/// # Errors
+/// See [`AccessError`].
+pub fn edit(
+    access: &mut dyn Access,
+    command: &str,
+    mut change: impl FnMut(&mut Element),
+) -> Result<()> {
+    let mut attempts = 0;
+    loop {
+        let base = access.cib()?;
+        let mut changed = base.clone();
+        change(&mut changed);
+        let configuration = changed.child_or_insert("configuration");
+        if base.child("configuration") == Some(configuration) {
+            return Ok(());
+        }
+        match access.commit(&base, configuration, command) {
+            Err(AccessError::Stale(_)) if attempts < ATTEMPTS => attempts += 1,
+            outcome => return outcome,
+        }
+    }
+}

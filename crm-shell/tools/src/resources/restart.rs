@@ -1,0 +1,142 @@
+//! The client's part of a [restart](crm_core::cib::restart): requesting it, and checking its result.
+
+use std::time::{Duration, Instant};
+
+use crm_core::cib::{Element, restart};
+
+use super::{base_name, edit, instances, status};
+use crate::access::{Access, Result};
+
+/// How long an idle coordinator gets to finish a restart. One of an older release never does.
+const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(3);
+const POLL: Duration = Duration::from_millis(20);
+
+/// A running instance of a primitive.
+#[derive(Debug, PartialEq, Eq)]
+struct Instance {
+    name: String,
+    node: String,
+    /// Identifies the last operation that changed its state.
+    operation: String,
+    failed: bool,
+}
+
+/// A restart of one resource.
+#[derive(Debug)]
+pub struct Restart {
+    id: String,
+    before: Vec<Instance>,
+}
+
+impl Restart {
+    /// Records what runs now.
+    ///
+    /// # Errors
+    /// The cluster would not stop the resource.
+    pub fn prepare(cib: &Element, id: &str) -> std::result::Result<Restart, String> {
+        let cluster = status(cib);
+        let mut all = instances(&cluster, id).into_iter().map(|leaf| &cluster[leaf]);
+        match all.find(|resource| !resource.managed) {
+            Some(resource) => Err(format!(
+                "{id} cannot be restarted: {} is unmanaged, blocked or in maintenance",
+                base_name(&resource.id)
+            )),
+            None => Ok(Restart { id: id.to_owned(), before: running(cib, id) }),
+        }
+    }
+
+    /// The resource.
+    pub fn id(&self) -> &str {
+        &self.id
+    }
+
+    /// Whether any part of the resource ran.
+    pub fn was_running(&self) -> bool {
+        !self.before.is_empty()
+    }
+
+    /// Adds the request to a `configuration` element.
+    pub fn request(&self, configuration: &mut Element) {
+        let resources = configuration.child_mut("resources");
+        if let Some(resource) = resources.and_then(|all| all.find_id_mut(&self.id)) {
+            restart::request(resource);
+        }
+    }
+
+    /// Checks that everything that ran before was stopped and runs again.
+    ///
+    /// # Errors
+    /// What did not.
+    pub fn verify(&self, cib: &Element) -> std::result::Result<(), String> {
+        let after = running(cib, &self.id);
+        if let Some(Instance { name, node, .. }) = after.iter().find(|now| now.failed) {
+            return Err(format!("{name} has failed on {node}"));
+        }
+        if let Some(Instance { name, node, .. }) =
+            after.iter().find(|now| self.before.contains(now))
+        {
+            return Err(format!("{name} was not stopped on {node}"));
+        }
+        for Instance { name, .. } in &self.before {
+            let count = |all: &[Instance]| all.iter().filter(|one| one.name == *name).count();
+            match (count(&self.before), count(&after)) {
+                (_, 0) => return Err(format!("{name} did not start again")),
+                (was, is) if is < was => {
+                    return Err(format!("only {is} of {was} instances of {name} started again"));
+                }
+                _ => {}
+            }
+        }
+        if after.is_empty() { Err(format!("{} did not start", self.id)) } else { Ok(()) }
+    }
+}
+
+fn running(cib: &Element, id: &str) -> Vec<Instance> {
+    let cluster = status(cib);
+    let mut all = Vec::new();
+    for resource in instances(&cluster, id).into_iter().map(|leaf| &cluster[leaf]) {
+        for node in resource.active_on.iter().map(|node| &*cluster[*node].name) {
+            let recorded = resource.history_name.as_deref().unwrap_or(&resource.id);
+            all.push(Instance {
+                name: base_name(&resource.id).to_owned(),
+                node: node.to_owned(),
+                operation: last_operation(cib, node, recorded).unwrap_or_default(),
+                failed: resource.failed,
+            });
+        }
+    }
+    all
+}
+
+fn last_operation(cib: &Element, node: &str, name: &str) -> Option<String> {
+    let state = cib.child("status")?.children().find(|state| state.attr("uname") == Some(node))?;
+    let histories = state.at(&["lrm", "lrm_resources"])?;
+    let named = |name: &str| histories.children().find(|history| history.id() == Some(name));
+    let history = named(name).or_else(|| named(base_name(name)))?;
+    let last = history.children().find(|op| op.id().is_some_and(|id| id.ends_with("_last_0")))?;
+    Some(format!("{} {}", last.attr("call-id")?, last.attr("transition-key")?))
+}
+
+/// To be called whenever the cluster has become idle: whether all restarts are over. If the coordinator does not
+/// begin their second half, this does.
+///
+/// # Errors
+/// See [`AccessError`](crate::access::AccessError).
+pub fn are_over(access: &mut dyn Access) -> Result<bool> {
+    let end = Instant::now() + COORDINATOR_TIMEOUT;
+    loop {
+        let is_pending = !restart::pending_in(&access.cib()?).is_empty();
+        let is_idle = access.state(None)?.idle;
+        if !is_pending || !is_idle {
+            return Ok(is_idle);
+        }
+        if Instant::now() >= end {
+            break;
+        }
+        std::thread::sleep(POLL);
+    }
+    edit(access, "finish a restart", |cib| {
+        cib.at_mut(&["configuration", "resources"]).into_iter().for_each(restart::remove);
+    })?;
+    Ok(false)
+}

@@ -215,7 +215,10 @@ const NODELIST: Kind = Kind {
         name: "node",
         about: "One node.",
         keys: &[
-            works("ringX_addr", "address or host name on link X (0 to 7); required for link 0"),
+            works(
+                "ringX_addr",
+                "the node's address or host name on link X, 0 to 7; all nodes need the same link numbers",
+            ),
             works("nodeid", "node ID; by default derived from an IPv4 address"),
             works(
                 "name",

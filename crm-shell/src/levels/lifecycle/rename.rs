@@ -2,13 +2,14 @@
 
 mod references;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crm_core::cib::Element;
 use crm_core::cib::attributes::{PairName, set_pair};
 use crm_language::configuration::Configuration;
 use crm_language::message::Message;
-use crm_messaging::proto::StateReply;
+use crm_messaging::proto::{AttributeUpdate, StateReply};
 use crm_tools::sys::Hangups;
 
 use super::{absent, advise, commit, quorate_state, record, run_on, wait_for, wait_until_idle};
@@ -155,7 +156,20 @@ fn rename(session: &mut Session, old: &str, new: &str) -> Outcome {
     }
 
     session.note(format!("restarting the daemon of {new}"));
+    let attributes = transient_attributes(&session.access.cib()?, [old, new]);
     restart_daemon(session, new)?;
+    // An older release loses them in a restart, and without its promotion score an instance would be demoted.
+    let kept = transient_attributes(&session.access.cib()?, [old, new]);
+    for (name, value) in attributes.into_iter().filter(|(name, _)| !kept.contains_key(name)) {
+        let update = AttributeUpdate {
+            node: new.into(),
+            name,
+            value: Some(value),
+            transient: true,
+            ..AttributeUpdate::default()
+        };
+        session.access.update_attribute(&update)?;
+    }
     commit(session, |cib| {
         if let Some(record) = record::read(cib, RECORD) {
             set_property(cib, MAINTENANCE, record.get("maintenance-before").map(String::as_str));
@@ -163,6 +177,18 @@ fn rename(session: &mut Session, old: &str, new: &str) -> Outcome {
         }
     })?;
     wait_until_idle(session, "the cluster to become idle", &[], TIMEOUT)
+}
+
+/// The transient attributes of the node that has one of these names.
+fn transient_attributes(cib: &Element, names: [&str; 2]) -> BTreeMap<String, String> {
+    let states = cib.child("status").into_iter().flat_map(Element::children);
+    let states =
+        states.filter(|state| state.attr("uname").is_some_and(|name| names.contains(&name)));
+    let sets =
+        states.filter_map(|state| state.at(&["transient_attributes", "instance_attributes"]));
+    let value =
+        |pair: &Element| Some((pair.attr("name")?.to_owned(), pair.attr("value")?.to_owned()));
+    sets.flat_map(Element::children).filter_map(value).collect()
 }
 
 /// Agents get the name of their node from the daemon, which reads it when it starts.

@@ -167,7 +167,7 @@ fn roll(stage: &Stage, hosts: &[&str]) -> Result<(), Failed> {
 }
 
 fn rename(stage: &Stage, hosts: &[&str]) -> Result<(), Failed> {
-    for (old, new) in [(hosts[1], "db2"), (hosts[0], "db1")] {
+    for (old, new) in [(hosts[1], "sql2"), (hosts[0], "sql1")] {
         prints(
             stage,
             hosts[0],
@@ -181,8 +181,8 @@ fn rename(stage: &Stage, hosts: &[&str]) -> Result<(), Failed> {
         assert!(!seen.contains("maintenance") && !seen.contains("crm-rename"), "{seen}");
         assert_eq!(actions(stage, hosts)?, [""; 0]);
     }
-    prints(stage, hosts[0], "crm configure show home", "50: db2")?;
-    prints(stage, hosts[0], "crm resource param power show hostlist", "db1 db2")?;
+    prints(stage, hosts[0], "crm configure show home", "50: sql2")?;
+    prints(stage, hosts[0], "crm resource param power show hostlist", "sql1 sql2")?;
     // Agents find their node under its new name.
     stage.sh(hosts[0], "crm resource restart mc")?;
     prints(stage, hosts[0], "crm resource locate mc", "Promoted")

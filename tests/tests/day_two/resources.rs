@@ -213,9 +213,6 @@ pub fn mistakes(stage: &Stage) -> Result<(), Failed> {
         ("cluster roll -- true", "cannot carry the load of v1"),
     ] {
         refuses(stage, "v1", &format!("crm {command}"), text)?;
-        if command.contains("roll") {
-            stage.sh("v1", "crm cluster roll --abort")?;
-        }
         assert_eq!(stage.sh("v1", "crm configure show")?, before, "{command}");
     }
     // A forced mistake does not stand in the way of the next change.

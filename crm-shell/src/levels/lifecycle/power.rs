@@ -199,8 +199,8 @@ pub fn start_all(session: &mut Session) -> Outcome {
     if !failed.is_empty() {
         return Err(ssh_failure("not all nodes were started", &failed)
             .help(
-                "fix that and run 'crm cluster start --all' again; to go on without these nodes, run \
-                 'crm cluster restart' on the others",
+                "fix that and run 'crm cluster start --all' again; to continue without such a node, power it \
+                 off and run 'crm node clearstate NODE'",
             )
             .into());
     }

@@ -71,8 +71,10 @@ const QUORUM: &str = "
 ### Combinations
 
 - `two_node` is ignored with more than two nodes, and with `auto_tie_breaker`.
-- `wait_for_all` applies again after every boot, so that a fenced node cannot act alone. The last
-  surviving node, which continued after all others had left or been fenced, does not wait.
+- `wait_for_all` applies again after every boot or clean stop, so that a fenced node cannot act alone. The
+  last surviving node, which continued after all others had left or been fenced, does not wait, and
+  `crm node clearstate` of all absent nodes ends the wait. With a quorum device, a node that
+  [starts alone](../guide/two-nodes.md#continue-with-one-node) also waits unless `wait_for_all` is set to 0.
 - `last_man_standing` goes from two nodes to one only together with `auto_tie_breaker`. Nodes may have
   different numbers of votes.
 - The set of voting nodes is stored in `/var/lib/crm/electorates`. If the last surviving nodes never

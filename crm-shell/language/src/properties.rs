@@ -262,6 +262,12 @@ pub const PROPERTIES: &[Property] = &[
          fence race",
     ),
     p(
+        "quorum-lease",
+        Kind::Time,
+        "500ms",
+        "without fencing, how long a node that loses quorum has to stop its resources (500ms to 1h)",
+    ),
+    p(
         "remove-after-stop",
         Kind::Boolean,
         "false",

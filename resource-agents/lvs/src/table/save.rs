@@ -10,8 +10,8 @@ use super::{
 };
 use crate::config::names::{Names, split_port};
 
-/// Seconds of persistence where `-p` has no number.
-const PERSISTENCE: u32 = 300;
+/// Seconds of persistence where `-p` has no number. The manual page of ipvsadm says 300; the program uses this.
+const PERSISTENCE: u32 = 360;
 /// Names of the flags of schedulers, with their bits.
 const FLAGS: &[(&str, u8)] = &[
     ("flag-1", 1),

@@ -34,7 +34,7 @@ fn other_spellings_of_ipvsadm_are_understood() {
     let (_, pool) = table.first_key_value().unwrap();
     assert!(pool.service.one_packet);
     assert_eq!(pool.service.scheduler.as_str(), "wlc");
-    assert_eq!(pool.service.persistence, Some(Persistence { seconds: 300, prefix: 32 }));
+    assert_eq!(pool.service.persistence, Some(Persistence { seconds: 360, prefix: 32 }));
     assert!(pool.servers.contains_key(&"10.0.0.2:53".parse().unwrap()));
 }
 

@@ -80,8 +80,9 @@ impl Reader<'_> {
             }
             Some(_) => {}
             None if self.scripts.security && privileged => {
-                let text = format!("{program} is not found, so enable_script_security cannot verify it");
-                return Err(line.origin.note(text));
+                let why = "enable_script_security cannot verify it; the check is skipped, as by keepalived";
+                section.warn(line, format!("names {program}, which is not found, so {why}"));
+                return Ok(None);
             }
             None => section.warn(
                 line,

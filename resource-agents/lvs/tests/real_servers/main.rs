@@ -1,0 +1,74 @@
+//! Health checks against real servers, and configurations against what the original programs made of them.
+//!
+//! `CRM_MYSQL` lists the prefixes of MySQL installations, separated by colons. `CRM_CONFORMANCE` names the
+//! directory with public `keepalived.conf` files. A test whose program is missing is ignored.
+
+#![allow(clippy::unwrap_used, reason = "a test stops at the first failure")]
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use libtest_mimic::{Arguments, Trial};
+
+mod databases;
+mod originals;
+mod server;
+
+use server::find;
+
+/// A test that is ignored, with what it needs in its name, unless `has` that.
+fn trial(name: &str, needs: &str, has: bool, test: impl FnOnce() + Send + 'static) -> Trial {
+    let name = if has { name.to_owned() } else { format!("{name} (needs {needs})") };
+    let run = || {
+        test();
+        Ok(())
+    };
+    Trial::test(name, run).with_ignored_flag(!has)
+}
+
+fn main() -> ExitCode {
+    let has = |programs: &[&str]| programs.iter().all(|program| find(program).is_some());
+    let web = has(&["nginx", "openssl"]);
+    let root = nix::unistd::User::from_name("nobody").is_ok_and(|user| user.is_some())
+        && std::fs::read_to_string("/proc/self/uid_map")
+            .is_ok_and(|map| map.contains("4294967295"))
+        && nix::unistd::geteuid().is_root();
+    let may_leave_root = root || !nix::unistd::geteuid().is_root();
+    let shared =
+        || PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../shared/conformance"));
+    let public = std::env::var_os("CRM_CONFORMANCE").map_or_else(shared, PathBuf::from);
+    let public = public.join("import/files/keepalived");
+    let mut trials = vec![
+        trial("keepalived", "nginx, openssl and root", web && root, || {
+            originals::compare("keepalived.conf", "keepalived.table", "");
+        }),
+        trial("ldirectord", "nginx and openssl", web && may_leave_root, || {
+            // ldirectord leaves out a quiescent server that has never been up.
+            let idle = "-a -t 192.0.2.5:8080 -r 127.0.0.22:8080 -g -w 0";
+            originals::compare("ldirectord.cf", "ldirectord.table", idle);
+        }),
+        trial("public_files", "conformance data", public.is_dir(), move || {
+            originals::all_are_read(&public);
+        }),
+        trial("redis", "redis-server", has(&["redis-server"]), databases::redis),
+        trial(
+            "postgresql",
+            "postgresql and openssl",
+            has(&["initdb", "openssl"]) && may_leave_root,
+            databases::postgresql,
+        ),
+        trial(
+            "mariadb",
+            "mariadb-server and openssl",
+            has(&["mariadbd", "mariadb-install-db", "openssl"]),
+            databases::mariadb,
+        ),
+    ];
+    let prefixes = std::env::var_os("CRM_MYSQL").unwrap_or_default();
+    for prefix in std::env::split_paths(&prefixes) {
+        let name = format!("mysql {}", prefix.display());
+        let given = !prefix.as_os_str().is_empty();
+        trials.push(trial(name.trim(), "CRM_MYSQL", given, move || databases::mysql(&prefix)));
+    }
+    libtest_mimic::run(&Arguments::from_args(), trials).exit_code()
+}

@@ -211,8 +211,14 @@ pub fn remove(session: &mut Session, call: &Call<'_>) -> Outcome {
 fn wait_until_gone(session: &mut Session, name: &str) -> Outcome {
     let _line = Progress::begin(&session.printer, format!("{name} hands over its services"));
     let end = std::time::Instant::now() + LEAVE_WITHIN;
-    while session.access.state(None)?.members.iter().any(|member| member.name == name) {
-        if std::time::Instant::now() >= end || crm_tools::sys::interrupted() {
+    // The daemon keeps a removed node among the members for as long as it may run resources.
+    loop {
+        let state = session.access.state(None)?;
+        let Some(member) = state.members.iter().find(|member| member.name == name) else {
+            return Ok(());
+        };
+        let is_stuck = !member.online && state.idle;
+        if is_stuck || std::time::Instant::now() >= end || crm_tools::sys::interrupted() {
             let text = format!("{name} has no vote any more, but may still run resources");
             return Err(Message::error(text)
                 .help(format!(
@@ -222,5 +228,4 @@ fn wait_until_gone(session: &mut Session, name: &str) -> Outcome {
         }
         std::thread::sleep(Duration::from_millis(50));
     }
-    Ok(())
 }

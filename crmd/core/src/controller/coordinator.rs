@@ -44,6 +44,9 @@ const FLAP_COUNT: usize = 100;
 const FLAP_TIME: Duration = Duration::from_secs(5);
 /// The pause that follows.
 const FLAP_PAUSE: Duration = Duration::from_secs(2);
+/// The longest time that stops wait for the probes of a member that has just joined, and how often that is checked.
+const PROBE_WAIT: Duration = Duration::from_secs(10);
+const PROBE_RECHECK: Duration = Duration::from_millis(100);
 /// `cluster-recheck-interval` unless configured.
 const RECHECK_MS: u64 = 900_000;
 /// Clients that may wait for idleness; of more, the first are told that it is not idle.
@@ -111,6 +114,10 @@ pub(super) struct Duty {
     /// When the last transitions that got anything done ended, to notice plans that lead nowhere.
     pub(super) worked: VecDeque<Duration>,
     pub(super) leases: BTreeMap<NodeId, Duration>,
+    /// Members without a history when this duty began, and until when stops wait for their probes.
+    newcomers: (BTreeSet<NodeId>, Duration),
+    /// Stops were left out for those probes, and are planned again at this time.
+    probes_recheck: Option<Duration>,
     pub(super) jobs: Jobs,
     /// The check for nodes to fence ahead of the plan has been made in this view.
     pub(super) has_fenced_first: bool,
@@ -146,6 +153,8 @@ impl Duty {
             now_s: (Duration::ZERO, 0),
             worked: VecDeque::new(),
             leases: BTreeMap::new(),
+            newcomers: Default::default(),
+            probes_recheck: None,
             jobs: Jobs::default(),
             has_fenced_first: false,
             idlers: Vec::new(),
@@ -163,6 +172,7 @@ impl Duty {
             .chain(self.leases.values().copied())
             .chain(hold)
             .chain(self.recheck)
+            .chain(self.probes_recheck)
             .chain(by_clock)
             .chain(self.plan_at)
             .chain(self.interrupt_at())
@@ -199,7 +209,11 @@ impl Duty {
             "S_TRANSITION_ENGINE"
         } else if held {
             "S_INTEGRATION"
-        } else if self.planning.is_some() || self.due.is_some() || pending {
+        } else if self.planning.is_some()
+            || self.due.is_some()
+            || self.probes_recheck.is_some()
+            || pending
+        {
             "S_POLICY_ENGINE"
         } else {
             "S_IDLE"
@@ -348,12 +362,15 @@ impl Controller {
         let now = self.now;
         let Some(duty) = &mut self.duty else { return };
         duty.now_s = (now.mono, now.wall_ms / 1000);
+        let has_waited = duty.probes_recheck.take_if(|at| now.mono >= *at).is_some();
         let by_wall = duty.recheck_at_s.is_some_and(|at| now.wall_ms / 1000 >= at);
         let by_interval = duty.recheck.is_some_and(|at| now.mono >= at);
         if by_wall || by_interval {
             duty.recheck_at_s = None;
             duty.recheck = None;
             self.replan("time has passed");
+        } else if has_waited {
+            self.note_due("stops have waited for probes", Urgency::Later);
         }
     }
 
@@ -453,7 +470,9 @@ impl Controller {
         let series = if fences { Series::Warn } else { Series::Input };
         let detail = describe(&graph);
         let mut executor = Executor::new(probe_before_leaving(graph), limits(self.replica.cib()));
-        if (self.withhold(&mut executor) | self.withhold_absent(&mut executor))
+        if (self.withhold(&mut executor)
+            | self.withhold_absent(&mut executor)
+            | self.await_probes(&mut executor))
             && !executor.has_work()
         {
             // The results that are missing lead to the next plan.
@@ -493,6 +512,44 @@ impl Controller {
             }
         });
         true
+    }
+
+    /// Leaves out stops while members that have just joined are probed. Their daemons may only have restarted, and a plan
+    /// that takes them for empty would move resources to them. True if there are such probes.
+    fn await_probes(&mut self, executor: &mut Executor) -> bool {
+        let Some(duty) = &self.duty else { return false };
+        let (newcomers, until) = &duty.newcomers;
+        let is_planned = executor.graph().included().any(|(_, action)| {
+            let node = action.node.as_ref().and_then(|node| self.node_named(&node.name));
+            action.key.ends_with("_monitor_0") && node.is_some_and(|node| newcomers.contains(&node))
+        });
+        let is_running = self.pending().any(|(node, _, op)| {
+            newcomers.contains(&node) && op.attr("operation") == Some("monitor")
+        });
+        if self.now.mono >= *until || !self.quorate || !(is_planned || is_running) {
+            return false;
+        }
+        let is_stop = |action: &Action| {
+            matches!(action.operation.as_str(), "stop" | "demote" | "migrate_to")
+                && action.kind == ActionKind::RscOp
+        };
+        if !executor.graph().included().any(|(_, action)| is_stop(action)) {
+            return false;
+        }
+        executor.withhold(is_stop);
+        let recheck = self.now.mono + PROBE_RECHECK;
+        self.duty.iter_mut().for_each(|duty| duty.probes_recheck = Some(recheck));
+        true
+    }
+
+    /// Notes the members whose resources are not known yet. Called when the duty begins.
+    pub(super) fn note_newcomers(&mut self) {
+        let members = self.view.iter().flat_map(|view| &view.members).copied();
+        let unknown = members.filter(|node| !status::is_known_to_run(self.replica.cib(), *node));
+        let newcomers = (unknown.collect(), self.now.mono + PROBE_WAIT);
+        if let Some(duty) = &mut self.duty {
+            duty.newcomers = newcomers;
+        }
     }
 
     /// Leaves out operations on nodes that cannot take orders. They are planned again when the node returns or its

@@ -87,12 +87,20 @@ impl Controller {
             && has_entry(cib, node)
             && self.fences_unknown_nodes()
             && status::has_resources(cib);
+        let name = self.name_of(node);
+        if hands_over
+            && property_is_on(cib, "maintenance-mode", false)
+            && status::is_known_to_run(cib, node)
+        {
+            return Some(format!(
+                "{name} cannot hand over its resources in maintenance mode: run 'crm maintenance off' first"
+            ));
+        }
         if hands_over || !(may_run_resources(cib, node) || awaits_startup_fencing) {
             return None;
         }
-        let name = self.name_of(node);
         Some(format!(
-            "{name} cannot be removed yet: it is unreachable and may still run resources. Wait until it is fenced, or \
+            "{name} cannot be removed yet: it is offline and may still run resources. Wait until it is fenced, or \
              make sure that it is powered off and confirm that with 'crm node clearstate {name}'"
         ))
     }

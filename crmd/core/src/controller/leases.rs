@@ -296,7 +296,8 @@ impl Controller {
     /// Whether the others are no majority without this node.
     fn takes_quorum(&self) -> bool {
         let others = self.view.as_ref().map_or(0, |view| view.members.len().saturating_sub(1));
-        others * 2 <= self.settings.nodes.len()
+        let device = self.settings.conf.quorum_options.device.is_some();
+        others * 2 + usize::from(device) <= self.settings.nodes.len()
     }
 
     /// Without fencing, losing quorum starts the lease; having it again ends it.

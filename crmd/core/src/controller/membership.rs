@@ -446,6 +446,7 @@ impl Controller {
         self.cold = cold;
         self.lay_down_duty();
         self.duty = self.is_coordinator().then(|| Duty::new("the membership has changed"));
+        self.note_newcomers();
         self.take_up_jobs();
         self.execute_held();
         if self.eras {

@@ -88,11 +88,13 @@ pub(super) fn lease_of(cib: &Element, node: NodeId) -> Duration {
 /// The holds that are in force: those of a node that is offline, with no lease or restart left to wait for.
 pub(in crate::controller) fn in_force(cib: &Element, node: NodeId) -> Vec<&Element> {
     let Some(entry) = entry(cib, node) else { return Vec::new() };
-    let is_offline = !matches!(
-        status::standing(cib, node),
-        Some(Standing::Member | Standing::Leased | Standing::Away)
-    );
-    entry.children().filter(|_| is_offline && super::relies_on_leases(cib)).collect()
+    let is_held = match status::standing(cib, node) {
+        Some(Standing::Member | Standing::Leased | Standing::Away) => false,
+        Some(Standing::Left) => true,
+        // With fencing, such a node is fenced instead.
+        _ => super::relies_on_leases(cib),
+    };
+    entry.children().filter(|_| is_held).collect()
 }
 
 fn agent_of(element: &Element) -> Agent {

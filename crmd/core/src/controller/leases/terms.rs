@@ -148,12 +148,16 @@ impl Controller {
         let version = (self.replica.version(), self.replica.chain());
         let terms = &mut self.lease.terms;
         let is_expired = terms.analysis.expires_s.is_some_and(|at| now_s >= at);
-        let is_due = is_expired || terms.deferred.is_some_and(|at| now.mono >= at);
+        // With fencing, terms matter only when this node leaves cleanly with unmanaged resources still running.
+        let is_needed = super::relies_on_leases(cib) || self.stopping.is_some();
+        let is_due = is_expired
+            || (is_needed && terms.analysis.input.is_none())
+            || terms.deferred.is_some_and(|at| now.mono >= at);
         let before = terms.examined.replace(version);
         if before == Some(version) && !is_due {
             return;
         }
-        if !super::relies_on_leases(cib) {
+        if !is_needed {
             if terms.analysis.input.is_some() || terms.rules != StopRules::default() {
                 *terms = Terms { is_unsaved: true, offer: terms.offer.take(), ..Terms::default() };
             }

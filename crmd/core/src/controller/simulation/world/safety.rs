@@ -4,7 +4,7 @@
 
 use super::*;
 use crate::controller::history;
-use crate::controller::status::{property, property_is_on};
+use crate::controller::status::{self, property, property_is_on};
 
 /// Orders that were given before a member learned of maintenance mode may still arrive for so long.
 const IN_FLIGHT: Ms = 1_000;
@@ -116,6 +116,11 @@ impl World {
         // Fabric fencing leaves a node running, but it reaches neither data nor clients.
         if self.isolated.contains(&node) || self.isolated.contains(&other) {
             return;
+        }
+        // Only the status, which is not stored, has a removed node that has not been fenced yet.
+        let is_removed = self.safety.checks_stack && !self.listed().contains(&other);
+        if is_removed && status::standing(self.cib_of(node), other).is_none() {
+            return self.seen.note("documented overlap with a removed node after a restart");
         }
         if self.safety.checks_stack && !self.has_fencing(node) {
             // The administrator's override: both sides run everything.

@@ -115,12 +115,26 @@ impl World {
     pub fn heal_and_rest(&mut self) {
         for _ in 0..5 {
             self.heal();
+            self.retire_removed();
             self.rest();
             if self.is_complete() && self.isolated.is_empty() {
                 return;
             }
         }
         panic!("nodes are lost again and again: {:?}", self.states());
+    }
+
+    /// An administrator powers off the machines that were removed, and confirms that for those that the cluster keeps.
+    fn retire_removed(&mut self) {
+        let listed = self.listed();
+        for node in (1..=self.count).map(NodeId).filter(|node| !listed.contains(node)) {
+            if !self.runs_on(node).is_empty() {
+                self.crash(node);
+            }
+            if self.nodes.values().any(|n| n.controller.settings.nodes.contains_key(&node)) {
+                self.confirm_off(node);
+            }
+        }
     }
 
     /// Whether the other nodes of a healthy cluster keep quorum without this one.

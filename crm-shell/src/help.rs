@@ -38,6 +38,9 @@ Without a command, crm opens a prompt on a terminal, or reads commands from stan
 Exit status: 0 success, 1 failure, 2 usage error.
 ";
 
+/// What `crm lvs` is for. It is a program of its own, not a command of the shell.
+const LVS: &str = "load balancing with ipvs (only as 'crm lvs', not at the prompt)";
+
 /// The help of a level: its commands, one a line.
 pub fn level(level: Level) -> String {
     let mut out = format!("{}\n\n", title(level));
@@ -57,6 +60,9 @@ pub fn level(level: Level) -> String {
     if !absent.is_empty() {
         out.push_str("\nNot available here ('help COMMAND' explains why):\n");
         absent.iter().for_each(|c| out.push_str(&line(c)));
+    }
+    if level == Level::Root {
+        out.push_str(&format!("\nPrograms:\n  {:width$}  {LVS}\n", "lvs"));
     }
     out.push_str("\nEverywhere:\n");
     EVERYWHERE.iter().for_each(|c| out.push_str(&line(c)));
@@ -108,6 +114,9 @@ pub fn topic(here: Level, words: &[String]) -> Option<String> {
         [one] if one == "topics" || one == "overview" => Some(topics()),
         [one] | [_, one] if examples::topic(one).is_some() => examples::topic(one)
             .map(|t| format!("{}: {}\n\nExamples:\n{}", t.name, t.about, indented(t.examples, 2))),
+        [first, ..] if first == "lvs" => {
+            Some(format!("lvs: {LVS}\n\n{}\n", crm_lvs::command::USAGE))
+        }
         [one] => {
             if let Some(found) = find(here, one).filter(|c| !matches!(c.action, Action::Level(_))) {
                 return Some(command(here, found));
@@ -135,7 +144,7 @@ pub fn topics() -> String {
     }
     let names: Vec<&str> = examples::TOPICS.iter().map(|t| t.name).collect();
     out.push_str(&format!("\nsyntax shared by several commands\n  {}\n", wrap(&names, 76)));
-    out
+    out + &format!("\nlvs: {LVS}\n")
 }
 
 fn indented(text: &str, columns: usize) -> String {
@@ -315,6 +324,7 @@ mod tests {
                 assert!(page.contains(&format!(".B {}\n", troff(c.usage))), "{}", c.name);
             }
         }
+        assert!(topic(Level::Root, &["lvs".into()]).unwrap().contains("crm lvs check FILE"));
         assert!(topic(Level::Root, &["nosuchtopic".into()]).is_none());
     }
 }

@@ -1,0 +1,107 @@
+# shellcheck shell=bash
+# Runs the steps of .ci/run, alone or side by side, and counts their results. The caller sets $work to a directory.
+
+: "${work:?}"
+# The exit status of a step that cannot run on this machine.
+SKIPPED=77
+# How many steps may run side by side.
+LANES=${CI_LANES:-3}
+steps=0
+
+# skip REASON: use as `CONDITION || skip REASON || return`.
+skip() {
+    echo "skipped: $1"
+    return $SKIPPED
+}
+
+# record NUMBER NAME COMMAND...: runs a step. Its output goes to a file, because a process that it leaves behind
+# would keep a pipe open.
+record() {
+    local file=$work/step-$1 name=$2 start=$SECONDS result
+    shift 2
+    ("$@") >> "$file.log" 2>&1 < /dev/null
+    case $? in
+    0) result=passed ;;
+    "$SKIPPED") result=skipped ;;
+    *) result=FAILED ;;
+    esac
+    printf '== %s: %s after %s s\n' "$name" "$result" $((SECONDS - start)) | tee -a "$file.log" > "$file.$result"
+}
+
+# step NAME COMMAND...: runs a step with nothing beside it, and shows its output as it comes.
+step() {
+    finish
+    steps=$((steps + 1))
+    printf '\n== %s\n' "$1" > "$work/step-$steps.log"
+    record $steps "$@" &
+    tail -n +1 -s 0.2 -f --pid=$! "$work/step-$steps.log"
+    wait $!
+}
+
+# alongside NAME COMMAND...: starts a step that mostly waits, as soon as a lane is free. Live clusters are sensitive to
+# timing, so such a step must not compile.
+unshown=()
+running=()
+alongside() {
+    local pid alive
+    while [ ${#running[@]} -ge "$LANES" ]; do
+        sleep 0.2
+        alive=()
+        for pid in "${running[@]}"; do
+            if kill -0 "$pid" 2> /dev/null; then alive+=("$pid"); fi
+        done
+        running=("${alive[@]}")
+    done
+    steps=$((steps + 1))
+    printf '\n== %s\n' "$1" > "$work/step-$steps.log"
+    echo "started: $1"
+    record $steps "$@" &
+    running+=($!)
+    unshown+=("$work/step-$steps.log")
+}
+
+# Waits for the steps that run side by side, and shows their output.
+finish() {
+    [ ${#unshown[@]} -gt 0 ] || return 0
+    wait "${running[@]}"
+    cat "${unshown[@]}"
+    unshown=()
+    running=()
+}
+
+# Repeats the failures, because a long log is often cut short, and prints the totals. Fails if a step has failed, or
+# has left no result.
+summary() {
+    local number file passed=0 failed=0
+    finish
+    for ((number = 1; number <= steps; number++)); do
+        file=$work/step-$number
+        if [ -e "$file.passed" ]; then
+            passed=$((passed + 1))
+        elif [ ! -e "$file.skipped" ]; then
+            failed=$((failed + 1))
+            head -n 2 "$file.log"
+            grep -n -A 40 -E '^failures:|^---- |^error|^FAIL |panicked at' "$file.log" | head -n 200
+        fi
+    done
+    echo
+    for ((number = 1; number <= steps; number++)); do
+        tail -n 1 "$work/step-$number.log"
+    done
+    echo "$passed passed, $failed failed"
+    [ $failed = 0 ]
+}
+
+# incomplete_suites FILE: the integration test programs that ignored a test, according to the output of `cargo test`.
+incomplete_suites() {
+    awk '
+        /^ *(Running|Doc-tests) / {
+            suite = ""
+            if ($1 == "Running" && $2 != "unittests" && match($NF, /[^\/]*-[0-9a-f]+\)$/)) {
+                suite = substr($NF, RSTART)
+                sub(/-[0-9a-f]+\)$/, "", suite)
+            }
+        }
+        /^test result: / && !/ 0 ignored/ && suite != "" { print suite }
+    ' "$1" | sort -u
+}

@@ -4,6 +4,8 @@ use super::{Axis, Expression, Function, Operator, Start, Step, Test};
 
 /// How deeply expressions may be nested.
 const MAX_DEPTH: usize = 64;
+/// How many binary operators an expression may have. Each one makes its tree one level deeper.
+const MAX_OPERATORS: usize = 500;
 
 #[derive(Clone, Debug, PartialEq)]
 enum Token {
@@ -50,7 +52,7 @@ fn tokens(text: &str) -> Result<Vec<Token>, String> {
 }
 
 pub(super) fn expression(text: &str) -> Result<Expression, String> {
-    let mut parser = Parser { tokens: tokens(text)?, at: 0, depth: 0 };
+    let mut parser = Parser { tokens: tokens(text)?, at: 0, depth: 0, operators: 0 };
     let parsed = parser.binary(0)?;
     match parser.tokens.get(parser.at) {
         None => Ok(parsed),
@@ -62,6 +64,7 @@ struct Parser {
     tokens: Vec<Token>,
     at: usize,
     depth: usize,
+    operators: usize,
 }
 
 /// Binary operators, the loosest first.
@@ -116,10 +119,23 @@ impl Parser {
         let mut left = self.binary(level + 1)?;
         while let Some(operator) = self.operator(level) {
             let right = self.binary(level + 1)?;
-            left = Expression::Binary(operator, Box::new(left), Box::new(right));
+            left = self.combine(operator, left, right)?;
         }
         self.depth -= 1;
         Ok(left)
+    }
+
+    fn combine(
+        &mut self,
+        operator: Operator,
+        left: Expression,
+        right: Expression,
+    ) -> Result<Expression, String> {
+        self.operators += 1;
+        if self.operators > MAX_OPERATORS {
+            return Err(format!("the expression has more than {MAX_OPERATORS} operators"));
+        }
+        Ok(Expression::Binary(operator, Box::new(left), Box::new(right)))
     }
 
     fn unary(&mut self) -> Result<Expression, String> {
@@ -130,7 +146,7 @@ impl Parser {
         let mut inner = self.path()?;
         while self.take("|") {
             let right = self.path()?;
-            inner = Expression::Binary(Operator::Union, Box::new(inner), Box::new(right));
+            inner = self.combine(Operator::Union, inner, right)?;
         }
         Ok(if minus % 2 == 1 { Expression::Negative(Box::new(inner)) } else { inner })
     }

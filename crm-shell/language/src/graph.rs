@@ -98,12 +98,11 @@ fn order(configuration: &Configuration, e: &Element, out: &mut String) {
 
 fn leaf(configuration: &Configuration, id: &str, last: bool) -> String {
     let Some(object) = configuration.find_resource(id) else { return id.to_string() };
-    let mut members = object.element.children().filter(|c| is_member(c));
-    let inner = if last { members.next_back() } else { members.next() };
-    match inner.and_then(Element::id) {
-        Some(inner) => leaf(configuration, inner, last),
-        None => id.to_string(),
-    }
+    let inward = std::iter::successors(Some(object.element), |outer| {
+        let mut members = outer.children().filter(|c| is_member(c));
+        if last { members.next_back() } else { members.next() }
+    });
+    inward.map_while(Element::id).last().unwrap_or(id).to_string()
 }
 
 fn first_of(configuration: &Configuration, id: &str) -> String {

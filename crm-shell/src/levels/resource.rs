@@ -69,16 +69,18 @@ pub const COMMANDS: &[Command] = &[
 
 /// The resources that a name means: itself, or what a tag names.
 fn named(configuration: &Configuration, id: &str) -> Vec<String> {
-    match configuration.find(id) {
-        Some(o) if o.kind == Kind::Tag => o
-            .element
-            .children()
-            .filter_map(Element::id)
-            .flat_map(|m| named(configuration, m))
-            .collect(),
-        Some(o) if o.kind.is_resource() => vec![id.to_string()],
-        _ => Vec::new(),
+    // Tags may name tags, also in a circle.
+    let (mut found, mut seen, mut open) = (Vec::new(), std::collections::BTreeSet::new(), vec![id]);
+    while let Some(id) = open.pop() {
+        match configuration.find(id).filter(|_| seen.insert(id)) {
+            Some(o) if o.kind == Kind::Tag => {
+                open.extend(o.element.children().rev().filter_map(Element::id))
+            }
+            Some(o) if o.kind.is_resource() => found.push(id.to_string()),
+            _ => {}
+        }
     }
+    found
 }
 
 /// [`named`], or an error about the argument at `at`.

@@ -514,3 +514,14 @@ fn related_finds_resources_by_a_part_of_their_agent_unless_an_object_has_that_na
         );
     }
 }
+
+#[test]
+fn tags_that_name_each_other_in_a_circle_are_followed_once() {
+    let mut shell = Shell::new();
+    let tags = "<tags><tag id='a'><obj_ref id='b'/></tag><tag id='b'><obj_ref id='a'/><obj_ref id='p'/></tag></tags>";
+    let cib = CIB.replace("</configuration>", &format!("{tags}</configuration>"));
+    std::fs::write(shell.path("cib.xml"), cib).unwrap();
+    shell.good("configure primitive p ocf:heartbeat:Dummy");
+    shell.good("resource stop a");
+    assert!(shell.good("configure show p").contains("target-role=Stopped"));
+}

@@ -33,10 +33,14 @@ impl<'a> Sets<'a> {
 }
 
 /// The document with copies in place of sets that only refer to others, since what is obsolete in
-/// a set may depend on where it stands; none if a reference leads nowhere.
+/// a set may depend on where it stands; none if a reference leads nowhere, or to a set that
+/// contains a reference to a set: no schema allows that, and it could nest without end.
 pub(super) fn unfolded(document: &Element) -> Option<Element> {
     fn copy(element: &Element, sets: &Sets<'_>, prefix: &str) -> Option<Element> {
         let reference = element.attr("id-ref").filter(|_| is_set(element.name()));
+        if reference.is_some() && !prefix.is_empty() {
+            return None;
+        }
         let (source, prefix) = match reference {
             Some(id) => (sets.get(element.name(), id)?, format!("_{COPY}{id}__")),
             None => (element, prefix.to_string()),

@@ -11,6 +11,7 @@ use crate::scheduler::model::{
 
 use super::Placing;
 use super::colocation::{Place, Places, has_influence};
+use super::stack::with_room;
 
 /// How preferences are merged (P-80).
 #[derive(Clone, Debug)]
@@ -51,7 +52,7 @@ impl Placing<'_> {
             return;
         }
         self.c[rsc].merging = true;
-        if let Some(merged) = self.merged(rsc, table, how) {
+        if let Some(merged) = with_room(|| self.merged(rsc, table, how)) {
             *table = merged;
         }
         self.c[rsc].merging = false;

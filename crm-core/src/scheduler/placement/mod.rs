@@ -18,6 +18,7 @@ mod promotable;
 mod promotion;
 mod seen;
 mod sort;
+mod stack;
 mod strategy;
 mod utilization;
 
@@ -394,12 +395,12 @@ impl<'a> Placing<'a> {
     /// Assigns a resource of any kind, and first what it depends on. Returns its node, `None` if
     /// it has none, has several, or is being assigned further up.
     fn assign(&mut self, rsc: RscIx, preferred: Option<NodeIx>) -> Option<NodeIx> {
-        match self.c[rsc].variant {
+        stack::with_room(|| match self.c[rsc].variant {
             Variant::Primitive => self.assign_leaf(rsc, preferred),
             Variant::Group(_) => self.assign_group(rsc, preferred),
             Variant::Clone(_) => self.assign_clone(rsc, preferred),
             Variant::Bundle(_) => self.assign_bundle(rsc, preferred),
-        }
+        })
     }
 
     /// As [`assign`](Self::assign). What finds no node is to stop, unless the request is `tentative`.

@@ -9,6 +9,7 @@ use crate::scheduler::model::{
     Cause, ColocationIx, NodeIx, PlacementStrategy, Role, RscIx, Scoring, Variant,
 };
 
+use super::stack::with_room;
 use super::{Host, Placing, ScoreLine};
 
 /// Amounts by name.
@@ -103,7 +104,7 @@ impl Placing<'_> {
         for &ix in &self.c[rsc].this_with {
             let primary = self.c[ix].primary;
             if primary != origin && self.binds(rsc, primary, ix) {
-                self.add_together(primary, origin, found);
+                with_room(|| self.add_together(primary, origin, found));
             }
         }
         let is_clone = |rsc: RscIx| self.c[rsc].clone_data().is_some();
@@ -111,7 +112,7 @@ impl Placing<'_> {
             let dependent = self.c[ix].dependent;
             let unsure = is_clone(rsc) && !is_clone(dependent);
             if dependent != origin && !unsure && self.binds(dependent, rsc, ix) {
-                self.add_together(dependent, origin, found);
+                with_room(|| self.add_together(dependent, origin, found));
             }
         }
     }

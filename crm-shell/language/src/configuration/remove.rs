@@ -107,16 +107,23 @@ impl Configuration {
         }
     }
 
+    /// A tag that becomes empty is removed too, and so from the tags that name it. Such a chain has any length.
     fn drop_from_tags(&mut self, id: &str, report: &mut Vec<Consequence>) {
-        for tag in self.index.users(&self.root, id) {
-            if self.find(&tag).is_none_or(|o| o.kind != Kind::Tag) {
-                continue;
-            }
-            let Some(element) = self.element_mut(Kind::Tag, &tag) else { continue };
-            element.retain(|c| c.id() != Some(id));
-            if element.children().next().is_none() {
-                report.push(Consequence::Hanging(format!("tag:{tag}")));
-                self.remove_object(&tag, report);
+        let mut removed = vec![id.to_string()];
+        while let Some(id) = removed.pop() {
+            for tag in self.index.users(&self.root, &id) {
+                if self.find(&tag).is_none_or(|o| o.kind != Kind::Tag) {
+                    continue;
+                }
+                let Some(element) = self.element_mut(Kind::Tag, &tag) else { continue };
+                element.retain(|c| c.id() != Some(&id));
+                if element.children().next().is_none() {
+                    let empty = element.clone();
+                    report.push(Consequence::Hanging(format!("tag:{tag}")));
+                    self.ids.remove(&empty);
+                    self.extract(&tag);
+                    removed.push(tag);
+                }
             }
         }
     }

@@ -19,6 +19,9 @@ struct Report<'a> {
     elements: Vec<Element>,
 }
 
+/// How many links of a colocation chain are followed: each one indents the output further.
+const MAX_DEPTH: usize = 100;
+
 /// Runs the command.
 pub(super) fn show(run: &mut Run<'_>) -> Done {
     let cib = run.cib()?;
@@ -31,9 +34,9 @@ pub(super) fn show(run: &mut Run<'_>) -> Done {
     let mut report =
         Report { cluster: &cluster, recursive, seen: Vec::new(), elements: Vec::new() };
     let mut parts = report.locations(rsc);
-    parts.extend(report.colocations(rsc, false));
+    parts.extend(report.colocations(rsc, false, 0));
     report.seen.clear();
-    parts.extend(report.colocations(rsc, true));
+    parts.extend(report.colocations(rsc, true, 0));
     let list = report.elements.into_iter().fold(Element::new("constraints"), Element::with_child);
     parts.iter().for_each(|part| run.out.text(part));
     run.out.element(list);
@@ -69,7 +72,7 @@ impl Report<'_> {
     }
 
     /// What `rsc` is placed with, or what is placed with it, each with its own places.
-    fn colocations(&mut self, rsc: RscIx, as_dependent: bool) -> Vec<Part> {
+    fn colocations(&mut self, rsc: RscIx, as_dependent: bool, depth: usize) -> Vec<Part> {
         if self.seen.contains(&rsc) {
             return Vec::new();
         }
@@ -101,8 +104,13 @@ impl Report<'_> {
             }
             items.push(Part::item(described(cluster, colocation, other, as_dependent)));
             let mut below = self.locations(other);
-            if self.recursive {
-                below.extend(self.colocations(other, as_dependent));
+            if self.recursive && depth < MAX_DEPTH {
+                below.extend(self.colocations(other, as_dependent, depth + 1));
+            } else if self.recursive {
+                let name = &cluster[other].id;
+                below.push(Part::item(format!(
+                    "not followed further; continue with 'crm_resource -A -r {name}'"
+                )));
             }
             if !below.is_empty() {
                 items.push(Part::List { title: None, parts: below });

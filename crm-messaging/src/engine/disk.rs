@@ -5,7 +5,7 @@
 //! file `electorates` says who counts for quorum, where options let that change.
 
 use std::fs::{self, File};
-use std::io::Write as _;
+use std::io::{ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
@@ -19,6 +19,9 @@ use crate::totem::RESERVE;
 
 /// A full disk may be emptied.
 pub(super) const RETRY: Duration = Duration::from_secs(5);
+
+/// What a disk writes in one step, at least.
+const SECTOR: usize = 512;
 
 const NUMBER: &str = "ring-number";
 const ELECTORATES: &str = "electorates";
@@ -52,7 +55,7 @@ pub(super) fn load(
                 "it holds no number; if the disk was damaged, remove the file and start the daemon again",
             ))
         })?,
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => 1,
+        Err(error) if error.kind() == ErrorKind::NotFound => 1,
         Err(error) => return Err(failed(error)),
     };
     let first = if stored > last_ring {
@@ -73,7 +76,7 @@ pub(super) fn load_electorates(state_dir: &Path) -> Result<Option<Electorates>, 
     let path = state_dir.join(ELECTORATES);
     let text = match fs::read_to_string(&path) {
         Ok(text) => text,
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(StartError::Electorates { path, why: error.to_string() }),
     };
     match text.parse() {
@@ -94,9 +97,30 @@ pub fn has_agreed_to(state_dir: &Path, list: ListId) -> bool {
     load_electorates(state_dir).ok().flatten().is_some_and(|known| known.knows(list))
 }
 
-/// Write anew, sync, rename, sync the directory: after a crash the file holds one text or the
-/// other.
+/// Stores a text so that after a crash the file holds either the old or the new one.
 fn store(state_dir: &Path, name: &str, text: &str) -> std::io::Result<()> {
+    replace(state_dir, name, text).or_else(|error| match error.kind() {
+        // A daemon that restarts must be able to join, or its node loses its services.
+        ErrorKind::StorageFull | ErrorKind::QuotaExceeded => {
+            overwrite(&state_dir.join(name), text).map_err(|_| error)
+        }
+        _ => Err(error),
+    })
+}
+
+/// Writes in place, which needs no free block unless the file system copies on write. That is atomic only for a text
+/// that fits one sector and covers the old one.
+fn overwrite(path: &Path, text: &str) -> std::io::Result<()> {
+    let mut file = File::options().write(true).open(path)?;
+    if text.len() > SECTOR || file.metadata()?.len() > text.len() as u64 {
+        return Err(ErrorKind::InvalidInput.into());
+    }
+    file.write_all(text.as_bytes())?;
+    file.sync_all()
+}
+
+/// Writes a new file, syncs it, renames it and syncs the directory.
+fn replace(state_dir: &Path, name: &str, text: &str) -> std::io::Result<()> {
     let temporary = state_dir.join(format!(".{name}.new"));
     let mut file = File::create(&temporary)?;
     file.write_all(text.as_bytes())?;
@@ -201,6 +225,19 @@ mod tests {
             std::thread::sleep(Duration::from_millis(10));
         }
         assert_eq!(fs::read_to_string(&name).unwrap().trim(), "5000");
+    }
+
+    #[test]
+    fn a_full_disk_does_not_prevent_a_start() {
+        let dir = tempfile::tempdir().unwrap();
+        let (_, used) = load(dir.path(), 0, UNIX_EPOCH).unwrap();
+        // Every write to the new file fails with ENOSPC.
+        std::os::unix::fs::symlink("/dev/full", dir.path().join(".ring-number.new")).unwrap();
+        let (first, upto) = load(dir.path(), 0, UNIX_EPOCH).unwrap();
+        assert_eq!(first, used);
+        assert_eq!(load(dir.path(), 0, UNIX_EPOCH).unwrap().0, upto);
+        let shorter = store(dir.path(), NUMBER, "1\n").unwrap_err();
+        assert_eq!(shorter.kind(), ErrorKind::StorageFull);
     }
 
     #[test]

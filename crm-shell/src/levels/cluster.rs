@@ -464,6 +464,7 @@ fn restart(session: &mut Session, call: &Call<'_>) -> Outcome {
             .help("bring the missing nodes back first, or use -F")
             .into());
     }
+    super::state_disk::allows_restart(session)?;
     session.access.shutdown(Some(RESTART_WITHIN))?;
     // What an agent is doing runs to its end first.
     if !has_ended(session, &before.incarnation, RESTART_WITHIN / 2) {

@@ -43,6 +43,7 @@ pub mod sbd;
 pub mod script;
 pub mod secret;
 pub mod site;
+mod state_disk;
 pub mod template;
 #[cfg(test)]
 mod tests;

@@ -240,7 +240,7 @@ pub async fn run(controller: Controller, around: Surroundings) -> End {
                 Some(RingEvent::Message { from, data }) => Input::Message { from, data },
                 Some(RingEvent::Gap) => Input::Gap,
                 Some(RingEvent::Failed(reason)) => return End::Failed(reason),
-                None if driver.leaving => return End::Clean,
+                None if driver.leaving => break,
                 None => return End::Failed("the ring has stopped".into()),
             },
             sent = send_next(&around.ring, driver.outbox.front()) => {
@@ -308,6 +308,9 @@ pub async fn run(controller: Controller, around: Surroundings) -> End {
             return End::Failed("too many messages are waiting to be sent to the cluster".into());
         }
     }
+    let around = driver.around;
+    crate::checkpoint::write(around.state.join("cib"), around.storage, around.stored).await;
+    End::Clean
 }
 
 /// Starts the thread that writes secrets, in their order.

@@ -5,6 +5,7 @@ mod agent_updates;
 mod alarm;
 mod alerts;
 mod batching;
+mod checkpoint;
 mod clock;
 mod connections;
 mod doorman;

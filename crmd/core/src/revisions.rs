@@ -3,15 +3,16 @@
 //! Every member makes the same commits, and so has the same revisions. Each one has the patch that takes it
 //! back: the configuration at any of them is found from the one in force, and no second copy of it is kept. The
 //! digests of the chain of commits tell whether the steps follow each other. Bounded in number and size; the
-//! oldest go first.
+//! oldest go first. A commit that awaits confirmation is never dropped: the revisions after it are merged instead.
 
 use std::collections::{BTreeSet, VecDeque};
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
 use crm_core::cib::{Element, Patch, Version, parse};
 use crm_messaging::proto;
-use crm_messaging::proto::peer::{Link, Revision};
+use crm_messaging::proto::peer::{Commit, Link, Revision};
 use prost::Message as _;
 
 use crate::controller::replica::Chain;
@@ -20,8 +21,8 @@ use crate::controller::replica::Chain;
 const MOST: usize = 500;
 /// Bytes that all of them take, as long as there is more than one.
 const MOST_BYTES: usize = 8 << 20;
-/// What is on trial is kept beyond that: the cluster may have to take it back.
-const MOST_ON_TRIAL: usize = 4 * MOST;
+/// While a commit awaits confirmation, more revisions are kept. So many of the surplus are merged into one.
+const MERGED: usize = MOST;
 
 /// What is remembered, newest first.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -97,7 +98,7 @@ impl Revisions {
         while self.all.len() > MOST || (self.bytes > MOST_BYTES && self.all.len() > 1) {
             let oldest = self.all.back().map(|r| version_of(r.made.as_ref()));
             let on_trial = self.trials().any(|t| Some(version_of(t.made.as_ref())) == oldest);
-            if on_trial && self.all.len() < MOST_ON_TRIAL {
+            if on_trial {
                 break;
             }
             let Some(gone) = Arc::make_mut(&mut self.all).pop_back() else { break };
@@ -106,12 +107,77 @@ impl Revisions {
         }
     }
 
+    /// Bounds the revisions that are only kept as the way back to a commit that awaits confirmation, by merging them
+    /// into one. `cib` is the current document, and `chain` its digest.
+    pub fn merge_surplus(&mut self, cib: &Element, chain: Chain) {
+        let Some(surplus) = self.surplus() else { return };
+        let (newest, oldest) = (&self.all[surplus.start], &self.all[surplus.end - 1]);
+        let [from, to] = [oldest, newest].map(|r| version_of(r.made.as_ref()));
+        let since = version_of(self.all[surplus.end].made.as_ref());
+        // Where the way back is broken already, the patch stays empty. The revert then reports that it is impossible.
+        let patch = self.span(cib, chain, from, to).map_or_else(
+            |_| String::new(),
+            |(before, after)| Patch::between(&after, &before).to_xml(to, since),
+        );
+        let merged = Revision {
+            made: newest.made.clone(),
+            before: oldest.before.clone(),
+            node: newest.node.clone(),
+            commit: Some(Commit {
+                author: "hacluster".into(),
+                command: format!(
+                    "crmd: all commits after revision {} up to {}, merged",
+                    name(since),
+                    name(to)
+                ),
+                time_ms: newest.commit.as_ref().map_or(0, |commit| commit.time_ms),
+                patch,
+                ..Commit::default()
+            }),
+            objects: Vec::new(),
+        };
+        let all = Arc::make_mut(&mut self.all);
+        all.drain(surplus.clone());
+        all.insert(surplus.start, Arc::new(merged));
+        self.recount();
+    }
+
+    /// The revisions between those that are kept anyway and the newest commit that awaits confirmation, if they are
+    /// too many or too large.
+    fn surplus(&self) -> Option<Range<usize>> {
+        if self.all.len() <= MOST + MERGED && self.bytes <= 2 * MOST_BYTES {
+            return None;
+        }
+        let trial = self.trials().next()?;
+        let end = self.all.iter().position(|r| r.made == trial.made)?;
+        let mut bytes = 0;
+        let fits = |revision: &&Arc<Revision>| {
+            bytes += revision.encoded_len();
+            bytes <= MOST_BYTES
+        };
+        let start = self.all.iter().take(MOST.min(end)).take_while(fits).count();
+        // The oldest one may be the result of the last merge, which does not become smaller by another.
+        let added = self.all.range(start..end).rev().skip(1);
+        let is_due =
+            end - start >= MERGED || added.map(|r| r.encoded_len()).sum::<usize>() > MOST_BYTES;
+        is_due.then_some(start..end)
+    }
+
+    /// Revisions, newest first.
+    pub fn iter(&self) -> impl Iterator<Item = &Revision> {
+        self.all.iter().map(|revision| &**revision)
+    }
+
     /// Keeps what ends with this digest, and what was before it: the rest was never made, or is made again.
     pub fn back_to(&mut self, chain: Chain) {
         match self.all.iter().position(|r| chain_of(r.made.as_ref()) == chain.0) {
             Some(at) => _ = Arc::make_mut(&mut self.all).drain(..at),
             None => self.all = Arc::default(),
         }
+        self.recount();
+    }
+
+    fn recount(&mut self) {
         self.bytes = self.all.iter().map(|r| r.encoded_len()).sum();
         self.tried = self.all.iter().filter(|r| was_tried(r)).count();
     }
@@ -139,12 +205,24 @@ impl Revisions {
         chain: Chain,
         version: Version,
     ) -> Result<(Element, Element), Unknown> {
+        self.span(cib, chain, version, version)
+    }
+
+    /// The configuration before the commit `version` and after the commit `last`, which is not older.
+    fn span(
+        &self,
+        cib: &Element,
+        chain: Chain,
+        version: Version,
+        last: Version,
+    ) -> Result<(Element, Element), Unknown> {
         let wanted = |r: &Arc<Revision>| version_of(r.made.as_ref()) == version;
         if !self.all.iter().any(wanted) {
             return Err(Unknown::Revision(name(version)));
         }
         let gap = || Unknown::Gap(name(version));
         let mut after = bare(cib);
+        let mut after_last = None;
         let mut at = chain.0.to_vec();
         for revision in self.all.iter() {
             let commit = revision.commit.as_ref().ok_or_else(gap)?;
@@ -153,8 +231,11 @@ impl Revisions {
             }
             let back = parse(&commit.patch).ok().and_then(|diff| Patch::from_xml(&diff).ok());
             let before = back.and_then(|back| back.apply(&after).ok()).ok_or_else(gap)?;
+            if version_of(revision.made.as_ref()) == last {
+                after_last = Some(bare(&after));
+            }
             if wanted(revision) {
-                return Ok((bare(&before), bare(&after)));
+                return Ok((bare(&before), after_last.ok_or_else(gap)?));
             }
             at = revision.before.to_vec();
             after = before;
@@ -232,7 +313,6 @@ pub fn shown_trial(revision: &Revision, left: Duration) -> proto::CommitTrial {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crm_messaging::proto::peer::Commit;
 
     /// A commit that adds a resource to what is there, as the replica records it.
     fn step(cib: &mut Element, epoch: u64, more: Commit) -> Revision {
@@ -320,6 +400,47 @@ mod tests {
         let settles = Some(Link { admin_epoch: 0, epoch: 2, ..Link::default() });
         assert_eq!(commit(many + 1, Commit { settles, ..Commit::default() }), (MOST, Vec::new()));
         assert_eq!(revisions.bytes, revisions.all.iter().map(|r| r.encoded_len()).sum::<usize>());
+    }
+
+    /// A commit awaits confirmation while `count` others each replace a value of `bytes` bytes.
+    fn trial_outlasts(count: u64, bytes: usize) -> Revisions {
+        let (mut cib, mut revisions) = (start(), Revisions::default());
+        revisions.add(step(&mut cib, 1, Commit { trial_s: 60, ..Commit::default() }));
+        let digest = |epoch: u64| Chain([u8::try_from(epoch % 251).unwrap(); 32]);
+        for epoch in 2..=count {
+            let before = cib.clone();
+            let value = format!("{epoch}{}", "v".repeat(bytes));
+            cib.find_id_mut("p1").unwrap().set_attr("description", value);
+            let patch = Patch::between(&cib, &before).to_xml(at(epoch), at(epoch - 1));
+            revisions.add(Revision {
+                made: Some(Link { admin_epoch: 0, epoch, chain: digest(epoch).0.to_vec().into() }),
+                before: digest(epoch - 1).0.to_vec().into(),
+                commit: Some(Commit { patch, ..Commit::default() }),
+                ..Revision::default()
+            });
+            revisions.merge_surplus(&cib, digest(epoch));
+            assert!(revisions.all.len() <= MOST + MERGED + 1, "{epoch}");
+            assert!(revisions.bytes <= 2 * MOST_BYTES + 8 * bytes, "{epoch}");
+        }
+        let trials: Vec<_> = revisions.trials().map(|t| version_of(t.made.as_ref())).collect();
+        assert_eq!(trials, [at(1)]);
+        let (before, after) = revisions.around(&cib, digest(count), at(1)).unwrap();
+        assert_eq!((resources(&before), resources(&after)), (vec![], vec!["p1"]));
+        assert_eq!(after.find_id("p1").unwrap().attr("description"), None);
+        revisions
+    }
+
+    #[test]
+    fn a_commit_that_awaits_confirmation_can_be_reverted_after_any_number_of_others() {
+        let revisions = trial_outlasts(2600, 1);
+        let newest = revisions.iter().take(MOST).map(|r| version_of(r.made.as_ref()).epoch);
+        assert!(newest.eq((2101..=2600).rev()), "the newest ones are not merged");
+        assert_eq!(Revisions::from_wire(revisions.to_wire(usize::MAX)), revisions);
+    }
+
+    #[test]
+    fn large_commits_after_one_that_awaits_confirmation_take_bounded_memory() {
+        trial_outlasts(24, 1 << 20);
     }
 
     #[test]

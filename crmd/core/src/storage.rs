@@ -8,6 +8,9 @@
 //! Recovery takes the newest snapshot that is whole, then the records that continue it. A write that was cut off is
 //! removed; damage is told from it, set aside, and never taken for an empty configuration in silence (C6). The
 //! status is not stored.
+//!
+//! A clean stop folds the log into the snapshot ([`checkpoint`]). Releases with store format 1 read snapshots but
+//! not `commits.log`, so this is what makes a downgrade keep every commit.
 
 mod away;
 pub mod files;
@@ -30,7 +33,7 @@ use crate::controller::status;
 use crate::replication::Mark;
 use files::Files;
 use log::Record;
-pub use recover::open;
+pub use recover::{checkpoint, open};
 
 /// Records after which a new snapshot is written.
 const SNAPSHOT_RECORDS: usize = 2048;
@@ -69,7 +72,7 @@ impl Job {
 }
 
 /// Starts the thread that writes. It reports what is on disk, or an error, through
-/// `report`, and ends when the sender is dropped.
+/// `report`. When the sender is dropped, it finishes the jobs that are queued, drops `report` and exits.
 ///
 /// # Errors
 /// The directory or the log cannot be opened, or the thread is refused.
@@ -141,6 +144,10 @@ impl Writer {
         for job in batch {
             let durable = job.durable();
             let (record, replica) = match job {
+                // A snapshot would follow at once, and the record could be too long to be read back.
+                Job::Append(entry, replica) if entry.patch.len() as u64 >= SNAPSHOT_BYTES => {
+                    (None, replica)
+                }
                 Job::Append(entry, replica) => (Some(Record::Commit(entry)), replica),
                 Job::Mark(mark, _, replica) => (Some(Record::Mark(mark)), replica),
                 Job::Snapshot(replica) => (None, replica),

@@ -272,6 +272,11 @@ impl Replica {
         &self.links
     }
 
+    /// Whether this replica contains a commit. One that is older than the links that are kept is assumed to be there.
+    pub fn has(&self, link: Link) -> bool {
+        self.links.contains(&link) || self.links.back().is_some_and(|oldest| link.0 < oldest.0)
+    }
+
     /// Changes the status, and the version with it if anything is different afterwards.
     pub fn update_status(&mut self, change: impl FnOnce(&mut Element)) -> bool {
         let before = self.cib.clone();
@@ -374,6 +379,7 @@ impl Replica {
         self.chain = entry.chain;
         self.links.push_front((entry.version, entry.chain));
         self.links.truncate(KEPT_LINKS);
+        self.revisions.merge_surplus(&self.cib, self.chain);
     }
 
     /// Takes another member's replica instead of this one.

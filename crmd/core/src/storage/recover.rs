@@ -14,6 +14,8 @@ use super::{away, format1, log, revisions, snapshot};
 const ACCEPT: &str = "accept";
 /// Where damaged files are kept.
 const ASIDE: &str = "damaged";
+/// The configuration that lost against the one that an older release wrote later.
+pub(super) const SUPERSEDED: &str = "superseded.xml";
 /// What a log continues if there was no snapshot before it.
 pub(super) const NOTHING: Digest = [0; 32];
 
@@ -44,8 +46,10 @@ struct Survey {
     remarks: Vec<String>,
     /// Something that was on disk is missing from `replica`.
     damage: Option<String>,
-    /// It is in the format from before eras.
+    /// A release with store format 1 was the last to use the directory.
     old: bool,
+    /// A configuration with commits which that release did not see.
+    superseded: Option<Replica>,
     /// Length of the log that `replica` contains and that can be continued.
     log: u64,
 }
@@ -90,17 +94,35 @@ pub fn open(files: &(impl Files + ?Sized)) -> Result<(Replica, Vec<String>), Rec
 pub fn recover(files: &(impl Files + ?Sized)) -> Result<(Replica, Vec<String>), RecoverError> {
     let io = |source| RecoverError::Io { path: files.place(), source };
     files.prepare().map_err(io)?;
-    let Survey { replica, remarks, damage, old, log } = survey(files).map_err(io)?;
+    let Survey { replica, remarks, damage, old, superseded, log } = survey(files).map_err(io)?;
     if let Some(reason) = damage {
         return Err(RecoverError::Damaged { path: files.place(), reason });
+    }
+    if let Some(superseded) = superseded {
+        files.write(SUPERSEDED, snapshot::document(&superseded).as_bytes()).map_err(io)?;
     }
     if old {
         replace(files, &replica).map_err(io)?;
     } else if files.read(log::FILE).is_ok_and(|bytes| bytes.len() as u64 > log) {
         log::cut(files, log).map_err(io)?;
     }
-    files.remove(format1::FILE).map_err(io)?;
+    if files.has(format1::FILE) {
+        files.remove(format1::FILE).and_then(|()| files.sync()).map_err(io)?;
+    }
     Ok((replica, remarks))
+}
+
+/// Folds the log into the snapshot. Nothing else may write to the directory meanwhile.
+///
+/// # Errors
+/// See [`RecoverError`]. Snapshot and log still hold every commit then.
+pub fn checkpoint(files: &(impl Files + ?Sized)) -> Result<(), RecoverError> {
+    let io = |source| RecoverError::Io { path: files.place(), source };
+    if log::read(files).map_err(io)?.records.is_empty() {
+        return Ok(());
+    }
+    let (replica, _) = recover(files)?;
+    replace(files, &replica).map_err(io)
 }
 
 /// Makes a snapshot the only thing that counts.
@@ -146,22 +168,34 @@ fn survey(files: &(impl Files + ?Sized)) -> std::io::Result<Survey> {
         Some(s) => (s.replica, s.digest, s.old),
         None => {
             let empty = Replica::from_disk(empty_cib(), Chain::default(), VecDeque::new());
-            (empty, NOTHING, wrong.is_none() && files.has(format1::FILE))
+            (empty, NOTHING, false)
         }
     };
     let mut damage = if digest == NOTHING { wrong.clone() } else { None };
-    if old {
-        damage = damage.or(format1::replay(files, &mut replica).err());
-        let version = replica.version();
-        remarks
-            .push(format!("configuration {version} is converted from an older release's format"));
-        return Ok(Survey { replica, remarks, damage, old, log: 0 });
-    }
     match revisions::read(files) {
         Ok(revisions) => replica.remember(revisions),
         Err(remark) => remarks.push(remark),
     }
     let content = log::read(files)?;
+    // This release removes the log of format 1 at every start, so an older one has run since.
+    if old || (files.has(format1::FILE) && damage.is_none()) {
+        let mut converted = replica.clone();
+        let outcome = format1::replay(files, &mut converted);
+        let has_written = old || outcome.is_err() || converted.chain() != replica.chain();
+        if has_written || content.records.is_empty() {
+            let whole = converted.mark().whole && (old || wrong.is_none());
+            // That release keeps no eras: the mark says nothing about what happened under it.
+            converted.set_mark(Mark { whole, ..Mark::default() });
+            let version = converted.version();
+            remarks.push(format!(
+                "configuration {version} is converted from an older release's format"
+            ));
+            let superseded = superseded(files, &content, &converted);
+            remarks.extend(superseded.iter().map(|lost| two_histories(files, lost, &converted)));
+            let (replica, damage) = (converted, outcome.err());
+            return Ok(Survey { replica, remarks, damage, old: true, superseded, log: 0 });
+        }
+    }
     let continues = content.base.is_none_or(|base| base == digest);
     if continues {
         for record in &content.records {
@@ -195,5 +229,46 @@ fn survey(files: &(impl Files + ?Sized)) -> std::io::Result<Survey> {
         replica.set_mark(Mark { whole: false, alone: false, ..replica.mark() });
     }
     let log = if continues { content.good } else { 0 };
-    Ok(Survey { replica, remarks, damage, old, log })
+    Ok(Survey { replica, remarks, damage, old: false, superseded: None, log })
+}
+
+/// The configuration that `commits.log` leads to, if an older release has continued without its commits. That happens
+/// where the downgrade did not follow a clean stop.
+fn superseded(
+    files: &(impl Files + ?Sized),
+    content: &log::Content,
+    converted: &Replica,
+) -> Option<Replica> {
+    let commits = || {
+        content.records.iter().filter_map(|record| match record {
+            Record::Commit(entry) => Some(entry),
+            Record::Mark(_) => None,
+        })
+    };
+    let newest = commits().next_back().map(|entry| (entry.version, entry.chain))?;
+    // The older release has received them from other members.
+    if converted.has(newest) {
+        return None;
+    }
+    let mut replica = match content.base? {
+        NOTHING => Replica::from_disk(empty_cib(), Chain::default(), VecDeque::new()),
+        base => {
+            let names = snapshot::names(files);
+            let mut snapshots = names.iter().filter_map(|name| snapshot::read(files, name).ok());
+            snapshots.find(|snapshot| snapshot.digest == base)?.replica
+        }
+    };
+    commits().try_for_each(|entry| replica.replay(entry)).ok()?;
+    Some(replica)
+}
+
+fn two_histories(files: &(impl Files + ?Sized), lost: &Replica, kept: &Replica) -> String {
+    format!(
+        "this disk has two configuration histories: an older release ran here without the commits up to {}, \
+         because the downgrade did not follow a clean stop. Its configuration {} is kept. The other one is saved \
+         as {}: compare it with 'cibadmin --query' and repeat the changes that are missing",
+        lost.version().configuration(),
+        kept.version().configuration(),
+        files.place().join(SUPERSEDED).display()
+    )
 }

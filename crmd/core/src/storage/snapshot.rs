@@ -31,9 +31,7 @@ pub(super) struct Snapshot {
 pub(super) fn write(files: &(impl Files + ?Sized), replica: &Replica) -> std::io::Result<Digest> {
     // First: what is newer than a snapshot is told from its digest, and what is missing is not.
     revisions::write(files, replica.revisions())?;
-    let mut document = replica.cib().clone();
-    document.retain(|c| c.name() != "status");
-    let mut text = document.to_pretty();
+    let mut text = document(replica);
     let mark = replica.mark();
     let acknowledged = (version_at(mark.acknowledged.index), Chain(mark.acknowledged.digest));
     text.push_str(&format!(
@@ -53,6 +51,13 @@ pub(super) fn write(files: &(impl Files + ?Sized), replica: &Replica) -> std::io
     files.rename("cib.xml.new", FILE)?;
     files.sync()?;
     Ok(digest.0)
+}
+
+/// The CIB as text, without its status section.
+pub(super) fn document(replica: &Replica) -> String {
+    let mut document = replica.cib().clone();
+    document.retain(|c| c.name() != "status");
+    document.to_pretty()
 }
 
 fn older(number: usize) -> String {

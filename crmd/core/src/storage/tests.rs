@@ -405,3 +405,69 @@ fn a_changed_letter_is_always_told_and_a_reader_that_does_not_check_is_found() {
     assert!((0..30).all(|place| is_told(place, true)));
     assert!((0..30).any(|place| !is_told(place, false)));
 }
+
+/// Commits `ids` on top of the snapshot as a release with store format 1 does, which ignores `commits.log`.
+fn store_in_format_1(directory: &Path, ids: &[&str]) -> Replica {
+    use sha2::{Digest as _, Sha256};
+    let blank = || recover(tempfile::tempdir().unwrap().path()).unwrap().0;
+    let mut replica =
+        snapshot::read(directory, snapshot::FILE).map_or_else(|_| blank(), |s| s.replica);
+    let mut log = Vec::new();
+    for id in ids {
+        let LogEntry { version, chain, patch, .. } = commit(&mut replica, id);
+        let record = serde_json::json!({
+            "version": (version.admin_epoch, version.epoch), "chain": chain.to_string(), "patch": patch,
+            "time_ms": 0, "author": "root", "command": "test",
+        });
+        let record = record.to_string().into_bytes();
+        log.extend(u32::try_from(record.len()).unwrap().to_le_bytes());
+        log.extend(Sha256::digest(&record));
+        log.extend(record);
+    }
+    std::fs::write(directory.join(format1::FILE), log).unwrap();
+    replica
+}
+
+#[test]
+fn a_downgrade_after_a_clean_stop_and_the_next_upgrade_keep_every_commit() {
+    let dir = tempfile::tempdir().unwrap();
+    store_in_format_1(dir.path(), &["one"]);
+    let stored = store(dir.path(), &["two", "three"]);
+    checkpoint(dir.path()).unwrap();
+    same(&snapshot::read(dir.path(), snapshot::FILE).unwrap().replica, &stored);
+    let downgraded = store_in_format_1(dir.path(), &["four"]);
+    let (upgraded, remarks) = recover(dir.path()).unwrap();
+    same(&upgraded, &downgraded);
+    assert_eq!(upgraded.version().epoch, 4);
+    assert!(!dir.path().join(recover::SUPERSEDED).exists(), "{remarks:?}");
+    same(&recover(dir.path()).unwrap().0, &downgraded);
+}
+
+#[test]
+fn a_downgrade_after_a_crash_leaves_two_histories_and_both_are_kept() {
+    // With a snapshot that both logs continue, and without one.
+    for first in [&["one"][..], &[]] {
+        let dir = tempfile::tempdir().unwrap();
+        store(dir.path(), first);
+        checkpoint(dir.path()).unwrap();
+        store(dir.path(), &["two", "three"]);
+        let downgraded = store_in_format_1(dir.path(), &["four"]);
+        let (upgraded, remarks) = recover(dir.path()).unwrap();
+        same(&upgraded, &downgraded);
+        assert!(remarks.iter().any(|r| r.contains("two configuration histories")), "{remarks:?}");
+        let saved = std::fs::read_to_string(dir.path().join(recover::SUPERSEDED)).unwrap();
+        assert!(saved.contains("\"three\"") && !saved.contains("\"four\""), "{saved}");
+    }
+}
+
+#[test]
+fn an_older_release_that_commits_nothing_does_not_hide_the_log() {
+    for first in [&["one"][..], &[]] {
+        let dir = tempfile::tempdir().unwrap();
+        store(dir.path(), first);
+        checkpoint(dir.path()).unwrap();
+        let stored = store(dir.path(), &["two"]);
+        store_in_format_1(dir.path(), &[]);
+        same(&recover(dir.path()).unwrap().0, &stored);
+    }
+}

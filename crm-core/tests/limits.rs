@@ -28,16 +28,17 @@ fn every_limit_is_as_documented() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let page = std::fs::read_to_string(root.join("docs/reference/limits.md")).unwrap();
     let mut count = 0;
-    for row in page.lines().filter(|line| line.contains("` in ")) {
-        let cells: Vec<&str> = row.split('|').map(str::trim).collect();
-        let (name, file) = cells[3].split_once("` in ").unwrap();
+    for row in page.lines().filter(|line| line.contains("<!--")) {
+        // `| what | 1 MiB <!-- NAME in FILE --> |`
+        let (limit, source) = row.split('|').nth(2).unwrap().trim().split_once(" <!-- ").unwrap();
+        let (name, file) = source.trim_end_matches(" -->").split_once(" in ").unwrap();
         let code =
             std::fs::read_to_string(root.join(file)).unwrap_or_else(|e| panic!("{file}: {e}"));
-        let start = format!("const {}: ", name.trim_start_matches('`'));
+        let start = format!("const {name}: ");
         let line =
             code.lines().find(|line| line.contains(&start)).unwrap_or_else(|| panic!("{row}"));
         let value = line.split('=').nth(1).unwrap().trim().trim_end_matches(';');
-        assert_eq!(written(value), documented(cells[2]), "{row}\n{line}");
+        assert_eq!(written(value), documented(limit), "{row}\n{line}");
         count += 1;
     }
     assert!(count > 15, "{count}");

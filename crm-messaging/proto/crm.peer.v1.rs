@@ -3,7 +3,7 @@
 pub struct Envelope {
     #[prost(
         oneof = "envelope::Body",
-        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 30, 31, 32, 33, 110, 111"
+        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 30, 120, 31, 32, 33, 110, 111"
     )]
     pub body: ::core::option::Option<envelope::Body>,
 }
@@ -59,6 +59,8 @@ pub mod envelope {
         Finding(super::Finding),
         #[prost(message, tag = "30")]
         Silent(super::Silent),
+        #[prost(message, tag = "120")]
+        Part(super::Part),
         #[prost(message, tag = "31")]
         HandOver(super::HandOver),
         #[prost(message, tag = "32")]
@@ -266,6 +268,19 @@ pub struct State {
     /// The newest commits, newest first, as far as the sender remembers them.
     #[prost(message, repeated, tag = "7")]
     pub revisions: ::prost::alloc::vec::Vec<Revision>,
+    /// Not 0: this message is only a trailer. The real one has this length and was sent before it, in parts.
+    #[prost(uint64, tag = "120")]
+    pub parts_bytes: u64,
+}
+/// A piece of an encoded State or Rejoin. Offset 0 begins a transfer and ends any earlier one of the sender.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Part {
+    #[prost(message, optional, tag = "1")]
+    pub ring: ::core::option::Option<Ring>,
+    #[prost(uint64, tag = "2")]
+    pub offset: u64,
+    #[prost(bytes = "bytes", tag = "3")]
+    pub data: ::prost::bytes::Bytes,
 }
 /// A commit that is remembered, with the way back.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -327,6 +342,9 @@ pub struct Rejoin {
     pub node_state: ::prost::alloc::string::String,
     #[prost(message, repeated, tag = "3")]
     pub secrets: ::prost::alloc::vec::Vec<Secret>,
+    /// As in State.
+    #[prost(uint64, tag = "120")]
+    pub parts_bytes: u64,
 }
 /// A change of the configuration.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -33,6 +33,11 @@ impl Step {
 pub struct Path(Vec<Step>);
 
 impl Path {
+    /// The number of elements from the root to this one, both included.
+    pub fn depth(&self) -> usize {
+        self.0.len()
+    }
+
     fn child(&self, element: &Element) -> Path {
         let mut steps = self.0.clone();
         steps.push(Step::of(element));

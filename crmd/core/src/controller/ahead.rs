@@ -12,7 +12,7 @@ use crm_messaging::proto::peer::envelope::Body;
 use super::clients::{Remake, Waiting};
 use super::commits::COMMIT_PATIENCE;
 use super::replica::{Chain, Replica};
-use super::{Controller, RequestId};
+use super::{Controller, Refusal, RequestId};
 
 /// What will be there when all that is under way has been made.
 #[derive(Debug, Default)]
@@ -78,8 +78,11 @@ impl Controller {
             self.wait(Waiting::Durable { id, link, attribute, until });
             return self.check_durable();
         }
-        let request = self.wait(Waiting::Commit { id, remake, tries, until });
-        let mut commit = self.made_from(version, chain, request, &patch, note);
+        let mut commit = self.made_from(version, chain, 0, &patch, note);
+        if let Err(why) = self.admit_commit(new, &patch, commit.patch.len()) {
+            return self.refuse(id, Refusal::Invalid, why);
+        }
+        commit.request = self.wait(Waiting::Commit { id, remake, tries, until });
         // A value is what its client wants, whatever others commit. Where the patch has several changes, it replaces
         // more than that value.
         commit.merge = self.merges && sets && patch.changes().len() == 1;

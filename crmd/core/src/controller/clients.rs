@@ -76,6 +76,9 @@ impl Controller {
         if self.waiting.len() + self.early.len() >= MAX_WAITING {
             return self.refuse(id, Refusal::NotNow, "too many requests are waiting".into());
         }
+        if let Err(why) = self.admit_request(&request) {
+            return self.refuse(id, Refusal::Invalid, why);
+        }
         match request {
             Request::QueryCib { section } if self.is_early() => self.early.push((id, section)),
             Request::QueryCib { section } => self.query_cib(id, &section),

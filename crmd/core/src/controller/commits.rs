@@ -16,7 +16,7 @@ use super::clients::{Remake, Waiting};
 use super::effects::Durable;
 use super::features::Feature;
 use super::fencing::HUMAN;
-use super::replica::{Chain, CommitError, LogEntry, head, version_at};
+use super::replica::{CommitError, LogEntry, head, version_at};
 use super::wire::{ring_from_wire, ring_to_wire};
 use super::{Controller, Effect, Refusal, Reply};
 use crate::replication::{Closed, Electorate, Index, Mark, NO_ERA, Word};
@@ -261,7 +261,9 @@ impl Controller {
         let mut mark = self.replica.mark();
         if let Some(link) = self.replica.links().iter().find(|l| l.0 <= safe).filter(|_| self.eras)
         {
-            mark.acknowledged = head(*link);
+            if std::mem::replace(&mut mark.acknowledged, head(*link)) != head(*link) {
+                self.note_acknowledged();
+            }
             self.replica.set_mark(mark);
         }
         let done: Vec<u64> = self
@@ -275,7 +277,7 @@ impl Controller {
             else {
                 continue;
             };
-            if !self.has(link) {
+            if !self.replica.has(link) {
                 let text = "the change was not kept: this node was cut off before others had it. Make it again";
                 self.refuse(id, Refusal::NotNow, text.into());
             } else if attribute {
@@ -284,12 +286,6 @@ impl Controller {
                 self.reply(id, Reply::Committed(link.0));
             }
         }
-    }
-
-    /// Whether the replica contains a commit; those before what is remembered are believed.
-    fn has(&self, link: (Version, Chain)) -> bool {
-        let known = self.replica.links();
-        known.contains(&link) || known.back().is_some_and(|oldest| link.0 < oldest.0)
     }
 
     /// Up to here commits are on enough disks.
@@ -340,10 +336,15 @@ impl Controller {
     pub(super) fn commits_wake_at(&self) -> Option<Duration> {
         let silence = self.storage_asked.map(|since| since + STORAGE_PATIENCE);
         let clients = self.waiting.values().filter_map(deadline).min();
-        [silence.filter(|_| self.storage_error.is_none()), self.storage_retry, clients]
-            .into_iter()
-            .flatten()
-            .min()
+        [
+            silence.filter(|_| self.storage_error.is_none()),
+            self.storage_retry,
+            self.mark_due,
+            clients,
+        ]
+        .into_iter()
+        .flatten()
+        .min()
     }
 
     // --- the disk -------------------------------------------------------------------------------------
@@ -395,6 +396,7 @@ impl Controller {
 
     /// Notices a disk that does not answer. One that refused is tried again, with everything.
     pub(super) fn watch_disk(&mut self) {
+        self.record_acknowledged();
         let now = self.now.mono;
         let silent = self.storage_asked.is_some_and(|since| now >= since + STORAGE_PATIENCE);
         if silent && self.storage_error.is_none() {

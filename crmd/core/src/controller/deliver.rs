@@ -55,7 +55,8 @@ impl Controller {
             Body::Nodes(list) => self.deliver_nodes(&list),
             Body::Load(load) => self.deliver_load(from, &load),
             Body::HandOver(order) => self.deliver_hand_over(from, &order),
-            Body::Hello(_) | Body::State(_) | Body::Rejoin(_) | Body::Silent(_) => {}
+            Body::Hello(_) | Body::State(_) | Body::Rejoin(_) | Body::Part(_) | Body::Silent(_) => {
+            }
         }
     }
 

@@ -20,9 +20,6 @@ use crate::replication::Word;
 /// Messages held while coming into step; with more than this something is wrong with the others.
 const MAX_HELD: usize = 100_000;
 
-/// Bytes of document and revisions up to which the latter are told: what a message of the ring takes for sure.
-const MEMORY_LIMIT: usize = 32 << 20;
-
 /// What the ring has delivered and this member cannot execute yet.
 #[derive(Debug)]
 pub(super) enum Delivered {
@@ -52,6 +49,8 @@ pub(super) struct Exchange {
     hellos: BTreeMap<NodeId, Hello>,
     resolution: Resolution,
     state: Option<State>,
+    /// The length of the state, if it was sent in parts.
+    parts_bytes: u64,
     rejoined: BTreeMap<NodeId, Element>,
     /// What the takers told.
     secrets: Vec<Secret>,
@@ -98,6 +97,7 @@ impl Controller {
             self.execute_held();
         }
         self.held.clear();
+        self.transfer.enter(&view.members);
         self.features.retain(&view.members);
         self.lease.begin_view();
         self.ahead.forget();
@@ -160,6 +160,7 @@ impl Controller {
     }
 
     pub(super) fn send_hello(&mut self) {
+        self.transfer.cancel();
         let away = match self.last_quorate {
             0 => status::away(self.replica.cib()).map(Element::to_string).collect(),
             _ => Vec::new(),
@@ -203,6 +204,7 @@ impl Controller {
             Body::Hello(h) => h.ring.as_ref(),
             Body::State(s) => s.ring.as_ref(),
             Body::Rejoin(r) => r.ring.as_ref(),
+            Body::Part(p) => p.ring.as_ref(),
             Body::Silent(s) => s.ring.as_ref(),
             _ => return false,
         };
@@ -221,15 +223,31 @@ impl Controller {
             (Body::State(state), Phase::Exchange(e))
                 if e.resolution.holders.first() == Some(&from) =>
             {
-                e.state = Some(state.clone());
+                let whole = self.transfer.assemble(from, state.parts_bytes);
+                e.state = Some(whole.unwrap_or_else(|| state.clone()));
+                e.parts_bytes = state.parts_bytes;
                 self.check_exchange();
             }
             (Body::Rejoin(rejoin), Phase::Exchange(e)) if e.resolution.takers.contains(&from) => {
+                let whole: Option<Rejoin> = self.transfer.assemble(from, rejoin.parts_bytes);
+                let rejoin = whole.as_ref().unwrap_or(rejoin);
                 let state =
                     parse(&rejoin.node_state).unwrap_or_else(|_| Element::new("node_state"));
                 e.rejoined.insert(from, state);
                 e.secrets.extend(rejoin.secrets.iter().cloned());
                 self.check_exchange();
+            }
+            (Body::Part(part), Phase::Exchange(e)) => {
+                let takers = &e.resolution.takers;
+                // A member that is in sync does not need the state.
+                if takers.contains(&from) || takers.contains(&self.settings.local) {
+                    self.transfer.receive(from, part);
+                }
+                if from == self.settings.local {
+                    self.send_part();
+                }
+                // The timeout is for a sender that makes no progress.
+                self.begin_waiting();
             }
             _ => {}
         }
@@ -247,6 +265,7 @@ impl Controller {
     /// From the same set of these every member decides the same.
     pub(super) fn compare(&mut self, hellos: BTreeMap<NodeId, Hello>) {
         let resolution = resolve(&hellos);
+        self.transfer.begin(&hellos);
         let local = self.settings.local;
         let members = self.view.iter().flat_map(|view| &view.members);
         self.silence.nodes = members.filter(|n| !hellos.contains_key(n)).copied().collect();
@@ -268,32 +287,16 @@ impl Controller {
             return;
         }
         if resolution.holders.first() == Some(&local) && !resolution.takers.is_empty() {
-            let cib = self.replica.cib().to_string();
-            let state = State {
-                ring: Some(ring_to_wire(self.ring())),
-                revisions: self.replica.revisions().to_wire(MEMORY_LIMIT.saturating_sub(cib.len())),
-                cib,
-                chain: self.replica.chain().0.to_vec().into(),
-                links: self.replica.links_to_wire(),
-                secrets: self.vault.to_wire(),
-                copy: Some(mark_to_wire(&self.replica.mark())),
-            };
-            self.send(Body::State(state));
+            self.send_state();
         }
         if resolution.takers.contains(&local) {
-            let own = status::node_state(self.replica.cib(), local);
-            let node_state = match (own, self.position) {
-                (Some(state), Some(_)) => state.to_string(),
-                _ => String::new(),
-            };
-            let ring = Some(ring_to_wire(self.ring()));
-            let secrets = self.vault.to_wire();
-            self.send(Body::Rejoin(Rejoin { ring, node_state, secrets }));
+            self.send_rejoin();
         }
         self.phase = Phase::Exchange(Box::new(Exchange {
             hellos,
             resolution,
             state: None,
+            parts_bytes: 0,
             rejoined: BTreeMap::new(),
             secrets: Vec::new(),
         }));
@@ -306,9 +309,19 @@ impl Controller {
         if !e.missing().is_empty() {
             return;
         }
-        let Phase::Exchange(e) = std::mem::replace(&mut self.phase, Phase::Waiting) else { return };
+        let Phase::Exchange(mut e) = std::mem::replace(&mut self.phase, Phase::Waiting) else {
+            return;
+        };
+        self.transfer.exclude_unreached(&mut e.resolution, e.parts_bytes);
+        self.refused.extend(&e.resolution.refused);
+        if e.resolution.refused.contains(&self.settings.local) {
+            self.phase = Phase::Refused;
+            self.coordinator = e.resolution.coordinator;
+            return;
+        }
+        e.rejoined.retain(|node, _| e.resolution.takers.contains(node));
         let taker = e.resolution.takers.contains(&self.settings.local);
-        let had = (self.replica.version().configuration(), self.replica.chain());
+        let before = self.replica.clone();
         if let (Some(state), true) = (&e.state, taker)
             && let Err(error) = self.replica.adopt(state)
         {
@@ -317,7 +330,11 @@ impl Controller {
             self.phase = Phase::Refused;
             return;
         }
-        self.note_yielded(had);
+        if let (Some(state), true) = (&e.state, taker) {
+            self.note_size(state.cib.len());
+        }
+        self.report_dropped(&before);
+        self.note_yielded((before.version().configuration(), before.chain()));
         self.authority.synchronized(&e.hellos);
         self.keep_removed_nodes();
         self.go_on_counting(&e.hellos);
@@ -332,6 +349,7 @@ impl Controller {
         for (&node, hello) in &e.hellos {
             if let Some((version, _)) = links_from_wire(&hello.links).next()
                 && !e.resolution.takers.contains(&node)
+                && !self.transfer.is_excluded(node)
             {
                 self.stored.insert(node, version);
             }
@@ -532,7 +550,11 @@ impl Controller {
             return;
         }
         match self.phase {
-            Phase::InStep => self.deliver(from, body),
+            Phase::InStep => {
+                let bytes = body.encoded_len();
+                self.deliver(from, body);
+                self.note_delivered(bytes, from == self.settings.local);
+            }
             Phase::Refused => {}
             Phase::Waiting | Phase::Hellos(_) | Phase::Exchange(_) => {
                 if self.held.len() < MAX_HELD {

@@ -41,14 +41,17 @@ mod related;
 pub mod replica;
 mod report;
 mod restarts;
+mod retention;
 mod secrets;
 mod silence;
 #[cfg(test)]
 mod simulation;
+mod size;
 pub mod status;
 #[cfg(test)]
 mod tests;
 pub(crate) mod tickets;
+mod transfer;
 mod transition;
 mod upkeep;
 mod watchdogs;
@@ -147,6 +150,8 @@ pub struct Controller {
     phase: Phase,
     /// Messages delivered while not in step; executed when in step again.
     held: Vec<Delivered>,
+    transfer: transfer::Transfer,
+    size: size::Size,
     /// Ring of the last time in step, and messages applied since. None: never in step.
     position: Option<(RingId, u64)>,
     /// Whether the ring of `position` had quorum.
@@ -183,6 +188,8 @@ pub struct Controller {
     storage_retry: Option<Duration>,
     /// Since when the disk has not answered.
     storage_asked: Option<Duration>,
+    /// When the mark is written because it names a newer acknowledged commit than the disk.
+    mark_due: Option<Duration>,
     /// Why disks of other members do not take commits.
     disk_troubles: BTreeMap<NodeId, String>,
     local: Local,
@@ -260,6 +267,7 @@ impl Controller {
             alike: false,
             features: features::Features::default(),
             storage_asked: None,
+            mark_due: None,
             disk_troubles: BTreeMap::new(),
             transitions: settings.last_input,
             settings,
@@ -267,6 +275,8 @@ impl Controller {
             view: None,
             phase: Phase::Waiting,
             held: Vec::new(),
+            transfer: transfer::Transfer::default(),
+            size: size::Size::default(),
             position: None,
             quorate: false,
             last_quorate: 0,
@@ -367,6 +377,7 @@ impl Controller {
         self.save_memory();
         self.follow_tickets();
         self.watch_disk();
+        self.watch_size();
         self.give_up_waiting(false);
         self.pass_yielded();
         self.answer_early();

@@ -122,13 +122,16 @@ impl Controller {
         let is_silent = |node: &NodeId| self.silence.nodes.contains(node);
         if matches!(self.phase, Phase::Refused) && is_silent(&self.settings.local) {
             troubles.push(Trouble::TooSlow.text(&[]));
+        } else if let Some(trouble) = self.transfer_trouble(self.settings.local) {
+            troubles.push(trouble);
         } else if matches!(self.phase, Phase::Refused) {
             troubles.push(Trouble::ForkedHere.text(&[]));
         }
         for &node in &self.refused {
             if node != self.settings.local {
                 let kind = if is_silent(&node) { Trouble::Hangs } else { Trouble::Forked };
-                troubles.push(kind.text(&[&self.name_of(node)]));
+                let text = kind.text(&[&self.name_of(node)]);
+                troubles.push(self.transfer_trouble(node).unwrap_or(text));
             }
         }
         if let Some(view) = self.view.as_ref().filter(|v| !v.quorate) {
@@ -145,6 +148,7 @@ impl Controller {
                 None => Trouble::SilentDisk.text(&[&name]),
             });
         }
+        troubles.extend(self.size_trouble());
         troubles.extend(self.authority_trouble().or_else(|| self.commit_trouble()));
         troubles.extend(self.watchdog_troubles());
         let remote = cib.child("configuration").map(remote_resources).unwrap_or_default();

@@ -161,8 +161,13 @@ impl Controller {
 
     pub(super) fn send_hello(&mut self) {
         self.transfer.cancel();
+        let bounded = |state: &Element| {
+            let mut state = state.clone();
+            state.retain(|part| part.name() != "transient_attributes" || self.fits_hello(part));
+            state.to_string()
+        };
         let away = match self.last_quorate {
-            0 => status::away(self.replica.cib()).map(Element::to_string).collect(),
+            0 => status::away(self.replica.cib()).map(bounded).collect(),
             _ => Vec::new(),
         };
         let hello = Hello {

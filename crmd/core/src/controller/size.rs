@@ -18,6 +18,8 @@ const MAX_CIB: usize = 256 << 20;
 const MAX_CIB_MIXED: usize = 48 << 20;
 /// The largest patch of a commit: with its other fields it must fit a message of the ring.
 const MAX_PATCH: usize = 63 << 20;
+/// Bytes that the transient attributes of all nodes may take in a `Hello`.
+const MAX_HELLO_ATTRIBUTES: usize = 16 << 20;
 /// Changes up to this size are accepted until the CIB is an eighth above its limit, so that agents can still set
 /// promotion scores and a node can still be put in standby.
 const SMALL_CHANGE: usize = 4 << 10;
@@ -85,6 +87,12 @@ impl Controller {
             self.size.measured = Some((length(self.replica.cib()), version));
         }
         self.size.delivered = 0;
+    }
+
+    /// Whether the transient attributes of a node may be part of a `Hello`, which is never sent in parts. Larger ones
+    /// survive a restart only in the replicas of the other members.
+    pub(super) fn fits_hello(&self, attributes: &Element) -> bool {
+        length(attributes) <= MAX_HELLO_ATTRIBUTES / self.settings.nodes.len().max(1)
     }
 
     /// The replica was replaced by one of this size.

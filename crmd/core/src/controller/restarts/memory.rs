@@ -185,7 +185,9 @@ impl Controller {
     /// What this member contributes to the status, whichever replica is chosen.
     pub(in crate::controller) fn memory_for_hello(&self) -> String {
         let mut memory = self.sections(&[tickets::SECTION, holds::SECTION]);
-        if let Some(attributes) = self.own_attributes().filter(|_| self.is_fresh()) {
+        if let Some(attributes) =
+            self.own_attributes().filter(|a| self.is_fresh() && self.fits_hello(a))
+        {
             memory.push(without(attributes, is_internal));
         }
         if memory.children().next().is_none() { String::new() } else { memory.to_string() }

@@ -91,7 +91,10 @@ impl Cluster {
             let replica = self.members[&node].replica().clone();
             let (era, version) = (replica.mark().era, replica.version().configuration());
             self.disks.insert(node, replica);
-            self.feed(node, Input::Stored(Ok(Durable { era, version, away: [].into() })));
+            self.feed(
+                node,
+                Input::Stored(Ok(Durable { era, version, away: [].into(), ticket_stamp: 0 })),
+            );
         }
     }
 

@@ -240,8 +240,7 @@ impl Lrm {
 
     /// What an agent says of itself; it is asked once per version of its file.
     pub async fn metadata(&self, name: &AgentName) -> Result<Arc<Metadata>, MetadataError> {
-        let shared = &self.shared;
-        shared.metadata.get(&shared.catalog, &shared.around, name).await
+        self.shared.metadata(name).await
     }
 
     pub(crate) fn shared(&self) -> &Shared {
@@ -316,6 +315,11 @@ impl Shared {
     /// Who uses which fencing device.
     pub(crate) fn turns(&self) -> &Turns {
         &self.turns
+    }
+
+    /// The metadata of an agent; it is requested once per version of the agent's file.
+    pub(crate) async fn metadata(&self, name: &AgentName) -> Result<Arc<Metadata>, MetadataError> {
+        self.metadata.get(&self.catalog, &self.around, name).await
     }
 
     /// What fencing devices have listed.
@@ -509,7 +513,13 @@ async fn perform(
     } else if is_recurring_monitor(operation) && shared.catalog.stays(agent) {
         Box::pin(ask_resident(shared, agent, call, operation, abort)).await
     } else {
-        let program = match shared.program(agent, call, operation) {
+        let completed = match agent.interface {
+            Interface::Fence => {
+                Box::pin(crate::fencing::with_our_programs(shared, operation)).await
+            }
+            _ => None,
+        };
+        let program = match shared.program(agent, call, completed.as_ref().unwrap_or(operation)) {
             Ok(program) => program,
             Err(end) => return end,
         };

@@ -91,6 +91,19 @@ async fn a_device_that_cannot_reboot_switches_off() {
     assert_eq!(std::fs::read_to_string(bench.path("asked")).unwrap(), "action=cut\n");
 }
 
+#[tokio::test]
+async fn a_device_is_started_with_our_replacement_for_sbd() {
+    let mut bench = Bench::new();
+    let script = "#!/bin/sh\ncase $(cat) in\n*action=metadata*)\n\
+        echo '<resource-agent name=\"fence_disk\"><parameters><parameter name=\"sbd_path\"/>\
+        </parameters></resource-agent>' ;;\n*'sbd_path='*'/crm sbd'*) ;;\n*) exit 1 ;;\nesac\n";
+    bench.program("sbin/fence_disk", script.as_bytes());
+    for action in ["start", "monitor"] {
+        bench.lrm.execute(operation("d", "stonith:fence_disk", action, Duration::ZERO, LONG, &[]));
+        assert_eq!(bench.result().await.exit, ExitCode::OK, "{action}");
+    }
+}
+
 /// On a busy machine it takes an agent of Python many seconds to say what it can do.
 #[tokio::test]
 async fn an_agent_that_is_slow_to_say_what_it_can_is_asked_for_nothing_else() {

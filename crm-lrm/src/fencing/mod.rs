@@ -19,8 +19,9 @@ use tokio::time::Instant;
 use crate::Lrm;
 use crate::agents::{AgentError, Interface};
 use crate::calls::device_command;
+use crate::lrm::Shared;
 use crate::metadata::Metadata;
-use crate::operation::{ExecutionStatus, ExitCode};
+use crate::operation::{ExecutionStatus, ExitCode, Operation};
 use crate::output::exit_reason;
 use crate::process::{Abort, Ending, Finished};
 use crate::secrets::SecretError;
@@ -245,13 +246,7 @@ impl Lrm {
         let shared = self.shared();
         let agent = self.catalog().resolve(&device.agent)?;
         let mut params = shared.secrets_of(&device.id, &device.params)?;
-        for (parameter, command) in PROGRAMS {
-            if stonith::takes(described, parameter) {
-                // The other one may not be installed, or not run.
-                let ours = format!("{}/crm {command}", shared.around().bin_dir.display());
-                params.entry(parameter.to_owned()).or_insert(ours);
-            }
-        }
+        add_our_programs(shared, described, &mut params);
         let command = device_command(&agent, shared.around(), &params, described, request);
         let question = Question {
             device: &device.id,
@@ -264,6 +259,29 @@ impl Lrm {
         let limits = |left| shared.limits(left);
         Ok(question.put(shared.turns(), limits, abort).await)
     }
+}
+
+/// Points an agent to our replacements for [`PROGRAMS`], unless they are configured: the originals may be missing.
+fn add_our_programs(shared: &Shared, described: Option<&Metadata>, params: &mut stonith::Params) {
+    for (parameter, command) in PROGRAMS {
+        if stonith::takes(described, parameter) {
+            let ours = format!("{}/crm {command}", shared.around().bin_dir.display());
+            params.entry(parameter.to_owned()).or_insert(ours);
+        }
+    }
+}
+
+/// The start or monitor of a device with the same programs as a fencing action; `None` if the agent provides no
+/// metadata in time.
+pub(crate) async fn with_our_programs(shared: &Shared, operation: &Operation) -> Option<Operation> {
+    if shared.silent().has(&operation.agent, Instant::now()) {
+        return None;
+    }
+    let described = tokio::time::timeout(operation.timeout / 2, shared.metadata(&operation.agent));
+    let described = described.await.ok()?.ok()?;
+    let mut completed = operation.clone();
+    add_our_programs(shared, Some(&described), &mut completed.params);
+    Some(completed)
 }
 
 /// Whether an agent knows an action, as far as it says anything of itself.

@@ -109,7 +109,8 @@ struct Call {
     due: Moment,
     started: Moment,
     runs: u64,
-    reported: Option<(ExecutionStatus, ExitCode)>,
+    /// The last report, with its [`degradation`].
+    reported: Option<(ExecutionStatus, ExitCode, String)>,
     /// Taken back while in flight: the end of the run is not news, the end of the call is.
     cancelled: bool,
 }
@@ -254,8 +255,9 @@ impl Schedule {
             self.calls.remove(&id);
             self.report(id, &operation, end, queue_time);
         } else {
-            let outcome = (end.status, end.exit);
-            let news = call.reported != Some(outcome) || is_failure(&call.operation, &end);
+            let outcome = (end.status, end.exit, degradation(&end));
+            let news =
+                call.reported.as_ref() != Some(&outcome) || is_failure(&call.operation, &end);
             let queue_time = call.started.since(call.due);
             let operation = Arc::clone(&call.operation);
             if news {
@@ -381,7 +383,7 @@ impl Schedule {
         let Some(call) = self.calls.remove(&id) else { return };
         let end = RunEnd {
             status: ExecutionStatus::Cancelled,
-            exit: call.reported.map_or(ExitCode::OK, |(_, exit)| exit),
+            exit: call.reported.as_ref().map_or(ExitCode::OK, |(_, exit, _)| *exit),
             exit_reason: String::new(),
             stdout: Vec::new(),
             stderr: Vec::new(),
@@ -416,6 +418,12 @@ fn base(resource: &str) -> &str {
 /// Whether an action makes the recurring operations of its resource void.
 pub(crate) fn changes_state(action: &str) -> bool {
     matches!(action, "start" | "stop" | "promote" | "demote" | "migrate_to" | "migrate_from")
+}
+
+/// Why a resource is degraded. A new reason is reported, but not a new figure in the same reason, such as a lag.
+fn degradation(end: &RunEnd) -> String {
+    let is_degraded = [ExitCode::DEGRADED, ExitCode::DEGRADED_PROMOTED].contains(&end.exit);
+    end.exit_reason.chars().filter(|c| is_degraded && !c.is_ascii_digit()).collect()
 }
 
 /// Whether a run must be reported even if the last one ended the same way.

@@ -110,6 +110,19 @@ fn a_recurring_call_reports_first_changes_and_failures() {
 }
 
 #[test]
+fn a_degraded_monitor_reports_each_new_reason() {
+    let mut schedule = Schedule::new(4);
+    schedule.execute(operation("a", "monitor", 100), ms(0));
+    let reported = ["9 s behind", "10 s behind", "not connected", "not connected"].map(|reason| {
+        let now = schedule.next_wakeup().unwrap_or(ms(0));
+        schedule.advance(now);
+        schedule.finished(CallId(1), RunEnd { exit_reason: reason.into(), ..end(190) }, now);
+        effects(&mut schedule).iter().any(|effect| effect.starts_with("report"))
+    });
+    assert_eq!(reported, [true, false, true, false]);
+}
+
+#[test]
 fn the_expected_exit_of_a_monitor_for_the_stopped_role_is_no_failure() {
     let mut schedule = Schedule::new(4);
     let mut monitor = operation("a", "monitor", 100);

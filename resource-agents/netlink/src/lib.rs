@@ -5,11 +5,12 @@ pub mod route;
 
 use std::convert::Infallible;
 use std::io;
+use std::time::Duration;
 
 pub use netlink_packet_core::{NLM_F_ACK, NLM_F_CREATE, NLM_F_DUMP, NLM_F_EXCL, NLM_F_REPLACE};
 use netlink_packet_core::{
-    NLM_F_REQUEST, NetlinkDeserializable, NetlinkHeader, NetlinkMessage, NetlinkPayload,
-    NetlinkSerializable,
+    NLM_F_DUMP_INTR, NLM_F_REQUEST, NetlinkDeserializable, NetlinkHeader, NetlinkMessage,
+    NetlinkPayload, NetlinkSerializable,
 };
 pub use netlink_sys::protocols::{NETLINK_GENERIC, NETLINK_ROUTE};
 use netlink_sys::{Socket, SocketAddr};
@@ -17,6 +18,8 @@ use netlink_sys::{Socket, SocketAddr};
 pub use self::attributes::{Reader, Writer, garbled};
 
 const HEADER: usize = 16;
+/// How often an interrupted dump is requested; the pauses in between add up to about 5 s.
+const DUMP_ATTEMPTS: u64 = 200;
 
 /// What the kernel is asked.
 pub struct Request {
@@ -53,17 +56,28 @@ impl Connection {
         self.ask(request, &mut |_, _| Ok(()))
     }
 
-    /// Sends a request and hands each answer to `answer`, until the kernel says that it is done.
+    /// Sends a request and passes each answer to `answer`. A dump that a concurrent change interrupted may lack
+    /// entries, so it is requested again; `answer` sees only a consistent one.
     pub fn ask(&mut self, request: &Request, answer: Answer<'_>) -> io::Result<()> {
+        for attempt in 0..DUMP_ATTEMPTS {
+            let Some(bodies) = self.exchange(request)? else {
+                std::thread::sleep(Duration::from_millis(attempt / 4));
+                continue;
+            };
+            return bodies.iter().try_for_each(|body| {
+                let parts = body.split_at_checked(request.header.len());
+                let (header, attributes) = parts.ok_or_else(|| garbled("its header is cut off"))?;
+                answer(header, Reader::new(attributes)?)
+            });
+        }
+        Err(io::Error::other("the kernel's list kept changing while it was read"))
+    }
+
+    /// Sends a request and collects its answers; `None` if the kernel marked them as inconsistent.
+    fn exchange(&mut self, request: &Request) -> io::Result<Option<Vec<Vec<u8>>>> {
         let body = [&request.header[..], &request.attributes.bytes()].concat();
         self.send(Raw(request.kind, body), request.flags)?;
-        // After an answer that makes no sense the others are still read: a socket has only one dump at a time.
-        let mut outcome = Ok(());
-        let mut take = |body: &[u8]| {
-            let parts = body.split_at_checked(request.header.len());
-            let (header, attributes) = parts.ok_or_else(|| garbled("its header is cut off"))?;
-            answer(header, Reader::new(attributes)?)
-        };
+        let (mut bodies, mut is_consistent) = (Vec::new(), true);
         loop {
             let (answers, _) = self.socket.recv_from_full()?;
             let mut rest = answers.as_slice();
@@ -72,16 +86,22 @@ impl Connection {
                     .map_err(|error| {
                         io::Error::new(io::ErrorKind::InvalidData, error.to_string())
                     })?;
+                // Left over from an earlier request that failed before all its answers were read.
+                if message.header.sequence_number != self.sequence {
+                    continue;
+                }
+                is_consistent &= message.header.flags & NLM_F_DUMP_INTR == 0;
                 match message.payload {
-                    // It belongs to an earlier request, which has failed before all its answers were read.
-                    _ if message.header.sequence_number != self.sequence => {}
                     NetlinkPayload::Error(error) if error.code.is_some() => {
                         return Err(error.to_io());
                     }
-                    NetlinkPayload::Error(_) | NetlinkPayload::Done(_) => return outcome,
-                    NetlinkPayload::InnerMessage(Raw(_, body)) if outcome.is_ok() => {
-                        outcome = take(&body)
+                    NetlinkPayload::Done(done) if done.code < 0 => {
+                        return Err(io::Error::from_raw_os_error(done.code.saturating_neg()));
                     }
+                    NetlinkPayload::Error(_) | NetlinkPayload::Done(_) => {
+                        return Ok(is_consistent.then_some(bodies));
+                    }
+                    NetlinkPayload::InnerMessage(Raw(_, body)) => bodies.push(body),
                     _ => {}
                 }
             }

@@ -36,17 +36,17 @@ pub const AGENT: Agent = Agent {
     name: "apache",
     stands_in_for: &["heartbeat"],
     short: "The Apache HTTP server",
-    long: "Starts Apache with a configuration and checks that it answers: by its status page or, \
-           where no page is named, by any answer; with check level 10 by a page of your own.",
+    long: "Starts Apache and monitors its status page, or accepts any response if there is none. \
+           Check level 10 requests a page of your choice.",
     parameters: &[
         Parameter {
             name: "configfile",
             unique: true,
             short: "Configuration",
-            long: "Its main configuration file. Default: that of the distribution.",
+            long: "The main configuration file. Default: the distribution's.",
             ..Parameter::OPTIONAL
         },
-        text("httpd", "Program", "Where the server is, if it is not in the usual places."),
+        text("httpd", "Program", "The server's path, if it is not in a standard location."),
         Parameter {
             name: "port",
             kind: Kind::Integer(1, 65535),
@@ -61,24 +61,20 @@ pub const AGENT: Agent = Agent {
         ),
         Parameter {
             name: "testregex",
-            short: "What must be in it",
-            long: "A POSIX extended regular expression, case ignored. Default: the end of a page.",
+            short: "Expected content",
+            long: "A POSIX extended regular expression, case-insensitive. Default: the end of a page.",
             ..Parameter::OPTIONAL
         },
-        text(
-            "client",
-            "Program that fetches pages",
-            "curl, wget or another one. Default: none is needed, but for https.",
-        ),
-        text("testurl", "Page for check level 10", "If it is no full URL, of this server."),
-        text("testregex10", "What must be in it", "As testregex."),
+        text("client", "HTTP client", "curl, wget or another program. Only HTTPS needs one."),
+        text("testurl", "Page for check level 10", "A full URL, or a path on this server."),
+        text("testregex10", "Expected content", "As testregex."),
         text(
             "testconffile",
             "File with tests for check level 10",
             "Lines \"test NAME\", url, match, user, password, client, client_opts, end.",
         ),
-        text("testname", "Which test of the file", "Default: the first."),
-        text("options", "More options", "Passed to the server when it is started."),
+        text("testname", "Test to run from that file", "Default: the first."),
+        text("options", "Further options", "Passed to the server when it is started."),
         Parameter {
             name: "envfiles",
             default: Some("/etc/apache2/envvars"),
@@ -90,8 +86,8 @@ pub const AGENT: Agent = Agent {
             name: "use_ipv6",
             kind: Kind::Boolean,
             default: Some("false"),
-            short: "Ask by IPv6",
-            long: "Ask [::1] where the configuration names no address.",
+            short: "Monitor over IPv6",
+            long: "Connect to [::1] if the configuration names no address.",
             ..Parameter::OPTIONAL
         },
     ],
@@ -117,11 +113,15 @@ struct Server<'a> {
     pid_by_us: bool,
 }
 
+fn footprint(context: &Context) -> daemon::Footprint {
+    daemon::Footprint::new(context, AGENT.name)
+}
+
 fn run(context: &Context, action: &str) -> Outcome {
     let server = match Server::find(context) {
         Ok(server) => server,
-        // What has no program or no configuration cannot run.
-        Err(_) if action == "stop" => return Ok(Code::Ok),
+        // The program or the configuration may have vanished while the server was running.
+        Err(_) if action == "stop" => return footprint(context).stop(context.timeout() / 2),
         Err(_) if action == "monitor" && context.is_probe() => return Ok(Code::NotRunning),
         Err(failure) => return Err(failure),
     };
@@ -203,6 +203,7 @@ impl<'a> Server<'a> {
         // Children that outlived their main process would hold the ports.
         daemon::end(&self.pid_file, &self.program, &self.file, &[])?;
         daemon::are_free(&self.addresses(), Code::Error)?;
+        footprint(self.context).record(&self.pid_file, &self.program, &self.file)?;
         daemon::launch(&mut self.command())?;
         let outcome = daemon::until_it_runs(self.context.timeout(), || self.monitor());
         if outcome != Ok(Code::Ok) {
@@ -226,7 +227,7 @@ impl<'a> Server<'a> {
         let graceful = (Signal::SIGWINCH, self.context.timeout() / 2);
         let at_once = (Signal::SIGTERM, Duration::from_secs(10));
         daemon::end(&self.pid_file, &self.program, &self.file, &[graceful, at_once])?;
-        Ok(Code::Ok)
+        footprint(self.context).stop(self.context.timeout() / 4)
     }
 
     fn reload(&self) -> Outcome {

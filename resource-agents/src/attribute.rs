@@ -5,7 +5,10 @@ use std::os::unix::net::UnixDatagram;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use crate::declare::Context;
+use crate::declare::{Code, Context, Failure};
+
+/// The exit statuses of `attrd_updater` and of the other commands for an attribute that is not set.
+const NOT_FOUND: [i32; 2] = [78, 105];
 
 /// The health of a node as the cluster knows it: values of `#health-...` attributes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -78,8 +81,16 @@ pub fn promotion(context: &Context, score: Option<u32>) {
     if score.is_some_and(|score| is_repeated(context, score)) {
         return;
     }
-    let score = score.map(|score| score.to_string());
-    let arguments = score.as_deref().map_or(vec!["-D"], |score| vec!["-v", score]);
+    set_promotion(context, score.map(|score| score.to_string()).as_deref());
+}
+
+/// Rules out the promotion of this instance. A deleted score would not: a location constraint can outweigh it.
+pub fn forbid_promotion(context: &Context) {
+    set_promotion(context, Some("-INFINITY"));
+}
+
+fn set_promotion(context: &Context, score: Option<&str>) {
+    let arguments = score.map_or(vec!["-D"], |score| vec!["-v", score]);
     let status = Command::new(directory(context).join("crm_master"))
         .args(["-Q", "-l", "reboot"])
         .args(arguments)
@@ -107,17 +118,68 @@ fn directory(context: &Context) -> &Path {
     Path::new(context.variable("HA_SBIN_DIR").unwrap_or("/usr/sbin"))
 }
 
-/// An attribute of every node that has it: the node and the value.
-pub fn everywhere(context: &Context, name: &str) -> Vec<(String, String)> {
-    let output = Command::new(directory(context).join("attrd_updater"))
-        .args(["-n", name, "-Q", "-A"])
+/// Runs a command of the cluster and returns its output, or `None` if it found nothing. If the cluster does not
+/// answer, the failure has the code [`Code::Degraded`]. An agent that is run by hand may have no cluster.
+fn ask(context: &Context, program: &str, arguments: &[&str]) -> Result<Option<String>, Failure> {
+    let output = Command::new(directory(context).join(program))
+        .args(arguments)
         .env_clear()
         .envs(context.environment())
         .stdin(Stdio::null())
-        .stderr(Stdio::null())
         .output();
-    let text = output.map(|output| output.stdout).unwrap_or_default();
-    String::from_utf8_lossy(&text).lines().filter_map(host_and_value).collect()
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
+    let error = match output {
+        Ok(output) if output.status.success() => return Ok(Some(text(&output.stdout))),
+        Ok(output) if NOT_FOUND.map(Some).contains(&output.status.code()) => return Ok(None),
+        Ok(output) => text(&output.stderr),
+        Err(error) => error.to_string(),
+    };
+    if context.variable("CRM_RUN_DIR").is_none() {
+        return Ok(None);
+    }
+    Err(Failure::new(Code::Degraded, format!("{program} failed: {error}")))
+}
+
+/// The nodes that have an attribute, with its value.
+pub fn everywhere(context: &Context, name: &str) -> Result<Vec<(String, String)>, Failure> {
+    let text = ask(context, "attrd_updater", &["-n", name, "-Q", "-A"])?;
+    Ok(text.unwrap_or_default().lines().filter_map(host_and_value).collect())
+}
+
+/// This resource's promotion score on a node, if it has one and the cluster answers.
+pub fn promotion_of(context: &Context, node: &str) -> Option<u32> {
+    ask(context, "crm_master", &["-l", "reboot", "-N", node, "-G", "-q"]).ok()??.parse().ok()
+}
+
+/// Whether the cluster has promoted this resource on another node.
+pub fn is_promoted_elsewhere(context: &Context) -> bool {
+    let located = ask(context, "crm_resource", &["--resource", context.instance(), "--locate"]);
+    let own = context.node();
+    located.ok().flatten().unwrap_or_default().lines().any(|line| {
+        let words: Vec<&str> = line.split_whitespace().collect();
+        matches!(words[..], [.., node, "Promoted" | "Master"] if !node.eq_ignore_ascii_case(&own))
+    })
+}
+
+/// The value of a cluster property.
+pub fn property(context: &Context, name: &str) -> Result<Option<String>, Failure> {
+    let value = ask(context, "crm_attribute", &["-t", "crm_config", "-n", name, "-G", "-q"])?;
+    Ok(value.filter(|value| !value.is_empty()))
+}
+
+/// Sets a cluster property, and returns when the change is committed. A new property is put into `set`.
+pub fn set_property(context: &Context, set: &str, name: &str, value: &str) -> Result<(), Failure> {
+    let mut arguments = vec!["-t", "crm_config", "-n", name, "-v", value];
+    if property(context, name)?.is_none() {
+        arguments.extend(["-s", set]);
+    }
+    ask(context, "crm_attribute", &arguments).map(drop)
+}
+
+/// Whether a node is unreachable and has not been fenced yet.
+pub fn has_unfenced_node(context: &Context) -> Result<bool, Failure> {
+    let status = ask(context, "crm_mon", &["-1", "--output-as=xml"])?;
+    Ok(status.is_some_and(|status| status.contains("unclean=\"true\"")))
 }
 
 /// A line like `name="x" host="node1" value="5"`.

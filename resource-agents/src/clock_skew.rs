@@ -42,29 +42,28 @@ pub const AGENT: Agent = Agent {
     name: "ClockSkew",
     stands_in_for: &[],
     short: "Compares the node's clock with others",
-    long: "Measures how far this node's clock is from those of other hosts and asks the kernel \
-           whether somebody keeps it in step. Sets an attribute to the difference in milliseconds \
+    long: "Measures how far this node's clock is from those of other hosts and asks the kernel whether it is synchronized. Sets an attribute to the difference in milliseconds \
            and a health attribute to green, yellow or red. Run it as a clone.",
     parameters: &[
         Parameter {
             name: "host_list",
             reloadable: true,
             short: "Hosts to compare with",
-            long: "Asked by ICMP timestamps (IPv4): the other nodes, for example.",
+            long: "Queried with ICMP timestamps (IPv4): the other nodes, for example.",
             ..Parameter::OPTIONAL
         },
         Parameter {
             name: "ntp_servers",
             reloadable: true,
             short: "Time servers",
-            long: "Asked by NTP, port 123.",
+            long: "Queried with NTP, port 123.",
             ..Parameter::OPTIONAL
         },
         Parameter {
             name: "name",
             default: Some("clock-skew"),
             short: "Attribute for the difference",
-            long: "In milliseconds, positive if this node is late.",
+            long: "In milliseconds, positive if this node's clock is behind.",
             ..Parameter::OPTIONAL
         },
         Parameter {
@@ -78,24 +77,29 @@ pub const AGENT: Agent = Agent {
             "yellow_limit",
             "100ms",
             "Yellow above this",
-            "The difference from which it is yellow.",
+            "A larger clock difference sets yellow.",
         ),
-        time("red_limit", "1s", "Red above this", "The difference from which it is red."),
+        time("red_limit", "1s", "Red above this", "A larger clock difference sets red."),
         Parameter {
             name: "unsynchronized",
             kind: Kind::Select(&["ignore", "yellow", "red"]),
             reloadable: true,
             default: Some("yellow"),
-            short: "If nobody keeps the clock in step",
-            long: "What the node's health is then at best.",
+            short: "Health of an unsynchronized clock",
+            long: "The best value that such a node can have.",
             ..Parameter::OPTIONAL
         },
-        time("timeout", "1s", "Time for an answer", "A host that is silent longer does not count."),
-        time("dampen", "5s", "Dampening", "Changes are passed on after this time."),
+        time(
+            "timeout",
+            "1s",
+            "Response timeout",
+            "A host that does not respond in time is ignored.",
+        ),
+        time("dampen", "5s", "Dampening", "Changes take effect after this delay."),
         Parameter {
             name: "state",
             short: "State file",
-            long: "Is there while it runs. Default: a file for each instance.",
+            long: "Exists while the resource runs. Default: a file for each instance.",
             ..Parameter::OPTIONAL
         },
     ],

@@ -224,6 +224,23 @@ impl Context {
         self.variable("OCF_RESOURCE_INSTANCE").unwrap_or("default")
     }
 
+    /// The name of this node in the cluster, which need not be its host name.
+    pub fn node(&self) -> String {
+        let host = || nix::unistd::gethostname().unwrap_or_default().to_string_lossy().into_owned();
+        self.meta("on_node").map_or_else(host, str::to_owned)
+    }
+
+    /// The nodes in a list of a clone notification, such as `promote` or `master`.
+    pub fn nodes(&self, list: &str) -> impl Iterator<Item = &str> + use<'_> {
+        self.meta(&format!("notify_{list}_uname")).unwrap_or_default().split_whitespace()
+    }
+
+    /// The same without this node.
+    pub fn other_nodes(&self, list: &str) -> impl Iterator<Item = &str> + use<'_> {
+        let own = self.node();
+        self.nodes(list).filter(move |node| !node.eq_ignore_ascii_case(&own))
+    }
+
     /// Whether this call is a probe: asks if something runs that was not started here.
     pub fn is_probe(&self) -> bool {
         self.meta("interval").is_none_or(|interval| interval == "0")
@@ -315,9 +332,9 @@ pub fn metadata(agent: &Agent) -> String {
 /// A page about these agents, in Markdown.
 pub fn reference(agents: &[&Agent]) -> String {
     let mut page = String::from(
-        "# Our agents\n\nMade from the agents' own declarations; `crm ra info ocf:crm:NAME` shows the \
-         same. Provider `crm`; an agent also answers for the providers named with it where the \
-         machine has no agent of that name.\n",
+        "# Built-in resource agents\n\nThis page is generated from the agents' declarations; `crm ra info ocf:crm:NAME` prints \
+           the same. The provider is `crm`. An agent also substitutes for the providers listed with \
+           it on a node that has no agent of that name.\n",
     );
     for agent in agents {
         // Writing to a string cannot fail.
@@ -329,7 +346,7 @@ pub fn reference(agents: &[&Agent]) -> String {
 fn write_reference(page: &mut String, agent: &Agent) -> fmt::Result {
     write!(page, "\n## {}\n\n{}. {}", agent.name, agent.short, agent.long)?;
     if !agent.stands_in_for.is_empty() {
-        write!(page, " Answers for: {}.", agent.stands_in_for.join(", "))?;
+        write!(page, " Substitutes for: {}.", agent.stands_in_for.join(", "))?;
     }
     page.push_str("\n\n");
     for parameter in agent.parameters {

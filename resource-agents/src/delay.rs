@@ -9,29 +9,29 @@ use crate::state::{self, StateFile};
 pub const AGENT: Agent = Agent {
     name: "Delay",
     stands_in_for: &["heartbeat"],
-    short: "Waits before it says that it is done",
-    long: "Start, stop and monitor take as long as they are told to.",
+    short: "A resource that only waits",
+    long: "Start, stop and monitor take the configured time.",
     parameters: &[
         Parameter {
             name: "startdelay",
             kind: Kind::Time,
             default: Some("20"),
-            short: "Time that a start takes",
+            short: "Duration of a start",
             long: "Seconds, or a time with a unit.",
             ..Parameter::OPTIONAL
         },
         Parameter {
             name: "stopdelay",
             kind: Kind::Time,
-            short: "Time that a stop takes",
-            long: "Default: that of a start.",
+            short: "Duration of a stop",
+            long: "Default: startdelay.",
             ..Parameter::OPTIONAL
         },
         Parameter {
             name: "mondelay",
             kind: Kind::Time,
-            short: "Time that a monitor takes",
-            long: "Default: that of a start.",
+            short: "Duration of a monitor",
+            long: "Default: startdelay.",
             ..Parameter::OPTIONAL
         },
     ],

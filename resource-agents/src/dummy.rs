@@ -16,14 +16,14 @@ pub const AGENT: Agent = Agent {
             name: "state",
             unique: true,
             short: "State file",
-            long: "Is there while the resource runs. Default: a file for each instance.",
+            long: "Exists while the resource runs. Default: a file for each instance.",
             ..Parameter::OPTIONAL
         },
         Parameter {
             name: "fake",
             reloadable: true,
             default: Some("dummy"),
-            short: "Anything",
+            short: "An unused value",
             long: "Can be changed to see what a reload does.",
             ..Parameter::OPTIONAL
         },
@@ -39,7 +39,7 @@ pub const AGENT: Agent = Agent {
             kind: Kind::Time,
             reloadable: true,
             default: Some("0"),
-            short: "Time that every action takes",
+            short: "Duration of every action",
             long: "Every action but meta-data takes at least this long.",
             ..Parameter::OPTIONAL
         },

@@ -3,9 +3,8 @@
 
 use std::collections::BTreeMap;
 use std::io::Read as _;
-use std::os::unix::process::CommandExt as _;
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -14,10 +13,11 @@ use crm_lvs::director::Selector;
 use crm_lvs::kernel::{Kernel, sync_interface_fits};
 use crm_lvs::run::control::{self, Answer, PLACE, Report, Request};
 use crm_lvs::run::{self, Role, Settings, Source};
-use nix::sys::signal::Signal;
 
 use crate::attribute;
 use crate::declare::{Action, Agent, Code, Context, Failure, Kind, Outcome, Parameter};
+use crate::launch::Launch;
+use crate::process;
 use crate::web::daemon;
 
 /// The configuration, where the parameters have none.
@@ -61,7 +61,7 @@ pub const AGENT: Agent = Agent {
     name: "ipvs",
     stands_in_for: &[],
     short: "A director of Linux Virtual Server",
-    long: "Distributes connections to real servers that are well, from a file of ldirectord or keepalived \
+    long: "Distributes connections to healthy real servers, from a file of ldirectord or keepalived \
            or from these parameters. The service's address is a resource of its own (IPaddr2). As a \
            promotable clone it also runs on the other nodes, where it checks the servers, learns the \
            connections (sync_interface) and waits. Changes of parameters interrupt nothing.",
@@ -86,7 +86,7 @@ pub const AGENT: Agent = Agent {
             default: Some("gate"),
             ..text(
                 "forward",
-                "How packets get there",
+                "Forwarding method",
                 "gate: direct routing, see lvs-realserver; masq: NAT; ipip: a tunnel.",
             )
         },
@@ -102,7 +102,7 @@ pub const AGENT: Agent = Agent {
         ),
         text(
             "netmask",
-            "Clients that count as one",
+            "Persistence granularity",
             "For persistent: a netmask, or a prefix length for IPv6.",
         ),
         text("protocol", "Protocol", "tcp, udp or sctp. Default: udp for port 53, else tcp."),
@@ -113,22 +113,26 @@ pub const AGENT: Agent = Agent {
         ),
         text(
             "service",
-            "What is negotiated",
+            "Protocol of the check",
             "http, https, smtp, dns, mysql, pgsql, redis, ... as for ldirectord. Default: by the port.",
         ),
         text(
             "checkcommand",
             "Program for checktype external",
-            "Gets the addresses and ports of service and server; 0 is well.",
+            "Gets the addresses and ports of service and server; exit status 0 means healthy.",
         ),
         text("checkport", "Port for checks", "Default: that of the server."),
-        text("request", "What is asked for", "A page, a name, a query."),
-        text("receive", "What the answer must hold", "A regular expression."),
-        text("virtualhost", "Name of the web site", "Default: the server is asked by its address."),
-        text("login", "User for checks", "For databases, mailboxes and others that want one."),
-        text("passwd", "That user's password", "May be a secret of the cluster."),
+        text("request", "Request of the check", "A page, a name, a query."),
+        text("receive", "Expected response", "A regular expression."),
+        text("virtualhost", "Name of the web site", "Default: the server's address."),
+        text(
+            "login",
+            "User for checks",
+            "For databases, mailboxes and other services that require a login.",
+        ),
+        text("passwd", "That user's password", "Can be stored as a cluster secret."),
         text("database", "Database for checks", "For mysql and pgsql."),
-        time("checktimeout", "Time for an answer", "Default: 5 s."),
+        time("checktimeout", "Response timeout", "Default: 5 s."),
         time("checkinterval", "Time between checks", "Default: 5 s."),
         time("retryinterval", "Time between checks after a failure", "Default: 1 s."),
         Parameter {
@@ -163,23 +167,19 @@ pub const AGENT: Agent = Agent {
             ..text(
                 "sync_interface",
                 "Interface for connection synchronization",
-                "Directors tell each other by multicast there which client is where, so that connections outlive a failover.",
+                "Directors exchange their connection tables by multicast on it, so that connections survive a failover.",
             )
         },
         Parameter {
             kind: Kind::Integer(0, 255),
             default: Some("0"),
             reloadable: false,
-            ..text(
-                "sync_id",
-                "Number of these directors",
-                "Those with another number do not listen.",
-            )
+            ..text("sync_id", "Synchronization ID", "Directors ignore messages with another ID.")
         },
         Parameter {
             default: Some(LOG),
             reloadable: false,
-            ..text("logfile", "Log", "Where changes of servers are written.")
+            ..text("logfile", "Log", "State changes of real servers are logged here.")
         },
     ],
     actions: ACTIONS,
@@ -288,6 +288,10 @@ impl<'a> Service<'a> {
         })
     }
 
+    fn launch(&self) -> Launch {
+        Launch::new(self.context, &format!("ipvs-{}", self.name))
+    }
+
     fn pid_file(&self) -> PathBuf {
         self.place.join(format!("{}.pid", self.name))
     }
@@ -330,17 +334,11 @@ impl<'a> Service<'a> {
         }
         self.settings()?;
         self.end()?;
-        let mut child = Command::new("/proc/self/exe")
-            .args(["agent", crate::PROVIDER, self.agent, "serve"])
-            .env_clear()
-            .envs(self.context.environment())
-            .current_dir("/")
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(Stdio::piped())
-            .process_group(0)
-            .spawn()
-            .map_err(|error| Failure::new(Code::Error, format!("the director: {error}")))?;
+        let mut command = Launch::command(format!("/proc/{}/exe", std::process::id()));
+        command.args(["agent", crate::PROVIDER, self.agent, "serve"]);
+        command.env_clear().envs(self.context.environment()).current_dir("/");
+        let mut child =
+            self.launch().spawn(command.stdout(Stdio::null()).stderr(Stdio::piped()))?;
         let mut answered = None;
         loop {
             if let Some(failure) = ended(&mut child) {
@@ -374,15 +372,10 @@ impl<'a> Service<'a> {
     /// Ends the process, and removes what one that was killed has left in the kernel.
     fn end(&self) -> Result<(), Failure> {
         let half = self.context.timeout() / 2;
-        for (signal, limit) in [(Signal::SIGTERM, half), (Signal::SIGKILL, half / 2)] {
-            let Some(process) = self.process() else { break };
-            daemon::signal(&[process], signal);
-            daemon::gone(&[process], limit);
-        }
-        if let Some(process) = self.process() {
-            let why = format!("the director (process {process}) does not end");
-            return Err(Failure::new(Code::Error, why));
-        }
+        // A director that is still starting has no pid file yet.
+        let find = || Ok(self.launch().processes()?.into_iter().chain(self.process()).collect());
+        process::terminate("the director", find, half, half + half / 2)?;
+        self.launch().forget()?;
         let _ = std::fs::remove_file(self.pid_file());
         if !run::note_of(&self.place, &self.name).exists() {
             return Ok(());

@@ -22,11 +22,13 @@ mod filesystem;
 mod health;
 mod ipaddr2;
 mod ipvs;
+mod launch;
 mod lvs_realserver;
 mod mailto;
 mod mysql;
 mod nginx;
 mod ping;
+mod process;
 mod state;
 mod stateful;
 mod sys;
@@ -133,14 +135,19 @@ fn call(agent: &Agent, action: &str, environment: BTreeMap<String, String>) -> O
         // A start refuses these parameters too, so nothing runs with them; and a stop that fails
         // gets the node fenced, for a slip of the pen.
         Err(failure) if action == "stop" && failure.code == Code::NotConfigured => {
-            let _ = writeln!(std::io::stderr(), "WARNING: nothing to stop: {}", failure.reason);
+            warn(&format!("nothing to stop: {}", failure.reason));
             Ok(Code::Ok)
         }
         outcome => outcome,
     }
 }
 
-/// Says why, in one line.
+/// Logs a problem that does not fail the action.
+fn warn(text: &str) {
+    let _ = writeln!(std::io::stderr(), "WARNING: {text}");
+}
+
+/// Prints the exit reason, in one line.
 fn say(failure: &Failure) -> u8 {
     let reason = failure.reason.replace(['\n', '\r'], " ");
     let _ = writeln!(std::io::stderr(), "ocf-exit-reason:{reason}");

@@ -108,6 +108,13 @@ fn stop(context: &Context, holders: &Holders, addresses: &BTreeSet<IpAddr>) -> O
         for address in all.iter().filter(|a| a.index == LOOPBACK && a.prefix == whole) {
             doing(netlink.delete_address(address), &format!("taking {ip} from lo"))?;
         }
+        let left = doing(there(&mut netlink, *ip), "listing addresses")?;
+        if left.iter().any(|a| a.index == LOOPBACK && a.prefix == whole) {
+            return Err(Failure::new(
+                Code::Error,
+                format!("{ip} is still on lo after its removal"),
+            ));
+        }
     }
     doing(holders.give_back(context.instance()), "restoring arp_ignore and arp_announce")?;
     Ok(Code::Ok)

@@ -12,7 +12,7 @@ const SENDMAIL: [&str; 2] = ["/usr/sbin/sendmail", "/usr/lib/sendmail"];
 pub const AGENT: Agent = Agent {
     name: "MailTo",
     stands_in_for: &["heartbeat"],
-    short: "Tells people by mail about takeovers",
+    short: "Sends mail about failovers",
     long: "Sends a mail when it is started and when it is stopped. Put it into a group.",
     parameters: &[
         Parameter {

@@ -36,7 +36,7 @@ pub const AGENT: Agent = Agent {
             long: "Its main configuration file. Default: the one nginx was built with.",
             ..Parameter::OPTIONAL
         },
-        text("httpd", "Program", "Where nginx is, if it is not in the usual places."),
+        text("httpd", "Program", "The path of nginx, if it is not in a standard location."),
         Parameter {
             name: "port",
             kind: Kind::Integer(1, 65535),
@@ -52,30 +52,26 @@ pub const AGENT: Agent = Agent {
         Parameter {
             name: "status10regex",
             default: Some("Reading: [0-9]+ Writing: [0-9]+ Waiting: [0-9]+"),
-            short: "What must be in it",
-            long: "A POSIX extended regular expression, case ignored.",
+            short: "Expected content",
+            long: "A POSIX extended regular expression, case-insensitive.",
             ..Parameter::OPTIONAL
         },
-        text(
-            "testclient",
-            "Program that fetches pages",
-            "curl, wget or another one. Default: none is needed, but for https.",
-        ),
-        text("client", "The same", "The name by which scripts know testclient."),
-        text("test20url", "Page for check level 20", "If it is no full URL, of this server."),
-        text("test20regex", "What must be in it", "As status10regex."),
+        text("testclient", "HTTP client", "curl, wget or another program. Only HTTPS needs one."),
+        text("client", "HTTP client", "Another name for testclient."),
+        text("test20url", "Page for check level 20", "A full URL, or a path on this server."),
+        text("test20regex", "Expected content", "As status10regex."),
         text(
             "test20conffile",
             "File with tests for check level 20",
             "Lines \"test NAME\", url, match, user, password, client, client_opts, end.",
         ),
-        text("test20name", "Which test of the file", "Default: the first."),
+        text("test20name", "Test to run from that file", "Default: the first."),
         text(
             "external_monitor30_cmd",
             "Command for check level 30",
-            "A program and its arguments; 0 is well.",
+            "A program and its arguments; exit status 0 means healthy.",
         ),
-        text("options", "More options", "Passed to nginx when it is started."),
+        text("options", "Further options", "Passed to nginx when it is started."),
     ],
     actions: &[
         Action::once("start", 40),
@@ -98,11 +94,15 @@ struct Server<'a> {
     pid_file: PathBuf,
 }
 
+fn footprint(context: &Context) -> daemon::Footprint {
+    daemon::Footprint::new(context, AGENT.name)
+}
+
 fn run(context: &Context, action: &str) -> Outcome {
     let server = match Server::find(context) {
         Ok(server) => server,
-        // What has no program or no configuration cannot run.
-        Err(_) if action == "stop" => return Ok(Code::Ok),
+        // The program or the configuration may have vanished while the server was running.
+        Err(_) if action == "stop" => return footprint(context).stop(context.timeout() / 2),
         Err(_) if action == "monitor" => return Ok(Code::NotRunning),
         Err(failure) => return Err(failure),
     };
@@ -168,6 +168,7 @@ impl<'a> Server<'a> {
         // Workers that outlived their main process would hold the ports.
         daemon::end(&self.pid_file, &self.program, &self.file, &[])?;
         daemon::are_free(&self.addresses(), Code::Error)?;
+        footprint(self.context).record(&self.pid_file, &self.program, &self.file)?;
         daemon::launch(self.command().arg("-c").arg(&self.file))?;
         daemon::until_it_runs(self.context.timeout(), || self.monitor())
     }
@@ -175,7 +176,7 @@ impl<'a> Server<'a> {
     fn stop(&self) -> Outcome {
         let half = self.context.timeout() / 2;
         daemon::end(&self.pid_file, &self.program, &self.file, &[(Signal::SIGTERM, half)])?;
-        Ok(Code::Ok)
+        footprint(self.context).stop(self.context.timeout() / 4)
     }
 
     fn reload(&self) -> Outcome {

@@ -37,7 +37,7 @@ pub const AGENT: Agent = Agent {
             name: "multiplier",
             kind: Kind::Integer(0, 1_000_000),
             default: Some("1"),
-            short: "Worth of a host",
+            short: "Score per host",
             long: "The attribute is this times the number of hosts that answer.",
             ..Parameter::OPTIONAL
         },
@@ -47,7 +47,7 @@ pub const AGENT: Agent = Agent {
             reloadable: true,
             default: Some("5s"),
             short: "Dampening",
-            long: "Changes are passed on after this time, so that nodes decide together.",
+            long: "Changes take effect after this delay, so that nodes decide together.",
             ..Parameter::OPTIONAL
         },
         Parameter {
@@ -64,14 +64,14 @@ pub const AGENT: Agent = Agent {
             kind: Kind::Time,
             reloadable: true,
             default: Some("2"),
-            short: "Time for an answer",
+            short: "Response timeout",
             long: "For each request.",
             ..Parameter::OPTIONAL
         },
         Parameter {
             name: "pidfile",
             short: "State file",
-            long: "Is there while it runs. Default: a file for each instance.",
+            long: "Exists while the resource runs. Default: a file for each instance.",
             ..Parameter::OPTIONAL
         },
         Parameter {
@@ -84,7 +84,7 @@ pub const AGENT: Agent = Agent {
             name: "use_fping",
             kind: Kind::Boolean,
             short: "Not needed",
-            long: "Hosts are asked at the same time in any case.",
+            long: "Hosts are always pinged in parallel.",
             ..Parameter::OPTIONAL
         },
         Parameter {
@@ -92,7 +92,7 @@ pub const AGENT: Agent = Agent {
             kind: Kind::Select(&["true", "false", "verbose"]),
             reloadable: true,
             short: "Not needed",
-            long: "Hosts that do not answer are always named.",
+            long: "Hosts that do not answer are always logged.",
             ..Parameter::OPTIONAL
         },
         Parameter {

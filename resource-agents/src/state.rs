@@ -9,6 +9,8 @@ use crate::declare::{Code, Context, Failure};
 
 /// Where agents keep run-time files (`HA_RSCTMP` of the resource-agents package).
 const DIRECTORY: &str = "/run/resource-agents";
+/// The longest file name, in bytes.
+const NAME_MAX: usize = 255;
 
 /// A file whose presence, or content, is the state.
 pub struct StateFile(PathBuf);
@@ -34,7 +36,9 @@ impl StateFile {
     /// A file of this name among the run-time files of agents.
     pub fn in_place(context: &Context, name: &str) -> Self {
         let directory = context.variable("HA_RSCTMP").unwrap_or(DIRECTORY);
-        Self(Path::new(directory).join(name.replace('/', "_")))
+        // A name may contain a long path, whose end is the distinctive part.
+        let start = name.ceil_char_boundary(name.len().saturating_sub(NAME_MAX));
+        Self(Path::new(directory).join(name[start..].replace('/', "_")))
     }
 
     /// What it says; `None` if it is not there.

@@ -36,7 +36,7 @@ pub const AGENT: Agent = Agent {
             kind: Kind::Time,
             reloadable: true,
             default: Some("0"),
-            short: "Time that a notification takes",
+            short: "Duration of a notification",
             long: "Seconds, or a time with a unit.",
             ..Parameter::OPTIONAL
         },

@@ -15,6 +15,8 @@ pub const LIMIT: Duration = Duration::from_secs(600);
 pub const LOOK: Duration = Duration::from_millis(300);
 /// The machine's agents, where a host sees them.
 const SETUP: &str = include_str!("setup.sh");
+/// A STONITH plug-in for the lab's power switch.
+const SWITCH: &str = include_str!("switch.sh");
 
 /// The hosts, switched on.
 pub struct Hosts(Lab);
@@ -33,7 +35,7 @@ impl Hosts {
             let host = HostSpec {
                 name: name.into(),
                 octet: 10 + number,
-                files: files(),
+                files: files(&lab),
                 service: ["sh", "/etc/crm/setup.sh"].map(str::to_owned).to_vec(),
             };
             lab.add(host).and_then(|()| lab.power_on(name)).map_err(|e| e.to_string())?;
@@ -46,24 +48,39 @@ impl Hosts {
         self.0.command(host, words).map_err(|e| e.to_string())
     }
 
+    /// Powers a host on or off.
+    pub fn power(&self, host: &str, on: bool) -> Result<(), String> {
+        if on { self.0.power_on(host) } else { self.0.power_off(host) }.map_err(|e| e.to_string())
+    }
+
     /// A file on a host's disk.
     pub fn file(&self, host: &str, path: &str) -> Option<Vec<u8>> {
         self.0.disk(host, path)
     }
 }
 
-fn files() -> Vec<(PathBuf, u32, Vec<u8>)> {
+fn files(lab: &Lab) -> Vec<(PathBuf, u32, Vec<u8>)> {
     let [a, b, c] = PREFIX;
     let addresses = [11, 12].map(|octet| format!("{a}.{b}.{c}.{octet}"));
     let mut hosts = String::from("127.0.0.1 localhost\n");
     for (name, address) in NODES.iter().zip(&addresses) {
         hosts += &format!("{address} {name}\n");
     }
+    let mut conf = conf(&addresses);
+    if crate::databases::prefix().is_some() {
+        // These tests use fencing, which a busy machine must not trigger.
+        conf = conf.replacen("version: 2", "version: 2\n token: 5000", 1);
+    }
     let file = |path: &str, mode, text: &str| (path.into(), mode, text.as_bytes().to_vec());
     vec![
-        file("/etc/crm/cluster.conf", 0o644, &conf(&addresses)),
+        file("/etc/crm/cluster.conf", 0o644, &conf),
         file("/etc/crm/authkey", 0o400, &"two hosts in a lab".repeat(16)),
         file("/etc/crm/setup.sh", 0o755, SETUP),
+        file(
+            "/usr/lib/stonith/plugins/external/switch",
+            0o755,
+            &SWITCH.replace("@SWITCH@", &lab.power_switch().to_string()),
+        ),
         file("/etc/hosts", 0o644, &hosts),
         file("/var/lib/crm/.keep", 0o644, ""),
     ]

@@ -7,8 +7,11 @@
 //!
 //! A row whose package is not installed, or whose part of the kernel is missing, is ignored with a
 //! line that says so. `CRM_LOGS=DIR` keeps the daemons' logs.
+//!
+//! With `CRM_DATABASE=PREFIX`, [`databases`] runs instead, against the server installed there.
 
 mod cluster;
+mod databases;
 mod hosts;
 mod phases;
 mod table;
@@ -47,8 +50,13 @@ fn main() -> ExitCode {
 
 /// Every row is a test of its own, though all of them are played together.
 fn suite(arguments: &Arguments, obstacle: Option<&str>) -> ExitCode {
+    let single = Arguments { test_threads: Some(1), ..arguments.clone() };
+    let mut trials = vec![databases::trial(obstacle)];
+    // A process can have only one lab.
+    if databases::prefix().is_some() {
+        return libtest_mimic::run(&single, trials).exit_code();
+    }
     let mut chosen = Vec::new();
-    let mut trials = Vec::new();
     for row in ROWS {
         let missing = row.needs.iter().find(|path| !Path::new(path).exists());
         let reason = match (obstacle, missing) {
@@ -65,7 +73,6 @@ fn suite(arguments: &Arguments, obstacle: Option<&str>) -> ExitCode {
         trials.push(Trial::test(name, move || verdict(name)).with_ignored_flag(reason.is_some()));
     }
     let _ = CHOSEN.set(chosen);
-    let single = Arguments { test_threads: Some(1), ..arguments.clone() };
     libtest_mimic::run(&single, trials).exit_code()
 }
 

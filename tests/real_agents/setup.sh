@@ -11,4 +11,6 @@ mkdir -p /var/lib/heartbeat /var/log/agents
 chmod 1777 /var/tmp /tmp
 # Agents that change the default route find one.
 ip route add default via 10.94.1.254
+# What a test has left on the disk for the next boot.
+[ ! -e /srv/boot.sh ] || sh /srv/boot.sh
 exec crm crmd

@@ -28,6 +28,9 @@ printf '_cstate=%s\n_role=%s\n_peer=%s\n_disk=%s\n_pdsk=%s\n' $connection $role 
 "#;
 const MASTER: &str = "#!/bin/sh\necho \"$*\" >> \"$(dirname \"$0\")/scores\"\n";
 
+/// A failed promotion lasts for most of its timeout.
+const BRIEF: &[(&str, &str)] = &[("CRM_meta_timeout", "100")];
+
 impl Stand {
     fn new() -> Self {
         let place = tempfile::tempdir().unwrap();
@@ -87,7 +90,7 @@ fn a_life_with_two_roles() {
     assert_eq!(stand.call("stop", &[]), Ok(Code::Ok));
     assert_eq!(stand.last_score(), "-Q -l reboot -D");
     assert_eq!(stand.call("stop", &[]), Ok(Code::Ok));
-    assert_eq!(stand.call("promote", &[]).unwrap_err().code, Code::NotRunning);
+    assert_eq!(stand.call("promote", BRIEF).unwrap_err().code, Code::NotRunning);
 }
 
 #[test]
@@ -95,7 +98,7 @@ fn bad_data_is_never_promoted() {
     let stand = Stand::new();
     for disk in ["Outdated", "Inconsistent"] {
         stand.state(&format!("Secondary WFConnection Unknown {disk} DUnknown\n"));
-        let failure = stand.call("promote", &[]).unwrap_err();
+        let failure = stand.call("promote", BRIEF).unwrap_err();
         assert!(failure.reason.contains(&format!("is {disk}")), "{}", failure.reason);
         assert_eq!(stand.call("monitor", &[]), Ok(Code::Ok));
         assert_eq!(stand.last_score(), "-Q -l reboot -D");

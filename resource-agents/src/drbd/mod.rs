@@ -3,6 +3,7 @@
 //! DRBD itself refuses what would lose data; this agent never forces it. It tells the cluster which node has
 //! good data, and people why there is none.
 
+use std::cell::Cell;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -20,6 +21,10 @@ use status::{Score, Status};
 const LOOK: Duration = Duration::from_millis(200);
 /// What `drbdadm primary` says when there is no good data.
 const NO_GOOD_DATA: i32 = 17;
+/// What `drbdsetup` returns for a resource that the kernel does not know.
+const UNKNOWN_RESOURCE: i32 = 10;
+/// The minimum duration of a failed promotion, so that the cluster does not retry in a tight loop.
+const FAILED_PROMOTION: Duration = Duration::from_secs(15);
 const SCORES: [u32; 4] = [0, 10, 1000, 10_000];
 
 const fn text(name: &'static str, short: &'static str, long: &'static str) -> Parameter {
@@ -35,7 +40,7 @@ pub const AGENT: Agent = Agent {
     name: "drbd",
     stands_in_for: &["heartbeat"],
     short: "A block device that is replicated by DRBD",
-    long: "Brings a resource of DRBD (8.4 or 9) up on every node and promotes it on one with good data. Run it \
+    long: "Brings up a DRBD 8.4 or 9 resource on every node and promotes it on one with up-to-date data. Run it \
            as a promotable clone with notify=true. Data is only safe with fencing: \"fencing \
            resource-and-stonith\" with handlers in DRBD, or its quorum, and STONITH in the cluster.",
     parameters: &[
@@ -53,63 +58,63 @@ pub const AGENT: Agent = Agent {
             ..text(
                 "adjust_master_score",
                 "Promotion scores",
-                "Four numbers that do not fall: the data is consistent, but perhaps not the newest; only a peer has good data; good data, but a peer is not known; good data.",
+                "Four non-decreasing numbers, for these states: the local data is only Consistent; only a peer is UpToDate; UpToDate, but a peer's disk state is unknown; UpToDate.",
             )
         },
         switch(
             "stop_outdates_secondary",
-            "Mark the data as old at the stop",
-            "Where another node is promoted. The fencing of DRBD does it better.",
+            "Outdate a secondary that stops or is disconnected",
+            "Applies while another node is promoted. Prefer DRBD's own fencing.",
         ),
         switch(
             "ignore_missing_notifications",
-            "Do without notify=true",
+            "Allow a clone without notify=true",
             "Then a change of the peer is only seen by the next monitor.",
         ),
         text(
             "wfc_timeout",
             "Seconds to wait for the peers at the start",
-            "Default: 5. With anything but a number it does not wait.",
+            "Default: 5. Any value other than a number disables the wait.",
         ),
         Parameter {
             default: Some("false"),
             ..text(
                 "remove_master_score_if_peer_primary",
                 "No promotion beside a promoted peer",
-                "true, false, or unexpected: only if the cluster does not know of that peer.",
+                "true, false, or unexpected: only if the cluster has not promoted that peer.",
             )
         },
         switch(
             "fail_promote_early_if_peer_primary",
-            "Give up a promotion beside a promoted peer",
-            "After the first try, instead of trying until the time is over.",
+            "Fail a promotion early if a peer is primary",
+            "If the cluster has not promoted that peer, fail after the first attempt instead of retrying until the timeout.",
         ),
         switch(
             "unfence_if_all_uptodate",
-            "Take back old fencing constraints",
-            "Once all data is good, by the handler unfence-peer.",
+            "Remove obsolete fencing constraints",
+            "The primary calls the unfence-peer handler while all disks are UpToDate.",
         ),
         Parameter {
             default: Some(
                 "--quiet --flock-required --flock-timeout 0 --unfence-only-if-owner-match",
             ),
-            ..text(
-                "unfence_extra_args",
-                "Arguments for that handler",
-                "It finds them in its environment.",
-            )
+            ..text("unfence_extra_args", "Arguments for that handler", "Passed in its environment.")
         },
         Parameter {
             default: Some("8.0.0"),
             ..text(
                 "require_drbd_module_version_ge",
-                "Oldest version of the kernel's module",
-                "As 9.0.16.",
+                "Minimum version of the kernel module",
+                "For example 9.0.16.",
             )
         },
         Parameter {
             default: Some("10.0.0"),
-            ..text("require_drbd_module_version_lt", "First version that is too new", "As 9.0.0.")
+            ..text(
+                "require_drbd_module_version_lt",
+                "First version that is too new",
+                "For example 9.0.0.",
+            )
         },
         switch(
             "connect_only_after_promote",
@@ -137,6 +142,8 @@ struct Device<'a> {
     /// Where the kernel's module says that it is there.
     module: PathBuf,
     started: Instant,
+    /// Whether `drbdadm` needs `--stacked` for this resource, once that is known.
+    stacked: Cell<Option<bool>>,
 }
 
 /// What a program said, and how it ended.
@@ -155,7 +162,10 @@ fn run_program(program: &str, arguments: &[&str], context: &Context) -> Result<S
         .args(arguments)
         .env_clear()
         .envs(context.environment())
-        // No lecture about tools that are newer than the module.
+        // For the unfence handler, which does not know the parameter's default.
+        .envs(
+            context.text("unfence_extra_args").map(|text| ("OCF_RESKEY_unfence_extra_args", text)),
+        )
         .env("DRBD_DONT_WARN_ON_VERSION_MISMATCH", "1")
         .stdin(Stdio::null())
         .output();
@@ -170,26 +180,40 @@ fn run_program(program: &str, arguments: &[&str], context: &Context) -> Result<S
 impl<'a> Device<'a> {
     fn new(context: &'a Context, module: impl AsRef<Path>) -> Self {
         let resource = context.text("drbd_resource").unwrap_or_default();
-        Self { context, resource, module: module.as_ref().to_owned(), started: Instant::now() }
+        Self {
+            context,
+            resource,
+            module: module.as_ref().to_owned(),
+            started: Instant::now(),
+            stacked: Cell::new(None),
+        }
     }
 
     fn run(&self, action: &str) -> Outcome {
         let checked = self.validate(action);
         match (action, checked) {
-            // What is not configured here cannot run; but what the kernel has must go.
+            // Without a usable configuration, only the kernel can tell whether the resource is up.
             ("stop", Err(failure)) => {
-                let down = run_program("drbdsetup", &["down", self.resource], self.context);
-                let gone = !self.module.exists() || down.is_ok_and(|said| said.code == 0);
-                return if gone { Ok(Code::Ok) } else { Err(failure) };
+                if self.module.exists() {
+                    run_program("drbdsetup", &["down", self.resource], self.context)?;
+                }
+                return if self.status()?.configured { Err(failure) } else { Ok(Code::Ok) };
             }
-            ("monitor", Err(_)) if self.context.is_probe() => return Ok(Code::NotRunning),
+            ("monitor", Err(_))
+                if self.context.is_probe() && !self.status().is_ok_and(|s| s.configured) =>
+            {
+                return Ok(Code::NotRunning);
+            }
             (_, checked) => checked?,
         }
         match action {
             "start" => self.start(),
             "stop" => self.stop(),
             "monitor" => self.monitor(),
-            "promote" => self.promote(),
+            "promote" => self.promote().inspect_err(|_| {
+                let pause = FAILED_PROMOTION.min(self.context.timeout().mul_f64(0.8));
+                sleep(pause.saturating_sub(self.started.elapsed()));
+            }),
             "demote" => self.demote(),
             "notify" => self.notify(),
             "reload" => self.reload(),
@@ -197,8 +221,23 @@ impl<'a> Device<'a> {
         }
     }
 
+    /// Whether the configuration defines the resource as stacked; `None` if it does not define it.
+    fn is_stacked(&self) -> Result<Option<bool>, Failure> {
+        for stacked in [false, true] {
+            if self.stacked.get().is_none() && self.adm_as(stacked, &["sh-dev"])?.code == 0 {
+                self.stacked.set(Some(stacked));
+            }
+        }
+        Ok(self.stacked.get())
+    }
+
+    /// Runs `drbdadm` for the resource.
     fn adm(&self, arguments: &[&str]) -> Result<Said, Failure> {
-        let mut all = Vec::new();
+        self.adm_as(self.is_stacked()? == Some(true), arguments)
+    }
+
+    fn adm_as(&self, stacked: bool, arguments: &[&str]) -> Result<Said, Failure> {
+        let mut all = Vec::from_iter(stacked.then_some("--stacked"));
         if let Some(file) = self.context.text("drbdconf").filter(|file| *file != "/etc/drbd.conf") {
             all.extend(["-c", file]);
         }
@@ -224,15 +263,30 @@ impl<'a> Device<'a> {
         version(text.lines().next()?.strip_prefix("version:")?)
     }
 
+    /// The version of the loaded module, or else of the one that would be loaded.
+    fn available_version(&self) -> Option<[u32; 3]> {
+        let installed = || run_program("modinfo", &["-F", "version", "drbd"], self.context).ok();
+        self.version().or_else(|| version(&installed()?.out))
+    }
+
+    fn is_9(&self) -> bool {
+        self.version().is_some_and(|version| version[0] >= 9)
+    }
+
     fn status(&self) -> Result<Status, Failure> {
-        let Some(version) = self.version() else { return Ok(Status::default()) };
-        if version[0] >= 9 {
-            let said =
-                run_program("drbdsetup", &["events2", "--now", self.resource], self.context)?;
-            return Ok(Status::read_9(&said.out, self.resource));
+        let Some([major, ..]) = self.version() else { return Ok(Status::default()) };
+        let query: &[&str] = if major >= 9 { &["events2", "--now"] } else { &["sh-status"] };
+        let said = run_program("drbdsetup", &[query, &[self.resource]].concat(), self.context)?;
+        // A query that fails must not be mistaken for a resource that is down.
+        if !matches!(said.code, 0 | UNKNOWN_RESOURCE) && said.out.is_empty() {
+            let why =
+                format!("drbdsetup {} failed with status {}: {}", query[0], said.code, said.err);
+            return Err(Failure::new(Code::Error, why));
         }
-        let said = run_program("drbdsetup", &["sh-status", self.resource], self.context)?;
-        Ok(Status::read_84(&said.out))
+        Ok(match major {
+            9.. => Status::read_9(&said.out, self.resource),
+            _ => Status::read_84(&said.out),
+        })
     }
 
     fn validate(&self, action: &str) -> Result<(), Failure> {
@@ -255,8 +309,8 @@ impl<'a> Device<'a> {
             self.validate_clone()?;
         }
         // Whatever else is done is done to what the kernel has.
-        if matches!(action, "start" | "reload" | "validate-all") && self.adm(&["sh-dev"])?.code != 0
-        {
+        let needs_definition = matches!(action, "start" | "stop" | "reload" | "validate-all");
+        if needs_definition && self.is_stacked()?.is_none() {
             let why = format!("{file} has no resource {}", self.resource);
             return Err(Failure::new(Code::NotInstalled, why));
         }
@@ -282,7 +336,7 @@ impl<'a> Device<'a> {
     }
 
     fn validate_version(&self) -> Result<(), Failure> {
-        let Some(found) = self.version() else { return Ok(()) };
+        let Some(found) = self.available_version() else { return Ok(()) };
         for (name, fits) in [
             ("require_drbd_module_version_ge", (|a, b| a >= b) as fn([u32; 3], [u32; 3]) -> bool),
             ("require_drbd_module_version_lt", |a, b| a < b),
@@ -308,15 +362,29 @@ impl<'a> Device<'a> {
         given.unwrap_or(SCORES)
     }
 
-    /// Says how much this node wants to be promoted.
+    /// Whether DRBD has a primary peer that the cluster has not promoted, and allows no second one.
+    fn has_unexpected_primary(&self, status: &Status) -> bool {
+        let most = self.context.meta("promoted_max").or(self.context.meta("master_max"));
+        most.is_none_or(|most| most == "1")
+            && status.has_primary_peer()
+            && !attribute::is_promoted_elsewhere(self.context)
+    }
+
+    /// Sets the promotion score, and lifts fencing constraints that are no longer needed.
     fn tell(&self, status: &Status) {
-        let beside = match self.context.text("remove_master_score_if_peer_primary") {
-            Some("unexpected") => self.context.meta("notify_master_uname").is_none(),
-            Some(word) => matches!(word, "true" | "yes" | "1"),
-            None => false,
+        let yields = || match self.context.text("remove_master_score_if_peer_primary") {
+            Some("unexpected") => self.has_unexpected_primary(status),
+            _ => self.context.is_true("remove_master_score_if_peer_primary"),
         };
-        if beside && !status.primary && status.has_healthy_primary_peer() {
+        if !status.primary && status.has_healthy_primary_peer() && yields() {
             return attribute::promotion(self.context, None);
+        }
+        if status.primary
+            && status.is_fully_replicated()
+            && self.context.is_true("unfence_if_all_uptodate")
+            && let Err(failure) = self.must(&["unfence-peer"])
+        {
+            crate::warn(&failure.reason);
         }
         match status.score(self.scores()) {
             Score::Set(score) => attribute::promotion(self.context, Some(score)),
@@ -330,19 +398,48 @@ impl<'a> Device<'a> {
         self.started.elapsed() + 2 * LOOK < self.context.timeout().mul_f64(0.9)
     }
 
+    fn load_module(&self) -> Result<(), Failure> {
+        let file = self.context.text("drbdconf").unwrap_or_default();
+        let options = run_program("drbdadm", &["-c", file, "sh-mod-parms"], self.context)?.out;
+        let arguments: Vec<&str> = ["drbd"].into_iter().chain(options.split_whitespace()).collect();
+        let said = run_program("modprobe", &arguments, self.context)?;
+        if !self.module.exists() {
+            let why = format!("the kernel module drbd cannot be loaded: {}", said.err);
+            return Err(Failure::new(Code::NotInstalled, why));
+        }
+        self.validate_version()
+    }
+
+    /// Brings the resource up without its connections.
+    fn attach(&self, status: &Status) -> Result<(), Failure> {
+        if self.is_9() {
+            return self.must(&["adjust", "--skip-net"]);
+        }
+        if !status.configured {
+            self.must(&["new-resource"])?;
+            self.must(&["new-minor"])?;
+        }
+        if status.disks.iter().all(|disk| disk == "Diskless") {
+            self.must(&["attach"])
+        } else {
+            Ok(())
+        }
+    }
+
     fn start(&self) -> Outcome {
         if !self.module.exists() {
-            let said = run_program("modprobe", &["drbd"], self.context)?;
-            if !self.module.exists() {
-                let why = format!("this kernel has no drbd: {}", said.err);
-                return Err(Failure::new(Code::NotInstalled, why));
-            }
+            self.load_module()?;
         }
-        if self.status()?.primary {
+        let status = self.status()?;
+        if status.primary {
             self.must(&["secondary"])?;
         }
+        if !status.configured {
+            // Moves internal metadata if the backing device has grown. It fails where there is nothing to check.
+            self.adm(&["check-resize"])?;
+        }
         let lonely = self.context.is_true("connect_only_after_promote");
-        self.must(if lonely { &["adjust", "--skip-net"] } else { &["adjust"] })?;
+        if lonely { self.attach(&status) } else { self.must(&["adjust"]) }?;
         let wait = self.context.text("wfc_timeout").map_or(Some(5), |text| text.parse().ok());
         let wait = Duration::from_secs(if lonely { 0 } else { wait.unwrap_or(0) });
         loop {
@@ -412,10 +509,15 @@ impl<'a> Device<'a> {
                 }
                 return Ok(Code::Ok);
             }
-            let beside = !first && status.has_primary_peer();
-            if beside && self.context.is_true("fail_promote_early_if_peer_primary") {
+            if !first
+                && self.context.is_true("fail_promote_early_if_peer_primary")
+                && self.has_unexpected_primary(&status)
+            {
                 attribute::promotion(self.context, None);
-                return Err(Failure::new(Code::Error, "another node is promoted still"));
+                return Err(Failure::new(
+                    Code::Error,
+                    "a peer is primary in DRBD, although the cluster has not promoted it",
+                ));
             }
             let said = self.adm(&["primary"])?;
             if said.code != 0 && (said.code == NO_GOOD_DATA || !self.may_go_on()) {
@@ -449,57 +551,57 @@ impl<'a> Device<'a> {
     }
 
     fn stop(&self) -> Outcome {
-        loop {
-            let status = self.status()?;
-            if !status.configured {
-                break;
+        let mut status = self.status()?;
+        if !status.configured && self.module.exists() {
+            // A start that was killed may have left a resource without volumes, which 8.4 does not list.
+            self.adm(&["down"])?;
+        }
+        while status.configured {
+            let done = self.must(&[if status.primary { "secondary" } else { "down" }]);
+            let before = std::mem::replace(&mut status, self.status()?);
+            if status.configured && !self.may_go_on() {
+                done?;
+                return Err(Failure::new(Code::Error, format!("{} is still up", self.resource)));
             }
-            let last = if status.primary { "secondary" } else { "down" };
-            match self.must(&[last]) {
-                Err(failure) if !self.may_go_on() => return Err(failure),
-                Err(_) => sleep(LOOK),
-                Ok(()) => {}
+            if status == before {
+                sleep(LOOK);
             }
         }
-        if self.context.is_true("stop_outdates_secondary") && self.others_go_on() {
+        if self.should_outdate() {
             self.must(&["outdate"])?;
         }
         attribute::promotion(self.context, None);
         Ok(Code::Ok)
     }
 
-    /// Another node is promoted and not being stopped.
-    fn others_go_on(&self) -> bool {
-        let names = |what: &str| self.context.meta(what).unwrap_or_default().split_whitespace();
-        let own = nix::unistd::gethostname().unwrap_or_default();
-        let mut promoted = names("notify_master_uname").filter(|name| own != **name);
-        promoted.any(|name| !names("notify_stop_uname").any(|stopped| stopped == name))
+    /// Whether `stop_outdates_secondary` applies: another node is promoted and is not being stopped.
+    fn should_outdate(&self) -> bool {
+        let stays = |node: &str| !self.context.nodes("stop").any(|stopped| stopped == node);
+        self.context.is_true("stop_outdates_secondary")
+            && self.context.other_nodes("master").any(stays)
     }
 
+    /// Failures of `drbdadm` are ignored here: the cluster does not act on the result of a notification.
     fn notify(&self) -> Outcome {
-        let word = |name: &str| self.context.meta(name).unwrap_or_default();
-        let lonely = self.context.is_true("connect_only_after_promote");
-        let coming = word("notify_operation") == "start";
-        let after = word("notify_type") == "post";
-        if !coming && !after {
+        let is_start = self.context.meta("notify_operation") == Some("start");
+        let is_post = self.context.meta("notify_type") == Some("post");
+        if !is_start && !is_post {
             return Ok(Code::Ok);
         }
         let mut status = self.status()?;
-        let waits = |peer: &status::Peer| !matches!(&*peer.connection, "" | "StandAlone");
-        if coming && !lonely && !(status.configured && status.peers.iter().any(waits)) {
-            // A peer comes that had been given up.
-            let _ = self.adm(&["adjust"])?;
+        let is_cut = |peer: &status::Peer| matches!(&*peer.connection, "" | "StandAlone");
+        let lacks_peer = status.peers.is_empty() || status.peers.iter().any(is_cut);
+        if is_start && lacks_peer && !self.context.is_true("connect_only_after_promote") {
+            // The peer that is starting may be one whose connection DRBD has given up.
+            self.adm(&["adjust"])?;
             status = self.status()?;
         }
-        if after {
+        if !is_start && !status.primary && status.has_unknown_peer() && self.should_outdate() {
+            self.adm(&["outdate"])?;
+            attribute::promotion(self.context, None);
+        } else if is_post {
             self.tell(&status);
-            let good = status.primary
-                && status.peers.iter().all(|peer| peer.disks.iter().all(|d| d == "UpToDate"));
-            if good && self.context.is_true("unfence_if_all_uptodate") {
-                let _ = self.adm(&["unfence-peer"])?;
-            }
         }
-        // The cluster does not wait for an answer that helps nobody.
         Ok(Code::Ok)
     }
 }

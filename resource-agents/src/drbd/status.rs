@@ -10,7 +10,7 @@ pub struct Status {
     pub configured: bool,
     /// This node may write.
     pub primary: bool,
-    /// States of its own disks, by volume.
+    /// States of its own disks, by volume, without those that are diskless on purpose.
     pub disks: Vec<String>,
     /// This node has no disks on purpose.
     pub client: bool,
@@ -31,6 +31,8 @@ pub struct Peer {
     pub primary: bool,
     /// States of its disks, by volume.
     pub disks: Vec<String>,
+    /// How many of its volumes are diskless on purpose.
+    pub client_volumes: usize,
 }
 
 const GOOD: &str = "UpToDate";
@@ -38,6 +40,10 @@ const GOOD: &str = "UpToDate";
 impl Peer {
     fn is_good(&self) -> bool {
         !self.disks.is_empty() && self.disks.iter().all(|disk| disk == GOOD)
+    }
+
+    fn is_client(&self) -> bool {
+        !self.disks.is_empty() && self.client_volumes == self.disks.len()
     }
 
     fn is_unknown(&self) -> bool {
@@ -91,7 +97,7 @@ impl Status {
     pub fn read_9(text: &str, resource: &str) -> Self {
         let mut status = Self { quorum: true, ..Self::default() };
         let mut peers: BTreeMap<&str, Peer> = BTreeMap::new();
-        let (mut volumes, mut clients) = (0, 0);
+        let mut volumes = 0;
         for line in text.lines() {
             let words: Vec<&str> = line.split_whitespace().collect();
             let [_, object, rest @ ..] = &words[..] else { continue };
@@ -113,17 +119,20 @@ impl Status {
                 }
                 "device" => {
                     volumes += 1;
-                    clients += u32::from(get("client") == "yes");
-                    status.disks.push(get("disk").to_owned());
+                    if (get("client"), get("disk")) != ("yes", "Diskless") {
+                        status.disks.push(get("disk").to_owned());
+                    }
                     status.quorum &= get("quorum") != "no";
                 }
-                "peer-device" if get("peer-client") != "yes" => {
-                    peers.entry(peer).or_default().disks.push(get("peer-disk").to_owned());
+                "peer-device" => {
+                    let peer = peers.entry(peer).or_default();
+                    peer.disks.push(get("peer-disk").to_owned());
+                    peer.client_volumes += usize::from(get("peer-client") == "yes");
                 }
                 _ => {}
             }
         }
-        status.client = volumes > 0 && clients == volumes;
+        status.client = volumes > 0 && status.disks.is_empty();
         status.peers = peers.into_values().collect();
         status
     }
@@ -135,6 +144,25 @@ impl Status {
     /// All data can be read somewhere, and is the newest that is known.
     pub fn has_good_data(&self) -> bool {
         self.has_only(&[GOOD]) || self.has_good_peer()
+    }
+
+    /// The peers that store data; a diskless tie-breaker is none.
+    fn storage_peers(&self) -> impl Iterator<Item = &Peer> {
+        self.peers.iter().filter(|peer| !peer.is_client())
+    }
+
+    /// Whether the state of some peer's disk is unknown.
+    pub fn has_unknown_peer(&self) -> bool {
+        self.storage_peers().any(Peer::is_unknown)
+    }
+
+    fn has_only_good_peers(&self) -> bool {
+        self.has_good_peer() && self.storage_peers().all(Peer::is_good)
+    }
+
+    /// Whether every disk of every node is up to date.
+    pub fn is_fully_replicated(&self) -> bool {
+        self.quorum && self.has_only(&[GOOD]) && self.has_only_good_peers()
     }
 
     fn has_good_peer(&self) -> bool {
@@ -157,7 +185,7 @@ impl Status {
         if !self.configured || !self.quorum {
             return Score::Remove;
         }
-        let all_good = !self.peers.is_empty() && self.peers.iter().all(Peer::is_good);
+        let all_good = self.has_only_good_peers();
         if self.client {
             return match self.has_good_peer() {
                 true if self.primary || all_good => set(best.saturating_sub(1)),
@@ -166,7 +194,7 @@ impl Status {
             };
         }
         if self.has_only(&[GOOD]) {
-            let lonely = !self.primary && self.peers.iter().any(Peer::is_unknown);
+            let lonely = !self.primary && self.has_unknown_peer();
             return set(if lonely { alone } else { best });
         }
         if self.has_good_peer() {
@@ -267,6 +295,18 @@ exists -
         );
         assert_eq!(client.score(SCORES), Score::Set(999));
         assert!(!Status::read_9(NINE, "r2").configured);
+    }
+
+    #[test]
+    fn a_diskless_tie_breaker_scores_below_a_disk() {
+        let tie_breaker = NINE
+            .replace("StandAlone role:Unknown", "Connected role:Secondary")
+            .replace("DUnknown peer-client:no", "Diskless peer-client:yes");
+        assert_eq!(Status::read_9(&tie_breaker, "r0").score(SCORES), Score::Set(10_000));
+        let itself = NINE
+            .replace("disk:UpToDate client:no", "disk:Diskless client:yes")
+            .replace("DUnknown", "UpToDate");
+        assert_eq!(Status::read_9(&itself, "r0").score(SCORES), Score::Set(9999));
     }
 
     #[test]

@@ -1,5 +1,7 @@
 use std::collections::BTreeMap;
 
+use nix::sys::signal::Signal;
+
 use super::*;
 
 fn context(pairs: &[(&str, &str)]) -> Result<Context, Failure> {
@@ -72,13 +74,13 @@ fn devices_may_be_named_as_for_mount() {
 fn processes_get_half_of_the_time() {
     let base =
         [("device", "/x"), ("directory", "/y"), ("fstype", "ext4"), ("CRM_meta_timeout", "60000")];
-    let patience = |more: &[(&'static str, &'static str)]| {
-        Patience::new(&context(&[&base[..], more].concat()).unwrap())
+    let deadlines = |more: &[(&'static str, &'static str)]| {
+        stop::Deadlines::new(&context(&[&base[..], more].concat()).unwrap())
     };
-    let normal = patience(&[]);
+    let normal = deadlines(&[]);
     assert_eq!((normal.kind.as_secs(), normal.limit.as_secs()), (30, 54));
     assert_eq!(normal.signal(), Signal::SIGTERM);
-    assert_eq!(patience(&[("fast_stop", "yes")]).kind.as_secs(), 3);
+    assert_eq!(deadlines(&[("fast_stop", "yes")]).kind.as_secs(), 3);
 }
 
 #[test]

@@ -8,23 +8,20 @@ use std::borrow::Cow;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::process::Stdio;
 
 use nix::errno::Errno;
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
-use nix::sys::signal::Signal;
 
 use crate::declare::{Action, Agent, Code, Context, Failure, Kind, Outcome, Parameter};
+use crate::launch::Launch;
+use crate::state::StateFile;
 
 mod mounts;
+mod stop;
 mod users;
 
 use mounts::{Mount, Options};
-
-/// Between two tries to unmount.
-const RETRY: Duration = Duration::from_millis(50);
 
 /// The declaration.
 pub const AGENT: Agent = Agent {
@@ -32,12 +29,13 @@ pub const AGENT: Agent = Agent {
     stands_in_for: &["heartbeat"],
     short: "A mounted file system",
     long: "Mounts a block device, a directory (bind) or a network file system, watches that it is \
-           mounted, and unmounts it; processes that still use it are ended then.",
+           mounted, and unmounts it. A stop terminates processes that still use it, removes the bind \
+           mounts of a block device, and fails if the device is still mounted in another namespace.",
     parameters: &[
         Parameter {
             name: "device",
             required: true,
-            short: "What is mounted",
+            short: "Device",
             long: "A block device, LABEL= or UUID= (also -L and -U), a network share, or a directory for bind.",
             ..Parameter::OPTIONAL
         },
@@ -45,15 +43,15 @@ pub const AGENT: Agent = Agent {
             name: "directory",
             required: true,
             unique: true,
-            short: "Where it is mounted",
-            long: "The mount point; it is made if it is not there.",
+            short: "Mount point",
+            long: "Created if it does not exist.",
             ..Parameter::OPTIONAL
         },
         Parameter {
             name: "fstype",
             required: true,
             short: "Type of the file system",
-            long: "As for mount; \"none\" or \"bind\" for a directory that is shown elsewhere.",
+            long: "As for mount; \"none\" or \"bind\" for a bind mount.",
             ..Parameter::OPTIONAL
         },
         Parameter {
@@ -65,7 +63,7 @@ pub const AGENT: Agent = Agent {
         Parameter {
             name: "statusfile_prefix",
             default: Some(".Filesystem_status/"),
-            short: "Place of the status file",
+            short: "Prefix of the status file",
             long: "Relative to the mount point; for monitors with OCF_CHECK_LEVEL 20.",
             ..Parameter::OPTIONAL
         },
@@ -81,8 +79,8 @@ pub const AGENT: Agent = Agent {
             name: "fast_stop",
             kind: Kind::Boolean,
             default: Some("no"),
-            short: "Little patience with processes",
-            long: "Processes that use the file system get 3 s to end at a stop instead of half of its time.",
+            short: "Kill processes sooner",
+            long: "Processes that use the file system get 3 s to exit instead of half of the stop's timeout.",
             ..Parameter::OPTIONAL
         },
         Parameter {
@@ -90,7 +88,7 @@ pub const AGENT: Agent = Agent {
             kind: Kind::Time,
             default: Some("1"),
             short: "Time between signals",
-            long: "Processes in the way of a stop get SIGTERM each time this has passed, and SIGKILL in the second half of the stop's time.",
+            long: "Processes that block a stop get SIGTERM at this interval, and SIGKILL in the second half of the stop's timeout.",
             ..Parameter::OPTIONAL
         },
         Parameter {
@@ -106,7 +104,7 @@ pub const AGENT: Agent = Agent {
             name: "force_unmount",
             kind: Kind::Select(&["true", "yes", "1", "safe", "false", "no", "0"]),
             default: Some("true"),
-            short: "End processes that use it",
+            short: "Terminate processes that use the file system",
             long: "\"safe\" finds them by their open files only, never by reading their memory \
                    maps; \"false\" leaves them alone and lets the stop fail.",
             ..Parameter::OPTIONAL
@@ -128,7 +126,7 @@ fn run(context: &Context, action: &str) -> Outcome {
     let target = Target::read(context)?;
     match action {
         "start" => start(context, &target),
-        "stop" => stop(context, &target),
+        "stop" => stop::stop(context, &target),
         "monitor" => monitor(context, &target),
         _ => validate(context, &target),
     }
@@ -155,6 +153,20 @@ impl<'a> Target<'a> {
         }
         let device = tagged(context.text("device").unwrap_or_default());
         Ok(Self { device, directory, fstype, options })
+    }
+
+    /// The `mount` or `fsck` that a start is running.
+    fn launch(&self, context: &Context) -> Launch {
+        Launch::new(context, &self.state_name())
+    }
+
+    /// Which directory of a block device the last start mounted.
+    fn note(&self, context: &Context) -> StateFile {
+        StateFile::in_place(context, &format!("{}.root", self.state_name()))
+    }
+
+    fn state_name(&self) -> String {
+        format!("Filesystem{}", self.directory.display())
     }
 
     fn is_bind(&self) -> bool {
@@ -185,9 +197,9 @@ impl<'a> Target<'a> {
             let same = mounts::identity(Path::new(&*self.device));
             return same.is_some() && same == mounts::identity(&self.directory);
         }
-        if self.device == mount.source || !self.device.starts_with("/dev/") {
+        if self.device == mount.source || !self.is_local() {
             // Labels and shares are written in too many ways to be compared.
-            return self.device == mount.source || !self.is_local();
+            return true;
         }
         mounts::same_device(Path::new(&*self.device), mount)
     }
@@ -294,7 +306,8 @@ fn start(context: &Context, target: &Target<'_>) -> Outcome {
     let made = fs::create_dir_all(&target.directory);
     made.map_err(|error| failure(&format!("making {}", target.directory.display()), &error))?;
     check_before(context, target)?;
-    if needs_program(target) { mount_by_program(target) } else { mount_by_call(target) }?;
+    if needs_program(target) { mount_by_program(context, target) } else { mount_by_call(target) }?;
+    stop::record(context, target)?;
     Ok(Code::Ok)
 }
 
@@ -333,13 +346,9 @@ fn check_before(context: &Context, target: &Target<'_>) -> Result<(), Failure> {
         return Ok(());
     }
     let Some(program) = find_program(&format!("fsck.{}", target.fstype)) else { return Ok(()) };
-    let status = Command::new(program)
-        .arg("-a")
-        .arg(&device)
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .status()
-        .map_err(|error| failure("running fsck", &error))?;
+    let mut command = Launch::command(program);
+    command.arg("-a").arg(&device).stdout(Stdio::null());
+    let status = target.launch(context).output(&mut command)?.status;
     // 4 and above: errors are left, or fsck itself failed.
     match status.code() {
         Some(0..=3) => Ok(()),
@@ -366,18 +375,19 @@ fn needs_program(target: &Target<'_>) -> bool {
         || find_program(&format!("mount.{}", target.fstype)).is_some()
 }
 
-fn mount_by_program(target: &Target<'_>) -> Result<(), Failure> {
+fn mount_by_program(context: &Context, target: &Target<'_>) -> Result<(), Failure> {
     let Some(program) = find_program("mount") else {
         let reason = format!("mounting {} needs the mount program", target.fstype);
         return Err(Failure::new(Code::NotInstalled, reason));
     };
-    let mut command = Command::new(program);
+    let mut command = Launch::command(program);
     command.args(["-t", target.fstype]);
     if !target.options.text.is_empty() {
         command.args(["-o", &target.options.text]);
     }
-    command.arg("--").arg(&*target.device).arg(&target.directory).stdin(Stdio::null());
-    let output = command.output().map_err(|error| failure("running mount", &error))?;
+    command.arg("--").arg(&*target.device).arg(&target.directory);
+    let output =
+        target.launch(context).output(command.stdout(Stdio::null()).stderr(Stdio::piped()))?;
     if output.status.success() {
         return Ok(());
     }
@@ -421,94 +431,6 @@ fn mount_by_call(target: &Target<'_>) -> Result<(), Failure> {
         let code = if errno == Errno::EPERM { Code::Permission } else { Code::Error };
         Failure::new(code, format!("mounting {} failed: {errno}{hint}", target.name()))
     })
-}
-
-fn stop(context: &Context, target: &Target<'_>) -> Outcome {
-    let force = context.text("force_unmount").unwrap_or("true");
-    let force = match force {
-        "false" | "no" | "0" => None,
-        "safe" => Some(users::Depth::OpenFiles),
-        _ => Some(users::Depth::Everything),
-    };
-    let patience = Patience::new(context);
-    while let Some(mount) = topmost(target)? {
-        unmount(&mount, force, &patience)?;
-    }
-    Ok(Code::Ok)
-}
-
-/// The next mount to take off: what lies deepest below the directory, the newest first.
-fn topmost(target: &Target<'_>) -> Result<Option<Mount>, Failure> {
-    let all = mounts::list().map_err(|error| failure("reading the table of mounts", &error))?;
-    if !all.iter().any(|mount| mount.point == target.directory) {
-        return Ok(None);
-    }
-    Ok(all.into_iter().rfind(|mount| mount.point.starts_with(&target.directory)))
-}
-
-/// How long processes may take to end, from the beginning of the stop.
-struct Patience {
-    started: Instant,
-    /// Between two signals.
-    pause: Duration,
-    /// From here on by force.
-    kind: Duration,
-    /// The rest of the operation's time is for saying why.
-    limit: Duration,
-}
-
-impl Patience {
-    fn new(context: &Context) -> Self {
-        let time = context.timeout();
-        let fast = Duration::from_secs(3);
-        let kind = if context.is_true("fast_stop") { fast.min(time / 2) } else { time / 2 };
-        let pause = context.time("signal_delay").max(RETRY);
-        Self { started: Instant::now(), pause, kind, limit: time.mul_f64(0.9) }
-    }
-
-    fn signal(&self) -> Signal {
-        if self.started.elapsed() < self.kind { Signal::SIGTERM } else { Signal::SIGKILL }
-    }
-}
-
-/// Takes one mount off: asks the kernel, then the processes in the way, then the kernel again.
-fn unmount(mount: &Mount, force: Option<users::Depth>, patience: &Patience) -> Result<(), Failure> {
-    let mut signalled: Option<(Signal, Instant)> = None;
-    loop {
-        match umount2(&mount.point, MntFlags::UMOUNT_NOFOLLOW) {
-            // EINVAL: it is no mount any longer.
-            Ok(()) | Err(Errno::EINVAL | Errno::ENOENT) => return Ok(()),
-            Err(Errno::EBUSY) => {}
-            Err(errno) => {
-                let reason = format!("unmounting {} failed: {errno}", mount.point.display());
-                return Err(Failure::new(Code::Error, reason));
-            }
-        }
-        let Some(depth) = force else {
-            return Err(busy(mount, &users::of(mount, users::Depth::OpenFiles)));
-        };
-        if patience.started.elapsed() >= patience.limit {
-            return Err(busy(mount, &users::of(mount, depth)));
-        }
-        let signal = patience.signal();
-        if signalled.is_none_or(|(last, when)| last != signal || when.elapsed() >= patience.pause) {
-            users::signal(&users::of(mount, depth), signal);
-            signalled = Some((signal, Instant::now()));
-        }
-        sleep(RETRY);
-    }
-}
-
-fn busy(mount: &Mount, using: &[users::User]) -> Failure {
-    let names: Vec<String> =
-        using.iter().take(5).map(|user| format!("{} ({})", user.name, user.pid)).collect();
-    let by = match names.as_slice() {
-        [] => "something that is no process of this host: perhaps an NFS export, a loop device or \
-               another namespace"
-            .to_owned(),
-        names => names.join(", "),
-    };
-    Failure::new(Code::Error, format!("{} is in use by {by}", mount.point.display()))
 }
 
 fn monitor(context: &Context, target: &Target<'_>) -> Outcome {

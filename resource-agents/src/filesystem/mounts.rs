@@ -16,6 +16,8 @@ pub struct Mount {
     pub id: u32,
     /// Major and minor number of the device.
     pub device: (u64, u64),
+    /// The directory of the file system that it shows.
+    pub root: PathBuf,
     /// Where it is.
     pub point: PathBuf,
     /// What it is.
@@ -34,13 +36,15 @@ fn parse_line(line: &[u8]) -> Option<Mount> {
     let id = text(fields.next()?).parse().ok()?;
     let device = text(fields.nth(1)?);
     let (major, minor) = device.split_once(':')?;
-    let point = unescape(fields.nth(1)?);
+    let root = unescape(fields.next()?);
+    let point = unescape(fields.next()?);
     // Optional fields end with a dash; type and source follow.
     fields.find(|field| field == b"-")?;
     let source = unescape(fields.nth(1)?);
     Some(Mount {
         id,
         device: (major.parse().ok()?, minor.parse().ok()?),
+        root: PathBuf::from(OsString::from_vec(root)),
         point: PathBuf::from(OsString::from_vec(point)),
         source: text(&source),
     })
@@ -77,9 +81,14 @@ pub fn identity(path: &Path) -> Option<(u64, u64)> {
     Some((metadata.dev(), metadata.ino()))
 }
 
-/// Whether a mount shows this block device, whatever name it was given.
+/// Whether a mount shows this block device or image file, whatever name it was given.
 pub fn same_device(device: &Path, mount: &Mount) -> bool {
     let Ok(metadata) = fs::metadata(device) else { return false };
+    if metadata.is_file() {
+        let (major, minor) = mount.device;
+        let image = fs::read_to_string(format!("/sys/dev/block/{major}:{minor}/loop/backing_file"));
+        return image.is_ok_and(|image| identity(Path::new(image.trim_end())) == identity(device));
+    }
     if !metadata.file_type().is_block_device() {
         return false;
     }

@@ -22,7 +22,7 @@ pub const CPU: Agent = Agent {
     stands_in_for: &["pacemaker"],
     short: "Health by idle processor time",
     long: "Sets #health-cpu to yellow or red while the processors are idle for too little of the \
-           time since the last look.",
+           time since the previous check.",
     parameters: &[
         STATE,
         limit("yellow_limit", "50", "Yellow if idle for less"),
@@ -39,7 +39,7 @@ pub const IO_WAIT: Agent = Agent {
     stands_in_for: &["pacemaker"],
     short: "Health by waiting for disks",
     long: "Sets #health-iowait to yellow or red while the processors wait for disks for too much \
-           of the time since the last look.",
+           of the time since the previous check.",
     parameters: &[
         STATE,
         limit("yellow_limit", "10", "Yellow if waiting for more"),

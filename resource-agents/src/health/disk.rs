@@ -17,7 +17,7 @@ pub const AGENT: Agent = Agent {
             name: "paths",
             default: Some("/"),
             reloadable: true,
-            short: "Where to look",
+            short: "File systems",
             long: "A path in each file system, separated by spaces.",
             ..Parameter::OPTIONAL
         },

@@ -15,7 +15,7 @@ const STATE: Parameter = Parameter {
     name: "state",
     unique: true,
     short: "State file",
-    long: "Is there while it runs. Default: a file for each instance.",
+    long: "Exists while the resource runs. Default: a file for each instance.",
     ..Parameter::OPTIONAL
 };
 
@@ -27,7 +27,7 @@ const fn limit(name: &'static str, default: &'static str, short: &'static str) -
         reloadable: true,
         default: Some(default),
         short,
-        long: "In per cent.",
+        long: "In percent.",
         ..Parameter::OPTIONAL
     }
 }
@@ -40,7 +40,7 @@ const fn dampen(default: &'static str) -> Parameter {
         reloadable: true,
         default: Some(default),
         short: "Dampening",
-        long: "Changes are passed on after this time.",
+        long: "Changes take effect after this delay.",
         ..Parameter::OPTIONAL
     }
 }

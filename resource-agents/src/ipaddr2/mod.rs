@@ -21,6 +21,7 @@ use netlink::{Address, Netlink, Plan};
 use network::Wanted;
 
 use crate::state::StateFile;
+use crate::warn;
 
 /// The number of the loopback interface in every network.
 const LOOPBACK: u32 = 1;
@@ -32,8 +33,7 @@ pub const AGENT: Agent = Agent {
     name: "IPaddr2",
     stands_in_for: &["heartbeat"],
     short: "An IPv4 or IPv6 address of a service",
-    long: "Adds an address to a network interface, tells the neighbours where it is now, and \
-           watches that it is there. Without \"nic\", the interface whose network holds the \
+    long: "Adds an address to a network interface, announces it to the neighbours, and monitors it. Without \"nic\", the interface whose network holds the \
            address is taken.",
     parameters: &[
         Parameter {
@@ -81,7 +81,7 @@ pub const AGENT: Agent = Agent {
             kind: Kind::Integer(0, 100),
             default: Some("5"),
             short: "Announcements after a start",
-            long: "How often the neighbours are told where the address is now.",
+            long: "The number of gratuitous ARP packets or neighbour advertisements.",
             ..Parameter::OPTIONAL
         },
         Parameter {
@@ -89,7 +89,7 @@ pub const AGENT: Agent = Agent {
             kind: Kind::Integer(0, 100),
             default: Some("0"),
             short: "Announcements with each monitor",
-            long: "How often the neighbours are told again whenever the address is checked.",
+            long: "The number of announcements that each recurring monitor sends.",
             ..Parameter::OPTIONAL
         },
         Parameter {
@@ -97,7 +97,7 @@ pub const AGENT: Agent = Agent {
             kind: Kind::Boolean,
             default: Some("false"),
             short: "No duplicate detection",
-            long: "IPv6: use the address at once, without asking whether somebody has it.",
+            long: "IPv6: use the address at once, without duplicate address detection.",
             ..Parameter::OPTIONAL
         },
         Parameter {
@@ -120,7 +120,7 @@ pub const AGENT: Agent = Agent {
             kind: Kind::Boolean,
             default: Some("false"),
             short: "Direct routing of LVS",
-            long: "IPv4: where the address waits on the loopback interface as /32 it is taken from there at the start, and put back at the stop.",
+            long: "IPv4: if the address is on the loopback interface as /32, a start removes it from there and a stop restores it.",
             ..Parameter::OPTIONAL
         },
         Parameter {
@@ -169,7 +169,7 @@ pub const AGENT: Agent = Agent {
         Parameter {
             name: "arp_sender",
             kind: Kind::Select(&["send_arp", "iputils_arping", "libnet_arping", "ipoibarping"]),
-            short: "Who announces",
+            short: "Style of announcements",
             long: "The agent announces itself, as this program would: with \"send_arp\" (the default) by requests and replies, with one of \"arping\" by requests only. \"ipoibarping\" is refused.",
             ..Parameter::OPTIONAL
         },
@@ -183,8 +183,8 @@ pub const AGENT: Agent = Agent {
             name: "flush_routes",
             kind: Kind::Boolean,
             default: Some("false"),
-            short: "Forget cached routes at the stop",
-            long: "For connections that still take a short cut to the address.",
+            short: "Flush the route cache on stop",
+            long: "For connections that still use a cached route to the address.",
             ..Parameter::OPTIONAL
         },
         Parameter {
@@ -192,13 +192,13 @@ pub const AGENT: Agent = Agent {
             kind: Kind::Boolean,
             default: Some("false"),
             short: "IPv4: look for duplicates",
-            long: "Ask for the address before it is added, and fail if another host answers. Takes two seconds.",
+            long: "Send ARP requests for the address before adding it, and fail if another host answers. Takes two seconds.",
             ..Parameter::OPTIONAL
         },
         Parameter {
             name: "network_namespace",
             short: "Network namespace",
-            long: "The name of one (\"ip netns\") that is there; the address lives in it.",
+            long: "The name of an existing namespace (\"ip netns\") in which to add the address.",
             ..Parameter::OPTIONAL
         },
     ],
@@ -455,6 +455,10 @@ fn stop(context: &Context, wanted: &Wanted) -> Outcome {
             let _ = std::fs::write("/proc/sys/net/ipv4/route/flush", "1");
         }
     }
+    if !present(&mut netlink, wanted)?.is_empty() {
+        let reason = format!("{} is still configured after its removal", wanted.ip);
+        return Err(Failure::new(Code::Error, reason));
+    }
     if wanted.lvs {
         return_to_loopback(context, &mut netlink, wanted)?;
     }
@@ -491,9 +495,4 @@ fn monitor(context: &Context, wanted: &Wanted) -> Outcome {
         }
     }
     Ok(Code::Ok)
-}
-
-fn warn(text: &str) {
-    use std::io::Write as _;
-    let _ = writeln!(std::io::stderr(), "WARNING: {text}");
 }

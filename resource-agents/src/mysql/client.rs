@@ -1,55 +1,126 @@
-//! Queries by the client program, which knows every way to log in.
+//! Runs statements through the client program, which supports every authentication method.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::fmt;
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use super::server::find;
+use crate::declare::{Code, Failure};
 
-/// Somebody who may ask.
+/// `ER_PARSE_ERROR`: the server does not know this syntax.
+const SYNTAX_ERROR: u32 = 1064;
+/// Parameters that child processes must not inherit.
+pub const SECRETS: [&str; 2] = ["OCF_RESKEY_replication_passwd", "OCF_RESKEY_test_passwd"];
+
+/// An account on the local server.
 pub struct Client<'a> {
-    /// The client program, if it has another name or place.
-    pub program: &'a str,
+    /// The client program.
+    pub program: PathBuf,
     /// The server's socket.
     pub socket: &'a Path,
     /// The user.
     pub user: &'a str,
-    /// The password.
+    /// The password. If it is empty, the client's option files may supply one.
     pub password: &'a str,
 }
 
-/// A row: values by the names of their columns.
+/// A result row, by column name.
 pub type Row = BTreeMap<String, String>;
 
+/// An error of the client or the server. It never contains the password.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Error {
+    number: Option<u32>,
+    message: String,
+}
+
+impl fmt::Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.message)
+    }
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        Self::new(Code::Error, format!("query failed: {error}"))
+    }
+}
+
+impl Error {
+    /// Extracts the error from the client's standard error, which also echoes the failed statement.
+    fn from_output(stderr: &str, statements: &str) -> Self {
+        let has_password = statements.contains("_PASSWORD=");
+        let line = stderr.lines().rev().find(|line| line.starts_with("ERROR"));
+        let line = line.or_else(|| stderr.lines().last().filter(|_| !has_password));
+        let line = line.unwrap_or("the client failed without a message");
+        let number = line.split(' ').nth(1).and_then(|word| word.parse().ok());
+        // Servers quote parts of the statement, truncated anywhere.
+        let message = match line.split_once('\'').filter(|_| has_password) {
+            Some((before, rest)) => {
+                let after = rest.rsplit_once("' is ").map(|(_, after)| format!(" is {after}"));
+                let after = after.filter(|after| after.starts_with(" is too long for "));
+                format!("{before}'...'{}", after.unwrap_or_default())
+            }
+            None => line.to_owned(),
+        };
+        Self { number, message }
+    }
+}
+
 impl Client<'_> {
-    /// Asks, and gives all rows.
-    pub fn rows(&self, query: &str) -> Result<Vec<Row>, String> {
-        let program = find(&[self.program, "mariadb", "mysql"]);
-        let program =
-            program.ok_or_else(|| format!("the client {} is not installed", self.program))?;
-        let output = Command::new(program)
-            .args(["--batch", "--connect-timeout=10", "--user", self.user, "--socket"])
-            .arg(self.socket)
-            .args(["--execute", query])
-            // Among the words everybody could read it.
-            .env("MYSQL_PWD", self.password)
-            .stdin(Stdio::null())
-            .output()
-            .map_err(|error| error.to_string())?;
+    /// Runs statements, of which at most one returns rows.
+    pub fn rows(&self, statements: &str) -> Result<Vec<Row>, Error> {
+        let mut command = Command::new(&self.program);
+        for name in SECRETS {
+            command.env_remove(name);
+        }
+        if !self.password.is_empty() {
+            // Option files override MYSQL_PWD, and MySQL reads its login file despite --no-defaults.
+            command.arg("--no-defaults").env("MYSQL_TEST_LOGIN_FILE", "/nonexistent");
+            command.env("MYSQL_PWD", self.password);
+        }
+        command.args(["--batch", "--column-names", "--binary-mode", "--connect-timeout=10"]);
+        command.args(["--protocol=socket", "--user", self.user, "--socket"]).arg(self.socket);
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        let failed = |error| Error {
+            number: None,
+            message: format!("cannot run {}: {error}", self.program.display()),
+        };
+        let mut child = command.spawn().map_err(failed)?;
+        if let Some(mut input) = child.stdin.take() {
+            // Arguments are visible to every user. A client that exits early reports why below.
+            let _ = writeln!(input, "{statements};");
+        }
+        let output = child.wait_with_output().map_err(failed)?;
         if !output.status.success() {
-            return Err(String::from_utf8_lossy(&output.stderr).trim().to_owned());
+            return Err(Error::from_output(&String::from_utf8_lossy(&output.stderr), statements));
         }
         Ok(rows(&String::from_utf8_lossy(&output.stdout)))
     }
 
-    /// The only value of the answer; empty if there is none.
-    pub fn value(&self, query: &str) -> Result<String, String> {
-        let row = self.rows(query)?.into_iter().next().unwrap_or_default();
-        Ok(row.into_values().next().unwrap_or_default())
+    /// Runs the first of several equivalent wordings that the server can parse.
+    pub fn first_supported(&self, wordings: &[impl AsRef<str>]) -> Result<Vec<Row>, Error> {
+        let mut result = Ok(Vec::new());
+        for wording in wordings {
+            result = self.rows(wording.as_ref());
+            if !matches!(result, Err(Error { number: Some(SYNTAX_ERROR), .. })) {
+                break;
+            }
+        }
+        result
+    }
+
+    /// The result of `SHOW VARIABLES` or `SHOW STATUS`, by lower-case name.
+    pub fn pairs(&self, statement: &str) -> Result<Row, Error> {
+        let pair = |mut row: Row| {
+            Some((row.remove("Variable_name")?.to_ascii_lowercase(), row.remove("Value")?))
+        };
+        Ok(self.rows(statement)?.into_iter().filter_map(pair).collect())
     }
 }
 
-/// A line with names, and lines with values; tabs between them.
+/// Parses a line of column names and lines of values, separated by tabs.
 fn rows(text: &str) -> Vec<Row> {
     let mut lines = text.lines();
     let names: Vec<&str> = lines.next().unwrap_or_default().split('\t').collect();
@@ -60,9 +131,9 @@ fn rows(text: &str) -> Vec<Row> {
     lines.map(row).collect()
 }
 
-/// A text as it stands in a query.
+/// A string literal, for a session without `NO_BACKSLASH_ESCAPES`.
 pub fn quoted(text: &str) -> String {
-    format!("'{}'", text.replace('\\', "\\\\").replace('\'', "''"))
+    format!("'{}'", text.replace('\\', "\\\\").replace('\'', "''").replace('\n', "\\n"))
 }
 
 #[cfg(test)]
@@ -75,5 +146,21 @@ mod tests {
         assert_eq!(all.len(), 2);
         assert_eq!((&*all[0]["a"], &*all[0]["b"], &*all[1]["b"]), ("1", "xy", ""));
         assert_eq!(quoted("it's \\"), "'it''s \\\\'");
+    }
+
+    #[test]
+    fn errors_omit_every_part_of_the_password() {
+        let statement = "CHANGE MASTER TO MASTER_PASSWORD='hunter''2'";
+        for (line, wanted) in [
+            (
+                "ERROR 1470 (HY000) at line 1: String 'hunter'...' is too long for MASTER_PASSWORD",
+                "ERROR 1470 (HY000) at line 1: String '...' is too long for MASTER_PASSWORD",
+            ),
+            ("ERROR 1064 (42000): near 'X='hunter''2' at line 1", "ERROR 1064 (42000): near '...'"),
+            ("", "the client failed without a message"),
+        ] {
+            let stderr = format!("--------------\n{statement}\n{line}");
+            assert_eq!(Error::from_output(&stderr, statement).message, wanted);
+        }
     }
 }

@@ -1,99 +1,157 @@
-//! Positions in the history of a replicated database: which of two copies has more.
+//! GTID positions of MariaDB and MySQL, and their comparison.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
-/// Up to where a copy has the changes.
+/// The transactions that a server has.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Position {
-    /// MariaDB: the last number of each domain.
-    domains: BTreeMap<u32, u64>,
-    /// MySQL: the intervals of each server.
+    /// MariaDB: by domain, the last sequence number of each server ID.
+    domains: BTreeMap<u32, BTreeMap<u32, u64>>,
+    /// MySQL: sorted, disjoint intervals by `UUID` or `UUID:TAG`.
     servers: BTreeMap<String, Vec<(u64, u64)>>,
 }
 
+/// The server ID and the sequence number of a domain's last transaction.
+fn last(domain: &BTreeMap<u32, u64>) -> Option<(u32, u64)> {
+    domain.iter().map(|(server, number)| (*server, *number)).max_by_key(|(_, number)| *number)
+}
+
 impl Position {
-    /// Reads `0-1-42,1-1-7` (MariaDB) or `uuid:1-42:50,uuid:1-7` (MySQL).
+    /// Parses `0-1-42,1-1-7` (MariaDB) or `uuid:1-42:50,uuid:1-7` (MySQL).
     pub fn read(text: &str) -> Option<Self> {
         let mut position = Self::default();
         for part in text.split(',').map(str::trim).filter(|part| !part.is_empty()) {
-            if let Some((server, intervals)) = part.split_once(':') {
-                let mut all = Vec::new();
-                // Newer servers put tags between the intervals; each is a history of its own.
-                let mut name = server.to_ascii_lowercase();
-                for interval in intervals.split(':').map(str::trim) {
-                    let (first, last) = interval.split_once('-').unwrap_or((interval, interval));
-                    match (first.parse(), last.parse()) {
-                        (Ok(first), Ok(last)) if first <= last => all.push((first, last)),
-                        _ if interval.starts_with(|c: char| c.is_ascii_alphabetic()) => {
-                            position.add(&name, std::mem::take(&mut all));
-                            name = format!("{}:{interval}", server.to_ascii_lowercase());
-                        }
-                        _ => return None,
-                    }
-                }
-                position.add(&name, all);
-            } else {
+            let Some((server, intervals)) = part.split_once(':') else {
                 let mut numbers = part.split('-');
-                let (domain, _, number) = (numbers.next()?, numbers.next()?, numbers.next()?);
-                position.domains.insert(domain.parse().ok()?, number.parse().ok()?);
+                let (domain, server, number) = (numbers.next()?, numbers.next()?, numbers.next()?);
+                position.add_gtid(domain.parse().ok()?, server.parse().ok()?, number.parse().ok()?);
+                continue;
+            };
+            // Since MySQL 8.3 a tag may precede intervals; each tag is numbered separately.
+            let mut name = server.to_ascii_lowercase();
+            for interval in intervals.split(':').map(str::trim) {
+                let (first, last) = interval.split_once('-').unwrap_or((interval, interval));
+                match (first.parse(), last.parse()) {
+                    (Ok(first), Ok(last)) if first <= last => {
+                        position.add_interval(&name, (first, last));
+                    }
+                    _ if interval.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_') => {
+                        name = format!("{}:{interval}", server.to_ascii_lowercase());
+                    }
+                    _ => return None,
+                }
             }
         }
         Some(position)
     }
 
-    fn add(&mut self, server: &str, mut intervals: Vec<(u64, u64)>) {
-        if !intervals.is_empty() {
-            let all = self.servers.entry(server.to_owned()).or_default();
-            all.append(&mut intervals);
-            all.sort_unstable();
-        }
+    fn add_gtid(&mut self, domain: u32, server: u32, number: u64) {
+        let known = self.domains.entry(domain).or_default().entry(server).or_default();
+        *known = number.max(*known);
     }
 
-    /// Whether everything that the other one has is here, too.
+    fn add_interval(&mut self, server: &str, interval: (u64, u64)) {
+        let all = self.servers.entry(server.to_owned()).or_default();
+        all.insert(all.partition_point(|known| *known < interval), interval);
+        all.dedup_by(|next, kept| {
+            let touches = next.0 <= kept.1.saturating_add(1);
+            if touches {
+                kept.1 = kept.1.max(next.1);
+            }
+            touches
+        });
+    }
+
+    /// The transactions of both positions.
+    pub fn union(&self, other: &Self) -> Self {
+        let mut both = self.clone();
+        for (domain, servers) in &other.domains {
+            servers.iter().for_each(|(server, number)| both.add_gtid(*domain, *server, *number));
+        }
+        for (server, intervals) in &other.servers {
+            intervals.iter().for_each(|interval| both.add_interval(server, *interval));
+        }
+        both
+    }
+
+    /// Whether this position includes every transaction of the other.
     pub fn holds(&self, other: &Self) -> bool {
-        let domains = other
-            .domains
-            .iter()
-            .all(|(domain, number)| self.domains.get(domain).is_some_and(|own| own >= number));
-        domains
-            && other.servers.iter().all(|(server, wanted)| {
-                let own = self.servers.get(server).map_or(&[][..], Vec::as_slice);
-                wanted.iter().all(|interval| covers(own, *interval))
-            })
+        self.holds_except(other, "")
+    }
+
+    /// The same, disregarding transactions that originate from a server (its ID or UUID).
+    pub fn holds_except(&self, other: &Self, origin: &str) -> bool {
+        let holds_domain = |(domain, wanted): (&u32, &BTreeMap<u32, u64>)| {
+            let Some((server, number)) = last(wanted) else { return true };
+            let own = self.domains.get(domain);
+            origin.parse() == Ok(server)
+                || match own.and_then(|own| own.get(&server)) {
+                    Some(known) => *known >= number,
+                    // A server that was restored from a backup knows only the last GTID before it.
+                    None => own.and_then(last).is_some_and(|(_, known)| known > number),
+                }
+        };
+        let holds_server = |(server, wanted): (&String, &Vec<(u64, u64)>)| {
+            let own = self.servers.get(server).map_or(&[][..], Vec::as_slice);
+            let covered = |(first, last): &(u64, u64)| {
+                own.iter().any(|(start, end)| start <= first && last <= end)
+            };
+            server.split(':').next() == Some(origin) || wanted.iter().all(covered)
+        };
+        other.domains.iter().all(holds_domain) && other.servers.iter().all(holds_server)
     }
 }
 
-/// Whether sorted intervals hold another one, which may reach over several that touch.
-fn covers(own: &[(u64, u64)], (mut first, last): (u64, u64)) -> bool {
-    for (start, end) in own {
-        if *start <= first && first <= *end {
-            if last <= *end {
-                return true;
-            }
-            first = end + 1;
+impl fmt::Display for Position {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut parts = Vec::new();
+        for (domain, servers) in &self.domains {
+            // In ascending order: older releases take a domain's last entry as its position.
+            let mut all: Vec<_> = servers.iter().collect();
+            all.sort_by_key(|(_, number)| **number);
+            parts.extend(all.iter().map(|(server, number)| format!("{domain}-{server}-{number}")));
         }
+        for (server, intervals) in &self.servers {
+            let intervals = intervals.iter().map(|(first, last)| format!(":{first}-{last}"));
+            parts.push(format!("{server}{}", intervals.collect::<String>()));
+        }
+        f.write_str(&parts.join(","))
     }
-    false
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn read(text: &str) -> Position {
+        Position::read(text).unwrap()
+    }
+
     #[test]
-    fn the_copy_with_more_holds_the_other() {
-        let holds =
-            |a: &str, b: &str| Position::read(a).unwrap().holds(&Position::read(b).unwrap());
+    fn the_position_with_more_holds_the_other() {
+        let holds = |a: &str, b: &str| read(a).holds(&read(b));
         assert!(holds("0-1-42", "0-2-41") && !holds("0-2-41", "0-1-42"));
         assert!(holds("0-1-5,1-1-9", "0-1-5") && !holds("0-1-9", "0-1-5,1-1-1"));
-        assert!(
-            holds("a:1-42", "A:1-7") && holds("a:1-5:6-9", "a:2-8") && !holds("a:1-5:7-9", "a:1-9")
-        );
+        assert!(holds("0-1-8,0-2-15", "0-1-8") && !holds("0-1-8,0-2-15", "0-1-10"));
+        assert!(holds("a:1-42", "A:1-7") && holds("a:1-5:6-9", "a:2-8"));
+        assert!(!holds("a:1-5:7-9", "a:1-9"));
         assert!(holds("a:1-9, b:1-3", "b:2") && !holds("a:1-9", "b:1"));
         assert!(holds("a:1-9:tag:1-3", "a:tag:2") && !holds("a:1-9", "a:tag:2"));
         assert!(holds("", "") && holds("0-1-1", "") && !holds("", "0-1-1"));
         for wrong in ["x", "0-1", "a:9-1", "a:"] {
             assert_eq!(Position::read(wrong), None, "{wrong}");
+        }
+    }
+
+    #[test]
+    fn a_union_is_printed_so_that_it_can_be_read() {
+        for (a, b, both) in [
+            ("0-1-15,0-2-8", "0-1-12,1-1-1", "0-2-8,0-1-15,1-1-1"),
+            ("a:1-5:9", "a:4-7:_t:2,b:1", "a:1-7:9-9,a:_t:2-2,b:1-1"),
+        ] {
+            assert_eq!(read(a).union(&read(b)).to_string(), both);
+            assert_eq!(read(both), read(b).union(&read(a)));
         }
     }
 }

@@ -1,14 +1,18 @@
-//! `mysql`: MariaDB or MySQL, alone on its data or replicated with GTIDs.
+//! `mysql`: MariaDB or MySQL, as a single server or replicated with GTIDs.
 
 use crate::attribute;
 use crate::declare::{Action, Agent, Code, Context, Failure, Kind, Outcome, Parameter};
 
 mod client;
+mod database;
+mod eligibility;
 mod gtid;
+mod handshake;
+mod primary;
 mod replication;
+mod semi_sync;
 mod server;
 
-use client::Client;
 use replication::Replication;
 use server::Server;
 
@@ -25,110 +29,153 @@ const fn with(
     Parameter { default: Some(default), ..text(name, short, long) }
 }
 
-/// How a replicated server starts. Nobody may write before the cluster has decided, and nobody is followed who
-/// may be gone. After a power loss its log must hold all that others have got from it: a server skips what
-/// it wrote itself, so it would never get those changes back, and not know it.
-const CAREFUL: &[&str] = &[
-    "--skip-slave-start",
+/// Options of a replicated server. It neither accepts writes nor replicates until the cluster has decided its
+/// role. After a power loss its binary log must hold everything that replicas received from it: a server skips its
+/// own transactions when it replicates, so it would never get them back.
+const REPLICATED: &[&str] = &[
+    "--loose-skip-slave-start",
+    "--loose-skip-replica-start",
     "--read-only=1",
     "--sync-binlog=1",
     "--innodb-flush-log-at-trx-commit=1",
 ];
 
+const fn switch(name: &'static str, short: &'static str, long: &'static str) -> Parameter {
+    Parameter { kind: Kind::Boolean, ..with(name, "false", short, long) }
+}
+
 /// The declaration.
 pub const AGENT: Agent = Agent {
     name: "mysql",
     stands_in_for: &["heartbeat"],
-    short: "The database server MariaDB or MySQL",
-    long: "Starts the server on its data and waits until it answers queries. As a promotable clone with \
-           notify=true it replicates with GTIDs: the other nodes follow the promoted one, and no copy is \
-           promoted that lacks changes which another running one has.",
+    short: "A MariaDB or MySQL database server",
+    long: "Starts the server and waits until it accepts connections. As a promotable clone with notify=true it \
+           manages GTID replication: unpromoted instances replicate from the promoted one, and a replica is \
+           promoted only if it is known to have what the last primary acknowledged, within max_slave_lag.",
     parameters: &[
         text(
             "binary",
-            "Server",
-            "Its program. Default: mariadbd, mysqld or mysqld_safe, whichever is there.",
+            "Server program",
+            "Default: the first of mariadbd, mysqld and mysqld_safe that is installed.",
         ),
-        with("client_binary", "mysql", "Client", "Its program, for queries."),
-        with("config", "/etc/mysql/my.cnf", "Configuration", "Its main configuration file."),
-        with("datadir", "/var/lib/mysql", "Data", "The directory with the data."),
-        with("user", "mysql", "User", "Who runs the server."),
-        with("group", "mysql", "Group", "Who may read its files."),
-        with("log", "/var/log/mysql/error.log", "Log", "Where the server complains."),
+        with(
+            "client_binary",
+            "mysql",
+            "Client program",
+            "Searched in the server's installation first.",
+        ),
+        with("config", "/etc/mysql/my.cnf", "Configuration file", "Passed as --defaults-file."),
+        with("datadir", "/var/lib/mysql", "Data directory", "It must exist."),
+        with("user", "mysql", "System user", "The server runs as this user."),
+        with("group", "mysql", "System group", "The group of the log and of created directories."),
+        with(
+            "log",
+            "/var/log/mysql/error.log",
+            "Error log",
+            "A failed start reports its last error.",
+        ),
         with(
             "pid",
             "/var/run/mysqld/mysqld.pid",
-            "File with the process",
-            "Written by the server.",
+            "PID file",
+            "Each server on a node needs its own.",
         ),
         with(
             "socket",
             "/var/run/mysqld/mysqld.sock",
-            "Socket",
-            "Where the server answers on this node.",
+            "Unix socket",
+            "The agent connects through it.",
         ),
-        with("test_table", "mysql.user", "Table for check level 10", "It must be readable."),
-        with("test_user", "root", "User for check level 10", "May read that table."),
-        text("test_passwd", "That user's password", "May be a secret of the cluster."),
-        Parameter {
-            kind: Kind::Boolean,
-            ..with("enable_creation", "false", "Make a database", "Where the directory has none.")
-        },
-        text("additional_parameters", "More options", "Passed to the server."),
+        with(
+            "test_table",
+            "mysql.user",
+            "Table for check level 10",
+            "The monitor counts its rows.",
+        ),
+        with(
+            "test_user",
+            "root",
+            "Database user for monitors",
+            "For check level 10 it must be allowed to read test_table.",
+        ),
+        text("test_passwd", "Password of test_user", "Can be stored as a cluster secret."),
+        switch(
+            "enable_creation",
+            "Initialize the data directory",
+            "Only if it contains no database.",
+        ),
+        text(
+            "additional_parameters",
+            "Further server options",
+            "They override the agent's options.",
+        ),
         with(
             "replication_user",
             "root",
-            "User for replication",
-            "On every node: may replicate, change read_only and whom to follow.",
+            "Database user for replication",
+            "On every node it must be allowed to replicate, to control replication and to set global variables.",
         ),
-        text("replication_passwd", "That user's password", "May be a secret of the cluster."),
+        text(
+            "replication_passwd",
+            "Password of replication_user",
+            "Can be stored as a cluster secret.",
+        ),
         Parameter {
             kind: Kind::Integer(1, 65_535),
             ..with(
                 "replication_port",
                 "3306",
-                "Port for replication",
-                "Where the promoted server listens.",
+                "Replication port",
+                "The port on which the primary listens.",
             )
         },
-        Parameter {
-            kind: Kind::Boolean,
-            ..with("replication_require_ssl", "false", "Encrypt the replication", "With TLS.")
-        },
+        switch("replication_require_ssl", "Encrypt replication", "Replicas connect with TLS."),
         text(
             "replication_master_ssl_ca",
-            "Authority for that",
-            "File with the certificate of who signed the server's.",
+            "CA certificate",
+            "The file with the CA that signed the primary's certificate.",
         ),
         text(
             "replication_master_ssl_cert",
-            "Certificate for that",
-            "File with the one of this node.",
+            "Client certificate",
+            "The file with this node's certificate.",
         ),
-        text("replication_master_ssl_key", "Key for that", "File with the key of this node."),
+        text("replication_master_ssl_key", "Client key", "The file with this node's private key."),
         Parameter {
             kind: Kind::Integer(0, u32::MAX as i64),
             ..with(
                 "max_slave_lag",
                 "3600",
-                "Seconds that a copy may be behind",
-                "A copy further behind is not promoted.",
+                "Maximum replication lag in seconds",
+                "A replica that is further behind is degraded and is not promoted.",
             )
         },
+        switch(
+            "evict_outdated_slaves",
+            "Fail outdated replicas",
+            "The monitor fails if a replica exceeds max_slave_lag, has diverged, or its replication has stopped.",
+        ),
+        switch(
+            "semi_sync",
+            "Semi-synchronous replication",
+            "The primary acknowledges a commit only after a replica has received it. While no replica responds, the \
+             agent suspends this, and no replica can be promoted.",
+        ),
         Parameter {
-            kind: Kind::Boolean,
+            kind: Kind::Time,
             ..with(
-                "evict_outdated_slaves",
-                "false",
-                "Stop copies that are too far behind",
-                "Their monitor fails then.",
+                "semi_sync_timeout",
+                "5s",
+                "Timeout for a replica's acknowledgement",
+                "How long the primary's monitor watches blocked commits before it suspends semi-synchronous \
+                 replication; at most a third of the monitor's timeout.",
             )
         },
         with(
             "reader_attribute",
             "readable",
-            "Attribute of nodes with a readable copy",
-            "1 or 0, for the placement of an address for readers.",
+            "Node attribute for readers",
+            "Set to 1 on nodes with a healthy instance and to 0 on others, for placing a read-only address.",
         ),
     ],
     actions: &[
@@ -146,80 +193,53 @@ pub const AGENT: Agent = Agent {
 
 fn run(context: &Context, action: &str) -> Outcome {
     let server = Server::new(context);
-    match action {
+    let done = match action {
+        "monitor" => return monitor(context, &server),
         "start" => start(context, &server),
         "stop" => stop(context, &server),
-        "monitor" => monitor(context, &server),
-        "promote" => running(context, &server)?.promote().map(|()| Code::Ok),
-        "demote" => {
-            let replication = running(context, &server)?;
-            replication.set_read_only(true)?;
-            replication.tell()?;
-            Ok(Code::Ok)
-        }
+        "promote" => running(context, &server).and_then(|instance| instance.promote()),
+        "demote" => running(context, &server).and_then(|instance| instance.demote()),
         "notify" => notify(context, &server),
-        _ => server.validate().map(|_| Code::Ok),
-    }
-}
-
-/// Who may change the replication.
-fn replication<'a>(
-    context: &'a Context,
-    server: &'a Server<'_>,
-) -> Result<Replication<'a>, Failure> {
-    let text = |name| context.text(name).unwrap_or_default();
-    let client = Client {
-        program: text("client_binary"),
-        socket: server.socket(),
-        user: text("replication_user"),
-        password: text("replication_passwd"),
+        _ => server.validate().map(drop),
     };
-    Replication::new(context, client)
+    // Only a monitor can be degraded.
+    done.map(|()| Code::Ok).map_err(|failure| match failure.code {
+        Code::Degraded => Failure { code: Code::Error, ..failure },
+        _ => failure,
+    })
 }
 
 fn running<'a>(context: &'a Context, server: &'a Server<'_>) -> Result<Replication<'a>, Failure> {
     if server.process().is_none() {
         return Err(Failure::new(Code::NotRunning, "the server is not running"));
     }
-    replication(context, server)
+    Replication::new(context, server)
 }
 
-/// The other node that is promoted, as far as the cluster says.
-fn promoted(context: &Context, which: &str) -> Option<String> {
-    let own = nix::unistd::gethostname().unwrap_or_default();
-    let names = context.meta(which)?.split_whitespace();
-    names.filter(|name| own != **name).map(str::to_owned).next()
-}
-
-fn start(context: &Context, server: &Server<'_>) -> Outcome {
-    let promotable = context.is_promotable();
-    if server.process().is_none() {
-        let careful: &[&str] = if promotable { CAREFUL } else { &[] };
-        server.start(careful)?;
+fn start(context: &Context, server: &Server<'_>) -> Result<(), Failure> {
+    if !context.is_promotable() {
+        return server.start(&[]);
     }
-    if promotable {
-        let replication = replication(context, server)?;
-        if let Some(node) = promoted(context, "notify_master_uname") {
-            replication.follow(&node)?;
-        }
-        replication.tell()?;
+    server.start(REPLICATED)?;
+    let replication = Replication::new(context, server)?;
+    let stays = |node: &&str| !context.nodes("demote").any(|demoted| demoted == *node);
+    match context.other_nodes("master").find(stays) {
+        Some(primary) => replication.follow(primary),
+        None => replication.announce(),
     }
-    Ok(Code::Ok)
 }
 
-fn stop(context: &Context, server: &Server<'_>) -> Outcome {
+fn stop(context: &Context, server: &Server<'_>) -> Result<(), Failure> {
     if context.is_promotable() {
         attribute::promotion(context, None);
-        readable(context, false);
+        set_readable(context, false);
     }
-    server.stop()?;
-    Ok(Code::Ok)
+    server.stop()
 }
 
-/// Says whether readers find a copy here.
-fn readable(context: &Context, yes: bool) {
+fn set_readable(context: &Context, readable: bool) {
     let name = context.text("reader_attribute").unwrap_or("readable");
-    attribute::set(context, name, if yes { "1" } else { "0" });
+    attribute::set(context, name, if readable { "1" } else { "0" });
 }
 
 fn monitor(context: &Context, server: &Server<'_>) -> Outcome {
@@ -227,66 +247,53 @@ fn monitor(context: &Context, server: &Server<'_>) -> Outcome {
         if context.is_promotable() && !context.is_probe() {
             attribute::promotion(context, None);
         }
-        return Ok(Code::NotRunning);
+        let Some(pid) = server.processes()?.pop() else { return Ok(Code::NotRunning) };
+        let reason = format!("the server (process {pid}) is running, but has no PID file");
+        return Err(Failure::new(Code::Error, reason));
     }
-    let failed = |why: String| Failure::new(Code::Error, why);
-    server.greets().map_err(failed)?;
     if context.variable("OCF_CHECK_LEVEL").is_some_and(|level| level != "0") {
-        let text = |name| context.text(name).unwrap_or_default();
-        let client = Client {
-            program: text("client_binary"),
-            socket: server.socket(),
-            user: text("test_user"),
-            password: text("test_passwd"),
-        };
-        let count = format!("SELECT COUNT(*) FROM {}", text("test_table"));
-        client
-            .value(&count)
-            .map_err(|why| failed(format!("the table {}: {why}", text("test_table"))))?;
+        let table = context.text("test_table").unwrap_or_default();
+        let client = server.client("test_user", "test_passwd")?;
+        client.rows(&format!("SELECT COUNT(*) FROM {table}")).map_err(|error| {
+            Failure::new(Code::Error, format!("cannot read the table {table}: {error}"))
+        })?;
     }
     if !context.is_promotable() {
-        return Ok(Code::Ok);
+        return server.answers().map(|()| Code::Ok);
     }
-    let replication = replication(context, server)?;
-    if !replication.was_read_only {
-        if !context.is_probe() {
-            replication.tell_as(false)?;
-            readable(context, true);
-        }
-        return Ok(Code::RunningPromoted);
-    }
+    let replication = Replication::new(context, server)?;
     if context.is_probe() {
-        return Ok(Code::Ok);
+        return Ok(if replication.is_primary() { Code::RunningPromoted } else { Code::Ok });
     }
-    let trouble = replication.tell_as(true)?;
-    readable(context, trouble.is_none());
-    match trouble {
-        None => Ok(Code::Ok),
-        Some(why) if context.is_true("evict_outdated_slaves") => Err(failed(why)),
-        Some(why) => Err(Failure::new(Code::Degraded, why)),
+    if replication.is_primary() {
+        let problem = replication.check_primary()?;
+        set_readable(context, true);
+        let degraded = |reason| Err(Failure::new(Code::DegradedPromoted, reason));
+        return problem.map_or(Ok(Code::RunningPromoted), degraded);
     }
+    let verdict = replication.check_replica()?;
+    set_readable(context, verdict.problem.is_none());
+    let evict = verdict.is_outdated && context.is_true("evict_outdated_slaves");
+    let code = if evict { Code::Error } else { Code::Degraded };
+    verdict.problem.map_or(Ok(Code::Ok), |reason| Err(Failure::new(code, reason)))
 }
 
-fn notify(context: &Context, server: &Server<'_>) -> Outcome {
-    if server.process().is_none() {
-        return Ok(Code::Ok);
+fn notify(context: &Context, server: &Server<'_>) -> Result<(), Failure> {
+    let word = |name| context.meta(name).unwrap_or_default();
+    let moment = (word("notify_type"), word("notify_operation"));
+    if server.process().is_none() || !matches!(moment, ("post", _) | ("pre", "promote")) {
+        return Ok(());
     }
-    let moment = (context.meta("notify_type"), context.meta("notify_operation"));
-    let replication = replication(context, server)?;
-    match moment {
-        // Everybody says what it has, so that the one to be promoted can compare.
-        (Some("pre"), Some("promote")) | (Some("post"), Some("start" | "stop" | "demote")) => {
-            replication.tell()?;
-        }
-        (Some("post"), Some("promote")) => {
-            if let Some(node) = promoted(context, "notify_promote_uname") {
-                replication.follow(&node)?;
-            }
-            replication.tell()?;
-        }
-        _ => {}
+    let replication = Replication::new(context, server)?;
+    if let (("post", "promote"), Some(primary)) = (moment, context.other_nodes("promote").next()) {
+        return replication.follow(primary);
     }
-    Ok(Code::Ok)
+    match (moment, replication.is_primary()) {
+        (("post", "promote" | "start"), true) => replication.expect_replica(),
+        (("pre", "promote"), false) => replication.prepare_promotion(),
+        (("post", "demote"), false) => replication.drain(),
+        _ => replication.announce(),
+    }
 }
 
 #[cfg(test)]

@@ -11,6 +11,8 @@ words = dict(w[2:].split("=", 1) for w in sys.argv[1:] if "=" in w)
 if "--broken" in sys.argv:
     open(words["log-error"], "a").write("now 0 [ERROR] InnoDB: it is broken\nnow 0 [ERROR] Aborting\n")
     sys.exit(1)
+if "--recovering" in sys.argv:
+    signal.pause()
 open(words["pid-file"], "w").write(str(os.getpid()))
 s = socket.socket(socket.AF_UNIX)
 s.bind(words["socket"])
@@ -57,6 +59,7 @@ impl Stand {
         let mut all: BTreeMap<String, String> =
             base.into_iter().map(|(k, v)| (format!("OCF_RESKEY_{k}"), v)).collect();
         all.extend(pairs.iter().map(|(k, v)| (format!("OCF_RESKEY_{k}"), (*v).to_owned())));
+        all.insert("HA_RSCTMP".into(), path("state"));
         run(&Context::new(&AGENT, all)?, action)
     }
 }
@@ -88,7 +91,7 @@ fn what_is_missing_is_named() {
     for (pairs, code, words) in [
         (&[("binary", "/no/such")][..], Code::NotInstalled, "/no/such"),
         (&[("config", "/no/such")], Code::NotInstalled, "configuration /no/such"),
-        (&[("datadir", "/no/such")], Code::NotInstalled, "/no/such with the data"),
+        (&[("datadir", "/no/such")], Code::NotInstalled, "data directory /no/such"),
         (&[("user", "nobody-at-all")], Code::NotInstalled, "user nobody-at-all"),
         (&[("datadir", &empty)], Code::Args, "right file system"),
     ] {
@@ -96,4 +99,14 @@ fn what_is_missing_is_named() {
         assert_eq!(failure.code, code);
         assert!(failure.reason.contains(words), "{}", failure.reason);
     }
+}
+
+#[test]
+fn a_server_without_a_pid_file_is_found_and_stopped() {
+    let stand = Stand::new();
+    let slow = [("additional_parameters", "--recovering"), ("CRM_meta_timeout", "200")];
+    assert!(stand.call("start", &slow).unwrap_err().reason.contains("does not answer yet"));
+    assert!(stand.call("monitor", &[]).unwrap_err().reason.contains("no PID file"));
+    assert_eq!(stand.call("stop", &[]), Ok(Code::Ok));
+    assert_eq!(stand.call("monitor", &[]), Ok(Code::NotRunning));
 }

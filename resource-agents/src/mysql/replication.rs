@@ -1,226 +1,357 @@
-//! Replication with GTIDs: who follows whom, and who may be promoted.
+//! The actions of a promotable instance: gathers facts from the server and the cluster, and acts on the verdict.
 
+use std::collections::BTreeMap;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use super::client::{Client, Row, quoted};
+use super::database::Database;
+use super::eligibility::{Facts, History, Verdict};
 use super::gtid::Position;
+use super::primary::{Mode, Primary};
+use super::semi_sync::SemiSync;
+use super::server::Server;
 use crate::attribute;
 use crate::declare::{Code, Context, Failure};
+use crate::state::StateFile;
 
-const LOOK: Duration = Duration::from_millis(200);
-/// How much an instance wants to be promoted that has everything, and one that is promoted.
-const COMPLETE: u32 = 100;
+const POLL: Duration = Duration::from_millis(250);
+/// How long a start or a notification waits for a replica to connect or catch up.
+const CATCH_UP: Duration = Duration::from_secs(15);
+/// The promotion scores of an eligible replica and of the primary.
+const ELIGIBLE: u32 = 100;
 const PROMOTED: u32 = 200;
+/// The published position of a server without transactions; an empty attribute would count as unset.
+const EMPTY: &str = "none";
+/// The property set that `ocf:heartbeat:mysql` also uses.
+const PROPERTY_SET: &str = "mysql_replication";
 
-/// The replication of one instance.
+/// The local instance of a promotable clone.
 pub struct Replication<'a> {
     context: &'a Context,
-    client: Client<'a>,
-    maria: bool,
-    /// As it was when this was made.
-    pub was_read_only: bool,
-}
-
-/// What an instance that follows another says of it.
-struct Following {
-    row: Row,
-}
-
-impl Following {
-    /// Old and new words for the same.
-    fn get(&self, names: [&str; 2]) -> &str {
-        names.iter().find_map(|name| self.row.get(*name)).map_or("", String::as_str)
-    }
-
-    /// Why it does not follow, if so.
-    fn trouble(&self) -> Option<String> {
-        for [running, error] in [
-            [["Slave_SQL_Running", "Replica_SQL_Running"], ["Last_SQL_Error", "Last_SQL_Error"]],
-            [["Slave_IO_Running", "Replica_IO_Running"], ["Last_IO_Error", "Last_IO_Error"]],
-        ] {
-            if self.get(running) == "No" {
-                return Some(format!("the replication has stopped: {}", self.get(error)));
-            }
-        }
-        None
-    }
-
-    fn has_applied_all(&self, own: &Position) -> bool {
-        let received = self.get(["Gtid_IO_Pos", "Retrieved_Gtid_Set"]);
-        Position::read(received).is_none_or(|received| own.holds(&received))
-    }
-
-    fn seconds(&self) -> Option<u32> {
-        self.get(["Seconds_Behind_Master", "Seconds_Behind_Source"]).parse().ok()
-    }
-}
-
-fn is_on(value: &str) -> bool {
-    matches!(value, "1" | "ON")
+    database: Database<'a>,
+    node: String,
+    /// Holds the [`History`] of a replica.
+    history: StateFile,
+    /// Holds the position that a primary had at its previous check for a replica.
+    checkpoint: StateFile,
 }
 
 impl<'a> Replication<'a> {
-    /// That of the instance that the client talks to.
-    pub fn new(context: &'a Context, client: Client<'a>) -> Result<Self, Failure> {
-        // Each query starts the client, so these two share one.
-        let both = client.value("SELECT CONCAT(@@global.read_only, ' ', @@version)");
-        let both = both.map_err(|why| Self::failure(&why))?;
-        let (read_only, version) = both.split_once(' ').unwrap_or_default();
-        let (maria, was_read_only) = (version.contains("MariaDB"), is_on(read_only));
-        Ok(Self { context, client, maria, was_read_only })
+    /// Connects to the server.
+    pub fn new(context: &'a Context, server: &'a Server<'_>) -> Result<Self, Failure> {
+        Ok(Self {
+            context,
+            database: Database::open(server.client("replication_user", "replication_passwd")?)?,
+            node: context.node(),
+            history: server.note("history"),
+            checkpoint: server.note("checkpoint"),
+        })
     }
 
-    fn failure(why: &str) -> Failure {
-        Failure::new(Code::Error, format!("asking the server: {why}"))
+    /// Whether the server accepted writes when the action began.
+    pub fn is_primary(&self) -> bool {
+        !self.database.was_read_only()
     }
 
-    fn value(&self, query: &str) -> Result<String, Failure> {
-        self.client.value(query).map_err(|why| Self::failure(&why))
+    /// The name of one of this resource's attributes.
+    fn name(&self, suffix: &str) -> String {
+        format!("{}-{suffix}", self.context.instance().split(':').next().unwrap_or_default())
     }
 
-    fn order(&self, text: &str) -> Result<(), Failure> {
-        self.client.rows(text).map(drop).map_err(|why| Self::failure(&why))
-    }
-
-    /// The name of the attribute in which every node says what it has.
-    fn attribute(&self) -> String {
-        format!("{}-position", self.context.instance().split(':').next().unwrap_or_default())
-    }
-
-    /// Whether nobody but the administrator may write.
-    pub fn is_read_only(&self) -> Result<bool, Failure> {
-        Ok(is_on(&self.value("SELECT @@global.read_only")?))
-    }
-
-    /// Lets everybody write, or nobody.
-    pub fn set_read_only(&self, only: bool) -> Result<(), Failure> {
-        self.order(&format!("SET GLOBAL read_only={}", u8::from(only)))
-    }
-
-    fn position(&self) -> Result<(String, Position), Failure> {
-        let name = if self.maria { "gtid_current_pos" } else { "gtid_executed" };
-        let text = self.value(&format!("SELECT @@global.{name}"))?;
-        match Position::read(&text) {
-            Some(position) => Ok((text, position)),
-            None => Err(Self::failure(&format!("\"{text}\" is not a position: is gtid_mode on?"))),
-        }
-    }
-
-    fn following(&self) -> Result<Option<Following>, Failure> {
-        // The old words first: newest servers only know the new ones.
-        let rows = self
-            .client
-            .rows("SHOW SLAVE STATUS")
-            .or_else(|_| self.client.rows("SHOW REPLICA STATUS"));
-        let rows = rows.map_err(|why| Self::failure(&why))?;
-        Ok(rows.into_iter().next().map(|row| Following { row }))
-    }
-
-    /// Somebody who has changes that are missing here.
-    fn ahead(&self, own: &Position) -> Option<String> {
-        let all = attribute::everywhere(self.context, &self.attribute());
-        let ahead = |text: &str| Position::read(text).is_some_and(|other| !own.holds(&other));
-        all.into_iter().find(|(_, text)| ahead(text)).map(|(node, _)| node)
-    }
-
-    /// Tells the cluster what this copy has, and whether it may be promoted; what is wrong with it.
-    pub fn tell(&self) -> Result<Option<String>, Failure> {
-        self.tell_as(self.is_read_only()?)
-    }
-
-    /// The same, where it is known whether this copy is read-only.
-    pub fn tell_as(&self, read_only: bool) -> Result<Option<String>, Failure> {
-        let (text, own) = self.position()?;
-        attribute::set(self.context, &self.attribute(), &text);
-        if !read_only {
-            attribute::promotion(self.context, Some(PROMOTED));
-            return Ok(None);
-        }
-        let following = self.following()?;
-        let late = || {
-            let most = u32::try_from(self.context.integer("max_slave_lag")).unwrap_or(u32::MAX);
-            let seconds = following.as_ref()?.seconds().filter(|seconds| *seconds > most)?;
-            Some(format!("this copy is {seconds} s behind"))
+    fn recorded_primary(&self) -> Result<Option<Primary>, Failure> {
+        let name = self.name("primary");
+        let Some(text) = attribute::property(self.context, &name)? else { return Ok(None) };
+        let unreadable = || {
+            let reason = format!(
+                "the cluster property {name} is invalid; name the node with the newest data: \
+                 crm_attribute -n {name} -v NODE"
+            );
+            Failure::new(Code::Error, reason)
         };
-        let trouble = following.as_ref().and_then(Following::trouble).or_else(late);
-        let behind =
-            || self.ahead(&own).map(|node| format!("{node} has changes that are missing here"));
-        // A follower is always a little behind; what it gets, it will have.
-        let connected =
-            following.as_ref().is_some_and(|f| f.trouble().is_none() && f.seconds().is_some());
-        let stale = trouble.clone().or_else(|| if connected { None } else { behind() });
-        attribute::promotion(self.context, if stale.is_none() { Some(COMPLETE) } else { None });
-        Ok(trouble)
+        Primary::read(&text).map(Some).ok_or_else(unreadable)
     }
 
-    /// Follows the instance on another node.
-    pub fn follow(&self, node: &str) -> Result<(), Failure> {
-        let text = |name| self.context.text(name).unwrap_or_default();
-        self.set_read_only(true)?;
-        let mut words = vec![
-            format!("MASTER_HOST={}", quoted(node)),
-            format!("MASTER_PORT={}", self.context.integer("replication_port")),
-            format!("MASTER_USER={}", quoted(text("replication_user"))),
-            format!("MASTER_PASSWORD={}", quoted(text("replication_passwd"))),
-            "MASTER_CONNECT_RETRY=2".to_owned(),
-        ];
-        if self.context.is_true("replication_require_ssl") {
-            words.push("MASTER_SSL=1".to_owned());
-            for (word, name) in [
-                ("MASTER_SSL_CA", "replication_master_ssl_ca"),
-                ("MASTER_SSL_CERT", "replication_master_ssl_cert"),
-                ("MASTER_SSL_KEY", "replication_master_ssl_key"),
-            ] {
-                if !text(name).is_empty() {
-                    words.push(format!("{word}={}", quoted(text(name))));
-                }
+    fn record(&self, primary: &Primary) -> Result<(), Failure> {
+        let (name, value) = (self.name("primary"), primary.to_string());
+        attribute::set_property(self.context, PROPERTY_SET, &name, &value)
+    }
+
+    /// Records this server as the last primary, at its current position.
+    fn record_self(&self, mode: Mode) -> Result<(), Failure> {
+        let (origin, position) = (Some(self.database.origin()), self.database.executed()?);
+        self.record(&Primary { node: self.node.clone(), mode, origin, position })
+    }
+
+    /// The last primary, for an instance that replicates from `source` or is about to.
+    fn last_primary(&self, source: Option<&str>) -> Result<Option<Primary>, Failure> {
+        let recorded = self.recorded_primary()?;
+        let is_news = |source: &&str| recorded.as_ref().is_none_or(|known| known.node != *source);
+        let Some(source) = source.filter(is_news) else { return Ok(recorded) };
+        let assumed = Primary::named(source, Mode::Async);
+        // An older release promoted it, or the configuration was rolled back.
+        if attribute::promotion_of(self.context, source) == Some(PROMOTED) {
+            self.record(&assumed)?;
+            return Ok(Some(assumed));
+        }
+        Ok(recorded.or(Some(assumed)))
+    }
+
+    fn other_positions(&self) -> Result<BTreeMap<String, Position>, Failure> {
+        let all = attribute::everywhere(self.context, &self.name("position"))?.into_iter();
+        let others = all.filter(|(node, _)| *node != self.node);
+        let read = |text: &str| Position::read(if text == EMPTY { "" } else { text });
+        Ok(others.filter_map(|(node, text)| Some((node, read(&text)?))).collect())
+    }
+
+    fn publish_position(&self, position: &Position) {
+        let text = Some(position.to_string()).filter(|text| !text.is_empty());
+        attribute::set(self.context, &self.name("position"), text.as_deref().unwrap_or(EMPTY));
+    }
+
+    fn facts(&self, new_source: Option<&str>) -> Result<Facts, Failure> {
+        // The others first: a replica that keeps up then always has what they published.
+        let others = self.other_positions()?;
+        let replica = self.database.replica()?;
+        let source = replica.as_ref().filter(|r| r.receiver_started).map(|r| r.source.as_str());
+        Ok(Facts {
+            node: self.node.clone(),
+            property: self.name("primary"),
+            primary: self.last_primary(new_source.or(source))?,
+            executed: self.database.executed()?,
+            replica,
+            others,
+            max_lag: self.context.integer("max_slave_lag").unsigned_abs(),
+            now: uptime(),
+        })
+    }
+
+    /// Gathers facts until they satisfy `done` or the time is over.
+    fn wait(&self, limit: Duration, done: impl Fn(&Facts) -> bool) -> Result<Facts, Failure> {
+        let begin = Instant::now();
+        loop {
+            let facts = self.facts(None)?;
+            if done(&facts) || begin.elapsed() >= limit {
+                return Ok(facts);
             }
+            sleep(POLL);
         }
-        let begin = if self.maria {
-            words.push("MASTER_USE_GTID=slave_pos".to_owned());
-            // What it wrote itself while it was promoted counts as well.
-            "STOP SLAVE; SET GLOBAL gtid_slave_pos=@@global.gtid_current_pos"
-        } else {
-            words.push("MASTER_AUTO_POSITION=1".to_owned());
-            "STOP SLAVE"
-        };
-        self.order(&format!("{begin}; CHANGE MASTER TO {}; START SLAVE", words.join(", ")))
     }
 
-    /// Begins to write, if nobody has more than this copy.
+    fn catch_up_time(&self) -> Duration {
+        CATCH_UP.min(self.context.timeout() / 4)
+    }
+
+    /// Judges a read-only instance, and publishes its position and promotion score.
+    fn publish(&self, facts: &Facts, is_final: bool) -> Result<Verdict, Failure> {
+        let mut history = History::read(&self.history.read()?.unwrap_or_default());
+        history.observe(facts);
+        self.history.write(&history.to_string())?;
+        let verdict = facts.verdict(&history, is_final);
+        self.publish_position(&facts.available());
+        match verdict.obstacle {
+            None => attribute::promotion(self.context, Some(ELIGIBLE)),
+            Some(_) => attribute::forbid_promotion(self.context),
+        }
+        Ok(verdict)
+    }
+
+    /// The periodic check of a read-only instance.
+    pub fn check_replica(&self) -> Result<Verdict, Failure> {
+        match self.facts(None) {
+            Ok(facts) => self.publish(&facts, false),
+            // The cluster did not answer. A restart would not help, and would discard the relay log.
+            Err(Failure { code: Code::Degraded, reason }) => {
+                Ok(Verdict { problem: Some(reason), ..Verdict::default() })
+            }
+            Err(failure) => Err(failure),
+        }
+    }
+
+    fn publish_primary(&self) -> Result<Position, Failure> {
+        let position = self.database.executed()?;
+        self.publish_position(&position);
+        attribute::promotion(self.context, Some(PROMOTED));
+        Ok(position)
+    }
+
+    /// The periodic check of the primary. Returns why it is degraded.
+    pub fn check_primary(&self) -> Result<Option<String>, Failure> {
+        let position = self.publish_primary()?;
+        let Some(semi_sync) = self.semi_sync()? else { return Ok(None) };
+        match self.supervise(&semi_sync, &position) {
+            Ok(true) => Ok(None),
+            Ok(false) => Ok(Some(
+                "no replica acknowledges commits: semi-synchronous replication is suspended, and \
+                 failover is impossible until a replica has caught up"
+                    .to_owned(),
+            )),
+            Err(Failure { code: Code::Degraded, reason }) => Ok(Some(reason)),
+            Err(failure) => Err(failure),
+        }
+    }
+
+    fn semi_sync(&self) -> Result<Option<SemiSync<'_>>, Failure> {
+        let is_wanted = self.context.is_true("semi_sync");
+        is_wanted.then(|| SemiSync::open(&self.database.client)).transpose()
+    }
+
+    /// Suspends or resumes semi-synchronous replication, and returns whether it is in effect. The record never
+    /// promises more than the server enforces.
+    fn supervise(&self, semi_sync: &SemiSync<'_>, position: &Position) -> Result<bool, Failure> {
+        let recorded = self.recorded_primary()?;
+        if recorded.as_ref().is_some_and(|primary| primary.node != self.node) {
+            let reason =
+                format!("the cluster property {} names another node", self.name("primary"));
+            return Err(Failure::new(Code::Degraded, reason));
+        }
+        let limit = self.context.time("semi_sync_timeout").min(self.context.timeout() / 3);
+        let is_responsive = semi_sync.has_responsive_replica(limit)?;
+        let mode = recorded.map(|primary| primary.mode);
+        let is_possible = is_responsive && (semi_sync.was_waiting || self.has_current_replica()?);
+        self.checkpoint.write(&position.to_string())?;
+        if is_possible {
+            if !semi_sync.was_waiting || mode != Some(Mode::SemiSync) {
+                semi_sync.wait_for_replicas()?;
+                self.record_self(Mode::SemiSync)?;
+            }
+            return Ok(true);
+        }
+        if mode != Some(Mode::Alone) {
+            self.record_self(Mode::Alone)?;
+        }
+        if semi_sync.was_waiting {
+            // A node that is cut off has not seen the record, and may yet win the fencing race.
+            if attribute::has_unfenced_node(self.context)? {
+                let reason = "commits are blocked until the unreachable node has been fenced";
+                return Err(Failure::new(Code::Degraded, reason));
+            }
+            semi_sync.suspend()?;
+        }
+        Ok(false)
+    }
+
+    /// Whether a replica has what this primary had at its previous check, so that commits need not wait long.
+    fn has_current_replica(&self) -> Result<bool, Failure> {
+        let wanted = self.checkpoint.read()?.and_then(|text| Position::read(&text));
+        let others = self.other_positions()?;
+        Ok(wanted.is_some_and(|wanted| others.values().any(|position| position.holds(&wanted))))
+    }
+
+    /// Publishes the state of this instance, whatever its role.
+    pub fn announce(&self) -> Result<(), Failure> {
+        if self.is_primary() {
+            self.check_primary().map(drop)
+        } else {
+            self.check_replica().map(drop)
+        }
+    }
+
+    /// Replicates from the instance on another node, unless that would be wrong.
+    pub fn follow(&self, source: &str) -> Result<(), Failure> {
+        self.database.set_read_only(true)?;
+        let facts = self.facts(Some(source))?;
+        // The notification also follows a promotion that failed.
+        let is_promoted = facts.primary.as_ref().is_some_and(|p| p.node == source && p.is_active());
+        if !is_promoted {
+            return self.publish(&facts, false).map(drop);
+        }
+        self.history.remove()?;
+        if facts.divergence().is_some() {
+            self.database.reset_replica()?;
+            return self.check_replica().map(drop);
+        }
+        if let Some(semi_sync) = self.semi_sync()? {
+            semi_sync.suspend()?;
+            semi_sync.acknowledge()?;
+        }
+        self.database.replicate_from(self.context, source)?;
+        let facts = self.wait(self.catch_up_time(), |facts| {
+            let has_failed = facts.replica.as_ref().is_none_or(|r| !r.receiver_error.is_empty());
+            let is_complete = facts.others.get(source).is_none_or(|p| facts.available().holds(p));
+            has_failed || facts.is_connected() && is_complete
+        })?;
+        self.publish(&facts, false).map(drop)
+    }
+
+    /// After a promotion or a start elsewhere: resumes semi-synchronous replication as soon as a replica is ready.
+    pub fn expect_replica(&self) -> Result<(), Failure> {
+        let (begin, wanted) = (Instant::now(), self.checkpoint.read()?);
+        while self.check_primary()?.is_some()
+            && !self.other_positions()?.is_empty()
+            && begin.elapsed() < self.catch_up_time()
+        {
+            // Replicas publish their position only once now, so the goal must not move.
+            wanted.as_deref().map_or(Ok(()), |wanted| self.checkpoint.write(wanted))?;
+            sleep(POLL);
+        }
+        Ok(())
+    }
+
+    /// After a demotion: receives the last transactions before the old primary is stopped.
+    pub fn drain(&self) -> Result<(), Failure> {
+        let facts = self.wait(self.context.timeout() / 2, |facts| {
+            let is_complete = |primary: &Primary| facts.available().holds(&primary.position);
+            let is_applying = facts.replica.as_ref().is_some_and(|replica| replica.applying);
+            !facts.is_connected() || !is_applying || facts.primary.as_ref().is_none_or(is_complete)
+        })?;
+        self.publish(&facts, false).map(drop)
+    }
+
+    /// Before a promotion: withdraws the score if the promotion would fail.
+    pub fn prepare_promotion(&self) -> Result<(), Failure> {
+        let facts = self.wait(self.catch_up_time(), |facts| !facts.has_backlog())?;
+        self.publish(&facts, true).map(drop)
+    }
+
+    /// Accepts writes, if this server is known to have what the last primary acknowledged.
     pub fn promote(&self) -> Result<(), Failure> {
-        if !self.is_read_only()? {
+        if self.is_primary() {
             return Ok(());
         }
-        let end = Instant::now() + self.context.timeout().mul_f64(0.8);
-        let own = loop {
-            let (_, own) = self.position()?;
-            match self.following()? {
-                Some(following) if !following.has_applied_all(&own) => {
-                    if let Some(why) = following.trouble().filter(|_| Instant::now() >= end) {
-                        return Err(Failure::new(Code::Error, why));
-                    }
-                    if Instant::now() >= end {
-                        let why = "changes that have arrived are not applied in time";
-                        return Err(Failure::new(Code::Error, why));
-                    }
-                    sleep(LOOK);
-                }
-                _ => break own,
-            }
-        };
-        if let Some(node) = self.ahead(&own) {
-            attribute::promotion(self.context, None);
-            let name = self.attribute();
-            let why = format!(
-                "{node} has changes that are missing here. Start it there; if that copy is lost for ever, \
-                 forget it with \"attrd_updater -n {name} -D -N {node}\""
-            );
-            return Err(Failure::new(Code::Error, why));
+        // Without a record, the running receiver is the only trace of the last primary.
+        let before = self.facts(None)?;
+        if before.replica.as_ref().is_some_and(|replica| replica.receiver_started) {
+            self.database.stop_receiver()?;
         }
-        self.order("STOP SLAVE; RESET SLAVE ALL")?;
-        self.set_read_only(false)?;
-        self.tell().map(drop)
+        let mut facts = self.wait(self.context.timeout().mul_f64(0.8), |f| !f.has_backlog())?;
+        facts.primary = facts.primary.or(before.primary);
+        if let Some(obstacle) = self.publish(&facts, true)?.obstacle {
+            return Err(Failure::new(Code::Error, obstacle));
+        }
+        let semi_sync = self.semi_sync()?;
+        self.record_self(if semi_sync.is_some() { Mode::Alone } else { Mode::Async })?;
+        self.database.reset_replica()?;
+        self.history.remove()?;
+        self.checkpoint.write(&facts.executed.to_string())?;
+        self.database.set_read_only(false)?;
+        self.publish_primary().map(drop)
     }
+
+    /// Stops accepting writes, and records the final position.
+    pub fn demote(&self) -> Result<(), Failure> {
+        let semi_sync = self.semi_sync()?.filter(|semi_sync| semi_sync.was_waiting);
+        if semi_sync.is_some() && self.is_primary() {
+            // Releases commits that wait in vain; they would block `read_only`.
+            self.check_primary()?;
+        }
+        self.database.set_read_only(true)?;
+        semi_sync.as_ref().map_or(Ok(()), SemiSync::suspend)?;
+        let recorded = self.recorded_primary().and_then(|primary| {
+            let is_own =
+                primary.map_or(self.is_primary(), |p| p.node == self.node && p.is_active());
+            if is_own { self.record_self(Mode::Demoted) } else { Ok(()) }
+        });
+        match recorded {
+            // Without quorum. The server is demoted all the same, and the older record is the more cautious.
+            Err(Failure { code: Code::Degraded, reason }) => crate::warn(&reason),
+            other => other?,
+        }
+        self.check_replica().map(drop)
+    }
+}
+
+/// Seconds since boot.
+fn uptime() -> u64 {
+    let text = std::fs::read_to_string("/proc/uptime").unwrap_or_default();
+    text.split('.').next().and_then(|seconds| seconds.parse().ok()).unwrap_or(0)
 }

@@ -1,29 +1,33 @@
-//! The process of the server: its files, its start and its end.
+//! The server process: its files, start and stop.
 
 use std::fs;
 use std::io::{Read as _, Seek as _, SeekFrom};
 use std::os::unix::fs::PermissionsExt as _;
-use std::os::unix::net::UnixStream;
-use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use nix::sys::signal::Signal;
 use nix::unistd::{Gid, Group, Uid, User, chown};
 
+use super::client::{Client, SECRETS};
+use super::handshake::Greeted;
 use crate::declare::{Code, Context, Failure};
+use crate::launch::Launch;
+use crate::process;
+use crate::state::StateFile;
 use crate::web::daemon;
 
-const LOOK: Duration = Duration::from_millis(100);
-/// A server that takes longer to greet does not serve.
+const POLL: Duration = Duration::from_millis(100);
+/// A server that takes longer to greet a client counts as failed.
 const GREETING: Duration = Duration::from_secs(10);
-/// Where programs are that the parameters do not name in full.
+/// Where programs are searched that the parameters name without a directory.
 const PLACES: [&str; 5] =
     ["/usr/sbin", "/usr/libexec", "/usr/local/sbin", "/usr/bin", "/usr/local/bin"];
-/// Bytes of the log in which the reason of a failed start is looked for.
+/// Bytes at the end of the error log that are searched for the cause of a failed start.
 const TAIL: u64 = 16 << 10;
+/// The names of the notes that are valid for one run of the server.
+const NOTES: [&str; 3] = ["history", "checkpoint", "no-login"];
 
 /// A server and its files.
 pub struct Server<'a> {
@@ -31,10 +35,11 @@ pub struct Server<'a> {
     pid: PathBuf,
     socket: PathBuf,
     data: PathBuf,
+    launch: Launch,
 }
 
-/// The first of some programs that is there.
-pub fn find(names: &[&str]) -> Option<PathBuf> {
+/// The first of these programs that is installed.
+fn find(names: &[&str]) -> Option<PathBuf> {
     names.iter().find_map(|name| {
         if name.contains('/') {
             return Some(PathBuf::from(name)).filter(|path| daemon::is_program(path));
@@ -44,15 +49,37 @@ pub fn find(names: &[&str]) -> Option<PathBuf> {
 }
 
 impl<'a> Server<'a> {
-    /// That of the parameters.
+    /// The server that the parameters describe.
     pub fn new(context: &'a Context) -> Self {
         let path = |name| PathBuf::from(context.text(name).unwrap_or_default());
-        Self { context, pid: path("pid"), socket: path("socket"), data: path("datadir") }
+        let launch = Launch::new(context, &format!("mysql{}", path("pid").display()));
+        Self { context, pid: path("pid"), socket: path("socket"), data: path("datadir"), launch }
     }
 
-    /// Its socket.
-    pub fn socket(&self) -> &Path {
-        &self.socket
+    /// One of [`NOTES`].
+    pub fn note(&self, name: &str) -> StateFile {
+        StateFile::in_place(self.context, &format!("mysql{}.{name}", self.pid.display()))
+    }
+
+    /// The first of these programs that belongs to the server's installation, or else to the system.
+    fn companion(&self, names: &[&str]) -> Option<PathBuf> {
+        let server = self.program().ok();
+        let prefix = server.as_deref().and_then(|server| server.parent()?.parent());
+        let beside = |name: &&str| {
+            let places = ["bin", "scripts"].map(|place| Some(prefix?.join(place).join(name)));
+            places.into_iter().flatten().find(|path| daemon::is_program(path))
+        };
+        names.iter().find_map(|name| beside(name).or_else(|| find(&[name])))
+    }
+
+    /// A client for the account in these two parameters.
+    pub fn client(&self, user: &str, password: &str) -> Result<Client<'_>, Failure> {
+        let text = |name| self.context.text(name).unwrap_or_default();
+        let name = text("client_binary");
+        let program = self.companion(&[name, "mariadb", "mysql"]).ok_or_else(|| {
+            Failure::new(Code::Error, format!("the client {name} is not installed"))
+        })?;
+        Ok(Client { program, socket: &self.socket, user: text(user), password: text(password) })
     }
 
     fn program(&self) -> Result<PathBuf, Failure> {
@@ -63,16 +90,16 @@ impl<'a> Server<'a> {
         })
     }
 
-    /// Whether it can be started here.
+    /// Checks that the server can be started on this node, and returns its user and group.
     pub fn validate(&self) -> Result<(Uid, Gid), Failure> {
         self.program()?;
         let missing = |what: String| Failure::new(Code::NotInstalled, what);
         let config = self.context.text("config").unwrap_or_default();
         if !Path::new(config).is_file() {
-            return Err(missing(format!("there is no configuration {config} on this node")));
+            return Err(missing(format!("the configuration {config} does not exist on this node")));
         }
         if !self.data.is_dir() {
-            let why = format!("there is no directory {} with the data", self.data.display());
+            let why = format!("the data directory {} does not exist", self.data.display());
             return Err(missing(why));
         }
         let (user, group) = (self.context.text("user"), self.context.text("group"));
@@ -87,35 +114,54 @@ impl<'a> Server<'a> {
         Ok((uid, gid))
     }
 
-    /// Its process, if it runs.
+    /// The process in the pid file, which the server writes only after its storage engines are up.
     pub fn process(&self) -> Option<i32> {
-        daemon::number_in(&self.pid).filter(|pid| daemon::runs(*pid) && self.is_ours(*pid))
+        daemon::number_in(&self.pid).filter(|pid| daemon::runs(*pid) && self.is_server(*pid))
     }
 
-    /// A number may belong to another program by now: a server has its pid file among its words.
-    fn is_ours(&self, pid: i32) -> bool {
-        let words = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
-        let words = String::from_utf8_lossy(&words);
-        // Started by somebody else it may have them from its configuration.
-        words.contains(&*self.pid.to_string_lossy())
-            || words.contains("mysqld")
-            || words.contains("mariadbd")
+    /// Guards against a PID that another program has reused.
+    fn is_server(&self, pid: i32) -> bool {
+        let line = process::command_line(pid);
+        // A server that somebody else started may take the pid file from its configuration.
+        line.contains(&*self.pid.to_string_lossy())
+            || line.contains("mysqld")
+            || line.contains("mariadbd")
     }
 
-    /// Whether it greets whoever comes, as it does once it can answer queries.
-    pub fn greets(&self) -> Result<(), String> {
-        let talk = || -> std::io::Result<[u8; 5]> {
-            let mut stream = UnixStream::connect(&self.socket)?;
-            stream.set_read_timeout(Some(GREETING.min(self.context.timeout() / 2)))?;
-            let mut first = [0; 5];
-            stream.read_exact(&mut first)?;
-            Ok(first)
+    /// All processes of the server, including one that is still starting and a wrapper such as `mysqld_safe`.
+    pub fn processes(&self) -> Result<Vec<i32>, Failure> {
+        let option = format!("--pid-file={}", self.pid.display());
+        let has_option = |pid: &i32| {
+            process::command_line(*pid).split('\0').any(|argument| argument == option)
+                && process::shares_mounts(*pid)
         };
-        // Even "too many connections" is an answer; what is behind the length does not matter.
-        talk().map(drop).map_err(|error| format!("the server does not answer: {error}"))
+        let mut all = self.launch.processes()?;
+        all.extend(self.process().into_iter().chain(process::all().filter(has_option)));
+        Ok(all)
     }
 
-    /// Makes what it needs and does not make itself.
+    /// Checks that the server accepts connections. To keep aborted connections out of its log, this logs in as
+    /// `test_user`, until that has failed once: repeated failures could lock the account.
+    pub fn answers(&self) -> Result<(), Failure> {
+        let no_login = self.note("no-login");
+        let may_log_in = no_login.read()?.is_none();
+        let has_password = self.context.text("test_passwd").is_some();
+        let query = |client: Client<'_>| client.rows("DO 1").is_ok();
+        if may_log_in && has_password && self.client("test_user", "test_passwd").is_ok_and(query) {
+            return Ok(());
+        }
+        let greeted = Greeted::connect(&self.socket, GREETING.min(self.context.timeout() / 2));
+        let greeted = greeted.map_err(|error| {
+            Failure::new(Code::Error, format!("the server does not answer: {error}"))
+        })?;
+        let user = self.context.text("test_user").unwrap_or_default();
+        if may_log_in && !greeted.is_refused && (has_password || greeted.log_in(user).is_err()) {
+            no_login.write("")?;
+        }
+        Ok(())
+    }
+
+    /// Creates the directories and the log that the server does not create itself.
     fn prepare(&self) -> Result<(), Failure> {
         let (uid, gid) = self.validate()?;
         let failed = |path: &Path, error: std::io::Error| {
@@ -143,7 +189,7 @@ impl<'a> Server<'a> {
         }
         if !self.context.is_true("enable_creation") {
             let why = format!(
-                "{} has no database: is the right file system mounted? (enable_creation=true makes one)",
+                "{} has no database: is the right file system mounted? (enable_creation=true creates one)",
                 self.data.display()
             );
             return Err(Failure::new(Code::Args, why));
@@ -151,62 +197,87 @@ impl<'a> Server<'a> {
         self.create()
     }
 
+    /// A command with the server's configuration file, user and data directory.
+    fn command(&self, program: &Path) -> Command {
+        let mut command = Launch::command(program);
+        // The configuration file must be the first option.
+        command.arg(self.option("defaults-file", "config"));
+        command.args([self.option("user", "user"), self.option("datadir", "datadir")]);
+        command.current_dir(&self.data).stdout(Stdio::null()).stderr(Stdio::null());
+        for name in SECRETS {
+            command.env_remove(name);
+        }
+        command
+    }
+
+    fn option(&self, name: &str, parameter: &str) -> String {
+        format!("--{name}={}", self.context.text(parameter).unwrap_or_default())
+    }
+
+    /// Initializes an empty data directory. MySQL does that itself; MariaDB has a script.
     fn create(&self) -> Result<(), Failure> {
-        let program = find(&["mariadb-install-db", "mysql_install_db"]);
-        let user = format!("--user={}", self.context.text("user").unwrap_or_default());
-        let data = format!("--datadir={}", self.data.display());
-        let mut command = match program {
-            Some(program) => Command::new(program),
-            None => {
-                let mut command = Command::new(self.program()?);
+        let server = self.companion(&["mysqld"]).filter(|_| self.is_wrapped());
+        let server = server.map_or_else(|| self.program(), Ok)?;
+        let help = Command::new(&server).args(["--no-defaults", "--verbose", "--help"]).output();
+        let help = help.map(|output| String::from_utf8_lossy(&output.stdout).into_owned());
+        let mut command = match self.companion(&["mariadb-install-db", "mysql_install_db"]) {
+            Some(script) if !help.is_ok_and(|help| help.contains("--initialize-insecure")) => {
+                self.command(&script)
+            }
+            _ => {
+                let mut command = self.command(&server);
                 command.arg("--initialize-insecure");
                 command
             }
         };
-        let done = daemon::check(command.args([user, data]));
-        done.map_err(|why| Failure::new(Code::Error, format!("making a database failed: {why}")))
+        let output = self.launch.output(command.stderr(Stdio::piped()))?;
+        if output.status.success() {
+            return Ok(());
+        }
+        let reason = String::from_utf8_lossy(&output.stderr).trim().to_owned();
+        Err(Failure::new(Code::Error, format!("initializing the data directory failed: {reason}")))
     }
 
-    /// Starts it and waits until it answers queries.
-    pub fn start(&self, more: &[&str]) -> Result<(), Failure> {
+    fn is_wrapped(&self) -> bool {
+        self.program().is_ok_and(|program| program.to_string_lossy().ends_with("safe"))
+    }
+
+    fn spawn(&self, options: &[&str]) -> Result<Child, Failure> {
+        self.forget_notes()?;
         self.prepare()?;
-        let option = |name: &str, parameter: &str| {
-            format!("--{name}={}", self.context.text(parameter).unwrap_or_default())
-        };
         let additional = self.context.text("additional_parameters").unwrap_or_default();
-        let mut child = Command::new(self.program()?)
-            // The first option has to be this one.
-            .arg(option("defaults-file", "config"))
-            .args([option("user", "user"), option("pid-file", "pid"), option("socket", "socket")])
-            .args([option("datadir", "datadir"), option("log-error", "log")])
-            .args(more)
-            // The last word is the administrator's.
-            .args(additional.split_whitespace())
-            .current_dir(&self.data)
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .process_group(0)
-            .spawn()
-            .map_err(|error| Failure::new(Code::NotInstalled, format!("the server: {error}")))?;
+        let mut command = self.command(&self.program()?);
+        command.args([self.option("pid-file", "pid"), self.option("socket", "socket")]);
+        // The administrator's options come last, so that they override ours.
+        command.arg(self.option("log-error", "log")).args(options);
+        self.launch.spawn(command.args(additional.split_whitespace()))
+    }
+
+    /// Starts the server unless it is running or starting, and waits until it accepts connections.
+    pub fn start(&self, options: &[&str]) -> Result<(), Failure> {
         let end = Instant::now() + self.context.timeout().mul_f64(0.95);
+        let mut child = self.processes()?.is_empty().then(|| self.spawn(options)).transpose()?;
         loop {
-            if let Ok(Some(status)) = child.try_wait() {
-                let why = format!("the server ended at once ({status}){}", self.last_error());
-                return Err(Failure::new(Code::Error, why));
+            let exit = match &mut child {
+                Some(child) => child.try_wait().ok().flatten().map(|status| format!(" ({status})")),
+                None => self.processes()?.is_empty().then(String::new),
+            };
+            if let Some(exit) = exit {
+                let reason = format!("the server exited during startup{exit}{}", self.last_error());
+                return Err(Failure::new(Code::Error, reason));
             }
-            if self.process().is_some() && self.greets().is_ok() {
+            if self.process().is_some() && self.answers().is_ok() {
                 return Ok(());
             }
             if Instant::now() >= end {
-                let why = "the server does not answer yet: a recovery may take longer than the start's timeout";
-                return Err(Failure::new(Code::Error, why));
+                let reason = "the server does not answer yet: a recovery may take longer than the start's timeout";
+                return Err(Failure::new(Code::Error, reason));
             }
-            sleep(LOOK);
+            sleep(POLL);
         }
     }
 
-    /// The last complaint in its log.
+    /// The last error in the server's log.
     fn last_error(&self) -> String {
         let mut tail = Vec::new();
         let mut read = || -> std::io::Result<usize> {
@@ -223,22 +294,19 @@ impl<'a> Server<'a> {
             .map_or_else(String::new, |(_, why)| format!(": {}", why.trim()))
     }
 
-    /// Ends it; kindly, as long as there is time.
+    fn forget_notes(&self) -> Result<(), Failure> {
+        NOTES.iter().try_for_each(|name| self.note(name).remove())
+    }
+
+    /// Shuts the server down, and kills it after 80 % of the timeout.
     pub fn stop(&self) -> Result<(), Failure> {
         let time = self.context.timeout();
-        for (signal, limit) in [(Signal::SIGTERM, time.mul_f64(0.8)), (Signal::SIGKILL, time / 10)]
-        {
-            let Some(process) = self.process() else { break };
-            daemon::signal(&[process], signal);
-            daemon::gone(&[process], limit);
-        }
-        if let Some(process) = self.process() {
-            let why = format!("the server (process {process}) does not end, not even by SIGKILL");
-            return Err(Failure::new(Code::Error, why));
-        }
+        let (grace, limit) = (time.mul_f64(0.8), time.mul_f64(0.95));
+        process::terminate("the server", || self.processes(), grace, limit)?;
         for file in [&self.pid, &self.socket] {
             let _ = fs::remove_file(file);
         }
-        Ok(())
+        self.launch.forget()?;
+        self.forget_notes()
     }
 }

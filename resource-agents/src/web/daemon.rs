@@ -13,7 +13,9 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-use crate::declare::{Code, Failure, Outcome};
+use crate::declare::{Code, Context, Failure, Outcome};
+use crate::process;
+use crate::state::StateFile;
 
 const LOOK: Duration = Duration::from_millis(20);
 
@@ -44,38 +46,22 @@ fn is(pid: i32, program: &Path) -> bool {
 
 /// Whether there is a process of this number that has not ended.
 pub fn runs(pid: i32) -> bool {
-    stat(pid).is_some_and(|(state, _)| state != "Z")
-}
-
-/// State and session of a process.
-fn stat(pid: i32) -> Option<(String, i32)> {
-    let text = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    // The name before it may hold anything, parentheses too.
-    let mut words = text.rsplit_once(')')?.1.split_whitespace();
-    let state = words.next()?.to_owned();
-    Some((state, words.nth(2)?.parse().ok()?))
+    process::stat(pid).is_some_and(|stat| stat.runs)
 }
 
 /// Processes that belong to a server: those of its main process's session, which its children
 /// share also after its death, and those that were called with its configuration.
 pub fn family(main: Option<i32>, program: &Path, config: &Path) -> Vec<i32> {
-    let own = i32::try_from(std::process::id()).unwrap_or(0);
     let (program, config) = (program.to_string_lossy(), config.to_string_lossy());
-    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
-    let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse::<i32>().ok());
     let belongs = |pid: &i32| {
-        let Some((state, session)) = stat(*pid) else { return false };
-        if state == "Z" || *pid == own {
-            return false;
-        }
-        if main == Some(session) {
+        let Some(stat) = process::stat(*pid).filter(|stat| stat.runs) else { return false };
+        if main == Some(stat.session) {
             return true;
         }
-        let line = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
-        let line = String::from_utf8_lossy(&line);
+        let line = process::command_line(*pid);
         line.contains(&*program) && line.split([' ', '\0']).any(|word| word == config)
     };
-    pids.filter(belongs).collect()
+    process::all().filter(belongs).collect()
 }
 
 /// Sends a signal to processes; one that has gone meanwhile is no error.
@@ -130,6 +116,31 @@ pub fn end(
     let list: Vec<String> = left.iter().map(i32::to_string).collect();
     let reason = format!("processes {} do not end, not even by SIGKILL", list.join(", "));
     Err(Failure::new(Code::Error, reason))
+}
+
+/// What identifies a started server, kept for a stop that can no longer read the configuration.
+pub struct Footprint(StateFile);
+
+impl Footprint {
+    /// The footprint of this instance of an agent.
+    pub fn new(context: &Context, agent: &str) -> Self {
+        Self(StateFile::in_place(context, &format!("{agent}-{}.server", context.instance())))
+    }
+
+    /// Records the server that is about to start.
+    pub fn record(&self, pid_file: &Path, program: &Path, config: &Path) -> Result<(), Failure> {
+        let [pid_file, program, config] = [pid_file, program, config].map(Path::display);
+        self.0.write(&format!("{pid_file}\n{program}\n{config}\n"))
+    }
+
+    /// Terminates what is left of the recorded server.
+    pub fn stop(&self, grace: Duration) -> Outcome {
+        let text = self.0.read()?.unwrap_or_default();
+        if let [pid_file, program, config] = text.lines().map(Path::new).collect::<Vec<_>>()[..] {
+            end(pid_file, program, config, &[(Signal::SIGTERM, grace)])?;
+        }
+        self.0.remove().map(|()| Code::Ok)
+    }
 }
 
 /// The session that the number in a pid file stands for: a server's main process leads one. A

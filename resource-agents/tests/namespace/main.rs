@@ -8,9 +8,11 @@
 #![allow(clippy::unwrap_used)]
 
 mod cases;
+mod drbd;
 mod health;
 mod network;
 mod side_by_side;
+mod stops;
 mod web;
 
 use std::collections::BTreeMap;
@@ -54,8 +56,12 @@ impl Call {
         let places = [side_by_side::THEIRS, side_by_side::PACEMAKERS];
         let paths = places.map(|place| format!("{place}/{kind}"));
         let there = paths.iter().find(|path| std::path::Path::new(path).exists());
-        let program = vec![there.unwrap_or(&paths[0]).clone()];
-        Self { program, environment: BTreeMap::new() }.common(kind)
+        Self::script(there.unwrap_or(&paths[0]), kind)
+    }
+
+    /// The agent in a file.
+    pub fn script(path: &str, kind: &str) -> Self {
+        Self { program: vec![path.to_owned()], environment: BTreeMap::new() }.common(kind)
     }
 
     fn common(self, kind: &str) -> Self {
@@ -80,17 +86,18 @@ impl Call {
         self.set(&format!("OCF_RESKEY_{name}"), value)
     }
 
+    /// The command of an action.
+    pub fn command(&self, action: &str) -> Command {
+        let (program, arguments) = self.program.split_first().expect("a program");
+        let mut command = Command::new(program);
+        command.args(arguments).arg(action).env_clear().envs(&self.environment);
+        command.stdin(Stdio::null());
+        command
+    }
+
     /// Performs an action.
     pub fn run(&self, action: &str) -> Answer {
-        let (program, arguments) = self.program.split_first().expect("a program");
-        let output = Command::new(program)
-            .args(arguments)
-            .arg(action)
-            .env_clear()
-            .envs(&self.environment)
-            .stdin(Stdio::null())
-            .output()
-            .expect("the agent can be started");
+        let output = self.command(action).output().expect("the agent can be started");
         Answer {
             code: output.status.code().unwrap_or(-1),
             stderr: String::from_utf8_lossy(&output.stderr).into_owned(),
@@ -119,6 +126,8 @@ fn all() -> Vec<Case> {
     all.extend(side_by_side::CASES);
     all.extend(health::CASES);
     all.extend(web::CASES);
+    all.extend(drbd::CASES);
+    all.extend(stops::CASES);
     all
 }
 
@@ -130,7 +139,8 @@ fn suite() -> ExitCode {
     let mut trials = Vec::new();
     for (name, _) in all() {
         let beside = name.starts_with("side_by_side");
-        let program = web::obstacle(name).or_else(|| health::obstacle(name));
+        let program = [web::obstacle, health::obstacle, drbd::obstacle, stops::obstacle];
+        let program = program.into_iter().find_map(|obstacle| obstacle(name));
         let reason = forbidden.as_ref().or(theirs.as_ref().filter(|_| beside)).or(program.as_ref());
         if let Some(reason) = reason {
             let _ = writeln!(std::io::stderr(), "{name}: ignored: {reason}");

@@ -42,7 +42,7 @@ fn serving() -> Vec<String> {
     vec![format!("serving: {}", TcpStream::connect(("127.0.0.1", 8081)).is_ok())]
 }
 
-fn place() -> tempfile::TempDir {
+pub fn place() -> tempfile::TempDir {
     up("lo");
     let place = tempfile::tempdir().unwrap();
     std::fs::create_dir(place.path().join("www")).unwrap();
@@ -52,7 +52,7 @@ fn place() -> tempfile::TempDir {
     place
 }
 
-fn nginx(place: &Path, more: &str) -> String {
+pub fn nginx(place: &Path, more: &str) -> String {
     let at = place.display();
     let text = format!(
         "user root;\nworker_processes 2;\npid {at}/pid;\nerror_log {at}/error;\nevents {{}}\n\
@@ -118,7 +118,7 @@ fn nginx_levels() {
     server.must("stop", 0);
 }
 
-fn apache(place: &Path, more: &str) -> String {
+pub fn apache(place: &Path, more: &str) -> String {
     let at = place.display();
     let text = format!(
         "ServerRoot /usr/lib/apache2\nServerName localhost\nPidFile {at}/pid\n\

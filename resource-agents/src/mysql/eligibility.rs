@@ -1,0 +1,267 @@
+//! Decides whether a read-only instance is healthy and may be promoted. It performs no I/O.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use super::database::Replica;
+use super::gtid::Position;
+use super::primary::{Mode, Primary};
+
+/// Seconds without received data, while the primary has more, after which a connection counts as stalled.
+const STALL: u64 = 5;
+/// Seconds for which an observation stays valid, unless the permitted lag is longer.
+const VALID: u64 = 600;
+
+/// What is known at one moment.
+#[derive(Clone, Debug, Default)]
+pub struct Facts {
+    /// This node.
+    pub node: String,
+    /// The name of the cluster property that holds `primary`.
+    pub property: String,
+    /// What this server has committed.
+    pub executed: Position,
+    /// Its replication, if configured.
+    pub replica: Option<Replica>,
+    /// The last primary, if there has been one.
+    pub primary: Option<Primary>,
+    /// The positions that the other online nodes have published.
+    pub others: BTreeMap<String, Position>,
+    /// The permitted lag, in seconds.
+    pub max_lag: u64,
+    /// Seconds on a monotonic clock.
+    pub now: u64,
+}
+
+/// What earlier checks have observed since the server started.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct History {
+    /// The primary with which this replica is in sync; empty if none.
+    in_sync_with: String,
+    /// The time of the last check.
+    checked: u64,
+    /// A position of the primary that was not received yet, and when it was first seen.
+    awaited: Option<(Position, u64)>,
+    /// The receiver's offset, and when it last changed or had nothing to receive.
+    progress: (String, u64),
+}
+
+/// The result of a check.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Verdict {
+    /// Why the instance must not be promoted now.
+    pub obstacle: Option<String>,
+    /// Why the instance is degraded.
+    pub problem: Option<String>,
+    /// Replication has stopped or lags too much, which `evict_outdated_slaves` turns into a failure.
+    pub is_outdated: bool,
+}
+
+impl History {
+    /// Parses what `Display` prints. Anything else is an empty history, which proves nothing.
+    pub fn read(text: &str) -> Self {
+        let parse = || {
+            let lines: Vec<&str> = text.lines().collect();
+            let [primary, checked, offset, moved, awaited, since] = lines[..] else { return None };
+            Some(Self {
+                in_sync_with: primary.to_owned(),
+                checked: checked.parse().ok()?,
+                awaited: Position::read(awaited).zip(since.parse().ok()),
+                progress: (offset.to_owned(), moved.parse().ok()?),
+            })
+        };
+        parse().unwrap_or_default()
+    }
+
+    /// Compares what the replica has received with what the primary has published.
+    pub fn observe(&mut self, facts: &Facts) {
+        if facts.now.saturating_sub(self.checked) > facts.max_lag.max(VALID) {
+            *self = Self::default();
+        }
+        self.checked = facts.now;
+        let (Some(primary), Some(replica)) = (&facts.primary, &facts.replica) else { return };
+        let Some(published) = facts.others.get(&primary.node) else {
+            // The node has left the cluster, and a connection that looks open proves nothing. Outside a
+            // cluster the connection is all that is known.
+            if primary.origin.is_none() && facts.is_connected() && self.awaited.is_none() {
+                self.in_sync_with.clone_from(&primary.node);
+            }
+            return;
+        };
+        let available = facts.available();
+        let is_complete = available.holds(published);
+        if is_complete || self.awaited.is_none() || self.progress.0 != replica.offset {
+            self.progress = (replica.offset.clone(), facts.now);
+        }
+        let has_caught_up = self.awaited.take_if(|(wanted, _)| available.holds(wanted)).is_some();
+        if facts.is_connected() && (is_complete || has_caught_up) {
+            self.in_sync_with.clone_from(&primary.node);
+        }
+        if !is_complete {
+            self.awaited.get_or_insert_with(|| (published.clone(), facts.now));
+            if !facts.is_connected() || self.is_stalled() || self.receive_lag() > facts.max_lag {
+                self.in_sync_with.clear();
+            }
+        }
+    }
+
+    fn is_stalled(&self) -> bool {
+        self.awaited.is_some() && self.checked.saturating_sub(self.progress.1) >= STALL
+    }
+
+    fn receive_lag(&self) -> u64 {
+        self.awaited.as_ref().map_or(0, |(_, since)| self.checked.saturating_sub(*since))
+    }
+}
+
+impl fmt::Display for History {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { in_sync_with, checked, awaited, progress: (offset, moved) } = self;
+        write!(f, "{in_sync_with}\n{checked}\n{offset}\n{moved}\n")?;
+        match awaited {
+            Some((position, since)) => write!(f, "{position}\n{since}\n"),
+            None => f.write_str("-\n-\n"),
+        }
+    }
+}
+
+impl Facts {
+    /// The transactions that are committed here, or will be without the source's help.
+    pub fn available(&self) -> Position {
+        match self.replica.as_ref().filter(|replica| replica.applying) {
+            Some(replica) => self.executed.union(&replica.received),
+            None => self.executed.clone(),
+        }
+    }
+
+    /// Whether the relay log has transactions that are still being applied.
+    pub fn has_backlog(&self) -> bool {
+        !self.executed.holds(&self.available())
+    }
+
+    /// Whether the receiver is connected to the last primary.
+    pub fn is_connected(&self) -> bool {
+        let both = self.replica.as_ref().zip(self.primary.as_ref());
+        both.is_some_and(|(replica, primary)| replica.connected && replica.source == primary.node)
+    }
+
+    /// Whether a position has transactions that the last primary never had.
+    fn diverges(&self, position: &Position) -> bool {
+        let Some(primary @ Primary { origin: Some(origin), .. }) = &self.primary else {
+            return false;
+        };
+        let own = (primary.node == self.node).then_some(&self.executed);
+        let current = own.or(self.others.get(&primary.node)).unwrap_or(&primary.position);
+        !primary.position.union(current).holds_except(position, origin)
+    }
+
+    /// Why this server must not replicate from the last primary.
+    pub fn divergence(&self) -> Option<String> {
+        let primary = self.primary.as_ref().filter(|primary| primary.node != self.node)?;
+        self.diverges(&self.executed).then(|| {
+            format!(
+                "this server has diverged: it has transactions that the primary {0} never had. \
+                 Save them if needed, then restore it from a backup of {0}",
+                primary.node
+            )
+        })
+    }
+
+    fn way_out(&self, node: &str) -> String {
+        let Self { property, node: own, .. } = self;
+        format!("If {node} is lost for good, accept the loss: crm_attribute -n {property} -v {own}")
+    }
+
+    /// Why this server is not known to have what the last primary acknowledged.
+    fn doubt(&self, history: &History) -> Option<String> {
+        let primary = self.primary.as_ref()?;
+        let node = &primary.node;
+        let is_known = match primary.mode {
+            Mode::Chosen => return Some(format!("{node} was chosen as the next primary")),
+            _ if *node == self.node => true,
+            Mode::Demoted => true,
+            Mode::Async | Mode::SemiSync => history.in_sync_with == *node,
+            Mode::Alone => false,
+        };
+        (!is_known || !self.available().holds(&primary.position)).then(|| {
+            format!(
+                "this server may lack transactions that {node} acknowledged. {}",
+                self.way_out(node)
+            )
+        })
+    }
+
+    /// Why another online node is the better choice.
+    fn rival(&self) -> Option<String> {
+        let available = self.available();
+        let is_ahead = |position| !available.holds(position) && !self.diverges(position);
+        let (node, _) = self.others.iter().find(|(_, position)| is_ahead(position))?;
+        Some(format!("{node} has transactions that are missing here. {}", self.way_out(node)))
+    }
+
+    /// What is wrong with replication from an active primary, and whether that makes the replica outdated.
+    fn replication_problem(&self, history: &History) -> Option<(String, bool)> {
+        let primary = self.primary.as_ref().filter(|p| p.is_active() && p.node != self.node)?;
+        let node = &primary.node;
+        let Some(replica) = self.replica.as_ref().filter(|replica| replica.source == *node) else {
+            return Some((
+                format!("this server does not replicate from the primary {node}"),
+                false,
+            ));
+        };
+        let with = |text: String, error: &str| match error {
+            "" => text,
+            _ => format!("{text}: {error}"),
+        };
+        let lag = replica.lag.unwrap_or(0).max(history.receive_lag());
+        Some(if !replica.applying {
+            (with("replication has stopped".into(), &replica.applier_error), true)
+        } else if !replica.receiver_started {
+            (with("replication has stopped".into(), &replica.receiver_error), true)
+        } else if !replica.connected {
+            (with(format!("not connected to the primary {node}"), &replica.receiver_error), false)
+        } else if history.is_stalled() {
+            (format!("no data arrives from the primary {node}; check the network"), false)
+        } else if lag > self.max_lag {
+            (format!("this replica is {lag} s behind (max_slave_lag={})", self.max_lag), true)
+        } else {
+            return None;
+        })
+    }
+
+    /// Judges the instance. While it replicates it may trail the primary; at a promotion (`is_final`) it must
+    /// have applied everything that any online node has.
+    pub fn verdict(&self, history: &History, is_final: bool) -> Verdict {
+        if self.primary.as_ref().is_some_and(|p| p.mode == Mode::Chosen && p.node == self.node) {
+            return Verdict::default();
+        }
+        if let Some(reason) = self.divergence() {
+            let (obstacle, problem) = (Some(reason.clone()), Some(reason));
+            return Verdict { obstacle, problem, is_outdated: true };
+        }
+        let (problem, is_outdated) = self.replication_problem(history).unzip();
+        let is_outdated = is_outdated.unwrap_or(false);
+        let is_trailing = self.is_connected() && !is_final;
+        let doubt = self.doubt(history);
+        let backlog = || self.has_backlog().then(|| "the relay log is not applied yet".to_owned());
+        let obstacle = (doubt.clone())
+            .or_else(|| problem.clone().filter(|_| is_outdated && !self.only_receiver_stopped()))
+            .or_else(|| if is_trailing { None } else { self.rival().or_else(backlog) });
+        // When the primary is gone, the administrator needs to know why nothing is promoted.
+        let is_orphaned = self.primary.as_ref().is_some_and(|primary| {
+            primary.mode != Mode::Chosen && !self.others.contains_key(&primary.node)
+        });
+        let is_recorded = self.primary.as_ref().is_some_and(|primary| primary.origin.is_some());
+        let problem = doubt.filter(|_| is_orphaned && is_recorded).or(problem);
+        Verdict { obstacle, problem, is_outdated }
+    }
+
+    /// A promotion stops the receiver, which takes nothing away from what was received.
+    fn only_receiver_stopped(&self) -> bool {
+        self.replica.as_ref().is_some_and(|replica| replica.applying && !replica.receiver_started)
+    }
+}
+
+#[cfg(test)]
+#[path = "eligibility_test.rs"]
+mod tests;

@@ -1,0 +1,150 @@
+use super::*;
+
+fn at(text: &str) -> Position {
+    Position::read(text).unwrap()
+}
+
+/// The replica n2 of the primary n1, checked every 10 s.
+struct Scene(Facts, History);
+
+impl Scene {
+    fn new(primary: &str) -> Self {
+        let replica = Replica {
+            source: "n1".into(),
+            receiver_started: true,
+            connected: true,
+            applying: true,
+            lag: Some(0),
+            ..Replica::default()
+        };
+        let facts = Facts {
+            node: "n2".into(),
+            property: "db-primary".into(),
+            replica: Some(replica),
+            primary: Primary::read(primary),
+            max_lag: 30,
+            ..Facts::default()
+        };
+        Self(facts, History::default())
+    }
+
+    fn in_sync() -> Self {
+        let mut scene = Self::new("n1 async a");
+        assert_eq!(scene.check("a:1-5", Some("a:1-5")), Verdict::default());
+        scene
+    }
+
+    fn replica(&mut self) -> &mut Replica {
+        self.0.replica.as_mut().unwrap()
+    }
+
+    /// A monitor that finds these positions; `None` if n1 is offline.
+    fn check(&mut self, own: &str, published: Option<&str>) -> Verdict {
+        self.0.now += 10;
+        self.0.executed = at(own);
+        self.replica().offset = own.into();
+        self.0.others = published.map(|text| ("n1".to_owned(), at(text))).into_iter().collect();
+        self.1.observe(&self.0);
+        assert_eq!(History::read(&self.1.to_string()), self.1);
+        self.0.verdict(&self.1, false)
+    }
+}
+
+#[test]
+fn a_replica_in_sync_survives_the_primary() {
+    let mut scene = Scene::in_sync();
+    assert_eq!(scene.check("a:1-8", Some("a:1-9")), Verdict::default());
+    scene.replica().connected = false;
+    for _ in 0..10 {
+        let verdict = scene.check("a:1-9", None);
+        assert_eq!((verdict.obstacle, verdict.is_outdated), (None, false));
+        assert!(verdict.problem.unwrap().contains("not connected"));
+    }
+}
+
+#[test]
+fn a_replica_that_never_connected_is_not_promoted() {
+    let mut scene = Scene::new("n1 async a");
+    scene.replica().connected = false;
+    assert!(scene.check("", Some("")).obstacle.is_some());
+    let problem = scene.check("", None).problem.unwrap();
+    assert!(problem.ends_with("crm_attribute -n db-primary -v n2"), "{problem}");
+    scene.0.primary = Primary::read("n2");
+    assert_eq!(scene.check("", Some("a:1-5")), Verdict::default());
+}
+
+#[test]
+fn missed_transactions_are_remembered_after_the_primary_is_lost() {
+    for connected in [false, true] {
+        let mut scene = Scene::in_sync();
+        scene.replica().connected = connected;
+        scene.check("a:1-5", Some("a:1-9"));
+        assert!(scene.check("a:1-5", Some("a:1-9")).problem.is_some());
+        assert!(scene.check("a:1-5", None).obstacle.is_some(), "connected: {connected}");
+        scene.replica().connected = true;
+        assert_eq!(scene.check("a:1-9", Some("a:1-9")), Verdict::default());
+    }
+}
+
+#[test]
+fn a_slow_receiver_is_eligible_within_the_permitted_lag() {
+    let mut scene = Scene::in_sync();
+    let eligible = (6..11).map(|n| scene.check(&format!("a:1-{n}"), Some("a:1-99")).obstacle);
+    assert_eq!(eligible.map(|o| o.is_none()).collect::<Vec<_>>(), [true, true, true, true, false]);
+}
+
+#[test]
+fn a_slow_applier_is_eligible_once_it_has_applied_the_relay_log() {
+    let mut scene = Scene::in_sync();
+    (scene.replica().received, scene.replica().lag) = (at("a:1-99"), Some(31));
+    let verdict = scene.check("a:1-6", Some("a:1-99"));
+    assert!(verdict.is_outdated && verdict.obstacle.is_some());
+    (scene.replica().connected, scene.replica().lag) = (false, None);
+    assert!(scene.check("a:1-98", None).obstacle.is_some());
+    assert_eq!(scene.check("a:1-99", None).obstacle, None);
+}
+
+#[test]
+fn an_old_observation_proves_nothing() {
+    let mut scene = Scene::in_sync();
+    scene.0.now += VALID;
+    assert!(scene.check("a:1-5", None).obstacle.is_some());
+}
+
+#[test]
+fn the_record_decides_without_the_primary() {
+    for (record, eligible) in [
+        ("n1 demoted a a:1-5", true),
+        ("n1 demoted a a:1-6", false),
+        ("n1 semi-sync a a:1-5", true),
+        ("n1 semi-sync a a:1-6", false),
+        ("n1 alone a a:1-5", false),
+        ("n3 async c a:1-5", false),
+        ("n2 async b a:1-5", true),
+        ("n2 async b a:1-6", false),
+        ("n1", false),
+    ] {
+        let mut scene = Scene::in_sync();
+        scene.0.primary = Primary::read(record);
+        assert_eq!(scene.check("a:1-5", None).obstacle.is_none(), eligible, "{record}");
+    }
+}
+
+#[test]
+fn a_diverged_server_is_refused_and_blocks_nobody() {
+    for (record, primary, diverged) in
+        [("async a b:1-8", "a:1-7,b:1-8", "b:1-10"), ("demoted 1 0-2-8,0-1-9", "0-1-9", "0-2-10")]
+    {
+        let mut scene = Scene::new(&format!("n1 {record}"));
+        assert!(scene.check(diverged, Some(primary)).obstacle.unwrap().contains("diverged"));
+        let mut scene = Scene::new(&format!("n2 {record}"));
+        assert_eq!(scene.check(primary, Some(diverged)), Verdict::default());
+    }
+}
+
+#[test]
+fn the_first_primary_is_the_server_with_most() {
+    let mut scene = Scene::new("");
+    assert_eq!(scene.check("a:1-5", Some("a:1-4")), Verdict::default());
+    assert!(scene.check("a:1-5", Some("a:1-6")).obstacle.unwrap().starts_with("n1 has"));
+}

@@ -1,0 +1,69 @@
+//! The beginning of the client protocol: enough to see that the server answers, without starting a client.
+
+use std::io::{self, Read as _, Write as _};
+use std::os::unix::net::UnixStream;
+use std::path::Path;
+use std::time::Duration;
+
+/// `CLIENT_LONG_PASSWORD`, `CLIENT_PROTOCOL_41`, `CLIENT_SECURE_CONNECTION` and `CLIENT_PLUGIN_AUTH`.
+const CAPABILITIES: u32 = 0x0008_8201;
+const UTF8: u8 = 33;
+const COM_QUIT: u8 = 1;
+/// The first bytes of the server's packets.
+const OK: u8 = 0;
+const AUTH_SWITCH: u8 = 0xfe;
+const ERROR: u8 = 0xff;
+
+/// A connection on which the server has sent its greeting.
+pub struct Greeted {
+    stream: UnixStream,
+    /// The greeting was an error, such as "too many connections". That is an answer too.
+    pub is_refused: bool,
+}
+
+/// Reads a packet, and returns its sequence number and first byte.
+fn receive(stream: &mut UnixStream) -> io::Result<(u8, u8)> {
+    let mut header = [0; 4];
+    stream.read_exact(&mut header)?;
+    let mut body = Vec::new();
+    let length = u32::from_le_bytes([header[0], header[1], header[2], 0]);
+    stream.take(length.into()).read_to_end(&mut body)?;
+    Ok((header[3], *body.first().ok_or(io::ErrorKind::UnexpectedEof)?))
+}
+
+fn send(stream: &mut UnixStream, sequence: u8, body: &[u8]) -> io::Result<()> {
+    let length = body.len().to_le_bytes();
+    stream.write_all(&[&length[..3], &[sequence], body].concat())
+}
+
+impl Greeted {
+    /// Connects and reads the greeting.
+    pub fn connect(socket: &Path, limit: Duration) -> io::Result<Self> {
+        let mut stream = UnixStream::connect(socket)?;
+        stream.set_read_timeout(Some(limit))?;
+        let (_, first) = receive(&mut stream)?;
+        Ok(Self { stream, is_refused: first == ERROR })
+    }
+
+    /// Logs in without a password and quits, so that the server logs no aborted connection.
+    pub fn log_in(mut self, user: &str) -> io::Result<()> {
+        let response = [
+            &CAPABILITIES.to_le_bytes()[..],
+            &(1_u32 << 24).to_le_bytes(),
+            &[UTF8],
+            &[0; 23],
+            user.as_bytes(),
+            b"\0\0mysql_native_password\0",
+        ];
+        send(&mut self.stream, 1, &response.concat())?;
+        // An account has only a few authentication methods.
+        for _ in 0..4 {
+            match receive(&mut self.stream)? {
+                (_, OK) => return send(&mut self.stream, 0, &[COM_QUIT]),
+                (sequence, AUTH_SWITCH) => send(&mut self.stream, sequence.wrapping_add(1), &[])?,
+                _ => break,
+            }
+        }
+        Err(io::ErrorKind::PermissionDenied.into())
+    }
+}

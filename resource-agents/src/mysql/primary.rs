@@ -1,0 +1,90 @@
+//! The record of the last primary. It is a cluster property, so it survives the loss of that node.
+
+use std::fmt;
+
+use super::gtid::Position;
+
+/// What replicas can assume about the transactions that the primary acknowledged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Mode {
+    /// It accepts writes without waiting for a replica.
+    Async,
+    /// It acknowledges a write after the recorded position only when a replica has received it.
+    SemiSync,
+    /// Semi-synchronous replication is configured but suspended: no replica may be promoted.
+    Alone,
+    /// It no longer accepts writes, and the recorded position is final.
+    Demoted,
+    /// The administrator has named this node, accepting the loss of what it lacks.
+    Chosen,
+}
+
+const MODES: [(Mode, &str); 4] = [
+    (Mode::Async, "async"),
+    (Mode::SemiSync, "semi-sync"),
+    (Mode::Alone, "alone"),
+    (Mode::Demoted, "demoted"),
+];
+
+/// `NODE MODE ORIGIN POSITION`, or only `NODE` if the administrator wrote it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Primary {
+    /// The node's name.
+    pub node: String,
+    /// How it acknowledges writes.
+    pub mode: Mode,
+    /// Its server ID or UUID. Unknown if the record was written by a replica.
+    pub origin: Option<String>,
+    /// What it had committed when the record was written.
+    pub position: Position,
+}
+
+impl Primary {
+    /// A primary of which only the name is known.
+    pub fn named(node: &str, mode: Mode) -> Self {
+        Self { node: node.to_owned(), mode, origin: None, position: Position::default() }
+    }
+
+    /// Parses the property's value.
+    pub fn read(text: &str) -> Option<Self> {
+        let mut words = text.split_whitespace();
+        let node = words.next()?;
+        let Some(mode) = words.next() else { return Some(Self::named(node, Mode::Chosen)) };
+        Some(Self {
+            node: node.to_owned(),
+            mode: MODES.iter().find(|(_, name)| *name == mode)?.0,
+            origin: Some(words.next()?).filter(|origin| *origin != "-").map(str::to_owned),
+            position: Position::read(words.next().unwrap_or_default())?,
+        })
+    }
+
+    /// Whether it accepts writes, or did until it failed.
+    pub fn is_active(&self) -> bool {
+        matches!(self.mode, Mode::Async | Mode::SemiSync | Mode::Alone)
+    }
+}
+
+impl fmt::Display for Primary {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Some((_, mode)) = MODES.iter().find(|(mode, _)| *mode == self.mode) else {
+            return f.write_str(&self.node);
+        };
+        let origin = self.origin.as_deref().unwrap_or("-");
+        f.write_str(format!("{} {mode} {origin} {}", self.node, self.position).trim_end())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn records_are_printed_as_they_are_read() {
+        for text in ["n1", "n1 async -", "n1 semi-sync 1 0-1-5", "n1 demoted a a:1-5,b:1-2"] {
+            assert_eq!(Primary::read(text).unwrap().to_string(), text);
+        }
+        for wrong in ["", "n1 n2", "n1 async", "n1 async 1 x"] {
+            assert_eq!(Primary::read(wrong), None, "{wrong}");
+        }
+    }
+}

@@ -172,9 +172,9 @@ pub fn extended(
 ) -> Result<Test, Failure> {
     if let Some(path) = context.text(file) {
         let wrong = |why: String| Failure::new(Code::NotConfigured, format!("{path}: {why}"));
-        let text = std::fs::read_to_string(path)
+        let text = crm_text::read(path)
             .map_err(|error| Failure::new(missing, format!("{path}: {error}")))?;
-        return Test::read(&text, context.text(name)).map_err(wrong);
+        return Test::read(text.as_str(), context.text(name)).map_err(wrong);
     }
     let text = |name: &str| context.text(name).unwrap_or_default().to_owned();
     let client = client.map(str::to_owned);

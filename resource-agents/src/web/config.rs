@@ -7,8 +7,6 @@ use std::path::{Path, PathBuf};
 
 use crate::declare::{Code, Failure};
 
-/// A configuration is read to these bounds, and no further.
-const LARGEST: u64 = 8 << 20;
 const DEEPEST: usize = 10;
 const MOST: usize = 100_000;
 
@@ -273,11 +271,8 @@ fn apache_words(line: &str) -> Vec<String> {
 }
 
 fn read(file: &Path) -> Result<String, String> {
-    let failed = |error| format!("{}: {error}", file.display());
-    if fs::metadata(file).map_err(failed)?.len() > LARGEST {
-        return Err(format!("{} is too large for a configuration", file.display()));
-    }
-    Ok(String::from_utf8_lossy(&fs::read(file).map_err(failed)?).into_owned())
+    let text = crm_text::read(file).map_err(|error| format!("{}: {error}", file.display()))?;
+    Ok(text.lenient())
 }
 
 /// The files that a path with `*` and `?` stands for; every file of a directory.

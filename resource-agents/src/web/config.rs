@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use crate::declare::{Code, Failure};
 
+/// A configuration is read to these bounds, and no further.
 const DEEPEST: usize = 10;
 const MOST: usize = 100_000;
 

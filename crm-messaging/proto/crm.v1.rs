@@ -293,6 +293,9 @@ pub struct Member {
     /// In the membership but not yet taking part in decisions.
     #[prost(bool, tag = "4")]
     pub pending: bool,
+    /// The release of its daemon; empty if it is not in sync, or if the daemon that was asked is older than 0.2.
+    #[prost(string, tag = "130")]
+    pub daemon_version: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct QuorumDevice {

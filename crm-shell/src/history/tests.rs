@@ -226,7 +226,7 @@ fn every_command_of_the_level_answers() {
         ("history log n1", "start db on n1: ok"),
         ("history node n1", "! operation"),
         ("history resource db", "stop db on n1"),
-        ("history transitions", "pe-input-7    n1         1 actions, is complete"),
+        ("history transitions", "pe-input-7    n1         1 action, is complete"),
         ("history transition log 7", "start db on n1: ok"),
         ("history transition tags 9", "db failed fencing n1 n2"),
         ("history transition 7", "Transition Summary"),

@@ -230,11 +230,12 @@ fn transitions(session: &mut Session, _call: &Call<'_>) -> Outcome {
         let end = if t.end.is_empty() { "its end is not known" } else { &t.end };
         let end = end.strip_prefix(&format!("transition {} ", t.number)).unwrap_or(end);
         out.push_str(&format!(
-            "{} {mark} {:<13} {:<10} {} actions, {end}\n",
+            "{} {mark} {:<13} {:<10} {} action{}, {end}\n",
             history::time(t.begun_ms),
             t.input,
             t.node,
-            t.count()
+            t.count(),
+            if t.count() == 1 { "" } else { "s" }
         ));
         if session.history.detail {
             t.actions.iter().for_each(|l| out.push_str(&format!("{:>26}{l}\n", "")));

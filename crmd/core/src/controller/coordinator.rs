@@ -465,7 +465,7 @@ impl Controller {
         if graph.is_empty() {
             return;
         }
-        let text = format!("{} actions", graph.work());
+        let text = format!("{} action{}", graph.work(), if graph.work() == 1 { "" } else { "s" });
         let fences = graph.included().any(|(_, a)| a.operation == "stonith");
         let series = if fences { Series::Warn } else { Series::Input };
         let detail = describe(&graph);

@@ -201,10 +201,7 @@ impl Controller {
     }
 
     fn tell_result(&mut self, name: &str, result: &OpResult, failed: bool) {
-        let interval = match result.interval_ms {
-            0 => String::new(),
-            ms => format!(" every {ms} ms"),
-        };
+        let interval = super::describe::every(result.interval_ms.into());
         let mut text = format!(
             "{} {}{interval} on {name}: {} ({} ms)",
             result.operation,

@@ -18,15 +18,23 @@ pub(super) fn describe(graph: &Graph) -> String {
     lines.join("\n")
 }
 
+/// ` every 10s` in the largest unit that divides the interval; empty for an operation that does not recur.
+pub(super) fn every(interval_ms: u64) -> String {
+    if interval_ms == 0 {
+        return String::new();
+    }
+    let units = [(3_600_000, "h"), (60_000, "min"), (1000, "s")];
+    let (size, unit) =
+        units.into_iter().find(|(size, _)| interval_ms.is_multiple_of(*size)).unwrap_or((1, "ms"));
+    format!(" every {}{unit}", interval_ms / size)
+}
+
 fn describe_action(action: &Action) -> String {
     let what = match action.operation.as_str() {
         "stonith" => "fence",
         other => other,
     };
-    let interval = match action.interval_ms() {
-        0 => String::new(),
-        ms => format!(" every {ms} ms"),
-    };
+    let interval = every(action.interval_ms());
     let resource = action.resource.as_ref().map(|r| r.long_id.as_ref().unwrap_or(&r.id));
     let resource = resource.map(|r| format!(" {r}")).unwrap_or_default();
     let node = action.node.as_ref().map(|n| format!(" on {}", n.name)).unwrap_or_default();

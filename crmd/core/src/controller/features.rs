@@ -20,13 +20,19 @@ pub(super) enum Feature {
 /// The level of this release.
 pub(super) const LEVEL: u32 = Feature::Release02 as u32;
 
-/// The level of each member that has synchronized in this view.
+/// The level and the release of each member that has synchronized in this view.
 #[derive(Debug, Default)]
-pub(super) struct Features(BTreeMap<NodeId, u32>);
+pub(super) struct Features(BTreeMap<NodeId, (u32, String)>);
 
 impl Features {
     pub(super) fn of(hellos: &BTreeMap<NodeId, Hello>) -> Features {
-        Features(hellos.iter().map(|(&node, hello)| (node, hello.feature_level)).collect())
+        let announced = |hello: &Hello| (hello.feature_level, hello.daemon_version.clone());
+        Features(hellos.iter().map(|(&node, hello)| (node, announced(hello))).collect())
+    }
+
+    /// The release that a member runs; empty if it has not synchronized.
+    pub(super) fn version_of(&self, node: NodeId) -> &str {
+        self.0.get(&node).map_or("", |(_, version)| version)
     }
 
     /// Forgets the nodes that have left the view.
@@ -38,6 +44,7 @@ impl Features {
 impl Controller {
     /// Whether every member supports a feature. All members get the same answer at the same place in the message order.
     pub(super) fn all_support(&self, feature: Feature) -> bool {
-        self.features.0.values().min().is_some_and(|lowest| *lowest >= feature as u32)
+        let levels = self.features.0.values().map(|(level, _)| *level);
+        levels.min().is_some_and(|lowest| lowest >= feature as u32)
     }
 }

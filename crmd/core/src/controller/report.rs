@@ -40,7 +40,8 @@ impl Controller {
                 let online = view.is_some_and(|v| v.members.contains(&id));
                 let standing = status::standing(self.replica.cib(), id);
                 let pending = online && !(self.is_in_step() && standing == Some(Standing::Member));
-                Member { id: id.0, name: name.clone(), online, pending }
+                let daemon_version = self.features.version_of(id).to_string();
+                Member { id: id.0, name: name.clone(), online, pending, daemon_version }
             })
             .collect();
         let controller = self.state_word().to_string();

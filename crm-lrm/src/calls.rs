@@ -11,7 +11,7 @@ use std::time::Duration;
 use crate::agents::{Agent, AgentError, Interface};
 use crate::metadata::Metadata;
 use crate::operation::{ExecutionStatus, ExitCode, Operation};
-use crate::output::exit_reason;
+use crate::output::{exit_reason, last_error};
 use crate::process::{Command, Ending, Finished};
 use crate::schedule::RunEnd;
 use crate::stonith::{self, Request};
@@ -164,6 +164,18 @@ fn positional(params: &BTreeMap<String, String>) -> Vec<OsString> {
     ordered.into_values().map(OsString::from).collect()
 }
 
+/// Whether an agent was given a secret. Its log lines may quote command lines, so they must not be copied into the
+/// replicated status.
+fn has_secrets(operation: &Operation) -> bool {
+    let is_secret = |name: &String| {
+        let name = name.to_ascii_lowercase();
+        ["pass", "pwd", "secret", "token", "key", "credential"]
+            .iter()
+            .any(|part| name.contains(part))
+    };
+    crate::secrets::are_in(&operation.params) || operation.params.keys().any(is_secret)
+}
+
 /// What the end of an agent's program means.
 pub fn outcome(interface: Interface, operation: &Operation, finished: Finished) -> RunEnd {
     let Finished { ending, stdout, stderr, elapsed } = finished;
@@ -174,6 +186,11 @@ pub fn outcome(interface: Interface, operation: &Operation, finished: Finished) 
             let reason = match (interface, exit) {
                 (device, ExitCode(1..)) if device.is_of_device() && reason.is_empty() => {
                     stonith::last_words(&stdout, &stderr)
+                }
+                (Interface::Ocf, ExitCode(1..=6))
+                    if reason.is_empty() && !has_secrets(operation) =>
+                {
+                    last_error(&stderr)
                 }
                 _ => reason,
             };

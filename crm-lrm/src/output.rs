@@ -55,7 +55,16 @@ impl Captured {
 /// characters; empty if there is none.
 pub fn exit_reason(stderr: &[u8]) -> String {
     let text = String::from_utf8_lossy(stderr);
-    let Some((_, reason)) = text.rsplit_once(EXIT_REASON) else { return String::new() };
+    line_after(&text, EXIT_REASON)
+}
+
+/// The last error that an agent logged to standard error with `ocf_log`, in the form of [`exit_reason`].
+pub fn last_error(stderr: &[u8]) -> String {
+    line_after(&String::from_utf8_lossy(stderr), "ERROR: ")
+}
+
+fn line_after(text: &str, prefix: &str) -> String {
+    let Some((_, reason)) = text.rsplit_once(prefix) else { return String::new() };
     let line = reason.lines().next().unwrap_or_default().trim();
     let mut kept = String::new();
     for c in line.chars().filter(|c| !c.is_control() && !matches!(c, '\u{fffe}' | '\u{ffff}')) {
@@ -93,6 +102,13 @@ mod tests {
             assert!(kept.starts_with(&all[..KEPT]));
             assert!(kept.ends_with(&all[300_000 - KEPT..]));
         }
+    }
+
+    #[test]
+    fn the_last_logged_error_is_found() {
+        let stderr = b"Dec 25 ERROR: first\nDec 25 ERROR: unknown directive\nDec 25 INFO: done\n";
+        assert_eq!(last_error(stderr), "unknown directive");
+        assert_eq!(last_error(b"Dec 25 INFO: done"), "");
     }
 
     #[test]

@@ -79,9 +79,14 @@ fn targets(directives: &str) -> Targets {
 /// Where agents log: the shell library of OCF agents (`ocf_log`) appends to the file that these
 /// variables name, or hands its lines to the system's log.
 pub fn for_agents(conf: &LoggingConf) -> Vec<(String, String)> {
+    agent_variables(conf, std::path::Path::new("/dev/log").exists())
+}
+
+/// Without syslog and without a file, agents log to standard error, where the reason of a failure is read.
+fn agent_variables(conf: &LoggingConf, has_syslog: bool) -> Vec<(String, String)> {
     let file = conf.logfile.as_ref().map(|path| path.display().to_string());
     // What goes to standard error is in the system's log, too, where that keeps services' output.
-    let system = conf.to_syslog || file.is_none();
+    let system = has_syslog && (conf.to_syslog || file.is_none());
     let facility = if system { "daemon" } else { "none" };
     let debug = if conf.debug { "1" } else { "0" };
     let mut variables =
@@ -164,9 +169,12 @@ mod tests {
         let pair = |name: &str, value: &str| (name.to_string(), value.to_string());
         let debug = pair("HA_debug", "0");
         assert_eq!(
-            for_agents(&conf(false, Some("/var/log/crm.log"))),
+            agent_variables(&conf(false, Some("/var/log/crm.log")), true),
             [pair("HA_LOGFACILITY", "none"), debug.clone(), pair("HA_LOGFILE", "/var/log/crm.log")]
         );
-        assert_eq!(for_agents(&conf(false, None)), [pair("HA_LOGFACILITY", "daemon"), debug]);
+        for (has_syslog, facility) in [(true, "daemon"), (false, "none")] {
+            let variables = agent_variables(&conf(false, None), has_syslog);
+            assert_eq!(variables, [pair("HA_LOGFACILITY", facility), debug.clone()]);
+        }
     }
 }

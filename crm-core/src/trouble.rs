@@ -21,7 +21,7 @@ const START_OTHERS: Option<&str> =
     Some("start the nodes that are away: 'crm cluster start' on each of them");
 const MAKE_ROOM: Option<&str> = Some("make room on that disk: 'df /var/lib/crm' there");
 const DEFINE_DEVICE: Option<&str> =
-    Some("define a fencing device, then 'crm configure property fencing-enabled=true'");
+    Some("define a fencing device, then 'crm configure property stonith-enabled=true'");
 
 // Where the text of one kind would fit another one, too, the special one comes first.
 kinds! {

@@ -29,7 +29,7 @@ pub use patch::{Change, Patch, PatchError, Path};
 pub use tag::Tag;
 pub(crate) use upgrade::permissions::renew as renew_permissions;
 pub use upgrade::{
-    CURRENT as CURRENT_SCHEMA, Fate, UpgradeError, Upgraded, needs_upgrade, property_fate, upgrade,
-    upgrade_fully, upgrade_to, without_former,
+    CURRENT as CURRENT_SCHEMA, Fate, PairFate, UpgradeError, Upgraded, needs_upgrade, pair_fate,
+    property_fate, upgrade, upgrade_fully, upgrade_to, without_former,
 };
 pub use version::Version;

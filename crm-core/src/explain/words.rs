@@ -1,5 +1,6 @@
 //! Reports as text for people.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use super::clause::Clause;
@@ -126,6 +127,40 @@ impl fmt::Display for ActionReport {
     }
 }
 
+impl ResourceReport {
+    fn leaves(&self) -> Vec<&ResourceReport> {
+        match self.verdict {
+            Verdict::SeeParts => self.parts.iter().flat_map(ResourceReport::leaves).collect(),
+            _ => vec![self],
+        }
+    }
+
+    /// For a group, clone or bundle: where it runs, and which of its members run nowhere.
+    fn summary(&self) -> String {
+        let leaves = self.leaves();
+        // Instances of a clone count as one member.
+        let member = |leaf: &'_ ResourceReport| {
+            leaf.resource.split(':').next().unwrap_or_default().to_string()
+        };
+        let running: BTreeSet<String> =
+            leaves.iter().filter(|leaf| !leaf.active.is_empty()).map(|leaf| member(leaf)).collect();
+        let mut stopped: Vec<String> = Vec::new();
+        for name in leaves.iter().map(|leaf| member(leaf)) {
+            if !running.contains(&name) && !stopped.contains(&name) {
+                stopped.push(name);
+            }
+        }
+        let nodes: BTreeSet<&str> = leaves.iter().flat_map(|l| &l.active).map(|n| &**n).collect();
+        let nodes = nodes.into_iter().collect::<Vec<_>>().join(", ");
+        match stopped.as_slice() {
+            _ if nodes.is_empty() => "it does not run".to_string(),
+            [] => format!("it runs on {nodes}"),
+            [one] => format!("{one} does not run; the rest runs on {nodes}"),
+            many => format!("{} do not run; the rest runs on {nodes}", many.join(", ")),
+        }
+    }
+}
+
 impl fmt::Display for ResourceReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let name = &self.resource;
@@ -137,7 +172,7 @@ impl fmt::Display for ResourceReport {
                 write!(f, "{name} runs on {node}: {}", self.verdict)?;
             }
             Some(node) => write!(f, "{name} will run on {node}: {}", self.verdict)?,
-            None if self.verdict == Verdict::SeeParts => write!(f, "{name}: {}", self.verdict)?,
+            None if self.verdict == Verdict::SeeParts => write!(f, "{name}: {}", self.summary())?,
             None => write!(f, "{name} does not run: {}", self.verdict)?,
         }
         let clauses = if self.held.is_empty() { &self.because } else { &self.held };

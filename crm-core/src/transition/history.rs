@@ -130,7 +130,17 @@ impl<'a> StatusEditor<'a> {
         if self.status().position(is_it).is_none() {
             let id = missing.id.map(String::from).or_else(|| self.known_id(name));
             let id = id.ok_or_else(|| UnknownNode(name.to_string()))?;
-            self.status().push(Element::new("node_state").with("id", id).with("uname", name));
+            // The state of a node whose controller has never joined has no name yet.
+            let is_nameless = |e: &Element| {
+                e.name() == "node_state" && e.id() == Some(&id) && e.attr("uname").is_none()
+            };
+            match self.status().find_child_mut(is_nameless) {
+                Some(state) => state.set_attr("uname", name),
+                None => {
+                    let state = Element::new("node_state").with("id", &id).with("uname", name);
+                    self.status().push(state);
+                }
+            }
             self.status_changed();
         }
         self.status().find_child_mut(is_it).ok_or_else(|| UnknownNode(name.to_string()))

@@ -13,6 +13,7 @@ use super::Element;
 use super::schema::{Schema, Violation};
 use crate::rules::Moment;
 
+pub use fourth::{PairFate, pair_fate};
 pub use properties::{Fate, property_fate};
 
 /// The schema that new documents claim.

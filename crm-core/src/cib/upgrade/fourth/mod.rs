@@ -11,6 +11,7 @@ use crate::cib::Element;
 use crate::rules::Moment;
 
 pub(super) use classes::{has_former, without_former};
+pub use sets::{Fate as PairFate, fate as pair_fate};
 
 /// How the ids of what this upgrade adds begin, as in Pacemaker.
 const NEW_ID: &str = "pcmk__3_10_upgrade-";

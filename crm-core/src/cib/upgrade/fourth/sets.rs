@@ -15,14 +15,19 @@ struct Pair {
     value: String,
 }
 
-/// What becomes of a pair whose name means nothing any more.
-enum Fate {
+/// What schema 4.0 makes of a name/value pair.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fate {
+    /// It is unchanged.
     Keep,
+    /// It has this name.
     Rename(&'static str),
+    /// It is no longer supported; the text explains the consequence or the replacement.
     Drop(&'static str),
 }
 
-fn fate(set: &str, parent: &str, name: &str) -> Fate {
+/// The fate of the pair `name` in a set with the tag `set`, inside an element with the tag `parent`.
+pub fn fate(set: &str, parent: &str, name: &str) -> Fate {
     match (set, parent, name) {
         ("cluster_property_set", _, "crmd-finalization-timeout") => {
             Fate::Rename("join-finalization-timeout")

@@ -97,7 +97,7 @@ mod tests {
 
     #[test]
     fn each_shell_gets_what_it_can_insert() {
-        let agent = Candidate { text: "ocf:heartbeat:IPaddr2".into(), note: "an address".into() };
+        let agent = Candidate::noted("ocf:heartbeat:IPaddr2", "an address");
         assert_eq!(form("bash", "ocf:heartbeat:IP", &agent), "IPaddr2");
         assert_eq!(form("bash", "oc", &agent), "ocf:heartbeat:IPaddr2");
         assert_eq!(form("zsh", "oc", &agent), "ocf\\:heartbeat\\:IPaddr2:an address");

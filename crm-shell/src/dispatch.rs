@@ -191,6 +191,13 @@ impl Session {
     fn resolve(&mut self, name: &Word, source: &Rc<Source>) -> Result<&'static Command, Failure> {
         let level = self.level();
         let found = table::find(level, &name.text, self.interactive);
+        // It reads the cluster and leaves uncommitted changes alone, so every level may use it.
+        if matches!(found, table::Found::Guess(_) | table::Found::None(_))
+            && name.text == "status"
+            && let table::Found::Exact(status) = table::find(Level::Root, &name.text, false)
+        {
+            return Ok(status);
+        }
         if matches!(found, table::Found::Guess(_) | table::Found::None(_))
             && level != Level::Root
             && Level::Root.commands().iter().any(|c| c.name == name.text)

@@ -105,7 +105,17 @@ pub fn read(
 /// # Errors
 /// The statement is wrong, or cannot be added.
 pub fn define(session: &mut Session, words: &[Word], source: &Rc<Source>) -> Outcome {
-    let mut statement = read(session, words, source)?;
+    let statement = read(session, words, source)?;
+    let mut statements = crate::notation::converted(session, statement)?.into_iter();
+    statements.try_for_each(|statement| add(session, statement, words, source))
+}
+
+fn add(
+    session: &mut Session,
+    mut statement: Statement,
+    words: &[Word],
+    source: &Rc<Source>,
+) -> Outcome {
     let named = statement.id.as_ref().map(|i| i.span.clone());
     if let Some(better) = &statement.deprecated {
         let old = words.first().map_or("ms", |w| &w.text);

@@ -1,5 +1,6 @@
 //! The `crm` command: its levels and commands, the prompt, the overview, and the demo.
 
+mod abbreviations;
 mod advice;
 pub mod command;
 pub mod completion;
@@ -12,6 +13,7 @@ pub mod help;
 pub mod history;
 pub mod level;
 pub mod levels;
+mod notation;
 pub mod overview;
 pub mod pacemaker_report;
 pub mod places;

@@ -83,7 +83,10 @@ pub fn find(level: Level, word: &str, guess: bool) -> Found {
     match beginning.as_slice() {
         [one] => return Found::Exact(one),
         [] => {}
-        several => return Found::None(several.iter().map(|c| c.name).collect()),
+        several => {
+            let names = || Found::None(several.iter().map(|c| c.name).collect());
+            return crate::abbreviations::oldest(level, several).map_or_else(names, Found::Exact);
+        }
     }
     if guess {
         let fits: Vec<&Command> =

@@ -493,7 +493,17 @@ fn nodes(stage: &Stage) -> Result<(), Failed> {
         crm configure property stonith-enabled=false && crm cluster status && crm configure schema";
     let said = stage.sh("m3", begin)?;
     check(said.ends_with("pacemaker-4.0"), &said)?;
-    check(said.contains("cluster fresh on m3") && said.contains("quorum: yes"), &said)
+    check(said.contains("cluster fresh on m3") && said.contains("quorum: yes"), &said)?;
+    // Scripts from the time when init only wrote files list the other nodes next, and start the daemon themselves.
+    let add = "crm corosync add-node 10.94.0.201 m4 && crm corosync add-node 10.94.0.202 m5 && \
+        crm corosync add-node 10.94.0.203 m6 && crm cluster start && crm corosync status";
+    let said = stage.sh("m3", add)?;
+    check(said.matches("(not in the ring)").count() == 3, &said)?;
+    stage.sh("m3", "crm crmd > /run/own.log 2>&1 < /dev/null & echo $! > /run/own.pid")?;
+    let replaced =
+        "grep replacing /run/own.log && [ ! -e /run/crm/started-by-init ] && crm cluster status";
+    stage.until("the daemon in the foreground answers", || stage.sh("m3", replaced).is_ok())?;
+    stage.sh("m3", "kill -0 $(cat /run/own.pid) && crm crmd 2>&1 | grep 'another crmd'").map(drop)
 }
 
 fn background(stage: &Stage) -> Result<(), Failed> {

@@ -59,6 +59,8 @@ impl Definitions {
                 attribute(op, name).or(op.first())
             }
         };
-        found.or(words.get(1)).map(|(_, place)| place.clone())
+        // In a set of properties, the second word is another pair and not the name.
+        let name = words.get(1).filter(|(word, _)| !word.contains('='));
+        found.or(name).map(|(_, place)| place.clone())
     }
 }

@@ -62,6 +62,7 @@ fn is_without_id(tag: &str) -> bool {
             tag,
             "operations"
                 | "fencing-topology"
+                | "lifetime"
                 | "network"
                 | "docker"
                 | "podman"

@@ -35,8 +35,7 @@ pub fn translate<'a>(statements: impl Iterator<Item = &'a mut Statement>) -> Vec
         }
         if statement.kind == Kind::Master {
             statement.kind = Kind::Clone;
-            statement.element.rename("clone");
-            promotable(&mut statement.element, &id);
+            make_promotable(&mut statement.element);
             said.push(format!("{id}: ms is a clone with promotable=true now"));
         }
         let mut changes = Vec::new();
@@ -51,18 +50,23 @@ pub fn translate<'a>(statements: impl Iterator<Item = &'a mut Statement>) -> Vec
     said
 }
 
-fn promotable(element: &mut Element, id: &str) {
-    let set = format!("{id}-meta_attributes");
-    let pair = Element::new("nvpair")
-        .with("id", format!("{set}-promotable"))
-        .with("name", "promotable")
-        .with("value", "true");
-    if let Some(meta) = element.find_child_mut(|c| c.name() == "meta_attributes") {
-        meta.push(pair);
-        return;
+/// Turns a `master` element into a clone with `promotable=true`.
+pub(crate) fn make_promotable(element: &mut Element) {
+    element.rename("clone");
+    for set in element.children_mut().filter(|c| c.name() == "meta_attributes") {
+        set.retain(|pair| pair.attr("name") != Some("promotable"));
     }
-    let meta = Element::new("meta_attributes").with("id", set).with_child(pair);
-    element.push(meta);
+    let pair = Element::new("nvpair").with("name", "promotable").with("value", "true");
+    // A set that is shared, or that holds only under a rule, is no place for it.
+    let is_plain = |set: &Element| {
+        set.name() == "meta_attributes"
+            && set.attr("id-ref").is_none()
+            && set.child("rule").is_none()
+    };
+    match element.find_child_mut(is_plain) {
+        Some(set) => set.push(pair),
+        None => element.push(Element::new("meta_attributes").with_child(pair)),
+    }
 }
 
 fn properties(statement: &mut Statement, said: &mut Vec<String>) {

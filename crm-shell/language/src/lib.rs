@@ -21,6 +21,7 @@ pub mod legacy;
 pub mod lint;
 pub mod message;
 pub mod meta;
+pub mod notation;
 mod print;
 pub mod properties;
 pub mod reference;

@@ -2,6 +2,8 @@
 
 mod lease;
 
+use std::collections::BTreeSet;
+
 use crm_core::cib::Element;
 use crm_core::scalar::milliseconds;
 
@@ -38,6 +40,7 @@ pub fn check(configuration: &Configuration, agents: &mut dyn Agents) -> Vec<Find
     cluster(configuration, &mut out);
     out.extend(lease::check(configuration));
     for object in configuration.objects() {
+        unknown_nodes(configuration, &object, &mut out);
         match object.kind {
             Kind::Primitive => {
                 monitors(configuration, &object, &mut out);
@@ -71,6 +74,28 @@ pub fn check(configuration: &Configuration, agents: &mut dyn Agents) -> Vec<Find
     out
 }
 
+/// Locations and fencing levels that name a node which does not exist, typically one that was removed.
+fn unknown_nodes(configuration: &Configuration, object: &Object<'_>, out: &mut Vec<Finding>) {
+    if !matches!(object.kind, Kind::Location | Kind::Fencing) {
+        return;
+    }
+    let nodes = configuration.node_names();
+    let named = object.element.descendants().filter_map(|e| match e.name() {
+        "rsc_location" => e.attr("node"),
+        "fencing-level" => e.attr("target"),
+        "expression" if e.attr("attribute") == Some("#uname") => e.attr("value"),
+        _ => None,
+    });
+    // A file may list no nodes at all.
+    let is_unknown =
+        |name: &&str| !nodes.is_empty() && !nodes.iter().any(|n| n.eq_ignore_ascii_case(name));
+    for name in named.filter(is_unknown).collect::<BTreeSet<_>>() {
+        let text = format!("it names the node {name}, which is not in the cluster");
+        let help = "correct the name with 'configure edit', or remove it with 'configure delete'";
+        out.push(finding("unknown-node", object.id, text, help));
+    }
+}
+
 /// What is said of a connection to a remote node on which something depends, or the other way round.
 pub const REMOTE_DEPENDS: &str =
     "connects to a remote node: that node would go down with what it is bound to here";
@@ -100,14 +125,14 @@ fn cluster(configuration: &Configuration, out: &mut Vec<Finding>) {
     if !on("fencing-enabled", true) {
         out.push(finding(
             "no-fencing",
-            "property fencing-enabled",
+            "property stonith-enabled",
             "fencing is switched off: a node that hangs may go on writing while its resources start elsewhere",
-            "define a fencing device and set fencing-enabled=true",
+            "define a fencing device and set stonith-enabled=true",
         ));
     } else if !objects.iter().any(|o| o.kind == Kind::Primitive && device(o)) {
         out.push(finding(
             "no-fencing",
-            "property fencing-enabled",
+            "property stonith-enabled",
             "fencing is enabled, and there is no device",
             "define one: primitive NAME stonith:...",
         ));
@@ -492,6 +517,19 @@ mod tests {
         assert!(with(web).contains(&"short-stop"));
         assert!(!with(&format!("{web} op stop timeout=60s interval=0")).contains(&"short-stop"));
         assert!(!with(&format!("{web}\nop_defaults timeout=2min")).contains(&"short-stop"));
+    }
+
+    #[test]
+    fn a_constraint_on_a_node_that_is_gone_is_found() {
+        let with = |line: &str| rules(&format!("node n1\nprimitive web Dummy\n{line}"));
+        for line in [
+            "location l web 500: n4",
+            "location l web rule 5: #uname eq n4",
+            "fencing_topology n4: d",
+        ] {
+            assert!(with(line).contains(&"unknown-node"), "{line}");
+            assert!(!with(&line.replace("n4", "n1")).contains(&"unknown-node"), "{line}");
+        }
     }
 
     #[test]

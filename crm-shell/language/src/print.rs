@@ -22,6 +22,8 @@ pub struct Style {
     pub hidden: Vec<String>,
     /// Keep ids that are not the automatic ones, with `$id=`.
     pub ids: bool,
+    /// Write text beyond ASCII as it is; `ids` implies that.
+    pub unicode: bool,
     /// Rules (and operation lists) that something refers to; their ids are shown always.
     pub referenced: BTreeSet<String>,
     /// How many nodes there are; a topology that treats all alike is shown without targets.

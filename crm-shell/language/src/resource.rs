@@ -12,7 +12,9 @@ use super::attributes::{
 use super::input::{Class, Expect, Input, Res, fail, fail_at, keyword, must, word};
 use super::statement::{References, Statement, new_id, reference, resource_name};
 use super::token::Word;
-use super::vocabulary::{ACTIONS, Kind, OP_ATTRIBUTES, ROLES, SECTION_WORDS, canonical, nearest};
+use super::vocabulary::{
+    ACTIONS, Kind, OP_ATTRIBUTES, ROLES, SECTION_WORDS, canonical, nearest, nearest_op_attribute,
+};
 
 type Rule<'a> = Box<dyn FnMut(Input<'a>) -> Res<'a, Statement> + 'a>;
 
@@ -168,13 +170,15 @@ fn op<'a>(refs: &References) -> impl Fn(Input<'a>) -> Res<'a, Element> {
             let native = OP_ATTRIBUTES.contains(&key) || old_schema && key == "requires";
             match pair.attr("value") {
                 Some(value) if native && own.nodes().is_empty() => out.set_attr(key, value),
-                Some(_) if native => return late(&nom::Input::take_from(&start, at), key, &own),
+                Some(_) if native => {
+                    return late(&start, &nom::Input::take_from(&start, at), key, &own);
+                }
                 _ => own.push(pair),
             }
         }
         if out.attr("interval").is_none() {
             if !own.nodes().is_empty() {
-                return late(&start, "interval", &own);
+                return late(&start, &start, "interval", &own);
             }
             out.set_attr("interval", "0");
         }
@@ -188,8 +192,17 @@ fn op<'a>(refs: &References) -> impl Fn(Input<'a>) -> Res<'a, Element> {
 }
 
 /// The message for an attribute of an operation that does not stand before those of the agent.
-fn late<'a, T>(here: &Input<'a>, key: &str, own: &Element) -> Res<'a, T> {
-    let first = own.children().next().and_then(|p| p.attr("name")).unwrap_or_default();
+fn late<'a, T>(start: &Input<'a>, here: &Input<'a>, key: &str, own: &Element) -> Res<'a, T> {
+    let names = || own.children().filter_map(|pair| pair.attr("name"));
+    if let Some((typed, near)) = names().find_map(|n| Some((n, nearest_op_attribute(n)?))) {
+        let message = format!("an operation has no attribute '{typed}'; did you mean '{near}'?");
+        let is_it = |w: &&Word| w.text.split('=').next() == Some(typed);
+        return match start.rest().iter().find(is_it) {
+            Some(word) => fail_at(word.span.clone(), message, vec![format!("{near}=")]),
+            None => fail(*here, message),
+        };
+    }
+    let first = names().next().unwrap_or_default();
     let message = format!(
         "Attribute order error: {key}= is the operation's own and must stand before '{first}', \
          which goes to the agent"

@@ -46,8 +46,12 @@ pub fn text_noting(
     let shown = object(kind, element, plain).filter(|_| has_words);
     let Some(shown) = shown else { return as_xml(element, style) };
     match gives_back(kind, element, &shown, world) {
-        // Listings show other letters as crmsh does, as XML; text that is read again has them as they are.
-        Ok(true) if style.ids || shown.lines().all(|l| l.is_ascii() || l.starts_with('#')) => {
+        // Scripts get the listing that crmsh prints, which has XML for anything beyond ASCII.
+        Ok(true)
+            if style.ids
+                || style.unicode
+                || shown.lines().all(|l| l.is_ascii() || l.starts_with('#')) =>
+        {
             if style.hidden.is_empty() {
                 shown
             } else {

@@ -219,6 +219,13 @@ pub const OP_ATTRIBUTES: &[&str] = &[
     "record-pending",
     "enabled",
 ];
+
+/// The attribute of an operation that an unknown name is probably a misspelling of.
+pub fn nearest_op_attribute(name: &str) -> Option<&'static str> {
+    let candidates = OP_ATTRIBUTES.iter().copied().filter(|known| !matches!(*known, "id" | "name"));
+    nearest(name, candidates).filter(|near| *near != name)
+}
+
 /// Comparisons of rules.
 pub const COMPARISONS: &[&str] = &["lt", "gt", "lte", "gte", "eq", "ne"];
 /// Types of comparisons.

@@ -68,7 +68,13 @@ pub fn write(session: &mut Session, text: &str, after: &str) -> Outcome {
 
 /// Gives the running cluster another node list; while it is stopped, cluster.conf alone.
 pub fn set_nodes(session: &mut Session, conf: &ClusterConf, nodes: &[NodeConf]) -> Outcome {
-    take(session, &with_nodes(conf.text(), nodes, conf.list)?)
+    let text = with_nodes(conf.text(), nodes, conf.list)?;
+    if let Ok(state) = session.access.state(None)
+        && super::founding::applies(&state, &session.access.cib()?, nodes)
+    {
+        return super::founding::restart_with(session, &state, &text);
+    }
+    take(session, &text)
 }
 
 /// Lets the running cluster take the nodes and the name of this cluster.conf; while it is stopped, the file

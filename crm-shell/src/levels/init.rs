@@ -188,6 +188,7 @@ pub fn init(session: &mut Session, call: &Call<'_>) -> Outcome {
              'crm configure upgrade'",
         );
     }
+    super::founding::mark_provisional(session);
     let token = join::make_token()?;
     session.note(format!(
         "{} is the first node of the cluster {}. On each other machine ('crm cluster token' here makes more \

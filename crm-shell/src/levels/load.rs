@@ -18,6 +18,7 @@ use crm_tools::files::read_text;
 use crate::command::Call;
 use crate::editor::{self, open, say_consequences, say_gone};
 use crate::failure::{Failure, Outcome};
+use crate::notation;
 use crate::session::Session;
 
 /// How loaded objects meet those that are there.
@@ -169,9 +170,11 @@ fn enter(session: &mut Session, method: Method, mut loaded: Vec<Loaded>) -> Outc
         // Pairs that were there keep their place among those that are new.
         loaded.iter_mut().for_each(|l| keep_order(&before, &mut l.statement));
     }
+    let locations = loaded.iter().filter(|l| l.statement.kind == Kind::Location);
+    let locations: Vec<String> = locations.map(|l| id_of(&l.statement)).collect();
     let outcome = apply(session, loaded, method != Method::Replace).and_then(|()| {
         if method != Method::Push {
-            return Ok(());
+            return notation::drop_stale_parts(session, &locations);
         }
         let gone: Vec<String> = existing.into_iter().filter(|e| !names.contains(e)).collect();
         let goes: BTreeSet<&str> = gone.iter().map(String::as_str).collect();
@@ -270,7 +273,13 @@ fn from_text(session: &mut Session, source: Source) -> Result<Vec<Loaded>, Failu
                 Ok(mut statement) => {
                     statement.comments = std::mem::take(&mut comments);
                     editor::normalize(session, &mut statement);
-                    out.push(Loaded { statement, words, source: source.clone() });
+                    for statement in notation::converted(session, statement)? {
+                        out.push(Loaded {
+                            statement,
+                            words: words.clone(),
+                            source: source.clone(),
+                        });
+                    }
                 }
                 Err(failure) => {
                     failed = true;
@@ -309,14 +318,14 @@ fn from_xml(session: &mut Session, text: &str, file: &str) -> Result<Vec<Loaded>
     let configuration = Configuration::new(&wrapped);
     let source = Rc::new(Source { name: Some(file.to_string()), text: String::new() });
     let top = configuration.objects();
-    let objects = top.iter().filter(|o| o.parent.is_none());
-    Ok(objects
-        .map(|o| Loaded {
-            statement: Statement::of_element(o.kind, o.element, Reference::unplaced(o.id)),
-            words: Vec::new(),
-            source: source.clone(),
-        })
-        .collect())
+    let mut out = Vec::new();
+    for o in top.iter().filter(|o| o.parent.is_none()) {
+        let statement = Statement::of_element(o.kind, o.element, Reference::unplaced(o.id));
+        for statement in notation::converted(session, statement)? {
+            out.push(Loaded { statement, words: Vec::new(), source: source.clone() });
+        }
+    }
+    Ok(out)
 }
 
 /// A statement for a group with other members.

@@ -19,7 +19,7 @@ use crm_tools::cluster_conf::entries;
 use crm_tools::{files, paths};
 use nix::unistd::{Group, User, chown};
 
-use crate::levels::{conf_file, daemon, init};
+use crate::levels::{conf_file, daemon, export, init};
 use crate::progress::Progress;
 use crate::session::{Call, Failure, Outcome, Session};
 
@@ -86,7 +86,10 @@ pub fn import(session: &mut Session, call: &Call<'_>) -> Outcome {
         .map_err(|wrong| Failure::from(wrong.to_string()))?;
     let document = read_cib(&theirs.cib);
     // Whoever runs it again, because the others were not there yet, has the files already.
-    let is_here = conf_file::read_config().is_ok_and(|own| of_new_cluster(&own) == text);
+    let is_here = conf_file::read_config().is_ok_and(|own| {
+        let own = of_new_cluster(&own);
+        own == text || export::with_encryption(&own) == text
+    });
     if !is_here {
         init::belongs_to_none()?;
         for (severity, remark) in conf.remarks() {
@@ -300,7 +303,8 @@ pub fn export(session: &mut Session, call: &Call<'_>) -> Outcome {
     let mut document = session.access.cib()?;
     document.retain(|part| part.name() != "status");
     let hidden = document.descendants().filter(|e| e.attr("value") == Some("lrm://")).count();
-    let conf = of_new_cluster(&conf_file::read_config()?);
+    export::use_older_names(&mut document);
+    let conf = export::with_encryption(&of_new_cluster(&conf_file::read_config()?));
     let key = std::fs::read(paths::authkey()).map_err(failed(&paths::authkey()))?;
     write(&to.conf, conf.as_bytes(), 0o644)?;
     write(&to.key, &key, 0o400)?;
@@ -313,6 +317,7 @@ pub fn export(session: &mut Session, call: &Call<'_>) -> Outcome {
     if hidden > 0 {
         session.warn(format!("{hidden} secret parameters are not in these files"));
     }
+    export::obstacles(&document, &conf).into_iter().for_each(|obstacle| session.warn(obstacle));
     if let Some(directory) = call.get(0) {
         session.note(format!(
             "wrote the cluster's files to {directory}; 'crm cluster import {directory}' on new machines begins with them"

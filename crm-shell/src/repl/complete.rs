@@ -22,14 +22,30 @@ pub struct Candidate {
     pub text: String,
     /// What is shown beside it.
     pub note: String,
+    /// Where it is listed; candidates of one rank are sorted by name.
+    rank: Rank,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Rank {
+    Required,
+    Ordinary,
+    Score,
 }
 
 fn plain(text: impl Into<String>) -> Candidate {
-    Candidate { text: text.into(), note: String::new() }
+    Candidate { text: text.into(), note: String::new(), rank: Rank::Ordinary }
 }
 
 fn noted(text: impl Into<String>, note: impl Into<String>) -> Candidate {
-    Candidate { text: text.into(), note: note.into() }
+    Candidate::noted(text, note)
+}
+
+impl Candidate {
+    /// An ordinary candidate with a note.
+    pub fn noted(text: impl Into<String>, note: impl Into<String>) -> Candidate {
+        Candidate { text: text.into(), note: note.into(), rank: Rank::Ordinary }
+    }
 }
 
 /// Candidates for the end of `line`, and the byte where the word begins that they replace.
@@ -45,6 +61,7 @@ pub fn candidates(level: Level, line: &str, facts: &Facts) -> (usize, Vec<Candid
     found.retain(|c| c.text.starts_with(&prefix) && c.text != prefix);
     found.sort_by(|a, b| a.text.cmp(&b.text));
     found.dedup_by(|a, b| a.text == b.text);
+    found.sort_by_key(|candidate| candidate.rank);
     (start, found)
 }
 
@@ -150,7 +167,9 @@ fn parameters(line: &[Word], end: &str, facts: &Facts) -> Vec<Candidate> {
 fn parameter(p: &crm_language::agents::Parameter, end: &str) -> Candidate {
     let required = if p.required { "required " } else { "" };
     let default = p.default.as_ref().map(|d| format!(" [{d}]")).unwrap_or_default();
-    noted(format!("{}{end}", p.name), format!("{required}{}{default} {}", p.kind, p.short))
+    let note = format!("{required}{}{default} {}", p.kind, p.short);
+    let rank = if p.required { Rank::Required } else { Rank::Ordinary };
+    Candidate { text: format!("{}{end}", p.name), note, rank }
 }
 
 fn files(prefix: &str) -> Vec<Candidate> {
@@ -224,7 +243,10 @@ fn expected(expect: &Expect, before: &[Word], prefix: &str, facts: &Facts) -> Ve
         Expect::Template => facts.templates.iter().map(|(t, _)| plain(format!("@{t}"))).collect(),
         Expect::Attribute(section) => attributes(section, before, prefix, facts),
         Expect::Operation => operations(before, facts),
-        Expect::Score => list(&["inf:", "-inf:", "0:", "100:"]),
+        Expect::Score => {
+            let score = |text| Candidate { rank: Rank::Score, ..plain(text) };
+            ["inf:", "-inf:", "0:", "100:"].map(score).into()
+        }
         Expect::Kind => ORDER_KINDS.iter().map(|k| plain(format!("{k}:"))).collect(),
         Expect::Role => list(ROLES),
         Expect::Action => list(ACTIONS),
@@ -402,6 +424,16 @@ mod tests {
             at(Level::Configure, "primitive p Dummy meta target-ro")
                 .contains(&"target-role=".to_string())
         );
+    }
+
+    #[test]
+    fn required_parameters_come_first_and_scores_last() {
+        let agent = "<resource-agent name='x'><parameters><parameter name='arp'/>\
+                         <parameter name='ip' required='1'/></parameters></resource-agent>";
+        let facts = Facts::new(Box::new(crm_language::agents::fake::Described(agent)));
+        let (_, all) = candidates(Level::Configure, "primitive x ocf:p:x params ", &facts);
+        let all: Vec<&str> = all.iter().map(|candidate| &*candidate.text).collect();
+        assert_eq!((all.first(), all.last()), (Some(&"ip="), Some(&"inf:")), "{all:?}");
     }
 
     #[test]

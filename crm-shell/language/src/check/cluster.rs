@@ -42,8 +42,8 @@ pub fn check(configuration: &Configuration, now: Moment) -> Vec<Finding> {
     // Watchdogs are armed, and known to be there, only after they are asked for.
     if unfenced && !asks_for_watchdogs(&document) {
         out.push(
-            Finding::error("fencing is enabled (fencing-enabled), but there is no fencing device; no resource would start")
-                .help("define one (primitive NAME stonith:...), or set 'property fencing-enabled=false' where data cannot be harmed"),
+            Finding::error("fencing is enabled (stonith-enabled), but there is no fencing device; no resource would start")
+                .help("define one (primitive NAME stonith:...), or set 'property stonith-enabled=false' where data cannot be harmed"),
         );
     }
     for message in &cluster.run.messages {

@@ -2,6 +2,7 @@
 //! agents say ([`semantic`]), and what the cluster would refuse ([`cluster`]).
 
 mod cluster;
+mod meta;
 mod schema;
 mod semantic;
 

@@ -8,8 +8,8 @@ use crm_core::cib::Element;
 use crm_core::cib::schema::{Schema, Violation};
 
 use crate::configuration::Configuration;
-use crate::is_reference;
 use crate::legacy::today;
+use crate::{SchemaVersion, World as _, is_reference};
 
 use super::{About, Finding};
 
@@ -48,13 +48,36 @@ pub fn check(configuration: &Configuration) -> Vec<Finding> {
             };
             let fresh: Vec<Violation> =
                 schema.check(&configuration.document()).into_iter().filter(|v| !said(v)).collect();
-            out.extend(fresh.iter().map(|v| finding(v, configuration)));
+            let older = older_violations(configuration, &fresh);
+            out.extend(fresh.iter().map(|v| {
+                let finding = finding(v, configuration);
+                let is_old_notation =
+                    older.as_ref().is_some_and(|all| all.iter().all(|o| o.id != v.id));
+                if is_old_notation && finding.help.is_none() {
+                    finding.help(OLD_NOTATION)
+                } else {
+                    finding
+                }
+            }));
         }
         None => out
             .push(Finding::error(format!("there is no schema '{}'", configuration.schema_name()))),
     }
     out.dedup();
     out
+}
+
+const OLD_NOTATION: &str = "schema 4.0 has dropped this notation, and it has no automatic conversion. Rewrite it, or \
+     use the older schema: 'configure schema pacemaker-3.9', or 'cluster init schema=pacemaker-3.9' for a new cluster";
+
+/// What schema 3.9 would refuse; none unless a newer schema has refused something.
+fn older_violations(configuration: &Configuration, found: &[Violation]) -> Option<Vec<Violation>> {
+    if found.is_empty() || configuration.schema() < SchemaVersion(4, 0) {
+        return None;
+    }
+    let mut document = configuration.document();
+    document.set_attr("validate-with", "pacemaker-3.9");
+    Some(Schema::named("pacemaker-3.9")?.check(&document))
 }
 
 fn finding(violation: &Violation, configuration: &Configuration) -> Finding {

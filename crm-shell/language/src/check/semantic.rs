@@ -12,7 +12,7 @@ use crate::configuration::{Configuration, Object, references};
 use crate::lint::{REMOTE_DEPENDS, REMOTE_HELP};
 use crate::meta;
 use crate::properties::{self, Property};
-use crate::vocabulary::{OPERATIONS, boolean, distance, nearest};
+use crate::vocabulary::{OPERATIONS, boolean, distance, nearest, nearest_op_attribute};
 use crate::{Kind, is_member};
 
 use super::Finding;
@@ -30,20 +30,20 @@ pub fn check(context: &mut Context<'_>, object: &Object<'_>) -> Vec<Finding> {
     let mut out = match object.kind {
         Kind::Primitive | Kind::Template => primitive(context, object),
         Kind::Group => {
-            let mut out = unknown_meta(object, &[meta::RESOURCE, meta::GROUP]);
+            let mut out = meta_attributes(object, &[meta::RESOURCE, meta::GROUP]);
             let members = object.element.children().filter(|c| is_member(c));
             let members = members.filter_map(Element::id);
             out.extend(remote_connections(context.configuration, object, members));
             out
         }
-        Kind::Clone | Kind::Master => unknown_meta(object, &[meta::RESOURCE, meta::CLONE]),
-        Kind::Bundle => unknown_meta(object, &[meta::RESOURCE]),
+        Kind::Clone | Kind::Master => meta_attributes(object, &[meta::RESOURCE, meta::CLONE]),
+        Kind::Bundle => meta_attributes(object, &[meta::RESOURCE]),
         Kind::Location | Kind::Colocation | Kind::Order | Kind::Ticket => {
             constraint(context.configuration, object)
         }
         Kind::Property => unknown_properties(object.id, object.element),
         Kind::RscDefaults => {
-            unknown_names(object.id, object.element, &[meta::RESOURCE], "resource default")
+            super::meta::check(object.id, object.element, &[meta::RESOURCE], "resource default")
         }
         Kind::Fencing => fencing(context.configuration, object),
         _ => Vec::new(),
@@ -56,21 +56,9 @@ pub fn check(context: &mut Context<'_>, object: &Object<'_>) -> Vec<Finding> {
     out
 }
 
-fn unknown_meta(object: &Object<'_>, known: &[&[Property]]) -> Vec<Finding> {
+fn meta_attributes(object: &Object<'_>, known: &[&[Property]]) -> Vec<Finding> {
     let sets = object.element.children().filter(|c| c.name() == "meta_attributes");
-    sets.flat_map(|s| unknown_names(object.id, s, known, "meta attribute")).collect()
-}
-
-fn unknown_names(id: &str, set: &Element, known: &[&[Property]], what: &str) -> Vec<Finding> {
-    let names = set.children().filter(|c| c.name() == "nvpair").filter_map(|p| p.attr("name"));
-    names
-        .filter(|n| !known.iter().any(|k| k.iter().any(|p| p.name == *n)))
-        .map(|n| {
-            let near = nearest(n, known.iter().flat_map(|k| k.iter().map(|p| p.name)));
-            let near = near.map(|c| format!("; did you mean '{c}'?")).unwrap_or_default();
-            Finding::warning(format!("{id}: '{n}' is not a known {what}{near}")).about_attribute(n)
-        })
-        .collect()
+    sets.flat_map(|s| super::meta::check(object.id, s, known, "meta attribute")).collect()
 }
 
 /// Properties nobody knows: one slip away from a known one is an error, else a warning.
@@ -110,7 +98,7 @@ pub fn unknown_properties(id: &str, set: &Element) -> Vec<Finding> {
 }
 
 fn primitive(context: &mut Context<'_>, object: &Object<'_>) -> Vec<Finding> {
-    let mut out = unknown_meta(object, &[meta::RESOURCE]);
+    let mut out = meta_attributes(object, &[meta::RESOURCE]);
     let Some(resolved) = context.configuration.resolved(object.element) else {
         let template = object.element.attr("template").unwrap_or_default();
         out.push(
@@ -122,6 +110,7 @@ fn primitive(context: &mut Context<'_>, object: &Object<'_>) -> Vec<Finding> {
         );
         return out;
     };
+    misspelled_op_attributes(object, &mut out);
     let class = resolved.attr("class").unwrap_or("ocf").to_string();
     let kind = resolved.attr("type").unwrap_or_default().to_string();
     let provider = resolved.attr("provider").map(str::to_string);
@@ -133,6 +122,20 @@ fn primitive(context: &mut Context<'_>, object: &Object<'_>) -> Vec<Finding> {
     values(object.id, &resolved, &kind, &metadata, &mut out);
     operations(object.id, &resolved, &metadata, &mut out);
     out
+}
+
+/// An unknown name in an operation is passed to the agent, so a misspelled timeout would silently not apply.
+fn misspelled_op_attributes(object: &Object<'_>, out: &mut Vec<Finding>) {
+    let ops = object.element.children_named("operations").flat_map(|all| all.children_named("op"));
+    for (at, op) in ops.enumerate() {
+        let pairs = op.children_named("instance_attributes").flat_map(Element::children);
+        for key in pairs.filter_map(|pair| pair.attr("name")) {
+            let Some(near) = nearest_op_attribute(key) else { continue };
+            let (id, name) = (object.id, op.attr("name").unwrap_or_default());
+            let text = format!("{id}: {name} has no attribute '{key}'; did you mean '{near}'?");
+            out.push(Finding::error(text).about_operation(at, key));
+        }
+    }
 }
 
 fn no_agent(

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use crm_core::cib::{Child, Element};
 
+use crate::notation::whole_of;
 use crate::{Kind, assign, is_member};
 
 use super::{Configuration, EditError, Result, contains_resource};
@@ -50,6 +51,15 @@ impl Configuration {
                     users.iter().map(|(_, u)| Consequence::Hanging(format!("primitive:{u}"))),
                 );
                 targets.extend(users);
+            }
+            if kind == Kind::Location {
+                let all = self.objects().into_iter().filter(|o| o.kind == Kind::Location);
+                for part in
+                    all.filter(|o| whole_of(o.id) == Some(&id) && !ids.iter().any(|i| i == o.id))
+                {
+                    report.push(Consequence::Hanging(format!("location:{}", part.id)));
+                    targets.push((kind.rank(), part.id.to_string()));
+                }
             }
             targets.push((kind.rank(), id));
         }
@@ -222,7 +232,10 @@ impl Configuration {
         let object = self.require(old)?;
         let kind = object.kind;
         match kind {
-            Kind::Node => return Err(EditError::Other("cannot rename nodes".into())),
+            Kind::Node => {
+                let text = format!("cannot rename nodes here; use 'crm node rename {old} {new}'");
+                return Err(EditError::Other(text));
+            }
             Kind::Fencing => {
                 return Err(EditError::Other("cannot rename the fencing topology".into()));
             }

@@ -8,6 +8,7 @@ use crm_messaging::proto::{Event, EventQuery};
 use crm_tools::access::Access;
 use crm_tools::compat::console::Collected;
 use crm_tools::compat::{mon, simulate};
+use crm_tools::problems::{self, Daemon};
 
 use crate::failure::{Failure, Outcome};
 use crate::overview::{self, Happening, Look, Overview, Seen};
@@ -40,6 +41,11 @@ pub fn print(session: &mut Session, words: &[String]) -> Outcome {
         let look = Look { fancy, width: size.map(|(columns, _)| columns).filter(|w| *w >= 40) };
         session.printer.print(&overview::text(&overview, look));
         return Ok(());
+    }
+    if words == ["simple"] && session.shadow.is_none() {
+        let mut sink = Collected::default();
+        let exit = mon::simple_status(session.access.as_mut(), &mut sink);
+        return finish(session, &sink, exit.0);
     }
     let mut arguments = vec!["-1".to_string(), "-r".into()];
     let text = !words.iter().any(|w| matches!(w.as_str(), "html" | "xml" | "simple"));
@@ -87,7 +93,7 @@ fn now() -> i64 {
     i64::try_from(now).unwrap_or(i64::MAX)
 }
 
-/// What the daemon adds. Without an answer the CIB has to do: it came from the same daemon.
+/// What the daemon adds to the CIB. Events are optional; a missing state is reported as a problem.
 fn ask(access: &mut dyn Access) -> Seen {
     let mut events = |kinds: &[&str], limit: u32| -> Vec<Event> {
         let kinds = kinds.iter().map(|k| k.to_string()).collect();
@@ -98,8 +104,9 @@ fn ask(access: &mut dyn Access) -> Seen {
     Seen {
         events: worth_seeing(events(&kinds, 200)).into_iter().map(happening).collect(),
         joined: events(&["membership"], 100).into_iter().map(happening).collect(),
+        attributes: events(&["attribute"], 100).into_iter().map(happening).collect(),
         revisions: access.revisions(None).map(|reply| reply.revisions).unwrap_or_default(),
-        state: access.state(None).ok(),
+        daemon: Daemon::ask(access),
     }
 }
 
@@ -145,16 +152,16 @@ fn leftovers(session: &mut Session) -> Outcome {
     Ok(())
 }
 
-/// What is wrong, before anything else; the daemon knows, and says why.
+/// The problems, above what `crm_mon` prints.
 fn troubles(session: &mut Session) {
-    // Without an answer there is nothing to add: the status itself will say so.
-    let Ok(state) = session.access.state(None) else { return };
-    if state.troubles.is_empty() {
+    // If the CIB cannot be read, `crm_mon` reports that next.
+    let all = problems::ask(session.access.as_mut()).unwrap_or_default();
+    if all.is_empty() {
         return;
     }
     session.printer.print("Trouble:\n");
-    for trouble in &state.troubles {
-        session.printer.print(&format!("  * {trouble}\n"));
+    for problem in &all {
+        session.printer.print(&format!("  * {}\n", problem.text));
     }
     session.printer.print("\n");
 }

@@ -187,7 +187,9 @@ fn run(mut command: Command, file: &Path, line: &str) -> Result<(i32, String), F
     let text = String::from_utf8_lossy(&output.stdout);
     let told = text.lines().map(|l| {
         let own = ["Last updated", "<last_update", "request=", "api-version="];
-        if own.iter().any(|o| l.contains(o)) { "" } else { l.trim_end() }
+        // The second line of `--version` names each program's own origin.
+        let is_origin = line == "--version" && !l.starts_with("Pacemaker ");
+        if is_origin || own.iter().any(|o| l.contains(o)) { "" } else { l.trim_end() }
     });
     let mut told = told.collect::<Vec<_>>();
     // The order of bans is that of a hash table there.

@@ -283,7 +283,11 @@ fn run(line: &str, tools: &Path, cluster: &str) -> Result<Trace, Error> {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).replace(&place, "DIR");
     Ok(Trace {
         code: output.status.code(),
-        out: text(&output.stdout),
+        // The second line of `--version` names each program's own origin.
+        out: match line.ends_with(" --version") {
+            true => text(&output.stdout).lines().take(1).collect(),
+            false => text(&output.stdout),
+        },
         errors: text(&output.stderr)
             .lines()
             .filter(|l| !is_debugging(l))

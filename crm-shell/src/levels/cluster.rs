@@ -77,10 +77,10 @@ pub const COMMANDS: &[Command] = &[
     ),
     Command::new(
         "health",
-        "health [upgrade]",
+        "health [--fail-on {critical|warning|notice} | upgrade]",
         "check the cluster for problems",
         (0, Some(2)),
-        &[Argument::OneOf(&["upgrade"])],
+        &[Argument::OneOf(&["--fail-on", "upgrade"]), Argument::OneOf(&["critical", "warning", "notice"])],
         Action::Run(crate::levels::health::health),
     )
     .help("'upgrade' (crmsh says 'sles16 [--local]'): what 'configure upgrade' would lose of the configuration."),

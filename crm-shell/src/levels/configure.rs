@@ -11,7 +11,6 @@ use crate::command::{Action, Argument, Call, Command};
 use crate::editor::{self, commit, define, open, say_consequences, say_gone};
 use crate::failure::{Failure, Outcome};
 use crate::level::Level;
-use crate::levels::constraint_help;
 use crate::levels::{listing, load, revisions};
 use crate::places::Places;
 use crate::session::Session;
@@ -44,11 +43,9 @@ pub const COMMANDS: &[Command] = &[
     statement(Kind::Bundle, "bundle", "bundle <id> {docker|podman} n=v ... [network n=v ...] [storage ...] [primitive <rsc>] [meta n=v ...]", "run a resource in containers")
         .help("'podman' needs the schema pacemaker-4.0, which 'upgrade' brings."),
     statement(Kind::Location, "location", "location <id> {<rsc> | /pattern/ | { <rsc> ... }} [role=R] {<score>: <node> | rule ...}", "prefer or forbid nodes")
-        .help(constraint_help::LOCATION),
-    statement(Kind::Colocation, "colocation", "colocation <id> <score>: <rsc>[:<role>] <rsc>[:<role>] ...", "keep resources together, or apart with a negative score").old(&["collocation"])
-        .help(constraint_help::COLOCATION),
-    statement(Kind::Order, "order", "order <id> [Mandatory:|Optional:|Serialize:] <rsc>[:<action>] <rsc>[:<action>] ... [symmetrical=bool]", "start (or promote, ...) one thing after the other")
-        .help(constraint_help::ORDER),
+        .help("For example: location web-on-n1 web 50: node1\nScores: a number, inf, -inf. Rules: rule [<score>:] <attribute> eq <value> [and|or ...], defined <attribute>, date spec hours=9-16 ..."),
+    statement(Kind::Colocation, "colocation", "colocation <id> <score>: <rsc>[:<role>] <rsc>[:<role>] ...", "keep resources together, or apart with a negative score").old(&["collocation"]),
+    statement(Kind::Order, "order", "order <id> [Mandatory:|Optional:|Serialize:] <rsc>[:<action>] <rsc>[:<action>] ... [symmetrical=bool]", "start (or promote, ...) one thing after the other"),
     statement(Kind::Ticket, "rsc_ticket", "rsc_ticket <id> <ticket>: <rsc>[:<role>] ... [loss-policy=P]", "run only where the ticket is"),
     statement(Kind::Monitor, "monitor", "monitor <rsc>[:<role>] <interval>[:<timeout>]", "watch a resource"),
     statement(Kind::Property, "property", "property [<set>:] <name>=<value> ...", "set cluster properties")

@@ -1,40 +1,65 @@
-//! `cluster health`: what is in the way.
+//! `cluster health`: the list of problems, with an exit status.
 
-use crm_core::cib::{Element, upgrade_fully};
+use crm_core::cib::upgrade_fully;
 use crm_core::rules::Moment;
-use crm_language::configuration::Configuration;
 use crm_language::message::Message;
+use crm_tools::problems::{self, Code, Problem, Severity};
 use serde_json::json;
 
-use crate::levels::conf_file::read_config;
 use crate::session::{Call, Failure, Outcome, Session};
 use crate::what_if::now;
 
-/// `health [upgrade]`
+/// `health [--fail-on <severity> | upgrade]`
 pub fn health(session: &mut Session, call: &Call<'_>) -> Outcome {
-    let findings = match (call.get(0), call.get(1)) {
-        (None, _) => findings(session)?,
-        (Some("upgrade" | "sles16"), None | Some("--local")) => {
-            let now = Moment { epoch: now(), offset: 0 };
-            let upgraded = upgrade_fully(&session.access.cib()?, now);
-            upgraded.map_or_else(|error| vec![error.to_string()], |upgraded| upgraded.lost)
+    match (call.get(0), call.get(1)) {
+        (None, _) => report(session, Severity::Notice),
+        (Some("--fail-on"), Some(name)) => {
+            let Some(lowest) = Severity::ALL.into_iter().find(|s| s.as_str() == name) else {
+                let text =
+                    format!("'{name}' is not a severity; expected critical, warning or notice");
+                return Err(Message::error(text).at(call.place(1)).into());
+            };
+            report(session, lowest)
         }
+        (Some("upgrade" | "sles16"), None | Some("--local")) => upgrade(session),
         (Some("upgrade" | "sles16"), Some("--fix" | "-f")) => {
             let message = Message::error("health only checks; it cannot fix anything");
             let help = "run 'crm configure upgrade' to upgrade the configuration";
-            return Err(message.at(call.place(1)).help(help).into());
+            Err(message.at(call.place(1)).help(help).into())
         }
         (Some("hawk2"), _) => {
-            let message = Message::error(
-                "there are no ssh keys of hacluster to check: the daemons need none",
-            );
-            return Err(message
-                .at(call.place(0))
-                .help("run 'crm cluster health' to check the cluster")
-                .into());
+            let text = "there are no ssh keys of hacluster to check: the daemons need none";
+            let help = "run 'crm cluster health' to check the cluster";
+            Err(Message::error(text).at(call.place(0)).help(help).into())
         }
-        _ => return Err(call.usage()),
-    };
+        _ => Err(call.usage()),
+    }
+}
+
+/// Lists every problem, and fails if one has at least the severity `lowest`.
+fn report(session: &mut Session, lowest: Severity) -> Outcome {
+    let all = problems::ask(session.access.as_mut())?;
+    let worst = problems::worst(&all);
+    let healthy = worst < Some(lowest);
+    if session.printer.json {
+        let findings: Vec<&str> = all.iter().map(|problem| &*problem.text).collect();
+        let value =
+            json!({ "healthy": healthy, "severity": worst, "findings": findings, "problems": all });
+        session.printer.print_json(&value)?;
+    } else if all.is_empty() {
+        session.printer.print("no problems found");
+    }
+    for Problem { code, severity, text, help, .. } in all {
+        let text = format!("{text} [{}: {code}]", severity.as_str());
+        session.printer.say(&Message::warning(text).help(help));
+    }
+    if healthy { Ok(()) } else { Err(Failure::Said) }
+}
+
+/// What an upgrade to the newest schema would lose.
+fn upgrade(session: &mut Session) -> Outcome {
+    let upgraded = upgrade_fully(&session.access.cib()?, Moment { epoch: now(), offset: 0 });
+    let findings = upgraded.map_or_else(|error| vec![error.to_string()], |new| new.lost);
     let healthy = findings.is_empty();
     if session.printer.json {
         session.printer.print_json(&json!({ "healthy": healthy, "findings": findings }))?;
@@ -45,53 +70,13 @@ pub fn health(session: &mut Session, call: &Call<'_>) -> Outcome {
     if healthy { Ok(()) } else { Err(Failure::Said) }
 }
 
-/// What is in the way: the daemon's troubles, members that cannot be reached, names that do not
-/// fit, and clocks that differ.
+/// The problems to report at the end of a command that changed the membership, without those that the change itself
+/// causes for a moment.
+///
+/// # Errors
+/// The CIB cannot be read.
 pub fn findings(session: &mut Session) -> Result<Vec<String>, Failure> {
-    let state = session.access.state(None)?;
-    let mut all = state.troubles;
-    if !state.quorate && !all.iter().any(|t| t.contains("quorum")) {
-        all.push("this partition has no quorum".into());
-    }
-    let reached: Vec<&str> =
-        state.members.iter().filter(|m| m.online).map(|m| m.name.as_str()).collect();
-    let cib = session.access.cib()?;
-    let known = Configuration::new(&cib);
-    // A machine that has no cluster.conf to read still has the names in the CIB.
-    let config = read_config().unwrap_or_default();
-    let listed = crm_tools::cluster_conf::node_names(&config);
-    for name in &listed {
-        if !reached.contains(&name.as_str()) {
-            let address = crm_tools::cluster_conf::address_of(&config, name);
-            let at = address.map_or(String::new(), |a| format!(" ({a})"));
-            all.push(format!("{name}{at} is not reached: it is not in the ring"));
-        }
-    }
-    for node in known.objects().iter().filter(|o| o.kind == crm_language::Kind::Node) {
-        let name = node.element.attr("uname").unwrap_or(node.id);
-        let member = node.element.attr("type").is_none_or(|t| matches!(t, "normal" | "member"));
-        if member && !listed.is_empty() && !listed.iter().any(|l| l == name) {
-            all.push(format!("{name} is in the configuration and not in cluster.conf"));
-        }
-    }
-    all.extend(skewed(&cib));
-    Ok(all)
-}
-
-/// The name of the attribute in which the agent `ocf:crm:ClockSkew` records what is wrong.
-const CLOCK_HEALTH: &str = "#health-clock";
-
-/// Nodes whose clocks differ, as their agents have recorded it.
-fn skewed(cib: &Element) -> Vec<String> {
-    let states = cib.child("status").into_iter().flat_map(|s| s.children_named("node_state"));
-    let mut all = Vec::new();
-    for state in states {
-        let name = state.attr("uname").unwrap_or_default();
-        let mut pairs = state.descendants().filter(|e| e.name() == "nvpair");
-        let value = pairs.find(|p| p.attr("name") == Some(CLOCK_HEALTH));
-        if let Some(colour @ ("red" | "yellow")) = value.and_then(|p| p.attr("value")) {
-            all.push(format!("the clock of {name} differs from the others' ({colour})"));
-        }
-    }
-    all
+    let passing = [Code::ResourceProbing, Code::ResourceStarting, Code::NodeJoining];
+    let all = problems::ask(session.access.as_mut())?.into_iter();
+    Ok(all.filter(|problem| !passing.contains(&problem.code)).map(|problem| problem.text).collect())
 }

@@ -1,7 +1,10 @@
 //! `metrics`: the cluster and this node's ring in numbers, as text for Prometheus.
 
+use std::collections::BTreeMap;
+
 use crm_core::cib::Element;
 use crm_messaging::proto::{LinkState, PeerState, RingState, StateReply};
+use crm_tools::problems::{Problem, Severity};
 
 use super::prometheus::Page;
 use super::{exporter, lvs_metrics};
@@ -32,11 +35,39 @@ pub(super) fn page(session: &mut Session) -> Result<String, Failure> {
     let state = session.access.state(None)?;
     let overview = status::look_at(session)?;
     let mut text = text(&state);
+    text.push_str(&problems(&overview.troubles));
     text.push_str(&services(&overview, &session.access.cib()?));
     if crm_lvs::command::has_director() {
         text.push_str(&lvs_metrics::text(crm_lvs::command::look().ok().as_ref()));
     }
     Ok(text)
+}
+
+/// The list of problems: its length, its length by severity, and each entry.
+fn problems(all: &[Problem]) -> String {
+    let mut page = Page(String::new());
+    page.single("crm_troubles", "gauge", "Problems that 'crm status' lists.", all.len());
+    page.metric("crm_problems", "gauge", "Problems by severity.");
+    for severity in Severity::ALL {
+        let count = all.iter().filter(|problem| problem.severity == severity).count();
+        page.value("crm_problems", &[("severity", severity.as_str())], count);
+    }
+    let mut counts = BTreeMap::new();
+    for problem in all {
+        let subject = problem.subject.as_deref().unwrap_or_default();
+        *counts.entry((problem.code, subject)).or_insert(0_usize) += 1;
+    }
+    page.metric(
+        "crm_problem",
+        "gauge",
+        "Problems by code and subject; absent while there is none.",
+    );
+    for ((code, subject), count) in counts {
+        let severity = code.severity().as_str();
+        let labels = [("code", code.as_str()), ("severity", severity), ("subject", subject)];
+        page.value("crm_problem", &labels, count);
+    }
+    page.0
 }
 
 /// What runs where, and how often it has failed.
@@ -46,9 +77,16 @@ fn services(overview: &Overview, cib: &Element) -> String {
     for node in &overview.nodes {
         page.value("crm_node_available", &[("node", &node.name)], u8::from(node.available));
     }
+    page.metric("crm_node_version", "gauge", "The release that a member runs.");
+    for node in &overview.nodes {
+        if let Some(version) = &node.version {
+            page.value("crm_node_version", &[("node", &node.name), ("version", version)], 1);
+        }
+    }
     page.metric("crm_resource_active", "gauge", "Where a resource runs, and in which role.");
-    let primitives = || overview.resources.iter().filter(|r| r.kind.contains(':'));
-    for (resource, place) in primitives().flat_map(|r| r.places.iter().map(move |p| (r, p))) {
+    // The members of a group have rows of their own; the instances of a clone do not.
+    let resources = || overview.resources.iter().filter(|r| r.kind != "group");
+    for (resource, place) in resources().flat_map(|r| r.places.iter().map(move |p| (r, p))) {
         let labels = [("resource", &*resource.name), ("node", &place.node), ("role", place.role)];
         page.value("crm_resource_active", &labels, 1);
     }
@@ -57,14 +95,14 @@ fn services(overview: &Overview, cib: &Element) -> String {
         "gauge",
         "Whether a resource failed, or should run and does not.",
     );
-    for resource in primitives() {
+    for resource in resources() {
         page.value(
             "crm_resource_trouble",
             &[("resource", &resource.name)],
             u8::from(resource.trouble),
         );
     }
-    let help = "Failures of an operation that count; 1000000 means that the node is out.";
+    let help = "Fail count of an operation; 1000000 (INFINITY) bans the resource from the node.";
     page.metric("crm_fail_count", "gauge", help);
     let states = cib.child("status").into_iter().flat_map(|s| s.children_named("node_state"));
     for state in states {
@@ -95,13 +133,7 @@ fn text(state: &StateReply) -> String {
     page.single("crm_nodes", "gauge", "Nodes of the cluster.", state.members.len());
     page.single("crm_members", "gauge", "Nodes that are in the ring with this one.", online);
     let quorate = u8::from(state.quorate);
-    page.single("crm_quorate", "gauge", "Whether this partition may act.", quorate);
-    page.single(
-        "crm_troubles",
-        "gauge",
-        "Lines that 'crm status' has to say.",
-        state.troubles.len(),
-    );
+    page.single("crm_quorate", "gauge", "Whether this partition has quorum.", quorate);
     let Some(ring) = &state.ring else { return page.0 };
     totals(&mut page, ring);
     page.metric("crm_peer_silent_seconds", "gauge", "Time since the last packet of a node.");
@@ -115,13 +147,13 @@ fn text(state: &StateReply) -> String {
         ("crm_link_up", "gauge", "Whether a link carries packets from a node.", |l| {
             Some(u8::from(l.up).into())
         }),
-        ("crm_link_round_trip_seconds", "gauge", "The way to a node and back, smoothed.", |l| {
+        ("crm_link_round_trip_seconds", "gauge", "Smoothed round-trip time to a node.", |l| {
             l.round_trip_us.map(seconds)
         }),
-        ("crm_link_probes_total", "counter", "Questions put to a node on a link.", |l| {
+        ("crm_link_probes_total", "counter", "Probes sent to a node on a link.", |l| {
             Some(l.asked as f64)
         }),
-        ("crm_link_probes_lost_total", "counter", "Questions without an answer.", |l| {
+        ("crm_link_probes_lost_total", "counter", "Probes that were not answered.", |l| {
             Some(l.lost as f64)
         }),
     ];
@@ -145,14 +177,14 @@ fn totals(page: &mut Page, ring: &RingState) {
     page.single(
         "crm_token_rotation_seconds",
         "gauge",
-        "The token's last way round the ring.",
+        "Duration of the last token rotation.",
         rotation,
     );
     for (name, help, value) in [
         ("crm_messages_ordered_total", "Messages of this node that were ordered.", ring.ordered),
         ("crm_messages_delivered_total", "Messages handed to the daemon.", ring.delivered),
-        ("crm_packets_sent_again_total", "Packets that somebody had missed.", ring.sent_again),
-        ("crm_views_total", "Memberships that this node has had.", ring.views),
+        ("crm_packets_sent_again_total", "Packets that were retransmitted.", ring.sent_again),
+        ("crm_views_total", "Membership changes seen by this node.", ring.views),
         ("crm_packets_sent_total", "Packets sent.", ring.packets_out),
         ("crm_packets_received_total", "Packets received.", ring.packets_in),
     ] {

@@ -8,7 +8,6 @@ pub mod cluster;
 pub mod compare;
 pub mod conf_file;
 pub mod configure;
-mod constraint_help;
 pub mod corosync;
 pub mod crash_test;
 pub mod daemon;

@@ -1,24 +1,21 @@
-//! The cluster at a glance: trouble, nodes, resources and since when, what moves left behind, and
-//! what happened last. Pure: made of a CIB, what the daemon said, and the time.
+//! The cluster at a glance: problems, nodes, resources, constraints left by moves, and recent events. It is a pure
+//! function of a CIB, the daemon's answers and the time.
 //!
 //! `crm status` prints it, `crm status --watch` keeps it on the screen, `--json` writes it out.
 
+mod nodes;
 mod plan;
 mod text;
-mod trouble;
 pub mod watch;
 
-use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::Arc;
 
 use crm_core::cib::Element;
-use crm_core::cib::remote::remove_remote_nodes;
 use crm_core::rules::Moment;
+use crm_core::scheduler;
 use crm_core::scheduler::model::{Cluster, History, NodeIx, Role, RscIx, Task, Variant, View as _};
-use crm_core::scheduler::{self, Input};
-use crm_core::transition::Graph;
 use crm_messaging::proto::{Revision, StateReply};
+use crm_tools::problems::{Assessment, Code, Daemon, Problem, Scope, Severity};
 use serde::Serialize;
 
 pub use plan::{Plan, Step, StepState};
@@ -26,21 +23,11 @@ pub use text::{Look, text};
 
 use crate::since::{self, Cause, Since};
 use crm_tools::render::status::{
-    agent_name, configured_role, is_active, node_state_words, offset_time, printable_id,
-    result_text,
+    agent_name, configured_role, is_active, offset_time, printable_id, result_text,
 };
 
 /// How many happenings are shown.
 pub const RECENT: u32 = 6;
-
-/// Something that is not as it should be.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Trouble {
-    /// What, and why.
-    pub text: String,
-    /// What to do about it, as a command where there is one.
-    pub help: Option<String>,
-}
 
 /// A node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -58,7 +45,9 @@ pub struct NodeRow {
     /// It has to be fenced. In JSON, `state` says so.
     #[serde(skip)]
     pub unclean: bool,
-    /// When it last joined or left, in seconds of the epoch.
+    /// The release of its daemon; unknown while it is offline, or if the daemon that was asked does not report it.
+    pub version: Option<String>,
+    /// When it last joined, left, or entered or left standby, in seconds of the epoch.
     pub since: Option<i64>,
     /// It was there when the daemon that was asked came back: it is there for longer.
     pub found: bool,
@@ -73,6 +62,8 @@ pub struct Place {
     pub node: String,
     /// The role there.
     pub role: &'static str,
+    /// The node must be fenced, so whether the resource still runs there is unknown.
+    pub unclean: bool,
     /// Since when, in seconds of the epoch.
     pub since: Option<i64>,
     /// It was found running then (by a probe, after a restart of the daemon): it is older.
@@ -179,7 +170,7 @@ pub struct Overview {
     /// A transition runs or is due; unknown without a daemon.
     pub busy: Option<bool>,
     /// What is wrong, worst first.
-    pub troubles: Vec<Trouble>,
+    pub troubles: Vec<Problem>,
     /// The nodes.
     pub nodes: Vec<NodeRow>,
     /// The resources.
@@ -197,8 +188,10 @@ pub struct Overview {
 /// What the daemon has to add to the CIB; nothing for a file.
 #[derive(Clone, Debug, Default)]
 pub struct Seen {
-    /// Its state.
-    pub state: Option<StateReply>,
+    /// Its state and node list.
+    pub daemon: Option<Daemon>,
+    /// Changes of node attributes, oldest first.
+    pub attributes: Vec<Happening>,
     /// What happened, oldest first; without any, the operations of the status section stand in.
     pub events: Vec<Happening>,
     /// Nodes that joined or left, oldest first.
@@ -207,22 +200,19 @@ pub struct Seen {
     pub revisions: Vec<Revision>,
 }
 
+impl Seen {
+    fn state(&self) -> Option<&StateReply> {
+        self.daemon.as_ref().and_then(Daemon::state)
+    }
+}
+
 /// Looks at a cluster.
 pub fn overview(cib: &Element, seen: &Seen, now: i64) -> Overview {
-    let state = seen.state.as_ref();
+    let state = seen.state();
     let events = &seen.events;
-    let mut cib = cib.clone();
-    if state.is_some() {
-        remove_remote_nodes(&mut cib);
-    }
-    let cib = &cib;
-    let moment = Moment { epoch: now, offset: 0 };
-    let input = Input { record: true, show_scores: false, ..Input::new(cib, moment) };
-    // The document as it is, and beside it what the scheduler makes of it.
-    let cluster = Arc::new(scheduler::status(&input));
-    let schedule = scheduler::decide(cluster.clone(), &input);
-    let (cluster, decided) = (&*cluster, &schedule.plan);
-    let fencings = fencings(&schedule.graph);
+    let assessment = Assessment::new(cib, seen.daemon.as_ref(), now);
+    let Assessment { cib, schedule, problems, quorate, .. } = &assessment;
+    let cluster = &*assessment.cluster;
     let property = |name: &str| {
         let sets = cib.at(&["configuration", "crm_config"])?;
         let pairs = sets.children().flat_map(Element::children);
@@ -233,13 +223,10 @@ pub fn overview(cib: &Element, seen: &Seen, now: i64) -> Overview {
         Some(state) => Some(state.dc.clone()).filter(|dc| !dc.is_empty()),
         None => cluster.nodes.iter().find(|n| n.is_dc).map(|n| n.name.to_string()),
     };
-    let quorate = match state {
-        Some(state) => Some(state.quorate),
-        None => cib.attr("have-quorum").map(|q| matches!(q, "1" | "true")),
-    };
     let mut leftovers = leftovers(cib, now);
     leftovers.iter_mut().for_each(|left| left.date(&seen.revisions));
-    let mut resources = resources(cluster, decided);
+    let mut resources = resources(cluster, problems);
+    let is_probing = problems.iter().any(|problem| problem.code == Code::ResourceProbing);
     for left in &leftovers {
         let verb = if left.forbids { "banned from" } else { "moved to" };
         if let Some(row) = resources.iter_mut().find(|r| r.name == left.resource) {
@@ -250,12 +237,12 @@ pub fn overview(cib: &Element, seen: &Seen, now: i64) -> Overview {
     Overview {
         time: now,
         cluster: named.or_else(|| property("cluster-name").map(str::to_string)).unwrap_or_default(),
-        troubles: trouble::troubles(cluster, decided, &fencings, state, quorate, now),
-        nodes: nodes(cluster, &fencings, coordinator.as_deref(), seen),
+        troubles: problems.clone(),
+        nodes: nodes::rows(&assessment, coordinator.as_deref(), seen),
         resources,
         tickets: tickets(cluster),
         leftovers,
-        plan: plan::plan(cluster, &schedule.graph),
+        plan: plan::plan(cluster, &schedule.graph, is_probing),
         recent: if events.is_empty() {
             recent_operations(cluster)
         } else {
@@ -263,64 +250,20 @@ pub fn overview(cib: &Element, seen: &Seen, now: i64) -> Overview {
         },
         busy: state.map(|s| !s.idle && !s.dc_controller.is_empty() && s.dc_controller != "S_IDLE"),
         coordinator,
-        quorate,
-        // In trouble it is among the troubles.
+        quorate: *quorate,
+        // A device that has failed is listed among the problems.
         device: state.and_then(|s| s.device.as_ref()).filter(|d| !d.in_trouble).map(|device| {
             (device.says.clone(), i64::try_from(device.since_ms / 1000).unwrap_or_default())
         }),
     }
 }
 
-/// Why nodes are to be fenced, by name.
-type Fencings<'a> = BTreeMap<&'a str, &'a str>;
-
-fn fencings(graph: &Graph) -> Fencings<'_> {
-    let actions = graph.actions().map(|(_, action)| action);
-    let fencings = actions.filter(|action| action.operation == "stonith");
-    fencings.filter_map(|a| Some((&*a.node.as_ref()?.name, a.reason.as_deref()?))).collect()
-}
-
-fn nodes(
-    cluster: &Cluster,
-    fencings: &Fencings<'_>,
-    coordinator: Option<&str>,
-    seen: &Seen,
-) -> Vec<NodeRow> {
-    let local = seen.state.as_ref().map(|s| &*s.local_node);
-    let since = |name: &str| {
-        let mut all = seen.joined.iter().rev().filter(|h| h.node == name);
-        let last = all.next()?;
-        // It joined twice and never left: the daemon that tells was away.
-        let found = local != Some(name) && all.next().is_some_and(|h| h.text == last.text);
-        Some((last.time, found))
-    };
-    let row = |&ix: &NodeIx| {
-        let node = &cluster[ix];
-        let mut runs: Vec<String> =
-            node.running.iter().map(|r| printable_id(&cluster[*r]).to_string()).collect();
-        runs.sort();
-        let since = since(&node.name);
-        NodeRow {
-            name: node.name.to_string(),
-            state: node_state_words(cluster, ix).to_string(),
-            why: trouble::why_unclean(cluster, fencings, ix),
-            coordinator: coordinator == Some(&*node.name),
-            since: since.map(|(time, _)| time),
-            found: since.is_some_and(|(_, found)| found),
-            available: node.online && !node.standby && !node.pending && !node.unclean,
-            unclean: node.unclean,
-            runs,
-        }
-    };
-    cluster.node_order.iter().map(row).collect()
-}
-
-fn resources(cluster: &Cluster, decided: &scheduler::Plan) -> Vec<ResourceRow> {
+fn resources(cluster: &Cluster, problems: &[Problem]) -> Vec<ResourceRow> {
     let mut rows = Vec::new();
     for &rsc in &cluster.top {
         let shown = !cluster[rsc].orphan || is_active(cluster, rsc, false);
         if shown && !cluster[rsc].internal {
-            add_row(cluster, decided, rsc, 0, &mut rows);
+            add_row(cluster, problems, rsc, 0, &mut rows);
         }
     }
     rows
@@ -328,7 +271,7 @@ fn resources(cluster: &Cluster, decided: &scheduler::Plan) -> Vec<ResourceRow> {
 
 fn add_row(
     cluster: &Cluster,
-    decided: &scheduler::Plan,
+    problems: &[Problem],
     rsc: RscIx,
     depth: usize,
     rows: &mut Vec<ResourceRow>,
@@ -348,10 +291,15 @@ fn add_row(
     } else {
         let expected = leaves.iter().filter(|l| !cluster[**l].orphan).count();
         match active {
+            _ if is_unclean(cluster, &leaves) => UNCLEAN.to_string(),
             0 => "Stopped".to_string(),
             n if n >= expected => "Started".to_string(),
             n => format!("{n} of {expected}"),
         }
+    };
+    let is_down = |name: &str| {
+        let mut own = problems.iter().filter(|problem| problem.is_about(Scope::Resource, name));
+        own.any(|p| p.severity == Severity::Critical || p.code == Code::FenceDeviceStopped)
     };
     rows.push(ResourceRow {
         name: printable_id(resource).to_string(),
@@ -359,20 +307,30 @@ fn add_row(
         kind,
         state,
         places: places(cluster, rsc),
-        trouble: leaves.iter().any(|l| {
-            cluster[*l].failed || cluster[*l].blocked || trouble::wanted(cluster, decided, *l)
-        }),
+        trouble: leaves.iter().any(|l| cluster[*l].failed)
+            || std::iter::once(&rsc).chain(&leaves).any(|r| is_down(printable_id(&cluster[*r]))),
         notes: notes(cluster, rsc),
     });
     if matches!(resource.variant, Variant::Group(_)) {
         for &member in &resource.children {
-            add_row(cluster, decided, member, depth + 1, rows);
+            add_row(cluster, problems, member, depth + 1, rows);
         }
     }
 }
 
+/// The state of a resource that was last active only on nodes that must be fenced.
+const UNCLEAN: &str = "UNCLEAN";
+
+fn is_unclean(cluster: &Cluster, leaves: &[RscIx]) -> bool {
+    let mut nodes = leaves.iter().flat_map(|leaf| &cluster[*leaf].active_on).peekable();
+    nodes.peek().is_some() && nodes.all(|node| cluster[*node].unclean)
+}
+
 fn primitive_state(cluster: &Cluster, rsc: RscIx) -> String {
     let resource = &cluster[rsc];
+    if !resource.failed && is_unclean(cluster, &[rsc]) {
+        return UNCLEAN.to_string();
+    }
     if let Some((task, _)) = &resource.pending {
         let doing = match task {
             Task::Start => "starting",
@@ -402,7 +360,10 @@ fn places(cluster: &Cluster, rsc: RscIx) -> Vec<Place> {
                 // A whole runs since its last part does.
                 Some(place) if place.since >= since => {}
                 Some(place) => (place.since, place.found) = (since, found),
-                None => places.push(Place { node: name, role, since, found }),
+                None => {
+                    let unclean = cluster[node].unclean;
+                    places.push(Place { node: name, role, unclean, since, found });
+                }
             }
         }
     }

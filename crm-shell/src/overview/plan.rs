@@ -45,11 +45,16 @@ pub struct Plan {
 }
 
 /// The plan of a cluster: what runs now by its status, and what the graph still wants.
-pub fn plan(cluster: &Cluster, graph: &Graph) -> Plan {
+///
+/// While resources are being probed, the graph assumes that they are stopped. The starts and stops that follow from
+/// this assumption are left out, because the results of the probes usually cancel them.
+pub fn plan(cluster: &Cluster, graph: &Graph, is_probing: bool) -> Plan {
+    let is_certain =
+        |action: &Action| !is_probing || matches!(&*action.operation, "monitor" | "stonith");
     let running = running(cluster);
     let mut steps = Vec::new();
     let shown: BTreeMap<ActionIx, &Action> =
-        graph.actions().filter(|(_, action)| is_step(action)).collect();
+        graph.actions().filter(|(_, action)| is_step(action) && is_certain(action)).collect();
     let mut parents: BTreeMap<ActionIx, Option<ActionIx>> = BTreeMap::new();
     let mut depths: BTreeMap<ActionIx, usize> = BTreeMap::new();
     for &ix in shown.keys() {

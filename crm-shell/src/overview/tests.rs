@@ -38,6 +38,11 @@ const CIB: &str = r#"<cib validate-with="pacemaker-3.9" have-quorum="1" dc-uuid=
  <node_state id="2" uname="n2" in_ccm="false" crmd="offline" join="down" expected="member"/>
 </status></cib>"#;
 
+fn daemon(state: StateReply) -> Option<Daemon> {
+    let state = StateReply { quorate: true, dc: "n1".into(), ..state };
+    Some(Daemon { reply: Ok(state), conf: String::new() })
+}
+
 fn of(text: &str) -> Overview {
     overview(&parse(text).unwrap(), &Seen::default(), 1060)
 }
@@ -64,7 +69,13 @@ fn trouble_stands_first_and_unclean_has_its_reason() {
 fn resources_say_where_and_since_when() {
     let overview = of(CIB);
     let vip = overview.resources.iter().find(|r| r.name == "vip").unwrap();
-    let place = Place { node: "n1".into(), role: "Started", since: Some(1000), found: false };
+    let place = Place {
+        node: "n1".into(),
+        role: "Started",
+        unclean: false,
+        since: Some(1000),
+        found: false,
+    };
     assert_eq!((vip.depth, &vip.places), (1, &vec![place]));
     let page = overview.resources.iter().find(|r| r.name == "page").unwrap();
     assert_eq!(page.state, "starting", "{overview:?}");
@@ -149,14 +160,14 @@ fn the_overview_names_who_asked_for_a_move_and_what_is_on_trial() {
             asked("bob", 1_000_000, "+cli-ban-web-on-n2"),
             asked("eve", 900_000, "+cli-ban-web-on-n2"),
         ],
-        state: Some(StateReply { trials: vec![trial], quorate: true, ..StateReply::default() }),
+        daemon: daemon(StateReply { trials: vec![trial], ..StateReply::default() }),
         ..Seen::default()
     };
     let overview = overview(&parse(CIB).unwrap(), &seen, 1060);
     let plain = text(&overview, Look { fancy: false, width: None });
     assert!(plain.contains("asked for 1m00s ago by bob"), "{plain}");
     assert!(plain.contains("revision 12 of the configuration, by root on n2"), "{plain}");
-    assert!(plain.contains("taken back in 1m30s"), "{plain}");
+    assert!(plain.contains("rolled back in 1m30s"), "{plain}");
 }
 
 #[test]
@@ -183,7 +194,7 @@ fn nothing_that_matters_is_called_no_trouble() {
             t.replace("stonith-enabled\" value=\"true", "stonith-enabled\" value=\"false")
         }),
         ("no quorum", &|t| t.replace("have-quorum=\"1\"", "have-quorum=\"0\"")),
-        ("db is not up yet", &|t| {
+        ("db is being probed on n1", &|t| {
             t.replace("'db_start_0' operation='start'", "'db_stop_0' operation='stop'")
         }),
         ("vip 10s-interval monitor", &|t| {
@@ -202,15 +213,14 @@ fn nothing_that_matters_is_called_no_trouble() {
         let troubles = of(&text).troubles;
         let found = troubles.iter().find(|t| t.text.contains(expected));
         let found = found.unwrap_or_else(|| panic!("{expected}: {troubles:#?}"));
-        assert!(found.help.is_some(), "{expected}");
+        assert!(found.help.contains("crm "), "{expected}");
     }
 }
 
 #[test]
 fn a_clock_that_is_ahead_is_told_of_a_running_cluster() {
     let cib = parse(&calm().replace("last-rc-change='1000'", "last-rc-change='1100'")).unwrap();
-    let state = StateReply { quorate: true, ..StateReply::default() };
-    let seen = Seen { state: Some(state), ..Seen::default() };
+    let seen = Seen { daemon: daemon(StateReply::default()), ..Seen::default() };
     let troubles = overview(&cib, &seen, 1060).troubles;
     assert!(troubles.iter().any(|t| t.text.contains("clock of n1 is ahead")), "{troubles:#?}");
 }
@@ -245,4 +255,80 @@ fn a_node_that_joined_twice_and_never_left_is_there_for_longer() {
     assert_eq!(since(&seen), ">10s");
     seen.joined.extend([joined(1052, "n1", "has left"), joined(1055, "n1", there)]);
     assert_eq!(since(&seen), "5s");
+}
+
+fn line_of(overview: &Overview, name: &str) -> String {
+    let plain = text(overview, Look { fancy: false, width: None });
+    let line = plain.lines().find(|line| line.split_whitespace().next() == Some(name));
+    line.unwrap_or_else(|| panic!("no {name} in\n{plain}")).to_string()
+}
+
+#[test]
+fn a_resource_on_an_unclean_node_is_not_shown_as_started() {
+    let overview = of(&calm().replace("uname='n1' in_ccm='true'", "uname='n1' in_ccm='false'"));
+    for name in ["web", "vip", "page"] {
+        assert!(line_of(&overview, name).contains(" UNCLEAN "), "{}", line_of(&overview, name));
+    }
+    assert!(line_of(&overview, "db").contains(" Started "));
+}
+
+#[test]
+fn standby_is_dated_by_its_commit_and_not_by_the_join() {
+    let standby = "<node id=\"2\" uname=\"n2\"><instance_attributes id='a'>\
+                   <nvpair id='s' name='standby' value='on'/></instance_attributes></node>";
+    let cib = parse(&calm().replace("<node id=\"2\" uname=\"n2\"/>", standby)).unwrap();
+    let commit = |time_ms, command: &str| Revision {
+        time_ms,
+        command: command.into(),
+        objects: vec!["~n2".into()],
+        ..Revision::default()
+    };
+    let joined = Happening { time: 100, node: "n2".into(), text: "joined".into(), failed: false };
+    let seen = Seen {
+        joined: vec![joined],
+        revisions: vec![
+            commit(1_058_000, "node attribute n2 set rack 4"),
+            commit(1_055_000, "node standby n2"),
+        ],
+        ..Seen::default()
+    };
+    assert_eq!(overview(&cib, &seen, 1060).nodes[1].since, Some(1055));
+}
+
+#[test]
+fn versions_are_shown_while_they_differ() {
+    let with = |other: &str| {
+        let member = |name: &str, version: &str| crm_messaging::proto::Member {
+            name: name.into(),
+            online: true,
+            daemon_version: version.into(),
+            ..Default::default()
+        };
+        let members = vec![member("n1", "7.1.0"), member("n2", other)];
+        let seen = Seen {
+            daemon: daemon(StateReply { members, ..Default::default() }),
+            ..Seen::default()
+        };
+        overview(&parse(&calm()).unwrap(), &seen, 1060)
+    };
+    let mixed = with("7.0.0");
+    assert!(line_of(&mixed, "n1").contains(" 7.1.0 ") && line_of(&mixed, "n2").contains(" 7.0.0 "));
+    assert_eq!(mixed.troubles, [], "an upgrade continues only while the cluster is healthy");
+    assert!(!line_of(&with("7.1.0"), "n1").contains("7.1.0"));
+}
+
+#[test]
+fn no_start_or_stop_is_announced_before_the_probes_have_returned() {
+    // After a restart of its daemon, n1 has reported `page` but not yet `vip`.
+    let text = calm();
+    let from = text.find("<lrm_resource id='vip'").unwrap();
+    let to = text.find("<lrm_resource id='page'").unwrap();
+    let overview = of(&format!("{}{}", &text[..from], &text[to..]));
+    assert_eq!(overview.troubles[0].code, Code::ResourceProbing, "{:?}", overview.troubles);
+    assert!(overview.plan.steps.iter().any(|step| step.text == "probe vip on n1"));
+    assert!(
+        overview.plan.steps.iter().all(|s| s.text.starts_with("probe ")),
+        "{:?}",
+        overview.plan
+    );
 }

@@ -3,9 +3,10 @@
 use comfy_table::{
     Attribute, Cell, Color, ColumnConstraint, ContentArrangement, LineStyle, Table, Width, presets,
 };
+use crm_tools::problems::{Problem, Severity};
 use crm_tools::render::status::{ago, ctime};
 
-use super::{Happening, NodeRow, Overview, ResourceRow, StepState, Trouble};
+use super::{Happening, NodeRow, Overview, ResourceRow, StepState};
 
 /// How it is to look.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -90,17 +91,31 @@ fn troubles(overview: &Overview, look: Look, out: &mut String) {
         return;
     }
     out.push_str(&format!("\n{}\n", paint("Trouble:", "1;31", look)));
-    for Trouble { text, help } in &overview.troubles {
-        out.push_str(&format!("  * {}\n", paint(text, "31", look)));
-        if let Some(help) = help {
-            out.push_str(&format!("      {help}\n"));
-        }
+    for Problem { code, severity, text, help, .. } in &overview.troubles {
+        let colour = match severity {
+            Severity::Critical => "31",
+            Severity::Warning => "33",
+            Severity::Notice => "0",
+        };
+        let label = paint(&format!("[{}: {code}]", severity.as_str()), "2", look);
+        out.push_str(&format!("  * {} {label}\n      {help}\n", paint(text, colour, look)));
     }
+}
+
+/// Whether the members run different releases, as they do during a rolling upgrade.
+fn has_mixed_versions(nodes: &[NodeRow]) -> bool {
+    let mut versions = nodes.iter().filter_map(|node| node.version.as_ref());
+    versions.next().is_some_and(|first| versions.any(|other| other != first))
 }
 
 fn nodes(overview: &Overview, look: Look, out: &mut String) {
     section("Nodes", look, out);
-    let mut table = table(look, &["node", "state", "since", "runs"]);
+    let is_mixed = has_mixed_versions(&overview.nodes);
+    let mut titles = vec!["node", "state", "since", "runs"];
+    if is_mixed {
+        titles.insert(3, "version");
+    }
+    let mut table = table(look, &titles);
     for node in &overview.nodes {
         let why = node.why.as_ref().map_or(String::new(), |w| format!(": {w}"));
         let dc = if node.coordinator { " (coordinator)" } else { "" };
@@ -110,12 +125,16 @@ fn nodes(overview: &Overview, look: Look, out: &mut String) {
             () => Color::Yellow,
         };
         let runs = if node.runs.is_empty() { "-".to_string() } else { node.runs.join(" ") };
-        table.add_row(vec![
+        let mut cells = vec![
             Cell::new(&node.name),
             Cell::new(format!("{}{why}{dc}", node.state)).fg(colour),
             Cell::new(node_since(node, overview.time)),
             Cell::new(runs),
-        ]);
+        ];
+        if is_mixed {
+            cells.insert(3, Cell::new(node.version.as_deref().unwrap_or("-")));
+        }
+        table.add_row(cells);
     }
     out.push_str(&finished(&table));
 }
@@ -162,6 +181,7 @@ pub fn places(row: &ResourceRow) -> String {
         return "-".into();
     }
     let place = |p: &super::Place| match p.role {
+        _ if p.unclean && row.state != super::UNCLEAN => format!("{} (UNCLEAN)", p.node),
         "Promoted" if row.state != "Promoted" => format!("{} (promoted)", p.node),
         _ => p.node.clone(),
     };

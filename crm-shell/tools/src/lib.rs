@@ -8,6 +8,7 @@ pub mod exit;
 pub mod files;
 pub mod neighbours;
 pub mod paths;
+pub mod problems;
 pub mod render;
 pub mod resources;
 pub mod sys;

@@ -1,8 +1,9 @@
+use crm_tools::problems::{Code, Problem};
 use ratatui::Terminal;
 use ratatui::backend::TestBackend;
 
 use super::*;
-use crate::overview::{Happening, NodeRow, Place, Plan, ResourceRow, Step, StepState, Trouble};
+use crate::overview::{Happening, NodeRow, Place, Plan, ResourceRow, Step, StepState};
 
 fn node(name: &str, state: &str, why: Option<&str>) -> NodeRow {
     NodeRow {
@@ -13,13 +14,20 @@ fn node(name: &str, state: &str, why: Option<&str>) -> NodeRow {
         available: state == "online",
         unclean: state.starts_with("UNCLEAN"),
         found: false,
+        version: None,
         since: Some(940),
         runs: Vec::new(),
     }
 }
 
 fn resource(name: &str, state: &str, node: &str) -> ResourceRow {
-    let place = Place { node: node.into(), role: "Started", since: Some(880), found: false };
+    let place = Place {
+        node: node.into(),
+        role: "Started",
+        unclean: false,
+        since: Some(880),
+        found: false,
+    };
     ResourceRow {
         name: name.into(),
         depth: 0,
@@ -40,7 +48,7 @@ fn overview() -> Overview {
         device: None,
         quorate: Some(true),
         busy: Some(true),
-        troubles: vec![Trouble { text: "n3 is lost and not yet fenced".into(), help: None }],
+        troubles: vec![Problem::new(Code::NodeUnclean, "n3", "n3 is lost and not yet fenced", "")],
         nodes: vec![
             node("n1", "online", None),
             node("n2", "online", None),

@@ -42,6 +42,9 @@ fn is_unchecked(cib: &Element) -> bool {
     matches!(cib.attr("validate-with"), None | Some("none"))
 }
 
-/// What `--version` prints: scripts compare the first line with the releases they know.
-pub const VERSION: &str =
-    "Pacemaker 2.1.5\nWritten by Andrew Beekhof and the Pacemaker project contributors\n";
+/// What `--version` prints. Scripts compare the first line with the releases they know; the second names this program.
+pub const VERSION: &str = concat!(
+    "Pacemaker 2.1.5\ncrm ",
+    env!("CARGO_PKG_VERSION"),
+    " (an independent implementation of this command)\n"
+);

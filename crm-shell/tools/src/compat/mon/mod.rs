@@ -6,6 +6,7 @@ pub(super) mod fencing;
 mod html;
 mod options;
 mod sections;
+mod simple;
 mod text;
 mod xml;
 
@@ -24,6 +25,7 @@ use super::output::{ToFile, request};
 use super::{is_unchecked, not_validated};
 use crate::access::{self, Access, FileAccess};
 use crate::exit::Exit;
+use crate::problems;
 use crate::render::report::{Style, write_text};
 use crate::render::status::{Counts, View, counts};
 use options::{Form, Options, Request};
@@ -84,6 +86,15 @@ pub fn run(arguments: &[String], sink: &mut dyn Sink) -> Exit {
             return exit;
         }
         wait(Duration::from_millis(options.interval_ms.max(100)), &mut *access, teller.as_mut());
+    }
+}
+
+/// `crm_mon -s` for the cluster or file behind `access`.
+pub fn simple_status(access: &mut dyn Access, sink: &mut dyn Sink) -> Exit {
+    let arguments = ["-1", "-s"].map(str::to_string);
+    match options::read(&arguments) {
+        Ok(Request::Go(options)) => show(&options, access, &request(NAME, &arguments), sink),
+        Ok(Request::Print(_)) | Err(_) => Exit::USAGE,
     }
 }
 
@@ -156,8 +167,21 @@ fn show(options: &Options, access: &mut dyn Access, request: &str, sink: &mut dy
     if is_unchecked(&cib) {
         Console::new(sink).error(not_validated(cluster.release));
     }
-    let text = page(&scene, request);
-    let exit = if options.simple { text::simple(&scene).1 } else { Exit::OK };
+    let problems = match (options.simple && scene.live).then(|| problems::of_document(&cib, access))
+    {
+        Some(Err(error)) => {
+            Console::new(sink).error(&format!("{NAME}: CLUSTER CRIT: {error}"));
+            return Exit(2);
+        }
+        assessed => assessed.and_then(Result::ok),
+    };
+    let verdict = options.simple.then(|| simple::verdict(&scene, problems.as_deref()));
+    let wants_text = matches!(options.form, Form::Console | Form::Text);
+    let (text, exit) = match verdict {
+        Some((line, exit)) if wants_text || !scene.live => (line, exit),
+        Some((_, exit)) => (page(&scene, request), exit),
+        None => (page(&scene, request), Exit::OK),
+    };
     let printed = match &options.output_to {
         None => {
             let clear = options.form == Form::Console && !options.once;
@@ -181,10 +205,6 @@ fn page(scene: &Scene<'_>, request: &str) -> String {
         true => format!("{}\n", health::line(scene.now)),
         false => String::new(),
     };
-    let wants_text = matches!(scene.options.form, Form::Console | Form::Text);
-    if scene.options.simple && (wants_text || !scene.live) {
-        return daemon + &text::simple(scene).0;
-    }
     match scene.options.form {
         Form::Console | Form::Text => {
             let mut out = daemon;

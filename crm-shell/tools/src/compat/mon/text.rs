@@ -1,17 +1,15 @@
 //! The display as text (O-123 to O-133, O-140).
 
-use crm_core::scheduler::model::View as _;
-use crm_core::scheduler::model::{NodeKind, RscIx};
+use crm_core::scheduler::model::RscIx;
 
 use super::Scene;
 use super::fencing::State;
 use super::sections::Section;
-use crate::exit::Exit;
 use crate::render::report::Part;
 use crate::render::status::{
-    Detail, Headline, attribute_items, ban_items, brief_node_items, display_name, failure_items,
-    has_history, headline_items, is_active, maintenance_notice, node_items, node_line,
-    operation_items, printable_id, resource_items, resource_line, single_items, ticket_items,
+    Detail, Headline, attribute_items, ban_items, brief_node_items, failure_items, has_history,
+    headline_items, is_active, maintenance_notice, node_items, node_line, operation_items,
+    resource_items, resource_line, single_items, ticket_items,
 };
 
 /// All sections, with an empty line between two.
@@ -161,55 +159,6 @@ fn grouped(scene: &Scene<'_>) -> Vec<Part> {
         parts.push(Part::list(title, vec![resources]));
     }
     parts
-}
-
-/// One line for monitoring systems (O-140), and the exit status in their sense: 0 if all is well, 1
-/// for a warning. Pacemaker 2.1.5 ends with 0 whatever it says, and looks at nodes alone; of a
-/// running cluster we say, too, that it has no quorum and which resources have failed.
-pub fn simple(scene: &Scene<'_>) -> (String, Exit) {
-    let Scene { cluster, view, .. } = scene;
-    let mut trouble = Vec::new();
-    let (mut online, mut standby, mut maintenance) = (0usize, 0usize, 0usize);
-    if !cluster.nodes.iter().any(|n| n.is_dc) {
-        trouble.push("No DC".to_string());
-    }
-    let mut offline = Vec::new();
-    for &ix in &cluster.node_order {
-        let node = &cluster[ix];
-        match (node.online, node.standby, node.maintenance) {
-            (true, true, _) => standby += 1,
-            (true, false, true) => maintenance += 1,
-            (true, false, false) => online += 1,
-            (false, ..) if node.kind != NodeKind::Ping => {
-                offline.push(format!("offline node: {}", display_name(cluster, view, ix)));
-            }
-            (false, ..) => {}
-        }
-    }
-    if !offline.is_empty() {
-        trouble.push(offline.join(" "));
-    }
-    if scene.live {
-        if !cluster.options.have_quorum {
-            trouble.push("no quorum".into());
-        }
-        let all = cluster.top.iter().flat_map(|top| cluster.leaves(*top));
-        let failed = all.filter(|r| cluster[*r].failed).map(|r| printable_id(&cluster[r]));
-        let failed = failed.collect::<std::collections::BTreeSet<_>>();
-        trouble.extend(failed.into_iter().map(|r| format!("failed resource: {r}")));
-    }
-    if !trouble.is_empty() {
-        return (format!("CLUSTER WARN: {}\n", trouble.join(", ")), Exit::ERROR);
-    }
-    let plural = |n: usize| if n == 1 { "" } else { "s" };
-    let mut line = format!("CLUSTER OK: {online} node{} online", plural(online));
-    for (count, word) in [(standby, "standby"), (maintenance, "maintenance")] {
-        if count > 0 {
-            line.push_str(&format!(", {count} {word} node{}", plural(count)));
-        }
-    }
-    let instances = scene.counts.instances;
-    (format!("{line}, {instances} resource instance{} configured\n", plural(instances)), Exit::OK)
 }
 
 #[cfg(test)]

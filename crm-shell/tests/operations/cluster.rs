@@ -1,0 +1,274 @@
+//! A shell in front of a simulated daemon that reports a fixed state, or in front of a file.
+
+use std::time::Duration;
+
+use crm_core::cib::{Element, parse};
+use crm_language::agents::Installed;
+use crm_language::message::Source;
+use crm_messaging::proto::{self, StateReply};
+use crm_shell::session::{Options, Session};
+use crm_tools::access::{Access, AccessError, Result};
+use serde_json::Value;
+
+/// What a simulated daemon answers. It refuses every change.
+#[derive(Clone, Debug)]
+pub struct Running {
+    pub cib: Element,
+    /// None: the request times out.
+    pub state: Option<StateReply>,
+}
+
+impl Running {
+    /// A cluster in which the nodes n1, n2, ... are members, and n1 coordinates.
+    pub fn new(cib: &str, nodes: u32) -> Running {
+        let member =
+            |id| proto::Member { id, name: format!("n{id}"), online: true, ..Default::default() };
+        let state = StateReply {
+            local_node: "n1".into(),
+            dc: "n1".into(),
+            quorate: true,
+            idle: true,
+            members: (1..=nodes).map(member).collect(),
+            ..StateReply::default()
+        };
+        Running { cib: parse(cib).unwrap(), state: Some(state) }
+    }
+
+    pub fn state(&mut self) -> &mut StateReply {
+        self.state.as_mut().unwrap()
+    }
+
+    pub fn run(&self, line: &str) -> Said {
+        run(Box::new(self.clone()), line)
+    }
+}
+
+/// The exit status of a command, and everything that it printed.
+#[derive(Debug)]
+pub struct Said {
+    pub status: u8,
+    pub text: String,
+}
+
+impl Said {
+    /// The value that a command printed before its messages.
+    pub fn json(&self) -> Value {
+        let first = self.text.lines().next().unwrap_or_default();
+        serde_json::from_str(first).unwrap_or_else(|error| panic!("{error}: {}", self.text))
+    }
+}
+
+/// Runs a batch.
+pub fn run(access: Box<dyn Access>, text: &str) -> Said {
+    let mut session = Session::new(access, Box::new(Installed::new(&[])), Options::default());
+    session.printer.captured = Some(String::new());
+    session.run_text(Source { name: None, text: text.into() });
+    let status = session.finish();
+    Said { status, text: session.printer.captured.take().unwrap() }
+}
+
+macro_rules! refused {
+    ($($name:ident($($argument:ty),*) -> $result:ty;)*) => {$(
+        fn $name(&mut self, $(_: $argument),*) -> Result<$result> {
+            Err(AccessError::Refused(concat!(stringify!($name), " is not simulated").into()))
+        }
+    )*};
+}
+
+impl Access for Running {
+    fn is_live(&self) -> bool {
+        true
+    }
+
+    fn cib(&mut self) -> Result<Element> {
+        Ok(self.cib.clone())
+    }
+
+    fn state(&mut self, _wait: Option<Duration>) -> Result<StateReply> {
+        self.state.clone().ok_or(AccessError::TimedOut(Duration::from_secs(5)))
+    }
+
+    fn events(&mut self, _query: &proto::EventQuery) -> Result<Vec<proto::Event>> {
+        let event = proto::Event {
+            seq: 1,
+            time_ms: 1000,
+            kind: "operation".into(),
+            node: "n1".into(),
+            resource: "vip".into(),
+            text: "start vip on n1".into(),
+            failed: true,
+            ..Default::default()
+        };
+        Ok(vec![event])
+    }
+
+    fn revisions(&mut self, _of: Option<proto::Version>) -> Result<proto::RevisionReply> {
+        let revision = proto::Revision { objects: vec!["+vip".into()], ..Default::default() };
+        Ok(proto::RevisionReply { revisions: vec![revision], ..Default::default() })
+    }
+
+    fn inputs(&mut self) -> Result<proto::InputList> {
+        Ok(proto::InputList::default())
+    }
+
+    refused! {
+        commit(&Element, &Element, &str) -> ();
+        bump() -> ();
+        update_attribute(&proto::AttributeUpdate) -> ();
+        update_ticket(&proto::TicketUpdate) -> ();
+        update_secret(&proto::SecretUpdate) -> ();
+        cleanup(&proto::CleanupRequest) -> Vec<String>;
+        fail(&proto::FailRequest) -> ();
+        fence(&proto::FenceRequest) -> String;
+        input(&str) -> Element;
+        read_file(&proto::FileQuery) -> Vec<proto::FileCopy>;
+        reload(&proto::ReloadRequest) -> Vec<proto::NodeReload>;
+        shutdown(Option<Duration>) -> ();
+    }
+}
+
+/// The state of a resource on a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Found {
+    NotProbed,
+    Stopped,
+    Started,
+    Promoted,
+    StartFailed,
+    MonitorFailed,
+    StopFailed,
+}
+
+/// The state of a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Node {
+    Online,
+    Standby,
+    Offline,
+    Unreachable,
+}
+
+/// A cluster, from which its CIB is written.
+#[derive(Clone, Debug, Default)]
+pub struct Layout {
+    pub properties: Vec<(&'static str, &'static str)>,
+    pub nodes: Vec<Node>,
+    /// XML.
+    pub resources: String,
+    /// XML.
+    pub constraints: String,
+    /// For each primitive, its state on each node.
+    pub found: Vec<(String, Vec<Found>)>,
+}
+
+pub fn pairs(tag: &str, id: &str, pairs: &[(&str, &str)]) -> String {
+    let pair = |(name, value): &(&str, &str)| {
+        format!("<nvpair id='{id}-{tag}-{name}' name='{name}' value='{value}'/>")
+    };
+    format!("<{tag} id='{id}-{tag}'>{}</{tag}>", pairs.iter().map(pair).collect::<String>())
+}
+
+fn agent(id: &str) -> &'static str {
+    match id {
+        "power" => "class='stonith' type='fence_x'",
+        _ => "class='ocf' provider='heartbeat' type='Dummy'",
+    }
+}
+
+/// A primitive; `power` is a fence device.
+pub fn primitive(id: &str, inside: &str) -> String {
+    format!("<primitive id='{id}' {}>{inside}</primitive>", agent(id))
+}
+
+/// The digest of an operation without parameters. A failure with another one would be cleared as outdated.
+const NO_PARAMETERS: &str = "f2317cad3d54cec5d7d7aa7d0bf35cf8";
+
+fn history(id: &str, found: Found) -> String {
+    let op = |name: &str, task: &str, interval: u32, call: u32, rc: u8, wanted: u8| {
+        format!(
+            "<lrm_rsc_op id='{id}_{name}_0' operation_key='{id}_{task}_{interval}' operation='{task}' \
+             interval='{interval}' call-id='{call}' rc-code='{rc}' op-status='0' last-rc-change='1000' \
+             op-digest='{NO_PARAMETERS}' transition-key='{call}:1:{wanted}:x' transition-magic='0:{rc};{call}:1:{wanted}:x'/>"
+        )
+    };
+    let failed = |task| op("last", task, 0, 5, 1, 0) + &op("last_failure", task, 0, 5, 1, 0);
+    let ops = match found {
+        Found::NotProbed => return String::new(),
+        Found::Stopped => op("last", "monitor", 0, 5, 7, 7),
+        Found::Started => op("last", "start", 0, 5, 0, 0),
+        Found::Promoted => op("last", "promote", 0, 5, 0, 0),
+        Found::StartFailed => {
+            op("last_failure", "start", 0, 5, 1, 0) + &op("last", "stop", 0, 6, 0, 0)
+        }
+        Found::MonitorFailed => {
+            op("last", "start", 0, 5, 0, 0) + &op("last_failure", "monitor", 10_000, 6, 1, 0)
+        }
+        Found::StopFailed => failed("stop"),
+    };
+    format!("<lrm_resource id='{id}' {}>{ops}</lrm_resource>", agent(id))
+}
+
+impl Layout {
+    pub fn cluster(&self) -> Running {
+        let (mut nodes, mut states) = (String::new(), String::new());
+        for (at, node) in self.nodes.iter().enumerate() {
+            let id = at + 1;
+            let standby = [("standby", if *node == Node::Standby { "on" } else { "off" })];
+            let attributes = pairs("instance_attributes", &format!("n{id}"), &standby);
+            nodes += &format!("<node id='{id}' uname='n{id}'>{attributes}</node>");
+            let membership = match node {
+                Node::Online | Node::Standby => {
+                    "in_ccm='true' crmd='online' join='member' expected='member'"
+                }
+                Node::Offline => "in_ccm='false' crmd='offline' join='down' expected='down'",
+                Node::Unreachable => "in_ccm='false' crmd='offline' join='down' expected='member'",
+            };
+            let found = self.found.iter().filter(|_| *node != Node::Offline);
+            let histories: String = found.clone().map(|(rsc, on)| history(rsc, on[at])).collect();
+            let counts: String = found
+                .filter(|(_, on)| on[at] == Found::StartFailed)
+                .map(|(rsc, _)| {
+                    format!(
+                        "<nvpair id='f-{id}-{rsc}' name='fail-count-{rsc}#start_0' value='INFINITY'/>"
+                    )
+                })
+                .collect();
+            states += &format!(
+                "<node_state id='{id}' uname='n{id}' {membership}><transient_attributes id='{id}'>\
+                 <instance_attributes id='status-{id}'>{counts}</instance_attributes></transient_attributes>\
+                 <lrm id='{id}'><lrm_resources>{histories}</lrm_resources></lrm></node_state>"
+            );
+        }
+        let cib = format!(
+            "<cib validate-with='pacemaker-3.9' have-quorum='1' dc-uuid='1' epoch='1' num_updates='0' \
+             admin_epoch='0'><configuration><crm_config>{}</crm_config><nodes>{nodes}</nodes>\
+             <resources>{}</resources><constraints>{}</constraints></configuration><status>{states}</status></cib>",
+            pairs("cluster_property_set", "options", &self.properties),
+            self.resources,
+            self.constraints
+        );
+        let mut running = Running::new(&cib, u32::try_from(self.nodes.len()).unwrap());
+        for (member, node) in running.state().members.iter_mut().zip(&self.nodes) {
+            member.online = matches!(node, Node::Online | Node::Standby);
+        }
+        running
+    }
+
+    /// Three nodes with fencing, and the group `web` of `vip` and `nginx` on n1.
+    pub fn web() -> Layout {
+        let on_first = vec![Found::Started, Found::Stopped, Found::Stopped];
+        let hosts = pairs("instance_attributes", "power", &[("pcmk_host_list", "n1 n2 n3")]);
+        let web = primitive("vip", "") + &primitive("nginx", "");
+        Layout {
+            nodes: vec![Node::Online; 3],
+            resources: format!("{}<group id='web'>{web}</group>", primitive("power", &hosts)),
+            found: ["power", "vip", "nginx"].map(|id| (id.to_string(), on_first.clone())).into(),
+            ..Layout::default()
+        }
+    }
+
+    pub fn set(&mut self, id: &str, found: &[Found]) {
+        self.found.retain(|(known, _)| known != id);
+        self.found.push((id.into(), found.into()));
+    }
+}

@@ -1,0 +1,180 @@
+//! The catalog of problems: stable codes, each with one severity and one kind of subject.
+
+use std::fmt;
+
+use serde::{Serialize, Serializer};
+
+/// How urgent a problem is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Severity {
+    /// A risk or restriction that the administrator chose.
+    Notice,
+    /// Redundancy is reduced, or the cluster is still working towards its goal.
+    Warning,
+    /// A service is down or data is at risk, and the cluster cannot fix that by itself.
+    Critical,
+}
+
+impl Severity {
+    /// All severities, the worst first.
+    pub const ALL: [Severity; 3] = [Severity::Critical, Severity::Warning, Severity::Notice];
+
+    /// The name in JSON, metrics and options.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Severity::Notice => "notice",
+            Severity::Warning => "warning",
+            Severity::Critical => "critical",
+        }
+    }
+}
+
+/// What the subject of a problem names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Scope {
+    /// The whole cluster; there is no subject.
+    Cluster,
+    /// A node.
+    Node,
+    /// A resource.
+    Resource,
+}
+
+macro_rules! codes {
+    ($($code:ident $name:literal $severity:ident $scope:ident $meaning:literal;)*) => {
+        /// A kind of problem. Its name is a public interface: alert rules match it.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        pub enum Code {
+            $(#[doc = $meaning] $code,)*
+        }
+
+        impl Code {
+            /// Every code.
+            pub const ALL: &[Code] = &[$(Code::$code,)*];
+
+            fn row(self) -> (&'static str, Severity, Scope, &'static str) {
+                match self {
+                    $(Code::$code => ($name, Severity::$severity, Scope::$scope, $meaning),)*
+                }
+            }
+        }
+    };
+}
+
+codes! {
+    NoQuorum "no-quorum" Critical Cluster
+        "This partition has no quorum.";
+    FencingFailed "fencing-failed" Critical Node
+        "The node must be fenced, and fencing has failed or is not possible.";
+    FencingUnconfirmed "fencing-unconfirmed" Critical Node
+        "Recovery waits until an administrator confirms that the node is powered off.";
+    ConfigurationForked "configuration-forked" Critical Node
+        "The node has configuration changes that the cluster does not share, and is excluded.";
+    ResourceStopped "resource-stopped" Critical Resource
+        "The resource should run, runs nowhere, and cannot be started.";
+    ResourceUnclean "resource-unclean" Critical Resource
+        "The resource was last active on a node that has not been fenced yet.";
+    ResourceBlocked "resource-blocked" Critical Resource
+        "The cluster has stopped managing the resource after a failure.";
+    ResourceNotPromoted "resource-not-promoted" Critical Resource
+        "A promotable clone runs, but no instance can be promoted.";
+    ResourceMultipleActive "resource-multiple-active" Critical Resource
+        "The resource is, or may be, active on more than one node.";
+    ResourceStarting "resource-starting" Warning Resource
+        "The resource is down, and the cluster is starting, recovering or promoting it.";
+    ResourceProbing "resource-probing" Warning Resource
+        "The cluster is still checking where the resource runs.";
+    CloneDegraded "clone-degraded" Warning Resource
+        "A clone runs, but an instance is missing on an available node.";
+    OperationFailed "operation-failed" Warning Resource
+        "An operation has failed, and the failure has not been cleaned up.";
+    ResourceUnsupported "resource-unsupported" Warning Resource
+        "The resource defines a remote or guest node, which the cluster ignores.";
+    FenceDeviceStopped "fence-device-stopped" Warning Resource
+        "A fence device is not running, so nothing monitors it.";
+    NoFenceDevice "no-fence-device" Warning Cluster
+        "Fencing is enabled without a device, so no resource can start.";
+    NodeNotFenceable "node-not-fenceable" Warning Node
+        "No fence device lists the node.";
+    NodeUnclean "node-unclean" Warning Node
+        "The node has failed; it is being fenced, or its lease has not expired yet.";
+    NodeOffline "node-offline" Warning Node
+        "The node's daemon is stopped or unreachable.";
+    NodeJoining "node-joining" Warning Node
+        "The node is joining or restarting its daemon, and takes no resources yet.";
+    NodeUnresponsive "node-unresponsive" Warning Node
+        "The node is a member, but its daemon does not respond.";
+    NodeNotListed "node-not-listed" Warning Node
+        "The node is in the CIB, but not in cluster.conf.";
+    LinkDown "link-down" Warning Node
+        "One of several links to the node is down.";
+    ClockSkew "clock-skew" Warning Node
+        "The node's clock differs from the other clocks.";
+    DiskFailed "disk-failed" Warning Node
+        "The node cannot write the configuration to its disk.";
+    Watchdog "watchdog" Warning Cluster
+        "Watchdog fencing is configured, but does not protect every node.";
+    QuorumDevice "quorum-device" Warning Cluster
+        "The quorum device provides no vote.";
+    NoCoordinator "no-coordinator" Warning Cluster
+        "No coordinator (DC) has been elected.";
+    ConfigurationReadOnly "configuration-read-only" Warning Cluster
+        "Commits are refused, because a newer configuration may exist elsewhere.";
+    StateUnavailable "state-unavailable" Warning Cluster
+        "The daemon did not report its state, so other problems may be missing from the list.";
+    DaemonWarning "daemon-warning" Warning Cluster
+        "Any other problem that a daemon reports, such as a peer with a wrong key.";
+    FencingDisabled "fencing-disabled" Notice Cluster
+        "Fencing is disabled.";
+    Maintenance "maintenance" Notice Cluster
+        "The cluster is in maintenance mode.";
+    AllResourcesStopped "all-resources-stopped" Notice Cluster
+        "The property stop-all-resources is set.";
+    CommitUnconfirmed "commit-unconfirmed" Notice Cluster
+        "A commit will be rolled back unless it is confirmed.";
+    ResourceUnmanaged "resource-unmanaged" Notice Resource
+        "The resource is in maintenance, or is unmanaged and not running.";
+    ResourceAwaitsTicket "resource-awaits-ticket" Notice Resource
+        "The resource is stopped because this site does not hold its ticket.";
+}
+
+impl Code {
+    /// The stable name.
+    pub fn as_str(self) -> &'static str {
+        self.row().0
+    }
+
+    /// The severity of every problem with this code.
+    pub fn severity(self) -> Severity {
+        self.row().1
+    }
+
+    /// What the subject names.
+    pub fn scope(self) -> Scope {
+        self.row().2
+    }
+
+    /// One sentence for the reference.
+    pub fn meaning(self) -> &'static str {
+        self.row().3
+    }
+}
+
+impl fmt::Display for Code {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.as_str())
+    }
+}
+
+impl Serialize for Code {
+    fn serialize<S: Serializer>(&self, out: S) -> Result<S::Ok, S::Error> {
+        out.serialize_str(self.as_str())
+    }
+}
+
+impl Serialize for Severity {
+    fn serialize<S: Serializer>(&self, out: S) -> Result<S::Ok, S::Error> {
+        out.serialize_str(self.as_str())
+    }
+}

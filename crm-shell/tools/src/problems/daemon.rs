@@ -1,0 +1,151 @@
+//! Problems that only the daemon knows of.
+
+use crm_core::trouble::Kind;
+use crm_messaging::proto::{CommitTrial, StateReply};
+
+use super::{Code, Problem, Scope};
+use crate::access::Access;
+use crate::render::status::duration;
+use crate::{cluster_conf, files, paths};
+
+/// What a running cluster adds to its CIB.
+#[derive(Clone, Debug)]
+pub struct Daemon {
+    /// The daemon's state, or why it did not report one.
+    pub reply: Result<StateReply, String>,
+    /// The text of this node's cluster.conf; empty if it cannot be read.
+    pub conf: String,
+}
+
+impl Daemon {
+    /// Asks the local daemon; none if a file is in use.
+    pub fn ask(access: &mut dyn Access) -> Option<Daemon> {
+        access.is_live().then(|| Daemon {
+            reply: access.state(None).map_err(|error| error.to_string()),
+            conf: files::read_cluster_conf(&paths::cluster_conf()).unwrap_or_default(),
+        })
+    }
+
+    /// The daemon's state, if it reported one.
+    pub fn state(&self) -> Option<&StateReply> {
+        self.reply.as_ref().ok()
+    }
+
+    /// The nodes that the daemon uses, and those that were added to cluster.conf since it read the file.
+    pub(super) fn node_names(&self) -> Vec<String> {
+        let members = self.state().into_iter().flat_map(|state| &state.members);
+        let mut names: Vec<String> = members.map(|member| member.name.clone()).collect();
+        let mut listed = cluster_conf::node_names(&self.conf);
+        // The file of this machine says nothing about another cluster that the socket leads to.
+        if names.iter().any(|name| listed.contains(name)) {
+            listed.retain(|name| !names.contains(name));
+            names.append(&mut listed);
+        }
+        names
+    }
+
+    pub(super) fn problems(&self) -> Vec<Problem> {
+        let state = match &self.reply {
+            Ok(state) => state,
+            Err(why) => {
+                let text = format!("the daemon did not report its state: {why}");
+                let help = "run 'crm cluster status' to ask it again";
+                return vec![Problem::new(Code::StateUnavailable, "", text, help)];
+            }
+        };
+        let mut all: Vec<Problem> = state.troubles.iter().map(|t| reported(state, t)).collect();
+        for job in &state.fencing {
+            if !all.iter().any(|problem| problem.is_about(Scope::Node, &job.target)) {
+                let text = format!("{} is being fenced ({})", job.target, job.action);
+                all.push(Problem::new(Code::NodeUnclean, &job.target, text, WATCH));
+            }
+        }
+        if state.dc.is_empty() {
+            let text = "no coordinator (DC) has been elected";
+            all.push(Problem::new(Code::NoCoordinator, "", text, WATCH));
+        }
+        links(state, &mut all);
+        all.extend(state.trials.iter().map(unconfirmed));
+        all
+    }
+}
+
+const WATCH: &str = "'crm status --watch' shows the progress";
+
+/// Daemons of all releases send their problems as text; this restores the type.
+fn reported(state: &StateReply, text: &str) -> Problem {
+    let kind = Kind::of(text);
+    let code = kind.map_or(Code::DaemonWarning, code_of);
+    let words = || text.split([' ', ',', ':', '\'']);
+    let node = words().find(|word| state.members.iter().any(|member| member.name == *word));
+    let subject = match (code.scope(), kind) {
+        (_, Some(Kind::OwnDisk | Kind::ForkedHere | Kind::TooSlow)) => &state.local_node,
+        (Scope::Resource, _) => words().next().unwrap_or_default(),
+        _ => node.unwrap_or(&state.local_node),
+    };
+    let help = match (kind.and_then(Kind::remedy), code) {
+        (Some(remedy), _) => remedy.replace("NODE", subject),
+        (None, Code::FencingUnconfirmed) => {
+            format!("power {subject} off, then run 'crm node clearstate {subject}'")
+        }
+        (None, Code::NodeUnresponsive) => format!("run 'crm cluster restart' on {subject}"),
+        (None, Code::NodeUnclean | Code::NodeJoining) => WATCH.into(),
+        (None, Code::QuorumDevice) => "'crm corosync status qdevice' shows its state".into(),
+        (None, Code::Watchdog) => "'crm sbd status' shows the watchdog settings".into(),
+        (None, _) => "'crm corosync log' shows the daemon's log".into(),
+    };
+    Problem::new(code, subject, text, help)
+}
+
+fn code_of(kind: Kind) -> Code {
+    match kind {
+        Kind::NoQuorum | Kind::TooFewNodes | Kind::NeedsDaemon => Code::NoQuorum,
+        Kind::QuorumDevice => Code::QuorumDevice,
+        Kind::Forked | Kind::ForkedHere => Code::ConfigurationForked,
+        Kind::Hangs | Kind::WaitingForDaemon | Kind::TooSlow => Code::NodeUnresponsive,
+        Kind::WaitingForNodes => Code::NodeOffline,
+        Kind::Restarts => Code::NodeJoining,
+        Kind::OwnDisk | Kind::Disk | Kind::SilentDisk => Code::DiskFailed,
+        Kind::MayHaveCommits | Kind::LostCopy | Kind::LostCopies => Code::ConfigurationReadOnly,
+        Kind::NotStopped => Code::ResourceMultipleActive,
+        Kind::NothingPrevents | Kind::FencingOff | Kind::FencingOffAlone => Code::FencingDisabled,
+        Kind::CannotBeFenced | Kind::NotFenced => Code::FencingFailed,
+        Kind::Unconfirmed => Code::FencingUnconfirmed,
+        Kind::Leased | Kind::NotYetFenced | Kind::BeingFenced | Kind::SwitchedOn => {
+            Code::NodeUnclean
+        }
+        Kind::OwnWatchdog | Kind::NoWatchdog | Kind::IdleWatchdogs => Code::Watchdog,
+        Kind::RemoteNode => Code::ResourceUnsupported,
+        #[allow(unreachable_patterns)]
+        _ => Code::DaemonWarning,
+    }
+}
+
+/// A redundant link that is down goes unnoticed until the other one fails too.
+fn links(state: &StateReply, all: &mut Vec<Problem>) {
+    let is_online = |name: &str| state.members.iter().any(|m| m.name == name && m.online);
+    let peers = state.ring.iter().flat_map(|ring| &ring.peers);
+    for peer in peers.filter(|peer| peer.links.len() > 1 && is_online(&peer.name)) {
+        // A link that has not lost a probe yet is still coming up.
+        for (number, _) in peer.links.iter().enumerate().filter(|(_, l)| !l.up && l.lost > 0) {
+            let text = format!("link {number} to {} is down", peer.name);
+            let help = "check the network; 'crm cluster status' shows every link";
+            all.push(Problem::new(Code::LinkDown, &peer.name, text, help));
+        }
+    }
+}
+
+fn unconfirmed(trial: &CommitTrial) -> Problem {
+    let version = trial.version.unwrap_or_default();
+    let revision = match version.admin_epoch {
+        0 => version.epoch.to_string(),
+        admin => format!("{admin}.{}", version.epoch),
+    };
+    let left = duration(i64::try_from(trial.left_ms / 1000 * 1000).unwrap_or(i64::MAX));
+    let text = format!(
+        "revision {revision} of the configuration, by {} on {}, awaits confirmation: it is rolled back in {left}",
+        trial.author, trial.node
+    );
+    let help = "'crm configure confirm' keeps it, 'crm configure undo' rolls it back now";
+    Problem::new(Code::CommitUnconfirmed, "", text, help)
+}

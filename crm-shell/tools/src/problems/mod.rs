@@ -1,0 +1,144 @@
+//! The single list of a cluster's problems.
+//!
+//! `crm status`, `crm cluster health`, `crm_mon -s`, their JSON forms and the metrics all present this list, and add
+//! no checks of their own. [`Assessment::new`] is pure; [`ask`] fetches its inputs.
+
+mod code;
+mod daemon;
+mod fencing;
+mod nodes;
+mod resources;
+
+use std::sync::Arc;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use crm_core::cib::remote::remove_remote_nodes;
+use crm_core::cib::{Element, upgrade};
+use crm_core::rules::Moment;
+use crm_core::scheduler::model::Cluster;
+use crm_core::scheduler::{self, Input, Schedule};
+use serde::Serialize;
+
+use crate::access::{Access, AccessError};
+
+pub use code::{Code, Scope, Severity};
+pub use daemon::Daemon;
+
+/// Something that is not as it should be.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Problem {
+    /// What kind of problem it is.
+    pub code: Code,
+    /// The severity of the code.
+    pub severity: Severity,
+    /// What `subject` names.
+    pub scope: Scope,
+    /// The node or resource; none if the whole cluster is affected.
+    pub subject: Option<String>,
+    /// What is wrong and why, in one line.
+    pub text: String,
+    /// What to do, with the next command.
+    pub help: String,
+}
+
+impl Problem {
+    /// A problem of a node or resource, or of the cluster if the code has that scope.
+    pub fn new(
+        code: Code,
+        subject: &str,
+        text: impl Into<String>,
+        help: impl Into<String>,
+    ) -> Problem {
+        let subject = (code.scope() != Scope::Cluster).then(|| subject.to_string());
+        let (text, help) = (text.into(), help.into());
+        Problem { code, severity: code.severity(), scope: code.scope(), subject, text, help }
+    }
+
+    /// Whether the subject is this node or resource.
+    pub fn is_about(&self, scope: Scope, name: &str) -> bool {
+        self.scope == scope && self.subject.as_deref() == Some(name)
+    }
+}
+
+/// The highest severity in a list; none for a healthy cluster.
+pub fn worst(problems: &[Problem]) -> Option<Severity> {
+    problems.iter().map(|problem| problem.severity).max()
+}
+
+/// A cluster's state, what the scheduler would do about it, and its problems.
+pub struct Assessment {
+    /// The document, without the remote nodes that a running cluster ignores.
+    pub cib: Element,
+    /// The current state.
+    pub cluster: Arc<Cluster>,
+    /// The scheduler's decision.
+    pub schedule: Schedule,
+    /// Whether this partition has quorum; none if a file does not record it.
+    pub quorate: Option<bool>,
+    /// The problems, the worst first.
+    pub problems: Vec<Problem>,
+}
+
+impl Assessment {
+    /// Assesses a document in a current schema. `daemon` is none for a file; `now` is in seconds of the epoch.
+    pub fn new(cib: &Element, daemon: Option<&Daemon>, now: i64) -> Assessment {
+        let mut cib = cib.clone();
+        if daemon.is_some() {
+            remove_remote_nodes(&mut cib);
+        }
+        let moment = Moment { epoch: now, offset: 0 };
+        let input = Input { record: true, show_scores: false, ..Input::new(&cib, moment) };
+        let cluster = Arc::new(scheduler::status(&input));
+        let schedule = scheduler::decide(Arc::clone(&cluster), &input);
+        let quorate = match daemon.and_then(Daemon::state) {
+            Some(state) => Some(state.quorate),
+            None => cib.attr("have-quorum").map(|quorum| matches!(quorum, "1" | "true")),
+        };
+        let mut it = Assessment { cib, cluster, schedule, quorate, problems: Vec::new() };
+        let mut all = daemon.map(Daemon::problems).unwrap_or_default();
+        it.settings(&mut all);
+        nodes::check(&it, daemon, now, &mut all);
+        fencing::check(&it, moment, &mut all);
+        resources::check(&it, &mut all);
+        all.sort_by_key(|problem| std::cmp::Reverse(problem.severity));
+        it.problems = all;
+        it
+    }
+
+    /// Cluster-wide conditions that keep resources from being managed.
+    fn settings(&self, all: &mut Vec<Problem>) {
+        if self.quorate == Some(false) && !all.iter().any(|p| p.code == Code::NoQuorum) {
+            let help = "run 'crm cluster start' on the nodes that are offline";
+            all.push(Problem::new(Code::NoQuorum, "", "no quorum: too few nodes are online", help));
+        }
+        if self.cluster.options.maintenance {
+            let text = "maintenance mode is on: resources are not monitored or recovered";
+            all.push(Problem::new(Code::Maintenance, "", text, "'crm maintenance off' ends it"));
+        }
+        if self.cluster.options.stop_all {
+            let text = "stop-all-resources is on: no resource may run";
+            let help = "'crm configure property stop-all-resources=false' starts them again";
+            all.push(Problem::new(Code::AllResourcesStopped, "", text, help));
+        }
+    }
+}
+
+/// The current problems of the cluster, or of the file in use.
+///
+/// # Errors
+/// The CIB cannot be read, or its schema is unknown.
+pub fn ask(access: &mut dyn Access) -> Result<Vec<Problem>, AccessError> {
+    let cib = access.cib()?;
+    of_document(&cib, access)
+}
+
+/// As [`ask`], for a CIB that has just been read from `access`.
+///
+/// # Errors
+/// The schema is unknown.
+pub fn of_document(cib: &Element, access: &mut dyn Access) -> Result<Vec<Problem>, AccessError> {
+    let cib = upgrade(cib).map_err(|error| AccessError::Invalid(error.to_string()))?;
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+    let now = i64::try_from(now).unwrap_or(i64::MAX);
+    Ok(Assessment::new(&cib, Daemon::ask(access).as_ref(), now).problems)
+}

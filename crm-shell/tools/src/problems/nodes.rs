@@ -1,0 +1,126 @@
+//! Problems of nodes: membership and clocks.
+
+use std::collections::BTreeMap;
+
+use crm_core::scheduler::model::{NodeIx, NodeKind};
+
+use super::{Assessment, Code, Daemon, Problem};
+use crate::cluster_conf::address_of;
+
+/// How far in the future a result may be dated, in seconds, before the clocks are reported to differ.
+const SKEW: i64 = 10;
+/// The node attribute in which the agent `ocf:crm:ClockSkew` records its result.
+const CLOCK_HEALTH: &str = "#health-clock";
+/// Codes that already explain why a node is not a working member.
+const MEMBERSHIP: [Code; 7] = [
+    Code::FencingFailed,
+    Code::FencingUnconfirmed,
+    Code::ConfigurationForked,
+    Code::NodeUnclean,
+    Code::NodeOffline,
+    Code::NodeJoining,
+    Code::NodeUnresponsive,
+];
+
+impl Assessment {
+    /// Why a node is unclean; none if it is not.
+    pub fn why_unclean(&self, ix: NodeIx) -> Option<&str> {
+        let node = Some(&self.cluster[ix]).filter(|node| node.unclean)?;
+        let actions = self.schedule.graph.actions().map(|(_, action)| action);
+        let reason = actions
+            .filter(|a| a.operation == "stonith")
+            .filter(|a| a.node.as_ref().is_some_and(|target| *target.name == *node.name))
+            .find_map(|a| a.reason.as_deref());
+        Some(reason.unwrap_or("it is unreachable, and what it runs is unknown"))
+    }
+}
+
+pub(super) fn check(it: &Assessment, daemon: Option<&Daemon>, now: i64, all: &mut Vec<Problem>) {
+    let cluster = &*it.cluster;
+    let listed = daemon.map(Daemon::node_names).unwrap_or_default();
+    let conf = daemon.map_or("", |daemon| &daemon.conf);
+    let is_explained = |all: &[Problem], name: &str| {
+        all.iter().any(|p| MEMBERSHIP.contains(&p.code) && p.subject.as_deref() == Some(name))
+    };
+    for &ix in &cluster.node_order {
+        let node = &cluster[ix];
+        let name = &*node.name;
+        let is_unlisted = node.kind == NodeKind::Member
+            && !listed.is_empty()
+            && !listed.iter().any(|n| n == name);
+        if is_unlisted {
+            let text = format!("{name} is in the configuration and not in cluster.conf");
+            let help = format!("'crm node delete {name}' removes it, if it has left for good");
+            all.push(Problem::new(Code::NodeNotListed, name, text, help));
+        }
+        if !is_explained(all, name) && (node.unclean || !is_unlisted) {
+            all.extend(membership(it, ix, conf));
+        }
+        if matches!(node.attr(CLOCK_HEALTH), Some("red" | "yellow")) {
+            all.push(clock(name, format!("the clock of {name} differs from the other clocks")));
+        }
+    }
+    // Nodes that have never joined are not in the CIB.
+    for name in listed.iter().filter(|name| cluster.node_named(name).is_none()) {
+        let members = daemon.and_then(Daemon::state).into_iter().flat_map(|s| &s.members);
+        let is_online = members.into_iter().any(|m| m.name == *name && m.online);
+        if !is_online && !is_explained(all, name) {
+            all.push(offline(name, conf));
+        }
+    }
+    // A file may have been recorded at any time.
+    if daemon.is_some() {
+        for (name, ahead) in clocks_ahead(it, now) {
+            let text = format!("the clock of {name} is ahead of this node's by {ahead} s or more");
+            all.push(clock(name, text));
+        }
+    }
+}
+
+fn membership(it: &Assessment, ix: NodeIx, conf: &str) -> Option<Problem> {
+    let node = &it.cluster[ix];
+    let name = &*node.name;
+    let (code, text) = if let Some(why) = it.why_unclean(ix) {
+        let next = match it.cluster.options.fencing {
+            true => "it must be fenced",
+            false => "fencing is off, so it stays unclean until it rejoins",
+        };
+        (Code::NodeUnclean, format!("{name} is UNCLEAN: {why}; {next}"))
+    } else if node.online && node.pending {
+        (Code::NodeJoining, format!("{name} is joining and takes no resources yet"))
+    } else if node.online || node.kind == NodeKind::Ping {
+        return None;
+    } else if node.is_remote() {
+        (Code::NodeOffline, format!("{name} is offline: its remote connection is not running"))
+    } else {
+        return Some(offline(name, conf));
+    };
+    Some(Problem::new(code, name, text, format!("'crm why {name}' has the details")))
+}
+
+fn offline(name: &str, conf: &str) -> Problem {
+    let address = address_of(conf, name).map_or(String::new(), |at| format!(" at {at}"));
+    let text = format!("{name} is offline: its daemon is stopped or unreachable{address}");
+    let help = format!(
+        "run 'crm cluster start' on {name}, or 'crm cluster remove {name}' if it is gone for good"
+    );
+    Problem::new(Code::NodeOffline, name, text, help)
+}
+
+fn clock(name: &str, text: String) -> Problem {
+    let help = "'crm cluster run timedatectl' shows whether a time service sets each clock";
+    Problem::new(Code::ClockSkew, name, text, help)
+}
+
+/// Nodes whose results are dated in the future, and by how many seconds.
+fn clocks_ahead(it: &Assessment, now: i64) -> BTreeMap<&str, i64> {
+    let mut ahead = BTreeMap::new();
+    for history in &it.cluster.histories {
+        let newest = history.ops.iter().filter_map(|op| op.last_change).max().unwrap_or(0);
+        if newest > now.saturating_add(SKEW) {
+            let known: &mut i64 = ahead.entry(&*it.cluster[history.node].name).or_default();
+            *known = (*known).max(newest - now);
+        }
+    }
+    ahead
+}

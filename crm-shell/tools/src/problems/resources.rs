@@ -1,0 +1,317 @@
+//! Problems of resources: what should run and does not, and what has failed.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crm_core::explain::{self, ResourceReport};
+use crm_core::scalar::is_true;
+use crm_core::scheduler::model::{Cause, NodeIx, Role, RscIx, Task, View as _};
+use crm_core::transition::OpKey;
+
+use super::{Assessment, Code, Problem};
+use crate::render::report::{Style, write_text};
+use crate::render::status::{View, configured_role, failure_items, failures_element, printable_id};
+
+/// How many different reasons one line gives.
+const REASONS: usize = 3;
+const WATCH: &str = "'crm status --watch' shows the progress";
+
+/// A primitive as the administrator names it: one leaf, or all instances of an anonymous clone.
+struct Service<'a> {
+    it: &'a Assessment,
+    name: &'a str,
+    leaves: Vec<RscIx>,
+}
+
+pub(super) fn check(it: &Assessment, all: &mut Vec<Problem>) {
+    let cluster = &*it.cluster;
+    let probes = probes(it);
+    for &top in &cluster.top {
+        let mut services: Vec<Service<'_>> = Vec::new();
+        for leaf in cluster.leaves(top).into_iter().filter(|&leaf| cluster[leaf].is_primitive()) {
+            let name = printable_id(&cluster[leaf]);
+            match services.iter_mut().find(|service| service.name == name) {
+                Some(service) => service.leaves.push(leaf),
+                None => services.push(Service { it, name, leaves: vec![leaf] }),
+            }
+        }
+        let before = all.len();
+        all.extend(services.iter().filter_map(|service| service.problem(&probes)));
+        // A clone that runs nowhere has been reported already.
+        if all[before..].iter().all(|problem| problem.code == Code::CloneDegraded) {
+            all.extend(promotion(it, top));
+        }
+        all.extend(maintenance(it, top).filter(|_| !cluster.options.maintenance));
+    }
+    failed_operations(it, all);
+}
+
+/// The nodes on which each primitive is being probed, or is about to be.
+fn probes(it: &Assessment) -> BTreeMap<&str, BTreeSet<&str>> {
+    let mut all: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+    for (_, action) in it.schedule.graph.included() {
+        if let (Some(resource), Some(node)) = (&action.resource, &action.node)
+            && action.operation == "monitor"
+            && !action.is_recurring()
+        {
+            all.entry(&resource.id).or_default().insert(&node.name);
+        }
+    }
+    for history in it.cluster.histories.iter().filter(|h| it.cluster[h.node].online) {
+        if history.ops.iter().any(|op| op.is_probe() && op.status == -1) {
+            all.entry(&history.id).or_default().insert(&it.cluster[history.node].name);
+        }
+    }
+    all
+}
+
+/// The nodes on which a leaf is known to work.
+fn working_on(it: &Assessment, leaf: RscIx) -> Vec<NodeIx> {
+    let resource = &it.cluster[leaf];
+    let is_up = !resource.failed && !resource.start_pending;
+    let is_sound = |node: &NodeIx| it.cluster[*node].online && !it.cluster[*node].unclean;
+    resource.active_on.iter().copied().filter(|node| is_up && is_sound(node)).collect()
+}
+
+fn is_enabled(it: &Assessment, rsc: RscIx) -> bool {
+    let resource = &it.cluster[rsc];
+    !resource.orphan
+        && configured_role(resource) != Some(Role::Stopped)
+        && !it.cluster.options.stop_all
+}
+
+fn names(it: &Assessment, nodes: impl IntoIterator<Item = NodeIx>) -> String {
+    let names: BTreeSet<&str> = nodes.into_iter().map(|node| &*it.cluster[node].name).collect();
+    names.into_iter().collect::<Vec<_>>().join(", ")
+}
+
+impl Service<'_> {
+    fn problem(&self, probes: &BTreeMap<&str, BTreeSet<&str>>) -> Option<Problem> {
+        let (it, name) = (self.it, self.name);
+        let cluster = &*it.cluster;
+        if self.leaves.iter().any(|&leaf| cluster[leaf].blocked) {
+            let text =
+                format!("{name} is blocked: the cluster stopped managing it after a failure");
+            let help = format!("repair it, then 'crm resource cleanup {name}'");
+            return Some(Problem::new(Code::ResourceBlocked, name, text, help));
+        }
+        for &leaf in self.leaves.iter().filter(|&&l| cluster[l].partial_migration.is_none()) {
+            let nodes = working_on(it, leaf);
+            if nodes.len() > 1 {
+                let text = format!("{name} is active on more than one node: {}", names(it, nodes));
+                return Some(self.explained(Code::ResourceMultipleActive, text));
+            }
+        }
+        let should_run = |leaf: &RscIx| is_enabled(it, *leaf) && cluster[*leaf].managed;
+        let wanted: Vec<RscIx> = self.leaves.iter().copied().filter(should_run).collect();
+        if self.leaves.iter().any(|&leaf| !working_on(it, leaf).is_empty()) {
+            return self.degraded(&wanted);
+        }
+        if wanted.is_empty() {
+            let text = format!("{name} does not run, and is not started while it is unmanaged");
+            let is_missed = self.leaves.iter().any(|&leaf| is_enabled(it, leaf));
+            return is_missed.then(|| self.explained(Code::ResourceUnmanaged, text));
+        }
+        let problem = self.down(&wanted, probes.get(name));
+        // The daemon also uses a device that is not started.
+        if cluster[wanted[0]].is_fence_device
+            && problem.severity > Code::FenceDeviceStopped.severity()
+        {
+            return Some(self.explained(Code::FenceDeviceStopped, problem.text));
+        }
+        Some(problem)
+    }
+
+    fn explained(&self, code: Code, text: String) -> Problem {
+        Problem::new(code, self.name, text, format!("'crm why {}' has the details", self.name))
+    }
+
+    /// Why a service that should run works nowhere.
+    fn down(&self, wanted: &[RscIx], probes: Option<&BTreeSet<&str>>) -> Problem {
+        let (it, name) = (self.it, self.name);
+        let (cluster, plan) = (&*it.cluster, &it.schedule.plan);
+        let active = || wanted.iter().flat_map(|&leaf| cluster[leaf].active_on.iter().copied());
+        let unclean = names(it, active().filter(|&node| cluster[node].unclean));
+        if !unclean.is_empty() {
+            let text =
+                format!("{name} was running on {unclean}, and cannot be recovered before fencing");
+            return self.explained(Code::ResourceUnclean, text);
+        }
+        let placed = wanted.iter().copied().find(|&leaf| plan[leaf].assigned.is_some());
+        let leaf = placed.unwrap_or(wanted[0]);
+        let report = explain::resource(plan, leaf);
+        let Some(node) = &report.assigned else {
+            let owners = std::iter::successors(Some(leaf), |&rsc| cluster[rsc].parent);
+            let mut steps = owners.flat_map(|rsc| plan[rsc].allowed.contributions());
+            if steps.any(|step| matches!(step.cause, Cause::Ticket(_))) {
+                let text = format!("{name} does not run: this site does not hold its ticket");
+                return self.explained(Code::ResourceAwaitsTicket, text);
+            }
+            let text = format!("{name} does not run: {}", self.obstacles(leaf, &report));
+            return self.explained(Code::ResourceStopped, text);
+        };
+        if let Some(held) = report.held.first() {
+            let text = format!("{name} does not run: it cannot start on {node}: {}", held.text);
+            return self.explained(Code::ResourceStopped, text);
+        }
+        if let Some(nodes) = probes.filter(|_| active().next().is_none()) {
+            let nodes = nodes.iter().copied().collect::<Vec<_>>().join(", ");
+            let text = format!("{name} is being probed on {nodes}: it may already be running");
+            return Problem::new(Code::ResourceProbing, name, text, WATCH);
+        }
+        let text = match cluster[leaf].failed {
+            true => format!("{name} has failed and is being recovered on {node}"),
+            false => format!("{name} is not up yet: it will start on {node}"),
+        };
+        Problem::new(Code::ResourceStarting, name, text, WATCH)
+    }
+
+    /// A clone that runs, though failures or a blocked start keep it from an available node.
+    fn degraded(&self, wanted: &[RscIx]) -> Option<Problem> {
+        let it = self.it;
+        let (cluster, plan) = (&*it.cluster, &it.schedule.plan);
+        let mut missing = BTreeSet::new();
+        for &leaf in wanted.iter().filter(|&&leaf| cluster[leaf].active_on.is_empty()) {
+            match plan[leaf].assigned {
+                Some(node) if !explain::resource(plan, leaf).held.is_empty() => {
+                    missing.insert(node);
+                }
+                Some(_) => {}
+                None => missing.extend(
+                    cluster.node_order.iter().filter(|&&node| self.failure(leaf, node).is_some()),
+                ),
+            }
+        }
+        let is_served = |node: &NodeIx| wanted.iter().any(|&l| cluster[l].active_on.contains(node));
+        missing.retain(|node| cluster[*node].available() && !is_served(node));
+        let text = format!("{} does not run on {}", self.name, names(it, missing.iter().copied()));
+        (!missing.is_empty()).then(|| self.explained(Code::CloneDegraded, text))
+    }
+
+    /// The operation whose failure bans the service from a node.
+    fn failure(&self, leaf: RscIx, node: NodeIx) -> Option<&str> {
+        let (cluster, plan) = (&*self.it.cluster, &self.it.schedule.plan);
+        let owners = std::iter::successors(Some(leaf), |&rsc| cluster[rsc].parent);
+        let mut steps = owners.flat_map(|rsc| plan[rsc].allowed.contributions());
+        steps.find(|s| {
+            s.node == node && matches!(s.cause, Cause::Failure | Cause::FailureThreshold)
+        })?;
+        let mut failed = cluster.failed_ops.iter().rev().map(|f| (&cluster[f.history], f.op));
+        let (history, op) = failed.find(|(history, _)| {
+            history.node == node && history.rsc.is_some_and(|rsc| self.leaves.contains(&rsc))
+        })?;
+        let op = history.ops.get(op)?;
+        Some(if op.is_probe() {
+            "probe"
+        } else {
+            op.task.as_ref().map_or("operation", Task::as_str)
+        })
+    }
+
+    /// What keeps a leaf from the nodes, with each reason given once.
+    fn obstacles(&self, leaf: RscIx, report: &ResourceReport) -> String {
+        let mut groups: Vec<((String, String), Vec<&str>)> = Vec::new();
+        for obstacle in &report.obstacles {
+            let node = self.it.cluster.node_named(&obstacle.node);
+            let words = match node.and_then(|node| self.failure(leaf, node)) {
+                Some(task) => (format!("its {task} failed on "), String::new()),
+                None => ("not on ".to_string(), format!(" ({})", obstacle.reason())),
+            };
+            match groups.iter_mut().find(|(known, _)| *known == words) {
+                Some((_, nodes)) => nodes.push(&obstacle.node),
+                None => groups.push((words, vec![&obstacle.node])),
+            }
+        }
+        if groups.is_empty() {
+            // The chain leads from the decision back to its cause.
+            return report.because.last().map_or(report.verdict.to_string(), |c| c.text.clone());
+        }
+        let shown = groups.iter().take(REASONS);
+        let mut parts: Vec<String> = shown
+            .map(|((head, tail), nodes)| format!("{head}{}{tail}", nodes.join(", ")))
+            .collect();
+        if groups.len() > REASONS {
+            parts.push("...".into());
+        }
+        parts.join("; ")
+    }
+}
+
+/// A promotable clone whose instances run, with none promoted: for a database that is an outage.
+fn promotion(it: &Assessment, top: RscIx) -> Option<Problem> {
+    let cluster = &*it.cluster;
+    cluster[top].clone_data().filter(|clone| clone.promotable && clone.promoted_max > 0)?;
+    let leaves = cluster.leaves(top);
+    let may_be_promoted = |leaf: &RscIx| {
+        is_enabled(it, *leaf) && cluster[*leaf].managed && cluster[*leaf].goal.is_none()
+    };
+    let is_promoted =
+        |leaf: &RscIx| cluster[*leaf].role == Role::Promoted && !working_on(it, *leaf).is_empty();
+    if !leaves.iter().any(may_be_promoted) || leaves.iter().any(is_promoted) {
+        return None;
+    }
+    let name = printable_id(&cluster[top]);
+    let why = format!("'crm why {name}' has the details");
+    let promotion = it.schedule.graph.included().find_map(|(_, action)| {
+        let id = &action.resource.as_ref()?.id;
+        let is_own =
+            leaves.iter().any(|&l| [&*cluster[l].id, &*cluster[l].xml_id].contains(&&**id));
+        action.node.as_ref().filter(|_| is_own && action.operation == "promote")
+    });
+    let was_promoted = leaves.iter().filter(|&&leaf| cluster[leaf].role == Role::Promoted);
+    let active = was_promoted.flat_map(|&leaf| cluster[leaf].active_on.iter().copied());
+    let unclean = names(it, active.filter(|&node| cluster[node].unclean));
+    Some(if !unclean.is_empty() {
+        let text = format!("{name} was promoted on {unclean}, and cannot fail over before fencing");
+        Problem::new(Code::ResourceUnclean, name, text, why)
+    } else if let Some(node) = promotion {
+        let text =
+            format!("{name} has no promoted instance yet: it will be promoted on {}", node.name);
+        Problem::new(Code::ResourceStarting, name, text, WATCH)
+    } else if lacks_ticket(it, name) {
+        let text = format!("{name} has no promoted instance: this site does not hold its ticket");
+        Problem::new(Code::ResourceAwaitsTicket, name, text, why)
+    } else {
+        let text = format!("{name} has no promoted instance, and none can be promoted");
+        Problem::new(Code::ResourceNotPromoted, name, text, why)
+    })
+}
+
+/// Whether a constraint ties a resource to a ticket that this site does not hold.
+fn lacks_ticket(it: &Assessment, name: &str) -> bool {
+    let is_held =
+        |id: &str| it.cluster.tickets.iter().any(|t| *t.id == *id && t.granted && !t.standby);
+    let constraints = it.cib.at(&["configuration", "constraints"]).into_iter();
+    constraints.flat_map(|all| all.children_named("rsc_ticket")).any(|constraint| {
+        let names_it = constraint.attr("rsc") == Some(name)
+            || constraint.descendants().any(|e| e.name() == "resource_ref" && e.id() == Some(name));
+        names_it && !constraint.attr("ticket").is_some_and(is_held)
+    })
+}
+
+/// The maintenance of a single resource is easily forgotten.
+fn maintenance(it: &Assessment, top: RscIx) -> Option<Problem> {
+    let cluster = &*it.cluster;
+    let mut parts = std::iter::once(top).chain(cluster.descendants(top));
+    let is_own = |rsc: &RscIx| is_true(cluster[*rsc].meta.get("maintenance"));
+    let name = printable_id(&cluster[parts.find(is_own)?]);
+    let text = format!("{name} is in maintenance: it is not monitored or recovered");
+    let help = format!("'crm resource maintenance {name} off' ends that");
+    Some(Problem::new(Code::ResourceUnmanaged, name, text, help))
+}
+
+fn failed_operations(it: &Assessment, all: &mut Vec<Problem>) {
+    let view = View::default();
+    let Some(records) = failures_element(&it.cluster, &view) else { return };
+    for (line, record) in failure_items(&it.cluster, &view, false).iter().zip(records.children()) {
+        let mut text = String::new();
+        write_text(&mut text, line, Style::Plain, 0);
+        let key = record.attr("op_key").or(record.id()).unwrap_or_default();
+        let name = OpKey::parse(key).map_or(key, |key| key.resource);
+        let node = record.attr("node").unwrap_or_default();
+        let help = format!(
+            "see 'crm history agents {name}' on {node}; fix the cause, then 'crm resource cleanup {name}'"
+        );
+        let text = text.trim().trim_start_matches("* ");
+        all.push(Problem::new(Code::OperationFailed, name, text, help));
+    }
+}

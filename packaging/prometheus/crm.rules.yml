@@ -1,0 +1,80 @@
+# Alert rules for the metrics of 'crm metrics listen'. The codes are explained in docs/reference/problems.md.
+#
+# Every node reports the problems of its whole partition, so the rules aggregate by job: give each cluster a scrape job
+# of its own whose name starts with "crm". The label "severity" is taken from the problem.
+groups:
+  - name: crm
+    rules:
+      - alert: CrmDaemonDown
+        expr: up{job=~"crm.*"} == 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} exports no cluster metrics"
+          description: "The node, its daemon or crm-metrics is down. Run 'crm cluster status' there."
+
+      - alert: CrmClusterUnreachable
+        expr: max by (job) (up{job=~"crm.*"}) == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "No node of {{ $labels.job }} exports cluster metrics"
+          description: "The state of the cluster is unknown. Run 'crm status' on a node."
+
+      - alert: CrmServiceDown
+        expr: max by (job, code, severity, subject) (crm_problem{code=~"resource-stopped|resource-unclean|resource-blocked|resource-not-promoted"})
+        for: 1m
+        annotations:
+          summary: "{{ $labels.subject }} is down ({{ $labels.code }})"
+          description: "Run 'crm why {{ $labels.subject }}'."
+
+      - alert: CrmSplitBrainRisk
+        expr: max by (job, code, severity, subject) (crm_problem{code=~"resource-multiple-active|configuration-forked"})
+        annotations:
+          summary: "{{ $labels.subject }}: {{ $labels.code }}"
+          description: "Data may diverge. Run 'crm cluster health'."
+
+      - alert: CrmRecoveryBlocked
+        expr: max by (job, code, severity, subject) (crm_problem{code=~"no-quorum|fencing-failed|fencing-unconfirmed"})
+        for: 1m
+        annotations:
+          summary: "{{ $labels.job }} cannot recover resources ({{ $labels.code }})"
+          description: "Run 'crm cluster health' for the next step."
+
+      # These are normal for a short time, during a start or a failover.
+      - alert: CrmTransitionStuck
+        expr: max by (job, code, severity, subject) (crm_problem{code=~"resource-starting|resource-probing|node-joining|node-unclean|no-coordinator"})
+        for: 5m
+        annotations:
+          summary: "{{ $labels.job }} has reported {{ $labels.code }} for 5 minutes"
+          description: "Run 'crm status' to see what the cluster is waiting for."
+
+      - alert: CrmResourceDegraded
+        expr: max by (job, code, severity, subject) (crm_problem{code=~"operation-failed|clone-degraded|resource-unsupported"})
+        for: 1m
+        annotations:
+          summary: "{{ $labels.subject }}: {{ $labels.code }}"
+          description: "Run 'crm status', fix the cause, then run 'crm resource cleanup {{ $labels.subject }}'."
+
+      - alert: CrmNodeDegraded
+        expr: max by (job, code, severity, subject) (crm_problem{code=~"node-offline|node-unresponsive|node-not-listed|link-down|clock-skew|disk-failed"})
+        for: 5m
+        annotations:
+          summary: "{{ $labels.subject }}: {{ $labels.code }}"
+          description: "Run 'crm cluster health' for the next step."
+
+      - alert: CrmProtectionDegraded
+        expr: max by (job, code, severity, subject) (crm_problem{code=~"no-fence-device|fence-device-stopped|node-not-fenceable|watchdog|quorum-device|configuration-read-only|state-unavailable|daemon-warning"})
+        for: 5m
+        annotations:
+          summary: "{{ $labels.job }} may not survive the next failure ({{ $labels.code }})"
+          description: "Run 'crm cluster health' for the next step."
+
+      - alert: CrmChosenRisk
+        expr: max by (job, code, severity, subject) (crm_problem{code=~"fencing-disabled|maintenance|all-resources-stopped|commit-unconfirmed|resource-unmanaged"})
+        for: 4h
+        annotations:
+          summary: "{{ $labels.job }} has reported {{ $labels.code }} for 4 hours"
+          description: "An administrator chose this. If it was forgotten, 'crm cluster health' shows how to end it."

@@ -498,7 +498,7 @@ fn nodes(stage: &Stage) -> Result<(), Failed> {
     let add = "crm corosync add-node 10.94.0.201 m4 && crm corosync add-node 10.94.0.202 m5 && \
         crm corosync add-node 10.94.0.203 m6 && crm cluster start && crm corosync status";
     let said = stage.sh("m3", add)?;
-    check(said.matches("(not in the ring)").count() == 3, &said)?;
+    check(said.matches("(not in the ring)").count() == 3 && said.contains("quorum: no"), &said)?;
     stage.sh("m3", "crm crmd > /run/own.log 2>&1 < /dev/null & echo $! > /run/own.pid")?;
     let replaced =
         "grep replacing /run/own.log && [ ! -e /run/crm/started-by-init ] && crm cluster status";

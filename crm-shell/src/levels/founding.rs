@@ -5,6 +5,7 @@
 //! holds the lock. A first node without resources has nothing to lose, so its daemon is restarted or replaced instead.
 
 use std::fs::File;
+use std::io::ErrorKind;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -13,23 +14,23 @@ use crm_language::agents::Installed;
 use crm_messaging::config::NodeConf;
 use crm_messaging::proto::StateReply;
 use crm_tools::access::{LiveAccess, socket_path};
+use crm_tools::paths;
 use nix::fcntl::{Flock, FlockArg};
 
-use super::{conf_file, daemon};
+use super::{conf_file, daemon, migrate};
 use crate::failure::Outcome;
 use crate::session::{Options, Session};
 
 /// A daemon without resources stops at once; this only bounds the wait.
 const STOP_WITHIN: Duration = Duration::from_secs(60);
 
-/// Whether only this node has ever run, and there are no resources.
+/// Whether the daemon is the one that `init` has started, has never heard from another node, and has no resources.
 fn is_unused(state: &StateReply, cib: &Element) -> bool {
-    let is_alone = state.members.iter().all(|m| !m.online || m.name == state.local_node);
+    let is_provisional = std::fs::read_to_string(marker()).is_ok_and(|it| it == state.incarnation);
+    let mut peers = state.ring.iter().flat_map(|ring| &ring.peers);
     let has_resources =
         cib.at(&["configuration", "resources"]).is_some_and(|all| all.children().next().is_some());
-    let states = cib.child("status").into_iter().flat_map(|s| s.children_named("node_state"));
-    let mut others = states.filter(|node| node.attr("uname") != Some(&state.local_node));
-    is_alone && !has_resources && !others.any(|node| node.attr("expected") == Some("member"))
+    is_provisional && peers.all(|peer| peer.silent_ms.is_none()) && !has_resources
 }
 
 /// Whether `nodes` adds a third or later node to an unused cluster.
@@ -39,36 +40,35 @@ pub(super) fn applies(state: &StateReply, cib: &Element, nodes: &[NodeConf]) -> 
     nodes.len() > 2 && only_adds && is_unused(state, cib)
 }
 
-/// Writes cluster.conf and restarts the daemon with it.
+/// Makes `text` the initial cluster.conf of the cluster, and restarts the daemon with it.
 pub(super) fn restart_with(session: &mut Session, state: &StateReply, text: &str) -> Outcome {
-    let is_provisional = is_provisional(state);
     conf_file::write(
         session,
-        text,
+        &migrate::of_new_cluster(text),
         "the cluster has no quorum until a majority of its nodes runs: copy cluster.conf and the key to the other \
          nodes, and run 'crm cluster start' there",
     )?;
+    // The recorded voters are those of the shorter list, under which this node would keep quorum alone.
+    let voters = paths::state().join("electorates");
+    if let Err(error) = std::fs::remove_file(&voters)
+        && error.kind() != ErrorKind::NotFound
+    {
+        return Err(format!("cannot remove {}: {error}", voters.display()).into());
+    }
     session.access.shutdown(None)?;
     if !await_exit(session, state) {
-        return Err(
-            "cluster.conf is written, but the daemon has not stopped; run 'crm cluster restart'"
-                .into(),
-        );
+        let text =
+            "cluster.conf is written, but the daemon has not stopped; run 'crm cluster restart'";
+        return Err(text.into());
     }
     daemon::start_here(session)?;
-    if is_provisional {
-        mark_provisional(session);
-    }
+    mark_provisional(session);
     Ok(())
 }
 
 /// The file that names the incarnation of the daemon that `init` has started.
 fn marker() -> PathBuf {
     socket_path().with_file_name("started-by-init")
-}
-
-fn is_provisional(state: &StateReply) -> bool {
-    std::fs::read_to_string(marker()).is_ok_and(|marked| marked == state.incarnation)
 }
 
 /// Records that nobody asked for the running daemon explicitly.
@@ -87,7 +87,6 @@ pub fn make_way_for_daemon() {
     let access = Box::new(LiveAccess::new(socket_path()));
     let mut session = Session::new(access, Box::new(Installed::new(&[])), Options::default());
     if let Ok(state) = session.access.state(None)
-        && is_provisional(&state)
         && session.access.cib().is_ok_and(|cib| is_unused(&state, &cib))
         && session.access.shutdown(None).is_ok()
     {

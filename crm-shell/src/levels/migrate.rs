@@ -62,7 +62,7 @@ impl Files {
 
 /// A cluster.conf without the number of its node list. Nodes that have the number and not the state that belongs to it
 /// wait for somebody who has: in a new cluster that is nobody.
-fn of_new_cluster(text: &str) -> String {
+pub(super) fn of_new_cluster(text: &str) -> String {
     let numbers: Vec<usize> =
         entries(text).iter().filter(|e| e.path == "nodelist.change").map(|e| e.line).collect();
     let kept = text.lines().enumerate().filter(|(line, _)| !numbers.contains(line));

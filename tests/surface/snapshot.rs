@@ -34,7 +34,11 @@ impl Surface {
 
     /// What `released` has and this does not.
     fn missing(&self, released: &Surface) -> Vec<String> {
-        let has = |key: &str, item: &str| self.0.get(key).is_some_and(|all| all.contains(item));
+        // A JSON field that was null has no type in the snapshot, and may have any.
+        let has = |key: &str, item: &str| {
+            let mut all = self.0.get(key).into_iter().flatten();
+            all.any(|own| own == item || own.split_once('=').is_some_and(|(name, _)| name == item))
+        };
         let all =
             released.0.iter().flat_map(|(key, items)| items.iter().map(move |item| (key, item)));
         all.filter(|(key, item)| !has(key, item))

@@ -240,7 +240,7 @@ impl Layout {
             );
         }
         let cib = format!(
-            "<cib validate-with='pacemaker-3.9' have-quorum='1' dc-uuid='1' epoch='1' num_updates='0' \
+            "<cib validate-with='pacemaker-3.9' crm_feature_set='3.16.2' have-quorum='1' dc-uuid='1' epoch='1' num_updates='0' \
              admin_epoch='0'><configuration><crm_config>{}</crm_config><nodes>{nodes}</nodes>\
              <resources>{}</resources><constraints>{}</constraints></configuration><status>{states}</status></cib>",
             pairs("cluster_property_set", "options", &self.properties),

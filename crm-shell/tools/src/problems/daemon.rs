@@ -110,7 +110,9 @@ fn code_of(kind: Kind) -> Code {
         Kind::NotStopped => Code::ResourceMultipleActive,
         Kind::NothingPrevents | Kind::FencingOff | Kind::FencingOffAlone => Code::FencingDisabled,
         Kind::CannotBeFenced | Kind::NotFenced => Code::FencingFailed,
-        Kind::Unconfirmed => Code::FencingUnconfirmed,
+        Kind::Unconfirmed | Kind::StartedAlone | Kind::HeldUnmanaged | Kind::HeldByFailedStop => {
+            Code::FencingUnconfirmed
+        }
         Kind::Leased | Kind::NotYetFenced | Kind::BeingFenced | Kind::SwitchedOn => {
             Code::NodeUnclean
         }

@@ -149,6 +149,16 @@ fn what_the_daemon_reports_gets_a_code_and_is_listed_once() {
 }
 
 #[test]
+fn a_start_that_waits_for_a_confirmation_is_an_outage() {
+    let mut cluster = web_with(|web| {
+        web.nodes[2] = Node::Offline;
+        web.set("nginx", &[Stopped; 3]);
+    });
+    cluster.state().troubles = vec![Kind::HeldUnmanaged.text(&["nginx", "n3", "n3"])];
+    assert_eq!(codes(&cluster), ["fencing-unconfirmed n3", "resource-stopped nginx"]);
+}
+
+#[test]
 fn the_loss_of_a_redundant_link_is_a_warning() {
     let mut cluster = Layout::web().cluster();
     let links = [true, false].map(|up| LinkState { up, lost: 3, ..LinkState::default() }).into();

@@ -42,7 +42,20 @@ pub(super) fn check(it: &Assessment, all: &mut Vec<Problem>) {
         }
         all.extend(maintenance(it, top).filter(|_| !cluster.options.maintenance));
     }
+    held_back(all);
     failed_operations(it, all);
+}
+
+/// The scheduler plans starts that the daemon withholds until a node is confirmed to be off.
+fn held_back(all: &mut [Problem]) {
+    let unconfirmed = all.iter().find(|problem| problem.code == Code::FencingUnconfirmed);
+    let Some(cause) = unconfirmed.cloned() else { return };
+    let node = cause.subject.as_deref().unwrap_or_default();
+    for problem in all.iter_mut().filter(|problem| problem.code == Code::ResourceStarting) {
+        let name = problem.subject.clone().unwrap_or_default();
+        let text = format!("{name} is down while {node} has not been confirmed to be off");
+        *problem = Problem::new(Code::ResourceStopped, &name, text, cause.help.as_str());
+    }
 }
 
 /// The nodes on which each primitive is being probed, or is about to be.

@@ -169,7 +169,7 @@ fn positional(params: &BTreeMap<String, String>) -> Vec<OsString> {
 fn has_secrets(operation: &Operation) -> bool {
     let is_secret = |name: &String| {
         let name = name.to_ascii_lowercase();
-        ["pass", "pwd", "secret", "token", "key", "credential"]
+        ["pass", "pwd", "secret", "token", "key", "credential", "community"]
             .iter()
             .any(|part| name.contains(part))
     };

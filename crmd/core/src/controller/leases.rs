@@ -98,6 +98,11 @@ impl Lease {
         own.into_iter().chain([self.sequence.wake_at(), self.terms.wake_at()]).flatten().min()
     }
 
+    /// Whether quorum has just been lost, and the coordinator still directs the stops.
+    pub(super) fn awaits_plan(&self) -> bool {
+        self.take_over_at.is_some()
+    }
+
     /// Resources that ought to be stopped and are not.
     pub(super) fn overrun(&self) -> impl Iterator<Item = &str> {
         self.overrun.iter().map(String::as_str)
@@ -321,8 +326,12 @@ impl Controller {
         self.lease.end = Some(self.now.mono + holds::configured_lease(self.replica.cib()));
         self.lease.due = self.lease.due.or(self.lease.take_over_at);
         self.hold_until = None;
-        // A resource that is starting would have to be stopped again. A killed probe counts as a failure, which an
-        // unmanaged resource must be spared.
+        self.end_starts();
+    }
+
+    /// A resource that is starting would have to be stopped again. A killed probe counts as a failure, which an
+    /// unmanaged resource must be spared.
+    fn end_starts(&mut self) {
         let is_managed = |order: &Order| !self.lease.terms.is_unmanaged(&order.resource);
         if self.local.in_progress().any(|order| order.operation != "monitor" || is_managed(order)) {
             self.out.push(Effect::EndStarts);
@@ -347,6 +356,8 @@ impl Controller {
         }
         let has_expired = is_over(&mut self.lease.end);
         if is_over(&mut self.lease.take_over_at) || has_expired {
+            // A probe that has been repeated and still runs would delay the stop of its resource.
+            self.end_starts();
             let owed: Vec<String> = self.owed_stops().collect();
             self.lease.sequence.extend(owed);
         }
@@ -393,7 +404,9 @@ impl Controller {
         let votes = |node: &NodeId| self.settings.votes.get(node).copied().unwrap_or(1);
         let all: u32 = self.settings.nodes.keys().map(votes).sum();
         let here = self.lease.heard.intersection(&view.members);
-        here.map(votes).sum::<u32>() * 2 > all || view.members.is_subset(&self.lease.heard)
+        here.map(votes).sum::<u32>() * 2 > all
+            || view.members.len() == 1
+            || view.members.is_subset(&self.lease.heard)
     }
 
     /// Tells every member when a lost node has had the time to stop everything, or one whose daemon

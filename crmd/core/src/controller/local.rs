@@ -204,6 +204,13 @@ impl Controller {
                 self.conclude(order, &first);
             }
             None if self.looks_again(&order, result) => {}
+            // It was killed with the starts. As a failure it would get a promoted instance stopped without a demotion.
+            None if is_probe(&order)
+                && result.status == ExecutionStatus::Cancelled
+                && self.lease.awaits_plan() =>
+            {
+                self.out.push(Effect::Execute(Box::new(operation_of(&order))));
+            }
             _ => self.conclude(order, result),
         }
     }

@@ -124,7 +124,9 @@ impl Scenario {
         let nodes = SIZES[index(SIZES.len())];
         let quorum = match QUORUMS[index(QUORUMS.len())] {
             // These need a second node.
-            Quorum::Ffsplit | Quorum::Lms | Quorum::Disk | Quorum::Ping if nodes == 1 => {
+            Quorum::Ffsplit | Quorum::Lms | Quorum::Disk | Quorum::Ping | Quorum::Downscale
+                if nodes == 1 =>
+            {
                 Quorum::TwoNode
             }
             quorum => quorum,

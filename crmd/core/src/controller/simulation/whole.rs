@@ -82,8 +82,16 @@ impl Run {
         }
     }
 
+    /// A witness votes for the whole cluster only when the claims of earlier partitions and daemons have expired.
+    fn await_witness(&mut self) {
+        if self.w.conf().quorum_options.device.is_some() {
+            self.w.run_for(10_000);
+        }
+    }
+
     /// An announced restart keeps transient attributes, and starts and stops nothing.
     fn check_restart(&mut self) {
+        self.await_witness();
         let node = self.w.location("a");
         let w = &mut self.w;
         w.set_own_transient(node, "pingd", "100");
@@ -131,6 +139,7 @@ impl Run {
 
     /// The resources of a crashed node run elsewhere in time, and the survivors can commit.
     fn check_failover(&mut self) {
+        self.await_witness();
         let (victim, scenario) = (self.w.location("a"), self.scenario);
         let w = &mut self.w;
         let is_pair = w.conf().quorum.two_node;

@@ -684,6 +684,11 @@ impl World {
 
     /// Runs until every coordinator is idle and nothing is on its way.
     pub fn rest(&mut self) {
+        self.rest_unless(|_| false);
+    }
+
+    /// The same, unless something happens first.
+    fn rest_unless(&mut self, happens: impl Fn(&World) -> bool) {
         for _ in 0..600 {
             self.run_for(500);
             let quiet = self.nodes.values().all(|n| {
@@ -696,7 +701,7 @@ impl World {
                     && state.controller != "S_STARTING"
                     && (!n.controller.is_coordinator() || state.idle)
             });
-            if quiet {
+            if quiet || happens(self) {
                 return;
             }
         }

@@ -124,7 +124,7 @@ impl World {
         }
         if self.safety.checks_stack && !self.has_fencing(node) {
             // The administrator's override: both sides run everything.
-            let is_override = self.policy(node) == "ignore";
+            let is_override = self.policy(node) == "ignore" || self.conf().starts_alone;
             // A lease cannot stop what its agent cannot stop, and the others know that only if they were told in time.
             let is_unknown_failure = !self.safety.witnesses.contains(&(node, other))
                 && (self.safety.unstoppable.contains(&(other, resource.to_string()))

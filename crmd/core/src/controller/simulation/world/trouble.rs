@@ -86,7 +86,14 @@ impl World {
         self.toggle_witness(true);
         self.disturb(0, 0, 150);
         self.merge_all();
-        for _ in 0..260 {
+        for round in 0..260 {
+            if round % 60 == 59 {
+                // One that was removed while it was away has no quorum, but keeps its daemon.
+                let listed = self.listed();
+                let removed: Vec<NodeId> =
+                    self.nodes.keys().copied().filter(|n| !listed.contains(n)).collect();
+                removed.into_iter().for_each(|node| self.crash(node));
+            }
             self.start_all();
             self.run_for(500);
             let stops = |n: &Node| {
@@ -116,8 +123,9 @@ impl World {
         for _ in 0..5 {
             self.heal();
             self.retire_removed();
-            self.rest();
-            if self.is_complete() && self.isolated.is_empty() {
+            let has_lost_nodes = |w: &World| !w.is_complete() || !w.isolated.is_empty();
+            self.rest_unless(has_lost_nodes);
+            if !has_lost_nodes(self) {
                 return;
             }
         }

@@ -202,7 +202,7 @@ impl Installed {
         if agent.interface == Interface::StonithExternal {
             let info = |what| self.ask(&agent, name, &[what], "");
             let [short, long] =
-                ["getinfo-devname", "getinfo-devdescr"].map(|w| info(w).unwrap_or_default());
+                ["getinfo-devid", "getinfo-devdescr"].map(|w| info(w).unwrap_or_default());
             return Some(metadata::plugin_document(
                 &name.kind,
                 &short,

@@ -1,5 +1,7 @@
 //! The configuration as a graph in DOT: resources, containers, orders and location preferences.
 
+use std::collections::BTreeMap;
+
 use crm_core::cib::Element;
 use layout::gv::parser::ast::{Graph, Stmt};
 
@@ -117,19 +119,57 @@ fn quoted(text: &str) -> String {
     format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n"))
 }
 
-/// Up to this many vertices and edges, edge crossings are minimized. That takes cubic time.
-const MAX_OPTIMIZED: usize = 150;
+/// Up to this many vertices and edge segments, crossings are minimized. That takes cubic time.
+const MAX_OPTIMIZED: usize = 200;
 /// The most vertices and edges of an SVG graph. Even the plain layout takes quadratic time.
 const MAX_DRAWN: usize = 2000;
+/// The most edge segments of an SVG graph. An edge has one for each row that it spans.
+const MAX_SEGMENTS: usize = 10_000;
 
-/// The number of vertices and edges that a graph declares.
-fn size(graph: &Graph) -> usize {
-    let count = |statement: &Stmt| match statement {
-        Stmt::Node(_) | Stmt::Edge(_) => 1,
-        Stmt::SubGraph(inner) => size(inner),
-        Stmt::Attribute(_) => 0,
-    };
-    graph.list.list.iter().map(count).sum()
+/// What determines the cost of a layout.
+#[derive(Default)]
+struct Shape<'a> {
+    vertices: usize,
+    edges: Vec<(&'a str, &'a str)>,
+}
+
+impl<'a> Shape<'a> {
+    fn add(&mut self, graph: &'a Graph) {
+        for statement in &graph.list.list {
+            match statement {
+                Stmt::Node(_) => self.vertices += 1,
+                Stmt::Edge(edge) => {
+                    self.edges.extend(edge.to.iter().map(|(to, _)| (&*edge.from.name, &*to.name)));
+                }
+                Stmt::SubGraph(inner) => self.add(inner),
+                Stmt::Attribute(_) => {}
+            }
+        }
+    }
+
+    /// Estimates the edge segments, with each vertex in the row of the longest path to it. Cycles are ignored.
+    fn segments(&self) -> usize {
+        let mut successors: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+        let mut waiting: BTreeMap<&str, usize> = BTreeMap::new();
+        for &(from, to) in &self.edges {
+            successors.entry(from).or_default().push(to);
+            *waiting.entry(to).or_default() += 1;
+        }
+        let mut ready: Vec<&str> =
+            successors.keys().copied().filter(|v| !waiting.contains_key(v)).collect();
+        let mut rows: BTreeMap<&str, usize> = BTreeMap::new();
+        while let Some(from) = ready.pop() {
+            let next = rows.get(from).copied().unwrap_or(0) + 1;
+            for &to in successors.get(from).into_iter().flatten() {
+                rows.entry(to).and_modify(|row| *row = next.max(*row)).or_insert(next);
+                if *waiting.entry(to).and_modify(|count| *count -= 1).or_default() == 0 {
+                    ready.push(to);
+                }
+            }
+        }
+        let row = |vertex: &str| rows.get(vertex).copied().unwrap_or(0);
+        self.edges.iter().map(|(from, to)| row(to).abs_diff(row(from)).max(1)).sum()
+    }
 }
 
 /// A graph in DOT as SVG, without Graphviz.
@@ -140,21 +180,24 @@ pub fn svg(dot: &str) -> Result<String, String> {
     let mut parser = layout::gv::DotParser::new(dot);
     let graph = parser.process().map_err(|e| format!("the graph cannot be read: {e}"))?;
     let mut writer = layout::backends::svg::SVGWriter::new();
-    let size = size(&graph);
+    let mut shape = Shape::default();
+    shape.add(&graph);
+    let (size, segments) = (shape.vertices + shape.edges.len(), shape.segments());
     if size == 0 {
         return Ok(writer.finalize());
     }
-    if size > MAX_DRAWN {
+    if size > MAX_DRAWN || segments > MAX_SEGMENTS {
         return Err(format!(
-            "the graph has {size} vertices and edges, and svg is limited to {MAX_DRAWN}; write it as dot and convert \
-             it with Graphviz: dot -Tsvg FILE"
+            "the graph is too large for svg: it has {size} vertices and edges (limit {MAX_DRAWN}) and {segments} edge \
+             segments (limit {MAX_SEGMENTS}); write it as dot and convert it with Graphviz: dot -Tsvg FILE"
         ));
     }
+    let is_plain = shape.vertices + segments > MAX_OPTIMIZED;
     // The library gives up on graphs that it did not foresee by panicking.
     let draw = move || {
         let mut builder = layout::gv::GraphBuilder::new();
         builder.visit_graph(&graph);
-        builder.get().do_it(false, size > MAX_OPTIMIZED, false, &mut writer);
+        builder.get().do_it(false, is_plain, false, &mut writer);
         writer.finalize()
     };
     std::panic::catch_unwind(std::panic::AssertUnwindSafe(draw))
@@ -173,5 +216,9 @@ mod tests {
         };
         assert!(pairs(MAX_OPTIMIZED + 1).unwrap().contains(&format!("b{MAX_OPTIMIZED}")));
         assert!(pairs(MAX_DRAWN + 1).unwrap_err().contains("dot -Tsvg"));
+        // A chain with an edge from one vertex to each link: 200 + (1 + 2 + ... + 200) segments.
+        let fan: String = (0..200).map(|n| format!("p{n} -> p{};\nn -> p{n};\n", n + 1)).collect();
+        let refusal = svg(&format!("digraph g {{\n{fan}}}\n")).unwrap_err();
+        assert!(refusal.contains("20300 edge segments"), "{refusal}");
     }
 }

@@ -10,14 +10,13 @@ pub mod devices;
 pub mod explain;
 mod interner;
 pub mod lease;
+pub mod redact;
 pub mod rules;
 pub mod scheduler;
 pub mod score;
 pub mod transition;
 pub mod trouble;
 pub mod xpath;
-
-pub mod redact;
 
 pub use crm_scalar as scalar;
 pub use score::{Score, ScoreSum};

@@ -64,6 +64,8 @@ impl Options {
         match name {
             "editor" => variable("EDITOR").unwrap_or_else(|| "vi".into()),
             "pager" => variable("PAGER").unwrap_or_else(|| "less -R".into()),
+            // A CIB file is listed exactly as crmsh lists it; the wider default applies to a cluster.
+            "obscure_pattern" if variable("CIB_file").is_some() => "passw*".into(),
             _ => SETTINGS.iter().find(|s| s.0 == name).map_or("", |s| s.2).into(),
         }
     }

@@ -2,7 +2,7 @@
 
 use quick_xml::escape::escape;
 
-/// The document that Pacemaker 2.1 prints for a plug-in, from the output of `getinfo-devname` (`short`),
+/// The document that Pacemaker 2.1 prints for a plug-in, from the output of `getinfo-devid` (`short`),
 /// `getinfo-devdescr` (`long`) and `getinfo-xml` (`parameters`).
 pub fn plugin_document(name: &str, short: &str, long: &str, parameters: &str) -> String {
     let (name, short, long) = (escape(name), escape(short), escape(long));

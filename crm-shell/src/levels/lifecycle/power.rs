@@ -9,6 +9,7 @@ use crm_language::message::Message;
 use crm_messaging::config::{ClusterConf, NodeConf, find_local, local_addresses};
 use crm_messaging::engine::Nodes;
 use crm_messaging::proto::{AttributeUpdate, StateReply};
+use crm_messaging::tasks::STOP_DAEMON;
 use crm_tools::access::AccessError;
 use crm_tools::sys::{Hangups, Interrupts};
 
@@ -19,8 +20,6 @@ use crate::progress::Progress;
 use crate::session::Session;
 use crate::what_if::as_it_is;
 
-/// Run by a daemon's shell, so that the signal reaches that daemon.
-const STOP_DAEMON: &str = "kill -TERM $PPID";
 /// How long resources may take to stop.
 const STOP_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 /// How long daemons may take to exit or to find each other.

@@ -10,6 +10,7 @@ use crm_core::cib::attributes::{PairName, set_pair};
 use crm_language::configuration::Configuration;
 use crm_language::message::Message;
 use crm_messaging::proto::{AttributeUpdate, StateReply};
+use crm_messaging::tasks::{DAEMON_PID, RESTART_DAEMON};
 use crm_tools::sys::Hangups;
 
 use super::{absent, advise, commit, quorate_state, record, run_on, wait_for, wait_until_idle};
@@ -20,8 +21,6 @@ use crate::session::Session;
 
 const RECORD: &str = "crm-rename";
 const MAINTENANCE: &str = "maintenance-mode";
-const DAEMON_PID: &str = "echo $PPID";
-const RESTART_DAEMON: &str = r#"PATH="${CRM_RUN_DIR:-/run/crm}/bin:$PATH" setsid -f crm -F cluster restart < /dev/null > /dev/null 2>&1"#;
 const TIMEOUT: Duration = Duration::from_secs(300);
 
 fn set_property(cib: &mut Element, name: &str, value: Option<&str>) {

@@ -163,7 +163,7 @@ fn a_snapshot_of_an_earlier_start_learns_it_too() {
 fn packets_have_no_salt_until_the_last_older_peer_is_upgraded() {
     let (mut a, mut older) = (node(1, "c", 1), node(2, "c", 1));
     older.id = SessionId([7; 16]);
-    older.key = derive(&older.secret, "c", older.me, &older.id).unwrap();
+    older.key = derive(&older.secrets.current, "c", older.me, &older.id).unwrap();
     let is_salted =
         |a: &mut Sessions| Header::read(&sealed(a, b"x"), a.tag).unwrap().salt.is_some();
     talk(&mut a, &mut older, at(0));

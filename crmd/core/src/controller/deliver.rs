@@ -201,7 +201,7 @@ impl Controller {
     }
 
     fn tell_result(&mut self, name: &str, result: &OpResult, failed: bool) {
-        let interval = super::describe::every(result.interval_ms.into());
+        let interval = super::describe::every(result.interval_ms);
         let mut text = format!(
             "{} {}{interval} on {name}: {} ({} ms)",
             result.operation,

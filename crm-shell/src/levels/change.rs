@@ -27,6 +27,12 @@ pub fn change(session: &mut Session, edit: impl FnOnce(&mut Session) -> Outcome)
 
 /// Sets a parameter, meta attribute or utilization value in the open configuration, if `configure` would accept it.
 pub fn set_checked(session: &mut Session, id: &str, tag: &str, name: &str, value: &str) -> Outcome {
+    check_value(session, id, tag, name, value)?;
+    Ok(editor::open(session)?.now.set_value(id, tag, name, value)?)
+}
+
+/// Prints what `configure` would find wrong with a value, and fails if it would refuse it.
+pub fn check_value(session: &mut Session, id: &str, tag: &str, name: &str, value: &str) -> Outcome {
     let before = editor::open(session)?.now.clone();
     let mut after = before.clone();
     after.set_value(id, tag, name, value)?;
@@ -44,7 +50,6 @@ pub fn set_checked(session: &mut Session, id: &str, tag: &str, name: &str, value
                 .into());
         }
     }
-    editor::open(session)?.now = after;
     Ok(())
 }
 

@@ -17,6 +17,9 @@ use crate::levels::{compare, links};
 use crate::session::{Call, Failure, Outcome, Session};
 use crate::table::{Action, Argument, Command};
 
+/// What is left to do after a change of the node list, which `push` does not copy.
+const AFTER_NODES: &str = "'crm corosync reload' applies the new node list on all nodes";
+
 /// Its commands.
 pub const COMMANDS: &[Command] = &[
     Command::new("show", "show", "print cluster.conf", (0, Some(0)), &[], Action::Run(show)),
@@ -190,7 +193,8 @@ fn set(session: &mut Session, call: &Call<'_>) -> Outcome {
             .into());
         }
     }
-    write(session, &(lines.join("\n") + "\n"), AFTER)
+    let after = if path.starts_with("nodelist.") { AFTER_NODES } else { AFTER };
+    write(session, &(lines.join("\n") + "\n"), after)
 }
 
 fn edit(session: &mut Session, call: &Call<'_>) -> Outcome {

@@ -205,7 +205,9 @@ pub fn remove(session: &mut Session, call: &Call<'_>) -> Outcome {
     // The daemon refuses to remove a node that is unreachable and may still run resources.
     conf_file::set_nodes(session, &conf, &kept)?;
     wait_until_gone(session, name)?;
-    node::delete(session, call)
+    node::delete(session, call)?;
+    session.note(format!("{name} still has the cluster key; 'crm cluster rotate-key' replaces it"));
+    Ok(())
 }
 
 fn wait_until_gone(session: &mut Session, name: &str) -> Outcome {

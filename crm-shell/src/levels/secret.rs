@@ -15,7 +15,7 @@ use nix::sys::termios::{LocalFlags, SetArg, tcgetattr, tcsetattr};
 use crate::command::Call;
 use crate::editor::open;
 use crate::failure::{Failure, Outcome};
-use crate::levels::change::{change, not_found};
+use crate::levels::change::{change, check_value, not_found};
 use crate::session::Session;
 
 /// What can be done with a secret.
@@ -33,6 +33,7 @@ pub fn secret(session: &mut Session, call: &Call<'_>) -> Outcome {
     session.line = format!("resource secret {id} {action} {name}{mask}");
     match (action, words.get(3)) {
         ("set", value) => {
+            check_value(session, id, SET, name, REFERENCE)?;
             let value = value.cloned().map_or_else(|| read_value(id, name), Ok)?;
             keep(session, id, name, Some(&value))?;
             refer(session, id, name, REFERENCE)

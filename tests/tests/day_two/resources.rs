@@ -203,6 +203,7 @@ pub fn mistakes(stage: &Stage) -> Result<(), Failed> {
     for (command, text) in [
         ("resource param a set color red", "did you mean \"colour\"?"),
         ("crm_resource -r a -p color -v red", "did you mean \"colour\"?"),
+        ("resource secret a set color red", "did you mean \"colour\"?"),
         ("resource meta a set target-role stoped", "stoped"),
         ("crm_resource -r a -m -p target-role -v stoped", "stoped"),
         ("resource move g v2 --wait", "cannot move to v2"),

@@ -12,7 +12,7 @@ use crm_messaging::proto::StateReply;
 
 use self::job::{Job, quote};
 use self::load::{Load, Shortfall};
-use super::{absent, advise, commit, quorate_state, record, wait_for, wait_until_idle};
+use super::{absent, advise, commit, quorate_state, record, run_on, wait_for, wait_until_idle};
 use crate::command::Call;
 use crate::failure::{Failure, Outcome};
 use crate::levels::{conf_file, forecast, init};
@@ -196,10 +196,12 @@ impl Roll {
             let step = format!("[{}/{}] {node}", position.done.len() + 1, nodes.len());
             if position.node != *node {
                 self.require_health(session)?;
+                // A node may refuse remote commands; find that out before its services move.
+                run_on(session, node, "true")?;
                 self.drain(session, position, node, &step)?;
             }
             let job = Job { node, id: position.job.clone(), timeout: self.timeout };
-            if !self.command.is_empty() && !job.has_rebooted(session) {
+            if !(self.command.is_empty() || self.reboot && job.has_rebooted(session)) {
                 wait_until_idle(session, &format!("{node} to be drained"), nodes, self.timeout)?;
                 require_empty(session, node)?;
                 session.note(format!("{step}: running the command"));

@@ -167,6 +167,15 @@ impl Controller {
                 Some(Task { action: Some(action), .. }) => (*action).to_string(),
                 Some(Task { action: None, .. }) => return,
             },
+            Some(inquiry::What::Given(given))
+                if given.path == crm_messaging::link::rotation::PATH =>
+            {
+                // The empty request only asks for the status.
+                if given.content.is_empty() {
+                    return;
+                }
+                "carry out a step of a key rotation".to_string()
+            }
             Some(inquiry::What::Given(given)) => format!("write {}", given.path),
             Some(inquiry::What::File(_) | inquiry::What::Reload(_)) | None => return,
         };

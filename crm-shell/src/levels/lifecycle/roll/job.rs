@@ -27,8 +27,8 @@ tail -c 65536 "$job/output""#;
 /// The mark in the runtime directory disappears with the reboot; the one on the disk does not.
 const REBOOT: &str = r#"[ ! -e "$job/reboot" ] || exit 0
 export PATH="$run/bin:$PATH:/usr/sbin:/sbin"
-command -v reboot > /dev/null || { echo "there is no command 'reboot'"; exit 1; }
-mkdir -p "$job" && touch "$run/roll.reboot" "$job/reboot" && sync "$job" || exit
+command -v reboot > /dev/null || { echo "there is no command 'reboot'"; exit; }
+mkdir -p "$job" && touch "$run/roll.reboot" "$job/reboot" && sync "$job" || exit 0
 setsid -f sh -c 'crm cluster stop && reboot' < /dev/null >> "$job/output" 2>&1"#;
 const HAS_REBOOTED: &str =
     r#"[ -e "$job/reboot" ] && [ ! -e "$run/roll.reboot" ] && echo yes || echo no"#;
@@ -104,10 +104,10 @@ impl Job<'_> {
     /// Stops the cluster on the node, reboots it, and waits until it is back.
     pub fn reboot(&self, session: &mut Session) -> Outcome {
         let node = self.node;
-        match self.script(session, "", REBOOT) {
-            Err(why) if why.contains("it ended with") => return Err(why.into()),
-            // The daemon may exit before it answers.
-            _ => {}
+        // It prints only errors. There may be no answer at all, because the daemon exits.
+        let errors = self.script(session, "", REBOOT).unwrap_or_default();
+        if !errors.is_empty() {
+            return Err(format!("cannot reboot {node}: {}", errors.trim_end()).into());
         }
         let what = format!("{node} to reboot and start the cluster (see 'crm cluster enable')");
         wait_for(session, &what, self.timeout, |session| {

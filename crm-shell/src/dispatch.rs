@@ -206,7 +206,7 @@ impl Session {
             let text = format!("{}: Unknown command '{}'", level.name(), name.text);
             return Err(Message::error(text)
                 .at(Some(Place { source: source.clone(), span: name.span.clone() }))
-                .help("it is a command of the top level: 'cd /' leads there")
+                .help("it is a command of the top level: use 'cd /' first")
                 .into());
         }
         match found {

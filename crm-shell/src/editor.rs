@@ -460,8 +460,8 @@ fn write(session: &mut Session, pending: &Configuration) -> Outcome {
             let sides = conflict::sides(&start, &theirs, pending, &hidden);
             let text = format!("not committed: {who} changed {objects} meanwhile, too:\n{sides}");
             Message::error(text.trim_end().to_string()).help(
-                "nothing is lost: your changes are still here. 'commit replace' puts them in place of the others, \
-                 'refresh' drops them and shows the others'",
+                "nothing is lost: your changes are still here. 'commit replace' puts them in place of the \
+                 conflicting ones, 'refresh' discards them and loads the current configuration",
             )
         })?;
         if !differs.trim().is_empty() {
@@ -484,15 +484,18 @@ fn not_known(session: &Session, error: &AccessError) -> Option<Failure> {
     let whole = "a commit is applied completely or not at all";
     let help = if !session.interactive {
         format!(
-            "{whole}: once the daemon answers, look with 'crm configure show', and if it is not, run this again"
+            "{whole}: once the daemon answers, check with 'crm configure show', and repeat this command if the \
+             change is missing"
         )
     } else if session.levels.contains(&Level::Configure) {
         format!(
-            "{whole}; what you typed is still here: once the daemon answers, 'commit' puts it in force, or says that it is already"
+            "{whole}; what you typed is still here: once the daemon answers, 'commit' applies it, or reports that \
+             it is already applied"
         )
     } else {
         format!(
-            "{whole}: once the daemon answers, look with 'configure show', and if it is not, run this again"
+            "{whole}: once the daemon answers, check with 'configure show', and repeat this command if the change \
+             is missing"
         )
     };
     let what = if matches!(error, AccessError::Undecided(_)) { "confirmed" } else { "answered" };
@@ -575,7 +578,7 @@ pub fn say_consequences(session: &mut Session, report: &[Consequence]) {
 pub fn say_trial(session: &mut Session, trial: Duration) {
     let ms = i64::try_from(trial.as_millis()).unwrap_or(i64::MAX);
     session.warn(format!(
-        "this is taken back in {}, unless you say 'crm configure confirm' on any node before",
+        "this commit is rolled back in {} unless you run 'crm configure confirm' on any node",
         duration(ms)
     ));
 }
@@ -610,7 +613,7 @@ pub fn announce(session: &mut Session) -> Result<bool, Failure> {
 /// be, so that this fails nothing.
 pub fn say_gone(session: &mut Session, gone: Vec<(String, String)>, place: Option<Place>) {
     for (id, with) in gone {
-        let text = format!("object {id} does not exist any more: it went with {with}");
+        let text = format!("object {id} does not exist any more: it was deleted with {with}");
         session.printer.say(&Message::error(text).at(place.clone()));
     }
 }

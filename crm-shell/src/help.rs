@@ -69,7 +69,7 @@ pub fn level(level: Level) -> String {
     if level == Level::Root {
         out.push_str(&format!("\n{}", crate::programs::overview()));
     }
-    out.push_str("\n'help COMMAND' says more about one of them; 'COMMAND --help' does the same.\n");
+    out.push_str("\n'help COMMAND' describes a command; 'COMMAND --help' does the same.\n");
     out
 }
 

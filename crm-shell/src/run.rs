@@ -208,7 +208,7 @@ fn parse(arguments: &[String]) -> Parsed {
             attached
                 .clone()
                 .or_else(|| rest.next().cloned())
-                .ok_or_else(|| format!("usage: {name} wants {what}"))
+                .ok_or_else(|| format!("usage: {name} requires {what}"))
         };
         let taken: Result<(), String> = match name {
             "-F" | "--force" => {
@@ -232,8 +232,7 @@ fn parse(arguments: &[String]) -> Parsed {
                 Ok(())
             }
             "-R" | "--regression-tests" => Err(format!(
-                "{name}: there are no calls of other programs to log: this shell makes none; \
-                 -d tells what it does"
+                "{name}: there are no calls of other programs to log: this shell makes none; -d shows what it does"
             )),
             "-f" | "--file" => value("a file").map(|v| {
                 line.file = Some(v);
@@ -248,7 +247,7 @@ fn parse(arguments: &[String]) -> Parsed {
                 let known = settings::COLOURS.contains(&v.as_str());
                 line.colour = Some(v);
                 let all = settings::COLOURS.join(", ");
-                if known { Ok(()) } else { Err(format!("usage: {name} wants one of {all}")) }
+                if known { Ok(()) } else { Err(format!("usage: {name} requires one of {all}")) }
             }),
             "-H" | "--history" => value("a report, or live").map(|v| {
                 line.history = Some(v);
@@ -257,15 +256,15 @@ fn parse(arguments: &[String]) -> Parsed {
                 line.settings.push(("script_dir".into(), v));
             }),
             "-X" => Err(format!(
-                "{name}: there are no calls of Python to count: -d tells how long each command \
-                 takes, 'perf record crm ...' what in it"
+                "{name}: there are no calls of Python to count: -d shows how long each command takes, and 'perf \
+                 record crm ...' profiles it"
             )),
             "-o" | "--opt" => value("name=value").and_then(|v| match v.split_once('=') {
                 Some((n, v)) => {
                     line.settings.push((n.to_string(), v.to_string()));
                     Ok(())
                 }
-                None => Err(format!("usage: -o wants name=value, not '{v}'")),
+                None => Err(format!("usage: -o requires name=value, not '{v}'")),
             }),
             "-h" | "--help" => {
                 return Parsed::Print(format!(

@@ -191,7 +191,7 @@ fn commands(s: &Stage) -> Result<(), Failed> {
 /// Every node asks its devices, and finds what one of them cannot do.
 fn fence_test(s: &Stage) -> Result<(), Failed> {
     begin(s)?;
-    let every = "can be switched off by switch (from";
+    let every = "can be fenced by switch (from";
     check(s, "crm cluster fence-test", &["n1", every, "n3", "pcmk_host_list", "=> 0"])?;
     check(s, "crm cluster fence-test n4", &["there is no node 'n4'", "=> 1"])?;
     // For real, and only after a question: each node when the one before is back.
@@ -204,7 +204,7 @@ fn fence_test(s: &Stage) -> Result<(), Failed> {
     s.configure("n1", "fencing_topology n2: broken,switch")?;
     check(s, "crm cluster fence-test n2", &["broken (from n1, n3) with switch (from n1, n3)"])?;
     s.configure("n1", "location nowhere switch -inf: n1\nlocation never switch -inf: n3")?;
-    check(s, "crm cluster fence-test n2", &["n2 can be switched off by NOBODY", "=> 1"])?;
+    check(s, "crm cluster fence-test n2", &["n2 can be fenced by NOBODY", "=> 1"])?;
     s.configure("n1", "delete nowhere never fencing_topology\ndelete --force broken")?;
     s.rest(&HOSTS)
 }

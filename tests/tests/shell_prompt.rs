@@ -262,7 +262,7 @@ fn interrupt_at_a_question() -> Result<(), Failed> {
     t.line("property cluster-name=five")?;
     t.prompt("configure*1# ")?;
     t.line("refresh")?;
-    t.expect("All changes will be dropped. Go on (y/n)? ")?;
+    t.expect("All changes will be dropped. Continue (y/n)? ")?;
     press_interrupt(t)?;
     t.expect("1 change is not committed")?;
     t.expect(READING)?;
@@ -404,7 +404,7 @@ fn counting() -> Result<(), Failed> {
         t.prompt(prompt)?;
     }
     t.line("refresh")?;
-    t.expect("Go on (y/n)? ")?;
+    t.expect("Continue (y/n)? ")?;
     t.press("y\r")?;
     t.prompt("configure# ")?;
     t.line("quit")?;

@@ -40,7 +40,7 @@ impl Narrator {
     pub(super) fn scene(&mut self, title: &str, about: &str) -> bool {
         let _ = writeln!(self.out, "\n{TITLE}{title}{TITLE:#}\n  {about}");
         if self.questions {
-            let _ = write!(self.out, "  [Enter to go on, q to leave] ");
+            let _ = write!(self.out, "  [Enter to continue, q to quit] ");
             let _ = self.out.flush();
             let mut answer = String::new();
             return std::io::stdin().read_line(&mut answer).is_ok_and(|n| n > 0)

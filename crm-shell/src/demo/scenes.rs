@@ -30,13 +30,13 @@ pub(super) const SCENES: &[Scene] = &[
     },
     Scene {
         title: "By hand",
-        about: "'crm node standby' sends the service away, 'crm node online' makes the node eligible again.",
+        about: "'crm node standby' moves the service off a node, 'crm node online' makes the node eligible again.",
         play: by_hand,
     },
     Scene {
         title: "Cut off, but alive",
-        about: "The active node's cable is pulled. It goes on serving on its side, and nobody may take over \
-                before it is switched off.",
+        about: "The active node's cable is pulled. It keeps serving in its partition, and no other node may take \
+                over until it is fenced.",
         play: cut_but_alive,
     },
     Scene {
@@ -45,7 +45,7 @@ pub(super) const SCENES: &[Scene] = &[
         play: |stage, tell| cut_with_bad_switch(stage, tell, PowerMode::Refuses),
     },
     Scene {
-        title: "Cut off, and the power switch says nothing",
+        title: "Cut off, and the power switch does not respond",
         about: "The same with a STONITH device that never answers.",
         play: |stage, tell| cut_with_bad_switch(stage, tell, PowerMode::Silent),
     },
@@ -61,7 +61,7 @@ pub(super) const SCENES: &[Scene] = &[
     },
     Scene {
         title: "Power cut",
-        about: "All nodes are killed at once and switched on again: nothing that was committed is lost.",
+        about: "All nodes are killed at once and powered on again: nothing that was committed is lost.",
         play: power_cut,
     },
 ];
@@ -76,7 +76,7 @@ fn active(stage: &Stage) -> Outcome<&'static str> {
         let page = stage.client.last();
         stage.holder().is_some_and(|h| page.as_deref().is_some_and(|p| p.contains(h)))
     })?;
-    stage.holder().ok_or_else(|| "the service moved while it was looked at".into())
+    stage.holder().ok_or_else(|| "the service moved during the check".into())
 }
 
 fn others(node: &str) -> Vec<&'static str> {
@@ -113,7 +113,7 @@ fn feed(stage: &Stage, node: &str, batch: &str) -> Outcome {
         input.write_all(batch.as_bytes()).map_err(text)?;
     }
     let status = child.wait().map_err(text)?;
-    if status.success() { Ok(()) } else { Err(format!("crm configure ended with {status}")) }
+    if status.success() { Ok(()) } else { Err(format!("crm configure failed with {status}")) }
 }
 
 fn by_hand(stage: &Stage, tell: &mut Narrator) -> Outcome {
@@ -126,7 +126,7 @@ fn by_hand(stage: &Stage, tell: &mut Narrator) -> Outcome {
     let new = active(stage)?;
     tell.outage(
         "standby",
-        &format!("the service went from {old} to {new}"),
+        &format!("the service moved from {old} to {new}"),
         &stage.client.since(begin),
     );
     stage.crm(old, &["node", "online"])?;
@@ -166,11 +166,11 @@ fn cut_but_alive(stage: &Stage, tell: &mut Narrator) -> Outcome {
     stage.lab.set_cut(old, true).map_err(text)?;
     tell.did(&format!("pulled the cable of {old}"));
     if !(stage.lab.is_on(old) && stage.serves(old)) {
-        return Err(format!("{old} does not go on serving on its side"));
+        return Err(format!("{old} does not keep serving in its partition"));
     }
     tell.seen(&format!("{old} is alive: its web server and its address are still there"));
-    stage.until(LONG, "the node switched off", || !stage.lab.is_on(old))?;
-    tell.seen(&format!("the power switch has switched {old} off: {}", tell.since(begin)));
+    stage.until(LONG, "the node to be powered off", || !stage.lab.is_on(old))?;
+    tell.seen(&format!("the power switch has powered {old} off: {}", tell.since(begin)));
     let new = active(stage)?;
     fenced_before_takeover(stage, old, begin)?;
     tell.outage(
@@ -208,12 +208,12 @@ fn cut_with_bad_switch(stage: &Stage, tell: &mut Narrator, mode: PowerMode) -> O
     let asked = Instant::now();
     while asked.elapsed() < WATCH_DOWN {
         if let Some((node, _)) = stage.gains(begin).first() {
-            return Err(format!("{node} took the address although {old} was not switched off"));
+            return Err(format!("{node} took the address although {old} was not fenced"));
         }
         std::thread::sleep(Duration::from_millis(20));
     }
     if stage.client.since(asked).probes.iter().any(|p| p.at >= asked && p.page.is_some()) {
-        return Err("the client got a page although nobody may serve".into());
+        return Err("the client got a page although no node may serve".into());
     }
     tell.seen(&format!(
         "{} s later the service is still down: {old} may be alive",
@@ -228,10 +228,10 @@ fn cut_with_bad_switch(stage: &Stage, tell: &mut Narrator, mode: PowerMode) -> O
     }
     stage.lab.set_power_mode(PowerMode::Works);
     tell.did("repaired the power switch");
-    stage.until(LONG, "the node switched off", || !stage.lab.is_on(old))?;
+    stage.until(LONG, "the node to be powered off", || !stage.lab.is_on(old))?;
     let new = active(stage)?;
     fenced_before_takeover(stage, old, begin)?;
-    tell.seen(&format!("{old} was switched off, only then {new} took the service"));
+    tell.seen(&format!("{old} was fenced, only then {new} took the service"));
     rejoin(stage, tell, old, new)?;
     if mode == PowerMode::Silent {
         stage.crm(witness, &["configure", "property", "stonith-timeout=60s"])?;
@@ -259,7 +259,7 @@ fn crash(stage: &Stage, tell: &mut Narrator) -> Outcome {
     stage.lab.set_cut(old, true).map_err(text)?;
     stage.lab.power_off(old).map_err(text)?;
     tell.did(&format!("killed everything on {old} and pulled its cable"));
-    stage.until(LONG, "the request to switch the node off, confirmed", || {
+    stage.until(LONG, "the request to power the node off, confirmed", || {
         stage.lab.power_log().iter().any(|e| e.asked >= begin && e.host == old && e.done)
     })?;
     let off = fenced_before_takeover(stage, old, begin)?;
@@ -283,7 +283,7 @@ fn minority(stage: &Stage, tell: &mut Narrator) -> Outcome {
     stage.until(LONG, "the address gone from every node", || stage.holder().is_none())?;
     stage.until(LONG, "the web server stopped", || !stage.serves(old))?;
     if !stage.lab.is_on(old) {
-        return Err(format!("{old} was switched off by a node without quorum"));
+        return Err(format!("{old} was fenced by a node without quorum"));
     }
     tell.seen(&format!(
         "{old} is alone, without quorum, and has stopped the service: {}",

@@ -78,7 +78,7 @@ pub const COMMANDS: &[Command] = &[
     Command::new(
         "cibstatus",
         "cibstatus [<command>]",
-        "a status to try the configuration with",
+        "a simulated status for testing the configuration",
         (0, None),
         &[],
         Action::Level(Level::CibStatus),
@@ -164,7 +164,7 @@ fn new(session: &mut Session, call: &Call<'_>) -> Outcome {
     if file.exists() && !has("force") && !session.options.force {
         return Err(Message::error(format!("shadow CIB {name} already exists"))
             .at(call.place(0))
-            .help("use 'force' to replace it, or 'cib use' to go on with it")
+            .help("use 'force' to replace it, or 'cib use' to continue with it")
             .into());
     }
     let mut cib = origin().cib()?;

@@ -27,7 +27,8 @@ pub const COMMANDS: &[Command] = &[
         .help("For example: op monitor web not_running node1\nExit codes are numbers or names: success, generic, args, unimplemented, perm, installed, configured,\nnot_running, promoted, promoted_failed."),
     Command::new("ticket", "ticket <ticket> {grant|revoke|activate|standby}", "set the state of a ticket", (2, Some(2)), &[Argument::Any, Argument::OneOf(&["grant", "revoke", "activate", "standby"])], Action::Run(ticket)),
     Command::new("run", "run [nograph] [scores] [utilization]", "what the cluster would do with this status", (0, None), VIEW, Action::Run(run)),
-    Command::new("simulate", "simulate [nograph] [scores] [utilization]", "the same, and what would come of it", (0, None), VIEW, Action::Run(simulate)),
+    Command::new("simulate", "simulate [nograph] [scores] [utilization]", "like 'run', and show the resulting \
+                        status", (0, None), VIEW, Action::Run(simulate)),
 ];
 
 const OPERATIONS: &[&str] = &["start", "stop", "monitor", "promote", "demote"];
@@ -203,7 +204,12 @@ fn op(session: &mut Session, call: &Call<'_>) -> Outcome {
     let node = match rest.as_slice() {
         [] => match places.as_slice() {
             [one] => one.node.clone(),
-            _ => return Err(wrong(1, format!("say on which node {resource} has this result"))),
+            _ => {
+                return Err(wrong(
+                    1,
+                    format!("specify the node on which {resource} has this result"),
+                ));
+            }
         },
         [at] => known_node(session, call, *at)?,
         _ => return Err(call.usage()),

@@ -27,7 +27,7 @@ pub const COMMANDS: &[Command] = &[
     Command::new(
         "status",
         "status",
-        "whether the cluster runs here, and with whom",
+        "the state of this node's daemon, the members and the links",
         (0, Some(0)),
         &[],
         Action::Run(status),
@@ -40,7 +40,8 @@ pub const COMMANDS: &[Command] = &[
         &[Argument::Node],
         Action::Run(start),
     )
-    .help("--all starts the other nodes through ssh, and starts nothing unless all are reachable. With --wait-for-all this\nnode has no quorum, and so fences nobody, until it has seen every node. A node name must be that of this node."),
+    .help("--all starts the other nodes through ssh, and starts nothing unless all are reachable. With --wait-for-all this\n\
+           node has no quorum, and so fences no node, until it has seen every node. A node name must be that of this node."),
     Command::new(
         "stop",
         "stop [--all | <node>]",
@@ -83,7 +84,7 @@ pub const COMMANDS: &[Command] = &[
         &[Argument::OneOf(&["--fail-on", "upgrade"]), Argument::OneOf(&["critical", "warning", "notice"])],
         Action::Run(crate::levels::health::health),
     )
-    .help("'upgrade' (crmsh says 'sles16 [--local]'): what 'configure upgrade' would lose of the configuration."),
+    .help("'upgrade' (in crmsh, 'sles16 [--local]') lists the settings that 'configure upgrade' would drop."),
     Command::new(
         "init",
         "init [name=<cluster>] [node=<name>] [address=<ip>] [transport=knet|udpu|udp] [schema=pacemaker-3.9]",
@@ -113,7 +114,7 @@ pub const COMMANDS: &[Command] = &[
     Command::new(
         "delete",
         "delete <node>",
-        "remove a node from the running cluster: it hands over its services and ends",
+        "remove a node from the running cluster: its resources move and its daemon exits",
         (1, Some(1)),
         &[Argument::Node],
         Action::Run(crate::levels::join::remove),
@@ -149,7 +150,7 @@ pub const COMMANDS: &[Command] = &[
     Command::new(
         "address",
         "address <node> <ip>[,<ip>]",
-        "let a node be reached at another address, one for each link, while the cluster runs",
+        "change the addresses of a node, one for each link, while the cluster runs",
         (2, Some(2)),
         &[Argument::Node],
         Action::Run(crate::levels::remote::address),
@@ -163,7 +164,8 @@ pub const COMMANDS: &[Command] = &[
         &[Argument::Any, Argument::Node],
         Action::Run(crate::levels::remote::run),
     )
-    .help("Quote the command. The daemons run it as root, for whoever may write the whole configuration. It gets a\nminute."),
+    .help("Quote the command. The daemons run it as root, for users who may write the whole configuration. The\n\
+           default timeout is one minute."),
     Command::new(
         "copy",
         "copy <file> [<node> ...]",
@@ -202,7 +204,7 @@ pub const COMMANDS: &[Command] = &[
     Command::new(
         "import",
         "import [<directory>]",
-        "take over the cluster of Pacemaker and Corosync that this node belongs to; services go on",
+        "migrate this node's Pacemaker and Corosync cluster; resources keep running",
         (0, Some(1)),
         &[Argument::File],
         Action::Run(crate::levels::migrate::import),
@@ -216,11 +218,11 @@ pub const COMMANDS: &[Command] = &[
         &[Argument::File],
         Action::Run(crate::levels::migrate::export),
     )
-    .help("The way back from 'import': the files are written where these look for them, or into a directory."),
+    .help("The reverse of 'import': the files are written to their standard locations, or into a directory."),
     Command::new(
         "geo-init",
         "geo-init --clusters \"<name>=<ip> <name>=<ip>\" [--tickets \"<ticket> ...\"] [--arbitrator <ip>] [--acquire-after <seconds>]",
-        "let clusters at several sites share tickets: the first site",
+        "set up the first site of a geo cluster, whose sites share tickets",
         (0, None),
         &[Argument::Any],
         Action::Run(crate::levels::geo::init),
@@ -230,7 +232,7 @@ pub const COMMANDS: &[Command] = &[
     Command::new(
         "geo-join",
         "geo-join --clusters \"<name>=<ip> <name>=<ip>\" [--cluster-node <host>]",
-        "let clusters at several sites share tickets: every other site",
+        "add this cluster to a geo cluster as a further site",
         (0, None),
         &[Argument::Any],
         Action::Run(crate::levels::geo::join),
@@ -249,26 +251,30 @@ pub const COMMANDS: &[Command] = &[
     Command::new(
         "fence-test",
         "fence-test [--for-real] [<node>]",
-        "prove that every node can be switched off by somebody",
+        "verify that every node can be fenced",
         (0, Some(2)),
         &[Argument::Any],
         Action::Run(crate::levels::fence_test::fence_test),
     )
     .aliases(&["fence_test"])
     .help(
-        "Every node asks the devices that it may run whether they work and which nodes they know. Nothing is \
-         switched off. With --for-real one node after the other is reset, each after a question.",
+        "Every node queries the status and host list of the fence devices that it may run. No node is fenced. With \
+         --for-real the nodes are reset one at a time, each after a confirmation.",
     ),
     Command::new(
         "crash_test",
         "crash_test {--kill-crmd [--kill-loop] | --fence-node <node> | --split-brain-iptables} [--force]",
-        "break this node's part of the cluster for real, and say what came of it",
+        "inject a real failure on this node and report the result",
         (0, None),
         &[Argument::OneOf(&["--kill-crmd", "--fence-node", "--split-brain-iptables"])],
         Action::Run(crate::levels::crash_test::crash_test),
     )
     .aliases(&["crash-test"])
-    .help("Each asks before it does anything. --kill-crmd kills the daemon, which must come back without a service being\ntouched; --kill-pacemakerd, --kill-corosync and --kill-sbd mean the same, as one daemon does the work of all.\nWith --kill-loop it is killed whenever it is back, until the others fence this node.\n--split-brain-iptables drops the packets of the ring on this node: one side is fenced. 'crm demo' shows all this on a\ncluster of its own."),
+    .help("Each test asks for confirmation. --kill-crmd kills the daemon, which must come back without a service being\n\
+           touched; --kill-pacemakerd, --kill-corosync and --kill-sbd mean the same, as one daemon does the work of all.\n\
+           With --kill-loop it is killed after every restart, until this node is fenced.\n\
+           --split-brain-iptables drops the packets of the ring on this node: one side is fenced. 'crm demo' shows all this on a\n\
+           cluster of its own."),
 ];
 
 fn status(session: &mut Session, _call: &Call<'_>) -> Outcome {
@@ -308,7 +314,7 @@ fn status(session: &mut Session, _call: &Call<'_>) -> Outcome {
         out.push_str(&format!("link {link}\n"));
     }
     for Deaf { node, to } in state.ring.iter().flat_map(|ring| &ring.deaf) {
-        out.push_str(&format!("{node} does not hear {to}\n"));
+        out.push_str(&format!("{node} receives no packets from {to}\n"));
     }
     for trouble in &state.troubles {
         out.push_str(&format!("trouble: {trouble}\n"));
@@ -332,13 +338,13 @@ struct Link<'a> {
 
 impl std::fmt::Display for Link<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let state = if self.up { "hears it" } else { "silent" };
+        let state = if self.up { "up" } else { "down" };
         write!(f, "{} to {}: {state}", self.link, self.node)?;
         if self.multicast {
             write!(f, ", multicast works")?;
         }
         if let Some(ms) = self.round_trip_ms.filter(|_| self.up) {
-            write!(f, ", {ms:.2} ms there and back")?;
+            write!(f, ", {ms:.2} ms round trip")?;
         }
         match self.asked {
             0 => Ok(()),
@@ -413,7 +419,8 @@ fn stop(session: &mut Session, call: &Call<'_>) -> Outcome {
         Err(error) => return Err(error.into()),
     };
     if takes_the_quorum(session, &before)? {
-        session.warn("without this node the others have no quorum, and stop their resources");
+        session
+            .warn("without this node the remaining nodes have no quorum, and stop their resources");
     }
     session.access.shutdown(None)?;
     if has_ended(session, &before.incarnation, STOP_WITHIN) {
@@ -468,9 +475,8 @@ fn restart(session: &mut Session, call: &Call<'_>) -> Outcome {
     session.access.shutdown(Some(RESTART_WITHIN))?;
     // What an agent is doing runs to its end first.
     if !has_ended(session, &before.incarnation, RESTART_WITHIN / 2) {
-        return Err("the daemon has not ended yet: an agent is still at work \
-                    (see 'crm status'); it will end when that is done, start it then with \
-                    'crm cluster start'"
+        return Err("the daemon has not exited yet: an agent is still running (see 'crm status'). It exits when the \
+                    agent finishes; then start it with 'crm cluster start'"
             .into());
     }
     if session.access.state(None).is_err() {
@@ -508,8 +514,8 @@ fn boot(action: &str) -> Outcome {
     let own = std::env::current_exe().unwrap_or_else(|_| "crm".into());
     Err(Message::error(format!("{action}: the system has no unit crm.service"))
         .help(format!(
-            "write /etc/systemd/system/crm.service, with 'ExecStart={} crmd', or let whatever \
-             starts this system run 'crm cluster start'",
+            "write /etc/systemd/system/crm.service, with 'ExecStart={} crmd', or have your init system run 'crm \
+             cluster start'",
             own.display()
         ))
         .into())

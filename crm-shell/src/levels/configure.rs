@@ -47,9 +47,10 @@ pub const COMMANDS: &[Command] = &[
     statement(Kind::Colocation, "colocation", "colocation <id> <score>: <rsc>[:<role>] <rsc>[:<role>] ...", "keep resources together, or apart with a negative score").old(&["collocation"]),
     statement(Kind::Order, "order", "order <id> [Mandatory:|Optional:|Serialize:] <rsc>[:<action>] <rsc>[:<action>] ... [symmetrical=bool]", "start (or promote, ...) one thing after the other"),
     statement(Kind::Ticket, "rsc_ticket", "rsc_ticket <id> <ticket>: <rsc>[:<role>] ... [loss-policy=P]", "run only where the ticket is"),
-    statement(Kind::Monitor, "monitor", "monitor <rsc>[:<role>] <interval>[:<timeout>]", "watch a resource"),
+    statement(Kind::Monitor, "monitor", "monitor <rsc>[:<role>] <interval>[:<timeout>]", "add a monitor operation \
+                        to a resource"),
     statement(Kind::Property, "property", "property [<set>:] <name>=<value> ...", "set cluster properties")
-        .help("'get_property' lists them with what holds now; 'property <name> --help' explains one."),
+        .help("'get_property' lists their current values; 'property <name> --help' explains one."),
     statement(Kind::RscDefaults, "rsc_defaults", "rsc_defaults [<set>:] <name>=<value> ...", "set meta attributes of all resources"),
     statement(Kind::OpDefaults, "op_defaults", "op_defaults [<set>:] <name>=<value> ...", "set attributes of all operations"),
     statement(Kind::Fencing, "fencing_topology", "fencing_topology [<node>:] <device>[,<device> ...] ...", "which devices fence a node, and in which order").aliases(&["fencing-topology"]),
@@ -64,40 +65,48 @@ pub const COMMANDS: &[Command] = &[
     Command::new("edit", "edit [xml] [<id> ...]", "edit objects in $EDITOR", (0, None), &[Argument::Object], Action::Run(load::edit)),
     Command::new("filter", "filter <program> [xml] [<id> ...]", "pass objects as text through a program", (1, None), &[Argument::Any, Argument::Object], Action::Run(load::filter)),
     Command::new("delete", "delete [--force] <id> [<id> ...]", "delete objects", (1, None), &[Argument::Object], Action::Run(delete)).old(&["rm"]),
-    Command::new("default-timeouts", "default-timeouts <id> [<id> ...]", "set the time-outs that the agents advise", (1, None), &[Argument::Resource], Action::Run(default_timeouts)).aliases(&["default_timeouts"]),
+    Command::new("default-timeouts", "default-timeouts <id> [<id> ...]", "set the timeouts that the agents \
+                        recommend", (1, None), &[Argument::Resource], Action::Run(default_timeouts)).aliases(&["default_timeouts"]),
     Command::new("rename", "rename <old> <new>", "rename an object", (2, Some(2)), &[Argument::Object], Action::Run(rename)),
     Command::new("modgroup", "modgroup <group> {add <rsc> [after|before <rsc>] | remove <rsc>}", "add or remove members of a group", (3, Some(5)), &[Argument::Resource, Argument::OneOf(&["add", "remove"]), Argument::Resource, Argument::OneOf(&["after", "before"]), Argument::Resource], Action::Run(modgroup)),
     Command::new("set", "set <id>.[<operation>.][<interval>.]<name> <value>", "change one value that exists", (2, Some(2)), &[Argument::Object], Action::Run(set)),
     Command::new("get_property", "get_property [--true] [<name> ...]", "print cluster properties", (0, None), &[Argument::Property], Action::Run(get_property)).old(&["get-property"]),
-    Command::new("refresh", "refresh", "drop what was changed and read again", (0, Some(0)), &[], Action::Run(refresh)),
+    Command::new("refresh", "refresh", "discard uncommitted changes and reload the configuration", (0, Some(0)), &[], Action::Run(refresh)),
     Command::new("erase", "erase [nodes]", "delete everything, or the nodes", (0, Some(1)), &[Argument::OneOf(&["nodes"])], Action::Run(erase)),
     Command::new("load", "load [xml] [--compat] {replace|update|push} <file>", "read objects from a file", (0, Some(4)), &[Argument::OneOf(&["replace", "update", "push", "xml", "--compat"]), Argument::File], Action::Run(load::load))
-        .help("With --compat a dump of an older cluster is brought to today's words: ms becomes a promotable clone, Master\nand Slave become Promoted and Unpromoted, properties that are gone move or are dropped; each is named."),
+        .help("With --compat a dump of an older cluster is converted to the current syntax: ms becomes a promotable clone, Master\n\
+               and Slave become Promoted and Unpromoted, obsolete properties are moved or dropped; each change is reported."),
     Command::new("save", "save [xml] [<id> ...] <file>", "write objects to a file", (0, None), &[Argument::File], Action::Run(load::save)),
     Command::new("verify", "verify", "check everything", (0, Some(0)), &[], Action::Run(verify)),
     Command::new("validate-all", "validate-all <rsc>", "let the agent check the parameters of a resource", (1, Some(1)), &[Argument::Resource], Action::Run(validate_all)).aliases(&["validate_all"]),
-    Command::new("diff", "diff", "what was changed and is not committed", (0, Some(0)), &[], Action::Run(diff)),
+    Command::new("diff", "diff", "show uncommitted changes", (0, Some(0)), &[], Action::Run(diff)),
     Command::new("commit", "commit [force] [replace] [confirmed <time>] [--reason <text>] [--dry-run]", "apply the changes to the cluster", (0, Some(7)), &[Argument::OneOf(&["force", "replace", "confirmed", "--reason", "--dry-run"])], Action::Run(do_commit))
-        .help("force: in spite of errors that the checks found. replace: what others committed meanwhile goes; without it both are kept.\nconfirmed 5m: the cluster takes it back after five minutes, unless 'confirm' comes before: for changes that may cut you off.\n--reason (or -m): why, for the history. --dry-run: show what would come of it, and commit nothing."),
+        .help("force: commit even if the checks found errors. replace: overwrite concurrent commits instead of merging with them.\n\
+               confirmed 5m: roll back after five minutes unless 'confirm' is run; use it for changes that may cut off your access.\n\
+               --reason (or -m): record a reason in the history. --dry-run: show the effects without committing."),
     Command::new("confirm", "confirm [--reason <text>]", "keep what was committed with 'commit confirmed'", (0, Some(2)), &[Argument::OneOf(&["--reason"])], Action::Run(revisions::confirm)),
-    Command::new("undo", "undo [<revision>] [--reason <text>] [--dry-run]", "take the last commit back, or another one", (0, Some(4)), &[Argument::OneOf(&["--reason", "--dry-run"])], Action::Run(revisions::undo))
-        .help("What was committed since then stays. If it touches the same objects, they are named and nothing is changed."),
-    Command::new("rollback", "rollback <revision> [--reason <text>] [--dry-run]", "make everything as it was at a revision", (1, Some(4)), &[Argument::Any, Argument::OneOf(&["--reason", "--dry-run"])], Action::Run(revisions::rollback))
-        .help("What was committed since then goes. 'configure history' lists the revisions."),
+    Command::new("undo", "undo [<revision>] [--reason <text>] [--dry-run]", "revert the last commit, or the given \
+                        revision", (0, Some(4)), &[Argument::OneOf(&["--reason", "--dry-run"])], Action::Run(revisions::undo))
+        .help("Later commits are kept. If they changed the same objects, the conflicts are listed and nothing is \
+               reverted."),
+    Command::new("rollback", "rollback <revision> [--reason <text>] [--dry-run]", "restore the configuration of a \
+                        revision", (1, Some(4)), &[Argument::Any, Argument::OneOf(&["--reason", "--dry-run"])], Action::Run(revisions::rollback))
+        .help("All later commits are reverted. 'configure history' lists the revisions."),
     Command::new("simulate", "simulate [nograph] [scores] [utilization] [actions]", "what the changes would cause, without committing them", (0, None), &[Argument::OneOf(&["scores", "utilization", "actions", "nograph"])], Action::Run(crate::what_if::commands::uncommitted)).aliases(&["ptest"]),
     Command::new("lint", "lint", "look for common mistakes", (0, Some(0)), &[], Action::Run(crate::what_if::commands::lint)),
     Command::new("schema", "schema [<name>]", "print or set the schema", (0, Some(1)), &[], Action::Run(schema)),
     Command::new("upgrade", "upgrade [force]", "move to the newest schema", (0, Some(1)), &[Argument::OneOf(&["force"])], Action::Run(upgrade)),
     Command::new("graph", "graph [dot|svg [<file>]]", "the configuration as a graph", (0, Some(3)), &[Argument::OneOf(&["dot", "svg"]), Argument::File], Action::Run(graph)),
-    Command::new("rsctest", "rsctest <rsc> [<rsc> ...]", "start, watch and stop resources on this node to try them, committed or not", (1, None), &[Argument::Resource], Action::Run(super::rsctest::rsctest))
+    Command::new("rsctest", "rsctest <rsc> [<rsc> ...]", "test resources, committed or not: start, monitor and stop \
+                        them on this node", (1, None), &[Argument::Resource], Action::Run(super::rsctest::rsctest))
         .help("In the given order, and stopped in the reverse one. They must be new, stopped or unmanaged, so that the cluster\ndoes not act on them at the same time. On other nodes: run it there."),
     Command::new("ra", "ra [<command>]", "the agents of this machine", (0, None), &[], Action::Level(Level::Ra)),
     Command::new("template", "template [<command>]", "configurations from wizards, in steps", (0, None), &[], Action::Level(Level::Template)),
     Command::new("assist", "assist [<command>]", "help with larger changes", (0, None), &[], Action::Level(Level::Assist)),
-    Command::new("cibstatus", "cibstatus [<command>]", "a status to try the configuration with", (0, None), &[], Action::Level(Level::CibStatus)),
+    Command::new("cibstatus", "cibstatus [<command>]", "a simulated status for testing the configuration", (0, None), &[], Action::Level(Level::CibStatus)),
     Command::new("history", "history [<revision>|all|<command>]", "who changed the configuration, when, how and why", (0, Some(1)), &[Argument::Any], Action::Entry(Level::History, revisions::history))
         .help("Without arguments: the newest commits. With a revision: what it changed. The commands are those of the level history."),
-    Command::new("cib", "cib [<command>]", "copies of the configuration to try things on", (0, None), &[], Action::Level(Level::Cib)),
+    Command::new("cib", "cib [<command>]", "shadow copies of the configuration, for trying changes", (0, None), &[], Action::Level(Level::Cib)),
 ];
 
 /// The patterns of parameters whose values are not shown.
@@ -443,7 +452,7 @@ fn get_property(session: &mut Session, call: &Call<'_>) -> Outcome {
 
 fn refresh(session: &mut Session, _call: &Call<'_>) -> Outcome {
     let changed = session.editor.as_ref().is_some_and(editor::Editor::is_changed);
-    if changed && session.interactive && !session.ask("All changes will be dropped. Go on") {
+    if changed && session.interactive && !session.ask("All changes will be dropped. Continue") {
         return Ok(());
     }
     let pending = session.editor.as_mut().and_then(|e| e.pending.take());

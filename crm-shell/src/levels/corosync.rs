@@ -34,7 +34,7 @@ pub const COMMANDS: &[Command] = &[
     Command::new(
         "set",
         "set <path> <value> [<index>]",
-        "change a value; the index, from 0, says which one of several",
+        "change a value; the index, from 0, selects one of several",
         (2, Some(3)),
         &[Argument::Any],
         Action::Run(set),
@@ -85,7 +85,8 @@ pub const COMMANDS: &[Command] = &[
     Command::new(
         "reload",
         "reload",
-        "let the cluster take over cluster.conf: nodes with addresses and votes, the log and the ring's times change at once",
+        "apply cluster.conf to the running cluster: nodes, addresses, votes, logging and ring timeouts change \
+         immediately",
         (0, Some(0)),
         &[],
         Action::Run(compare::reload),
@@ -101,12 +102,13 @@ pub const COMMANDS: &[Command] = &[
     Command::new(
         "pull",
         "pull <node>",
-        "take over the cluster.conf of another node",
+        "copy cluster.conf from another node",
         (1, Some(1)),
         &[Argument::Node],
         Action::Run(pull),
     )
-    .help("The daemon of the other node shows it. What changes here is shown first; the old file is kept beside it\nas cluster.conf.before-pull."),
+    .help("The other node's daemon sends the file. The differences are shown first; the old file is kept beside it\n\
+           as cluster.conf.before-pull."),
     Command::new(
         "push",
         "push [<node> ...]",
@@ -160,8 +162,7 @@ fn set(session: &mut Session, call: &Call<'_>) -> Outcome {
     let mut hits: Vec<Entry> = entries(&text).into_iter().filter(|e| e.path == *path).collect();
     if let Some(index) = call.get(2) {
         let Some(at) = index.parse().ok().filter(|at| *at < hits.len().max(1)) else {
-            let text =
-                format!("{path} is there {} times: '{index}' is not one of them", hits.len());
+            let text = format!("{path} occurs {} times: '{index}' is not one of them", hits.len());
             return Err(Message::error(text).help("they count from 0").at(call.place(2)).into());
         };
         hits = hits.into_iter().skip(at).take(1).collect();
@@ -188,7 +189,7 @@ fn set(session: &mut Session, call: &Call<'_>) -> Outcome {
         }
         _ => {
             return Err(format!(
-                "{path} is there more than once; say which one, from 0, or use 'corosync edit'"
+                "{path} occurs more than once; give an index, from 0, or use 'corosync edit'"
             )
             .into());
         }
@@ -259,7 +260,8 @@ fn pull(session: &mut Session, call: &Call<'_>) -> Outcome {
     crm_tools::files::replace(&kept, own.as_bytes(), true)
         .map_err(|e| Failure::from(format!("could not open {}: {e}", kept.display())))?;
     let after = format!(
-        "{} is that of {node} now, what was there before is {}; 'corosync reload' when all nodes have it",
+        "{} was copied from {node}, and the previous file is saved as {}; run 'corosync reload' when all nodes have \
+         it",
         path.display(),
         kept.display()
     );

@@ -126,7 +126,9 @@ pub fn start_at_boot(session: &mut Session) {
     }
     let done = Process::new("systemctl").args(["enable", "--quiet", "crm.service"]).status();
     if !done.is_ok_and(|status| status.success()) {
-        session.warn("the cluster will not start with this machine: 'crm cluster enable' says why");
+        session.warn(
+            "the cluster will not start with this machine: 'crm cluster enable' shows the reason",
+        );
     }
 }
 
@@ -135,7 +137,7 @@ pub fn service(action: &str) -> Outcome {
     match Process::new("systemctl").args([action, "crm.service"]).status() {
         Ok(s) if s.success() => Ok(()),
         Ok(s) => Err(Message::error(format!("systemctl {action} crm.service failed ({s})"))
-            .help("'journalctl -u crm' may say why")
+            .help("'journalctl -u crm' may show the reason")
             .into()),
         Err(e) => Err(format!("systemctl {action} crm.service: {e}").into()),
     }
@@ -180,7 +182,7 @@ pub fn wait_for_members(session: &mut Session, names: &[String]) -> Outcome {
         }
         if Instant::now() >= end || crm_tools::sys::interrupted() {
             let text = format!("the daemon runs, but not yet with {}", missing.join(", "));
-            return Err(Message::error(text).help("'crm status' says why").into());
+            return Err(Message::error(text).help("'crm status' shows the reason").into());
         }
         std::thread::sleep(Duration::from_millis(50));
     }

@@ -65,8 +65,8 @@ pub fn fence_test(session: &mut Session, call: &Call<'_>) -> Outcome {
         session.printer.say(&Message::warning(text).help(cure));
     }
     if let Some((node, _)) = verdicts.iter().find(|(_, verdict)| verdict.ways.is_empty()) {
-        return Err(Message::error(format!("nobody can switch {node} off"))
-            .help("without that, what it runs is not started elsewhere when it fails")
+        return Err(Message::error(format!("no device can fence {node}"))
+            .help("without fencing, its resources are not recovered elsewhere when it fails")
             .into());
     }
     match options.is_empty() {
@@ -154,7 +154,7 @@ fn say(session: &mut Session, verdicts: &[(&String, Verdict)]) -> Outcome {
             true => "NOBODY".to_string(),
             false => verdict.ways.join(", or "),
         };
-        session.printer.print(&format!("{node} can be switched off by {ways}"));
+        session.printer.print(&format!("{node} can be fenced by {ways}"));
         for trouble in &verdict.troubles {
             session.printer.print(&format!("    {trouble}"));
         }

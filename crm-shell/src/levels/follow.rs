@@ -32,7 +32,8 @@ pub fn follow(session: &mut Session, call: &Call<'_>) -> Outcome {
                 wrong(format!("'{token}' names no event"), help)
             })?;
         if of != node {
-            let help = "every node numbers its own events: ask there, or begin anew without it";
+            let help =
+                "every node numbers its own events: resume on that node, or omit the argument";
             return Err(wrong(format!("{token} is an event of {of}, and this is {node}"), help));
         }
         last = Some(number);

@@ -223,7 +223,7 @@ pub fn init(session: &mut Session, call: &Call<'_>) -> Outcome {
     }
     if wanted.arbitrator.is_none() && wanted.clusters.len() % 2 == 0 {
         session.warn(
-            "without an arbitrator no site can get a ticket while another one is away: a majority of all has to agree",
+            "without an arbitrator no site can get a ticket while another one is offline: granting needs a majority",
         );
     }
     set_up(session, &wanted.clusters)
@@ -254,9 +254,7 @@ pub fn arbitrator(session: &mut Session, call: &Call<'_>) -> Outcome {
             Err(error) => Err(format!("systemctl: {error}").into()),
         };
     }
-    session.note(
-        "there is no systemd here: let whatever starts this machine run 'boothd daemon -c booth'",
-    );
+    session.note("there is no systemd here: have your init system run 'boothd daemon -c booth'");
     Ok(())
 }
 

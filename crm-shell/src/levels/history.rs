@@ -19,30 +19,35 @@ const ANY: &[Argument] = &[Argument::Any];
 
 /// Its commands.
 pub const COMMANDS: &[Command] = &[
-    Command::new("info", "info", "what is known, since when and from where", (0, Some(0)), &[], Action::Run(info)),
+    Command::new("info", "info", "the source of the history and the period that it covers", (0, Some(0)), &[], Action::Run(info)),
     Command::new("latest", "latest", "what the last transition did", (0, Some(0)), &[], Action::Run(latest)),
-    Command::new("events", "events [<from> [<to>]]", "what matters: members, quorum, fencing, transitions, services started and stopped, failures", (0, Some(2)), ANY, Action::Run(events))
+    Command::new("events", "events [<from> [<to>]]", "the main events: membership, quorum, fencing, transitions, \
+                        services started and stopped, failures", (0, Some(2)), ANY, Action::Run(events))
         .help("The period applies to this command only and is written as for 'limit': 'events 1h' shows the last hour.")
         .aliases(&["list"]),
     Command::new("follow", "follow [<node>:<number>]", "events as they happen", (0, Some(1)), ANY, Action::Run(super::follow::follow))
-        .help("With --json each event has a field 'resume'. Given as the argument it continues behind that event, so that a\nprogram that was away misses nothing. The numbers are those of one node."),
+        .help("With --json each event has a field 'resume'. Given as the argument it resumes after that event, so that a\n\
+               program that reconnects misses nothing. Each node numbers its own events."),
     Command::new("log", "log [<node> ...]", "every event, of all nodes or of some", (0, None), &[Argument::Node], Action::Run(log)),
     Command::new("node", "node <node> [<node> ...]", "what happened to nodes", (1, None), &[Argument::Node], Action::Run(node)),
     Command::new("resource", "resource <rsc> [<rsc> ...]", "what happened to resources", (1, None), &[Argument::Resource], Action::Run(resource)),
     Command::new("agents", "agents [<rsc> ...]", "what agents have logged on this node, whatever the period", (0, None), &[Argument::Resource], Action::Run(history::agents::show)),
     Command::new("transitions", "transitions", "every transition, with what it did", (0, Some(0)), &[], Action::Run(transitions)),
-    Command::new("transition", "transition [log|tags|showdot|save] [<number>|<index>|<file>] [nograph] [scores] [utilization] [actions]", "what a transition did and why: the scheduler on its input again", (0, None), &[Argument::OneOf(&["log", "tags", "showdot", "save", "scores", "utilization", "actions"])], Action::Run(transition))
+    Command::new("transition", "transition [log|tags|showdot|save] [<number>|<index>|<file>] [nograph] [scores] [utilization] [actions]", "explain \
+                        a transition by running the scheduler on its saved input", (0, None), &[Argument::OneOf(&["log", "tags", "showdot", "save", "scores", "utilization", "actions"])], Action::Run(transition))
         .help("Without a name: the last one. 0 is the last, -1 the one before; a positive number is the transition's own.\n'transition log' prints the events of it, 'tags' the resources and nodes it was about, 'showdot' its graph,\nand 'save <name>' makes a shadow CIB of its input, to try things on ('cib use <name>')."),
     Command::new("show", "show <transition> [status]", "the configuration, or the status, that a transition was planned from", (1, Some(2)), &[Argument::Any, Argument::OneOf(&["status"])], Action::Run(show)),
     Command::new("diff", "diff <transition> <transition> [status]", "what changed between two transitions; 'live' is now", (2, Some(4)), &[Argument::Any, Argument::Any, Argument::OneOf(&["status"])], Action::Run(diff)),
     Command::new("wdiff", "wdiff <transition> <transition> [status]", "the same, word by word", (2, Some(3)), &[Argument::Any, Argument::Any, Argument::OneOf(&["status"])], Action::Run(wdiff)),
     Command::new("graph", "graph <transition> [dot|svg [<file>]]", "the actions of a transition as a graph", (1, Some(4)), &[Argument::Any, Argument::OneOf(&["dot", "svg"]), Argument::File], Action::Run(graph)),
     Command::new("peinputs", "peinputs [<from>:<to>|<number> ...] [v]", "the kept transition inputs", (0, None), ANY, Action::Run(peinputs)),
-    Command::new("source", "source [<directory>|<archive>|live]", "read the past from a report instead of the daemon", (0, Some(1)), &[Argument::File], Action::Run(source)),
-    Command::new("limit", "limit [<from> [<to>]]", "look at a period only; without arguments at everything", (0, Some(2)), ANY, Action::Run(limit))
+    Command::new("source", "source [<directory>|<archive>|live]", "read the history from a report instead of the \
+                        daemon", (0, Some(1)), &[Argument::File], Action::Run(source)),
+    Command::new("limit", "limit [<from> [<to>]]", "limit the history to a period; without arguments, remove the \
+                        limit", (0, Some(2)), ANY, Action::Run(limit))
         .aliases(&["timeframe"])
         .help("Times: '2026-11-20 14:30', '14:30', 'yesterday', or how long ago: 2h, 30m, 3d."),
-    Command::new("detail", "detail <level>", "0: one line an event; 1: what transitions do as well", (1, Some(1)), &[Argument::OneOf(&["0", "1"])], Action::Run(detail)),
+    Command::new("detail", "detail <level>", "0: one line per event; 1: also the actions of transitions", (1, Some(1)), &[Argument::OneOf(&["0", "1"])], Action::Run(detail)),
     Command::new("exclude", "exclude [<regex>|clear]", "leave out events that match; without arguments, show what is left out", (0, Some(1)), &[Argument::OneOf(&["clear"])], Action::Run(exclude)),
     Command::new("setnodes", "setnodes [<node> ...]", "show events of some nodes only; without arguments, of all", (0, None), &[Argument::Node], Action::Run(setnodes)),
     Command::new("refresh", "refresh [force]", "read again", (0, Some(1)), &[], Action::Run(refresh)),

@@ -150,7 +150,7 @@ pub fn init(session: &mut Session, call: &Call<'_>) -> Outcome {
     let (config, key_file) = (paths::cluster_conf(), paths::authkey());
     belongs_to_none()?;
     let address = wanted.address.or_else(own_address).ok_or_else(|| {
-        Failure::from("this machine has no address that others can reach; say address=IP")
+        Failure::from("this machine has no address that others can reach; specify address=IP")
     })?;
     let own =
         crm_messaging::config::local_addresses().map_err(|e| format!("network interfaces: {e}"))?;

@@ -131,7 +131,7 @@ pub fn join(session: &mut Session, call: &Call<'_>) -> Outcome {
     let token = token.map_or_else(|| token_by_ssh(&member), Ok)?;
     let line = Progress::begin(&session.printer, format!("asking {member}"));
     let failed = |error: DoorError| {
-        let text = format!("{member} did not let this machine in: {error}");
+        let text = format!("{member} did not admit this machine: {error}");
         let text = text
             .split_once('\n')
             .map_or((text.clone(), None), |(a, b)| (a.into(), Some(b.to_string())));
@@ -148,7 +148,7 @@ pub fn join(session: &mut Session, call: &Call<'_>) -> Outcome {
     let reply = door.ask(&request).map_err(failed)?;
     drop(line);
     if !reply.trouble.is_empty() {
-        return Err(format!("{member} did not let this machine in: {}", reply.trouble).into());
+        return Err(format!("{member} did not admit this machine: {}", reply.trouble).into());
     }
     let text = String::from_utf8_lossy(&reply.config).into_owned();
     let conf = ClusterConf::parse("cluster.conf", &text).map_err(|e| e.to_string())?;

@@ -41,7 +41,7 @@ const SERVERS: [Metric<ServerView>; 4] = [
 /// The numbers of this node's directors; `None` if they or the kernel could not be asked.
 pub(super) fn text(view: Option<&View>) -> String {
     let mut page = Page(String::new());
-    let help = "Whether the directors and the kernel answered; 'crm lvs' says why not.";
+    let help = "Whether the directors and the kernel answered; 'crm lvs' shows the reason if not.";
     page.single("crm_lvs_readable", "gauge", help, u8::from(view.is_some()));
     let Some(view) = view else { return page.0 };
 
@@ -68,7 +68,7 @@ pub(super) fn text(view: Option<&View>) -> String {
         }
     }
     let name = "crm_lvs_server_state";
-    page.metric(name, "gauge", "What the checks say of a real server: checking, up, down or out.");
+    page.metric(name, "gauge", "Health check state of a real server: checking, up, down or out.");
     for (service, server) in servers() {
         let Some(state) = server.state else { continue };
         let at = server.server.to_string();

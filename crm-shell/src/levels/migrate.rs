@@ -161,8 +161,8 @@ fn end_theirs(session: &mut Session, document: Option<&Element>) -> Outcome {
         let text = format!("{} runs here and manages the services", before.join(" with "));
         return Err(Message::error(text)
             .help(
-                "'crm_attribute --name maintenance-mode --update true' there lets the services go on while the \
-                 cluster manager is exchanged; or stop that cluster on all nodes first",
+                "'crm_attribute --name maintenance-mode --update true' there keeps the services running while the \
+                 cluster manager is replaced; or stop that cluster on all nodes first",
             )
             .into());
     }
@@ -176,13 +176,15 @@ fn end_theirs(session: &mut Session, document: Option<&Element>) -> Outcome {
     let left = running(&DAEMONS);
     if left.is_empty() {
         if !before.is_empty() {
-            session
-                .note(format!("{} is stopped here, and its services go on", before.join(" with ")));
+            session.note(format!(
+                "{} is stopped here, and its services keep running",
+                before.join(" with ")
+            ));
         }
         return Ok(());
     }
     Err(Message::error(format!("{} still runs here", left.join(" with ")))
-        .help("stop it; its services go on, as it is in maintenance mode")
+        .help("stop it; its services keep running, as it is in maintenance mode")
         .into())
 }
 
@@ -273,7 +275,7 @@ fn bring(session: &mut Session, mut document: Element, from: &Path) -> Outcome {
             }
         }
     }
-    Err("somebody else changes the configuration all the time; try again".into())
+    Err("the configuration keeps changing concurrently; try again".into())
 }
 
 /// Parameters that `cibsecret` has kept out of the CIB.
@@ -337,7 +339,7 @@ pub fn export(session: &mut Session, call: &Call<'_>) -> Outcome {
     if !is_in_maintenance(&document) {
         session.warn(
             "the cluster is not in maintenance mode: its services would move and stop. 'crm maintenance on', and \
-             export again, if they are to go on",
+             export again, to keep them running",
         );
     }
     session.note(format!(

@@ -58,7 +58,7 @@ pub const COMMANDS: &[Command] = &[
     Command::new(
         "maintenance",
         "maintenance [<node>]",
-        "leave everything on a node alone",
+        "put a node in maintenance mode: its resources are not managed or monitored",
         (0, Some(1)),
         NODE,
         Action::Run(maintenance),
@@ -99,7 +99,7 @@ pub const COMMANDS: &[Command] = &[
     Command::new(
         "delete",
         "delete <node>",
-        "remove a node that left for good",
+        "remove a node that has left permanently",
         (1, Some(1)),
         NODE,
         Action::Run(delete),
@@ -115,7 +115,7 @@ pub const COMMANDS: &[Command] = &[
     Command::new(
         "status-attr",
         "status-attr <node> {set <name> <value> | delete <name> | show <name>}",
-        "attributes that end with the node's membership",
+        "transient attributes, which are cleared when the node leaves",
         (3, Some(4)),
         VALUE,
         Action::Run(transient),
@@ -371,7 +371,7 @@ fn fence(session: &mut Session, call: &Call<'_>) -> Outcome {
         // Whoever waits for the cluster needs to know what to do if no device works.
         AccessError::Refused(reason) => {
             Message::error(format!("{node} cannot be fenced: {reason}"))
-                .help(format!("when you have switched it off yourself: crm node clearstate {node}"))
+                .help(format!("after you have powered it off yourself: crm node clearstate {node}"))
                 .into()
         }
         other => Failure::from(other),
@@ -385,7 +385,7 @@ fn clearstate(session: &mut Session, call: &Call<'_>) -> Outcome {
     let node = call.arguments[0].text.clone();
     check_node(session, &node, "clearstate")?;
     let question =
-        format!("Is {node} off for certain? Whatever runs there may be started elsewhere");
+        format!("Are you sure that {node} is powered off? Its resources may be started elsewhere");
     if !session.ask(&question) {
         return Err("clearstate: not done without a confirmation (-F or -y)".into());
     }
@@ -427,8 +427,8 @@ pub fn delete(session: &mut Session, call: &Call<'_>) -> Outcome {
     let config = crate::levels::conf_file::read_config().unwrap_or_default();
     if session.access.is_live() && crm_tools::cluster_conf::node_names(&config).contains(&node) {
         session.note(format!(
-            "{node} is still in cluster.conf: it keeps its vote, and is listed again once a daemon \
-             restarts. 'crm cluster remove {node}' removes it for good"
+            "{node} is still in cluster.conf: it keeps its vote, and is listed again once a daemon restarts. 'crm \
+             cluster remove {node}' removes it permanently"
         ));
     }
     Ok(())

@@ -41,7 +41,7 @@ pub const COMMANDS: &[Command] = &[
     Command::new(
         "check-frequency",
         "check-frequency {always|on-verify|never}",
-        "when agents are asked whether parameters are right",
+        "when parameters are checked against agent metadata",
         (1, Some(1)),
         &[Argument::OneOf(&["always", "on-verify", "never"])],
         Action::Run(named),
@@ -50,7 +50,7 @@ pub const COMMANDS: &[Command] = &[
     Command::new(
         "check-mode",
         "check-mode {strict|relaxed}",
-        "whether what agents refuse stops a commit",
+        "whether a failed parameter check blocks a commit",
         (1, Some(1)),
         &[Argument::OneOf(&["strict", "relaxed"])],
         Action::Run(named),
@@ -67,7 +67,7 @@ pub const COMMANDS: &[Command] = &[
     Command::new(
         "pager",
         "pager <program>",
-        "the pager for what is longer than the screen of the prompt; 'cat' for none",
+        "the pager for long output in the interactive shell; 'cat' for none",
         (1, Some(1)),
         &[Argument::File],
         Action::Run(named),
@@ -96,7 +96,8 @@ pub const COMMANDS: &[Command] = &[
         &[Argument::OneOf(SKILLS)],
         Action::Run(named),
     )
-    .help("An operator looks after nodes and resources, an administrator also changes the configuration, an expert may do\neverything. It is a habit and no protection: rights are set with 'configure role' and 'configure acl_target'.")
+    .help("An operator looks after nodes and resources, an administrator also changes the configuration, an expert may do\n\
+           everything. This is not access control: permissions are set with 'configure role' and 'configure acl_target'.")
     .aliases(&["skill_level"]),
     Command::new(
         "sort-elements",
@@ -128,12 +129,12 @@ pub const COMMANDS: &[Command] = &[
     Command::new(
         "user",
         "user [<name>]",
-        "act for another user, with the rights that the access control lists give him; without a name, say for whom",
+        "act as another user, with that user's ACL permissions; without a name, show the current user",
         (0, Some(1)),
         &[],
         Action::Run(user),
     )
-    .help("Only who may do everything can do that, as with CIB_user in the environment."),
+    .help("Requires full access, as does CIB_user in the environment."),
     Command::new(
         "save",
         "save",

@@ -37,7 +37,7 @@ pub const COMMANDS: &[Command] = &[
     Command::new(
         "providers",
         "providers <type> [<class>]",
-        "who provides an agent",
+        "the providers of an agent",
         (1, Some(2)),
         &[Argument::Agent, Argument::Class],
         Action::Run(providers),
@@ -45,7 +45,7 @@ pub const COMMANDS: &[Command] = &[
     Command::new(
         "info",
         "info [class:[provider:]]type",
-        "what an agent says about itself",
+        "the description, parameters and actions of an agent",
         (1, Some(3)),
         &[Argument::Agent],
         Action::Run(info),

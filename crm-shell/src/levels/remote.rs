@@ -126,7 +126,7 @@ pub fn address(session: &mut Session, call: &Call<'_>) -> Outcome {
     conf_file::set_nodes(session, &conf, &nodes)?;
     daemon::wait_for_members(session, std::slice::from_ref(name))?;
     session.note(format!(
-        "{name} is reached at {} now; its old address may go when 'crm cluster status' shows no trouble",
+        "{name} is reached at {} now; remove its old address when 'crm cluster status' shows no problems",
         addresses.join(", ")
     ));
     Ok(())

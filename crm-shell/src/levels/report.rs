@@ -29,7 +29,7 @@ pub fn report(session: &mut Session, call: &Call<'_>) -> Outcome {
             "-S" | "-Q" | "-v" => {}
             option @ ("-f" | "-t") => {
                 let Some((_, time)) = words.next() else {
-                    return Err(wrong(format!("report: {option} wants a time")));
+                    return Err(wrong(format!("report: {option} requires a time")));
                 };
                 let time = history::instant(&time.text, &now).map_err(wrong)?;
                 wanted.push(if option == "-f" { Choice::From(time) } else { Choice::To(time) });

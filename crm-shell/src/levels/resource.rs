@@ -56,15 +56,17 @@ pub const COMMANDS: &[Command] = &[
     Command::new("failcount", "failcount <rsc> {set <node> <value> [<operation> [<interval>]] | delete <node> | show <node>}", "the number of failures on a node", (3, Some(6)), &[Argument::Resource, Argument::OneOf(SHOW_SET), Argument::Node], Action::Run(failcount)),
     Command::new("meta", "meta <rsc> {set <name> <value> | delete <name> | show <name>}", "meta attributes", (3, Some(4)), META, Action::Run(meta)),
     Command::new("param", "param <rsc> {set <name> <value> | delete <name> | show <name>}", "parameters", (3, Some(4)), PARAMETER, Action::Run(param)),
-    Command::new("utilization", "utilization <rsc> {set <name> <value> | delete <name> | show <name>}", "what a resource needs of a node", (3, Some(4)), VALUE, Action::Run(utilization)),
+    Command::new("utilization", "utilization <rsc> {set <name> <value> | delete <name> | show <name>}", "the node \
+                        capacity that a resource requires", (3, Some(4)), VALUE, Action::Run(utilization)),
     Command::new("constraints", "constraints <rsc>", "the constraints that apply to a resource", (1, Some(1)), RSC, Action::Run(constraints)),
     Command::new("why", "why <rsc> [<node>]", "why a resource is where it is, or does not run", (1, Some(2)), RSC_NODE, Action::Run(crate::what_if::commands::why)),
-    Command::new("operations", "operations [<rsc>] [<node>]", "what was done to resources", (0, Some(2)), RSC_NODE, Action::Run(operations)),
+    Command::new("operations", "operations [<rsc>] [<node>]", "the operation history of resources", (0, Some(2)), RSC_NODE, Action::Run(operations)),
     Command::new("scores", "scores", "the scores that decide placement", (0, Some(0)), &[], Action::Run(scores)),
     Command::new("trace", "trace <rsc> [<op>] [<interval>] [<directory>]", "let the agent write a trace of what it does", (1, Some(4)), OPERATION, Action::Run(trace::trace)),
     Command::new("untrace", "untrace <rsc> [<op>] [<interval>]", "end a trace", (1, Some(3)), OPERATION, Action::Run(trace::untrace)),
     Command::new("secret", "secret <rsc> {set|stash|unstash|delete|show|check|sync} <param> [<value>]", "parameters that are kept out of the configuration", (3, Some(4)), &[Argument::Resource, Argument::OneOf(secret::ACTIONS), Argument::Parameter, Argument::Any], Action::Run(secret::secret))
-        .help("The values lie in files that only root can read, the same on every node; the configuration says lrm://. A node that is down gets them when it joins; sync sends this node's value to all."),
+        .help("The values are stored in files that only root can read, the same on every node; the configuration \
+               contains lrm://. A node that is down gets them when it joins; sync sends this node's value to all."),
 ];
 
 /// The resources that a name means: itself, or what a tag names.

@@ -35,7 +35,7 @@ pub fn with_reason(call: &Call<'_>) -> Result<(Vec<String>, String), Failure> {
         if let Some(text) = word.strip_prefix("--reason=") {
             reason = text.to_string();
         } else if matches!(word.as_str(), "--reason" | "-m") {
-            let missing = || Message::error(format!("{word} wants a text")).at(call.place(at));
+            let missing = || Message::error(format!("{word} requires a text")).at(call.place(at));
             reason = all.next().map(|(_, text)| text).ok_or_else(missing)?;
         } else {
             words.push(word);
@@ -52,7 +52,8 @@ pub fn trial(text: Option<&str>) -> Result<Duration, Failure> {
     let time = text.and_then(milliseconds).map(Duration::from_millis);
     time.filter(|time| *time >= Duration::from_secs(1)).ok_or_else(|| {
         Message::error("commit confirmed: expected a time")
-            .help("for example 'commit confirmed 5m': the cluster takes it back after five minutes, unless 'confirm' comes")
+            .help("for example 'commit confirmed 5m': the commit is rolled back after five minutes unless you run \
+                   'confirm'")
             .into()
     })
 }
@@ -185,10 +186,10 @@ pub fn undo(session: &mut Session, call: &Call<'_>) -> Outcome {
     let (old, new) = (Configuration::new(&before), Configuration::new(&after));
     let merged = merge(new.root(), current.root(), old.root()).map_err(|both| {
         let sides = conflict::sides(&new, &current, &old, &hidden);
-        let sides = sides.replace("  theirs:\n", "  since then:\n").replace("  yours:\n", "  taken back:\n");
+        let sides = sides.replace("  theirs:\n", "  since then:\n").replace("  yours:\n", "  reverted:\n");
         let number = number(revision.version);
         let text = format!(
-            "revision {number} is not taken back: {} was changed again since then:\n{sides}",
+            "revision {number} cannot be reverted: {} was changed again since then:\n{sides}",
             both.join(", ")
         );
         Message::error(text.trim_end().to_string()).help(format!(
@@ -203,7 +204,7 @@ pub fn undo(session: &mut Session, call: &Call<'_>) -> Outcome {
     put(editor, &merged, schema);
     let is_it = move |trial: Version| trial == version;
     let done = format!(
-        "revision {} is taken back ({}); 'configure undo' puts it in force again",
+        "revision {} is reverted ({}); 'configure undo' applies it again",
         number(revision.version),
         revision.command
     );
@@ -223,7 +224,7 @@ pub fn rollback(session: &mut Session, call: &Call<'_>) -> Outcome {
     let key = |v: Version| (v.admin_epoch, v.epoch);
     let is_later = move |trial: Version| key(trial) > key(version);
     let done = format!(
-        "the configuration is as it was at revision {}; 'configure undo' takes that back",
+        "the configuration is as it was at revision {}; 'configure undo' reverts the rollback",
         number(revision.version)
     );
     finish(session, Back { reason, dry, ends_trial: &is_later, done })
@@ -244,7 +245,7 @@ fn last(session: &mut Session) -> Result<Version, Failure> {
         .iter()
         .find(by_people)
         .and_then(|r| r.version)
-        .ok_or_else(|| "there is nothing to take back: no commit is remembered".into())
+        .ok_or_else(|| "there is nothing to undo: the history has no commits".into())
 }
 
 /// A way back is a commit of its own: what is typed and not committed would go along.
@@ -295,7 +296,7 @@ fn finish(session: &mut Session, back: Back<'_>) -> Outcome {
     if !session.interactive && !session.printer.json {
         // At the prompt every commit shows it.
         let disturbs = editor::announce(session)?;
-        let question = "This affects running resources. Go on";
+        let question = "This affects running resources. Continue";
         if disturbs && session.attended && !session.ask(question) {
             session.editor = None;
             session.note("nothing was changed");
@@ -322,7 +323,7 @@ pub fn confirm(session: &mut Session, call: &Call<'_>) -> Outcome {
     let trials = session.access.state(None)?.trials;
     if trials.is_empty() {
         return Err(Message::error("no commit waits to be confirmed")
-            .help("'configure history' says what became of the last one")
+            .help("'configure history' shows the outcome of the last one")
             .into());
     }
     for trial in trials {

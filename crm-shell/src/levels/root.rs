@@ -21,7 +21,7 @@ pub const COMMANDS: &[Command] = &[
     Command::new(
         "resource",
         "resource [<command>]",
-        "start, stop, move and look at resources",
+        "start, stop, move and inspect resources",
         (0, None),
         &[],
         Action::Level(Level::Resource),
@@ -46,7 +46,7 @@ pub const COMMANDS: &[Command] = &[
     Command::new(
         "cib",
         "cib [<command>]",
-        "copies of the configuration to try things on",
+        "shadow copies of the configuration, for trying changes",
         (0, None),
         &[],
         Action::Level(Level::Cib),
@@ -70,7 +70,7 @@ pub const COMMANDS: &[Command] = &[
     Command::new(
         "maintenance",
         "maintenance [<command>]",
-        "leave resources alone while you work on them",
+        "suspend management of resources while you work on them",
         (0, None),
         &[],
         Action::Level(Level::Maintenance),
@@ -103,7 +103,7 @@ pub const COMMANDS: &[Command] = &[
     Command::new(
         "history",
         "history [<command>]",
-        "what happened, and why the cluster acted as it did",
+        "past events and transitions, and their causes",
         (0, None),
         &[],
         Action::Level(Level::History),
@@ -120,7 +120,7 @@ pub const COMMANDS: &[Command] = &[
     Command::new(
         "cibstatus",
         "cibstatus [<command>]",
-        "a status to try the configuration with",
+        "a simulated status for testing the configuration",
         (0, None),
         &[],
         Action::Level(Level::CibStatus),
@@ -128,7 +128,7 @@ pub const COMMANDS: &[Command] = &[
     Command::new(
         "status",
         "status [--watch | <option> ...]",
-        "what is wrong, what runs where since when, and what happened last",
+        "show problems, nodes, resources and recent events",
         (0, None),
         &[Argument::OneOf(&[
             "--watch",
@@ -149,11 +149,15 @@ pub const COMMANDS: &[Command] = &[
         ])],
         Action::Run(status),
     )
-    .help("Without options: trouble first, then what is under way, nodes, resources, what moves and bans left, and what happened last.\n--watch: the same as a live screen with keys to act.\nThe other options show what crm_mon shows: 'full' everything, 'inactive' what does not run too, 'bynode' by node, 'ops' and 'timing' the operations, 'xml', 'html' and 'simple' for programs."),
+    .help("Without options: problems, pending actions, nodes, resources, constraints left by move and ban, and \
+           recent events.\n\
+           --watch: the same as a live, interactive screen.\n\
+           The other options show what crm_mon shows: 'full' everything, 'inactive' also stopped resources, \
+           'bynode' by node, 'ops' and 'timing' the operations, 'xml', 'html' and 'simple' for programs."),
     Command::new(
         "why",
         "why {<rsc> [<node>] | <node>}",
-        "why something is where it is, and what will be done about it",
+        "explain the placement of a resource or the state of a node, and the pending actions",
         (1, Some(2)),
         &[Argument::Resource, Argument::Node],
         Action::Run(commands::why),
@@ -161,7 +165,7 @@ pub const COMMANDS: &[Command] = &[
     Command::new(
         "simulate",
         "simulate {node-loss <node> ... | node-up <node> ... | failure <rsc> [<node>] | quorum-loss}",
-        "what would happen, and where everything would run then",
+        "predict the actions and the resource placement after an event",
         (1, None),
         &[Argument::OneOf(&["node-loss", "node-up", "failure", "quorum-loss"]), Argument::Node],
         Action::Run(commands::simulate),
@@ -185,20 +189,20 @@ pub const COMMANDS: &[Command] = &[
     Command::new(
         "metrics",
         "metrics [listen [<address>:]<port>]",
-        "the cluster, and the ring as this node sees it, in numbers for Prometheus",
+        "Prometheus metrics of the cluster and of this node's view of the ring",
         (0, Some(2)),
         &[Argument::OneOf(&["listen"]), Argument::Any],
         Action::Run(crate::levels::metrics::metrics),
     )
     .help(
-        "'listen' answers by HTTP until it is ended; with a port alone to this machine only. The unit crm-metrics does\n\
+        "'listen' serves HTTP until it is stopped; with only a port, it binds to localhost. The unit crm-metrics does\n\
          that on port 9664. For the textfile collector of node_exporter instead:\n\
          crm metrics > /var/lib/prometheus/node-exporter/crm.prom",
     ),
     Command::new(
         "report",
         "report [-f <from>] [-t <to>] [-d] [<name>]",
-        "collect what this node knows, for support and for 'history source'",
+        "collect this node's diagnostic data, for support and for 'history source'",
         (0, None),
         &[Argument::File],
         Action::Run(report::report),

@@ -38,7 +38,7 @@ pub const COMMANDS: &[Command] = &[
     Command::new(
         "status",
         "status",
-        "the watchdogs and disks of this machine, and what the cluster makes of them",
+        "the watchdogs and disks of this machine, and how the cluster uses them",
         (0, Some(0)),
         &[],
         Action::Run(status),
@@ -53,7 +53,7 @@ pub const COMMANDS: &[Command] = &[
     )
     .help(
         "Settings are watchdog-device, watchdog-timeout, and with disks allocate-timeout, loop-timeout and\n\
-         msgwait-timeout, in seconds. Times of disks are kept on them: they are made anew for that, which needs -F.",
+         msgwait-timeout, in seconds. Disk timeouts are stored on the disks; changing them reinitializes the disks and needs -F.",
     ),
     Command::new(
         "device",
@@ -63,16 +63,17 @@ pub const COMMANDS: &[Command] = &[
         &[Argument::OneOf(&["add", "remove"]), Argument::File],
         Action::Run(device),
     )
-    .help("One to three small partitions that all nodes reach by the same name. What is on a new one is lost."),
+    .help("One to three small partitions that all nodes reach by the same name. Existing data on a new one is \
+           overwritten."),
     Command::new(
         "purge",
         "purge [crashdump]",
-        "do without disks and watchdogs from now on",
+        "stop using SBD disks and watchdogs",
         (0, Some(1)),
         &[Argument::OneOf(&["crashdump"])],
         Action::Run(purge),
     )
-    .help("The old file stays beside the new one, with .bak. 'crashdump': only no crash dumps any more."),
+    .help("The old file stays beside the new one, with .bak. 'crashdump' only disables crash dumps."),
 ];
 
 /// The names of its commands. The program `sbd` has none of these.
@@ -239,7 +240,7 @@ fn configure(session: &mut Session, call: &Call<'_>) -> Outcome {
             let known: Vec<&str> =
                 VARIABLES.iter().chain(&ON_DISKS[1..]).map(|(n, _)| *n).collect();
             let text = match ON_DISKS.iter().any(|(known, _)| *known == name) {
-                true => format!("{name} is a time of shared disks, and there are none"),
+                true => format!("{name} is a timeout for shared disks, and none are configured"),
                 false => format!("unknown setting '{name}': expected one of {}", known.join(", ")),
             };
             return Err(wrong(text));
@@ -253,7 +254,8 @@ fn configure(session: &mut Session, call: &Call<'_>) -> Outcome {
     if !options.is_empty() {
         if !session.options.force {
             let text = "the times are kept on the shared disks, which have to be made anew";
-            let help = "use -F, and restart the cluster on every node at once: until then nobody can be fenced by them";
+            let help = "use -F, and restart the cluster on every node at once: until then they cannot fence any \
+                        node";
             return Err(Message::error(text).help(help).into());
         }
         make(&disks, &options)?;

@@ -26,7 +26,7 @@ pub const COMMANDS: &[Command] = &[
     Command::new(
         "show",
         "show <wizard>",
-        "what a wizard makes, and the values it wants",
+        "describe a wizard and its parameters",
         (1, Some(2)),
         &[Argument::Wizard],
         Action::Run(show),

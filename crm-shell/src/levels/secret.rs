@@ -87,8 +87,8 @@ pub fn secret(session: &mut Session, call: &Call<'_>) -> Outcome {
             value(id, name)?;
             if given.as_deref() != Some(REFERENCE) {
                 return Err(format!(
-                    "{id}: this node has the secret {name}, but the configuration does not refer \
-                     to it; say: resource param {id} set {name} {REFERENCE}"
+                    "{id}: this node has the secret {name}, but the configuration does not refer to it; run: \
+                     resource param {id} set {name} {REFERENCE}"
                 )
                 .into());
             }

@@ -15,7 +15,7 @@ use crate::session::Session;
 pub const COMMANDS: &[Command] = &[Command::new(
     "ticket",
     "ticket {show|time|grant|revoke|standby|activate|delete} [<ticket>]",
-    "look at the tickets of this site and change them",
+    "show or change the tickets of this site",
     (1, Some(2)),
     &[Argument::OneOf(&["show", "time", "grant", "revoke", "standby", "activate", "delete"])],
     Action::Run(ticket),

@@ -14,13 +14,14 @@ use crate::session::Session;
 /// Its commands.
 pub const COMMANDS: &[Command] = &[
     Command::new("new", "new [<config>] <wizard> [<wizard> ...] [params name=value ...]", "begin a configuration from wizards", (1, None), &[Argument::Any, Argument::Wizard], Action::Run(new))
-        .help("The values stand in a file behind '%%'; 'edit' fills them in, 'show' prints what comes of them, and\n'apply' adds that to the configuration that is edited. 'script run' does it in one go."),
-    Command::new("load", "load [<config>]", "go on with a configuration", (0, Some(1)), &[Argument::Any], Action::Run(choose)),
+        .help("The values are kept in a file, after '%%'; 'edit' fills them in, 'show' prints the result, and\n\
+               'apply' adds that to the configuration that is edited. 'script run' does it in one go."),
+    Command::new("load", "load [<config>]", "continue with a saved configuration", (0, Some(1)), &[Argument::Any], Action::Run(choose)),
     Command::new("edit", "edit [<config>]", "fill the values in, in $EDITOR", (0, Some(1)), &[Argument::Any], Action::Run(edit)),
     Command::new("delete", "delete <config> [force]", "delete a configuration", (1, Some(2)), &[Argument::Any], Action::Run(delete)),
     Command::new("list", "list [configs|templates]", "the configurations that you have begun, or the wizards", (0, Some(1)), &[Argument::OneOf(&["configs", "templates"])], Action::Run(list)),
     Command::new("apply", "apply [replace|update] [<config>]", "add the result to the configuration that is edited", (0, Some(2)), &[Argument::OneOf(&["replace", "update"])], Action::Run(apply)),
-    Command::new("show", "show [<config>]", "what comes of a configuration", (0, Some(1)), &[Argument::Any], Action::Run(show)),
+    Command::new("show", "show [<config>]", "print the resulting configuration", (0, Some(1)), &[Argument::Any], Action::Run(show)),
 ];
 
 fn directory() -> Result<PathBuf, Failure> {

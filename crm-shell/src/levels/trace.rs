@@ -165,7 +165,7 @@ pub(super) fn untrace(session: &mut Session, call: &Call<'_>) -> Outcome {
     })?;
     match ended {
         0 => session.note(format!("there was no trace of {id}")),
-        _ => session.note(format!("the traces of {id} have ended")),
+        _ => session.note(format!("tracing of {id} is stopped")),
     }
     Ok(())
 }

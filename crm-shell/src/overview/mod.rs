@@ -127,7 +127,7 @@ impl fmt::Display for Leftover {
         if let Some(until) = self.until {
             write!(f, " until {}", offset_time(until))?;
         }
-        write!(f, "; 'crm resource clear {resource}' ends that")
+        write!(f, "; 'crm resource clear {resource}' removes it")
     }
 }
 

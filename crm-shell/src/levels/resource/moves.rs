@@ -29,7 +29,7 @@ impl Moving {
     /// How it ends, for the end of a message.
     fn end(&self) -> String {
         let until = self.lifetime.as_ref().map(|end| format!(" until {end}")).unwrap_or_default();
-        format!("{until}; 'resource clear {}' takes that back", self.id)
+        format!("{until}; 'resource clear {}' removes the constraint", self.id)
     }
 }
 
@@ -170,8 +170,8 @@ fn arrive(session: &mut Session, id: &str, node: &str, role: &str) -> Outcome {
     let away = crate::what_if::of_change(&editor.base, &without)?;
     if let Some(effect) = away.iter().find(|e| e.disturbs) {
         session.warn(format!(
-            "{id} runs on {node} and stays there only with the constraint cli-prefer-{id} \
-             (else: {} {} {}); 'resource clear {id}' takes it back",
+            "{id} runs on {node} and stays there only with the constraint cli-prefer-{id} (else: {} {} {}); \
+             'resource clear {id}' removes it",
             effect.action, effect.subject, effect.place
         ));
         return Ok(());
@@ -203,7 +203,7 @@ fn ban_here(session: &mut Session, call: &Call<'_>, moving: Moving, what: &str) 
             put_ban(session, &moving, &node.clone())
         }
         [_, _, ..] => Err(Message::error(format!(
-            "{} runs on {}; say which node is meant: No target node",
+            "{} runs on {}; specify the node: No target node",
             moving.id,
             nodes.join(", ")
         ))
@@ -211,7 +211,7 @@ fn ban_here(session: &mut Session, call: &Call<'_>, moving: Moving, what: &str) 
         .into()),
         _ => Err(Message::error(format!("{what}: No target node, and {} runs nowhere", moving.id))
             .at(call.place(0))
-            .help(format!("say where: {} {} <node>", what, moving.id))
+            .help(format!("specify a node: {} {} <node>", what, moving.id))
             .into()),
     }
 }

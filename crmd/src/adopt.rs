@@ -58,7 +58,7 @@ pub(crate) fn adopt(root: &Path, own: &Own<'_>) -> Result<Option<String>, String
         if fs::read(own.authkey).is_ok_and(|old| old != new) {
             set_aside(own.state).map_err(failed(own.state))?;
             running::forget_quorum(own.run);
-            anew = "; what the cluster before it had is set aside";
+            anew = "; the state of the previous cluster is set aside";
         }
         // No hard link leads to another file system.
         link(own.authkey, |new| fs::hard_link(&key, new))

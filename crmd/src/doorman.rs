@@ -158,8 +158,8 @@ impl Doorman {
         let apart = wall().abs_diff(Duration::from_millis(request.time_ms));
         if apart > SKEW {
             return Err(format!(
-                "its clock differs from that of this member by {} s: let both follow the same time \
-                 server first (chrony, ntpd)",
+                "its clock differs from that of this member by {} s: synchronize both with the same time server \
+                 first (chrony, ntpd)",
                 apart.as_secs()
             ));
         }
@@ -184,7 +184,7 @@ impl Doorman {
         let Reply::State(state) = self.ask(Request::State)? else { return Ok(()) };
         if state.members.iter().any(|member| member.name == name && member.online) {
             return Err(format!(
-                "a node {name} runs in this cluster: say name= for another name, or stop that one if this \
+                "a node {name} runs in this cluster: specify another name with name=, or stop that one if this \
                  machine is to take its place"
             ));
         }
@@ -193,7 +193,7 @@ impl Doorman {
         }
         match state.troubles.iter().find(|t| t.starts_with(&format!("{name} is lost"))) {
             Some(lost) => Err(format!(
-                "{lost}; make sure that the old machine is off, and say so on a member with 'crm node \
+                "{lost}; make sure that the old machine is off, and confirm that on a member with 'crm node \
                  clearstate {name}'"
             )),
             None => Ok(()),
@@ -224,7 +224,7 @@ fn with_new(conf: &ClusterConf, request: &DoorRequest) -> Result<Option<Vec<Node
     let links = conf.link_numbers().len();
     if addresses.len() != links {
         return Err(format!(
-            "every node of this cluster has {links} addresses, one on each link, and {} came: say \
+            "every node of this cluster has {links} addresses, one on each link, and the request has {}: specify \
              address=IP,IP",
             addresses.len()
         ));
@@ -234,8 +234,8 @@ fn with_new(conf: &ClusterConf, request: &DoorRequest) -> Result<Option<Vec<Node
     };
     if let Some(known) = conf.nodes.iter().find(taken) {
         return Err(format!(
-            "the cluster has a node {} with the address {}: say address=, or remove that node first \
-             ('crm cluster remove {}')",
+            "the cluster has a node {} with the address {}: specify address=, or remove that node first ('crm \
+             cluster remove {}')",
             known.name,
             known.addresses.join(", "),
             known.name

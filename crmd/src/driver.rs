@@ -198,7 +198,7 @@ pub async fn run(controller: Controller, around: Surroundings) -> End {
     let mut words = match driver.around.guardian.words() {
         Ok(words) => words,
         Err(error) => {
-            return End::Failed(format!("cannot read from the guardian process: {error}"));
+            return End::Failed(format!("cannot read from the supervisor process: {error}"));
         }
     };
     tokio::spawn(driver.around.guardian.clone().beat(driver.around.ring.clone()));
@@ -554,7 +554,7 @@ impl Driver {
         if let Some(replica) = self.copy.take() {
             self.around.door.follow(replica.cib());
             if self.around.storage.send(std::mem::take(&mut self.jobs)).is_err() {
-                tracing::error!("the storage thread has ended");
+                tracing::error!("the storage thread has exited");
             }
         }
     }
@@ -655,7 +655,9 @@ impl Driver {
     fn take_nodes(&mut self, prepared: Result<Prepared, String>) {
         let Prepared { conf, nodes } = match prepared {
             Ok(prepared) => prepared,
-            Err(why) => return self.trouble(format!("the new node list is not taken here: {why}")),
+            Err(why) => {
+                return self.trouble(format!("the new node list cannot be applied here: {why}"));
+            }
         };
         if let Some(timing) = self.around.in_force.take_nodes(&conf) {
             self.around.ring.set_timing(timing);
@@ -774,7 +776,7 @@ async fn run_device(lrm: &Lrm, task: FenceTask) -> FenceVerdict {
     };
     tokio::time::sleep(task.delay).await;
     if action == FenceAction::On && !lrm.knows(&device, action).await {
-        return FenceVerdict::Failed(format!("{} cannot switch anything on", device.agent));
+        return FenceVerdict::Failed(format!("{} cannot power nodes on", device.agent));
     }
     if !task.own && lrm.acts_only_on_target(&device, action).await {
         let text = format!("{} acts only on the node that it is about", device.agent);

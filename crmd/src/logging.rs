@@ -41,7 +41,7 @@ impl Log {
         self.sink.switch_to(open(conf.logfile.as_ref())?);
         self.filter
             .reload(targets(&directives(conf)))
-            .map_err(|e| format!("what is logged cannot be changed: {e}"))
+            .map_err(|e| format!("cannot change the log level: {e}"))
     }
 }
 

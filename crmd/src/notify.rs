@@ -7,7 +7,7 @@ use sd_notify::NotifyState;
 
 /// The daemon answers.
 pub(crate) fn ready(node: &str) {
-    let status = format!("{node} is a node of the cluster; 'crm status' shows how it is");
+    let status = format!("{node} is a node of the cluster; 'crm status' shows its state");
     let _ = sd_notify::notify(&[NotifyState::Ready, NotifyState::Status(&status)]);
 }
 

@@ -100,8 +100,7 @@ impl InForce {
         };
         if logging::is_overridden() && self.conf.logging.debug != new.logging.debug {
             change.later.push(
-                "logging.debug has no effect: CRM_LOG in the daemon's environment says what is \
-                 logged"
+                "logging.debug has no effect: CRM_LOG in the daemon's environment sets the log level"
                     .into(),
             );
         }

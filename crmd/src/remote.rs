@@ -133,7 +133,7 @@ fn copy_allowed(given: &FileGiven, target: &Path, config: &Path) -> Result<(), S
     if config.canonicalize().is_ok_and(|config| config == target) {
         let new = ClusterConf::from_bytes(&given.path, &given.content)?;
         if (&old.nodes, old.list) != (&new.nodes, new.list) {
-            return Err("its node list differs: let 'crm corosync reload' change that".into());
+            return Err("its node list differs: use 'crm corosync reload' to change it".into());
         }
         if new.security.allow_remote_commands && !old.security.allow_remote_commands {
             let why = disabled("allow_remote_commands", config);

@@ -158,7 +158,7 @@ fn release(after: &[String], carried: Carried) -> ExitCode {
         })
     };
     run().unwrap_or_else(|error| {
-        say(&format!("crmd: what runs is not stopped: {error}"));
+        say(&format!("crmd: cannot stop the running resources: {error}"));
         ExitCode::FAILURE
     })
 }

@@ -290,7 +290,7 @@ impl Tool<'_> {
     fn test_watchdog(&mut self, options: &Options, settings: &settings::Settings) -> bool {
         let named = options.watchdog_device.as_ref().or(settings.watchdog.as_ref());
         let Some(path) = named else {
-            self.complain("SBD_WATCHDOG_DEV says that this machine has no watchdog");
+            self.complain("SBD_WATCHDOG_DEV specifies that this machine has no watchdog");
             return false;
         };
         let timeout = options.watchdog.map_or(settings.timeout, |s| Duration::from_secs(s.into()));

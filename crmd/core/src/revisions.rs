@@ -38,10 +38,10 @@ pub struct Revisions {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unknown {
     /// It is older than all that are kept, or was never made.
-    #[error("there is no revision {0}: 'crm configure history' lists those that are remembered")]
+    #[error("there is no revision {0}: 'crm configure history' lists the available revisions")]
     Revision(String),
     /// A step between it and the present is missing, or cannot be taken.
-    #[error("what the configuration was at revision {0} is not known any more")]
+    #[error("the configuration of revision {0} is no longer kept")]
     Gap(String),
 }
 

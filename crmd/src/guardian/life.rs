@@ -28,8 +28,9 @@ const SHORTEST: Duration = Duration::from_secs(3);
 const PATIENCE: Duration = Duration::from_secs(3);
 
 /// Why the others cannot count on the watchdog of a node with disks.
-const BY_DISKS: &str = "with SBD_DEVICE this node lives as long as it can read its disks, whatever \
-    stonith-watchdog-timeout says; fence it by them (stonith:external/sbd), and set that to 0";
+const BY_DISKS: &str = "with SBD_DEVICE this node keeps running as long as it can read its disks, regardless of \
+                        stonith-watchdog-timeout; fence it through the disks (stonith:external/sbd), and set that \
+                        to 0";
 
 /// All that the guardian has to do with watchdogs and disks.
 pub(super) struct Life {
@@ -117,7 +118,9 @@ impl Life {
                 }
                 News::Read => self.was_read(now, disk),
                 News::Told(message) => match Fate::of(message) {
-                    Some(fate) => return self.end(fate, "a message on a disk of sbd says so"),
+                    Some(fate) => {
+                        return self.end(fate, "a fencing message was found on an SBD disk");
+                    }
                     None => {
                         stops |= message == Message::Exit;
                         self.was_read(now, disk);
@@ -161,7 +164,9 @@ impl Life {
         let agreed = self.times.values().map(|times| times.watchdog).min();
         let timeout = agreed.unwrap_or(self.settings.timeout).max(SHORTEST);
         let armed = match &self.settings.watchdog {
-            None => Err(("SBD_WATCHDOG_DEV says that this machine has no watchdog".into(), false)),
+            None => {
+                Err(("SBD_WATCHDOG_DEV specifies that this machine has no watchdog".into(), false))
+            }
             Some(path) => Watchdog::arm(path, timeout, self.settings.sets_timeout)
                 .and_then(|dog| dog.proven(path, &self.trials))
                 .map_err(|error| (error.to_string(), error.is_busy())),
@@ -204,7 +209,7 @@ impl Life {
     fn end(&mut self, fate: Fate, reason: &str) -> bool {
         if let Some((dog, _)) = self.armed.take() {
             say(&format!("crmd: this machine fences itself ({fate:?}): {reason}"));
-            self.refused = Some("it has been told to end this machine".into());
+            self.refused = Some("it was ordered to fence this machine".into());
             if let Err(error) = dog.end(fate) {
                 say(&format!("crmd: that has failed, so the watchdog will reset it: {error}"));
             }

@@ -238,7 +238,9 @@ fn release_after(after: Option<Duration>) {
     command.arg0("crmd").arg(RELEASE).stdin(Stdio::null()).process_group(0);
     command.args(after.map(|after| after.as_millis().to_string()));
     if let Err(error) = command.spawn() {
-        crate::logging::say(&format!("crmd: what the daemon left running is not stopped: {error}"));
+        crate::logging::say(&format!(
+            "crmd: cannot stop the resources that the daemon left running: {error}"
+        ));
     }
 }
 
@@ -250,12 +252,12 @@ pub(crate) fn unblock_signals() {
 
 /// Begins the life of the daemon as a child of its guardian.
 pub(crate) fn attach(guardian: &str, score: &str) -> Result<Guardian, String> {
-    let only = "only the daemon's own guardian starts it in this way; use 'crmd'";
+    let only = "only the daemon's own supervisor starts it in this way; use 'crmd'";
     let link = Guardian::take().map_err(|_| only.to_string())?;
     unblock_signals();
     nix::sys::prctl::set_pdeathsig(Signal::SIGKILL).map_err(|e| e.to_string())?;
     if getppid().to_string() != guardian {
-        return Err("the guardian has ended".into());
+        return Err("the supervisor has exited".into());
     }
     // The guardian's own is not meant for the daemon, and even less for its agents.
     let _ = fs::write(SCORE, score);

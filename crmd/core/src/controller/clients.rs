@@ -129,8 +129,8 @@ impl Controller {
             Request::UpdateAttribute(update)
                 if update.utilization && !Release::is_known_to_all(self.replica.cib()) =>
             {
-                let text = "a member of the cluster has an older release, which does not know transient utilization: \
-                            upgrade that node first";
+                let text = "a member of the cluster has an older release, which does not support transient \
+                        utilization: upgrade that node first";
                 self.refuse(id, Refusal::NotNow, text.into());
             }
             Request::UpdateAttribute(update) if !update.transient => match self.commit_allowed() {

@@ -278,7 +278,8 @@ impl Controller {
                 continue;
             };
             if !self.replica.has(link) {
-                let text = "the change was not kept: this node was cut off before others had it. Make it again";
+                let text = "the change was not kept: this node was cut off before it was replicated. Repeat the \
+                        change";
                 self.refuse(id, Refusal::NotNow, text.into());
             } else if attribute {
                 self.reply(id, Reply::Done);
@@ -319,7 +320,7 @@ impl Controller {
         for request in late {
             let (id, text) = match self.waiting.remove(&request) {
                 Some(Waiting::Commit { id, .. }) => {
-                    (id, "the cluster has not taken the change in time; it may still do so")
+                    (id, "the cluster has not accepted the change in time; it may still do so")
                 }
                 Some(Waiting::Durable { id, .. }) => (
                     id,
@@ -328,7 +329,7 @@ impl Controller {
                 ),
                 _ => continue,
             };
-            let text = format!("{text}. Look at 'crm configure show' before you make it again");
+            let text = format!("{text}. Check 'crm configure show' before you repeat it");
             self.refuse(id, Refusal::Unknown, text);
         }
     }

@@ -578,7 +578,7 @@ impl Controller {
             if first.is_some_and(|f| now.saturating_sub(f) < FLAP_TIME) {
                 duty.worked.clear();
                 self.hold_until = Some(now + FLAP_PAUSE);
-                let text = "transitions keep following each other without the cluster coming to rest: pausing";
+                let text = "transitions keep repeating without the cluster becoming idle: pausing";
                 self.out.push(Effect::Warn(text.into()));
             }
         }

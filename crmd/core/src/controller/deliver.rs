@@ -164,7 +164,7 @@ impl Controller {
                 .change_status(|cib| history::record_order(cib, node, &name, &order, self.alike));
         }
         if history::ends_recurring(&order) {
-            let reason = format!("{} ends what recurs", order.operation_key);
+            let reason = format!("{} cancels the recurring operations", order.operation_key);
             self.recurring_ended(node, &order.resource, &reason);
         }
         if node == self.settings.local {

@@ -23,8 +23,8 @@ impl Controller {
     /// A stop that does not come to its end is given up: the others recover what is left here, after fencing.
     pub(super) fn watch_stop(&mut self) {
         if self.stop_ends_at().is_some_and(|at| self.now.mono >= at) {
-            let text = "the clean stop has not come to its end within shutdown-escalation: this daemon ends, and \
-                        what still runs here is left to the others";
+            let text = "the clean shutdown did not finish within shutdown-escalation: this daemon exits, and the \
+                        other nodes must recover the resources that still run here";
             self.give_up(text.into(), false);
         }
     }

@@ -590,7 +590,7 @@ impl Controller {
                 return self.ask_device(id);
             }
             let (target, device) = (job.target.clone(), job.step().map(|s| s.device.id.clone()));
-            let text = format!("{target} is off, but not switched on again: {error}");
+            let text = format!("{target} is off, but could not be powered on again: {error}");
             self.event("fencing", &target, &device.unwrap_or_default(), text);
             return self.fence_step_done(id);
         }

@@ -283,7 +283,7 @@ impl Controller {
             rc: if cancelled { ExitCode::ERROR.0 } else { result.exit.0 },
             status: if cancelled { ExecutionStatus::Timeout } else { result.status } as i32,
             exit_reason: match cancelled {
-                true => "ended: this node has lost its quorum".into(),
+                true => "aborted: this node has lost its quorum".into(),
                 false => result.exit_reason.clone(),
             },
             last_change: self.now.wall_ms.saturating_sub(ms(result.exec_time)) / 1000,

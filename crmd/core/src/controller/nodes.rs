@@ -218,8 +218,8 @@ impl Controller {
         let names: Vec<&str> = away.iter().map(|n| n.name.as_str()).collect();
         let names = names.join(", ");
         Err(format!(
-            "{names} could get the vote of the quorum device later and would count otherwise: start \
-             what is missing first, or remove it ('crm cluster remove')"
+            "{names} could get the vote of the quorum device later and would count votes differently: start each \
+             missing node first, or remove it ('crm cluster remove')"
         ))
     }
 
@@ -335,7 +335,7 @@ impl Controller {
         }
         if self.roster.newest.nodes.iter().all(|n| n.id != self.settings.local) {
             let text =
-                "this node was removed from the cluster: it hands over its services and ends";
+                "this node was removed from the cluster: it hands over its services and exits";
             self.tell("membership", "", "", text.into(), true);
             self.on_stop();
         }

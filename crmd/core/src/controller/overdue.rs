@@ -82,7 +82,8 @@ impl Controller {
             .map(|(_, op)| op.attr("operation").unwrap_or("operation").to_string());
         let Some(operation) = operation else { return };
         let name = self.name_of(node);
-        let text = format!("{name} has not said in time how the {operation} of {resource} ended");
+        let text =
+            format!("{name} did not report the result of the {operation} of {resource} in time");
         self.out.push(Effect::Warn(text.clone()));
         if property_is_on(self.replica.cib(), "enable-startup-probes", true) {
             self.send(Body::Forget(Forget {

@@ -129,7 +129,7 @@ impl Controller {
         for node in &out {
             let name = self.name_of(*node);
             let text = format!(
-                "{name} does not synchronize with the cluster: the others go on without it"
+                "{name} does not synchronize with the cluster: the other nodes continue without it"
             );
             self.tell("membership", &name, "", text, true);
         }

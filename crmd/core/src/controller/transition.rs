@@ -238,8 +238,9 @@ impl Controller {
             return;
         }
         let keys: Vec<&str> = late.iter().map(|a| a.key.as_str()).collect();
-        self.out.push(Effect::Warn(format!("no result in time of {}", keys.join(", "))));
-        self.replan("an action has not ended in time");
+        self.out
+            .push(Effect::Warn(format!("timed out waiting for the result of {}", keys.join(", "))));
+        self.replan("an action has timed out");
         for action in late {
             let node = action.node.as_ref().and_then(|n| self.node_named(&n.name));
             if let (Some(node), Some(resource)) = (node, &action.resource) {
@@ -259,7 +260,10 @@ impl Controller {
         let before = duty.tails.len();
         duty.tails.retain(|t| !t.executor.is_over());
         if duty.tails.len() < before {
-            self.note_due("the last operation of an earlier transition has ended", Urgency::Soon);
+            self.note_due(
+                "the last operation of an earlier transition has finished",
+                Urgency::Soon,
+            );
         }
         let Some(duty) = &mut self.duty else { return };
         let is_over = |t: &mut Running| {

@@ -53,8 +53,8 @@ impl Controller {
             return match trials.any(|t| t == settled) {
                 true => Ok(()),
                 false => Err(format!(
-                    "revision {} waits for no confirmation: it was confirmed or taken back already. 'crm configure \
-                     history' says which",
+                    "revision {} is not awaiting confirmation: it was already confirmed or rolled back. 'crm \
+                     configure history' shows which",
                     name(settled)
                 )),
             };
@@ -63,20 +63,20 @@ impl Controller {
             return Ok(());
         }
         if !TRIAL_S.contains(&request.trial_s) {
-            return Err("a commit can be on trial for 5 seconds to 7 days".into());
+            return Err("the confirmation timeout must be between 5 seconds and 7 days".into());
         }
         if !self.eras {
             return Err(
-                "a node of an older release is in the cluster, and would not take the commit back: upgrade it \
-                 first, or commit for good"
+                "a node of an older release is in the cluster, and would not roll the commit back: upgrade it \
+                 first, or commit without 'confirmed'"
                     .into(),
             );
         }
         match trials.next() {
             None => Ok(()),
             Some(open) => Err(format!(
-                "revision {} still waits for its confirmation: 'crm configure confirm' keeps it, 'crm configure undo' \
-                 takes it back",
+                "revision {} still waits for its confirmation: 'crm configure confirm' keeps it, 'crm configure \
+                 undo' rolls it back",
                 name(open)
             )),
         }
@@ -206,8 +206,10 @@ impl Controller {
                     new.set_attr("validate-with", schema);
                 }
                 if !conflicts.is_empty() {
-                    command
-                        .push_str(&format!("; later changes of {} go, too", conflicts.join(", ")));
+                    command.push_str(&format!(
+                        "; later changes of {} are reverted too",
+                        conflicts.join(", ")
+                    ));
                 }
                 if !self.replica.would_take(&new) {
                     // What came since does not go without it.
@@ -215,7 +217,7 @@ impl Controller {
                     command.push_str("; everything is as it was before it");
                 }
             }
-            Err(why) => command.push_str(&format!(", and cannot be taken back: {why}")),
+            Err(why) => command.push_str(&format!(", and cannot be rolled back: {why}")),
         }
         let settles =
             Link { admin_epoch: version.admin_epoch, epoch: version.epoch, ..Link::default() };
@@ -234,7 +236,7 @@ impl Controller {
         if let Some(constraints) = new.at_mut(&["configuration", "constraints"]) {
             constraints.retain(|c| c.id().is_none_or(|id| !ids.iter().any(|i| i == id)));
         }
-        let command = format!("crmd: the time of {} is over", ids.join(", "));
+        let command = format!("crmd: the lifetime of {} has expired", ids.join(", "));
         self.commit_by_itself(&new, by_cluster(command));
     }
 }

@@ -70,7 +70,7 @@ pub fn open(files: &(impl Files + ?Sized)) -> Result<(Replica, Vec<String>), Rec
             replica.set_mark(Mark { whole: true, ..replica.mark() });
             replace(files, &replica).map_err(io)?;
             remarks.push(format!(
-                "the damaged configuration is accepted as {}, as the file {ACCEPT} says",
+                "the damaged configuration is accepted as {}, because the file {ACCEPT} exists",
                 replica.version()
             ));
         }
@@ -138,8 +138,8 @@ fn salvage(files: &(impl Files + ?Sized)) -> std::io::Result<(Replica, Vec<Strin
     replica.set_mark(Mark { whole: false, alone: false, ..replica.mark() });
     replace(files, &replica)?;
     remarks.push(format!(
-        "the configuration on this disk is damaged ({}). The files are in {}; the node goes on with {} and takes \
-         the configuration of other nodes",
+        "the configuration on this disk is damaged ({}). The files are in {}; the node continues with {} and \
+         fetches the configuration from other nodes",
         damage.unwrap_or_default(),
         files.place().join(ASIDE).display(),
         replica.version()
@@ -222,7 +222,7 @@ fn survey(files: &(impl Files + ?Sized)) -> std::io::Result<Survey> {
             }
         }
     } else if !content.base.is_some_and(|base| older.contains(&base)) && wrong.is_none() {
-        damage.get_or_insert(format!("{} continues a snapshot that is not there", log::FILE));
+        damage.get_or_insert(format!("{} continues a snapshot that is missing", log::FILE));
     }
     if wrong.is_some() && !(continues && content.base.is_some()) {
         // What the newest snapshot had beyond this one is not known.

@@ -47,7 +47,8 @@ impl Controller {
             (job.failures, wait) = (0, GIVEN_UP);
             let minutes = GIVEN_UP.as_secs() / 60;
             message.push_str(&format!(
-                "; given up for {minutes} minutes after {most} attempts, 'crm node fence {}' tries at once",
+                "; retries are suspended for {minutes} minutes after {most} attempts, 'crm node fence {}' retries \
+                 immediately",
                 job.target
             ));
         }

@@ -124,5 +124,5 @@ fn a_request_whose_time_is_over_leaves_nothing_behind() {
     assert_eq!(configured(&n).len(), 3);
     wait(&mut n, 20);
     assert_eq!(configured(&n), ["a", "mine"]);
-    assert_eq!(newest(&n).1, "crmd: the time of cli-ban-a-on-n1 is over");
+    assert_eq!(newest(&n).1, "crmd: the lifetime of cli-ban-a-on-n1 has expired");
 }

@@ -198,7 +198,7 @@ pub fn outcome(interface: Interface, operation: &Operation, finished: Finished) 
         }
         Ending::Signalled(signal) => {
             let name = signal_name(signal);
-            (ExecutionStatus::Error, ExitCode::ERROR, format!("the agent was ended by {name}"))
+            (ExecutionStatus::Error, ExitCode::ERROR, format!("the agent was killed by {name}"))
         }
         Ending::TimedOut => {
             let limit = effective_timeout(operation);

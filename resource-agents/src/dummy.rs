@@ -79,7 +79,7 @@ fn run(context: &Context, action: &str) -> Outcome {
             if let Some(node) = context.text("fail_start_on")
                 && context.meta("on_node") == Some(node)
             {
-                let reason = format!("it was told to fail on {node} (\"fail_start_on\")");
+                let reason = format!("it is configured to fail on {node} (\"fail_start_on\")");
                 return Err(Failure::new(Code::Error, reason));
             }
             state::simple(&file, "start")

@@ -153,7 +153,7 @@ pub const AGENT: Agent = Agent {
         },
         time(
             "slowstart",
-            "Time in which a server that comes back gets its full share",
+            "Time over which a recovered server ramps up to its full weight",
             "Default: it gets it at once.",
         ),
         text(
@@ -437,7 +437,7 @@ fn ended(child: &mut Child) -> Option<Failure> {
         let _ = stderr.take(64 << 10).read_to_string(&mut said);
     }
     let reason = said.lines().find_map(|line| line.strip_prefix("ocf-exit-reason:"));
-    let reason = reason.map_or_else(|| format!("the director ended: {status}"), str::to_owned);
+    let reason = reason.map_or_else(|| format!("the director exited: {status}"), str::to_owned);
     let missing = status.code() == Some(Code::NotInstalled as i32);
     Some(Failure::new(if missing { Code::NotInstalled } else { Code::Error }, reason))
 }

@@ -96,7 +96,7 @@ fn role(file: &StateFile) -> Result<Code, Failure> {
         Some("promoted") => Ok(Code::RunningPromoted),
         Some("unpromoted") => Ok(Code::Ok),
         Some(other) => {
-            let reason = format!("the state file says \"{other}\", which is not a role");
+            let reason = format!("the state file contains \"{other}\", which is not a role");
             Err(Failure::new(Code::Error, reason))
         }
     }

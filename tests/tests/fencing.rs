@@ -222,7 +222,7 @@ fn operator(s: &Stage) -> Result<(), Failed> {
     check(s, app, &["n2"])?;
     s.lab.power_off("n2")?;
     s.until("the operator is asked", || {
-        let asked = ["n2 cannot be fenced: ", "an operator has to switch n2 off", "clearstate n2"];
+        let asked = ["n2 cannot be fenced: ", "an operator has to power n2 off", "clearstate n2"];
         s.sh("n1", "crm status").is_ok_and(|said| asked.iter().all(|words| said.contains(words)))
     })?;
     check(s, "crm_resource --locate -r app", &["n2"])?;

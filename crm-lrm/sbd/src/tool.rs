@@ -255,7 +255,7 @@ impl Tool<'_> {
         errors.iter().for_each(|error| self.complain(&error.to_string()));
         let word = message.as_str();
         self.complain(&format!(
-            "{node} was not told '{word}': the message must be written to a majority of the disks"
+            "{node} was not sent '{word}': the message must be written to a majority of the disks"
         ));
         false
     }
@@ -317,13 +317,13 @@ impl Tool<'_> {
         let noted = self.trials.begin(&identity).and_then(|()| {
             (self.pause)(dog.timeout() + MARGIN);
             self.complain(&format!(
-                "{} has not reset this machine: nobody can rely on it. 'crm sbd query-watchdog' shows others",
+                "{} has not reset this machine: it is not reliable. 'crm sbd query-watchdog' shows others",
                 path.display()
             ));
             self.trials.failed(&identity)
         });
         if let Err(error) = noted {
-            self.complain(&format!("the result of the trial cannot be kept: {error}"));
+            self.complain(&format!("the result of the test cannot be saved: {error}"));
         }
         if let Err(error) = dog.disarm() {
             self.complain(&format!("it cannot be disarmed either: {error}"));

@@ -43,7 +43,7 @@ pub const DEVICES: &[Device] = &[
         act: |call| {
             let host = call.host;
             Err(format!(
-                "an operator has to switch {host} off, and then to say so: crm node clearstate {host}"
+                "an operator has to power {host} off, and then confirm that: crm node clearstate {host}"
             ))
         },
         check: |_| Ok(()),

@@ -304,12 +304,12 @@ fn judge(device: &FenceDevice, finished: Finished, timeout: Duration) -> FenceRe
         }
         Ending::TimedOut => {
             let said = stonith::last_words(&stdout, &stderr);
-            let before = if said.is_empty() { "" } else { "; it said: " };
+            let before = if said.is_empty() { "" } else { "; its output: " };
             let reason = format!("{} did not answer within {timeout:?}{before}{said}", device.id);
             (ExecutionStatus::Timeout, ExitCode::ERROR, reason)
         }
         Ending::Signalled(signal) => {
-            let reason = format!("{} was ended by signal {signal}", device.id);
+            let reason = format!("{} was killed by signal {signal}", device.id);
             (ExecutionStatus::Error, ExitCode::ERROR, reason)
         }
         Ending::Aborted => (ExecutionStatus::Cancelled, ExitCode::ERROR, "taken back".to_owned()),

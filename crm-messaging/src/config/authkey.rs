@@ -56,9 +56,8 @@ pub enum AuthKeyError {
     NotAFile(PathBuf),
     /// Others than its owner may read or write it.
     #[error(
-        "the cluster's key {path} is open to others (mode {mode:03o}): whoever has read it can \
-         join the cluster\nclose it with: chmod 400 {path}; if somebody may have read it, make a \
-         new one"
+        "the cluster's key {path} is open to others (mode {mode:03o}): anyone who has read it can join the cluster\n\
+         protect it with: chmod 400 {path}; if it may have been read, replace the key"
     )]
     Open {
         /// The file.

@@ -219,7 +219,7 @@ impl Driver {
         self.wires.peers.learn(&nodes.peers);
         let peers: Vec<(NodeId, usize)> = self.wires.peers.links().collect();
         if let Err(error) = self.station.set_peers(&peers) {
-            return self.trouble(format!("new nodes cannot be heard: {error}"));
+            return self.trouble(format!("cannot receive from new nodes: {error}"));
         }
         if let Some(me) = nodes.peers.iter().find(|node| node.id == self.local) {
             if let Err(trouble) = self.wires.bind(&me.addresses) {

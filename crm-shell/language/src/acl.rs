@@ -110,7 +110,7 @@ fn object(input: Input<'_>) -> Res<'_, (&'static str, String)> {
             Some(xpath) => Ok((rest, ("xpath", xpath))),
             None => fail(
                 input,
-                format!("the short form '{key}' wants an argument: expected {key}:<name>"),
+                format!("the short form '{key}' requires an argument: expected {key}:<name>"),
             ),
         };
     }

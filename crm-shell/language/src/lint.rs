@@ -98,9 +98,10 @@ fn unknown_nodes(configuration: &Configuration, object: &Object<'_>, out: &mut V
 
 /// What is said of a connection to a remote node on which something depends, or the other way round.
 pub const REMOTE_DEPENDS: &str =
-    "connects to a remote node: that node would go down with what it is bound to here";
+    "connects to a remote node: that node would stop whenever a resource that it depends on stops";
 /// What to do about it.
-pub const REMOTE_HELP: &str = "keep it out of groups, colocations and orders; a location constraint says where it connects from";
+pub const REMOTE_HELP: &str = "keep it out of groups, colocations and orders; use a location constraint to choose \
+                        where it connects from";
 
 fn connections<'a>(
     configuration: &Configuration,
@@ -126,7 +127,7 @@ fn cluster(configuration: &Configuration, out: &mut Vec<Finding>) {
         out.push(finding(
             "no-fencing",
             "property stonith-enabled",
-            "fencing is switched off: a node that hangs may go on writing while its resources start elsewhere",
+            "fencing is disabled: a node that hangs may keep writing while its resources start elsewhere",
             "define a fencing device and set stonith-enabled=true",
         ));
     } else if !objects.iter().any(|o| o.kind == Kind::Primitive && device(o)) {
@@ -141,7 +142,7 @@ fn cluster(configuration: &Configuration, out: &mut Vec<Finding>) {
         out.push(finding(
             "quorum-ignored",
             "property no-quorum-policy",
-            "a partition without quorum goes on; two halves may both run everything",
+            "a partition without quorum keeps running; in a split brain both sides may run every resource",
             "use 'stop', and two_node in cluster.conf for a cluster of two",
         ));
     }
@@ -179,7 +180,7 @@ fn monitors(configuration: &Configuration, object: &Object<'_>, out: &mut Vec<Fi
                 "same-interval",
                 object.id,
                 format!("two monitors have the interval {}", op.attr("interval").unwrap_or("0")),
-                "intervals tell operations apart, whatever their role; make them differ",
+                "operations are identified by their interval, regardless of role; use different intervals",
             ));
         }
     }
@@ -223,7 +224,7 @@ fn timeouts(
                 "short-stop",
                 object.id,
                 format!("a stop may take {own}, and the agent advises {advised}; a stop that times out fences the node"),
-                "'configure default-timeouts' sets what the agents advise",
+                "'configure default-timeouts' sets the timeouts that the agents recommend",
             ));
         }
     }
@@ -332,7 +333,7 @@ fn leftovers(object: &Object<'_>, out: &mut Vec<Finding>) {
                 "unmanaged",
                 object.id,
                 "the cluster leaves it alone (is-managed=false)",
-                "'resource manage' ends that",
+                "'resource manage' resumes management",
             )),
             (Some("maintenance"), Some(true)) => out.push(finding(
                 "unmanaged",

@@ -213,8 +213,8 @@ impl Status {
         }
         let bad = self.disks.iter().find(|disk| !matches!(&***disk, GOOD | "Consistent"))?;
         Some(format!(
-            "the data of {resource} on this node is {bad}: bring the node with good data back. If that is lost for \
-             ever, \"drbdadm primary --force {resource}\" accepts this data as it is"
+            "the data of {resource} on this node is {bad}: bring the node with good data back. If that is lost \
+             permanently, \"drbdadm primary --force {resource}\" accepts this data as it is"
         ))
     }
 

@@ -28,7 +28,7 @@ pub const AGENT: Agent = Agent {
 fn run(context: &Context, action: &str) -> Outcome {
     act(context, action, AGENT.name, "#health-memory", Bad::Below, |_| {
         let share = available(&read("/proc/meminfo")?).ok_or_else(|| {
-            Failure::new(Code::Error, "/proc/meminfo does not say what is available")
+            Failure::new(Code::Error, "/proc/meminfo does not report the available memory")
         })?;
         Ok((judge(context, share, Bad::Below), String::new()))
     })

@@ -148,7 +148,8 @@ pub const AGENT: Agent = Agent {
         Parameter {
             name: "clusterip_hash",
             short: "Hash of a cluster IP",
-            long: "Only of a clone with one address on several nodes, which is refused: kernels have no CLUSTERIP any more.",
+            long: "Applies only to a clone with one address on several nodes, which is not supported: CLUSTERIP was \
+                   removed from the kernel.",
             ..Parameter::OPTIONAL
         },
         Parameter {
@@ -163,7 +164,7 @@ pub const AGENT: Agent = Agent {
             name: "arp_bg",
             kind: Kind::Boolean,
             short: "Announce in the background",
-            long: "Default: true. If false, the start ends with the last announcement.",
+            long: "Default: true. If false, the start waits for the last announcement.",
             ..Parameter::OPTIONAL
         },
         Parameter {
@@ -298,7 +299,7 @@ fn start(context: &Context, wanted: &Wanted) -> Outcome {
             return Err(Failure::new(Code::Error, reason));
         }
     }
-    doing(netlink.set_up(plan.index), || format!("switching {nic} on"))?;
+    doing(netlink.set_up(plan.index), || format!("bringing {nic} up"))?;
     let flags = (context.is_true("nodad"), context.is_true("noprefixroute"));
     let added = netlink.add_address(&plan, flags);
     doing(added, || format!("adding {}/{} to {nic}", plan.ip, plan.prefix))?;

@@ -169,7 +169,9 @@ impl Facts {
 
     fn way_out(&self, node: &str) -> String {
         let Self { property, node: own, .. } = self;
-        format!("If {node} is lost for good, accept the loss: crm_attribute -n {property} -v {own}")
+        format!(
+            "If {node} is lost permanently, accept the loss: crm_attribute -n {property} -v {own}"
+        )
     }
 
     /// Why this server is not known to have what the last primary acknowledged.

@@ -204,7 +204,7 @@ pub fn without_main(pid_file: &Path, program: &Path, config: &Path) -> Outcome {
     if session.is_none() || left.is_empty() {
         return Ok(Code::NotRunning);
     }
-    let reason = format!("the main process has ended, but {} of its children run", left.len());
+    let reason = format!("the main process has exited, but {} of its children run", left.len());
     Err(Failure::new(Code::Error, reason))
 }
 

@@ -192,7 +192,7 @@ fn nginx_orphans() {
     kill_main(place.path());
     assert_eq!(serving(), ["serving: true"], "the workers go on");
     let answer = server.must("monitor", 1);
-    assert!(answer.stderr.contains("main process has ended"), "{}", answer.stderr);
+    assert!(answer.stderr.contains("main process has exited"), "{}", answer.stderr);
     server.must("stop", 0);
     assert_eq!(serving(), ["serving: false"]);
     server.must("monitor", 7);

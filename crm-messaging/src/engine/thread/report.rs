@@ -22,8 +22,8 @@ fn words(node: NodeId, name: &str, trouble: Trouble) -> String {
              crm on both nodes"
         ),
         Trouble::Twin => format!(
-            "two machines say that they are {name} (node number {node}): stop one of them, or \
-             give it a number and an address of its own"
+            "two machines claim to be {name} (node number {node}): stop one of them, or give it a number and an \
+             address of its own"
         ),
         Trouble::Size => format!(
             "large packets of {name} do not arrive here: set `netmtu` in cluster.conf to what the \

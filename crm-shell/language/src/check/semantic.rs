@@ -240,7 +240,7 @@ fn values(id: &str, resolved: &Element, agent: &str, metadata: &Metadata, out: &
         };
         if let Some(wanted) = wrong.filter(|_| !value.is_empty()) {
             out.push(
-                Finding::warning(format!("{id}: {name}='{value}': the agent wants {wanted}"))
+                Finding::warning(format!("{id}: {name}='{value}': the agent expects {wanted}"))
                     .about_attribute(name),
             );
         }
@@ -467,7 +467,7 @@ pub fn unique(context: &mut Context<'_>, old: &Configuration) -> Vec<Finding> {
             let ids = ids.join(" and ");
             Finding::warning(format!("{ids} have the same {values}, which must differ"))
                 .blocking()
-                .help("the agent says that two resources with the same value disturb each other; -F commits it anyway")
+                .help("according to the agent, two resources with the same value conflict; -F commits it anyway")
         })
         .collect()
 }

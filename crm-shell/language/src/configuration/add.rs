@@ -70,8 +70,8 @@ impl Configuration {
         let named = !matches!(statement.kind, Kind::Node | Kind::Monitor | Kind::Fencing);
         if let Some(id) = statement.element.id().filter(|id| named && !is_object_id(id)) {
             return Err(EditError::Other(format!(
-                "'{id}' is an invalid object id: it begins with a letter or '_' and goes on with \
-                 letters, digits, '_', '.' and '-'"
+                "'{id}' is an invalid object id: it begins with a letter or '_' and continues with letters, digits, \
+                 '_', '.' and '-'"
             )));
         }
         match statement.kind {

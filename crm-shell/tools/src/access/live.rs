@@ -207,7 +207,7 @@ fn say_what_is_awaited() {
     let _ = writeln!(
         std::io::stderr(),
         "INFO: still waiting for the daemon of this node, for {seconds} s at most. It may be waiting for the \
-         coordinator, or for the disks of a majority; 'crm status' on another node shows who is missing"
+         coordinator, or for the disks of a majority; 'crm status' on another node shows which nodes are missing"
     );
 }
 

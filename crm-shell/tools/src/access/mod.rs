@@ -66,7 +66,7 @@ pub enum AccessError {
     #[error("{0}")]
     Undecided(String),
     /// The connection broke in mid-request. Whether it was carried out is not known.
-    #[error("the daemon went away before it answered: {0}")]
+    #[error("the connection to the daemon was lost before it answered: {0}")]
     Lost(String),
     /// Only a running cluster can do this.
     #[error(
@@ -129,7 +129,7 @@ pub trait Access {
     /// [`AccessError::NeedsCluster`] for a file if it is to be taken back; see [`commit`](Access::commit).
     fn commit_noted(&mut self, base: &Element, configuration: &Element, note: &Note) -> Result<()> {
         if note.trial.is_some() {
-            return Err(AccessError::NeedsCluster("a commit that is taken back"));
+            return Err(AccessError::NeedsCluster("a commit with automatic rollback"));
         }
         self.commit(base, configuration, &note.command)
     }

@@ -50,7 +50,7 @@ pub(super) fn check(it: &Assessment, daemon: Option<&Daemon>, now: i64, all: &mu
             && !listed.iter().any(|n| n == name);
         if is_unlisted {
             let text = format!("{name} is in the configuration and not in cluster.conf");
-            let help = format!("'crm node delete {name}' removes it, if it has left for good");
+            let help = format!("'crm node delete {name}' removes it, if it has left permanently");
             all.push(Problem::new(Code::NodeNotListed, name, text, help));
         }
         if !is_explained(all, name) && (node.unclean || !is_unlisted) {
@@ -102,7 +102,7 @@ fn offline(name: &str, conf: &str) -> Problem {
     let address = address_of(conf, name).map_or(String::new(), |at| format!(" at {at}"));
     let text = format!("{name} is offline: its daemon is stopped or unreachable{address}");
     let help = format!(
-        "run 'crm cluster start' on {name}, or 'crm cluster remove {name}' if it is gone for good"
+        "run 'crm cluster start' on {name}, or 'crm cluster remove {name}' if it is gone permanently"
     );
     Problem::new(Code::NodeOffline, name, text, help)
 }

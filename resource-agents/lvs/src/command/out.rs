@@ -15,7 +15,7 @@ const PATIENCE: Duration = Duration::from_secs(20);
 const LOOK: Duration = Duration::from_millis(100);
 
 /// Why there is nothing to be done.
-pub const NOBODY: &str = "no director runs on this node: \"crm status\" says where one does";
+pub const NOBODY: &str = "no director runs on this node: \"crm status\" shows where one does";
 
 /// Changes the list of every director of this node that has such a server.
 pub fn change(servers: &[Selector], out: bool) -> Result<String, String> {
@@ -75,10 +75,10 @@ fn of_director(name: &str, servers: &[Selector], out: bool) -> Result<String, St
     let wanted = if out { servers.iter().map(ToString::to_string).collect() } else { Vec::new() };
     match control::ask(Path::new(PLACE), name, &Request::Out(wanted)) {
         Some(Ok(Answer::Done)) => {
-            Ok(format!("{list} is {what} until {name} ends: no cluster knows of it\n"))
+            Ok(format!("{list} is {what} until {name} exits: no cluster stores this setting\n"))
         }
         Some(Ok(Answer::Refused(error)) | Err(error)) => Err(error),
-        _ => Err(format!("the director {name} has ended")),
+        _ => Err(format!("the director {name} has exited")),
     }
 }
 

@@ -134,7 +134,7 @@ fn the_fallback_answers_only_when_nobody_else_does() {
     assert_eq!(play.pass(Duration::ZERO).servers(), [(11, 0), (12, 0), (13, 0), (1, 1)]);
     play.dead = vec![11, 12];
     assert_eq!(play.pass(10 * SECOND).servers(), [(11, 0), (12, 0), (13, 1)]);
-    let sorry = "tcp 10.0.0.1:80: nobody serves, 127.0.0.1:80 answers instead";
+    let sorry = "tcp 10.0.0.1:80: no real server is available, 127.0.0.1:80 answers instead";
     assert!(play.events.iter().any(|event| event == sorry), "{:?}", play.events);
 }
 

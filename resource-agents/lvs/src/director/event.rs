@@ -47,7 +47,9 @@ impl fmt::Display for Event {
             Change::Weight(weight) => write!(f, "{service}: {server} now has weight {weight}"),
             Change::Out => write!(f, "{service}: {server} was taken out by hand"),
             Change::In => write!(f, "{service}: {server} is no longer taken out"),
-            Change::Sorry => write!(f, "{service}: nobody serves, {server} answers instead"),
+            Change::Sorry => {
+                write!(f, "{service}: no real server is available, {server} answers instead")
+            }
             Change::NoQuorum => {
                 write!(f, "{service}: the quorum is lost, {server} answers instead")
             }

@@ -40,7 +40,7 @@ impl Kernel {
             return Ok(kernel);
         }
         load_module("ip_vs");
-        let missing = "this kernel has no ipvs: \"modprobe ip_vs\" says why";
+        let missing = "this kernel has no ipvs: \"modprobe ip_vs\" shows the reason";
         Self::find()?.ok_or_else(|| io::Error::new(io::ErrorKind::Unsupported, missing))
     }
 

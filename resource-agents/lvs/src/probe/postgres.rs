@@ -139,9 +139,10 @@ async fn log_in(stream: &mut Stream, user: &str, password: &str) -> Result<(), F
             // The server's own proof: whoever it is, it is asked nothing secret.
             12 => {}
             way => {
-                return Err(
-                    format!("the server wants a login of kind {way}, which is not known").into()
-                );
+                return Err(format!(
+                    "the server requests authentication method {way}, which is not supported"
+                )
+                .into());
             }
         }
     }

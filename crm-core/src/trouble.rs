@@ -18,8 +18,9 @@ macro_rules! kinds {
 }
 
 const START_OTHERS: Option<&str> =
-    Some("start the nodes that are away: 'crm cluster start' on each of them");
-const MAKE_ROOM: Option<&str> = Some("make room on that disk: 'df /var/lib/crm' there");
+    Some("start the offline nodes: 'crm cluster start' on each of them");
+const MAKE_ROOM: Option<&str> =
+    Some("free space on that disk; check it with 'df /var/lib/crm' on that node");
 const DEFINE_DEVICE: Option<&str> =
     Some("define a fencing device, then 'crm configure property stonith-enabled=true'");
 
@@ -32,36 +33,36 @@ kinds! {
     /// The quorum device does not help.
     QuorumDevice: "quorum device {}", None;
     /// Others have waited for this daemon in vain.
-    TooSlow: "this daemon was too slow to synchronize with the cluster: it takes no part yet", None;
+    TooSlow: "this daemon was too slow to synchronize with the cluster: it is excluded for now", None;
     /// This node has commits that the others do not have.
-    ForkedHere: "this node's configuration has a history that the cluster does not share: it takes no part. Save \
-                 /var/lib/crm, remove its cib directory and start the daemon again", None;
+    ForkedHere: "this node's configuration has a history that the cluster does not share: the node is excluded. \
+                 Save /var/lib/crm, remove its cib directory and start the daemon again", None;
     /// Another node has.
-    Forked: "{} takes no part: its configuration has forked",
+    Forked: "{} is excluded from the cluster: its configuration has forked",
         Some("on that node: save /var/lib/crm, remove its cib directory, then 'crm cluster start'");
     /// The ring reaches a daemon that does nothing.
-    Hangs: "{} takes no part: its daemon hangs. Restart it there", None;
+    Hangs: "{} is excluded from the cluster: its daemon hangs. Restart it there", None;
     /// The others go on soon.
-    WaitingForDaemon: "waiting for the daemon of {}; in a moment the others go on without it", None;
+    WaitingForDaemon: "waiting for the daemon of {}; the other nodes will shortly continue without it", None;
     /// The others cannot go on.
     NeedsDaemon: "waiting for the daemon of {}: without it there is no quorum. Restart it there", START_OTHERS;
     /// Nothing is done before these had time to come.
     WaitingForNodes: "waiting a moment for {}", None;
     /// The configuration cannot be written here.
-    OwnDisk: "the disk of this node does not take commits: {}", MAKE_ROOM;
+    OwnDisk: "the disk of this node cannot be written: {}", MAKE_ROOM;
     /// Nor there, and the reason is known.
-    Disk: "the disk of {} does not take commits: {}", MAKE_ROOM;
+    Disk: "the disk of {} cannot be written: {}", MAKE_ROOM;
     /// Nor there.
-    SilentDisk: "the disk of {} does not take commits", MAKE_ROOM;
+    SilentDisk: "the disk of {} cannot be written", MAKE_ROOM;
     /// Who is away may have commits that nobody here has.
-    MayHaveCommits: "the configuration cannot be changed here before {} is back: it may have changed it without this \
-                     node. If it is off, say so: {}", None;
+    MayHaveCommits: "the configuration cannot be changed here before {} is back: it may have changed it without \
+                     this node. If it is powered off, confirm that: {}", None;
     /// This node started without its peer, which may have continued without it.
     StartedAlone: "resources are not started before {} is back: this node started alone, and its configuration may be \
                    outdated. To continue, make sure that it is powered off and confirm that: {}", None;
     /// The same as `MayHaveCommits`, since a disk has lost its copy.
     LostCopy: "the configuration cannot be changed before {} is back: a disk here is new or was damaged, and {} may \
-               have newer commits. If it is lost for good, say so: {}", None;
+               have newer commits. If it is lost permanently, confirm that: {}", None;
     /// Nobody has a copy that is whole.
     LostCopies: "the configuration cannot be changed: every copy of it was damaged, so the newest commits may be \
                  missing. Compare 'crm configure show' with a backup, then make the file accept in the directory of \
@@ -77,12 +78,12 @@ kinds! {
     FencingOffAlone: "fencing is off: a lost node may still run what is started elsewhere", DEFINE_DEVICE;
     /// No device has done it.
     CannotBeFenced: "{} cannot be fenced: {}",
-        Some("repair the device, or switch the node off yourself and confirm that: 'crm node clearstate NODE'");
+        Some("repair the device, or power the node off yourself and confirm that: 'crm node clearstate NODE'");
     /// Only a human can say that the node is off.
-    Unconfirmed: "{} is lost, and nothing says that it is off: what it ran is not started here. Make sure that it is \
-                  off, then say so: 'crm node clearstate {}'", None;
+    Unconfirmed: "{} is lost, and is not confirmed to be off: its resources are not started here. Make sure that it \
+                  is powered off, then confirm that: 'crm node clearstate {}'", None;
     /// Its services end by themselves.
-    Leased: "{} is lost: waiting for the end of its lease", None;
+    Leased: "{} is lost: waiting for its lease to expire", None;
     /// The node has not stopped resources that were unmanaged when it went offline.
     HeldUnmanaged: "{} may still be running on the offline node {} (unmanaged when the node went offline) and will not \
                     be started elsewhere. Bring the node back, or power it off and run 'crm node clearstate {}'", None;
@@ -94,17 +95,17 @@ kinds! {
     /// Only a part of the cluster with quorum may fence.
     NotFenced: "{} is lost, and without quorum it is not fenced", START_OTHERS;
     /// It said that it would be back.
-    Restarts: "the daemon of {} restarts: its services go on unwatched, for {} min at most. If {} is off, say so: \
-               'crm node clearstate {}'", Some("if it does not come back: 'crm cluster start' there");
+    Restarts: "the daemon of {} restarts: its services keep running unmonitored, for {} min at most. If {} is \
+               powered off, confirm that: 'crm node clearstate {}'", Some("if it does not come back: 'crm cluster start' there");
     /// A device is at work.
     BeingFenced: "{} is being fenced ({})", None;
     /// The same, after it was off.
-    SwitchedOn: "{} has been fenced and is switched on again", None;
+    SwitchedOn: "{} has been fenced and is being powered on again", None;
     /// This node could not reset itself.
     OwnWatchdog: "the watchdog of this node: {}", None;
     /// Another node could not.
-    NoWatchdog: "{} has no watchdog that works, so a lost node does not count as reset by its own; 'crm status' on \
-                 {} says why", None;
+    NoWatchdog: "{} has no working watchdog, so a lost node cannot be assumed to have reset itself; 'crm status' on \
+                 {} shows the reason", None;
     /// Each of two nodes has quorum alone.
     IdleWatchdogs: "stonith-watchdog-timeout has no effect with two_node: both nodes have quorum alone, and neither \
                     would be reset. A third vote changes that", None;
@@ -113,6 +114,55 @@ kinds! {
         Some("remove the connection, the attribute remote-node or the bundle; a machine becomes a node by 'crm cluster \
               join'");
 }
+
+/// The earlier patterns of kinds that were reworded. Daemons that are not upgraded yet still send them.
+const REWORDED: &[(Kind, &str)] = &[
+    (
+        Kind::TooSlow,
+        "this daemon was too slow to synchronize with the cluster: it takes no part yet",
+    ),
+    (
+        Kind::ForkedHere,
+        "this node's configuration has a history that the cluster does not share: it takes no part. Save \
+         /var/lib/crm, remove its cib directory and start the daemon again",
+    ),
+    (Kind::Forked, "{} takes no part: its configuration has forked"),
+    (Kind::Hangs, "{} takes no part: its daemon hangs. Restart it there"),
+    (
+        Kind::WaitingForDaemon,
+        "waiting for the daemon of {}; in a moment the others go on without it",
+    ),
+    (Kind::OwnDisk, "the disk of this node does not take commits: {}"),
+    (Kind::Disk, "the disk of {} does not take commits: {}"),
+    (Kind::SilentDisk, "the disk of {} does not take commits"),
+    (
+        Kind::MayHaveCommits,
+        "the configuration cannot be changed here before {} is back: it may have changed it without this \
+         node. If it is off, say so: {}",
+    ),
+    (
+        Kind::LostCopy,
+        "the configuration cannot be changed before {} is back: a disk here is new or was damaged, and {} \
+         may have newer commits. If it is lost for good, say so: {}",
+    ),
+    (
+        Kind::Unconfirmed,
+        "{} is lost, and nothing says that it is off: what it ran is not started here. Make sure that it is \
+         off, then say so: 'crm node clearstate {}'",
+    ),
+    (Kind::Leased, "{} is lost: waiting for the end of its lease"),
+    (
+        Kind::Restarts,
+        "the daemon of {} restarts: its services go on unwatched, for {} min at most. If {} is off, say so: \
+         'crm node clearstate {}'",
+    ),
+    (Kind::SwitchedOn, "{} has been fenced and is switched on again"),
+    (
+        Kind::NoWatchdog,
+        "{} has no watchdog that works, so a lost node does not count as reset by its own; 'crm status' on \
+         {} says why",
+    ),
+];
 
 /// What older releases say in other words, by a part of it that is in no other trouble.
 const FORMERLY: [(&str, Kind); 9] = [
@@ -148,8 +198,11 @@ impl Kind {
     /// The kind of trouble that a daemon tells of; none if it is free text, such as a fault in a
     /// configuration file.
     pub fn of(text: &str) -> Option<Kind> {
-        let known =
-            KINDS.iter().find(|(_, pattern, _)| fits(pattern, text)).map(|(kind, ..)| *kind);
+        let fitted = |kind: Kind| REWORDED.iter().any(|&(of, old)| of == kind && fits(old, text));
+        let known = KINDS
+            .iter()
+            .find(|(kind, pattern, _)| fits(pattern, text) || fitted(*kind))
+            .map(|(kind, ..)| *kind);
         known.or_else(|| {
             FORMERLY.iter().find(|(part, _)| text.contains(part)).map(|(_, kind)| *kind)
         })
@@ -181,6 +234,14 @@ mod tests {
         for (kind, ..) in KINDS {
             let text = kind.text(&["n1", "2", "n1", "n1"]);
             assert!(!text.contains("{}"), "{text}");
+            assert_eq!(Kind::of(&text), Some(*kind), "{text}");
+        }
+    }
+
+    #[test]
+    fn the_earlier_text_of_a_reworded_kind_is_still_recognized() {
+        for (kind, pattern) in REWORDED {
+            let text = pattern.replace("{}", "n1");
             assert_eq!(Kind::of(&text), Some(*kind), "{text}");
         }
     }

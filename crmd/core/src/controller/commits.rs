@@ -187,7 +187,7 @@ impl Controller {
 
     pub(super) fn commit_allowed(&self) -> Result<(), String> {
         if let Some(error) = &self.storage_error {
-            return Err(format!("the disk of this node does not take commits: {error}"));
+            return Err(format!("the disk of this node cannot be written: {error}"));
         }
         if !self.is_in_step() {
             return Err("this node has not joined the cluster yet".into());
@@ -197,7 +197,8 @@ impl Controller {
         }
         if self.eras && !self.protocol.can_do_without(&self.diskless) {
             return Err(
-                "too few disks take commits; 'crm status' says which do not, and why".into()
+                "too few nodes can write to their disks; 'crm status' shows which cannot, and why"
+                    .into(),
             );
         }
         Ok(())
@@ -387,7 +388,7 @@ impl Controller {
     }
 
     fn disk_fails(&mut self, error: String) {
-        let text = format!("the disk does not take commits: {error}");
+        let text = format!("the disk cannot be written: {error}");
         let node = self.name_of(self.settings.local);
         self.tell("commit", &node, "", text, true);
         let trouble = error.clone();

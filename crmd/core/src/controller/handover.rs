@@ -49,7 +49,8 @@ impl Controller {
         }
         self.replica.update_status(|cib| cib.set_attr("dc-uuid", to.to_string()));
         let (old, new) = (self.name_of(from), self.name_of(to));
-        let text = format!("{new} coordinates: the disk of {old} does not take commits");
+        let text =
+            format!("{new} is now the coordinator (DC): the disk of {old} cannot be written");
         self.event("dc", &new, "", text);
         self.coordinator = Some(to);
         self.lay_down_duty();

@@ -83,7 +83,7 @@ impl Controller {
         let name = self.name_of(from);
         let seconds = seconds.min(MAX_S);
         self.replica.update_status(|cib| status::set_away(cib, from, &name, seconds));
-        let text = format!("the daemon of {name} restarts; its services go on unwatched");
+        let text = format!("the daemon of {name} restarts; its services keep running unmonitored");
         self.event("membership", &name, "", text);
         if from == self.settings.local {
             self.restart.is_known = true;

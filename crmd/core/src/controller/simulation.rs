@@ -471,7 +471,7 @@ fn a_restart_that_was_announced_moves_and_fences_nothing() {
             w.announce_restart(node);
             w.run_for(20_000);
             assert!(!w.is_up(node), "seed {seed}: it has left");
-            assert!(w.troubles().iter().any(|t| t.contains("unwatched")), "{:?}", w.troubles());
+            assert!(w.troubles().iter().any(|t| t.contains("unmonitored")), "{:?}", w.troubles());
             w.boot(node);
             w.merge_all();
             w.rest();

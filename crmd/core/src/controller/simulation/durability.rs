@@ -273,5 +273,5 @@ fn a_client_is_answered_although_disks_hang() {
     assert!(!w.answers.contains_key(&id));
     w.run_for(2_000);
     assert_eq!(w.answers.get(&id), Some(&false), "not known is no success");
-    assert!(w.troubles().iter().any(|t| t.contains("the disk of n3 does not take")));
+    assert!(w.troubles().iter().any(|t| t.contains("the disk of n3 cannot be written")));
 }

@@ -427,7 +427,9 @@ fn a_coordinator_with_a_broken_disk_hands_over_and_keeps_its_services() {
         assert_ne!(w.coordinator().settings.local, old, "seed {seed}");
         assert!(w.acknowledged(id) && w.fenced.is_empty());
         assert!(
-            w.troubles().iter().any(|t| t.contains(&format!("the disk of n{old} does not take")))
+            w.troubles()
+                .iter()
+                .any(|t| t.contains(&format!("the disk of n{old} cannot be written")))
         );
         assert_eq!(["a", "b", "c", "d"].map(|r| w.starts(r)), starts, "seed {seed}");
         w.break_resource("a");

@@ -41,7 +41,7 @@ pub async fn run(wanted: &CommandWanted, author: &str, config: PathBuf) -> (Vec<
     if tasks::find(&wanted.command).is_none() {
         let check = tokio::task::spawn_blocking(move || commands_allowed(&config));
         let verdict = check.await.unwrap_or_else(|error| Err(error.to_string()));
-        let action = format!("run: {}", redact::shell_command(&wanted.command));
+        let action = format!("run: {}", crmd_core::audit::shell_command(&wanted.command));
         if let Err(why) = audit(author, &action, verdict) {
             return (Vec::new(), why);
         }

@@ -2,6 +2,7 @@
 //!
 //! Nothing here is async. `crmd` connects it to the ring, the agents and the clients.
 
+pub mod audit;
 pub mod controller;
 pub mod files;
 pub mod nodelist;

@@ -9,7 +9,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crm_core::redact;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{
@@ -163,7 +162,7 @@ impl Controller {
     fn record_inquiry(&mut self, from: NodeId, inquiry: &Inquiry) {
         let action = match &inquiry.what {
             Some(inquiry::What::Command(wanted)) => match tasks::find(&wanted.command) {
-                None => format!("run: {}", redact::shell_command(&wanted.command)),
+                None => format!("run: {}", crate::audit::shell_command(&wanted.command)),
                 Some(Task { action: Some(action), .. }) => (*action).to_string(),
                 Some(Task { action: None, .. }) => return,
             },

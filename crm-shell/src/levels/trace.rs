@@ -139,6 +139,12 @@ pub(super) fn trace(session: &mut Session, call: &Call<'_>) -> Outcome {
     let directory = what.directory.unwrap_or_else(|| "/var/lib/heartbeat/trace_ra".into());
     session
         .note(format!("traces of {id} are written to {directory}/{agent} on the node it runs on"));
+    if session.access.is_live() {
+        session.warn(format!(
+            "traces contain all parameters, including passwords, and other users may be able to read them; \
+             run 'install -d -m 700 {directory}/{agent}' on each node to prevent that"
+        ));
+    }
     if what.op.as_deref() != Some("monitor") {
         session.note(format!("only new operations are traced; 'resource restart {id}' makes some"));
     }

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use crm_language::message::Message;
-use crm_messaging::config::{NodeConf, with_nodes};
+use crm_messaging::config::{ClusterConf, NodeConf, with_nodes};
 use crm_messaging::group::{ListId, NodeId};
 use crm_messaging::proto::{EventQuery, FileQuery, Member};
 use crm_tools::cluster_conf::{Entry, entries};
@@ -195,7 +195,29 @@ fn set(session: &mut Session, call: &Call<'_>) -> Outcome {
         }
     }
     let after = if path.starts_with("nodelist.") { AFTER_NODES } else { AFTER };
-    write(session, &(lines.join("\n") + "\n"), after)
+    let changed = lines.join("\n") + "\n";
+    if let Some(unknown) = unknown_setting(&changed, path) {
+        // A misspelled restriction would leave the node open.
+        if path.starts_with("security.") && !session.options.force {
+            let text = format!("not written: {unknown}");
+            return Err(Message::error(text).at(call.place(0)).help("-F sets it anyway").into());
+        }
+        session.warn(unknown);
+    }
+    write(session, &changed, after)
+}
+
+/// The daemon's remark, with its suggestion, if it does not know the key or section of `path` in this cluster.conf.
+fn unknown_setting(text: &str, path: &str) -> Option<String> {
+    let (section, key) = path.rsplit_once('.')?;
+    let starts = [format!("unknown key `{key}`"), format!("unknown section `{section}`")];
+    let remarks = ClusterConf::parse("cluster.conf", text).ok()?.warnings;
+    let remark =
+        remarks.iter().find(|r| starts.iter().any(|s| r.message.starts_with(s.as_str())))?;
+    Some(match &remark.help {
+        Some(help) => format!("{}; {help}", remark.message),
+        None => remark.message.clone(),
+    })
 }
 
 fn edit(session: &mut Session, call: &Call<'_>) -> Outcome {
@@ -375,4 +397,18 @@ fn del_node(session: &mut Session, call: &Call<'_>) -> Outcome {
             .into());
     }
     set_nodes(session, &conf, &kept)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::unknown_setting;
+
+    #[test]
+    fn a_misspelled_key_gets_a_suggestion() {
+        let text =
+            "totem {\ntoken: 3000\ntokn: 1\n}\nnodelist {\nnode {\nring0_addr: 10.0.0.1\n}\n}\n";
+        let remark = unknown_setting(text, "totem.tokn").unwrap();
+        assert!(remark.contains("did you mean `token`?"), "{remark}");
+        assert_eq!(unknown_setting(text, "totem.token"), None);
+    }
 }

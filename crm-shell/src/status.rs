@@ -82,8 +82,11 @@ pub fn print(session: &mut Session, words: &[String]) -> Outcome {
 /// The CIB cannot be read, or its schema is not known.
 pub fn look_at(session: &mut Session) -> Result<Overview, Failure> {
     let cib = session.access.cib()?;
-    let cib = crm_core::cib::upgrade(&cib).map_err(|e| Failure::from(e.to_string()))?;
     let live = session.shadow.is_none() && session.access.is_live();
+    if live {
+        problems::require_status(&cib)?;
+    }
+    let cib = crm_core::cib::upgrade(&cib).map_err(|e| Failure::from(e.to_string()))?;
     let seen = if live { ask(session.access.as_mut()) } else { Seen::default() };
     Ok(overview::overview(&cib, &seen, now()))
 }

@@ -40,7 +40,9 @@ pub fn idle_within(session: &mut Session, limit: Duration) -> Outcome {
             Err(AccessError::TimedOut(_)) if begin.elapsed() < limit => {}
             outcome => return Ok(outcome.map(drop)?),
         }
-        let steps = crate::status::look_at(session)?.plan.steps;
+        // A user who may not read the status can still wait.
+        let Ok(overview) = crate::status::look_at(session) else { continue };
+        let steps = overview.plan.steps;
         let next = steps.first().map_or(String::new(), |s| format!(", now: {}", s.text));
         line.say(format!("waiting for the cluster: {} steps left{next}", steps.len()));
     }

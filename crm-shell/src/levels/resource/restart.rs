@@ -21,6 +21,7 @@ pub(super) fn restart(session: &mut Session, call: &Call<'_>) -> Outcome {
         return set_meta(session, call, &call.texts(), "target-role", "Started");
     }
     editor::settle(session)?;
+    crm_tools::problems::require_status(&session.access.cib()?)?;
     session.editor = None;
     let editor = open(session)?;
     let mut restarts = Vec::new();

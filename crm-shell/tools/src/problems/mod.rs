@@ -123,6 +123,20 @@ impl Assessment {
     }
 }
 
+/// Checks that a CIB from a running cluster has its status section. Access control lists may hide it, and every
+/// resource would then appear to be stopped.
+///
+/// # Errors
+/// The section is hidden.
+pub fn require_status(cib: &Element) -> Result<(), AccessError> {
+    if cib.child("status").is_some() {
+        return Ok(());
+    }
+    let text = "the access control lists do not let you read the nodes and the status; ask for a role with \
+                'read xpath:/cib'";
+    Err(AccessError::Invalid(text.to_string()))
+}
+
 /// The current problems of the cluster, or of the file in use.
 ///
 /// # Errors
@@ -137,6 +151,9 @@ pub fn ask(access: &mut dyn Access) -> Result<Vec<Problem>, AccessError> {
 /// # Errors
 /// The schema is unknown.
 pub fn of_document(cib: &Element, access: &mut dyn Access) -> Result<Vec<Problem>, AccessError> {
+    if access.is_live() {
+        require_status(cib)?;
+    }
     let cib = upgrade(cib).map_err(|error| AccessError::Invalid(error.to_string()))?;
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
     let now = i64::try_from(now).unwrap_or(i64::MAX);

@@ -1,5 +1,6 @@
 //! Changes that are in force at once, without `commit`.
 
+use crm_language::configuration::Configuration;
 use crm_language::message::Message;
 use crm_tools::resources::validation::new_findings;
 
@@ -36,8 +37,44 @@ pub fn check_value(session: &mut Session, id: &str, tag: &str, name: &str, value
     let before = editor::open(session)?.now.clone();
     let mut after = before.clone();
     after.set_value(id, tag, name, value)?;
+    check_change(
+        session,
+        &before,
+        &after,
+        id,
+        &format!("{name} of {id} was not set"),
+        "-F sets it anyway",
+    )
+}
+
+/// Deletes a value from the open configuration, if `configure` would accept the resource without it.
+pub fn delete_checked(session: &mut Session, id: &str, tag: &str, name: &str) -> Outcome {
+    let before = editor::open(session)?.now.clone();
+    let mut after = before.clone();
+    after.delete_value(id, tag, name)?;
+    check_change(
+        session,
+        &before,
+        &after,
+        id,
+        &format!("{name} of {id} was not deleted"),
+        "-F deletes it anyway",
+    )?;
+    editor::open(session)?.now.delete_value(id, tag, name)?;
+    Ok(())
+}
+
+/// Prints the findings that a change of `id` adds, and fails with `refusal` if one of them blocks.
+fn check_change(
+    session: &mut Session,
+    before: &Configuration,
+    after: &Configuration,
+    id: &str,
+    refusal: &str,
+    help: &str,
+) -> Outcome {
     if session.options.checks != Checks::Never {
-        let findings = new_findings(&before, &after, id, session.agents.as_mut());
+        let findings = new_findings(before, after, id, session.agents.as_mut());
         let is_enforced = session.options.checks == Checks::Strict && !session.options.force;
         let is_refused = is_enforced && findings.iter().any(|finding| finding.blocks);
         for finding in findings {
@@ -45,9 +82,7 @@ pub fn check_value(session: &mut Session, id: &str, tag: &str, name: &str, value
             session.printer.say(&Message { help: finding.help, ..say(finding.text) });
         }
         if is_refused {
-            return Err(Message::error(format!("{name} of {id} was not set"))
-                .help("-F sets it anyway")
-                .into());
+            return Err(Message::error(refusal.to_string()).help(help.to_string()).into());
         }
     }
     Ok(())

@@ -16,7 +16,7 @@ use self::restart::restart;
 use crate::command::{Action, Argument, Call, Command};
 use crate::editor::{self, Editor, open};
 use crate::failure::{Failure, Outcome};
-use crate::levels::change::{change, not_found, set_checked};
+use crate::levels::change::{change, delete_checked, not_found, set_checked};
 use crate::levels::{secret, trace};
 use crate::places::Places;
 use crate::session::Session;
@@ -330,6 +330,9 @@ fn values(session: &mut Session, call: &Call<'_>, tag: &str) -> Outcome {
             let editor = open(session)?;
             require(&editor.now, call)?;
             let id = place(&editor.now, &id);
+            if tag == "instance_attributes" {
+                return delete_checked(session, &id, tag, &name);
+            }
             editor.now.delete_value(&id, tag, &name)?;
             Ok(())
         }),

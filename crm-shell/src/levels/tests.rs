@@ -525,3 +525,19 @@ fn tags_that_name_each_other_in_a_circle_are_followed_once() {
     shell.good("resource stop a");
     assert!(shell.good("configure show p").contains("target-role=Stopped"));
 }
+
+#[test]
+fn a_required_parameter_is_deleted_only_by_force() {
+    let mut shell = Shell::checking(
+        "<resource-agent name='Dummy'><parameters><parameter name='a' required='1'/>\
+         <parameter name='b'/></parameters></resource-agent>",
+    );
+    shell.good("configure primitive p ocf:heartbeat:Dummy params a=1 b=2");
+    shell.good("resource param p delete b");
+    shell.bad("resource param p delete a");
+    shell.session.failed = 0;
+    shell.good("resource param p show a");
+    shell.session.options.force = true;
+    shell.good("resource param p delete a");
+    shell.bad("resource param p show a");
+}

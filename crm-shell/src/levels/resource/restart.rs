@@ -25,11 +25,24 @@ pub(super) fn restart(session: &mut Session, call: &Call<'_>) -> Outcome {
     session.editor = None;
     let editor = open(session)?;
     let mut restarts = Vec::new();
+    let mut notes: Vec<String> = Vec::new();
     for (at, word) in call.texts().iter().enumerate() {
         for id in targets(&editor.now, word, call, at)? {
             let restart = Restart::prepare(&editor.base, &owner(&editor.now, &id));
-            restarts.push(restart.map_err(|why| Message::error(why).at(call.place(at)))?);
+            let restart = restart.map_err(|why| Message::error(why).at(call.place(at)))?;
+            if !restart.was_running() {
+                // Only a tag stands for resources with other names.
+                if id != *word {
+                    notes.push(format!("skipping {id} of the tag {word}: it is not running"));
+                    continue;
+                }
+                notes.push(format!("{id} is not running; starting it with target-role=Started"));
+            }
+            restarts.push(restart);
         }
+    }
+    for note in notes {
+        session.note(note);
     }
     let (running, stopped): (Vec<&Restart>, Vec<&Restart>) =
         restarts.iter().partition(|restart| restart.was_running());

@@ -240,10 +240,13 @@ fn check_object(session: &mut Session, id: &str) -> Outcome {
         return Ok(());
     }
     let Session { editor: Some(editor), agents, .. } = session else { return Ok(()) };
-    let mut findings = Vec::new();
+    let mut findings: Vec<Finding> = Vec::new();
     if let Some(object) = editor.now.find(id).filter(|o| !o.kind.is_constraint()) {
         let mut context = check::Context { configuration: &editor.now, agents: agents.as_mut() };
         findings = check::semantic(&mut context, &object);
+    }
+    if session.access.is_live() {
+        findings.iter_mut().for_each(Finding::apply_live_rules);
     }
     say(session, id, &findings);
     Ok(())
@@ -301,7 +304,10 @@ pub fn verify(session: &mut Session, all: bool) -> Result<Verdict, Failure> {
         for object in editor.now.objects() {
             let same = || editor.start.find(object.id).is_some_and(|o| o.element == object.element);
             if all || !same() {
-                let found = check::semantic(&mut context, &object);
+                let mut found = check::semantic(&mut context, &object);
+                if is_live {
+                    found.iter_mut().for_each(Finding::apply_live_rules);
+                }
                 findings.push((object.id.to_string(), found));
             }
         }

@@ -130,6 +130,7 @@ fn misspelled_names_and_values_of_the_wrong_type_are_refused() {
         ("group g web meta target-role=stoped", "did you mean 'Stopped'?"),
         ("group g web meta migration-threshold=tree", "expected a number or INFINITY"),
         ("group g web meta failure-timeout=soon", "expected a duration"),
+        ("group g web meta failure-timeout=5minuts", "expected a duration"),
         ("clone c web meta clone-max=all", "expected a number"),
         ("rsc_defaults resource-stickiness=lots", "expected a number or INFINITY"),
         ("primitive a ocf:x:y op monitor intervall=10s", "did you mean 'interval'?"),

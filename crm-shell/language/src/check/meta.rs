@@ -31,6 +31,9 @@ pub(super) fn check(id: &str, set: &Element, known: &[&[Property]], what: &str) 
 
 /// Accepts every spelling that the scheduler reads.
 fn wrong_value(property: &Property, value: &str) -> Option<String> {
+    if matches!(property.kind, Kind::Time) && super::has_unknown_unit(value) {
+        return Some("expected a duration such as 60s, 5min or 2h".into());
+    }
     let is_score = || {
         crate::numeric_score(&value.to_uppercase()).is_some()
             || matches!(value, "red" | "yellow" | "green")

@@ -12,6 +12,18 @@ pub use semantic::{Context, check as semantic, is_common, unique, unknown_proper
 
 use crate::message::Severity;
 
+/// Whether a duration has a unit that does not exist. The scheduler reads only its first letters, so `5months`
+/// would be five minutes.
+fn has_unknown_unit(duration: &str) -> bool {
+    const UNITS: &str = "us usec usecs microsecond microseconds ms msec msecs s sec secs second seconds \
+                         m min mins minute minutes h hr hrs hour hours";
+    let duration = duration.trim();
+    let unit = duration.trim_start_matches(|c: char| c.is_ascii_digit() || c == '.').trim_start();
+    duration.starts_with(|c: char| c.is_ascii_digit())
+        && !unit.is_empty()
+        && !UNITS.split_whitespace().any(|known| known.eq_ignore_ascii_case(unit))
+}
+
 /// A part of an object, as its statement has it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum About {
@@ -41,6 +53,8 @@ pub struct Finding {
     pub help: Option<String>,
     /// It stops a commit that is not forced.
     pub blocks: bool,
+    /// It is an error on a running cluster, although crmsh accepts it in a file.
+    pub blocks_live: bool,
     /// The object that has it, if the check was not asked about just that one.
     pub object: Option<String>,
     /// The object refers to something that does not exist, which `about` names.
@@ -57,6 +71,7 @@ impl Finding {
             about: None,
             help: None,
             blocks: true,
+            blocks_live: false,
             object: None,
             is_dangling: false,
         }
@@ -72,6 +87,14 @@ impl Finding {
     pub fn blocking(mut self) -> Finding {
         self.blocks = true;
         self
+    }
+
+    /// Makes it an error if a running cluster refuses it.
+    pub fn apply_live_rules(&mut self) {
+        if self.blocks_live {
+            self.severity = Severity::Error;
+            self.blocks = true;
+        }
     }
 
     /// The same finding at an object.

@@ -258,13 +258,15 @@ fn operations(id: &str, resolved: &Element, metadata: &Metadata, out: &mut Vec<F
         }
         for key in ["interval", "timeout", "start-delay"] {
             if let Some(value) = op.attr(key)
-                && milliseconds(value).is_none()
+                && (milliseconds(value).is_none() || super::has_unknown_unit(value))
                 && value != "INFINITY"
             {
-                out.push(
-                    Finding::warning(format!("{id}: {key} '{value}' of {name} is not a duration"))
-                        .about_operation(at, key),
-                );
+                let text = format!("{id}: {key} '{value}' of {name} is not a duration");
+                let finding = Finding::warning(text).about_operation(at, key);
+                out.push(Finding {
+                    blocks_live: true,
+                    ..finding.help("write it like 500ms, 10s or 5min")
+                });
             }
         }
         let advised = advice.and_then(|a| a.interval.as_deref());

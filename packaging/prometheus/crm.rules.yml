@@ -73,7 +73,7 @@ groups:
           description: "Run 'crm cluster health' for the next step."
 
       - alert: CrmChosenRisk
-        expr: max by (job, code, severity, subject) (crm_problem{code=~"fencing-disabled|maintenance|all-resources-stopped|commit-unconfirmed|resource-unmanaged"})
+        expr: max by (job, code, severity, subject) (crm_problem{code=~"fencing-disabled|maintenance|all-resources-stopped|commit-unconfirmed|command-unfinished|resource-unmanaged"})
         for: 4h
         annotations:
           summary: "{{ $labels.job }} has reported {{ $labels.code }} for 4 hours"

@@ -19,7 +19,7 @@ use crate::failure::{Failure, Outcome};
 use crate::levels::{conf_file, remote};
 use crate::session::Session;
 
-const RECORD: &str = "crm-rename";
+const RECORD: &str = crm_tools::problems::unfinished::RENAME;
 const MAINTENANCE: &str = "maintenance-mode";
 const TIMEOUT: Duration = Duration::from_secs(300);
 

@@ -19,7 +19,7 @@ use crate::levels::{conf_file, forecast, init};
 use crate::session::Session;
 use crate::what_if::as_it_is;
 
-const RECORD: &str = "crm-roll";
+const RECORD: &str = crm_tools::problems::unfinished::ROLL;
 /// How long each step may take unless `--timeout` is given.
 const TIMEOUT: Duration = Duration::from_secs(30 * 60);
 

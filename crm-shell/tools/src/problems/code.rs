@@ -123,6 +123,8 @@ codes! {
         "Commits are refused, because a newer configuration may exist elsewhere.";
     StateUnavailable "state-unavailable" Warning Cluster
         "The daemon did not report its state, so other problems may be missing from the list.";
+    CommandUnfinished "command-unfinished" Warning Cluster
+        "A `cluster roll` or `node rename` is still running, or was interrupted.";
     DaemonWarning "daemon-warning" Warning Cluster
         "Any other problem that a daemon reports, such as a peer with a wrong key.";
     FencingDisabled "fencing-disabled" Notice Cluster

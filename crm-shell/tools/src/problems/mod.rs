@@ -8,6 +8,7 @@ mod daemon;
 mod fencing;
 mod nodes;
 mod resources;
+pub mod unfinished;
 
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -97,6 +98,7 @@ impl Assessment {
         let mut it = Assessment { cib, cluster, schedule, quorate, problems: Vec::new() };
         let mut all = daemon.map(Daemon::problems).unwrap_or_default();
         it.settings(&mut all);
+        all.extend(unfinished::check(&it.cib));
         nodes::check(&it, daemon, now, &mut all);
         fencing::check(&it, moment, &mut all);
         resources::check(&it, &mut all);

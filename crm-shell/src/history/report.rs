@@ -78,6 +78,12 @@ pub fn log_of(config: &str) -> Result<String, String> {
 pub(super) fn log_with(config: &str, in_journal: &[&str]) -> Result<String, String> {
     let file = ClusterConf::parse("cluster.conf", config).ok().and_then(|c| c.logging.logfile);
     let Some(file) = file else {
+        // Without systemd, 'cluster start' sends the daemon's output to this file.
+        if !Path::new("/run/systemd/system").is_dir()
+            && let Ok(text) = end_of(&crm_tools::access::socket_path().with_file_name("crmd.err"))
+        {
+            return Ok(text);
+        }
         let of_us = [in_journal, &["--no-pager", "-n", "20000"]].concat();
         return output("journalctl", &of_us)
             .ok_or_else(|| "no log: cluster.conf names no file and there is no journal".into());

@@ -24,7 +24,7 @@ use super::plan_input::is_left_alone;
 use super::related::Related;
 use super::replica::Chain;
 use super::status::{self, Standing, property, property_is_on};
-use super::transition::{Running, limits, probe_before_leaving};
+use super::transition::{Running, limits, probe_before_leaving, probe_before_promoting};
 use super::wire::ring_to_wire;
 use super::{Controller, Effect};
 
@@ -469,7 +469,8 @@ impl Controller {
         let fences = graph.included().any(|(_, a)| a.operation == "stonith");
         let series = if fences { Series::Warn } else { Series::Input };
         let detail = describe(&graph);
-        let mut executor = Executor::new(probe_before_leaving(graph), limits(self.replica.cib()));
+        let graph = probe_before_promoting(probe_before_leaving(graph));
+        let mut executor = Executor::new(graph, limits(self.replica.cib()));
         if (self.withhold(&mut executor)
             | self.withhold_absent(&mut executor)
             | self.await_probes(&mut executor))

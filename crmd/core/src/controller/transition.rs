@@ -415,6 +415,31 @@ pub(super) fn limits(cib: &Element) -> Limits {
     }
 }
 
+/// A resource is promoted only when all its probes are done. The scheduler orders just starts after probes, as Pacemaker's
+/// does, so it would promote a running instance beside a promoted one on a node whose daemon has only restarted.
+pub(super) fn probe_before_promoting(mut graph: Graph) -> Graph {
+    let mut probes: BTreeMap<&str, Vec<ActionIx>> = BTreeMap::new();
+    let mut promotions = Vec::new();
+    for (ix, action) in graph.included() {
+        let Some(resource) = action.resource.as_ref().map(|r| history::base(&r.id)) else {
+            continue;
+        };
+        match (action.operation.as_str(), action.interval_ms()) {
+            ("monitor", 0) => probes.entry(resource).or_default().push(ix),
+            ("promote", _) => promotions.push((resource, ix)),
+            _ => {}
+        }
+    }
+    let mut edges = Vec::new();
+    for (resource, promotion) in promotions {
+        edges.extend(probes.get(resource).into_iter().flatten().map(|probe| (*probe, promotion)));
+    }
+    for (probe, promotion) in edges {
+        graph.order(probe, promotion, Presence::Trigger);
+    }
+    graph
+}
+
 /// A node leaves only when its probes are done (D6): a daemon that was restarted and is stopped at
 /// once may have services that nobody knows of yet. If a probe finds one, the next plan stops it.
 pub(super) fn probe_before_leaving(mut graph: Graph) -> Graph {

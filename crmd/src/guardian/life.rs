@@ -46,6 +46,10 @@ pub(super) struct Life {
     /// Why the watchdog cannot be armed. It is not tried again.
     refused: Option<String>,
     is_wanted: bool,
+    /// The daemon's last report permitted feeding.
+    has_quorum: bool,
+    /// Neither quorum nor the disks permit feeding: the others may already count on a reset.
+    is_starving: bool,
     told: controller::Watchdog,
 }
 
@@ -68,6 +72,8 @@ impl Life {
             armed: None,
             refused: None,
             is_wanted: false,
+            has_quorum: false,
+            is_starving: false,
             told: controller::Watchdog::default(),
         }
     }
@@ -89,6 +95,7 @@ impl Life {
     pub(super) fn heard(&mut self, now: Duration, health: Health) {
         self.is_wanted |= health.guarded;
         let quorate = health.permits_feeding(self.disks.is_some());
+        self.has_quorum = quorate;
         if let Some((_, permission)) = &mut self.armed {
             permission.heard(now, quorate);
         } else if self.is_wanted
@@ -132,7 +139,11 @@ impl Life {
             self.arm(now, false);
         }
         let Some((dog, permission)) = &mut self.armed else { return stops };
-        match permission.verdict(now) {
+        let verdict = permission.verdict(now);
+        let disks = self.settings.devices.len();
+        let has_lost_disks = disks > 0 && !is_majority(disks - self.troubles.len(), disks);
+        self.is_starving = verdict == Verdict::Starve || (has_lost_disks && !self.has_quorum);
+        match verdict {
             Verdict::Feed => {
                 if let Err(error) = dog.feed() {
                     say(&format!(
@@ -235,6 +246,14 @@ impl Life {
     /// The daemon has ended as it should. What it left running others leave alone for the time that it
     /// has named, and no longer.
     pub(super) fn leave(&mut self, back_within: Option<Duration>) {
+        if self.is_starving && back_within.is_some() {
+            // A handover would postpone the reset.
+            self.end(
+                self.settings.fate,
+                "its daemon restarts with neither quorum nor most of its disks",
+            );
+            return;
+        }
         let note = std::fs::read_to_string(&self.note).ok();
         let done = match (self.armed.take(), back_within) {
             (Some((dog, _)), Some(within)) => {
@@ -360,6 +379,17 @@ mod tests {
         life.heard(MS(6000), WELL);
         life.look(MS(6000));
         assert_eq!(told(&mut reader), "");
+    }
+
+    #[test]
+    fn a_restart_does_not_postpone_a_reset() {
+        let directory = tempfile::tempdir().unwrap();
+        let (mut life, mut reader) = machine(directory.path());
+        life.heard(MS(0), WELL);
+        life.heard(MS(1000), Health { quorate: false, ..WELL });
+        life.look(MS(1000));
+        life.leave(Some(MS(120_000)));
+        assert_eq!(told(&mut reader), ".b");
     }
 
     #[test]

@@ -71,7 +71,7 @@ fn main() -> ExitCode {
         let daemon = format!("sh /srv/start env {} crm", with_own_clock().unwrap_or_default());
         let files = [
             ("/etc/init.d/ticker", 0o755, TICKER),
-            ("/srv/ocf/resource.d/test/disk", 0o755, include_str!("histories/disk.sh")),
+            ("/usr/lib/ocf/resource.d/test/disk", 0o755, include_str!("histories/disk.sh")),
             ("/usr/lib/stonith/plugins/external/slots", 0o755, include_str!("histories/sbd.sh")),
             ("/srv/start", 0o755, include_str!("histories/start.sh")),
             ("/srv/daemon", 0o644, &daemon),
@@ -130,10 +130,7 @@ fn play(stage: &Stage, hosts: &'static [&'static str]) -> Result<(), Failed> {
         false => format!("stonith:external/switch params hostlist='{}'", hosts.join(" ")),
     };
     let text = format!("primitive fence {device} pcmk_delay_max=3s\n{STACK}");
-    stage.sh(
-        hosts[0],
-        &format!("OCF_ROOT=/srv/ocf crm configure <<'END'\n{}\nEND", text.replace("\n    ", "\n")),
-    )?;
+    stage.sh(hosts[0], &format!("crm configure <<'END'\n{}\nEND", text.replace("\n    ", "\n")))?;
     stage.rest(hosts)?;
     let rounds = number("CRM_ROUNDS").unwrap_or(ROUNDS);
     let mut done = Vec::new();
@@ -329,8 +326,7 @@ impl Play<'_> {
             .into_iter()
             .find(|a| a.to_string().starts_with("10.94.0."));
         let address = address.ok_or("the member has no address")?;
-        self.stage
-            .sh(host, &format!("OCF_ROOT=/srv/ocf crm cluster join {address} --token {token}"))?;
+        self.stage.sh(host, &format!("crm cluster join {address} --token {token}"))?;
         // It has a new disk.
         self.told.borrow_mut().readings.retain(|reading| reading.host != *host);
         Ok(())

@@ -188,7 +188,7 @@ fn run(mut command: Command, file: &Path, line: &str) -> Result<(i32, String), F
     let told = text.lines().map(|l| {
         let own = ["Last updated", "<last_update", "request=", "api-version="];
         // The second line of `--version` names each program's own origin.
-        let is_origin = line == "--version" && !l.starts_with("Pacemaker ");
+        let is_origin = matches!(line, "--version" | "-$") && !l.starts_with("Pacemaker ");
         if is_origin || own.iter().any(|o| l.contains(o)) { "" } else { l.trim_end() }
     });
     let mut told = told.collect::<Vec<_>>();

@@ -2,7 +2,6 @@
 # Starts the daemon of a host. The first letter of the host's name says which layout it is part of.
 conf=/etc/crm/cluster.conf
 host=$(hostname)
-export OCF_ROOT=/srv/ocf
 
 if [ ! -e /srv/prepared ]; then
     case $host in

@@ -39,7 +39,7 @@ kinds! {
                  Save /var/lib/crm, remove its cib directory and start the daemon again", None;
     /// Another node has.
     Forked: "{} is excluded from the cluster: its configuration has forked",
-        Some("on that node: save /var/lib/crm, remove its cib directory, then 'crm cluster start'");
+        Some("on that node: save /var/lib/crm, remove its cib directory, then 'crm cluster restart'");
     /// The ring reaches a daemon that does nothing.
     Hangs: "{} is excluded from the cluster: its daemon hangs. Restart it there", None;
     /// The others go on soon.

@@ -39,6 +39,8 @@ pub(super) struct Authority {
     is_current: bool,
     /// This daemon has synchronized with another member.
     has_met: bool,
+    /// The other nodes have excluded this one for its forked configuration. Their absence later does not undo that.
+    is_forked: bool,
     /// What the next daemon will find.
     recorded: LastRun,
 }
@@ -58,6 +60,7 @@ impl Authority {
         let is_current = |hello: &Hello| hello.current.unwrap_or(hello.last_quorate > 0);
         self.is_current |= hellos.values().any(is_current);
         self.has_met |= hellos.len() > 1;
+        self.is_forked &= hellos.len() == 1;
     }
 }
 
@@ -116,12 +119,19 @@ impl Controller {
     pub(super) fn is_outdated(&self) -> bool {
         let conf = &self.settings.conf;
         let can_alternate = self.is_two_node() || conf.quorum_options.device.is_some();
-        !self.authority.is_current
+        let may_be_behind = !self.authority.is_current
+            && self.eras
+            && matches!(self.protocol.closed(), Some(Closed::Unsure(_)));
+        (may_be_behind || self.authority.is_forked)
             && can_alternate
             && !conf.starts_alone
             && !self.ignores_quorum()
-            && self.eras
-            && matches!(self.protocol.closed(), Some(Closed::Unsure(_)))
+    }
+
+    /// The other members have excluded this node, because its configuration has forked from theirs.
+    pub(super) fn note_fork(&mut self) {
+        self.authority.is_forked = true;
+        self.record_run(LastRun::Left);
     }
 
     /// Whether this partition may fence nodes and start resources.
@@ -192,7 +202,11 @@ impl Controller {
 
     /// An operator has confirmed that a node is off. Once that holds for all absent nodes, `wait_for_all` ends.
     pub(super) fn stop_waiting_for_absent(&mut self) {
-        if !self.quorate && self.protocol.absent().is_empty() {
+        if !self.protocol.absent().is_empty() {
+            return;
+        }
+        self.authority.is_forked = false;
+        if !self.quorate {
             self.out.push(Effect::StopWaiting);
         }
     }

@@ -387,6 +387,7 @@ impl Controller {
         // The device was faster than the ring. Who is off now is not to be fenced for being missed.
         let unnoticed = fenced.unnoticed_in.is_some()
             && ring_from_wire(fenced.unnoticed_in.as_ref()) == self.ring();
+        let keeps_holds = self.may_outlive_fencing(target, &fenced.device);
         self.replica.update_status(|cib| {
             if off && (!here || unnoticed) {
                 status::set_standing(cib, target, &name, Standing::Fenced);
@@ -401,7 +402,10 @@ impl Controller {
         });
         if off && !here {
             self.note_ended(target, fenced);
-            self.release_holds(target);
+            match keeps_holds {
+                true => self.replan("resources are held on a node that has no armed watchdog"),
+                false => self.release_holds(target),
+            }
         }
         // The plan under way knows that they come.
         for change in &fenced.attributes {

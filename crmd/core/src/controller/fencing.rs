@@ -394,6 +394,8 @@ impl Controller {
             self.node_named(&target).is_none_or(|node| members.keys().any(|m| *m <= node));
         let Some(job) = self.job_mut(id) else { return };
         if job.at == (0, 0, 0) {
+            // The side that `priority-fencing-delay` holds back also waits `pcmk_delay_max`, or the two could cancel out.
+            let is_first = is_first && job.delay.is_none_or(|delay| delay.is_zero());
             let (target, action) = (&*job.target, &*job.action);
             let now = moment;
             let wanted =

@@ -132,13 +132,6 @@ impl Lease {
     }
 }
 
-/// Whether only time shows that a lost node has stopped its resources: there is no fencing, and `no-quorum-policy` does
-/// not let both sides of a partition continue.
-fn relies_on_leases(cib: &Element) -> bool {
-    !property_is_on(cib, "stonith-enabled", true)
-        && property(cib, "no-quorum-policy") != Some("ignore")
-}
-
 impl Controller {
     pub(super) fn note_grace(&mut self, view: &View) {
         let before = self.view.as_ref();
@@ -219,7 +212,7 @@ impl Controller {
     /// Whether nothing but time tells that a lost node has stopped what it ran: there is no fencing,
     /// and the administrator has not written that two halves may both go on (R4).
     pub(super) fn relies_on_leases(&self) -> bool {
-        relies_on_leases(self.replica.cib())
+        status::relies_on_leases(self.replica.cib())
     }
 
     /// Whether time tells nothing either: each of two nodes goes on alone.

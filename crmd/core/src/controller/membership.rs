@@ -287,6 +287,7 @@ impl Controller {
         self.note_lists(hellos.iter().map(|(&node, hello)| (node, list(hello))).collect());
         self.diskless = hellos.iter().filter(|(_, h)| !h.storage_ok).map(|(&n, _)| n).collect();
         if resolution.refused.contains(&local) {
+            self.note_fork();
             self.phase = Phase::Refused;
             self.coordinator = resolution.coordinator;
             return;

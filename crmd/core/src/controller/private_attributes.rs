@@ -15,8 +15,8 @@ const UNWRITTEN: &str = "unwritten";
 /// The document as others see it.
 pub(super) fn published(cib: &Element) -> Element {
     let mut cib = cib.clone();
-    if cib.at(&["status", super::tickets::SECTION]).is_some() {
-        cib.child_or_insert("status").retain(|c| c.name() != super::tickets::SECTION);
+    if cib.at(&["status", super::status::TICKET_CHANGES]).is_some() {
+        cib.child_or_insert("status").retain(|c| c.name() != super::status::TICKET_CHANGES);
     }
     let has = |state: &Element| state.at(&[TRANSIENT, UNWRITTEN]).is_some();
     while let Some(transient) = cib

@@ -59,6 +59,16 @@ pub fn is_known_to_run(cib: &Element, id: NodeId) -> bool {
     node_state(cib, id).is_some_and(|state| state.child("lrm").is_some())
 }
 
+/// The section of the status that records ticket changes. Clients do not see it.
+pub(crate) const TICKET_CHANGES: &str = "ticket_changes";
+
+/// Whether only time shows that a lost node has stopped its resources: there is no fencing, and `no-quorum-policy` does
+/// not let both sides of a partition continue.
+pub fn relies_on_leases(cib: &Element) -> bool {
+    !property_is_on(cib, "stonith-enabled", true)
+        && property(cib, "no-quorum-policy") != Some("ignore")
+}
+
 /// Whether the node was expected to be there when it went.
 pub fn is_expected(cib: &Element, id: NodeId) -> bool {
     node_state(cib, id).and_then(|s| s.attr("expected")) == Some("member")

@@ -23,8 +23,8 @@ use super::features::Feature;
 use super::receipts::Receipts;
 use super::{Controller, Refusal, Reply, RequestId};
 
-/// The section of the status with the records. Clients do not see it.
-pub(crate) const SECTION: &str = "ticket_changes";
+/// The section of the status with the records.
+pub(crate) const SECTION: &str = super::status::TICKET_CHANGES;
 /// The oldest records are dropped beyond this number.
 const MAX_RECORDS: usize = 4096;
 /// Changes of local clients that may be in progress.

@@ -92,7 +92,7 @@ pub(in crate::controller) fn in_force(cib: &Element, node: NodeId) -> Vec<&Eleme
         Some(Standing::Member | Standing::Leased | Standing::Away) => false,
         Some(Standing::Left) => true,
         // With fencing, such a node is fenced instead.
-        _ => super::relies_on_leases(cib),
+        _ => status::relies_on_leases(cib),
     };
     entry.children().filter(|_| is_held).collect()
 }

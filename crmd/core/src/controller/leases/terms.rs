@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crm_core::cib::{Element, Version, parse};
+use crm_core::devices::Devices;
 use crm_core::lease::StopOrder;
 use crm_core::rules::Moment;
 use crm_core::scheduler;
@@ -18,6 +19,7 @@ use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Forget, LeaseTerms};
 
 use super::holds;
+use crate::controller::devices::WATCHDOG;
 use crate::controller::features::Feature;
 use crate::controller::history::base;
 use crate::controller::receipts::Receipts;
@@ -149,7 +151,7 @@ impl Controller {
         let terms = &mut self.lease.terms;
         let is_expired = terms.analysis.expires_s.is_some_and(|at| now_s >= at);
         // With fencing, terms matter only when this node leaves cleanly with unmanaged resources still running.
-        let is_needed = super::relies_on_leases(cib) || self.stopping.is_some();
+        let is_needed = status::relies_on_leases(cib) || self.stopping.is_some();
         let is_due = is_expired
             || (is_needed && terms.analysis.input.is_none())
             || terms.deferred.is_some_and(|at| now.mono >= at);
@@ -268,6 +270,22 @@ impl Controller {
     ) -> Option<&mut Receipts> {
         let offer = self.lease.terms.offer.as_mut().filter(|offer| offer.request == request);
         offer.map(|offer| &mut offer.receipts)
+    }
+
+    /// Whether a node may still run its held resources after this device has reported it fenced. sbd and watchdogs rely on
+    /// the node to reset itself, and a daemon that stops cleanly disarms the watchdog.
+    pub(in crate::controller) fn may_outlive_fencing(&self, node: NodeId, device: &str) -> bool {
+        let cib = self.replica.cib();
+        let has_holds = holds::entry(cib, node).is_some_and(|e| e.children().next().is_some());
+        let may_have_stopped =
+            status::standing(cib, node).is_none() || !status::is_expected(cib, node);
+        let is_self_fencing = |kind: &str| kind.ends_with("sbd") || kind.ends_with(WATCHDOG);
+        has_holds
+            && may_have_stopped
+            && (device == WATCHDOG
+                || Devices::new(cib, self.moment())
+                    .find(device)
+                    .is_some_and(|d| is_self_fencing(d.kind())))
     }
 
     /// A node is known to be off, so it runs nothing.

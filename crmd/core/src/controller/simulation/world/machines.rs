@@ -15,7 +15,10 @@ impl World {
         let writer = Writer::open(self.disks[&node].clone()).unwrap();
         self.number += 1;
         let boot = match self.bug {
-            Some(Bug::RestartIsReboot) => self.number,
+            Some(Bug::RestartIsReboot) => {
+                self.remove_saved(node);
+                self.number
+            }
             _ => self.boots.get(&node).copied().unwrap_or_default(),
         };
         let settings = Settings {

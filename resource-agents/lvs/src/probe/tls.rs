@@ -58,14 +58,14 @@ fn connector() -> Result<TlsConnector, String> {
     config.clone().map(TlsConnector::from)
 }
 
-/// A TLS 1.2 server only uses a P-521 certificate if the client lists that curve. It is listed last, so
+/// A TLS 1.2 server only uses a secp521r1 certificate if the client lists that curve. It is listed last, so
 /// that the key exchange uses another.
 #[derive(Debug)]
 struct AnnouncedP521;
 
 impl SupportedKxGroup for AnnouncedP521 {
     fn start(&self) -> Result<Box<dyn ActiveKeyExchange>, Error> {
-        Err(Error::General("key exchange on P-521 is not supported".to_owned()))
+        Err(Error::General("key exchange on secp521r1 is not supported".to_owned()))
     }
 
     fn name(&self) -> NamedGroup {

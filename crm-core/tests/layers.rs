@@ -33,6 +33,7 @@ const CRATES: [(&str, Layers); 4] = [
             &["exit", "paths", "sys", "files", "cluster_conf"],
             &["access"],
             &["render"],
+            &["problems", "resources"],
             &["compat"],
             &[""],
         ],

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use crm_language::message::Message;
 use crm_messaging::config::{ClusterConf, NodeConf, syntax, with_nodes};
 use crm_messaging::proto::{FileCopy, FileQuery};
+use crm_tools::cluster_conf::entries;
 use crm_tools::paths;
 
 use crate::session::{Failure, Outcome, Session};
@@ -23,6 +24,15 @@ pub fn read_config() -> Result<String, Failure> {
 pub fn read_nodes() -> Result<ClusterConf, Failure> {
     let name = paths::cluster_conf().display().to_string();
     ClusterConf::parse(&name, &read_config()?).map_err(|wrong| wrong.to_string().into())
+}
+
+/// A cluster.conf without the number of its node list. Nodes that have the number and not the state that belongs to it
+/// wait for somebody who has: in a new cluster that is nobody.
+pub(super) fn of_new_cluster(text: &str) -> String {
+    let numbers: Vec<usize> =
+        entries(text).iter().filter(|e| e.path == "nodelist.change").map(|e| e.line).collect();
+    let kept = text.lines().enumerate().filter(|(line, _)| !numbers.contains(line));
+    kept.map(|(_, line)| format!("{line}\n")).collect()
 }
 
 /// Why the daemon could not read a file.
@@ -109,6 +119,12 @@ mod tests {
     use super::*;
 
     const TEXT: &str = "totem {\n  token: 1000\n}\nnodelist {\n  node {\n    ring0_addr: 10.0.0.1\n    name: n1\n  }\n  node {\n    ring0_addr: 10.0.0.2\n    name: n2\n  }\n}\n";
+
+    #[test]
+    fn a_node_list_loses_its_number_and_nothing_else() {
+        let text = "nodelist {\n  node {\n    name: change\n  }\n  change: 2.2\n}\n";
+        assert_eq!(of_new_cluster(text), text.replace("  change: 2.2\n", ""));
+    }
 
     #[test]
     fn a_broken_file_is_not_changed_and_an_incomplete_one_is() {

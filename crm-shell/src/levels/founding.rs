@@ -17,7 +17,7 @@ use crm_tools::access::{LiveAccess, socket_path};
 use crm_tools::paths;
 use nix::fcntl::{Flock, FlockArg};
 
-use super::{conf_file, daemon, migrate};
+use super::{conf_file, daemon};
 use crate::failure::Outcome;
 use crate::session::{Options, Session};
 
@@ -44,7 +44,7 @@ pub(super) fn applies(state: &StateReply, cib: &Element, nodes: &[NodeConf]) -> 
 pub(super) fn restart_with(session: &mut Session, state: &StateReply, text: &str) -> Outcome {
     conf_file::write(
         session,
-        &migrate::of_new_cluster(text),
+        &conf_file::of_new_cluster(text),
         "the cluster has no quorum until a majority of its nodes runs: copy cluster.conf and the key to the other \
          nodes, and run 'crm cluster start' there",
     )?;

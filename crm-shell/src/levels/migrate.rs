@@ -15,10 +15,10 @@ use crm_language::message::Message;
 use crm_messaging::config::{ClusterConf, Severity};
 use crm_messaging::proto::{SecretUpdate, StateReply};
 use crm_tools::access::AccessError;
-use crm_tools::cluster_conf::entries;
 use crm_tools::{files, paths};
 use nix::unistd::{Group, User, chown};
 
+use crate::levels::conf_file::of_new_cluster;
 use crate::levels::{conf_file, daemon, export, init};
 use crate::progress::Progress;
 use crate::session::{Call, Failure, Outcome, Session};
@@ -58,15 +58,6 @@ impl Files {
             cib: of_cib.join("cib.xml"),
         }
     }
-}
-
-/// A cluster.conf without the number of its node list. Nodes that have the number and not the state that belongs to it
-/// wait for somebody who has: in a new cluster that is nobody.
-pub(super) fn of_new_cluster(text: &str) -> String {
-    let numbers: Vec<usize> =
-        entries(text).iter().filter(|e| e.path == "nodelist.change").map(|e| e.line).collect();
-    let kept = text.lines().enumerate().filter(|(line, _)| !numbers.contains(line));
-    kept.map(|(_, line)| format!("{line}\n")).collect()
 }
 
 fn failed(path: &Path) -> impl Fn(std::io::Error) -> Failure + '_ {
@@ -367,12 +358,6 @@ fn write(path: &Path, content: &[u8], mode: u32) -> Outcome {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_node_list_loses_its_number_and_nothing_else() {
-        let text = "nodelist {\n  node {\n    name: change\n  }\n  change: 2.2\n}\n";
-        assert_eq!(of_new_cluster(text), text.replace("  change: 2.2\n", ""));
-    }
 
     #[test]
     fn maintenance_is_a_property_that_is_true() {

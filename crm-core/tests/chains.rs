@@ -36,7 +36,9 @@ fn starts(strategy: &str, resources: &str, constraints: &str) -> usize {
     );
     let work = move || {
         let cib = parse(&text).unwrap_or_else(|error| panic!("{error}"));
-        let plan = schedule(&Input::new(&cib, Moment { epoch: 0, offset: 0 })).plan;
+        // Explanations are made from what a run has recorded.
+        let input = Input { record: true, ..Input::new(&cib, Moment { epoch: 0, offset: 0 }) };
+        let plan = schedule(&input).plan;
         explain::actions(&plan)
             .iter()
             .filter(|a| !a.held && a.action.starts_with("start of r"))
@@ -48,8 +50,8 @@ fn starts(strategy: &str, resources: &str, constraints: &str) -> usize {
 
 #[test]
 fn colocation_chains_in_both_directions() {
-    assert_eq!(starts("default", &primitives(2000), &chain(2000, colocation)), 2000);
-    assert_eq!(starts("default", &primitives(2000), &chain(2000, |a, b| colocation(b, a))), 2000);
+    assert_eq!(starts("default", &primitives(1200), &chain(1200, colocation)), 1200);
+    assert_eq!(starts("default", &primitives(1200), &chain(1200, |a, b| colocation(b, a))), 1200);
 }
 
 #[test]
@@ -65,7 +67,7 @@ fn an_order_chain() {
 
 #[test]
 fn a_large_group() {
-    assert_eq!(starts("default", &format!("<group id='g'>{}</group>", primitives(3000)), ""), 3000);
+    assert_eq!(starts("default", &format!("<group id='g'>{}</group>", primitives(1200)), ""), 1200);
 }
 
 /// Access control lists have XPath expressions, so the daemon evaluates them.

@@ -189,6 +189,10 @@ impl Roll {
         nodes: &[String],
         local: &str,
     ) -> Outcome {
+        if position.done.is_empty() && position.node.is_empty() && !session.options.force {
+            self.require_health(session)?;
+            require_capacity(session, nodes)?;
+        }
         for node in nodes {
             if position.done.contains(node) {
                 continue;
@@ -296,10 +300,7 @@ impl Roll {
             Ok((!waits).then_some((before, shortfall)))
         })?;
         if let Some(shortfall) = shortfall {
-            refuse_unless_forced(
-                session,
-                format!("the other nodes cannot carry the load of {node}: {shortfall}"),
-            )?;
+            refuse_load(session, node, &shortfall)?;
         }
         session.note(format!("{step}: draining"));
         let cluster = as_it_is(&session.access.cib()?)?;
@@ -325,6 +326,23 @@ impl Roll {
         }
         taken_over
     }
+}
+
+/// Refuses a roll that would stop halfway, before it changes anything. Promotions are checked when a node's turn
+/// comes, since a replica may have caught up by then.
+fn require_capacity(session: &mut Session, nodes: &[String]) -> Outcome {
+    let cib = session.access.cib()?;
+    for node in nodes {
+        if let (_, Some(shortfall @ Shortfall::Stopped(_))) = forecast_drain(&cib, node)? {
+            refuse_load(session, node, &shortfall)?;
+        }
+    }
+    Ok(())
+}
+
+fn refuse_load(session: &mut Session, node: &str, shortfall: &Shortfall) -> Outcome {
+    let problem = format!("the other nodes cannot carry the load of {node}: {shortfall}");
+    refuse_unless_forced(session, problem)
 }
 
 /// The present load, and what of it would be lost with a node in standby.

@@ -24,6 +24,8 @@ use crate::what_if::as_it_is;
 const STOP_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 /// How long daemons may take to exit or to find each other.
 const DAEMON_TIMEOUT: Duration = Duration::from_secs(120);
+/// How long the standby of one node waits for that of the others.
+const STANDBY_DELAY_MS: u64 = 5000;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Stops all resources while the cluster still has quorum, and then all daemons.
@@ -45,7 +47,7 @@ pub fn stop_all(session: &mut Session) -> Outcome {
         let value = |node: &str| {
             before.iter().find(|a| a.node == node && !a.value.is_empty()).map(|a| a.value.clone())
         };
-        set_standby(session, &nodes, value)?;
+        set_standby(session, &nodes, 0, value)?;
         return Err(advise(
             failure,
             "the cluster keeps running and starts its resources again; see 'crm status'",
@@ -66,6 +68,7 @@ pub fn stop_all(session: &mut Session) -> Outcome {
 fn set_standby(
     session: &mut Session,
     nodes: &[String],
+    delay_ms: u64,
     value: impl Fn(&str) -> Option<String>,
 ) -> Outcome {
     let update = |node: &String| AttributeUpdate {
@@ -73,19 +76,38 @@ fn set_standby(
         name: "standby".into(),
         value: value(node),
         transient: true,
+        delay_ms: Some(delay_ms),
+        change_delay: true,
         ..AttributeUpdate::default()
     };
     let updates: Vec<AttributeUpdate> = nodes.iter().map(update).collect();
     Ok(session.access.update_attributes(Box::new(updates.into_iter().map(Ok)))?)
 }
 
+/// Puts the nodes in standby in one step, so that no plan moves or promotes a resource to the last of them.
+/// The values are dampened until all have arrived; resetting the delay then applies them together.
+fn standby_together(session: &mut Session, nodes: &[String]) -> Outcome {
+    set_standby(session, nodes, STANDBY_DELAY_MS, |_| Some("on".into()))?;
+    let release = AttributeUpdate {
+        node: nodes.first().cloned().unwrap_or_default(),
+        name: "standby".into(),
+        transient: true,
+        delay_ms: Some(0),
+        delay_only: true,
+        ..AttributeUpdate::default()
+    };
+    session.access.update_attributes(Box::new(vec![release].into_iter().map(Ok)))?;
+    wait_for(session, "the nodes to enter standby", DAEMON_TIMEOUT, |session| {
+        let cluster = as_it_is(&session.access.cib()?)?;
+        let mut known = nodes.iter().filter_map(|name| cluster.node_named(name));
+        let is_applied = known.all(|node| cluster[node].standby || !cluster[node].online);
+        Ok(is_applied.then_some(()))
+    })
+}
+
 fn stop_resources(session: &mut Session, nodes: &[String]) -> Outcome {
     session.note(format!("stopping the resources on {}", nodes.join(", ")));
-    // Nodes that run least come first, so that nothing is moved to them meanwhile.
-    let cluster = as_it_is(&session.access.cib()?)?;
-    let mut ordered = nodes.to_vec();
-    ordered.sort_by_key(|name| cluster.node_named(name).map(|node| cluster[node].running.len()));
-    set_standby(session, &ordered, |_| Some("on".into()))?;
+    standby_together(session, nodes)?;
     wait_until_idle(session, "the resources to stop", &[], STOP_TIMEOUT)?;
     let (stuck, unmanaged) = still_running(&session.access.cib()?)?;
     if !stuck.is_empty() {

@@ -7,7 +7,6 @@ mod terms;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crm_core::cib::Element;
 use crm_core::scalar::milliseconds;
 use crm_messaging::group::{NodeId, View};
 use crm_messaging::proto::peer::envelope::Body;

@@ -139,6 +139,32 @@ impl Facts {
         !self.executed.holds(&self.available())
     }
 
+    /// The transactions that are committed here or are in the relay log, even if the applier has stopped.
+    pub fn stored(&self) -> Position {
+        match &self.replica {
+            Some(replica) => self.executed.union(&replica.received),
+            None => self.executed.clone(),
+        }
+    }
+
+    /// Describes the transactions in the relay log that a stopped applier has left. The error comes last, because
+    /// long reasons are truncated.
+    pub fn stranded(&self) -> Option<String> {
+        let replica = self.replica.as_ref()?;
+        if replica.applying || self.executed.holds(&replica.received) {
+            return None;
+        }
+        let count = self.executed.count_missing(&replica.received).max(1);
+        let error = match replica.applier_error.as_str() {
+            "" => "none",
+            error => error,
+        };
+        Some(format!(
+            "replication has stopped; unapplied transactions: {count}. Fix it and START REPLICA \
+             SQL_THREAD (to lose them: STOP REPLICA; RESET REPLICA ALL). Error: {error}"
+        ))
+    }
+
     /// Whether the receiver is connected to the last primary.
     pub fn is_connected(&self) -> bool {
         let both = self.replica.as_ref().zip(self.primary.as_ref());
@@ -235,27 +261,40 @@ impl Facts {
     /// have applied everything that any online node has.
     pub fn verdict(&self, history: &History, is_final: bool) -> Verdict {
         if self.primary.as_ref().is_some_and(|p| p.mode == Mode::Chosen && p.node == self.node) {
-            return Verdict::default();
+            // The choice accepts the loss of what never arrived, not of what is in the relay log.
+            let obstacle = self.stranded().or_else(|| self.backlog());
+            return Verdict { problem: obstacle.clone(), obstacle, is_outdated: false };
         }
         if let Some(reason) = self.divergence() {
             let (obstacle, problem) = (Some(reason.clone()), Some(reason));
             return Verdict { obstacle, problem, is_outdated: true };
         }
+        let is_online = self.primary.as_ref().is_some_and(|p| self.others.contains_key(&p.node));
+        let has_source = is_online && self.is_connected();
+        if let Some(reason) = self.stranded().filter(|_| is_final || !has_source) {
+            // The relay log may be the only copy, and the restart that follows an eviction can discard it.
+            let (obstacle, problem) = (Some(reason.clone()), Some(reason));
+            return Verdict { obstacle, problem, is_outdated: false };
+        }
         let (problem, is_outdated) = self.replication_problem(history).unzip();
         let is_outdated = is_outdated.unwrap_or(false);
         let is_trailing = self.is_connected() && !is_final;
         let doubt = self.doubt(history);
-        let backlog = || self.has_backlog().then(|| "the relay log is not applied yet".to_owned());
         let obstacle = (doubt.clone())
             .or_else(|| problem.clone().filter(|_| is_outdated && !self.only_receiver_stopped()))
-            .or_else(|| if is_trailing { None } else { self.rival().or_else(backlog) });
+            .or_else(|| if is_trailing { None } else { self.rival().or_else(|| self.backlog()) });
         // When the primary is gone, the administrator needs to know why nothing is promoted.
         let is_orphaned = self.primary.as_ref().is_some_and(|primary| {
             primary.mode != Mode::Chosen && !self.others.contains_key(&primary.node)
         });
         let is_recorded = self.primary.as_ref().is_some_and(|primary| primary.origin.is_some());
+        let doubt = doubt.map(|doubt| self.backlog().unwrap_or(doubt));
         let problem = doubt.filter(|_| is_orphaned && is_recorded).or(problem);
         Verdict { obstacle, problem, is_outdated }
+    }
+
+    fn backlog(&self) -> Option<String> {
+        self.has_backlog().then(|| "the relay log is not applied yet".to_owned())
     }
 
     /// A promotion stops the receiver, which takes nothing away from what was received.

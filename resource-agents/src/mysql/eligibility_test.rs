@@ -148,3 +148,22 @@ fn the_first_primary_is_the_server_with_most() {
     assert_eq!(scene.check("a:1-5", Some("a:1-4")), Verdict::default());
     assert!(scene.check("a:1-5", Some("a:1-6")).obstacle.unwrap().starts_with("n1 has"));
 }
+
+#[test]
+fn unapplied_transactions_prevent_even_a_chosen_promotion() {
+    for record in ["n1 semi-sync a a:1-5", "n2"] {
+        let mut scene = Scene::in_sync();
+        scene.0.primary = Primary::read(record);
+        let replica = scene.replica();
+        (replica.applying, replica.connected) = (false, false);
+        (replica.received, replica.applier_error) = (at("a:1-70"), "Duplicate entry".into());
+        let verdict = scene.check("a:1-5", None);
+        assert_eq!(verdict.problem, verdict.obstacle);
+        let reason = verdict.obstacle.unwrap();
+        assert!(reason.contains("transactions: 65.") && reason.ends_with("Duplicate entry"));
+        assert!(!reason.contains("crm_attribute") && !verdict.is_outdated);
+        scene.replica().applying = true;
+        assert!(scene.check("a:1-69", None).obstacle.is_some(), "{record}");
+        assert_eq!(scene.check("a:1-70", None).obstacle, None, "{record}");
+    }
+}

@@ -75,6 +75,18 @@ impl Position {
         both
     }
 
+    /// How many transactions of the other position are missing from this one.
+    pub fn count_missing(&self, other: &Self) -> u64 {
+        self.union(other).count().saturating_sub(self.count())
+    }
+
+    fn count(&self) -> u64 {
+        let domains = self.domains.values().filter_map(last).map(|(_, number)| number);
+        let intervals = self.servers.values().flatten();
+        let lengths = intervals.map(|&(start, end)| (end - start).saturating_add(1));
+        domains.chain(lengths).fold(0, u64::saturating_add)
+    }
+
     /// Whether this position includes every transaction of the other.
     pub fn holds(&self, other: &Self) -> bool {
         self.holds_except(other, "")

@@ -147,7 +147,7 @@ impl<'a> Replication<'a> {
         history.observe(facts);
         self.history.write(&history.to_string())?;
         let verdict = facts.verdict(&history, is_final);
-        self.publish_position(&facts.available());
+        self.publish_position(&facts.stored());
         match verdict.obstacle {
             None => attribute::promotion(self.context, Some(ELIGIBLE)),
             Some(_) => attribute::forbid_promotion(self.context),
@@ -309,11 +309,17 @@ impl<'a> Replication<'a> {
             return Ok(());
         }
         // Without a record, the running receiver is the only trace of the last primary.
-        let before = self.facts(None)?;
+        let (begin, limit) = (Instant::now(), self.context.timeout().mul_f64(0.8));
+        let before = self.wait(limit / 2, |f| f.is_connected() || !f.has_backlog())?;
+        // Before the receiver is stopped: MariaDB discards the relay log once both threads have stopped.
+        if let Some(reason) = before.stranded() {
+            self.publish(&before, true)?;
+            return Err(Failure::new(Code::Error, reason));
+        }
         if before.replica.as_ref().is_some_and(|replica| replica.receiver_started) {
             self.database.stop_receiver()?;
         }
-        let mut facts = self.wait(self.context.timeout().mul_f64(0.8), |f| !f.has_backlog())?;
+        let mut facts = self.wait(limit.saturating_sub(begin.elapsed()), |f| !f.has_backlog())?;
         facts.primary = facts.primary.or(before.primary);
         if let Some(obstacle) = self.publish(&facts, true)?.obstacle {
             return Err(Failure::new(Code::Error, obstacle));

@@ -110,7 +110,23 @@ impl<'a> Database<'a> {
 
     /// The state of replication, if a source is configured.
     pub fn replica(&self) -> Result<Option<Replica>, Failure> {
-        Ok(self.replica_statement("SHOW REPLICA STATUS")?.first().map(Replica::from_row))
+        let rows = self.replica_statement("SHOW REPLICA STATUS")?;
+        let Some(mut replica) = rows.first().map(Replica::from_row) else { return Ok(None) };
+        if replica.applier_error.starts_with("Coordinator stopped")
+            && let Some(error) = self.worker_error()
+        {
+            replica.applier_error = error;
+        }
+        replica.applier_error = cause(&replica.applier_error).to_owned();
+        Ok(Some(replica))
+    }
+
+    /// The error of a parallel applier's worker, if the account may read it. The coordinator's omits the cause.
+    fn worker_error(&self) -> Option<String> {
+        let query = "SELECT LAST_ERROR_MESSAGE AS message \
+                     FROM performance_schema.replication_applier_status_by_worker \
+                     WHERE LAST_ERROR_NUMBER <> 0 ORDER BY LAST_ERROR_TIMESTAMP LIMIT 1";
+        self.client.rows(query).ok()?.first()?.get("message").cloned()
     }
 
     /// Stops receiving transactions; the relay log is still applied.
@@ -180,4 +196,30 @@ fn options(context: &Context, host: &str, word: &str) -> String {
         }
     }
     all.join(", ")
+}
+
+/// An applier's error without the log coordinates around it, which would crowd the cause out of the status.
+fn cause(error: &str) -> &str {
+    let error = match error.split_once("; ") {
+        Some((worker, rest)) if worker.starts_with("Worker ") => rest,
+        _ => error,
+    };
+    let error = error.strip_prefix("Could not execute ").unwrap_or(error);
+    error.split_once("; handler error").map_or(error, |(before, _)| before)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_error_is_reduced_to_its_cause() {
+        let wanted = "Write_rows event on table s.t; Duplicate entry '1', Error_code: 1062";
+        let error = format!(
+            "Worker 1 failed executing transaction 'a:5' at source log b.1, end_log_pos 9; \
+             Could not execute {wanted}; handler error HA_ERR_FOUND_DUPP_KEY"
+        );
+        assert_eq!(cause(&error), wanted);
+        assert_eq!(cause("Error 'x; y' on query"), "Error 'x; y' on query");
+    }
 }

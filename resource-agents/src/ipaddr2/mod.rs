@@ -282,6 +282,7 @@ fn start(context: &Context, wanted: &Wanted) -> Outcome {
     let mut netlink = open()?;
     if let Some(address) = present(&mut netlink, wanted)?.first() {
         if !address.dad_failed {
+            record_interface(context, wanted, address.index);
             return Ok(Code::Ok);
         }
         let what = || format!("removing the duplicate {}", wanted.ip);
@@ -301,6 +302,7 @@ fn start(context: &Context, wanted: &Wanted) -> Outcome {
     }
     doing(netlink.set_up(plan.index), || format!("bringing {nic} up"))?;
     let flags = (context.is_true("nodad"), context.is_true("noprefixroute"));
+    record_interface(context, wanted, plan.index);
     let added = netlink.add_address(&plan, flags);
     doing(added, || format!("adding {}/{} to {nic}", plan.ip, plan.prefix))?;
     if let IpAddr::V6(_) = plan.ip
@@ -440,9 +442,50 @@ fn announce_repeatedly(context: &Context, wanted: &Wanted) -> Outcome {
     Ok(Code::Ok)
 }
 
+/// Holds the index of the interface that the last start used. An index survives a renaming.
+fn interface_note(context: &Context, wanted: &Wanted) -> StateFile {
+    let resource = context.instance().split(':').next().unwrap_or_default().to_owned();
+    StateFile::in_place(context, &format!("IPaddr2-{resource}-{}.interface", wanted.ip))
+}
+
+fn record_interface(context: &Context, wanted: &Wanted, index: u32) {
+    // Without the record, a stop still finds the address by the parameters.
+    let _ = interface_note(context, wanted).write(&index.to_string());
+}
+
+/// The entries for the address, with any prefix: those that a stop removes, and those on other interfaces.
+fn remaining(
+    context: &Context,
+    netlink: &mut Netlink,
+    wanted: &Wanted,
+) -> Result<(Vec<Address>, Vec<Address>), Failure> {
+    let mut own = present(netlink, wanted)?;
+    let mut interfaces: Vec<u32> = own.iter().map(|address| address.index).collect();
+    if let Some(name) = &wanted.nic {
+        let link = doing(netlink.link(name), || format!("looking up {name}"))?;
+        interfaces.extend(link.map(|link| link.index));
+    }
+    let recorded = interface_note(context, wanted).read().ok().flatten();
+    interfaces.extend(recorded.and_then(|text| text.parse::<u32>().ok()));
+    let mut foreign = Vec::new();
+    for address in doing(netlink.addresses(wanted.ip), || "listing addresses".to_owned())? {
+        // An LVS real server has the address on the loopback interface.
+        if address.ip != wanted.ip || address.index == LOOPBACK || own.contains(&address) {
+            continue;
+        }
+        if interfaces.contains(&address.index) {
+            own.push(address);
+        } else {
+            foreign.push(address);
+        }
+    }
+    Ok((own, foreign))
+}
+
 fn stop(context: &Context, wanted: &Wanted) -> Outcome {
     let mut netlink = open()?;
-    for address in present(&mut netlink, wanted)? {
+    let (own, _) = remaining(context, &mut netlink, wanted)?;
+    for address in own {
         keep_secondaries(&mut netlink, &address);
         match netlink.delete_address(&address) {
             Err(error) if error.raw_os_error() != Some(nix::libc::EADDRNOTAVAIL) => {
@@ -456,10 +499,21 @@ fn stop(context: &Context, wanted: &Wanted) -> Outcome {
             let _ = std::fs::write("/proc/sys/net/ipv4/route/flush", "1");
         }
     }
-    if !present(&mut netlink, wanted)?.is_empty() {
+    let (own, foreign) = remaining(context, &mut netlink, wanted)?;
+    if !own.is_empty() {
         let reason = format!("{} is still configured after its removal", wanted.ip);
         return Err(Failure::new(Code::Error, reason));
     }
+    for address in foreign {
+        let link = netlink.link_by_index(address.index).ok().flatten();
+        let name = link.map_or_else(|| address.index.to_string(), |link| link.name);
+        warn(&format!(
+            "{}/{} remains on the interface {name}, where this resource did not add it; \
+             remove it unless that is intended",
+            address.ip, address.prefix
+        ));
+    }
+    let _ = interface_note(context, wanted).remove();
     if wanted.lvs {
         return_to_loopback(context, &mut netlink, wanted)?;
     }

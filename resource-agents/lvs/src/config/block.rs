@@ -13,8 +13,8 @@ use super::text::quoted_texts;
 use super::{Check, Note, Place, RealServer, VirtualService};
 use crate::probe::http::Url;
 use crate::table::{
-    Family, Forwarding, Name, Persistence, Protocol, Server, Service, ServiceId, Tunnel, prefix,
-    scheduler_flags,
+    Family, Forwarding, Name, Persistence, Protocol, SCHEDULERS, Server, Service, ServiceId,
+    Tunnel, prefix, scheduler_flags,
 };
 
 /// Addresses that a range may have.
@@ -336,6 +336,13 @@ impl Block {
             name => name,
         };
         let place = |key| say.place(key, self.place);
+        if !SCHEDULERS.contains(&scheduler) {
+            notes.push(place("scheduler").note(format!(
+                "\"{scheduler}\" is not a known scheduler, and the kernel refuses the service unless \
+                 it has a module of that name; the known ones are {}",
+                SCHEDULERS.join(", ")
+            )));
+        }
         let scheduler = Name::new(scheduler).ok_or_else(|| {
             place("scheduler").note(format!("\"{scheduler}\" is not a scheduler"))
         })?;

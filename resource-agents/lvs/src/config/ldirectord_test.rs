@@ -228,3 +228,9 @@ fn mistakes_are_named_with_their_line() {
         assert!(note.starts_with(words), "{text:?}: {note}");
     }
 }
+
+#[test]
+fn an_unknown_scheduler_is_a_warning() {
+    let (_, notes) = config("virtual=10.0.0.1:80\n\treal=10.0.0.11:80 gate\n\tscheduler=wrrr\n");
+    assert!(notes.iter().any(|note| note.text.contains("\"wrrr\" is not a known scheduler")));
+}

@@ -133,6 +133,15 @@ impl<'a> Expander<'a> {
                 Err(text) => self.warnings.push(source.origin.note(text)),
             }
         }
+        if let Some(name) = undefined_parameter(line) {
+            let text = format!("the parameter ${{{name}}} is not defined before this line");
+            self.warnings.push(source.origin.note(text));
+        }
+        if !source.legacy_encoding && line.contains('\u{a0}') {
+            let text = "this line has a no-break space (U+00A0), which does not separate words; \
+                        replace it with a space";
+            self.warnings.push(source.origin.note(text));
+        }
         let Source { origin, legacy_encoding } = source;
         let (origin, legacy_encoding) = (origin.clone(), *legacy_encoding);
         self.lines.push(Line { origin, text: line.to_owned(), legacy_encoding });
@@ -248,6 +257,14 @@ fn definition(line: &str) -> Option<(&str, &str)> {
     let (name, rest) = split_name(line.strip_prefix('$')?);
     let value = rest.trim_start_matches([' ', '\t']).strip_prefix('=')?;
     name.starts_with(|c: char| !c.is_ascii_digit()).then_some((name, value))
+}
+
+/// The name in the first `${NAME}` that substitution has left in a line.
+fn undefined_parameter(line: &str) -> Option<&str> {
+    line.split("${").skip(1).find_map(|rest| {
+        let (name, after) = split_name(rest);
+        (!name.is_empty() && after.starts_with('}')).then_some(name)
+    })
 }
 
 fn split_name(text: &str) -> (&str, &str) {

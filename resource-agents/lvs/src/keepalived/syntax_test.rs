@@ -99,3 +99,11 @@ fn includes_are_relative_and_keep_their_origin() {
         assert!(read(refused).is_err(), "{refused}");
     }
 }
+
+#[test]
+fn undefined_parameters_and_no_break_spaces_are_named() {
+    for (text, wanted) in [("a ${P}", "${P} is not defined"), ("a\u{a0}1", "no-break space")] {
+        let warnings = parsed(text).unwrap().warnings;
+        assert!(warnings[0].text.contains(wanted), "{warnings:?}");
+    }
+}

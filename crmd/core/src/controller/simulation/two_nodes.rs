@@ -146,3 +146,28 @@ fn a_cleanup_does_not_erase_what_an_unreachable_node_may_run() {
     w.run_for(5_000);
     assert_eq!(w.runs_where("a"), [N1]);
 }
+
+#[test]
+fn a_node_that_is_excluded_for_a_fork_does_not_fence_its_peer_in_a_later_partition() {
+    let mut run = pair(Quorum::TwoNode, Fencing::Power, N1);
+    run.w.stop(N2);
+    run.w.run_for(5_000);
+    run.commit(N1);
+    run.w.run_for(500);
+    run.w.crash(N1);
+    run.w.boot(N2);
+    run.w.run_for(5_000);
+    run.w.confirm_off(N1);
+    run.w.run_for(5_000);
+    run.commit(N2);
+    let w = &mut run.w;
+    w.run_for(500);
+    w.boot(N1);
+    w.merge_all();
+    w.run_for(LONG);
+    assert!(w.troubles().iter().any(|text| text.contains("excluded")), "{:?}", w.troubles());
+    assert_eq!(w.runs_where("a"), [N2]);
+    w.split(&[N1]);
+    w.run_for(LONG);
+    assert_eq!(w.runs_where("a"), [N2]);
+}

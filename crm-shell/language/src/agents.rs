@@ -187,7 +187,12 @@ impl Installed {
             }
             Interface::StonithExternal => {
                 let described = ask("getinfo-xml").unwrap_or_default();
-                Ok(plug_in_metadata(&ask("getconfignames")?, &described))
+                let names = match ask("getconfignames") {
+                    // A plug-in without required parameters prints no names.
+                    Err(_) if !described.is_empty() => String::new(),
+                    names => names?,
+                };
+                Ok(plug_in_metadata(&names, &described))
             }
             Interface::Systemd if !is_unit(&name.kind) => Err("there is no such unit".into()),
             Interface::Lsb | Interface::Heartbeat | Interface::Systemd => {

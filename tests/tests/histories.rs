@@ -318,7 +318,9 @@ impl Play<'_> {
         self.stage.lab.power_off(host)?;
         self.stage.lab.power_on(host)?;
         self.stage.sh(host, "touch /run/joins && rm -rf /var/lib/crm/*")?;
-        let token = self.stage.sh(first, "crm cluster token 2> /dev/null")?;
+        // The token expires by the daemon's clock.
+        let clock = with_own_clock().unwrap_or_default();
+        let token = self.stage.sh(first, &format!("env {clock} crm cluster token 2> /dev/null"))?;
         let address = self
             .stage
             .lab

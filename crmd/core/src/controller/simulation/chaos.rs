@@ -13,6 +13,8 @@ pub struct Run {
     pub commits: Vec<(u64, String)>,
     /// The last request for the ticket, and whether it grants it.
     pub ticket: Option<(u64, bool)>,
+    /// The previous request for the ticket was unanswered when the last was made, so either may take effect later.
+    pub tickets_overlap: bool,
 }
 
 /// Something that can happen to a node: its name, its weight, when it applies, and what it does.
@@ -133,6 +135,7 @@ pub const WORK: &[Event] = &[
         |r, _| r.scenario.ticket,
         |r, n| {
             let grants = r.ticket.is_none_or(|(_, granted)| !granted);
+            r.tickets_overlap = r.ticket.is_some_and(|(id, _)| !r.w.answers.contains_key(&id));
             r.ticket = Some((r.w.set_ticket(n, "site", grants), grants));
         },
     ),
@@ -171,7 +174,13 @@ pub const WORK: &[Event] = &[
 
 impl Run {
     pub fn new(scenario: Scenario, seed: u64) -> Run {
-        Run { w: scenario.build(seed), scenario, commits: Vec::new(), ticket: None }
+        Run {
+            w: scenario.build(seed),
+            scenario,
+            commits: Vec::new(),
+            ticket: None,
+            tickets_overlap: false,
+        }
     }
 
     pub fn any_node(&mut self) -> NodeId {

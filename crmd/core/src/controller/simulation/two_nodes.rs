@@ -157,6 +157,7 @@ fn a_node_that_is_excluded_for_a_fork_does_not_fence_its_peer_in_a_later_partiti
     run.w.crash(N1);
     run.w.boot(N2);
     run.w.run_for(5_000);
+    run.w.safety.give_up_commits();
     run.w.confirm_off(N1);
     run.w.run_for(5_000);
     run.commit(N2);

@@ -16,7 +16,7 @@ use super::*;
 
 const SERVICES: [&str; 4] = ["a", "b", "c", "d"];
 /// The seeds of an ordinary test run. They draw every configuration and every fault.
-const SEEDS: std::ops::Range<u64> = 9_000_000..9_000_120;
+const SEEDS: std::ops::Range<u64> = 9_000_000..9_000_160;
 
 /// Watchdogs alone do not count as fencing with `two_node`, and nothing is started.
 fn has_usable_fencing(scenario: Scenario, w: &World) -> bool {
@@ -77,7 +77,7 @@ impl Run {
         };
         let lost: Vec<_> = self.commits.iter().filter(is_lost).collect();
         assert!(lost.is_empty(), "C1: acknowledged and lost: {lost:?}");
-        if let Some((id, false)) = self.ticket {
+        if let Some((id, false)) = self.ticket.filter(|_| !self.tickets_overlap) {
             assert!(!w.acknowledged(id) || w.running("t") == 0, "C1: the ticket was revoked");
         }
     }

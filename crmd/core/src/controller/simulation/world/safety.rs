@@ -46,6 +46,11 @@ impl Safety {
         };
     }
 
+    /// An administrator has chosen to continue without the node that has the newest commits.
+    pub fn give_up_commits(&mut self) {
+        self.acknowledged = None;
+    }
+
     /// An administrator has erased failures: the cluster knows of no failed stop any more.
     pub fn cleaned_up(&mut self) {
         self.witnesses.clear();

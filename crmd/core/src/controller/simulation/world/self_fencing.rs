@@ -29,6 +29,8 @@ pub struct SelfFencing {
     deadlines: BTreeMap<NodeId, Ms>,
     /// Of each supervisor that feeds one, with the time of its next look.
     feeders: BTreeMap<NodeId, (Permission, Ms)>,
+    /// Machines whose supervisor does not hand the watchdog over for a restart, because nothing permits feeding.
+    starving: BTreeSet<NodeId>,
     /// Daemons that know of their watchdog.
     told: BTreeSet<NodeId>,
 }
@@ -54,6 +56,9 @@ impl SelfFencing {
     /// The daemon ends as it should, and is back within this time or not at all.
     pub fn leave(&mut self, node: NodeId, back_within: Option<Duration>, now: Ms) {
         match (self.feeders.remove(&node), back_within) {
+            (Some(_), Some(_)) if self.starving.contains(&node) => {
+                _ = self.deadlines.insert(node, now)
+            }
             (Some(_), Some(time)) => {
                 _ = self.deadlines.insert(node, now + guardians::ms(time) + MARGIN)
             }
@@ -116,7 +121,13 @@ impl World {
             } else if reads {
                 permission.read(now, 0);
             }
-            match permission.verdict(now) {
+            let verdict = permission.verdict(now);
+            let has_quorum = health.is_some_and(|health| health.permits_feeding(fencing.sbd));
+            match verdict == Verdict::Starve || (fencing.sbd && !reads && !has_quorum) {
+                true => fencing.starving.insert(node),
+                false => fencing.starving.remove(&node),
+            };
+            match verdict {
                 Verdict::Feed => _ = fencing.deadlines.insert(node, self.now + WATCHDOG),
                 Verdict::Starve => {}
                 Verdict::End => return false,

@@ -330,7 +330,8 @@ impl Register {
 
     /// Takes part in a choice, if the view may make one.
     fn choose(&mut self, choice: Electorate, members: &BTreeSet<NodeId>) {
-        let latest = self.known.chosen.last().is_none_or(|e| e.id < choice.id);
+        // Another partition may have put a later choice in force. An earlier one behind it would make the file invalid.
+        let latest = self.known.all().all(|e| e.id < choice.id);
         let room = self.known.chosen.len() < MAX_CHOSEN;
         // Whoever has missed the last change of the node list does not undo it.
         let latest = latest && self.known.in_force.as_ref().is_none_or(|e| choice.list >= e.list);

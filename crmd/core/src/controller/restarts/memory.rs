@@ -116,7 +116,8 @@ impl Controller {
             return;
         }
         let cib = self.replica.cib();
-        let mut shared = self.sections(&["tickets", tickets::SECTION]);
+        // Holds are on disk, too, but that disk may be full.
+        let mut shared = self.sections(&["tickets", tickets::SECTION, holds::SECTION]);
         let others = self.settings.nodes.keys().filter(|node| **node != self.settings.local);
         let down = others.filter(|node| status::standing(cib, **node) == Some(Standing::Left));
         down.filter_map(|node| status::node_state(cib, *node))

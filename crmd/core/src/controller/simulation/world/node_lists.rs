@@ -84,7 +84,9 @@ impl World {
         // An administrator starts no machine that has been removed. A new one gets the file when it joins.
         let newest = Some(self.conf().clone()).filter(|conf| conf.node(node).is_some())?;
         let stored = self.wires.as_ref().and_then(|rings| rings.electorates.get(&node));
-        let stored: Electorates = stored.map(|text| text.parse().expect(text)).unwrap_or_default();
+        let stored: Electorates = stored
+            .map(|text| text.parse().unwrap_or_else(|_| panic!("{text:?}")))
+            .unwrap_or_default();
         let files = self.files.entry(node).or_insert_with(|| Files::new(newest));
         files.counts = stored.in_force.as_ref().map_or(ListId::default(), |e| e.list);
         (files.is_told, files.asks_at) = (false, self.now + NEWS_AFTER);

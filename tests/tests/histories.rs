@@ -318,9 +318,8 @@ impl Play<'_> {
         self.stage.lab.power_off(host)?;
         self.stage.lab.power_on(host)?;
         self.stage.sh(host, "touch /run/joins && rm -rf /var/lib/crm/*")?;
-        // The token expires by the daemon's clock.
-        let clock = with_own_clock().unwrap_or_default();
-        let token = self.stage.sh(first, &format!("env {clock} crm cluster token 2> /dev/null"))?;
+        // A token expires by the daemon's clock, which takes a moment to notice that it is set back.
+        self.stage.sh(first, "echo +0 > /srv/new && mv /srv/new /srv/clock")?;
         let address = self
             .stage
             .lab
@@ -328,7 +327,16 @@ impl Play<'_> {
             .into_iter()
             .find(|a| a.to_string().starts_with("10.94.0."));
         let address = address.ok_or("the member has no address")?;
-        self.stage.sh(host, &format!("crm cluster join {address} --token {token}"))?;
+        let join = || {
+            let token = self.stage.sh(first, "crm cluster token 2> /dev/null")?;
+            self.stage.sh(host, &format!("crm cluster join {address} --token {token}"))
+        };
+        let joined = RefCell::new(Ok(String::new()));
+        self.stage.until("a token is accepted", || {
+            joined.replace(join()).ok();
+            !format!("{:?}", joined.borrow()).contains("the token has expired")
+        })?;
+        joined.into_inner()?;
         // It has a new disk.
         self.told.borrow_mut().readings.retain(|reading| reading.host != *host);
         Ok(())

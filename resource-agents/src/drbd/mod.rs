@@ -23,6 +23,8 @@ const LOOK: Duration = Duration::from_millis(200);
 const NO_GOOD_DATA: i32 = 17;
 /// What `drbdsetup` returns for a resource that the kernel does not know.
 const UNKNOWN_RESOURCE: i32 = 10;
+/// The exit status of `drbdsetup sh-status` of 8.4 for a resource that is down: `ENODEV`.
+const NO_DEVICE: i32 = 19;
 /// The minimum duration of a failed promotion, so that the cluster does not retry in a tight loop.
 const FAILED_PROMOTION: Duration = Duration::from_secs(15);
 const SCORES: [u32; 4] = [0, 10, 1000, 10_000];
@@ -278,7 +280,8 @@ impl<'a> Device<'a> {
         let query: &[&str] = if major >= 9 { &["events2", "--now"] } else { &["sh-status"] };
         let said = run_program("drbdsetup", &[query, &[self.resource]].concat(), self.context)?;
         // A query that fails must not be mistaken for a resource that is down.
-        if !matches!(said.code, 0 | UNKNOWN_RESOURCE) && said.out.is_empty() {
+        let is_down = said.code == UNKNOWN_RESOURCE || (major < 9 && said.code == NO_DEVICE);
+        if said.code != 0 && !is_down && said.out.is_empty() {
             let why =
                 format!("drbdsetup {} failed with status {}: {}", query[0], said.code, said.err);
             return Err(Failure::new(Code::Error, why));

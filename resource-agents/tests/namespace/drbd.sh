@@ -13,7 +13,9 @@ crm_master:*) echo 1 ;;
 crm_resource:*) cat located ;;
 modinfo:*) echo "$version" ;;
 modprobe:*) log modprobe; echo "version: $version (api:1)" > /proc/drbd ;;
-drbdsetup:*" sh-status "* | drbdsetup:*" events2 "*) cat state ;;
+# The real one exits with ENODEV for a resource that is down.
+drbdsetup:*" sh-status "*) cat state; [ -s state ] || exit 19 ;;
+drbdsetup:*" events2 "*) cat state ;;
 drbdsetup:*" down "*) log down; : > state ;;
 drbdsetup:*) ;;
 drbdadm:*" --version "* | drbdadm:*" sh-mod-parms "* | drbdadm:*" -d "*) ;;

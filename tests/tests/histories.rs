@@ -307,6 +307,9 @@ impl Play<'_> {
             return Ok(());
         }
         let first = members[0];
+        self.stage.until("the daemon has noticed that its disk has room again", || {
+            self.stage.sh(first, "crm crm_attribute -n resized -v $(date +%N)").is_ok()
+        })?;
         if members.len() > 2 && self.below(2) == 0 {
             let last = members[members.len() - 1];
             return self.stage.sh(first, &format!("crm cluster remove {last}")).map(drop);

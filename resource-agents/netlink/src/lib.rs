@@ -18,6 +18,7 @@ use netlink_sys::{Socket, SocketAddr};
 pub use self::attributes::{Reader, Writer, garbled};
 
 const HEADER: usize = 16;
+const RTM_GETADDR: u16 = 22;
 /// How often an interrupted dump is requested; the pauses in between add up to about 5 s.
 const DUMP_ATTEMPTS: u64 = 200;
 
@@ -59,11 +60,17 @@ impl Connection {
     /// Sends a request and passes each answer to `answer`. A dump that a concurrent change interrupted may lack
     /// entries, so it is requested again; `answer` sees only a consistent one.
     pub fn ask(&mut self, request: &Request, answer: Answer<'_>) -> io::Result<()> {
+        let mut previous = None;
         for attempt in 0..DUMP_ATTEMPTS {
             let Some(bodies) = self.exchange(request)? else {
                 std::thread::sleep(Duration::from_millis(attempt / 4));
                 continue;
             };
+            // The kernel removes an address before it marks dumps as interrupted, so only two equal counts are proof.
+            if request.kind == RTM_GETADDR && previous.replace(bodies.len()) != Some(bodies.len()) {
+                std::thread::sleep(Duration::from_millis(attempt / 4));
+                continue;
+            }
             return bodies.iter().try_for_each(|body| {
                 let parts = body.split_at_checked(request.header.len());
                 let (header, attributes) = parts.ok_or_else(|| garbled("its header is cut off"))?;

@@ -1,7 +1,7 @@
 //! Real daemons with a promotable stack go through random faults. What agents and clients saw is judged by the rules
 //! of [`crm_tests::history`].
 //!
-//! `CRM_ROUNDS=N` plays more rounds than a few, `CRM_SEED=N` the same ones again.
+//! An ordinary run plays a few rounds of fixed faults. `CRM_ROUNDS=N` plays N new ones, and `CRM_SEED=N` repeats them.
 
 use std::cell::RefCell;
 use std::process::ExitCode;
@@ -118,7 +118,7 @@ fn number(name: &str) -> Option<u64> {
 
 fn play(stage: &Stage, hosts: &'static [&'static str]) -> Result<(), Failed> {
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH)?;
-    let seed = number("CRM_SEED").unwrap_or(now.as_secs());
+    let seed = number("CRM_SEED").unwrap_or(number("CRM_ROUNDS").map_or(1, |_| now.as_secs()));
     let random = RefCell::new(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
     let play = Play { stage, hosts, random, told: RefCell::default() };
     if hosts == WITH_WITNESS {

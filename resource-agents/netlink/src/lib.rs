@@ -18,7 +18,6 @@ use netlink_sys::{Socket, SocketAddr};
 pub use self::attributes::{Reader, Writer, garbled};
 
 const HEADER: usize = 16;
-const RTM_GETADDR: u16 = 22;
 /// How often an interrupted dump is requested; the pauses in between add up to about 5 s.
 const DUMP_ATTEMPTS: u64 = 200;
 
@@ -67,7 +66,9 @@ impl Connection {
                 continue;
             };
             // The kernel removes an address before it marks dumps as interrupted, so only two equal counts are proof.
-            if request.kind == RTM_GETADDR && previous.replace(bodies.len()) != Some(bodies.len()) {
+            if request.kind == nix::libc::RTM_GETADDR
+                && previous.replace(bodies.len()) != Some(bodies.len())
+            {
                 std::thread::sleep(Duration::from_millis(attempt / 4));
                 continue;
             }

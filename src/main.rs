@@ -90,7 +90,7 @@ fn run_named(name: &str, arguments: &[String]) -> Option<ExitCode> {
 /// The daemon.
 fn crmd(arguments: &[String]) -> ExitCode {
     if arguments.is_empty() {
-        crm_shell::levels::founding::make_way_for_daemon();
+        crm_shell::setup::founding::make_way_for_daemon();
     }
     let carried = crmd::Carried {
         agents: built_in(),

@@ -1,5 +1,13 @@
 //! The `crm` command: its levels and commands, the prompt, the overview, and the demo.
 
+pub mod change;
+pub mod conf_file;
+pub mod daemon;
+mod forecast;
+mod lifecycle;
+pub mod metrics;
+pub mod report;
+pub mod setup;
 mod abbreviations;
 mod advice;
 pub mod command;

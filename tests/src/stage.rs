@@ -43,7 +43,7 @@ fn run_named(name: &str, arguments: &[String]) -> Option<ExitCode> {
 const LIMIT: Duration = Duration::from_secs(300);
 
 fn daemon(arguments: &[String]) -> ExitCode {
-    crm_shell::levels::founding::make_way_for_daemon();
+    crm_shell::setup::founding::make_way_for_daemon();
     crmd::run(arguments, crmd::Carried { agents: built_in(), make_links })
 }
 

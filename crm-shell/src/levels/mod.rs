@@ -1,52 +1,22 @@
-//! One module a level of the shell.
+//! The levels of the shell, one folder each.
 
 pub mod assist;
-pub mod change;
 pub mod cib;
 pub mod cibstatus;
 pub mod cluster;
-pub mod compare;
-pub mod conf_file;
 pub mod configure;
 pub mod corosync;
-pub mod crash_test;
-pub mod daemon;
-mod export;
-mod exporter;
-pub mod fence_test;
-mod follow;
-mod forecast;
-pub mod founding;
-pub mod geo;
-pub mod health;
 pub mod history;
-pub mod init;
-pub mod join;
-mod lifecycle;
-pub mod links;
-pub mod listing;
-pub mod load;
-mod lvs_metrics;
 pub mod maintenance;
-pub mod metrics;
-pub mod migrate;
 pub mod navigate;
 pub mod node;
 pub mod options;
-mod prometheus;
 pub mod ra;
-pub mod remote;
-pub mod report;
 pub mod resource;
-pub mod revisions;
 pub mod root;
-pub mod rsctest;
 pub mod sbd;
 pub mod script;
-pub mod secret;
 pub mod site;
-mod state_disk;
 pub mod template;
 #[cfg(test)]
 mod tests;
-mod trace;

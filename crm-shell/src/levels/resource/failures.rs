@@ -10,7 +10,7 @@ use super::{named, primitives, targets};
 use crate::command::Call;
 use crate::editor::{self, open};
 use crate::failure::{Failure, Outcome};
-use crate::levels::change::not_found;
+use crate::change::not_found;
 use crate::session::Session;
 
 /// Cleans up every primitive in these resources.

@@ -11,8 +11,8 @@ use super::{is_promotable, owner, require, targets};
 use crate::command::Call;
 use crate::editor::{self, open};
 use crate::failure::{Failure, Outcome};
-use crate::levels::change::change;
-use crate::levels::forecast;
+use crate::change::change;
+use crate::forecast;
 use crate::places::Places;
 use crate::session::Session;
 
@@ -156,7 +156,7 @@ fn is_on(cib: &Element, id: &str, node: &str, role: &str) -> bool {
 
 /// Waits until a resource runs where it was sent, and removes the preference if it stays there without it.
 fn arrive(session: &mut Session, id: &str, node: &str, role: &str) -> Outcome {
-    crate::levels::daemon::wait_idle(session)?;
+    crate::daemon::wait_idle(session)?;
     session.editor = None;
     if !is_on(&open(session)?.base, id, node, role) {
         let text = format!("{id} does not run on {node}; the constraint cli-prefer-{id} stays");

@@ -1,0 +1,375 @@
+//! `cluster import` and `cluster export`: the way from Pacemaker and Corosync, and back.
+//!
+//! No service has to stop for it. In maintenance mode either cluster manager leaves what runs alone, when it ends
+//! and when it starts, and looks what runs before it manages anything. So the configuration is taken over with this
+//! mode on, and the administrator ends it when all nodes have changed.
+
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use crm_core::cib::attributes::{PairName, set_pair};
+use crm_core::cib::{self, Element, needs_upgrade, upgrade};
+use crm_language::legacy;
+use crm_language::message::Message;
+use crm_messaging::config::{ClusterConf, Severity};
+use crm_messaging::proto::{SecretUpdate, StateReply};
+use crm_tools::access::AccessError;
+use crm_tools::{files, paths};
+use nix::unistd::{Group, User, chown};
+
+use crate::conf_file::of_new_cluster;
+use crate::{conf_file, daemon};
+use crate::levels::cluster::{export};
+use crate::setup::{init};
+use crate::progress::Progress;
+use crate::session::{Call, Failure, Outcome, Session};
+
+/// Where Corosync and Pacemaker keep what makes a cluster.
+const COROSYNC: &str = "/etc/corosync";
+const PACEMAKER: &str = "/var/lib/pacemaker/cib";
+/// Parameters that are kept out of the CIB, a directory for each resource.
+const SECRETS: &str = "/var/lib/pacemaker/lrm/secrets/cib";
+/// Pacemaker's daemons run as this user of this group, and read the CIB as it.
+const OWNER: (&str, &str) = ("hacluster", "haclient");
+/// Their daemons, as the kernel names them, and their units.
+const DAEMONS: [&str; 2] = ["pacemakerd", "corosync"];
+const UNITS: [&str; 2] = ["pacemaker.service", "corosync.service"];
+/// How long nodes that run may take to meet.
+const MEET_WITHIN: Duration = Duration::from_secs(10);
+/// How often the configuration is read again if somebody else commits meanwhile.
+const ATTEMPTS: usize = 5;
+
+/// The three files of a cluster.
+struct Files {
+    conf: PathBuf,
+    key: PathBuf,
+    cib: PathBuf,
+}
+
+impl Files {
+    /// Those in the directory that was named, or in the usual places.
+    fn of(call: &Call<'_>) -> Files {
+        let (of_ring, of_cib) = match call.get(0) {
+            Some(directory) => (Path::new(directory), Path::new(directory)),
+            None => (Path::new(COROSYNC), Path::new(PACEMAKER)),
+        };
+        Files {
+            conf: of_ring.join("corosync.conf"),
+            key: of_ring.join("authkey"),
+            cib: of_cib.join("cib.xml"),
+        }
+    }
+}
+
+fn failed(path: &Path) -> impl Fn(std::io::Error) -> Failure + '_ {
+    move |error| format!("{}: {error}", path.display()).into()
+}
+
+/// `cluster import [<directory>]`
+pub fn import(session: &mut Session, call: &Call<'_>) -> Outcome {
+    let mut theirs = Files::of(call);
+    // rpm gives it this name when the package of Corosync goes.
+    let left = theirs.conf.with_extension("conf.rpmsave");
+    if !theirs.conf.exists() && left.exists() {
+        theirs.conf = left;
+    }
+    let text = of_new_cluster(&files::read_text(&theirs.conf.display().to_string())?);
+    let conf = ClusterConf::parse(&theirs.conf.display().to_string(), &text)
+        .map_err(|wrong| Failure::from(wrong.to_string()))?;
+    let document = read_cib(&theirs.cib);
+    // Whoever runs it again, because the others were not there yet, has the files already.
+    let is_here = conf_file::read_config().is_ok_and(|own| {
+        let own = of_new_cluster(&own);
+        own == text || export::with_encryption(&own) == text
+    });
+    if !is_here {
+        init::belongs_to_none()?;
+        for (severity, remark) in conf.remarks() {
+            match severity {
+                Severity::Note => {}
+                _ => session.warn(remark),
+            }
+        }
+        end_theirs(session, document.as_ref().ok())?;
+        take_key(session, &theirs.key)?;
+        init::make(&paths::cluster_conf(), 0o644, text.as_bytes())?;
+    }
+    daemon::start_here(session)?;
+    daemon::start_at_boot(session);
+    if !session.access.state(None)?.quorate {
+        let seconds = MEET_WITHIN.as_secs();
+        session
+            .note(format!("waiting up to {seconds} s for nodes where the import has already run"));
+    }
+    let state = quorum(session)?;
+    if !state.quorate {
+        session.note(format!(
+            "{} is a node of the cluster {}. Run this on the other nodes, too: the last one of a majority brings \
+             the configuration",
+            state.local_node, state.cluster_name
+        ));
+        return Ok(());
+    }
+    daemon::wait_idle(session)?;
+    bring(session, document?, &theirs.cib)
+}
+
+/// Their document, without the status.
+fn read_cib(path: &Path) -> Result<Element, Failure> {
+    let text = files::read_text(&path.display().to_string())?;
+    let wrong =
+        |e: cib::ParseError| format!("{}:{}:{}: {}", path.display(), e.line, e.column, e.message);
+    let mut document = cib::parse(&text).map_err(|e| Failure::from(wrong(e)))?;
+    if document.name() != "cib" || document.child("configuration").is_none() {
+        return Err(format!("{}: it is not a CIB", path.display()).into());
+    }
+    document.retain(|part| part.name() != "status");
+    Ok(document)
+}
+
+fn is_in_maintenance(document: &Element) -> bool {
+    let sets =
+        document.at(&["configuration", "crm_config"]).into_iter().flat_map(Element::children);
+    let mut pairs = sets.flat_map(Element::children);
+    pairs.any(|p| p.attr("name") == Some("maintenance-mode") && p.attr("value") == Some("true"))
+}
+
+/// Which of these programs run on this machine.
+fn running(names: &[&'static str]) -> Vec<&'static str> {
+    let all = std::fs::read_dir("/proc").into_iter().flatten().flatten();
+    let own = std::env::current_exe().ok();
+    let found: Vec<String> = all
+        // Our own commands have such names, too.
+        .filter(|process| std::fs::read_link(process.path().join("exe")).ok() != own)
+        .filter_map(|process| std::fs::read_to_string(process.path().join("comm")).ok())
+        .collect();
+    names.iter().copied().filter(|name| found.iter().any(|comm| comm.trim() == *name)).collect()
+}
+
+/// Two cluster managers must never manage the same services.
+fn end_theirs(session: &mut Session, document: Option<&Element>) -> Outcome {
+    let before = running(&DAEMONS);
+    if !before.is_empty() && !document.is_some_and(is_in_maintenance) {
+        let text = format!("{} runs here and manages the services", before.join(" with "));
+        return Err(Message::error(text)
+            .help(
+                "'crm_attribute --name maintenance-mode --update true' there keeps the services running while the \
+                 cluster manager is replaced; or stop that cluster on all nodes first",
+            )
+            .into());
+    }
+    if Path::new("/run/systemd/system").is_dir() {
+        for unit in UNITS {
+            // A unit that is not installed has nothing to disable.
+            let words = ["disable", "--now", "--quiet", unit];
+            let _ = std::process::Command::new("systemctl").args(words).output();
+        }
+    }
+    let left = running(&DAEMONS);
+    if left.is_empty() {
+        if !before.is_empty() {
+            session.note(format!(
+                "{} is stopped here, and its services keep running",
+                before.join(" with ")
+            ));
+        }
+        return Ok(());
+    }
+    Err(Message::error(format!("{} still runs here", left.join(" with ")))
+        .help("stop it; its services keep running, as it is in maintenance mode")
+        .into())
+}
+
+/// The cluster's key is what Corosync had. Clusters without encryption have none.
+fn take_key(session: &mut Session, theirs: &Path) -> Outcome {
+    let own = paths::authkey();
+    if own.exists() {
+        return Ok(());
+    }
+    match std::fs::read(theirs) {
+        Ok(key) => init::make(&own, 0o400, &key),
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
+            init::make_key(&own)?;
+            session.warn(format!(
+                "{} does not exist, so there is a new key: copy {} to the other nodes before you run this there",
+                theirs.display(),
+                own.display()
+            ));
+            Ok(())
+        }
+        Err(error) => Err(failed(theirs)(error)),
+    }
+}
+
+/// Waits until the nodes that run have met.
+fn quorum(session: &mut Session) -> Result<StateReply, Failure> {
+    let _line = Progress::begin(&session.printer, "waiting for the other nodes");
+    let end = Instant::now() + MEET_WITHIN;
+    loop {
+        let state = session.access.state(None)?;
+        if state.quorate || Instant::now() >= end || crm_tools::sys::interrupted() {
+            return Ok(state);
+        }
+        std::thread::sleep(Duration::from_millis(100));
+    }
+}
+
+/// Gives the cluster this configuration, in maintenance mode, unless it has one.
+fn bring(session: &mut Session, mut document: Element, from: &Path) -> Outcome {
+    let pairs =
+        document.at(&["configuration", "crm_config"]).into_iter().flat_map(Element::children);
+    for pair in pairs.flat_map(Element::children) {
+        let word = |name| pair.attr(name).unwrap_or_default();
+        if let Some(today) = legacy::today(word("name"), word("value")) {
+            session.note(format!("property {} is left out: {today}", word("name")));
+        }
+    }
+    if needs_upgrade(&document) {
+        let schema = document.attr("validate-with").unwrap_or_default().to_string();
+        document = upgrade(&document).map_err(|e| format!("{}: {e}", from.display()))?;
+        session.note(format!(
+            "{} has the schema {schema}; it is upgraded to the current one",
+            from.display()
+        ));
+    }
+    let maintenance = PairName {
+        tag: "cluster_property_set",
+        set: None,
+        default_set: "cib-bootstrap-options",
+        id: None,
+        name: "maintenance-mode",
+    };
+    let properties = document.child_or_insert("configuration").child_or_insert("crm_config");
+    set_pair(properties, &maintenance, Some("true"));
+    for _ in 0..ATTEMPTS {
+        let base = session.access.cib()?;
+        let resources = |cib: &Element| {
+            let all = cib.at(&["configuration", "resources"]);
+            all.map_or(0, |all| all.descendants().filter(|e| e.name() == "primitive").count())
+        };
+        if resources(&base) > 0 {
+            session.note("the cluster has its configuration already");
+            return Ok(());
+        }
+        match session.access.replace(&base, &document, "crm cluster import") {
+            Err(AccessError::Stale(_)) => {}
+            Err(error) => return Err(error.into()),
+            Ok(()) => {
+                secrets(session)?;
+                session.note(format!(
+                    "{} resources are taken over from {}, in maintenance mode: nothing is started or \
+                     stopped. When all nodes are here and 'crm status' shows what runs, 'crm maintenance \
+                     off' ends that",
+                    resources(&document),
+                    from.display()
+                ));
+                return Ok(());
+            }
+        }
+    }
+    Err("the configuration keeps changing concurrently; try again".into())
+}
+
+/// Parameters that `cibsecret` has kept out of the CIB.
+fn secrets(session: &mut Session) -> Outcome {
+    let inside = |directory: &Path| {
+        let all = std::fs::read_dir(directory).into_iter().flatten().flatten();
+        all.map(|entry| entry.path()).collect::<Vec<PathBuf>>()
+    };
+    let name = |path: &Path| path.file_name().unwrap_or_default().to_string_lossy().into_owned();
+    for resource in inside(Path::new(SECRETS)) {
+        // Beside each value is its checksum.
+        for file in inside(&resource).iter().filter(|f| f.extension().is_none_or(|e| e != "sign")) {
+            let value = std::fs::read_to_string(file).map_err(failed(file))?;
+            session.access.update_secret(&SecretUpdate {
+                resource: name(&resource),
+                parameter: name(file),
+                value: Some(value.trim_end_matches('\n').to_string()),
+            })?;
+        }
+    }
+    Ok(())
+}
+
+/// `cluster export [<directory>]`
+pub fn export(session: &mut Session, call: &Call<'_>) -> Outcome {
+    let to = Files::of(call);
+    let mut document = session.access.cib()?;
+    document.retain(|part| part.name() != "status");
+    let hidden = document.descendants().filter(|e| e.attr("value") == Some("lrm://")).count();
+    export::use_older_names(&mut document);
+    let conf = export::with_encryption(&of_new_cluster(&conf_file::read_config()?));
+    let key = std::fs::read(paths::authkey()).map_err(failed(&paths::authkey()))?;
+    write(&to.conf, conf.as_bytes(), 0o644)?;
+    write(&to.key, &key, 0o400)?;
+    write(&to.cib, document.to_pretty().as_bytes(), 0o600)?;
+    // The checksum is that of the old document; without one Pacemaker takes what is there.
+    let checksum = to.cib.with_extension("xml.sig");
+    if checksum.exists() {
+        std::fs::remove_file(&checksum).map_err(failed(&checksum))?;
+    }
+    if hidden > 0 {
+        session.warn(format!("{hidden} secret parameters are not in these files"));
+    }
+    export::obstacles(&document, &conf).into_iter().for_each(|obstacle| session.warn(obstacle));
+    if let Some(directory) = call.get(0) {
+        session.note(format!(
+            "wrote the cluster's files to {directory}; 'crm cluster import {directory}' on new machines begins with them"
+        ));
+        return Ok(());
+    }
+    let user = User::from_name(OWNER.0).ok().flatten().map(|user| user.uid);
+    let group = Group::from_name(OWNER.1).ok().flatten().map(|group| group.gid);
+    if user.is_some() {
+        chown(&to.cib, user, group).map_err(|e| failed(&to.cib)(e.into()))?;
+    } else {
+        let (owner, cib) = (format!("{}:{}", OWNER.0, OWNER.1), to.cib.display());
+        session.warn(format!(
+            "Pacemaker is not installed here: after that, 'chown {owner} {cib}' lets it read the file"
+        ));
+    }
+    if !is_in_maintenance(&document) {
+        session.warn(
+            "the cluster is not in maintenance mode: its services would move and stop. 'crm maintenance on', and \
+             export again, to keep them running",
+        );
+    }
+    session.note(format!(
+        "wrote {}, {} and {}. When every node has them: 'crm cluster stop' and 'crm cluster disable' there, then \
+         start corosync and pacemaker",
+        to.conf.display(),
+        to.key.display(),
+        to.cib.display()
+    ));
+    Ok(())
+}
+
+/// Writes a file in place of what is there. The usual place of corosync.conf may have a link to our own file.
+fn write(path: &Path, content: &[u8], mode: u32) -> Outcome {
+    if let Some(directory) = path.parent() {
+        std::fs::create_dir_all(directory).map_err(failed(directory))?;
+    }
+    if path.is_symlink() {
+        std::fs::remove_file(path).map_err(failed(path))?;
+    }
+    files::replace(path, content, true).map_err(failed(path))?;
+    std::fs::set_permissions(path, std::fs::Permissions::from_mode(mode)).map_err(failed(path))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn maintenance_is_a_property_that_is_true() {
+        let document = |value: &str| {
+            let text = format!(
+                "<cib><configuration><crm_config><cluster_property_set id='a'><nvpair id='b' \
+                 name='maintenance-mode' value='{value}'/></cluster_property_set></crm_config></configuration></cib>"
+            );
+            cib::parse(&text).unwrap()
+        };
+        assert!(is_in_maintenance(&document("true")) && !is_in_maintenance(&document("false")));
+    }
+}

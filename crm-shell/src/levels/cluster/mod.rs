@@ -1,0 +1,542 @@
+//! The cluster as a whole, on this node.
+
+pub mod compare;
+pub mod crash_test;
+mod export;
+pub mod fence_test;
+pub mod geo;
+pub mod health;
+pub mod migrate;
+pub mod remote;
+mod state_disk;
+
+use std::time::Duration;
+
+use crm_language::configuration::Configuration;
+use crm_language::message::Message;
+use crm_messaging::config::ClusterConf;
+use crm_messaging::proto::{Deaf, StateReply};
+use crm_tools::access::AccessError;
+use crm_tools::render::status::ctime;
+use serde::Serialize;
+use serde_json::json;
+
+use crate::conf_file::read_config;
+use crate::daemon::{
+    RESTART_WITHIN, has_ended, has_unit, idle_within, service, start_local, wait_for_members,
+    wait_until_up,
+};
+use crate::lifecycle::{key, power, rename, roll};
+use crate::session::{Call, Failure, Outcome, Session};
+use crate::table::{Action, Argument, Command};
+
+const HERE: &str = "Acts on this node only; a node name, if given, must be its own.";
+
+/// Its commands.
+pub const COMMANDS: &[Command] = &[
+    Command::new(
+        "status",
+        "status",
+        "the state of this node's daemon, the members and the links",
+        (0, Some(0)),
+        &[],
+        Action::Run(status),
+    ),
+    Command::new(
+        "start",
+        "start [--all | --wait-for-all | <node>]",
+        "start the cluster on this node, or on all nodes",
+        (0, None),
+        &[Argument::Node],
+        Action::Run(start),
+    )
+    .help("--all starts the other nodes through ssh, and starts nothing unless all are reachable. With --wait-for-all this\n\
+           node has no quorum, and so fences no node, until it has seen every node. A node name must be that of this node."),
+    Command::new(
+        "stop",
+        "stop [--all | <node>]",
+        "stop the cluster on this node after moving its resources away, or on all nodes",
+        (0, None),
+        &[Argument::Node],
+        Action::Run(stop),
+    )
+    .help("--all first stops all resources while the cluster has quorum, then all daemons. If a resource cannot be\nstopped, the cluster keeps running. A node name must be that of this node."),
+    Command::new(
+        "restart",
+        "restart [<node>]",
+        "restart the daemon of this node; its resources keep running",
+        (0, None),
+        &[Argument::Node],
+        Action::Run(restart),
+    )
+    .help(HERE),
+    Command::new(
+        "wait_for_startup",
+        "wait_for_startup [<seconds>]",
+        "wait until the cluster answers and is idle",
+        (0, Some(1)),
+        &[],
+        Action::Run(wait_for_startup),
+    ),
+    Command::new(
+        "wait",
+        "wait [<seconds>]",
+        "wait until the cluster is idle",
+        (0, Some(1)),
+        &[],
+        Action::Run(wait),
+    ),
+    Command::new(
+        "health",
+        "health [--fail-on {critical|warning|notice} | upgrade]",
+        "check the cluster for problems",
+        (0, Some(2)),
+        &[Argument::OneOf(&["--fail-on", "upgrade"]), Argument::OneOf(&["critical", "warning", "notice"])],
+        Action::Run(health::health),
+    )
+    .help("'upgrade' (in crmsh, 'sles16 [--local]') lists the settings that 'configure upgrade' would drop."),
+    Command::new(
+        "init",
+        "init [name=<cluster>] [node=<name>] [address=<ip>] [transport=knet|udpu|udp] [schema=pacemaker-3.9]",
+        "make a cluster of this machine, and start it",
+        (0, None),
+        &[],
+        Action::Run(crate::setup::init::init),
+    )
+    .help("A new cluster has the schema pacemaker-4.0 and decides as Pacemaker 3 does. pcs 0.11 and crmsh 4 need schema=pacemaker-3.9\nwhile the package pacemaker-common of Pacemaker 2 is installed; init detects that and chooses 3.9.\nThe options -y, -n <cluster> and -t <transport> of crmsh are understood."),
+    Command::new(
+        "token",
+        "token",
+        "make a one-time token with which another machine can join",
+        (0, Some(0)),
+        &[],
+        Action::Run(crate::setup::join::token),
+    ),
+    Command::new(
+        "join",
+        "join <member>[:<port>] [--token <token>] [name=<name>] [address=<ip>[,<ip>]]",
+        "make this machine a node of a running cluster",
+        (1, Some(5)),
+        &[],
+        Action::Run(crate::setup::join::join),
+    )
+    .help("'crm cluster token' on the member makes the token, which is good once and for half an hour. The member\ngives cluster.conf and the key, sealed with it; no ssh is needed, but the TCP port of the first link (5405).\nWithout --token, the token is fetched from the member with ssh."),
+    Command::new(
+        "delete",
+        "delete <node>",
+        "remove a node from the running cluster: its resources move and its daemon exits",
+        (1, Some(1)),
+        &[Argument::Node],
+        Action::Run(crate::setup::join::remove),
+    )
+    .aliases(&["remove"]),
+    Command::new(
+        "rename",
+        "rename <name>",
+        "give the running cluster another name",
+        (1, Some(1)),
+        &[],
+        Action::Run(rename::cluster),
+    ),
+    Command::new(
+        "rotate-key",
+        "rotate-key",
+        "replace the cluster key on all nodes while the cluster runs",
+        (0, Some(0)),
+        &[],
+        Action::Run(key::rotate),
+    )
+    .aliases(&["rotate_key"])
+    .help("Use it after removing a node. All nodes must be online. After an interruption, repeat the command."),
+    Command::new(
+        "roll",
+        "roll [--reboot] [--timeout=<seconds>] -- <command> | roll --abort",
+        "drain one node after the other and run a command on it, for example to install patches",
+        (1, None),
+        &[Argument::OneOf(&["--reboot", "--abort", "--"]), Argument::Any],
+        Action::Run(roll::roll),
+    )
+    .help("For each node: checks that the others can carry its load, puts it in standby, runs the command as root, reboots\nit if asked, and waits until it is back and all resources run. Stops at the first problem; repeating the command\ncontinues there. Each step may take 30 minutes unless --timeout is given."),
+    Command::new(
+        "address",
+        "address <node> <ip>[,<ip>]",
+        "change the addresses of a node, one for each link, while the cluster runs",
+        (2, Some(2)),
+        &[Argument::Node],
+        Action::Run(remote::address),
+    )
+    .help("Give the node its new address first. It is reached at both until the old one is gone."),
+    Command::new(
+        "run",
+        "run <command> [--timeout=<seconds>] [<node> ...]",
+        "run a command on all nodes, or on some",
+        (1, None),
+        &[Argument::Any, Argument::Node],
+        Action::Run(remote::run),
+    )
+    .help("Quote the command. The daemons run it as root, for users who may write the whole configuration. The\n\
+           default timeout is one minute."),
+    Command::new(
+        "copy",
+        "copy <file> [<node> ...]",
+        "copy a configuration file to the other nodes, or to some",
+        (1, None),
+        &[Argument::Any, Argument::Node],
+        Action::Run(remote::copy),
+    )
+    .help("Only files that 'cluster diff' shows, and no keys. What was there before is replaced."),
+    Command::new(
+        "diff",
+        "diff <file> [--checksum] [<node> ...]",
+        "compare a configuration file of other nodes with that of this one",
+        (1, None),
+        &[Argument::Any, Argument::Node],
+        Action::Run(compare::cluster_diff),
+    ),
+    Command::new(
+        "enable",
+        "enable",
+        "start the cluster at boot",
+        (0, None),
+        &[Argument::Node],
+        Action::Run(enable),
+    )
+    .help(HERE),
+    Command::new(
+        "disable",
+        "disable",
+        "do not start the cluster at boot",
+        (0, None),
+        &[Argument::Node],
+        Action::Run(disable),
+    )
+    .help(HERE),
+    Command::new(
+        "import",
+        "import [<directory>]",
+        "migrate this node's Pacemaker and Corosync cluster; resources keep running",
+        (0, Some(1)),
+        &[Argument::File],
+        Action::Run(migrate::import),
+    )
+    .help("Run it on every node. It takes corosync.conf and the key from /etc/corosync, and the configuration from\n/var/lib/pacemaker/cib/cib.xml, or all three from a directory. The cluster begins in maintenance mode."),
+    Command::new(
+        "export",
+        "export [<directory>]",
+        "write corosync.conf, the key and the configuration for Corosync and Pacemaker",
+        (0, Some(1)),
+        &[Argument::File],
+        Action::Run(migrate::export),
+    )
+    .help("The reverse of 'import': the files are written to their standard locations, or into a directory."),
+    Command::new(
+        "geo-init",
+        "geo-init --clusters \"<name>=<ip> <name>=<ip>\" [--tickets \"<ticket> ...\"] [--arbitrator <ip>] [--acquire-after <seconds>]",
+        "set up the first site of a geo cluster, whose sites share tickets",
+        (0, None),
+        &[Argument::Any],
+        Action::Run(geo::init),
+    )
+    .aliases(&["geo_init"])
+    .help("Names are those of the clusters ('totem.cluster_name'); at its address each runs booth, which must be\ninstalled. It writes booth's files on all nodes of this cluster and makes the group g-booth."),
+    Command::new(
+        "geo-join",
+        "geo-join --clusters \"<name>=<ip> <name>=<ip>\" [--cluster-node <host>]",
+        "add this cluster to a geo cluster as a further site",
+        (0, None),
+        &[Argument::Any],
+        Action::Run(geo::join),
+    )
+    .aliases(&["geo_join"])
+    .help("With --cluster-node, ssh takes booth's files from a node of the first site. Without it, /etc/booth must have\nthem already."),
+    Command::new(
+        "geo-init-arbitrator",
+        "geo-init-arbitrator [--cluster-node <host>]",
+        "make this machine the arbitrator, whose vote decides between two sites",
+        (0, None),
+        &[Argument::Any],
+        Action::Run(geo::arbitrator),
+    )
+    .aliases(&["geo_init_arbitrator"]),
+    Command::new(
+        "fence-test",
+        "fence-test [--for-real] [<node>]",
+        "verify that every node can be fenced",
+        (0, Some(2)),
+        &[Argument::Any],
+        Action::Run(fence_test::fence_test),
+    )
+    .aliases(&["fence_test"])
+    .help(
+        "Every node queries the status and host list of the fence devices that it may run. No node is fenced. With \
+         --for-real the nodes are reset one at a time, each after a confirmation.",
+    ),
+    Command::new(
+        "crash_test",
+        "crash_test {--kill-crmd [--kill-loop] | --fence-node <node> | --split-brain-iptables} [--force]",
+        "inject a real failure on this node and report the result",
+        (0, None),
+        &[Argument::OneOf(&["--kill-crmd", "--fence-node", "--split-brain-iptables"])],
+        Action::Run(crash_test::crash_test),
+    )
+    .aliases(&["crash-test"])
+    .help("Each test asks for confirmation. --kill-crmd kills the daemon, which must come back without a service being\n\
+           touched; --kill-pacemakerd, --kill-corosync and --kill-sbd mean the same, as one daemon does the work of all.\n\
+           With --kill-loop it is killed after every restart, until this node is fenced.\n\
+           --split-brain-iptables drops the packets of the ring on this node: one side is fenced. 'crm demo' shows all this on a\n\
+           cluster of its own."),
+];
+
+fn status(session: &mut Session, _call: &Call<'_>) -> Outcome {
+    let state = session.access.state(None)?;
+    if session.printer.json {
+        let members: Vec<&str> = state.members.iter().map(|m| m.name.as_str()).collect();
+        let value = json!({
+            "cluster": state.cluster_name, "node": state.local_node,
+            "coordinator": (!state.dc.is_empty()).then_some(&state.dc),
+            "state": state.controller, "quorate": state.quorate, "idle": state.idle,
+            "members": members, "troubles": state.troubles, "version": state.daemon_version,
+            "quorum_device": state.device.as_ref().map(|device| json!({
+                "says": device.says, "in_trouble": device.in_trouble, "since_ms": device.since_ms,
+            })),
+            "links": links(&state).collect::<Vec<_>>(),
+            "deaf": deaf(&state).collect::<Vec<_>>(),
+        });
+        return session.printer.print_json(&value);
+    }
+    let mut out = format!("cluster {} on {}\n", state.cluster_name, state.local_node);
+    let dc = if state.dc.is_empty() { "none yet" } else { &state.dc };
+    out.push_str(&format!("coordinator: {dc} ({})\n", state.controller));
+    out.push_str(&format!("quorum: {}\n", if state.quorate { "yes" } else { "no" }));
+    if let Some(device) = &state.device {
+        let since = ctime(i64::try_from(device.since_ms / 1000).unwrap_or_default());
+        out.push_str(&format!("quorum device {} (since {since})\n", device.says));
+    }
+    let named = |online: bool| -> Vec<&str> {
+        let all = state.members.iter().filter(|m| m.online == online);
+        all.map(|m| m.name.as_str()).collect()
+    };
+    out.push_str(&format!("members: {}\n", named(true).join(", ")));
+    if !named(false).is_empty() {
+        out.push_str(&format!("not in the ring: {}\n", named(false).join(", ")));
+    }
+    for link in links(&state) {
+        out.push_str(&format!("link {link}\n"));
+    }
+    for Deaf { node, to } in state.ring.iter().flat_map(|ring| &ring.deaf) {
+        out.push_str(&format!("{node} receives no packets from {to}\n"));
+    }
+    for trouble in &state.troubles {
+        out.push_str(&format!("trouble: {trouble}\n"));
+    }
+    session.printer.print(&out);
+    Ok(())
+}
+
+/// A link to another node, as this one sees it.
+#[derive(Serialize)]
+struct Link<'a> {
+    node: &'a str,
+    link: usize,
+    up: bool,
+    /// There and back.
+    round_trip_ms: Option<f64>,
+    asked: u64,
+    lost: u64,
+    multicast: bool,
+}
+
+impl std::fmt::Display for Link<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let state = if self.up { "up" } else { "down" };
+        write!(f, "{} to {}: {state}", self.link, self.node)?;
+        if self.multicast {
+            write!(f, ", multicast works")?;
+        }
+        if let Some(ms) = self.round_trip_ms.filter(|_| self.up) {
+            write!(f, ", {ms:.2} ms round trip")?;
+        }
+        match self.asked {
+            0 => Ok(()),
+            asked => write!(f, ", {} of {asked} probes lost", self.lost),
+        }
+    }
+}
+
+fn links(state: &StateReply) -> impl Iterator<Item = Link<'_>> {
+    let peers = state.ring.iter().flat_map(|ring| &ring.peers);
+    // The daemon lists the links in use; their numbers may have gaps.
+    let numbers =
+        crate::conf_file::read_nodes().map(|conf| conf.link_numbers()).unwrap_or_default();
+    peers.flat_map(move |peer| {
+        let numbers = numbers.clone();
+        peer.links.iter().enumerate().map(move |(index, link)| Link {
+            node: &peer.name,
+            link: numbers.get(index).copied().unwrap_or(index),
+            up: link.up,
+            round_trip_ms: link.round_trip_us.map(|us| us as f64 / 1000.0),
+            asked: link.asked,
+            multicast: link.multicast,
+            // A node of an older release answers none: that is no loss.
+            lost: if link.round_trip_us.is_some() { link.lost } else { 0 },
+        })
+    })
+}
+
+fn deaf(state: &StateReply) -> impl Iterator<Item = serde_json::Value> {
+    let all = state.ring.iter().flat_map(|ring| &ring.deaf);
+    all.map(|deaf| json!({ "node": deaf.node, "to": deaf.to }))
+}
+
+/// Refuses to be about another node than this one.
+fn only_here(session: &mut Session, call: &Call<'_>) -> Outcome {
+    for (at, word) in call.texts().iter().enumerate() {
+        let host = nix::unistd::gethostname().map(|h| h.to_string_lossy().into_owned());
+        let own = session.access.state(None).map(|s| s.local_node);
+        let known = [own.unwrap_or_default(), host.unwrap_or_default(), "localhost".into()];
+        if !known.contains(word) {
+            let name = call.command.name;
+            let text = format!("{name}: works only on this node, not on '{word}'");
+            let help = format!("run it there: ssh NODE crm cluster {name}");
+            return Err(Message::error(text).at(call.place(at)).help(help).into());
+        }
+    }
+    Ok(())
+}
+
+fn start(session: &mut Session, call: &Call<'_>) -> Outcome {
+    match call.texts().as_slice() {
+        [word] if word == "--all" => power::start_all(session),
+        [word] if word == "--wait-for-all" => start_local(session, true),
+        _ => only_here(session, call).and_then(|()| start_local(session, false)),
+    }
+}
+
+/// How long resources may take to leave a node that stops. Pacemaker's unit gives them the same.
+const STOP_WITHIN: Duration = Duration::from_secs(30 * 60);
+
+fn stop(session: &mut Session, call: &Call<'_>) -> Outcome {
+    if call.texts() == ["--all"] {
+        return power::stop_all(session);
+    }
+    only_here(session, call)?;
+    let before = match session.access.state(None) {
+        Ok(state) => state,
+        Err(AccessError::NoDaemon { .. }) => {
+            session.note("the cluster is stopped here already");
+            return Ok(());
+        }
+        Err(error) => return Err(error.into()),
+    };
+    if takes_the_quorum(session, &before)? {
+        session
+            .warn("without this node the remaining nodes have no quorum, and stop their resources");
+    }
+    session.access.shutdown(None)?;
+    if has_ended(session, &before.incarnation, STOP_WITHIN) {
+        return Ok(());
+    }
+    let text = "the cluster has not stopped here yet: resources are still being moved away";
+    Err(Message::error(text)
+        .help("the cluster is still working on it; 'crm status' shows the progress")
+        .into())
+}
+
+/// Whether the members that stay when this one goes lose the quorum, and mind.
+fn takes_the_quorum(session: &mut Session, state: &StateReply) -> Result<bool, Failure> {
+    // The file may have been changed since the daemon has read it, so it is only asked if the daemon does not say.
+    let by_file = || {
+        let config = ClusterConf::parse("cluster.conf", &read_config().ok()?).ok()?;
+        Some(config.needs_for_quorum(state))
+    };
+    if state.needed_for_quorum.or_else(by_file) != Some(true) {
+        return Ok(false);
+    }
+    let cib = session.access.cib()?;
+    let configuration = Configuration::new(&cib);
+    // In maintenance mode nothing is stopped, whoever has the quorum.
+    Ok(configuration.property("no-quorum-policy") != Some("ignore")
+        && configuration.property("maintenance-mode") != Some("true"))
+}
+
+fn restart(session: &mut Session, call: &Call<'_>) -> Outcome {
+    only_here(session, call)?;
+    let before = session.access.state(None)?;
+    let changed_key = key::changed_files(session, std::slice::from_ref(&before.local_node)).pop();
+    if let Some(problem) =
+        changed_key.filter(|_| !session.options.force && before.members.len() > 1)
+    {
+        return Err(Message::error(format!(
+            "not restarted, because it could not rejoin: {problem}"
+        ))
+        .help("'crm cluster rotate-key' installs a new key on all nodes; -F restarts anyway")
+        .into());
+    }
+    if takes_the_quorum(session, &before)?
+        && !session.ask("Meanwhile the others have no quorum, and all resources stop. Restart")
+    {
+        let text =
+            "not restarted: meanwhile the others would have no quorum, and all resources stop";
+        return Err(Message::error(text)
+            .help("bring the missing nodes back first, or use -F")
+            .into());
+    }
+    state_disk::allows_restart(session)?;
+    session.access.shutdown(Some(RESTART_WITHIN))?;
+    // What an agent is doing runs to its end first.
+    if !has_ended(session, &before.incarnation, RESTART_WITHIN / 2) {
+        return Err("the daemon has not exited yet: an agent is still running (see 'crm status'). It exits when the \
+                    agent finishes; then start it with 'crm cluster start'"
+            .into());
+    }
+    if session.access.state(None).is_err() {
+        start(session, call)?;
+    }
+    let members = before.members.into_iter().filter(|m| m.online && !m.pending);
+    wait_for_members(session, &members.map(|m| m.name).collect::<Vec<_>>())
+}
+
+fn seconds(call: &Call<'_>, default: u64) -> Result<Duration, Failure> {
+    let Some(word) = call.get(0) else { return Ok(Duration::from_secs(default)) };
+    word.parse().map(Duration::from_secs).map_err(|_| {
+        Message::error(format!("expected a number of seconds, found '{word}'"))
+            .at(call.place(0))
+            .into()
+    })
+}
+
+fn wait_for_startup(session: &mut Session, call: &Call<'_>) -> Outcome {
+    let limit = seconds(call, 120)?;
+    wait_until_up(session, limit, || Ok(()))?;
+    idle_within(session, limit)
+}
+
+fn wait(session: &mut Session, call: &Call<'_>) -> Outcome {
+    let limit = seconds(call, 120)?;
+    idle_within(session, limit)
+}
+
+/// Whether the daemon starts with the system is the service manager's business.
+fn boot(action: &str) -> Outcome {
+    if has_unit() {
+        return service(action);
+    }
+    let own = std::env::current_exe().unwrap_or_else(|_| "crm".into());
+    Err(Message::error(format!("{action}: the system has no unit crm.service"))
+        .help(format!(
+            "write /etc/systemd/system/crm.service, with 'ExecStart={} crmd', or have your init system run 'crm \
+             cluster start'",
+            own.display()
+        ))
+        .into())
+}
+
+fn enable(session: &mut Session, call: &Call<'_>) -> Outcome {
+    only_here(session, call)?;
+    boot("enable")
+}
+
+fn disable(session: &mut Session, call: &Call<'_>) -> Outcome {
+    only_here(session, call)?;
+    boot("disable")
+}

@@ -1,0 +1,416 @@
+//! `cluster.conf`, in the syntax of corosync.conf.
+
+pub mod links;
+
+use std::path::PathBuf;
+
+use crm_language::message::Message;
+use crm_messaging::config::{ClusterConf, NodeConf, with_nodes};
+use crm_messaging::group::{ListId, NodeId};
+use crm_messaging::proto::{EventQuery, FileQuery, Member};
+use crm_tools::cluster_conf::{Entry, entries};
+use crm_tools::paths;
+use crm_tools::render::status::ctime;
+use serde_json::{Value, json};
+
+use crate::history::report;
+use crate::conf_file::{AFTER, RESTART, read_config, read_nodes, set_nodes, write};
+use crate::levels::cluster::{compare};
+use crate::session::{Call, Failure, Outcome, Session};
+use crate::table::{Action, Argument, Command};
+
+/// What is left to do after a change of the node list, which `push` does not copy.
+const AFTER_NODES: &str = "'crm corosync reload' applies the new node list on all nodes";
+
+/// Its commands.
+pub const COMMANDS: &[Command] = &[
+    Command::new("show", "show", "print cluster.conf", (0, Some(0)), &[], Action::Run(show)),
+    Command::new(
+        "get",
+        "get <path>",
+        "print a value, such as totem.token or nodelist.node.name",
+        (1, Some(1)),
+        &[Argument::Any],
+        Action::Run(get),
+    ),
+    Command::new(
+        "set",
+        "set <path> <value> [<index>]",
+        "change a value; the index, from 0, selects one of several",
+        (2, Some(3)),
+        &[Argument::Any],
+        Action::Run(set),
+    ),
+    Command::new(
+        "edit",
+        "edit",
+        "edit cluster.conf in $EDITOR",
+        (0, Some(0)),
+        &[],
+        Action::Run(edit),
+    ),
+    Command::new(
+        "status",
+        "status [ring|quorum|cpg|qdevice|qnetd]",
+        "members and quorum of the ring, or the quorum device",
+        (0, Some(1)),
+        &[Argument::OneOf(&["ring", "quorum", "cpg", "qdevice", "qnetd"])],
+        Action::Run(status),
+    ),
+    Command::new(
+        "add-node",
+        "add-node <address> [<name>]",
+        "add a node to the running cluster, or to cluster.conf while it is stopped",
+        (1, Some(2)),
+        &[],
+        Action::Run(add_node),
+    )
+    .aliases(&["add_node"]),
+    Command::new(
+        "del-node",
+        "del-node <name>",
+        "remove a node from the running cluster, or from cluster.conf while it is stopped",
+        (1, Some(1)),
+        &[Argument::Node],
+        Action::Run(del_node),
+    )
+    .aliases(&["del_node"]),
+    Command::new(
+        "link",
+        "link [show | {add | update <number>} <node>=<address> ... [options <name>=[<value>] ...] | remove <number>]",
+        "the addresses of nodes on each link of the ring",
+        (0, None),
+        &[Argument::OneOf(links::ACTIONS), Argument::Any],
+        Action::Run(links::link),
+    )
+    .help("Options are the keys of totem.interface, such as mcastport; one without a value is removed."),
+    Command::new(
+        "reload",
+        "reload",
+        "apply cluster.conf to the running cluster: nodes, addresses, votes, logging and ring timeouts change \
+         immediately",
+        (0, Some(0)),
+        &[],
+        Action::Run(compare::reload),
+    ),
+    Command::new(
+        "diff",
+        "diff [--checksum] [<node> ...]",
+        "compare cluster.conf of other nodes with that of this one",
+        (0, None),
+        &[Argument::Node],
+        Action::Run(compare::corosync_diff),
+    ),
+    Command::new(
+        "pull",
+        "pull <node>",
+        "copy cluster.conf from another node",
+        (1, Some(1)),
+        &[Argument::Node],
+        Action::Run(pull),
+    )
+    .help("The other node's daemon sends the file. The differences are shown first; the old file is kept beside it\n\
+           as cluster.conf.before-pull."),
+    Command::new(
+        "push",
+        "push [<node> ...]",
+        "copy cluster.conf to the other nodes, or to some",
+        (0, None),
+        &[Argument::Node],
+        Action::Run(crate::levels::cluster::remote::push),
+    ),
+    Command::new(
+        "log",
+        "log",
+        "print the log of this node's daemon, its end if it is long",
+        (0, Some(0)),
+        &[],
+        Action::Run(log),
+    ),
+];
+
+fn show(session: &mut Session, _call: &Call<'_>) -> Outcome {
+    let text = read_config()?;
+    if session.printer.json {
+        let value = |e: Entry| json!({ "path": e.path, "value": e.value, "block": e.block });
+        let all: Vec<Value> = entries(&text).into_iter().map(value).collect();
+        return session.printer.print_json(&all);
+    }
+    session.printer.print(&text);
+    Ok(())
+}
+
+fn get(session: &mut Session, call: &Call<'_>) -> Outcome {
+    let path = &call.arguments[0].text;
+    let all = entries(&read_config()?);
+    let values: Vec<String> =
+        all.into_iter().filter(|e| e.path == *path).map(|e| e.value).collect();
+    if values.is_empty() {
+        return Err(Message::error(format!("{path} not found in cluster.conf"))
+            .at(call.place(0))
+            .into());
+    }
+    if session.printer.json {
+        return session.printer.print_json(&values);
+    }
+    session.printer.print(&values.join("\n"));
+    Ok(())
+}
+
+fn set(session: &mut Session, call: &Call<'_>) -> Outcome {
+    let (path, value) = (&call.arguments[0].text, &call.arguments[1].text);
+    let text = read_config()?;
+    let mut lines: Vec<String> = text.lines().map(str::to_string).collect();
+    let mut hits: Vec<Entry> = entries(&text).into_iter().filter(|e| e.path == *path).collect();
+    if let Some(index) = call.get(2) {
+        let Some(at) = index.parse().ok().filter(|at| *at < hits.len().max(1)) else {
+            let text = format!("{path} occurs {} times: '{index}' is not one of them", hits.len());
+            return Err(Message::error(text).help("they count from 0").at(call.place(2)).into());
+        };
+        hits = hits.into_iter().skip(at).take(1).collect();
+    }
+    match hits.as_slice() {
+        [one] => {
+            let key = path.rsplit('.').next().unwrap_or(path);
+            let old = &lines[one.line];
+            let indent: String = old.chars().take_while(|c| c.is_whitespace()).collect();
+            lines[one.line] = format!("{indent}{key}: {value}");
+        }
+        [] => {
+            let (section, key) = path.rsplit_once('.').ok_or_else(|| {
+                Failure::from(format!("expected <section>.<key>, found '{path}'"))
+            })?;
+            let opening = format!("{section} {{");
+            match lines
+                .iter()
+                .position(|l| l.trim().replace("{", " {").replace("  ", " ") == opening)
+            {
+                Some(at) => lines.insert(at + 1, format!("    {key}: {value}")),
+                None => lines.push(format!("{section} {{\n    {key}: {value}\n}}")),
+            }
+        }
+        _ => {
+            return Err(format!(
+                "{path} occurs more than once; give an index, from 0, or use 'corosync edit'"
+            )
+            .into());
+        }
+    }
+    let after = if path.starts_with("nodelist.") { AFTER_NODES } else { AFTER };
+    let changed = lines.join("\n") + "\n";
+    if let Some(unknown) = unknown_setting(&changed, path) {
+        // A misspelled restriction would leave the node open.
+        if path.starts_with("security.") && !session.options.force {
+            let text = format!("not written: {unknown}");
+            return Err(Message::error(text).at(call.place(0)).help("-F sets it anyway").into());
+        }
+        session.warn(unknown);
+    }
+    write(session, &changed, after)
+}
+
+/// The daemon's remark, with its suggestion, if it does not know the key or section of `path` in this cluster.conf.
+fn unknown_setting(text: &str, path: &str) -> Option<String> {
+    let (section, key) = path.rsplit_once('.')?;
+    let starts = [format!("unknown key `{key}`"), format!("unknown section `{section}`")];
+    let remarks = ClusterConf::parse("cluster.conf", text).ok()?.warnings;
+    let remark =
+        remarks.iter().find(|r| starts.iter().any(|s| r.message.starts_with(s.as_str())))?;
+    Some(match &remark.help {
+        Some(help) => format!("{}; {help}", remark.message),
+        None => remark.message.clone(),
+    })
+}
+
+fn edit(session: &mut Session, call: &Call<'_>) -> Outcome {
+    if !session.attended {
+        return Err(Message::error("edit: there is no terminal to edit on")
+            .at(call.place(0))
+            .into());
+    }
+    let wrong = |e: std::io::Error| Failure::from(format!("edit: {e}"));
+    // A file that is not there yet is written here for the first time.
+    let before = crm_text::read_optional(paths::cluster_conf()).map_err(wrong)?.unwrap_or_default();
+    let copy = tempfile::Builder::new().prefix("cluster-").suffix(".conf").tempfile();
+    let copy = copy.map_err(wrong)?;
+    std::fs::write(copy.path(), before.encode_edited(before.as_str())).map_err(wrong)?;
+    loop {
+        crate::levels::configure::load::in_editor(session, copy.path())?;
+        let edited = crm_text::read(copy.path()).map_err(wrong)?.lenient();
+        if edited == before.as_str() {
+            return Ok(());
+        }
+        match write(session, &edited, AFTER) {
+            Ok(()) => return Ok(()),
+            Err(Failure::Message(message)) => session.printer.say(&message),
+            Err(Failure::Said) => {}
+        }
+        match session.decide("Edit again") {
+            Some(true) => {}
+            Some(false) => return Err(Failure::Said),
+            None => return Err(crate::levels::configure::load::set_aside(session, copy)),
+        }
+    }
+}
+
+/// `pull <node>`: the daemon of that node shows its file.
+fn pull(session: &mut Session, call: &Call<'_>) -> Outcome {
+    let node = &call.arguments[0].text;
+    let query = FileQuery { nodes: vec![node.clone()], ..FileQuery::default() };
+    let copies = session.access.read_file(&query)?;
+    let Some(copy) = copies.into_iter().find(|c| c.node == *node) else {
+        return Err(Message::error(format!("{node} shows nothing")).at(call.place(0)).into());
+    };
+    if !copy.trouble.is_empty() {
+        return Err(Message::error(format!("{node}: {}", copy.trouble)).at(call.place(0)).into());
+    }
+    let theirs = crm_text::Text::decode(copy.content.to_vec())
+        .map_err(|e| Failure::from(format!("could not read cluster.conf of {node}: {e}")))?
+        .lenient();
+    let own = read_config()?;
+    if own == theirs {
+        session.note(format!("cluster.conf is that of {node} already"));
+        return Ok(());
+    }
+    let diff = crm_language::diff::unified(&own, &theirs);
+    let veiled = compare::without_secrets(&diff, session);
+    session.printer.print(&veiled);
+    if session.attended && !session.ask("Take it over") {
+        return Ok(());
+    }
+    let (path, mut kept) = (paths::cluster_conf(), paths::cluster_conf().into_os_string());
+    kept.push(".before-pull");
+    let kept = PathBuf::from(kept);
+    crm_tools::files::replace(&kept, own.as_bytes(), true)
+        .map_err(|e| Failure::from(format!("could not open {}: {e}", kept.display())))?;
+    let after = format!(
+        "{} was copied from {node}, and the previous file is saved as {}; run 'corosync reload' when all nodes have \
+         it",
+        path.display(),
+        kept.display()
+    );
+    write(session, &theirs, &after)
+}
+
+/// `log`: from the file that cluster.conf names, else from the journal.
+fn log(session: &mut Session, _call: &Call<'_>) -> Outcome {
+    let text = report::log_of(&read_config()?)?;
+    match report::secrets(&crate::levels::configure::hidden(session))? {
+        Some(secrets) => session.page(&report::conceal(&secrets, &text)),
+        None => session.page(&text),
+    }
+    Ok(())
+}
+
+fn status(session: &mut Session, call: &Call<'_>) -> Outcome {
+    match call.get(0) {
+        // There is one process group, and it has the members of the ring.
+        None | Some("ring" | "quorum" | "cpg") => {}
+        Some(kind @ ("qdevice" | "qnetd")) => {
+            let state = session.access.state(None)?;
+            let Some(device) = state.device else {
+                let text = format!("there is no {kind}: the nodes alone have the votes here");
+                return Err(Message::error(text).at(call.place(0)).into());
+            };
+            let since = ctime(i64::try_from(device.since_ms / 1000).unwrap_or_default());
+            session.printer.print(&format!("quorum device {}, since {since}\n", device.says));
+            return Ok(());
+        }
+        Some(other) => {
+            let text = format!("expected ring, quorum, cpg, qdevice or qnetd, found '{other}'");
+            return Err(Message::error(text).at(call.place(0)).into());
+        }
+    }
+    let state = session.access.state(None)?;
+    if session.printer.json {
+        let member = |m: &Member| json!({ "name": m.name, "id": m.id, "online": m.online });
+        let members: Vec<Value> = state.members.iter().map(member).collect();
+        let value = json!({ "ring": state.ring_seq, "quorate": state.quorate, "members": members });
+        return session.printer.print_json(&value);
+    }
+    let mut out =
+        format!("ring {}, quorum: {}\n", state.ring_seq, if state.quorate { "yes" } else { "no" });
+    for member in &state.members {
+        let lost = if member.online { "" } else { " (not in the ring)" };
+        out.push_str(&format!("  {} ({}){lost}\n", member.name, member.id));
+    }
+    session.printer.print(&out);
+    Ok(())
+}
+
+fn add_node(session: &mut Session, call: &Call<'_>) -> Outcome {
+    let address = &call.arguments[0].text;
+    let name = call.get(1).map_or(address.clone(), str::to_string);
+    let conf = match read_nodes() {
+        Ok(conf) => conf,
+        // A file that lacks everything yet is completed node by node.
+        Err(_) => return add_first_node(session, address, &name),
+    };
+    let taken = |n: &&NodeConf| n.name == name || n.addresses.contains(address);
+    if let Some(known) = conf.nodes.iter().find(taken) {
+        // Whoever says it on every node, as was needed once, is told so only.
+        if session.access.is_live() && known.name == name && known.addresses.contains(address) {
+            session.note(format!("{name} is a node of the cluster already"));
+            return Ok(());
+        }
+        return Err(Message::error(format!("{address} is already in cluster.conf"))
+            .at(call.place(0))
+            .into());
+    }
+    let highest = conf.nodes.iter().map(|n| n.id.0).max().unwrap_or(0);
+    let id = NodeId(highest.checked_add(1).ok_or("no node number is free")?);
+    let mut nodes = conf.nodes.clone();
+    let addresses = conf.on_links(std::slice::from_ref(address));
+    nodes.push(NodeConf { id, name: name.clone(), addresses, votes: 1 });
+    set_nodes(session, &conf, &nodes)?;
+    if session.access.is_live() {
+        session.note(format!(
+            "{name} is a node of the cluster now. If it has no cluster.conf and key yet, 'crm cluster \
+             token' here and 'crm cluster join' there bring them"
+        ));
+    }
+    Ok(())
+}
+
+fn add_first_node(session: &mut Session, address: &str, name: &str) -> Outcome {
+    let text = read_config()?;
+    let first =
+        NodeConf { id: NodeId(1), name: name.into(), addresses: vec![address.into()], votes: 1 };
+    write(session, &with_nodes(&text, &[first], ListId::default())?, RESTART)
+}
+
+fn del_node(session: &mut Session, call: &Call<'_>) -> Outcome {
+    let name = &call.arguments[0].text;
+    let conf = read_nodes()?;
+    let is_meant = |n: &NodeConf| n.name == *name || n.addresses.contains(name);
+    let (gone, kept): (Vec<NodeConf>, Vec<NodeConf>) =
+        conf.nodes.iter().cloned().partition(is_meant);
+    if gone.is_empty() {
+        // Whoever says it on every node, as was needed once, is told so only.
+        let query = EventQuery { nodes: vec![name.clone()], limit: 100, ..EventQuery::default() };
+        let removed = format!("{name} is removed from the cluster");
+        let past = session.access.events(&query).unwrap_or_default();
+        if session.access.is_live() && past.iter().any(|event| event.text == removed) {
+            session.note(format!("{name} is not in cluster.conf any more"));
+            return Ok(());
+        }
+        return Err(Message::error(format!("node {name} not found in cluster.conf"))
+            .at(call.place(0))
+            .into());
+    }
+    set_nodes(session, &conf, &kept)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::unknown_setting;
+
+    #[test]
+    fn a_misspelled_key_gets_a_suggestion() {
+        let text =
+            "totem {\ntoken: 3000\ntokn: 1\n}\nnodelist {\nnode {\nring0_addr: 10.0.0.1\n}\n}\n";
+        let remark = unknown_setting(text, "totem.tokn").unwrap();
+        assert!(remark.contains("did you mean `token`?"), "{remark}");
+        assert_eq!(unknown_setting(text, "totem.token"), None);
+    }
+}

@@ -1,0 +1,197 @@
+//! Maintenance mode.
+
+use crm_core::cib::Element;
+use crm_language::Kind;
+use crm_language::configuration::Configuration;
+use crm_language::message::Message;
+use crm_language::vocabulary::boolean;
+use crm_lrm::operation::ExecutionStatus;
+use crm_tools::render::status::result_text;
+
+use crate::command::{Action, Argument, Call, Command};
+use crate::editor::open;
+use crate::failure::Outcome;
+use crate::change::change;
+use crate::levels::{ra};
+use crate::levels::configure::{rsctest};
+use crate::session::Session;
+
+/// What agents can be asked for.
+const ACTIONS: &[&str] = &[
+    "start",
+    "stop",
+    "monitor",
+    "promote",
+    "demote",
+    "reload",
+    "reload-agent",
+    "validate-all",
+    "meta-data",
+    "notify",
+    "migrate_to",
+    "migrate_from",
+    "recover",
+];
+/// What may be asked for where a resource does not run.
+const ANYWHERE: &[&str] = &["start", "monitor", "validate-all", "meta-data", "migrate_from"];
+
+/// Its commands.
+pub const COMMANDS: &[Command] = &[
+    Command::new(
+        "on",
+        "on [<rsc>]",
+        "stop managing and monitoring all resources, or one",
+        (0, Some(1)),
+        &[Argument::Resource],
+        Action::Run(on),
+    ),
+    Command::new(
+        "off",
+        "off [<rsc>]",
+        "end the maintenance",
+        (0, Some(1)),
+        &[Argument::Resource],
+        Action::Run(off),
+    ),
+    Command::new(
+        "action",
+        "action <rsc> <operation>",
+        "run an operation of a resource by hand, on this node",
+        (2, Some(3)),
+        &[Argument::Resource, Argument::OneOf(ACTIONS)],
+        Action::Run(action),
+    )
+    .help("The resource must be in maintenance (or -F), so that the cluster does not do something else meanwhile.\nExcept for start, monitor and operations that change nothing, it must run on this node."),
+];
+
+fn set(session: &mut Session, call: &Call<'_>, value: &str) -> Outcome {
+    change(session, |session| {
+        let editor = open(session)?;
+        match call.get(0) {
+            Some(id) => {
+                if editor.now.find_resource(id).is_none() {
+                    return Err(Message::error(format!("resource {id} does not exist"))
+                        .at(call.place(0))
+                        .into());
+                }
+                editor.now.set_value(id, "meta_attributes", "maintenance", value)?;
+            }
+            None => {
+                let set = crm_language::Statement::new(
+                    Kind::Property,
+                    Element::new("cluster_property_set").with_child(
+                        Element::new("nvpair")
+                            .with("name", "maintenance-mode")
+                            .with("value", value),
+                    ),
+                );
+                editor.now.add(set)?;
+            }
+        }
+        Ok(())
+    })
+}
+
+fn on(session: &mut Session, call: &Call<'_>) -> Outcome {
+    set(session, call, "true")
+}
+
+fn off(session: &mut Session, call: &Call<'_>) -> Outcome {
+    set(session, call, "false")?;
+    session.editor = None;
+    let remaining = still_in_maintenance(&open(session)?.now, call.get(0));
+    session.editor = None;
+    for (what, command) in remaining {
+        session.warn(format!("{what} is still in maintenance; 'crm {command}' ends that"));
+    }
+    Ok(())
+}
+
+/// What keeps a resource, or anything at all, in maintenance: each with the command that ends it.
+fn still_in_maintenance(configuration: &Configuration, id: Option<&str>) -> Vec<(String, String)> {
+    let is_on = |value: Option<&str>| value.and_then(boolean) == Some(true);
+    let mut all = Vec::new();
+    if is_on(configuration.property("maintenance-mode")) {
+        all.push(("the cluster".to_owned(), "maintenance off".to_owned()));
+    }
+    let asked = id.and_then(|id| configuration.find_resource(id));
+    for object in configuration.objects() {
+        let is_related = asked.as_ref().is_none_or(|asked| {
+            asked.element.find_id(object.id).is_some() || object.element.find_id(asked.id).is_some()
+        });
+        let has = |tag: &str| {
+            let mut pairs = object.element.children_named(tag).flat_map(Element::children);
+            pairs.any(|pair| pair.attr("name") == Some("maintenance") && is_on(pair.attr("value")))
+        };
+        if object.kind == Kind::Node && has("instance_attributes") {
+            let name = object.element.attr("uname").unwrap_or(object.id);
+            all.push((format!("node {name}"), format!("node ready {name}")));
+        } else if object.kind.is_resource() && is_related && has("meta_attributes") {
+            all.push((object.id.to_owned(), format!("maintenance off {}", object.id)));
+        }
+    }
+    all
+}
+
+/// `action <rsc> <operation>`: the agent is run here, past the daemon.
+fn action(session: &mut Session, call: &Call<'_>) -> Outcome {
+    let (id, name) = (call.arguments[0].text.clone(), call.arguments[1].text.clone());
+    if let Some(third) = call.get(2) {
+        let why = match third {
+            "ssh" => "the cluster gives no remote shell; run it on the other node".to_string(),
+            other => format!("unexpected '{other}'"),
+        };
+        return Err(Message::error(format!("action: {why}")).at(call.place(2)).into());
+    }
+    crate::editor::settle(session)?;
+    session.editor = None;
+    let own = rsctest::local_node(session)?;
+    let (force, base) = (session.options.force, open(session)?.base.clone());
+    let cluster = crate::what_if::as_it_is(&base)?;
+    let found = cluster.resource(&id);
+    let Some(rsc) = found.filter(|&rsc| cluster[rsc].is_primitive()) else {
+        let what = if found.is_some() { "is not a primitive" } else { "does not exist" };
+        return Err(Message::error(format!("resource {id} {what}")).at(call.place(0)).into());
+    };
+    if cluster[rsc].managed && !force {
+        let text = format!("{id} is not in maintenance, so the cluster would act at the same time");
+        return Err(Message::error(text)
+            .at(call.place(0))
+            .help(format!("'maintenance on {id}' first, or -F"))
+            .into());
+    }
+    let here = cluster.node_named(&own);
+    let of = &cluster[rsc].agent;
+    let (class, provider, kind) = (&*of.class, of.provider.as_deref(), &*of.kind);
+    let offered: Vec<String> = match session.agents.metadata(class, provider, kind) {
+        Some(data) => data.operations.iter().map(|o| o.name.clone()).collect(),
+        None => return Err(format!("{id}: there is no agent {} here", of.kind).into()),
+    };
+    let always = ["meta-data", "validate-all"].contains(&name.as_str());
+    if !always && !offered.contains(&name) {
+        let text = format!("the agent of {id} has no operation '{name}'");
+        let near = crm_language::vocabulary::nearest(&name, offered.iter().map(String::as_str));
+        let mut message = Message::error(text).at(call.place(1));
+        message.help = near.map(|n| format!("did you mean '{n}'?"));
+        return Err(message.into());
+    }
+    let runs = here.is_some_and(|node| cluster[rsc].active_on.contains(&node));
+    if !runs && !ANYWHERE.contains(&name.as_str()) {
+        let text = format!("{id} does not run on {own}: {name} has nothing to act on");
+        return Err(Message::error(text).at(call.place(1)).into());
+    }
+    let end = ra::run_here(session, &rsctest::operation(&cluster, rsc, here, &name))?;
+    for said in [&end.stdout, &end.stderr] {
+        session.printer.print(&String::from_utf8_lossy(said));
+    }
+    if end.status != ExecutionStatus::Done {
+        return Err(format!("{name} of {id} on {own}: {}", end.exit_reason).into());
+    }
+    let code = end.exit.0;
+    let text = format!("{name} of {id} on {own}: {} (exit code {code})", result_text(code));
+    if code != 0 {
+        return Err(text.into());
+    }
+    session.note(text);
+    Ok(())
+}

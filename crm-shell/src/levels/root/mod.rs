@@ -1,0 +1,225 @@
+//! The outermost level.
+
+use crate::command::{Action, Argument, Call, Command};
+use crate::failure::Outcome;
+use crate::level::Level;
+use crate::report;
+use crate::session::Session;
+use crate::what_if::commands;
+
+/// Its commands.
+pub const COMMANDS: &[Command] = &[
+    Command::new(
+        "configure",
+        "configure [<command>]",
+        "edit the configuration of the cluster",
+        (0, None),
+        &[],
+        Action::Level(Level::Configure),
+    )
+    .aliases(&["cfg"]),
+    Command::new(
+        "resource",
+        "resource [<command>]",
+        "start, stop, move and inspect resources",
+        (0, None),
+        &[],
+        Action::Level(Level::Resource),
+    )
+    .aliases(&["rsc"]),
+    Command::new(
+        "node",
+        "node [<command>]",
+        "standby, maintenance, fencing and attributes of nodes",
+        (0, None),
+        &[],
+        Action::Level(Level::Node),
+    ),
+    Command::new(
+        "cluster",
+        "cluster [<command>]",
+        "start, stop and check the cluster on this node",
+        (0, None),
+        &[],
+        Action::Level(Level::Cluster),
+    ),
+    Command::new(
+        "cib",
+        "cib [<command>]",
+        "shadow copies of the configuration, for trying changes",
+        (0, None),
+        &[],
+        Action::Level(Level::Cib),
+    ),
+    Command::new(
+        "ra",
+        "ra [<command>]",
+        "the agents of this machine and their parameters",
+        (0, None),
+        &[],
+        Action::Level(Level::Ra),
+    ),
+    Command::new(
+        "options",
+        "options [<command>]",
+        "settings of this shell",
+        (0, None),
+        &[],
+        Action::Level(Level::Options),
+    ),
+    Command::new(
+        "maintenance",
+        "maintenance [<command>]",
+        "suspend management of resources while you work on them",
+        (0, None),
+        &[],
+        Action::Level(Level::Maintenance),
+    ),
+    Command::new(
+        "site",
+        "site [<command>]",
+        "tickets that allow a site to run resources",
+        (0, None),
+        &[],
+        Action::Level(Level::Site),
+    ),
+    Command::new(
+        "sbd",
+        "sbd [<command>]",
+        "watchdogs and shared disks that fence nodes",
+        (0, None),
+        &[],
+        Action::Level(Level::Sbd),
+    )
+    .help("'crm sbd' also has the commands of the program of this name: 'crm sbd --help' lists them."),
+    Command::new(
+        "corosync",
+        "corosync [<command>]",
+        "cluster.conf: nodes, ring and quorum",
+        (0, None),
+        &[],
+        Action::Level(Level::Corosync),
+    ),
+    Command::new(
+        "history",
+        "history [<command>]",
+        "past events and transitions, and their causes",
+        (0, None),
+        &[],
+        Action::Level(Level::History),
+    ),
+    Command::new(
+        "script",
+        "script [<command>]",
+        "wizards: common configurations from a few values",
+        (0, None),
+        &[],
+        Action::Level(Level::Script),
+    )
+    .aliases(&["wizard"]),
+    Command::new(
+        "cibstatus",
+        "cibstatus [<command>]",
+        "a simulated status for testing the configuration",
+        (0, None),
+        &[],
+        Action::Level(Level::CibStatus),
+    ),
+    Command::new(
+        "status",
+        "status [--watch | <option> ...]",
+        "show problems, nodes, resources and recent events",
+        (0, None),
+        &[Argument::OneOf(&[
+            "--watch",
+            "bynode",
+            "inactive",
+            "ops",
+            "timing",
+            "failcounts",
+            "verbose",
+            "html",
+            "xml",
+            "simple",
+            "tickets",
+            "noheaders",
+            "detail",
+            "brief",
+            "full",
+        ])],
+        Action::Run(status),
+    )
+    .help("Without options: problems, pending actions, nodes, resources, constraints left by move and ban, and \
+           recent events.\n\
+           --watch: the same as a live, interactive screen.\n\
+           The other options show what crm_mon shows: 'full' everything, 'inactive' also stopped resources, \
+           'bynode' by node, 'ops' and 'timing' the operations, 'xml', 'html' and 'simple' for programs."),
+    Command::new(
+        "why",
+        "why {<rsc> [<node>] | <node>}",
+        "explain the placement of a resource or the state of a node, and the pending actions",
+        (1, Some(2)),
+        &[Argument::Resource, Argument::Node],
+        Action::Run(commands::why),
+    ),
+    Command::new(
+        "simulate",
+        "simulate {node-loss <node> ... | node-up <node> ... | failure <rsc> [<node>] | quorum-loss}",
+        "predict the actions and the resource placement after an event",
+        (1, None),
+        &[Argument::OneOf(&["node-loss", "node-up", "failure", "quorum-loss"]), Argument::Node],
+        Action::Run(commands::simulate),
+    ),
+    Command::new(
+        "lint",
+        "lint",
+        "look for common mistakes in the configuration",
+        (0, Some(0)),
+        &[],
+        Action::Run(commands::lint),
+    ),
+    Command::new(
+        "verify",
+        "verify",
+        "check the configuration in force",
+        (0, None),
+        &[],
+        Action::Run(verify),
+    ),
+    Command::new(
+        "metrics",
+        "metrics [listen [<address>:]<port>]",
+        "Prometheus metrics of the cluster and of this node's view of the ring",
+        (0, Some(2)),
+        &[Argument::OneOf(&["listen"]), Argument::Any],
+        Action::Run(crate::metrics::metrics),
+    )
+    .help(
+        "'listen' serves HTTP until it is stopped; with only a port, it binds to localhost. The unit crm-metrics does\n\
+         that on port 9664. For the textfile collector of node_exporter instead:\n\
+         crm metrics > /var/lib/prometheus/node-exporter/crm.prom",
+    ),
+    Command::new(
+        "report",
+        "report [-f <from>] [-t <to>] [-d] [<name>]",
+        "collect this node's diagnostic data, for support and for 'history source'",
+        (0, None),
+        &[Argument::File],
+        Action::Run(report::report),
+    )
+    .help(
+        "Makes NAME.tar.gz (another ending, such as .tar.xz, packs otherwise; -d makes a directory): configuration\n\
+         and status, events, transition inputs, cluster.conf, the log, versions and agents. Passwords are masked, the\n\
+         key is never in it. Of this node only: run it on each, and put the directories side by side.\n\
+         Times as in 'history limit': '2026-11-20 14:30', '14:30', 2h, 3d.",
+    ),
+];
+
+fn status(session: &mut Session, call: &Call<'_>) -> Outcome {
+    crate::editor::settle(session)?;
+    crate::status::print(session, &call.texts())
+}
+
+fn verify(session: &mut Session, _call: &Call<'_>) -> Outcome {
+    crate::levels::configure::verify_all(session)
+}

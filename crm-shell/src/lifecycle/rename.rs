@@ -1,0 +1,207 @@
+//! `node rename` and `cluster rename`
+
+mod references;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crm_core::cib::Element;
+use crm_core::cib::attributes::{PairName, set_pair};
+use crm_language::configuration::Configuration;
+use crm_language::message::Message;
+use crm_messaging::proto::{AttributeUpdate, StateReply};
+use crm_messaging::tasks::{DAEMON_PID, RESTART_DAEMON};
+use crm_tools::sys::Hangups;
+
+use super::{absent, advise, commit, quorate_state, record, run_on, wait_for, wait_until_idle};
+use crate::command::Call;
+use crate::failure::{Failure, Outcome};
+use crate::{conf_file};
+use crate::levels::cluster::{remote};
+use crate::session::Session;
+
+const RECORD: &str = crm_tools::problems::unfinished::RENAME;
+const MAINTENANCE: &str = "maintenance-mode";
+const TIMEOUT: Duration = Duration::from_secs(300);
+
+fn set_property(cib: &mut Element, name: &str, value: Option<&str>) {
+    let set = "cib-bootstrap-options";
+    let pair =
+        PairName { tag: "cluster_property_set", set: Some(set), default_set: set, id: None, name };
+    set_pair(cib.child_or_insert("configuration").child_or_insert("crm_config"), &pair, value);
+}
+
+/// The constraints, fence devices and fencing levels that name a node.
+pub fn objects_naming(cib: &Element, node: &str) -> Vec<String> {
+    let configuration = cib.child("configuration").cloned();
+    configuration.map(|mut copy| references::rename(&mut copy, node, "")).unwrap_or_default()
+}
+
+/// `cluster rename <name>`: cluster.conf, and the property `cluster-name`.
+pub fn cluster(session: &mut Session, call: &Call<'_>) -> Outcome {
+    remote::rename(session, call)?;
+    if !session.access.is_live() || session.access.state(None).is_err() {
+        return Ok(());
+    }
+    let (name, cib) = (&call.arguments[0].text, session.access.cib()?);
+    if cib.descendants().any(|element| element.attr("attribute") == Some("#cluster-name")) {
+        session.warn(format!(
+            "the property cluster-name is unchanged, because rules depend on it: update them together \
+             with 'property cluster-name={name}'"
+        ));
+        return Ok(());
+    }
+    commit(session, |cib| set_property(cib, "cluster-name", Some(name)))
+}
+
+/// `node rename <node> <name>`
+pub fn node(session: &mut Session, call: &Call<'_>) -> Outcome {
+    let (old, new) = (call.arguments[0].text.as_str(), call.arguments[1].text.as_str());
+    let state = quorate_state(session)?;
+    let cib = session.access.cib()?;
+    check(call, &state, &cib)?;
+    let _hangups = Hangups::ignored();
+    rename(session, old, new).map_err(|failure| {
+        let help = format!(
+            "the cluster may be in maintenance mode; 'crm node rename {old} {new}' continues"
+        );
+        advise(failure, help)
+    })?;
+    session.note(format!("{old} is now called {new}"));
+    let cib = session.access.cib()?;
+    for place in references::remaining(&cib, old) {
+        session.warn(format!("{place} still mentions {old}; change it if it means the node"));
+    }
+    session.note(format!(
+        "check fencing with 'crm cluster fence-test'. DRBD and some agents need the host name to be {new} too"
+    ));
+    Ok(())
+}
+
+fn check(call: &Call<'_>, state: &StateReply, cib: &Element) -> Outcome {
+    let (old, new) = (call.arguments[0].text.as_str(), call.arguments[1].text.as_str());
+    let refuse = |at: usize, text: String| Err(Message::error(text).at(call.place(at)).into());
+    let is_plain = new.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c));
+    if !is_plain || !new.starts_with(|c: char| c.is_ascii_alphanumeric()) || new.len() > 253 {
+        return refuse(
+            1,
+            format!("'{new}' is not a valid node name: use letters, digits, '.', '-' and '_'"),
+        );
+    }
+    if let Some(open) = record::read(cib, RECORD) {
+        let [from, to] = ["from", "to"].map(|name| open.get(name).map_or("", String::as_str));
+        if (from, to) == (old, new) {
+            return Ok(());
+        }
+        return refuse(
+            0,
+            format!("another rename is unfinished: run 'crm node rename {from} {to}' first"),
+        );
+    }
+    let is_listed = |name: &str| state.members.iter().any(|member| member.name == name);
+    let configuration = Configuration::new(cib);
+    // `corosync reload` may have changed the node list alone.
+    let is_half_done = is_listed(new)
+        && configuration.find_node(old).is_some()
+        && configuration.find_node(new).is_none();
+    if !is_listed(old) && !is_half_done {
+        return refuse(0, format!("there is no node '{old}'"));
+    }
+    let names =
+        configuration.node_names().into_iter().chain(state.members.iter().map(|m| m.name.clone()));
+    if !is_half_done
+        && names
+            .into_iter()
+            .any(|name| name == new || name != old && name.eq_ignore_ascii_case(new))
+    {
+        return refuse(1, format!("there is already a node '{new}'"));
+    }
+    match absent(state).as_slice() {
+        [] => Ok(()),
+        missing => Err(Message::error(format!("{} is offline", missing.join(", ")))
+            .help("all nodes must be online for a rename")
+            .into()),
+    }
+}
+
+/// Maintenance mode keeps the cluster from acting while the node list, the constraints and the daemon disagree.
+fn rename(session: &mut Session, old: &str, new: &str) -> Outcome {
+    wait_until_idle(session, "the cluster to become idle", &[], TIMEOUT)?;
+    session.note("entering maintenance mode; resources keep running");
+    commit(session, |cib| {
+        if record::read(cib, RECORD).is_none() {
+            let before =
+                Configuration::new(cib).property(MAINTENANCE).unwrap_or_default().to_owned();
+            record::write(
+                cib,
+                RECORD,
+                &[("from", old), ("to", new), ("maintenance-before", &before)],
+            );
+        }
+        set_property(cib, MAINTENANCE, Some("true"));
+    })?;
+    wait_until_idle(session, "maintenance mode", &[], TIMEOUT)?;
+
+    session.note("updating cluster.conf and the configuration");
+    let conf = conf_file::read_nodes()?;
+    let mut nodes = conf.nodes.clone();
+    nodes.iter_mut().filter(|node| node.name == old).for_each(|node| node.name = new.to_owned());
+    conf_file::set_nodes(session, &conf, &nodes)?;
+    let mut changed = Vec::new();
+    commit(session, |cib| {
+        changed = references::rename(cib.child_or_insert("configuration"), old, new)
+    })?;
+    if !changed.is_empty() {
+        session.note(format!("updated {}", changed.join(", ")));
+    }
+
+    session.note(format!("restarting the daemon of {new}"));
+    let attributes = transient_attributes(&session.access.cib()?, [old, new]);
+    restart_daemon(session, new)?;
+    // An older release loses them in a restart, and without its promotion score an instance would be demoted.
+    let kept = transient_attributes(&session.access.cib()?, [old, new]);
+    for (name, value) in attributes.into_iter().filter(|(name, _)| !kept.contains_key(name)) {
+        let update = AttributeUpdate {
+            node: new.into(),
+            name,
+            value: Some(value),
+            transient: true,
+            ..AttributeUpdate::default()
+        };
+        session.access.update_attribute(&update)?;
+    }
+    commit(session, |cib| {
+        if let Some(record) = record::read(cib, RECORD) {
+            set_property(cib, MAINTENANCE, record.get("maintenance-before").map(String::as_str));
+            record::write(cib, RECORD, &[]);
+        }
+    })?;
+    wait_until_idle(session, "the cluster to become idle", &[], TIMEOUT)
+}
+
+/// The transient attributes of the node that has one of these names.
+fn transient_attributes(cib: &Element, names: [&str; 2]) -> BTreeMap<String, String> {
+    let states = cib.child("status").into_iter().flat_map(Element::children);
+    let states =
+        states.filter(|state| state.attr("uname").is_some_and(|name| names.contains(&name)));
+    let sets =
+        states.filter_map(|state| state.at(&["transient_attributes", "instance_attributes"]));
+    let value =
+        |pair: &Element| Some((pair.attr("name")?.to_owned(), pair.attr("value")?.to_owned()));
+    sets.flat_map(Element::children).filter_map(value).collect()
+}
+
+/// Agents get the name of their node from the daemon, which reads it when it starts.
+fn restart_daemon(session: &mut Session, node: &str) -> Result<(), Failure> {
+    let members = [node.to_owned()];
+    wait_until_idle(session, "the cluster to become idle", &members, TIMEOUT)?;
+    let before = run_on(session, node, DAEMON_PID)?;
+    // The daemon may exit before it answers.
+    let answer = run_on(session, node, RESTART_DAEMON);
+    let what = format!("the daemon of {node} to restart");
+    let restarted = wait_for(session, &what, TIMEOUT, |session| {
+        Ok(run_on(session, node, DAEMON_PID).ok().filter(|pid| *pid != before))
+    });
+    restarted.map_err(|failure| answer.err().map_or(failure, Failure::from))?;
+    wait_until_idle(session, &format!("{node} to rejoin"), &members, TIMEOUT)
+}

@@ -1,0 +1,380 @@
+//! `cluster roll`: runs a command on one drained node after the other.
+
+mod job;
+mod load;
+
+use std::time::Duration;
+
+use crm_core::cib::Element;
+use crm_core::cib::attributes::{AttributeChange, set_attribute};
+use crm_language::message::Message;
+use crm_messaging::proto::StateReply;
+
+use self::job::{Job, quote};
+use self::load::{Load, Shortfall};
+use super::{absent, advise, commit, quorate_state, record, run_on, wait_for, wait_until_idle};
+use crate::command::Call;
+use crate::failure::{Failure, Outcome};
+use crate::{conf_file, forecast};
+use crate::setup::{init};
+use crate::session::Session;
+use crate::what_if::as_it_is;
+
+const RECORD: &str = crm_tools::problems::unfinished::ROLL;
+/// How long each step may take unless `--timeout` is given.
+const TIMEOUT: Duration = Duration::from_secs(30 * 60);
+
+/// What the command line asks for.
+struct Roll {
+    /// For a shell; empty if the nodes are only rebooted.
+    command: String,
+    reboot: bool,
+    timeout: Duration,
+}
+
+/// How far a roll has come.
+#[derive(Clone, Default)]
+struct Position {
+    /// Identifies the command, which may contain secrets.
+    digest: String,
+    /// Identifies the current attempt on the nodes, so that a command that has run is not run again.
+    job: String,
+    done: Vec<String>,
+    /// The node that is being worked on.
+    node: String,
+    /// The roll has put that node in standby, and brings it back.
+    drained: bool,
+}
+
+impl Position {
+    fn read(cib: &Element) -> Option<Position> {
+        let values = record::read(cib, RECORD)?;
+        let value = |name: &str| values.get(name).cloned().unwrap_or_default();
+        Some(Position {
+            digest: value("digest"),
+            job: value("job").chars().filter(char::is_ascii_hexdigit).collect(),
+            done: value("done").split_whitespace().map(str::to_owned).collect(),
+            node: value("node"),
+            drained: value("drained") == "true",
+        })
+    }
+
+    fn write(&self, cib: &mut Element) {
+        let (done, drained) = (self.done.join(" "), if self.drained { "true" } else { "" });
+        let values = [
+            ("digest", &*self.digest),
+            ("job", &self.job),
+            ("done", &done),
+            ("node", &self.node),
+            ("drained", drained),
+        ];
+        record::write(cib, RECORD, &values);
+    }
+
+    /// Brings the current node back, in the same commit that records it.
+    fn release(&mut self, session: &mut Session) -> Outcome {
+        let (node, drained) = (std::mem::take(&mut self.node), std::mem::take(&mut self.drained));
+        commit(session, |cib| {
+            if drained {
+                set_standby(cib, &node, "off");
+            }
+            self.write(cib);
+        })
+    }
+}
+
+fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+fn set_standby(cib: &mut Element, node: &str, value: &str) {
+    let change = AttributeChange {
+        node,
+        name: "standby",
+        value: Some(value),
+        delta: None,
+        transient: false,
+        set: "",
+    };
+    set_attribute(cib, &change);
+}
+
+fn parse(call: &Call<'_>) -> Result<Roll, Failure> {
+    let words = call.texts();
+    let end = words.iter().position(|word| word == "--").unwrap_or(words.len());
+    let command = match words.get(end + 1..).unwrap_or_default() {
+        [line] => line.clone(),
+        words => words.iter().map(|word| quote(word)).collect::<Vec<_>>().join(" "),
+    };
+    let mut roll = Roll { command, reboot: false, timeout: TIMEOUT };
+    for word in &words[..end] {
+        match word.strip_prefix("--timeout=").map(str::parse::<u32>) {
+            Some(Ok(seconds)) if seconds > 0 => roll.timeout = Duration::from_secs(seconds.into()),
+            None if word == "--reboot" => roll.reboot = true,
+            _ => return Err(call.usage()),
+        }
+    }
+    if roll.command.trim().is_empty() && !roll.reboot { Err(call.usage()) } else { Ok(roll) }
+}
+
+/// `cluster roll [--reboot] [--timeout=<seconds>] -- <command>`, `cluster roll --abort`
+pub fn roll(session: &mut Session, call: &Call<'_>) -> Outcome {
+    if call.texts() == ["--abort"] {
+        return abort(session);
+    }
+    let roll = parse(call)?;
+    let state = quorate_state(session)?;
+    let digest = format!("{} {}", roll.reboot, roll.command);
+    let digest = hex(&crm_messaging::door::name_of(digest.as_bytes()));
+    let mut position = match Position::read(&session.access.cib()?) {
+        Some(open) if open.digest != digest => {
+            return Err(Message::error("a roll with another command is unfinished")
+                .help(
+                    "repeat that command to continue it, or end it with 'crm cluster roll --abort'",
+                )
+                .into());
+        }
+        Some(open) => {
+            session.note("continuing the unfinished roll");
+            open
+        }
+        None => Position { digest, job: hex(&init::random::<8>()?), ..Position::default() },
+    };
+    // The commit history needs no second copy of the command.
+    session.line = "cluster roll".into();
+    let mut nodes: Vec<String> = state.members.iter().map(|member| member.name.clone()).collect();
+    // This node comes last, since its reboot ends this process.
+    nodes.sort_by_key(|node| (*node != position.node, *node == state.local_node));
+    let outcome = roll.all_nodes(session, &mut position, &nodes, &state.local_node);
+    outcome.map_err(|failure| match (position.node.as_str(), position.done.is_empty()) {
+        ("", true) => {
+            // The failure that led here says more than one of this cleanup.
+            let _ = commit(session, |cib| record::write(cib, RECORD, &[]));
+            advise(failure, "the command has not run on any node")
+        }
+        (node, _) => {
+            let standby =
+                if node.is_empty() { String::new() } else { format!("{node} stays in standby. ") };
+            advise(
+                failure,
+                format!(
+                    "{standby}Repeat the command to continue, or run 'crm cluster roll --abort'"
+                ),
+            )
+        }
+    })
+}
+
+fn abort(session: &mut Session) -> Outcome {
+    quorate_state(session)?;
+    let Some(mut position) = Position::read(&session.access.cib()?) else {
+        session.note("there is no unfinished roll");
+        return Ok(());
+    };
+    let released = position.drained.then(|| format!("; {} is no longer in standby", position.node));
+    position.release(session)?;
+    commit(session, |cib| record::write(cib, RECORD, &[]))?;
+    let done = if position.done.is_empty() { "no node".into() } else { position.done.join(", ") };
+    session.note(format!(
+        "the roll is aborted after completing {done}{}",
+        released.unwrap_or_default()
+    ));
+    Ok(())
+}
+
+impl Roll {
+    fn all_nodes(
+        &self,
+        session: &mut Session,
+        position: &mut Position,
+        nodes: &[String],
+        local: &str,
+    ) -> Outcome {
+        if position.done.is_empty() && position.node.is_empty() && !session.options.force {
+            self.require_health(session)?;
+            require_capacity(session, nodes)?;
+        }
+        for node in nodes {
+            if position.done.contains(node) {
+                continue;
+            }
+            let step = format!("[{}/{}] {node}", position.done.len() + 1, nodes.len());
+            if position.node != *node {
+                self.require_health(session)?;
+                // A node may refuse remote commands; find that out before its services move.
+                run_on(session, node, "true")?;
+                self.drain(session, position, node, &step)?;
+            }
+            let job = Job { node, id: position.job.clone(), timeout: self.timeout };
+            if !(self.command.is_empty() || self.reboot && job.has_rebooted(session)) {
+                wait_until_idle(session, &format!("{node} to be drained"), nodes, self.timeout)?;
+                require_empty(session, node)?;
+                session.note(format!("{step}: running the command"));
+                if let Err(why) = job.run(session, &self.command)? {
+                    position.job = hex(&init::random::<8>()?);
+                    commit(session, |cib| position.write(cib))?;
+                    return Err(format!("the command {why} on {node}").into());
+                }
+            }
+            if self.reboot && !job.has_rebooted(session) {
+                if node == local {
+                    return self.reboot_here(session, &job, nodes);
+                }
+                session.note(format!("{step}: rebooting"));
+                job.reboot(session)?;
+            }
+            wait_until_idle(session, &format!("{node} to rejoin"), nodes, self.timeout)?;
+            position.done.push(node.clone());
+            position.release(session)?;
+            session.note(format!("{step}: done"));
+        }
+        self.require_health(session)?;
+        commit(session, |cib| record::write(cib, RECORD, &[]))?;
+        session.note(format!("the roll is complete on {}", position.done.join(", ")));
+        Ok(())
+    }
+
+    /// Leaves the rest of the roll to another node, which reboots this one and brings it back.
+    fn reboot_here(&self, session: &mut Session, job: &Job<'_>, nodes: &[String]) -> Outcome {
+        let node = job.node;
+        let Some(other) = nodes.iter().find(|other| *other != node) else {
+            session.warn(format!(
+                "{node} reboots now; repeat the command afterwards to end its standby"
+            ));
+            return job.reboot(session);
+        };
+        let force = if session.options.force { "-F " } else { "" };
+        let (seconds, command) = (self.timeout.as_secs(), quote(&self.command));
+        let command =
+            if self.command.is_empty() { String::new() } else { format!(" -- {command}") };
+        let log = job::detach(
+            session,
+            other,
+            &format!("crm {force}cluster roll --reboot --timeout={seconds}{command}"),
+        )?;
+        session.note(format!(
+            "{node} is this node and reboots now. {other} completes the roll and logs to {log}"
+        ));
+        Ok(())
+    }
+
+    /// All nodes are members, and every resource that should run does.
+    fn require_health(&self, session: &mut Session) -> Outcome {
+        wait_until_idle(session, "the cluster to become idle", &[], self.timeout)?;
+        let state = quorate_state(session)?;
+        if let Some(node) = absent(&state).first() {
+            return Err(format!("{node} is offline").into());
+        }
+        let resources = crate::status::look_at(session)?.resources;
+        let failed: Vec<&str> =
+            resources.iter().filter(|row| row.trouble).map(|row| &*row.name).collect();
+        if failed.is_empty() {
+            return Ok(());
+        }
+        refuse_unless_forced(
+            session,
+            format!("'crm status' shows a problem with {}", failed.join(", ")),
+        )
+    }
+
+    fn drain(
+        &self,
+        session: &mut Session,
+        position: &mut Position,
+        node: &str,
+        step: &str,
+    ) -> Outcome {
+        let state = session.access.state(None)?;
+        let without = StateReply { local_node: node.to_owned(), ..state };
+        if self.reboot && conf_file::read_nodes()?.needs_for_quorum(&without) {
+            refuse_unless_forced(
+                session,
+                format!("the other nodes have no quorum while {node} reboots"),
+            )?;
+        }
+        let may_catch_up = !position.done.is_empty() && !session.options.force;
+        let what = format!("a replica that can take over from {node}");
+        let (before, shortfall) = wait_for(session, &what, self.timeout, |session| {
+            let (before, shortfall) = forecast_drain(&session.access.cib()?, node)?;
+            // A replica that was just patched can be promoted only after it has synchronized.
+            let waits = may_catch_up && matches!(shortfall, Some(Shortfall::Promotion(_)));
+            Ok((!waits).then_some((before, shortfall)))
+        })?;
+        if let Some(shortfall) = shortfall {
+            refuse_load(session, node, &shortfall)?;
+        }
+        session.note(format!("{step}: draining"));
+        let cluster = as_it_is(&session.access.cib()?)?;
+        let drained = !cluster.node_named(node).is_some_and(|node| cluster[node].standby);
+        let next = Position { node: node.to_owned(), drained, ..position.clone() };
+        commit(session, |cib| {
+            if drained {
+                set_standby(cib, node, "on");
+            }
+            next.write(cib);
+        })?;
+        *position = next;
+        wait_until_idle(session, &format!("{node} to be drained"), &[], self.timeout)?;
+        let after = Load::of(&as_it_is(&session.access.cib()?)?);
+        let taken_over = match before.shortfall(&after) {
+            Some(shortfall) if !session.options.force => {
+                Err(format!("the other nodes did not take over from {node}: {shortfall}").into())
+            }
+            _ => require_empty(session, node),
+        };
+        if taken_over.is_err() {
+            position.release(session)?;
+        }
+        taken_over
+    }
+}
+
+/// Refuses a roll that would stop halfway, before it changes anything. Promotions are checked when a node's turn
+/// comes, since a replica may have caught up by then.
+fn require_capacity(session: &mut Session, nodes: &[String]) -> Outcome {
+    let cib = session.access.cib()?;
+    for node in nodes {
+        if let (_, Some(shortfall @ Shortfall::Stopped(_))) = forecast_drain(&cib, node)? {
+            refuse_load(session, node, &shortfall)?;
+        }
+    }
+    Ok(())
+}
+
+fn refuse_load(session: &mut Session, node: &str, shortfall: &Shortfall) -> Outcome {
+    let problem = format!("the other nodes cannot carry the load of {node}: {shortfall}");
+    refuse_unless_forced(session, problem)
+}
+
+/// The present load, and what of it would be lost with a node in standby.
+fn forecast_drain(cib: &Element, node: &str) -> Result<(Load, Option<Shortfall>), Failure> {
+    let mut drained = cib.clone();
+    set_standby(&mut drained, node, "on");
+    let after = as_it_is(&forecast::settled(cib, drained.child_or_insert("configuration"))?)?;
+    let before = Load::of(&as_it_is(cib)?);
+    let shortfall = before.shortfall(&Load::of(&after));
+    Ok((before, shortfall))
+}
+
+fn require_empty(session: &mut Session, node: &str) -> Outcome {
+    let cluster = as_it_is(&session.access.cib()?)?;
+    let is_there = |on: &[_]| cluster.node_named(node).is_some_and(|node| on.contains(&node));
+    match cluster.resources.iter().find(|r| r.is_primitive() && is_there(&r.active_on)) {
+        None => Ok(()),
+        Some(resource) => refuse_unless_forced(
+            session,
+            format!(
+                "{} still runs on {node}: it is unmanaged, in maintenance, or cannot be stopped",
+                resource.id
+            ),
+        ),
+    }
+}
+
+fn refuse_unless_forced(session: &mut Session, problem: String) -> Outcome {
+    if !session.options.force {
+        return Err(format!("{problem} (-F continues anyway)").into());
+    }
+    session.warn(problem);
+    Ok(())
+}

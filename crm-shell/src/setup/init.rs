@@ -1,0 +1,200 @@
+//! `cluster init`: the two files that make a first node, and its start.
+
+use std::fs::{File, OpenOptions};
+use std::io::{Read, Write};
+use std::net::IpAddr;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::Path;
+
+use crm_core::rules::Moment;
+use crm_language::message::Message;
+use crm_tools::paths;
+
+use crate::command::Call;
+use crate::editor;
+use crate::failure::{Failure, Outcome};
+use crate::{daemon};
+use crate::setup::{join};
+use crate::session::Session;
+use crate::what_if::now;
+
+/// Bytes in a new key: as many as corosync-keygen makes, so that Corosync takes it, too ('cluster export').
+pub(crate) const KEY_BYTES: usize = 256;
+
+struct Wanted {
+    cluster: String,
+    node: String,
+    address: Option<IpAddr>,
+    transport: Option<String>,
+    /// It has the newest schema, and so the newer rules.
+    is_newest: bool,
+}
+
+fn wanted(call: &Call<'_>) -> Result<Wanted, Failure> {
+    let host = nix::unistd::gethostname().map_err(|e| Failure::from(format!("host name: {e}")))?;
+    let mut out = Wanted {
+        cluster: "cluster".into(),
+        node: host.to_string_lossy().into_owned(),
+        address: None,
+        transport: None,
+        is_newest: !crm_tools::neighbours::has_leftover_schemas(),
+    };
+    let mut words = call.arguments.iter().map(|word| &*word.text).enumerate();
+    while let Some((at, word)) = words.next() {
+        // The options of crmsh. Nothing is asked here, and neither ssh nor csync2 is used.
+        let (key, value) = match word {
+            "-y" | "--yes" | "-x" | "--skip-csync2-sync" | "--use-ssh-agent" => continue,
+            "-n" | "--name" => ("name", words.next().unwrap_or_default().1),
+            "-t" | "--transport" => ("transport", words.next().unwrap_or_default().1),
+            "-g" | "--gfs2-device" | "-o" | "--ocfs2-device" => {
+                let message = Message::error("init does not set up a cluster file system");
+                let help = "make the cluster first; docs/examples/dual-primary.crm shows OCFS2. GFS2 needs dlm, which needs Corosync";
+                return Err(message.at(call.place(at)).help(help).into());
+            }
+            _ => word.split_once('=').unwrap_or_default(),
+        };
+        match (key, value) {
+            (_, "") => return Err(call.usage()),
+            ("name", _) => out.cluster = value.into(),
+            ("node", _) => out.node = value.into(),
+            ("address", _) => {
+                let wrong = Message::error(format!("'{value}' is not an IP address"));
+                out.address = Some(value.parse().map_err(|_| wrong.at(call.place(at)))?);
+            }
+            ("transport", "knet" | "udpu" | "udp") => out.transport = Some(value.into()),
+            ("schema", "pacemaker-3.9") => out.is_newest = false,
+            ("schema", "pacemaker-4.0") => out.is_newest = true,
+            _ => return Err(call.usage()),
+        }
+    }
+    let plain = |t: &str| t.chars().all(|c| c.is_alphanumeric() || "._-".contains(c));
+    if !plain(&out.cluster) || !plain(&out.node) {
+        return Err("Invalid name: expected letters, digits, '.', '-' and '_'".into());
+    }
+    Ok(out)
+}
+
+/// The first address of this machine that others can reach.
+fn own_address() -> Option<IpAddr> {
+    let all = nix::ifaddrs::getifaddrs().ok()?;
+    let addresses = all.filter_map(|i| {
+        let storage = i.address?;
+        let v4 = storage.as_sockaddr_in().map(|a| IpAddr::V4(a.ip()));
+        v4.or_else(|| storage.as_sockaddr_in6().map(|a| IpAddr::V6(a.ip())))
+    });
+    let mut usable: Vec<IpAddr> =
+        addresses.filter(|a| !a.is_loopback() && !link_local(a)).collect();
+    usable.sort_by_key(IpAddr::is_ipv6);
+    usable.first().copied()
+}
+
+fn link_local(address: &IpAddr) -> bool {
+    match address {
+        IpAddr::V4(a) => a.is_link_local(),
+        IpAddr::V6(a) => a.is_unicast_link_local(),
+    }
+}
+
+pub(crate) fn make(path: &Path, mode: u32, content: &[u8]) -> Outcome {
+    let wrong = |e: std::io::Error| Failure::from(format!("{}: {e}", path.display()));
+    if let Some(dir) = path.parent() {
+        std::fs::create_dir_all(dir).map_err(wrong)?;
+    }
+    let mut file =
+        OpenOptions::new().write(true).create_new(true).mode(mode).open(path).map_err(wrong)?;
+    file.write_all(content).and_then(|()| file.sync_all()).map_err(wrong)
+}
+
+/// Bytes that nobody can guess.
+pub(crate) fn random<const N: usize>() -> Result<[u8; N], Failure> {
+    let mut bytes = [0; N];
+    File::open("/dev/urandom")
+        .and_then(|mut f| f.read_exact(&mut bytes))
+        .map_err(|e| Failure::from(format!("/dev/urandom: {e}")))?;
+    Ok(bytes)
+}
+
+/// Makes a new key of a cluster.
+pub(crate) fn make_key(path: &Path) -> Outcome {
+    make(path, 0o600, &random::<KEY_BYTES>()?)
+}
+
+/// Refuses on a machine that has a cluster already.
+pub(crate) fn belongs_to_none() -> Outcome {
+    for file in [paths::cluster_conf(), paths::authkey()] {
+        if file.exists() {
+            return Err(Message::error(format!(
+                "{} already exists; nothing was changed",
+                file.display()
+            ))
+            .help("this node belongs to a cluster; move the file away first")
+            .into());
+        }
+    }
+    Ok(())
+}
+
+/// A daemon without a configuration begins with the schema that every release and tool knows, since it may
+/// be about to join them. This one is known to be alone.
+fn use_newest_schema(session: &mut Session) -> Outcome {
+    daemon::wait_idle(session)?;
+    let now = Moment { epoch: now(), offset: 0 };
+    editor::open(session)?.now.upgrade(now).map_err(|error| Message::error(error.to_string()))?;
+    let editor = editor::open(session)?;
+    editor.pending = Some(editor.now.clone());
+    editor::flush(session)
+}
+
+/// `cluster init [name=NAME] [node=NAME] [address=IP] ...`
+pub fn init(session: &mut Session, call: &Call<'_>) -> Outcome {
+    let wanted = wanted(call)?;
+    let (config, key_file) = (paths::cluster_conf(), paths::authkey());
+    belongs_to_none()?;
+    let address = wanted.address.or_else(own_address).ok_or_else(|| {
+        Failure::from("this machine has no address that others can reach; specify address=IP")
+    })?;
+    let own =
+        crm_messaging::config::local_addresses().map_err(|e| format!("network interfaces: {e}"))?;
+    if !address.is_loopback() && !own.contains(&address) {
+        let help = own_address()
+            .map_or("'ip address' lists its addresses".into(), |own| format!("try address={own}"));
+        let text = format!("{address} is not an address of this machine; nothing was changed");
+        return Err(Message::error(text).help(help).into());
+    }
+    let transport = wanted.transport.map(|it| format!("    transport: {it}\n")).unwrap_or_default();
+    let text = format!(
+        "totem {{\n    version: 2\n    cluster_name: {}\n{transport}}}\n\nnodelist {{\n    node {{\n        \
+         ring0_addr: {address}\n        name: {}\n        nodeid: 1\n    }}\n}}\n\nquorum {{\n    \
+         provider: corosync_votequorum\n    \
+         # Of two nodes one is enough; ignored with more.\n    two_node: 1\n}}\n",
+        wanted.cluster, wanted.node
+    );
+    make_key(&key_file)?;
+    make(&config, 0o644, text.as_bytes())?;
+    session.note(format!("wrote {} and {}", config.display(), key_file.display()));
+    if let Err(failure) = daemon::start_here(session) {
+        // Otherwise a second attempt would find this machine in a cluster.
+        if std::fs::remove_file(&config).and_then(|()| std::fs::remove_file(&key_file)).is_ok() {
+            session.note("removed them again, because the daemon did not start");
+        }
+        return Err(failure);
+    }
+    daemon::start_at_boot(session);
+    if wanted.is_newest {
+        use_newest_schema(session)?;
+    } else if crm_tools::neighbours::has_leftover_schemas() {
+        session.note(
+            "the cluster uses schema pacemaker-3.9: pcs and crmsh validate against the schemas of Pacemaker 2 in \
+             /usr/share/pacemaker. For 4.0, remove the package pacemaker-common, then run 'crm cluster restart' and \
+             'crm configure upgrade'",
+        );
+    }
+    crate::setup::founding::mark_provisional(session);
+    let token = join::make_token()?;
+    session.note(format!(
+        "{} is the first node of the cluster {}. On each other machine ('crm cluster token' here makes more \
+         tokens, each is good once):\n  crm cluster join {address} --token {token}",
+        wanted.node, wanted.cluster
+    ));
+    Ok(())
+}

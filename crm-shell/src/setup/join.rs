@@ -1,0 +1,236 @@
+//! Machines become nodes of a running cluster, and nodes leave it for good.
+
+use std::net::{Ipv6Addr, SocketAddr, ToSocketAddrs as _};
+use std::process::{Command, Output, Stdio};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use crm_language::message::Message;
+use crm_messaging::config::{ClusterConf, DEFAULT_PORT, NodeConf};
+use crm_messaging::door::{self, DoorError, LIFE, Token, Tokens};
+use crm_messaging::proto::peer::DoorRequest;
+use crm_tools::paths;
+
+use crate::command::Call;
+use crate::failure::{Failure, Outcome};
+use crate::{conf_file, daemon};
+use crate::levels::cluster::{health};
+use crate::setup::{init};
+use crate::levels::{node};
+use crate::progress::Progress;
+use crate::session::Session;
+
+/// The member has to change the node list of the cluster before it answers.
+const PATIENCE: Duration = Duration::from_secs(60);
+/// How long a node that is removed may take to hand over its services.
+const LEAVE_WITHIN: Duration = Duration::from_secs(30 * 60);
+
+/// The time since the epoch.
+fn now() -> Duration {
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
+}
+
+/// A new one-time token of this node.
+pub(crate) fn make_token() -> Result<Token, Failure> {
+    let tokens = Tokens::new(&paths::state());
+    tokens.make(now()).map_err(|e| Failure::from(format!("no token: {e}")))
+}
+
+/// `cluster token`
+pub fn token(session: &mut Session, _call: &Call<'_>) -> Outcome {
+    let conf = conf_file::read_nodes()?;
+    let token = make_token()?;
+    if session.printer.json {
+        return session.printer.print_json(&serde_json::json!({
+            "token": token.to_string(), "seconds": LIFE.as_secs(),
+        }));
+    }
+    session.printer.print(&token.to_string());
+    let host = nix::unistd::gethostname().unwrap_or_default();
+    let host = host.to_string_lossy();
+    let own = conf.nodes.iter().find(|n| *n.name == *host).and_then(|n| Some(n.links().next()?.1));
+    session.note(format!(
+        "good once, for {} minutes; on the new machine: crm cluster join {} --token {token}",
+        LIFE.as_secs() / 60,
+        own.map_or(&*host, String::as_str),
+    ));
+    Ok(())
+}
+
+struct Wanted {
+    member: String,
+    token: Option<Token>,
+    name: String,
+    addresses: Vec<String>,
+}
+
+fn wanted(call: &Call<'_>) -> Result<Wanted, Failure> {
+    let (mut member, mut token, mut name, mut addresses) = (None, None, None, Vec::new());
+    let mut words = call.arguments.iter().enumerate().peekable();
+    while let Some((at, word)) = words.next() {
+        let read = |text: &str, at: usize| {
+            let token = text.parse::<Token>().map_err(|e| Message::error(e.to_string()));
+            token.map_err(|wrong| Failure::from(wrong.at(call.place(at))))
+        };
+        match word.text.split_once('=') {
+            Some(("--token", text)) => token = Some(read(text, at)?),
+            Some(("name", text)) if !text.is_empty() => name = Some(text.to_string()),
+            Some(("address", text)) => addresses = text.split(',').map(str::to_string).collect(),
+            None if word.text == "--token" => {
+                let (at, text) = words.next().ok_or_else(|| call.usage())?;
+                token = Some(read(&text.text, at)?);
+            }
+            None if member.is_none() && !word.text.starts_with('-') => {
+                member = Some(word.text.clone());
+            }
+            _ => return Err(call.usage()),
+        }
+    }
+    let host = nix::unistd::gethostname().map_err(|e| Failure::from(format!("host name: {e}")))?;
+    let host = host.to_string_lossy().into_owned();
+    let Some(member) = member else { return Err(call.usage()) };
+    Ok(Wanted { member, token, name: name.unwrap_or(host), addresses })
+}
+
+fn resolve(member: &str) -> Result<SocketAddr, Failure> {
+    let found = match member.parse::<std::net::IpAddr>() {
+        Ok(ip) => Ok(Some(SocketAddr::new(ip, DEFAULT_PORT))),
+        Err(_) if member.contains(':') => member.to_socket_addrs().map(|mut all| all.next()),
+        Err(_) => (member, DEFAULT_PORT).to_socket_addrs().map(|mut all| all.next()),
+    };
+    let found = found.map_err(|e| Failure::from(format!("{member}: {e}")))?;
+    found.ok_or_else(|| format!("{member} has no address").into())
+}
+
+/// Has the member make a token, over ssh; that may ask for a password.
+fn token_by_ssh(member: &str) -> Result<Token, Failure> {
+    let with_port = member.rsplit_once(':').filter(|_| member.parse::<Ipv6Addr>().is_err());
+    let host = with_port.map_or(member, |(host, _)| host.trim_matches(['[', ']']));
+    let mut ssh = Command::new("ssh");
+    ssh.args(["--", host, "crm --json cluster token"])
+        .stdin(Stdio::inherit())
+        .stderr(Stdio::inherit());
+    let token = |output: Output| {
+        let answer: serde_json::Value = serde_json::from_slice(&output.stdout).ok()?;
+        answer["token"].as_str()?.parse().ok()
+    };
+    ssh.output().ok().and_then(token).ok_or_else(|| {
+        Message::error(format!("no token was given, and ssh did not get one from {host}"))
+            .help(format!("run 'crm cluster token' on {host}, and give it here with --token"))
+            .into()
+    })
+}
+
+/// `cluster join <member> [--token <token>] [name=<name>] [address=<ip>,...]`
+pub fn join(session: &mut Session, call: &Call<'_>) -> Outcome {
+    let Wanted { member, token, name, addresses } = wanted(call)?;
+    init::belongs_to_none()?;
+    let old = paths::state().join("cib");
+    if old.exists() {
+        return Err(Message::error(format!("{} has the state of another cluster", old.display()))
+            .help(format!("move {} away, or remove what is in it", paths::state().display()))
+            .into());
+    }
+    let address = resolve(&member)?;
+    let token = token.map_or_else(|| token_by_ssh(&member), Ok)?;
+    let line = Progress::begin(&session.printer, format!("asking {member}"));
+    let failed = |error: DoorError| {
+        let text = format!("{member} did not admit this machine: {error}");
+        let text = text
+            .split_once('\n')
+            .map_or((text.clone(), None), |(a, b)| (a.into(), Some(b.to_string())));
+        let help = text.1.unwrap_or_else(|| {
+            format!("is the cluster running there, and TCP port {} open?", address.port())
+        });
+        Failure::from(Message::error(text.0).help(help))
+    };
+    let mut door = door::connect(address, token.secret(), PATIENCE).map_err(failed)?;
+    let seen = door.own_address().map(|ip| ip.to_string());
+    let addresses = if addresses.is_empty() { seen.into_iter().collect() } else { addresses };
+    let time_ms = u64::try_from(now().as_millis()).unwrap_or(u64::MAX);
+    let request = DoorRequest { name: name.clone(), addresses, time_ms, ..DoorRequest::default() };
+    let reply = door.ask(&request).map_err(failed)?;
+    drop(line);
+    if !reply.trouble.is_empty() {
+        return Err(format!("{member} did not admit this machine: {}", reply.trouble).into());
+    }
+    let text = String::from_utf8_lossy(&reply.config).into_owned();
+    let conf = ClusterConf::parse("cluster.conf", &text).map_err(|e| e.to_string())?;
+    init::make(&paths::authkey(), 0o600, &reply.key)?;
+    init::make(&paths::cluster_conf(), 0o644, text.as_bytes())?;
+    session.note(format!("{name} is a node of the cluster {} now", conf.totem.cluster_name));
+    daemon::start_here(session)?;
+    daemon::start_at_boot(session);
+    daemon::wait_for_members(session, &[name])?;
+    in_the_ring(session, &conf)?;
+    // What would be in the way later is said while somebody looks.
+    health::findings(session)?.into_iter().for_each(|finding| session.warn(finding));
+    Ok(())
+}
+
+/// Waits until this node is with a member that it knows from the file.
+fn in_the_ring(session: &mut Session, conf: &ClusterConf) -> Outcome {
+    let _line = Progress::begin(&session.printer, "waiting for the other members");
+    let end = std::time::Instant::now() + PATIENCE;
+    loop {
+        let state = session.access.state(None)?;
+        let others = state.members.iter().filter(|m| m.online && m.name != state.local_node);
+        if others.count() > 0 && state.quorate || conf.nodes.len() == 1 {
+            return Ok(());
+        }
+        if std::time::Instant::now() >= end || crm_tools::sys::interrupted() {
+            let why = state.troubles.join("; ");
+            let text = format!("the daemon runs, but not yet with the other members: {why}");
+            return Err(Message::error(text)
+                .help(format!("is UDP port {} open on all nodes?", conf.totem.ports[0]))
+                .into());
+        }
+        std::thread::sleep(Duration::from_millis(50));
+    }
+}
+
+/// `cluster remove <node>`
+pub fn remove(session: &mut Session, call: &Call<'_>) -> Outcome {
+    let name = &call.arguments[0].text;
+    let conf = conf_file::read_nodes()?;
+    let kept: Vec<NodeConf> = conf.nodes.iter().filter(|n| n.name != *name).cloned().collect();
+    if kept.len() == conf.nodes.len() {
+        return Err(Message::error(format!("node {name} not found in cluster.conf"))
+            .at(call.place(0))
+            .into());
+    }
+    let state = session.access.state(None)?;
+    if state.local_node == *name {
+        return Err(Message::error(format!("{name} is this node, which cannot remove itself"))
+            .at(call.place(0))
+            .help(format!("run 'crm cluster remove {name}' on another member"))
+            .into());
+    }
+    // The daemon refuses to remove a node that is unreachable and may still run resources.
+    conf_file::set_nodes(session, &conf, &kept)?;
+    wait_until_gone(session, name)?;
+    node::delete(session, call)?;
+    session.note(format!("{name} still has the cluster key; 'crm cluster rotate-key' replaces it"));
+    Ok(())
+}
+
+fn wait_until_gone(session: &mut Session, name: &str) -> Outcome {
+    let _line = Progress::begin(&session.printer, format!("{name} hands over its services"));
+    let end = std::time::Instant::now() + LEAVE_WITHIN;
+    // The daemon keeps a removed node among the members for as long as it may run resources.
+    loop {
+        let state = session.access.state(None)?;
+        let Some(member) = state.members.iter().find(|member| member.name == name) else {
+            return Ok(());
+        };
+        let is_stuck = !member.online && state.idle;
+        if is_stuck || std::time::Instant::now() >= end || crm_tools::sys::interrupted() {
+            let text = format!("{name} has no vote any more, but may still run resources");
+            return Err(Message::error(text)
+                .help(format!(
+                    "'crm status' shows the progress; run 'crm node delete {name}' when it has left or is fenced"
+                ))
+                .into());
+        }
+        std::thread::sleep(Duration::from_millis(50));
+    }
+}

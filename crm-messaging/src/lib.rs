@@ -1,5 +1,4 @@
-//! Everything on the wire: ring membership, total order, quorum, and the definitions of what
-//! clients and daemon say to each other.
+//! Everything between nodes: ring membership, total order, quorum, and the messages that daemons exchange.
 
 pub mod config;
 pub mod door;

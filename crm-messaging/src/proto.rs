@@ -1,10 +1,8 @@
-//! Messages and services, generated from `proto/*.proto` by `crm-proto`.
+//! The messages between daemons, generated from `proto/peer.proto` by `crm-proto`.
 
 #![allow(missing_docs, clippy::all, unused_qualifications)]
 
-include!("../proto/crm.v1.rs");
-
-/// What daemons say to each other.
+/// The package `crm.peer.v1`.
 pub mod peer {
     include!("../proto/crm.peer.v1.rs");
 }

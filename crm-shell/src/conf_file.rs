@@ -2,9 +2,9 @@
 
 use std::time::{Duration, Instant};
 
+use crm_api::proto::{FileCopy, FileQuery};
 use crm_language::message::Message;
 use crm_messaging::config::{ClusterConf, NodeConf, syntax, with_nodes};
-use crm_messaging::proto::{FileCopy, FileQuery};
 use crm_tools::cluster_conf::entries;
 use crm_tools::paths;
 

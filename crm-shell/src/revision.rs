@@ -1,6 +1,6 @@
 //! What revisions of the configuration are called.
 
-use crm_messaging::proto::Version;
+use crm_api::proto::Version;
 
 /// `12`, or `1.12` where the administrator has raised `admin_epoch`.
 pub fn number(version: Option<Version>) -> String {

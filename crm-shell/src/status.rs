@@ -3,8 +3,8 @@
 use std::io::{IsTerminal as _, Write};
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use crm_api::proto::{Event, EventQuery};
 use crm_core::cib::{Element, parse};
-use crm_messaging::proto::{Event, EventQuery};
 use crm_tools::access::Access;
 use crm_tools::compat::console::Collected;
 use crm_tools::compat::{mon, simulate};

@@ -3,7 +3,10 @@
 use crm_language::vocabulary::nearest;
 
 use crate::help;
-use crate::levels::{assist, cib, cibstatus, cluster, configure, corosync, history, maintenance, navigate, node, options, ra, resource, root, sbd, script, site, template};
+use crate::levels::{
+    assist, cib, cibstatus, cluster, configure, corosync, history, maintenance, navigate, node,
+    options, ra, resource, root, sbd, script, site, template,
+};
 
 pub use crate::command::{Action, Argument, Command};
 pub use crate::level::Level;

@@ -3,11 +3,11 @@
 use std::path::Path;
 use std::rc::Rc;
 
+use crm_api::proto;
 use crm_core::cib::Element;
 use crm_language::agents::Installed;
 use crm_language::message::Source;
 use crm_language::words;
-use crm_messaging::proto;
 use crm_shell::session::{Options, Session};
 use crm_tools::access::{Access, AccessError, FileAccess};
 

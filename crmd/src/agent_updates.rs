@@ -8,7 +8,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::{fs, io};
 
-use crm_messaging::proto::AttributeUpdate;
+use crm_api::proto::AttributeUpdate;
 use crmd_core::controller::Request;
 use tokio::net::UnixDatagram;
 use tokio::sync::{mpsc, oneshot};

@@ -9,6 +9,7 @@ use std::sync::mpsc::{SyncSender, TrySendError, sync_channel};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
+use crm_api::proto;
 use crm_core::cib::Element;
 use crm_core::rules::Moment;
 use crm_core::scheduler::{Input as SchedulerInput, schedule};
@@ -19,7 +20,6 @@ use crm_lrm::{FenceAction, FenceDevice, Lrm};
 use crm_messaging::config::ClusterConf;
 use crm_messaging::engine::{Events, Handle, list_that_counts};
 use crm_messaging::group::{Event as RingEvent, ListId, NodeId, SendError};
-use crm_messaging::proto;
 use crm_messaging::proto::peer::{Finding, Inquiry, inquiry};
 use crm_witness::Report;
 use crmd_core::controller::replica::Replica;
@@ -485,8 +485,14 @@ impl Driver {
                 if let Reply::State(state) = &mut reply {
                     ringstate::add(state, &self.around.ring.stats());
                     state.troubles.extend(self.around.keys.problems());
-                    state.needed_for_quorum =
-                        Some(self.around.in_force.conf().needs_for_quorum(state));
+                    state.needed_for_quorum = Some(
+                        state.quorate
+                            && self
+                                .around
+                                .in_force
+                                .conf()
+                                .lacks_quorum(&state.online_peers(), state.device_works()),
+                    );
                 }
                 if let Some(sender) = self.replies.remove(&id) {
                     // A client that has gone away needs no answer.

@@ -1,8 +1,8 @@
 //! The ring's numbers in the answer to who asks for the state.
 
+use crm_api::proto::{Deaf, LinkState, PeerState, Refused, RingState, StateReply};
 use crm_messaging::engine::Stats;
 use crm_messaging::group::NodeId;
-use crm_messaging::proto::{Deaf, LinkState, PeerState, Refused, RingState, StateReply};
 
 /// Puts the ring's numbers and troubles into an answer.
 pub fn add(state: &mut StateReply, stats: &Stats) {

@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::time::Duration;
 
+use crm_api::proto::cluster_server::{Cluster, ClusterServer};
+use crm_api::proto::{self, Event};
 use crm_core::cib::{Element, Version};
 use crm_core::redact;
-use crm_messaging::proto::cluster_server::{Cluster, ClusterServer};
-use crm_messaging::proto::{self, Event};
 use crmd_core::controller::{Refusal, Reply, Request as Wanted};
 use tokio::net::UnixListener;
 use tokio::sync::{broadcast, mpsc, oneshot};
@@ -562,8 +562,8 @@ mod tests {
     use super::*;
     use crate::gate::Caller;
     use crate::journal::Journal;
+    use crm_api::proto::cluster_client::ClusterClient;
     use crm_core::cib::parse;
-    use crm_messaging::proto::cluster_client::ClusterClient;
     use hyper_util::rt::TokioIo;
     use tokio::io::AsyncWriteExt as _;
     use tokio::net::UnixStream;

@@ -6,14 +6,20 @@
 use std::error::Error;
 use std::path::Path;
 
+/// Each definition, with its directory relative to this one.
+const DEFINITIONS: [(&str, &str); 2] = [("../../crmd/api/proto", "crm.proto"), (".", "peer.proto")];
+
 fn main() -> Result<(), Box<dyn Error>> {
-    generate(Path::new(env!("CARGO_MANIFEST_DIR")))
+    for (directory, file) in DEFINITIONS {
+        let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join(directory);
+        generate(&directory, file, &directory)?;
+    }
+    Ok(())
 }
 
-/// Compiles the definitions, without a system `protoc`, to files in a directory.
-fn generate(target: &Path) -> Result<(), Box<dyn Error>> {
-    let source = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let files = protox::compile(["crm.proto", "peer.proto"], [source])?;
+/// Compiles a definition into `target`, without a system `protoc`.
+fn generate(source: &Path, file: &str, target: &Path) -> Result<(), Box<dyn Error>> {
+    let files = protox::compile([file], [source])?;
     let mut code = tonic_prost_build::configure().bytes(".").btree_map(".").out_dir(target);
     // Events are kept and printed as JSON; what is empty is left out.
     let derive = "#[derive(serde::Serialize, serde::Deserialize)] #[serde(default)]";
@@ -35,17 +41,14 @@ mod tests {
 
     #[test]
     fn the_code_is_that_of_the_definitions() {
-        let made = tempfile::tempdir().unwrap();
-        generate(made.path()).unwrap();
-        let kept = Path::new(env!("CARGO_MANIFEST_DIR"));
-        let mut names = 0;
-        for file in fs::read_dir(made.path()).unwrap() {
-            let file = file.unwrap();
+        let here = Path::new(env!("CARGO_MANIFEST_DIR"));
+        for (directory, definition) in DEFINITIONS {
+            let (kept, made) = (here.join(directory), tempfile::tempdir().unwrap());
+            generate(&kept, definition, made.path()).unwrap();
+            let file = fs::read_dir(made.path()).unwrap().next().unwrap().unwrap();
             let old = fs::read_to_string(kept.join(file.file_name())).unwrap_or_default();
             let is_same = old == fs::read_to_string(file.path()).unwrap();
-            assert!(is_same, "{:?} is old: run `cargo run` in {kept:?}", file.file_name());
-            names += 1;
+            assert!(is_same, "{:?} is outdated: run `cargo run` in {here:?}", file.file_name());
         }
-        assert_eq!(names, 2);
     }
 }

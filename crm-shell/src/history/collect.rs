@@ -4,11 +4,11 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
+use crm_api::proto::{Event, EventQuery, InputInfo};
 use crm_core::cib::Element;
 use crm_language::agents::Agents;
 use crm_language::configuration::Configuration;
 use crm_language::{Kind, agent};
-use crm_messaging::proto::{Event, EventQuery, InputInfo};
 use regex::Regex;
 
 use super::report::{EVENTS, INPUTS, conceal, log_of, masked, output, secrets, without_key};

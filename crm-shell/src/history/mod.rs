@@ -13,8 +13,8 @@ use std::collections::BTreeSet;
 use std::io::BufRead as _;
 use std::path::{Path, PathBuf};
 
+use crm_api::proto::{Event, EventQuery};
 use crm_core::cib::{Element, parse};
-use crm_messaging::proto::{Event, EventQuery};
 use regex::Regex;
 
 pub use period::instant;

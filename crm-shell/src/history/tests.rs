@@ -1,5 +1,5 @@
+use crm_api::proto::{self, AttributeUpdate, CleanupRequest, EventQuery, FailRequest};
 use crm_core::cib::Element;
-use crm_messaging::proto::{self, AttributeUpdate, CleanupRequest, EventQuery, FailRequest};
 use crm_tools::access::{AccessError, Result as Answer};
 
 use super::*;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crm_messaging::proto::Event;
+use crm_api::proto::Event;
 
 use super::Kept;
 

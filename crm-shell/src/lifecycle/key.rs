@@ -1,17 +1,17 @@
 //! `cluster rotate-key`, which drives the steps of [`crm_messaging::link::rotation`].
 
+use crm_api::proto::{FileCopy, FileGift};
 use crm_language::message::Message;
 use crm_messaging::config::AuthKey;
 use crm_messaging::link::rotation::{Envelope, PATH, Request, Status, Step};
-use crm_messaging::proto::{FileCopy, FileGift};
 use crm_tools::access::AccessError;
 use crm_tools::sys::Hangups;
 
 use super::{absent, advise, quorate_state};
 use crate::command::Call;
 use crate::failure::{Failure, Outcome};
-use crate::setup::init;
 use crate::session::Session;
+use crate::setup::init;
 
 /// `cluster rotate-key`
 pub fn rotate(session: &mut Session, _call: &Call<'_>) -> Outcome {

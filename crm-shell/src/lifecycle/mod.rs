@@ -9,9 +9,9 @@ pub mod roll;
 
 use std::time::{Duration, Instant};
 
+use crm_api::proto::{CommandRequest, StateReply};
 use crm_core::cib::Element;
 use crm_language::message::Message;
-use crm_messaging::proto::{CommandRequest, StateReply};
 use crm_tools::access::AccessError;
 
 use crate::failure::{Failure, Outcome};

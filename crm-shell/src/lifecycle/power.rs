@@ -4,21 +4,21 @@ use std::net::TcpStream;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
+use crm_api::proto::{AttributeUpdate, StateReply};
 use crm_core::cib::Element;
 use crm_language::message::Message;
 use crm_messaging::config::{ClusterConf, NodeConf, find_local, local_addresses};
 use crm_messaging::engine::Nodes;
-use crm_messaging::proto::{AttributeUpdate, StateReply};
 use crm_messaging::tasks::STOP_DAEMON;
 use crm_tools::access::AccessError;
 use crm_tools::sys::{Hangups, Interrupts};
 
 use super::{advise, command_request, wait_for, wait_until_idle};
 use crate::failure::{Failure, Outcome};
-use crate::{conf_file, daemon};
 use crate::progress::Progress;
 use crate::session::Session;
 use crate::what_if::as_it_is;
+use crate::{conf_file, daemon};
 
 /// How long resources may take to stop.
 const STOP_TIMEOUT: Duration = Duration::from_secs(30 * 60);

@@ -5,20 +5,20 @@ mod load;
 
 use std::time::Duration;
 
+use crm_api::proto::StateReply;
 use crm_core::cib::Element;
 use crm_core::cib::attributes::{AttributeChange, set_attribute};
 use crm_language::message::Message;
-use crm_messaging::proto::StateReply;
 
 use self::job::{Job, quote};
 use self::load::{Load, Shortfall};
 use super::{absent, advise, commit, quorate_state, record, run_on, wait_for, wait_until_idle};
 use crate::command::Call;
 use crate::failure::{Failure, Outcome};
-use crate::{conf_file, forecast};
-use crate::setup::{init};
 use crate::session::Session;
+use crate::setup::init;
 use crate::what_if::as_it_is;
+use crate::{conf_file, forecast};
 
 const RECORD: &str = crm_tools::problems::unfinished::ROLL;
 /// How long each step may take unless `--timeout` is given.
@@ -286,7 +286,11 @@ impl Roll {
     ) -> Outcome {
         let state = session.access.state(None)?;
         let without = StateReply { local_node: node.to_owned(), ..state };
-        if self.reboot && conf_file::read_nodes()?.needs_for_quorum(&without) {
+        if self.reboot
+            && without.quorate
+            && conf_file::read_nodes()?
+                .lacks_quorum(&without.online_peers(), without.device_works())
+        {
             refuse_unless_forced(
                 session,
                 format!("the other nodes have no quorum while {node} reboots"),

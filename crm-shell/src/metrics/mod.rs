@@ -6,16 +6,16 @@ mod prometheus;
 
 use std::collections::BTreeMap;
 
+use crm_api::proto::{LinkState, PeerState, RingState, StateReply};
 use crm_core::cib::Element;
-use crm_messaging::proto::{LinkState, PeerState, RingState, StateReply};
 use crm_tools::problems::{Problem, Severity};
 
-use prometheus::Page;
 use crate::command::Call;
 use crate::failure::{Failure, Outcome};
 use crate::overview::Overview;
 use crate::session::Session;
 use crate::status;
+use prometheus::Page;
 
 /// `metrics [listen [<address>:]<port>]`
 pub fn metrics(session: &mut Session, call: &Call<'_>) -> Outcome {
@@ -203,7 +203,7 @@ fn totals(page: &mut Page, ring: &RingState) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crm_messaging::proto::Refused;
+    use crm_api::proto::Refused;
 
     #[test]
     fn every_value_has_its_labels_and_is_described() {

@@ -10,11 +10,11 @@ pub mod watch;
 
 use std::fmt;
 
+use crm_api::proto::{Revision, StateReply};
 use crm_core::cib::Element;
 use crm_core::rules::Moment;
 use crm_core::scheduler;
 use crm_core::scheduler::model::{Cluster, History, NodeIx, Role, RscIx, Task, Variant, View as _};
-use crm_messaging::proto::{Revision, StateReply};
 use crm_tools::problems::{Assessment, Code, Daemon, Problem, Scope, Severity};
 use serde::Serialize;
 

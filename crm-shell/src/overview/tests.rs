@@ -141,7 +141,7 @@ fn calm() -> String {
 
 #[test]
 fn the_overview_names_who_asked_for_a_move_and_what_is_on_trial() {
-    use crm_messaging::proto::{CommitTrial, Revision, StateReply, Version};
+    use crm_api::proto::{CommitTrial, Revision, StateReply, Version};
     let asked = |author: &str, time_ms, objects: &str| Revision {
         author: author.into(),
         time_ms,
@@ -298,7 +298,7 @@ fn standby_is_dated_by_its_commit_and_not_by_the_join() {
 #[test]
 fn versions_are_shown_while_they_differ() {
     let with = |other: &str| {
-        let member = |name: &str, version: &str| crm_messaging::proto::Member {
+        let member = |name: &str, version: &str| crm_api::proto::Member {
             name: name.into(),
             online: true,
             daemon_version: version.into(),

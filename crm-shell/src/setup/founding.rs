@@ -9,17 +9,17 @@ use std::io::ErrorKind;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use crm_api::proto::StateReply;
 use crm_core::cib::Element;
 use crm_language::agents::Installed;
 use crm_messaging::config::NodeConf;
-use crm_messaging::proto::StateReply;
 use crm_tools::access::{LiveAccess, socket_path};
 use crm_tools::paths;
 use nix::fcntl::{Flock, FlockArg};
 
-use crate::{conf_file, daemon};
 use crate::failure::Outcome;
 use crate::session::{Options, Session};
+use crate::{conf_file, daemon};
 
 /// A daemon without resources stops at once; this only bounds the wait.
 const STOP_WITHIN: Duration = Duration::from_secs(60);

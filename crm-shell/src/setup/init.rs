@@ -11,11 +11,11 @@ use crm_language::message::Message;
 use crm_tools::paths;
 
 use crate::command::Call;
+use crate::daemon;
 use crate::editor;
 use crate::failure::{Failure, Outcome};
-use crate::{daemon};
-use crate::setup::{join};
 use crate::session::Session;
+use crate::setup::join;
 use crate::what_if::now;
 
 /// Bytes in a new key: as many as corosync-keygen makes, so that Corosync takes it, too ('cluster export').

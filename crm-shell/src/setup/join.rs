@@ -12,12 +12,12 @@ use crm_tools::paths;
 
 use crate::command::Call;
 use crate::failure::{Failure, Outcome};
-use crate::{conf_file, daemon};
-use crate::levels::cluster::{health};
-use crate::setup::{init};
-use crate::levels::{node};
+use crate::levels::cluster::health;
+use crate::levels::node;
 use crate::progress::Progress;
 use crate::session::Session;
+use crate::setup::init;
+use crate::{conf_file, daemon};
 
 /// The member has to change the node list of the cluster before it answers.
 const PATIENCE: Duration = Duration::from_secs(60);

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use crm_api::proto::{self, StateReply};
 use crm_core::cib::{Element, parse};
 use crm_language::agents::Installed;
 use crm_language::message::Source;
-use crm_messaging::proto::{self, StateReply};
 use crm_shell::session::{Options, Session};
 use crm_tools::access::{Access, AccessError, Result};
 use serde_json::Value;

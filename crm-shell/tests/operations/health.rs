@@ -1,7 +1,7 @@
 //! The problems of particular clusters, and the documents that depend on the catalog of codes.
 
+use crm_api::proto::{LinkState, PeerState, RingState};
 use crm_core::trouble::Kind;
-use crm_messaging::proto::{LinkState, PeerState, RingState};
 use crm_tools::compat::console::Collected;
 use crm_tools::problems::{Code, Severity};
 

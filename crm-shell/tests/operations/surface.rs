@@ -1,7 +1,7 @@
 //! The released interface of the shell: commands, abbreviations, options, JSON fields, metrics, problem codes and the
 //! keys of cluster.conf. `tests/surface` does the same for the other programs and the agents.
 
-use crm_messaging::proto::{Deaf, LinkState, PeerState, QuorumDevice, Refused, RingState};
+use crm_api::proto::{Deaf, LinkState, PeerState, QuorumDevice, Refused, RingState};
 use crm_shell::level::Level;
 use crm_shell::table::{Found, available, find};
 use crm_tools::problems::Code;

@@ -10,8 +10,8 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crm_api::proto;
 use crm_core::cib::{Element, Patch, Version, parse};
-use crm_messaging::proto;
 use crm_messaging::proto::peer::{Commit, Link, Revision};
 use prost::Message as _;
 

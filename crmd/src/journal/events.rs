@@ -5,7 +5,7 @@ use std::fs::{File, OpenOptions};
 use std::io::{BufRead as _, BufReader, Read as _, Seek as _, SeekFrom, Write as _};
 use std::path::{Path, PathBuf};
 
-use crm_messaging::proto::{Event, EventQuery};
+use crm_api::proto::{Event, EventQuery};
 
 /// The file that is written.
 const FILE: &str = "events.jsonl";

@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
+use crm_api::proto::InputInfo;
 use crm_core::cib::Element;
-use crm_messaging::proto::InputInfo;
 use crmd_core::controller::Series;
 use crmd_core::controller::status::property;
 

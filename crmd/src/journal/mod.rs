@@ -21,8 +21,8 @@ use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 
+use crm_api::proto::{Event, EventQuery, InputInfo};
 use crm_core::cib::Element;
-use crm_messaging::proto::{Event, EventQuery, InputInfo};
 use crmd_core::controller::Series;
 
 use crate::logging::GATHER;

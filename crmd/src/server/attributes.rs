@@ -2,10 +2,10 @@
 
 use std::collections::VecDeque;
 
+use crm_api::proto::{AttributeReply, AttributeUpdate};
 use crm_core::acl::Policy;
 use crm_core::cib::Element;
 use crm_core::cib::attributes::{AttributeChange, node_id};
-use crm_messaging::proto::{AttributeReply, AttributeUpdate};
 use crmd_core::controller::{Reply, Request as Wanted};
 use tokio::sync::{mpsc, oneshot};
 use tokio_stream::wrappers::ReceiverStream;

@@ -1,8 +1,8 @@
 //! Decides whether the caller may make a request. `docs/reference/access.md` has the rules.
 
+use crm_api::proto;
 use crm_core::acl::{Denied, Policy};
 use crm_core::cib::{Element, Patch, Version, parse};
-use crm_messaging::proto;
 use crmd_core::controller::{Reply, Request as Wanted};
 use crmd_core::revisions::{self, Past};
 use tonic::{Code, Status};

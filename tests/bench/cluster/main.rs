@@ -9,8 +9,8 @@ mod hosts;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use crm_messaging::proto;
-use crm_messaging::proto::cluster_client::ClusterClient;
+use crm_api::proto;
+use crm_api::proto::cluster_client::ClusterClient;
 use hosts::{Host, Hosts, Stack};
 use hyper_util::rt::TokioIo;
 use tokio_stream::wrappers::ReceiverStream;

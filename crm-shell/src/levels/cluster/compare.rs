@@ -1,9 +1,9 @@
 //! Configuration files as the nodes have them: `cluster diff`, `corosync diff`, and
 //! `corosync reload`. The daemons show each other what is asked for; there is no remote shell.
 
+use crm_api::proto::{FileCopy, FileQuery, NodeReload, ReloadRequest};
 use crm_language::matches_glob;
 use crm_language::message::Message;
-use crm_messaging::proto::{FileCopy, FileQuery, NodeReload, ReloadRequest};
 use serde_json::{Value, json};
 
 use crate::command::Call;

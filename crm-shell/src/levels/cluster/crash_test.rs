@@ -6,17 +6,17 @@ use std::os::unix::process::CommandExt as _;
 use std::process::{Child, Command as Process, Stdio};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use crm_api::proto::{EventQuery, StateReply};
 use crm_core::cib::Element;
 use crm_language::message::Message;
-use crm_messaging::proto::{EventQuery, StateReply};
 use crm_tools::access::socket_path;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-use crate::{conf_file, daemon};
-use crate::levels::cluster::{fence_test};
+use crate::levels::cluster::fence_test;
 use crate::progress::Progress;
 use crate::session::{Call, Failure, Outcome, Session};
+use crate::{conf_file, daemon};
 
 /// How long a daemon that was killed may take to be back.
 const BACK: Duration = Duration::from_secs(60);

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use crm_api::proto::{FenceRequest, FileCopy, FileQuery};
 use crm_language::message::Message;
 use crm_lrm::Survey;
 use crm_lrm::fencing::Surveys;
-use crm_messaging::proto::{FenceRequest, FileCopy, FileQuery};
 use serde_json::json;
 
 use crate::command::Call;

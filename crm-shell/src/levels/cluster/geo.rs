@@ -9,13 +9,13 @@ use std::net::IpAddr;
 use std::path::Path;
 use std::process::{Command as Process, Stdio};
 
+use crm_api::proto::FileGift;
 use crm_language::message::Message;
-use crm_messaging::proto::FileGift;
 
 use crate::change::change;
-use crate::setup::{init};
-use crate::levels::configure::{load};
+use crate::levels::configure::load;
 use crate::session::{Call, Failure, Outcome, Session};
+use crate::setup::init;
 
 const CONF: &str = "/etc/booth/booth.conf";
 const KEY: &str = "/etc/booth/authkey";

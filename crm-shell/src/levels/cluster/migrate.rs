@@ -8,22 +8,22 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use crm_api::proto::{SecretUpdate, StateReply};
 use crm_core::cib::attributes::{PairName, set_pair};
 use crm_core::cib::{self, Element, needs_upgrade, upgrade};
 use crm_language::legacy;
 use crm_language::message::Message;
 use crm_messaging::config::{ClusterConf, Severity};
-use crm_messaging::proto::{SecretUpdate, StateReply};
 use crm_tools::access::AccessError;
 use crm_tools::{files, paths};
 use nix::unistd::{Group, User, chown};
 
 use crate::conf_file::of_new_cluster;
-use crate::{conf_file, daemon};
-use crate::levels::cluster::{export};
-use crate::setup::{init};
+use crate::levels::cluster::export;
 use crate::progress::Progress;
 use crate::session::{Call, Failure, Outcome, Session};
+use crate::setup::init;
+use crate::{conf_file, daemon};
 
 /// Where Corosync and Pacemaker keep what makes a cluster.
 const COROSYNC: &str = "/etc/corosync";

@@ -12,10 +12,10 @@ mod state_disk;
 
 use std::time::Duration;
 
+use crm_api::proto::{Deaf, StateReply};
 use crm_language::configuration::Configuration;
 use crm_language::message::Message;
 use crm_messaging::config::ClusterConf;
-use crm_messaging::proto::{Deaf, StateReply};
 use crm_tools::access::AccessError;
 use crm_tools::render::status::ctime;
 use serde::Serialize;
@@ -447,7 +447,7 @@ fn takes_the_quorum(session: &mut Session, state: &StateReply) -> Result<bool, F
     // The file may have been changed since the daemon has read it, so it is only asked if the daemon does not say.
     let by_file = || {
         let config = ClusterConf::parse("cluster.conf", &read_config().ok()?).ok()?;
-        Some(config.needs_for_quorum(state))
+        Some(state.quorate && config.lacks_quorum(&state.online_peers(), state.device_works()))
     };
     if state.needed_for_quorum.or_else(by_file) != Some(true) {
         return Ok(false);

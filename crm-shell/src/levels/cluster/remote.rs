@@ -4,17 +4,17 @@
 use std::os::unix::fs::PermissionsExt as _;
 use std::time::Duration;
 
+use crm_api::proto::{CommandRequest, FileCopy, FileGift};
 use crm_language::message::Message;
 use crm_messaging::config::{ClusterConf, NodeConf, with_name};
-use crm_messaging::proto::{CommandRequest, FileCopy, FileGift};
 use crm_tools::paths;
 use serde_json::json;
 
 use crate::command::Call;
 use crate::failure::{Failure, Outcome};
-use crate::{conf_file, daemon};
 use crate::progress::Progress;
 use crate::session::Session;
+use crate::{conf_file, daemon};
 
 /// How long a command may take where nothing else is said.
 const COMMAND_WITHIN: Duration = Duration::from_secs(60);

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use crm_api::proto::{Revision, Version};
 use crm_core::cib::{Element, merge, parse};
 use crm_core::scalar::milliseconds;
 use crm_language::configuration::Configuration;
 use crm_language::message::Message;
-use crm_messaging::proto::{Revision, Version};
 use crm_tools::access::Note;
 use crm_tools::render::status::offset_time;
 use serde_json::json;

@@ -6,8 +6,8 @@ use crm_language::message::Message;
 use crm_tools::cluster_conf::{Entry, entries};
 use serde_json::json;
 
-use crate::conf_file::{AFTER, read_config, write};
 use crate::command::Call;
+use crate::conf_file::{AFTER, read_config, write};
 use crate::failure::{Failure, Outcome};
 use crate::session::Session;
 

@@ -4,18 +4,18 @@ pub mod links;
 
 use std::path::PathBuf;
 
+use crm_api::proto::{EventQuery, FileQuery, Member};
 use crm_language::message::Message;
 use crm_messaging::config::{ClusterConf, NodeConf, with_nodes};
 use crm_messaging::group::{ListId, NodeId};
-use crm_messaging::proto::{EventQuery, FileQuery, Member};
 use crm_tools::cluster_conf::{Entry, entries};
 use crm_tools::paths;
 use crm_tools::render::status::ctime;
 use serde_json::{Value, json};
 
-use crate::history::report;
 use crate::conf_file::{AFTER, RESTART, read_config, read_nodes, set_nodes, write};
-use crate::levels::cluster::{compare};
+use crate::history::report;
+use crate::levels::cluster::compare;
 use crate::session::{Call, Failure, Outcome, Session};
 use crate::table::{Action, Argument, Command};
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use crm_api::proto::Event;
 use crm_language::message::Message;
-use crm_messaging::proto::Event;
 use crm_tools::access::AccessError;
 use serde_json::{Value, json};
 

@@ -4,10 +4,10 @@ mod follow;
 
 use std::path::{Path, PathBuf};
 
+use crm_api::proto::Event;
 use crm_core::cib::Element;
 use crm_language::configuration::Configuration;
 use crm_language::message::Message;
-use crm_messaging::proto::Event;
 use regex::Regex;
 use serde_json::json;
 

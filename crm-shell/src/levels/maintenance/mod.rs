@@ -8,12 +8,12 @@ use crm_language::vocabulary::boolean;
 use crm_lrm::operation::ExecutionStatus;
 use crm_tools::render::status::result_text;
 
+use crate::change::change;
 use crate::command::{Action, Argument, Call, Command};
 use crate::editor::open;
 use crate::failure::Outcome;
-use crate::change::change;
-use crate::levels::{ra};
-use crate::levels::configure::{rsctest};
+use crate::levels::configure::rsctest;
+use crate::levels::ra;
 use crate::session::Session;
 
 /// What agents can be asked for.

@@ -1,17 +1,17 @@
 //! Nodes.
 
+use crm_api::proto::{AttributeUpdate, CleanupRequest, FenceRequest};
 use crm_core::cib::Element;
 use crm_core::cib::attributes::{AttributeChange, set_attribute};
 use crm_language::message::Message;
 use crm_language::{Style, pair};
-use crm_messaging::proto::{AttributeUpdate, CleanupRequest, FenceRequest};
 use crm_tools::access::AccessError;
 use serde_json::{Map, Value, json};
 
+use crate::change::change;
 use crate::command::{Action, Argument, Call, Command};
 use crate::editor::{self, open};
 use crate::failure::{Failure, Outcome};
-use crate::change::change;
 use crate::overview::NodeRow;
 use crate::progress::Progress;
 use crate::session::Session;

@@ -173,7 +173,9 @@ pub fn apply(session: &mut Session, name: &str, value: &str) -> Result<(), Messa
         Form::YesNo if crm_language::vocabulary::boolean(value).is_none() => {
             return Err(wrong("yes or no"));
         }
-        Form::Colours => drop(crate::levels::configure::listing::Scheme::parse(value).map_err(|e| wrong(&e))?),
+        Form::Colours => {
+            drop(crate::levels::configure::listing::Scheme::parse(value).map_err(|e| wrong(&e))?)
+        }
         Form::OneOf(all) if !all.contains(&value) => return Err(wrong(&all.join(", "))),
         _ => {}
     }

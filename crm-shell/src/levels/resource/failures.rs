@@ -1,16 +1,16 @@
 //! `resource cleanup`, `refresh` and `failcount`
 
+use crm_api::proto::{AttributeUpdate, CleanupRequest};
 use crm_core::cib::Element;
 use crm_language::message::Message;
-use crm_messaging::proto::{AttributeUpdate, CleanupRequest};
 use crm_tools::resources;
 use serde_json::json;
 
 use super::{named, primitives, targets};
+use crate::change::not_found;
 use crate::command::Call;
 use crate::editor::{self, open};
 use crate::failure::{Failure, Outcome};
-use crate::change::not_found;
 use crate::session::Session;
 
 /// Cleans up every primitive in these resources.

@@ -1,10 +1,10 @@
 //! Starting, stopping, moving and looking at resources.
 
-pub mod secret;
-mod trace;
 mod failures;
 mod moves;
 mod restart;
+pub mod secret;
+mod trace;
 
 use crm_core::cib::Element;
 use crm_language::configuration::{Configuration, references};
@@ -15,10 +15,10 @@ use serde_json::json;
 use self::failures::{cleanup, failcount, refresh};
 use self::moves::{ban, clear, do_move};
 use self::restart::restart;
+use crate::change::{change, delete_checked, not_found, set_checked};
 use crate::command::{Action, Argument, Call, Command};
 use crate::editor::{self, Editor, open};
 use crate::failure::{Failure, Outcome};
-use crate::change::{change, delete_checked, not_found, set_checked};
 use crate::places::Places;
 use crate::session::Session;
 

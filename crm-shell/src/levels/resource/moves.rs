@@ -8,10 +8,10 @@ use crm_language::{Kind, SchemaVersion, World as _, is_member};
 use crm_tools::compat::tools::resource::places::{cli_constraint, end_after};
 
 use super::{is_promotable, owner, require, targets};
+use crate::change::change;
 use crate::command::Call;
 use crate::editor::{self, open};
 use crate::failure::{Failure, Outcome};
-use crate::change::change;
 use crate::forecast;
 use crate::places::Places;
 use crate::session::Session;

@@ -7,9 +7,9 @@ use crm_tools::resources::restart::{Restart, are_over};
 
 use super::{at_least_one, owner, set_meta, targets};
 use crate::command::Call;
+use crate::daemon::idle_within;
 use crate::editor::{self, open};
 use crate::failure::Outcome;
-use crate::daemon::idle_within;
 use crate::session::Session;
 
 /// How long the stop or the start may take. The cluster continues after that.

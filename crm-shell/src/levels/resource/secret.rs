@@ -5,17 +5,17 @@
 
 use std::io::{BufRead as _, IsTerminal as _, Read as _, Write as _};
 
+use crm_api::proto::SecretUpdate;
 use crm_language::MASK;
 use crm_language::message::Message;
 use crm_lrm::secrets::{self, REFERENCE};
-use crm_messaging::proto::SecretUpdate;
 use crm_tools::paths;
 use nix::sys::termios::{LocalFlags, SetArg, tcgetattr, tcsetattr};
 
+use crate::change::{change, check_value, not_found};
 use crate::command::Call;
 use crate::editor::open;
 use crate::failure::{Failure, Outcome};
-use crate::change::{change, check_value, not_found};
 use crate::session::Session;
 
 /// What can be done with a secret.

@@ -6,10 +6,10 @@ use crm_language::configuration::{Configuration, Object};
 use crm_language::message::Message;
 use crm_language::{Kind, vocabulary::boolean};
 
+use crate::change::{change, not_found};
 use crate::command::Call;
 use crate::editor::open;
 use crate::failure::{Failure, Outcome};
-use crate::change::{change, not_found};
 use crate::session::Session;
 
 /// What is traced of a resource: an operation, one interval of it, and where to.

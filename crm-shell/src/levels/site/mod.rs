@@ -1,8 +1,8 @@
 //! Tickets.
 
+use crm_api::proto::TicketUpdate;
 use crm_core::cib::Element;
 use crm_language::message::Message;
-use crm_messaging::proto::TicketUpdate;
 use crm_tools::render::status::ctime;
 use serde_json::json;
 

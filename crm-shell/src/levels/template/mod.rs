@@ -8,8 +8,8 @@ use crm_language::wizard::{self, Wizard};
 
 use crate::command::{Action, Argument, Call, Command};
 use crate::failure::{Failure, Outcome};
-use crate::levels::configure::{load};
-use crate::levels::{script};
+use crate::levels::configure::load;
+use crate::levels::script;
 use crate::session::Session;
 
 /// Its commands.

@@ -5,12 +5,12 @@ use std::cell::OnceCell;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use crm_api::proto;
 use crm_core::acl::{Denied, Policy};
 use crm_core::cib::attributes::{AttributeChange, set_attribute, set_utilization};
 use crm_core::cib::schema::validate;
 use crm_core::cib::tickets::{TicketChange, change_ticket};
 use crm_core::cib::{Element, Version, parse};
-use crm_messaging::proto;
 use nix::unistd::{Group, User};
 
 use super::{Access, AccessError, Result, refuse_unfit, user_in_use};

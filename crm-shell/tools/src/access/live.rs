@@ -7,18 +7,14 @@ use std::path::PathBuf;
 use std::pin::{Pin, pin};
 use std::time::Duration;
 
+use crm_api::client::{self, Client, ConnectError};
+use crm_api::proto;
 use crm_core::cib::{Element, Patch, Version, parse};
 use crm_language::without_secrets;
-use crm_messaging::proto::{self, cluster_client::ClusterClient};
-use hyper_util::rt::TokioIo;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use tokio::runtime::Runtime;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::metadata::{Ascii, MetadataValue};
-use tonic::service::Interceptor;
-use tonic::service::interceptor::InterceptedService;
-use tonic::transport::{Channel, Endpoint};
-use tonic::{Code, Request, Status};
+use tonic::{Code, Status};
 
 use super::{Access, AccessError, Note, Result, Updates, refuse_unfit, user_in_use};
 
@@ -26,8 +22,6 @@ use super::{Access, AccessError, Note, Result, Updates, refuse_unfit, user_in_us
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// For requests that end when their reader has enough.
 const FOR_EVER: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
-/// A CIB is tens of megabytes at most.
-const MESSAGE_LIMIT: usize = 512 << 20;
 /// After this time a person is told what a command waits for.
 const SILENT_WAIT: Duration = Duration::from_secs(4);
 /// Updates that have been read and wait for the socket.
@@ -41,22 +35,6 @@ pub struct LiveAccess {
     user: Option<String>,
     /// The configuration that was read last, in its `cib` element.
     last_read: Option<Element>,
-}
-
-/// What speaks to the daemon.
-pub type Client = ClusterClient<InterceptedService<Channel, For>>;
-
-/// Says in every request for whom it is.
-#[derive(Clone, Debug)]
-pub struct For(Option<MetadataValue<Ascii>>);
-
-impl Interceptor for For {
-    fn call(&mut self, mut request: Request<()>) -> std::result::Result<Request<()>, Status> {
-        if let Some(user) = &self.0 {
-            request.metadata_mut().insert("crm-user", user.clone());
-        }
-        Ok(request)
-    }
 }
 
 struct Connection {
@@ -100,27 +78,14 @@ impl LiveAccess {
             _ => self.no_daemon(e),
         })?;
         let same = socket.set_nonblocking(true).and_then(|()| socket.try_clone());
-        let mut first = Some(same.map_err(|e| self.no_daemon(e))?);
-        let connector = tower::service_fn(move |_| {
-            let ready = first.take();
-            let path = path.clone();
-            async move {
-                let stream = match ready {
-                    Some(stream) => tokio::net::UnixStream::from_std(stream)?,
-                    None => tokio::net::UnixStream::connect(path).await?,
-                };
-                Ok::<_, std::io::Error>(TokioIo::new(stream))
+        let same = same.map_err(|e| self.no_daemon(e))?;
+        let connected = runtime.block_on(client::connect(same, path, self.user.as_deref()));
+        let client = connected.map_err(|error| match error {
+            ConnectError::InvalidUser => {
+                AccessError::Invalid("CIB_user is not a valid user name".into())
             }
-        });
-        let channel = runtime
-            .block_on(Endpoint::from_static("http://crm").connect_with_connector(connector))
-            .map_err(|e| self.no_daemon(e))?;
-        let user = self.user.as_ref().map(|name| name.parse()).transpose();
-        let user =
-            user.map_err(|_| AccessError::Invalid("CIB_user is not a valid user name".into()))?;
-        let client = ClusterClient::with_interceptor(channel, For(user))
-            .max_decoding_message_size(MESSAGE_LIMIT)
-            .max_encoding_message_size(MESSAGE_LIMIT);
+            ConnectError::Transport(error) => self.no_daemon(error),
+        })?;
         Ok(Connection { runtime, client, socket })
     }
 

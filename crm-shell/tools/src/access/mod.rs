@@ -9,9 +9,9 @@ pub mod shadow;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use crm_api::proto;
 use crm_core::cib::attributes::value_of;
 use crm_core::cib::{Element, ParseError};
-use crm_messaging::proto;
 
 pub use file::FileAccess;
 pub(crate) use file::is_in_group;

@@ -1,7 +1,7 @@
 //! Problems that only the daemon knows of.
 
+use crm_api::proto::{CommitTrial, StateReply};
 use crm_core::trouble::Kind;
-use crm_messaging::proto::{CommitTrial, StateReply};
 
 use super::{Code, Problem, Scope};
 use crate::access::Access;

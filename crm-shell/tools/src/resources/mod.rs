@@ -3,11 +3,11 @@
 pub mod restart;
 pub mod validation;
 
+use crm_api::proto::CleanupRequest;
 use crm_core::cib::Element;
 use crm_core::rules::Moment;
 use crm_core::scheduler::model::{Cluster, RscIx, View as _};
 use crm_core::scheduler::{self, Input};
-use crm_messaging::proto::CleanupRequest;
 
 use crate::access::{Access, AccessError, Result};
 

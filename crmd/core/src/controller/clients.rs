@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crm_api::proto;
 use crm_core::cib::attributes::{AttributeChange, set_attribute};
 use crm_core::cib::schema::Schema;
 use crm_core::cib::{Element, Patch, Version, parse};
 use crm_core::scheduler::model::Release;
 use crm_messaging::group::NodeId;
-use crm_messaging::proto;
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{
     Answer, Ask, AskFence, AskState, AttributeChange as AttributeMessage, Commit, Failure, Fenced,

@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
+use crm_api::proto;
 use crm_core::cib::{Element, Version};
 use crm_core::transition::Graph;
 use crm_lrm::operation::{Operation, OperationResult};
 use crm_lrm::secrets::Secret;
 use crm_messaging::config::{ClusterConf, NodeConf};
 use crm_messaging::group::{ListId, NodeId, View};
-use crm_messaging::proto;
 use crm_messaging::proto::peer::{Agent, Finding, Inquiry, Step};
 
 use super::replica::LogEntry;

@@ -9,12 +9,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use crm_api::proto::{self, FileCopy, NodeReload};
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{
     CommandWanted, FileGiven, FileWanted, Finding, Inquiry, ReloadWanted, inquiry,
 };
-use crm_messaging::proto::{self, FileCopy, NodeReload};
 use crm_messaging::tasks::{self, Task};
 
 use super::clients::Waiting;

@@ -61,10 +61,10 @@ mod yielded;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use crm_api::proto::QuorumDevice;
 use crm_core::cib::Version;
 use crm_messaging::config::ClusterConf;
 use crm_messaging::group::{NodeId, RingId, View};
-use crm_messaging::proto::QuorumDevice;
 use crm_messaging::proto::peer::AttributeChange;
 use crm_messaging::proto::peer::envelope::Body;
 

@@ -626,8 +626,7 @@ mod tests {
         assert_eq!(was.child("configuration"), before.as_ref());
         assert_eq!(is.child("configuration"), a.cib().child("configuration"));
         assert_eq!(is.attr("validate-with"), Some(FIRST_SCHEMA), "of that time");
-        let all =
-            a.past().answer(&crm_messaging::proto::RevisionQuery::default()).unwrap().revisions;
+        let all = a.past().answer(&crm_api::proto::RevisionQuery::default()).unwrap().revisions;
         let told: Vec<_> =
             all.iter().map(|r| (&*r.node, &*r.reason, r.objects.join(" "))).collect();
         assert_eq!(

@@ -1,10 +1,10 @@
 //! What the controller says about itself.
 
+use crm_api::proto::{self, Member, StateReply, Version as WireVersion};
 use crm_core::cib::remote::remote_resources;
 use crm_core::trouble::Kind as Trouble;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::{FencingUnderWay, Result as OpResult};
-use crm_messaging::proto::{self, Member, StateReply, Version as WireVersion};
 
 use super::Controller;
 use super::membership::Phase;

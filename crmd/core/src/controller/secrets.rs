@@ -5,9 +5,9 @@
 
 use std::collections::BTreeMap;
 
+use crm_api::proto::SecretUpdate;
 use crm_lrm::secrets::{COUNT_MAX, DELETED_MAX, Hidden, Secret};
 use crm_messaging::group::NodeId;
-use crm_messaging::proto::SecretUpdate;
 use crm_messaging::proto::peer::Secret as SecretMessage;
 use crm_messaging::proto::peer::envelope::Body;
 

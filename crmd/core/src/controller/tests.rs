@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+use crm_api::proto;
 use crm_core::cib::Version;
 use crm_core::cib::tickets::ticket_state;
 use crm_core::transition::{
@@ -11,7 +12,6 @@ use crm_core::transition::{
 };
 use crm_lrm::operation::{CallId, ExecutionStatus, ExitCode, Operation, OperationResult};
 use crm_messaging::group::{NodeId, RingId, View};
-use crm_messaging::proto;
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Order, Ring};
 

@@ -10,11 +10,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crm_api::proto::TicketUpdate;
 use crm_core::cib::Element;
 use crm_core::cib::tickets::{TicketChange, change_ticket, ticket_state};
 use crm_core::scalar::is_true;
 use crm_messaging::group::NodeId;
-use crm_messaging::proto::TicketUpdate;
 use crm_messaging::proto::peer::TicketChange as Message;
 use crm_messaging::proto::peer::envelope::Body;
 

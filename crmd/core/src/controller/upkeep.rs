@@ -7,10 +7,10 @@
 
 use std::time::Duration;
 
+use crm_api::proto::{CommitRequest, CommitTrial};
 use crm_core::cib::{Element, Patch, Version, impose, requests, restart};
 use crm_core::rules::Moment;
 use crm_messaging::proto::peer::{Commit, Link, Revision};
-use crm_messaging::proto::{CommitRequest, CommitTrial};
 
 use super::Controller;
 use super::replica::Chain;

@@ -3,10 +3,10 @@
 use std::io::{BufRead as _, Read as _};
 use std::process::ExitCode;
 
+use crm_api::proto::{Attribute, AttributeUpdate};
 use crm_core::cib::Element;
 use crm_core::scalar::milliseconds;
 use crm_lrm::BuiltIn;
-use crm_messaging::proto::{Attribute, AttributeUpdate};
 use regex::Regex;
 
 use super::super::options::{COMMON, Group, Parsed, Value, opt};

@@ -2,10 +2,10 @@
 
 use std::process::ExitCode;
 
+use crm_api::proto::AttributeUpdate;
 use crm_core::cib::Element;
 use crm_core::cib::attributes::{PairName, node_id, set_pair};
 use crm_lrm::BuiltIn;
-use crm_messaging::proto::AttributeUpdate;
 use regex::Regex;
 
 use super::super::options::{COMMON, Group, Opt, PLAIN, Value, long, old, opt};

@@ -66,7 +66,7 @@ fn failcount(run: &mut Run<'_>) -> Done {
         Target::node(node.clone(), String::new(), true)
             .check_node(&cib)
             .map_err(|_| not_found("Node", &node))?;
-        let request = crm_messaging::proto::CleanupRequest {
+        let request = crm_api::proto::CleanupRequest {
             resource: resource.clone(),
             node: node.clone(),
             failed_only: true,

@@ -3,11 +3,11 @@
 use std::io::BufRead as _;
 use std::process::ExitCode;
 
+use crm_api::proto::SecretUpdate;
 use crm_core::cib::Element;
 use crm_core::cib::attributes::{PairName, set_pair};
 use crm_lrm::BuiltIn;
 use crm_lrm::secrets::{self, REFERENCE};
-use crm_messaging::proto::SecretUpdate;
 
 use super::super::options::{Group, PLAIN, Value, opt};
 use super::resource::{configured, edit};

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 
+use crm_api::proto::TicketUpdate;
 use crm_core::cib::Element;
 use crm_core::cib::tickets::ticket_state;
 use crm_lrm::BuiltIn;
-use crm_messaging::proto::TicketUpdate;
 
 use super::super::options::{Group, NEWER_FORMS, PLAIN, Value, opt};
 use super::{Done, Failure, IGNORED, Run, Tool, usage};

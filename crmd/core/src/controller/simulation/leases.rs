@@ -1,7 +1,7 @@
 //! Leases without fencing: the order of stops, their time, and the resources that are not stopped (R1, R5, R6, R8).
 
+use crm_api::proto;
 use crm_core::cib::{Element, parse};
-use crm_messaging::proto;
 
 use super::*;
 use crate::controller::Request;

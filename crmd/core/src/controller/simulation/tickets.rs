@@ -1,7 +1,7 @@
 //! Acknowledged ticket changes outlive partitions and restarts.
 
+use crm_api::proto;
 use crm_core::cib::tickets::ticket_state;
-use crm_messaging::proto;
 
 use super::leases::{N1, N2, N3, changes, cluster, prefers, primitive};
 use super::restarts::restart;

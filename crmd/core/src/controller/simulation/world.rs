@@ -21,13 +21,13 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use bytes::Bytes;
+use crm_api::proto;
 use crm_core::cib::{Element, Version};
 use crm_core::rules::Moment;
 use crm_core::scheduler::{Input as SchedulerInput, schedule};
 use crm_lrm::operation::{CallId, ExecutionStatus, ExitCode, Operation, OperationResult};
 use crm_lrm::secrets::Secret;
 use crm_messaging::group::{Departure, NodeId, RingId, View};
-use crm_messaging::proto;
 
 use super::super::replica::Replica;
 use super::super::{

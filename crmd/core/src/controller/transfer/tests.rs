@@ -3,10 +3,10 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use crm_api::proto::{self, commit_request::Change};
 use crm_core::cib::Element;
 use crm_messaging::config::ClusterConf;
 use crm_messaging::group::{RingId, View};
-use crm_messaging::proto::{self, commit_request::Change};
 
 use super::*;
 use crate::controller::replica::{Chain, Replica, empty_cib};

@@ -4,8 +4,8 @@ use std::fmt::Write as _;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
+use crm_api::proto::{FileCopy, FileQuery, ReloadRequest};
 use crm_lrm::BuiltIn;
-use crm_messaging::proto::{FileCopy, FileQuery, ReloadRequest};
 
 use super::super::super::options::{Group, Value, long, opt};
 use super::super::{Done, Failure, IGNORED, Run, Tool};

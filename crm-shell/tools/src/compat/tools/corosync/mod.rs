@@ -8,9 +8,9 @@ mod quorumtool;
 
 use std::process::ExitCode;
 
+use crm_api::proto::StateReply;
 use crm_lrm::BuiltIn;
 use crm_messaging::config::ClusterConf;
-use crm_messaging::proto::StateReply;
 
 use super::super::console::Process;
 use super::{Failure, Run, Surroundings, Tool};

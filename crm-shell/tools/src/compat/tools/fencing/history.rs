@@ -1,7 +1,7 @@
 //! What was fenced, as the cluster has recorded it in the status.
 
+use crm_api::proto;
 use crm_core::cib::Element;
-use crm_messaging::proto;
 
 use super::super::{Done, Run};
 use super::found;

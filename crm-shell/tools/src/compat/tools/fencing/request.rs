@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use crm_api::proto;
 use crm_core::scalar::milliseconds;
-use crm_messaging::proto;
 
 use super::super::{Done, Failure, Run, now, usage};
 use super::{NAME, number, timeout};

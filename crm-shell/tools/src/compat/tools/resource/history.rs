@@ -1,12 +1,12 @@
 //! Recorded operations: forgetting them, adding a failure, and their digests.
 
+use crm_api::proto;
 use crm_core::Score;
 use crm_core::cib::Element;
 use crm_core::scalar::milliseconds;
 use crm_core::scheduler::digest::digest;
 use crm_core::scheduler::input::ops::op_params;
 use crm_core::scheduler::model::{Cause, Cluster, Discovery, RscIx, ScoreTable, Table, Task};
-use crm_messaging::proto;
 
 use super::super::attribute::Target;
 use super::super::{Done, Failure, Run, cluster, now, usage};

@@ -1,9 +1,9 @@
 //! What clients ask of the pretended world, and what is seen of it.
 
+use crm_api::proto;
 use crm_core::cib::{Element, Patch, parse};
 use crm_core::scheduler::model::Release;
 use crm_messaging::group::NodeId;
-use crm_messaging::proto;
 
 use super::{Ms, World};
 use crate::controller::replica::Replica;

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
+use crm_api::proto;
 use crm_core::cib::Version;
 use crm_lrm::operation::{CallId, ExecutionStatus, ExitCode, Operation, OperationResult};
 use crm_messaging::group::NodeId;
-use crm_messaging::proto;
 use crm_messaging::proto::peer::envelope::Body;
 
 use super::{Later, World};

@@ -174,7 +174,7 @@ pub fn apply(session: &mut Session, name: &str, value: &str) -> Result<(), Messa
             return Err(wrong("yes or no"));
         }
         Form::Colours => {
-            drop(crate::levels::configure::listing::Scheme::parse(value).map_err(|e| wrong(&e))?)
+            crate::levels::configure::listing::Scheme::parse(value).map_err(|e| wrong(&e))?;
         }
         Form::OneOf(all) if !all.contains(&value) => return Err(wrong(&all.join(", "))),
         _ => {}

@@ -6,6 +6,7 @@
 
 mod chaos;
 mod coverage;
+mod digest;
 mod durability;
 mod large;
 mod leases;

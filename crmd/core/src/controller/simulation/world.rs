@@ -35,6 +35,7 @@ use super::super::{
     RequestId, Service, Settings, watchdog_wait,
 };
 use super::coverage::Coverage;
+use super::digest::Digest;
 use super::planted::{Bug, forget_pending};
 use crate::replication::Word;
 use crate::storage::{Job, Writer};
@@ -249,6 +250,7 @@ pub struct World {
     pub seen: Coverage,
     /// Everything is told.
     log: bool,
+    digest: Option<Digest>,
 }
 
 impl World {
@@ -334,6 +336,7 @@ impl World {
             safety: Default::default(),
             seen: Coverage::default(),
             log: std::env::var_os("SIM_TRACE").is_some(),
+            digest: Digest::from_env(seed),
         }
     }
 
@@ -394,6 +397,10 @@ impl World {
             _ => false,
         };
         let effects = n.controller.handle(now, input);
+        if let Some(digest) = &mut self.digest {
+            effects.iter().for_each(|effect| digest.record(self.now, node, effect));
+            digest.record(self.now, node, &n.controller.wake_at());
+        }
         self.touched.insert(node);
         if alone {
             let others = (1..=self.count).map(NodeId).filter(|other| *other != node);
@@ -669,7 +676,12 @@ impl World {
             self.run_watchdogs();
             self.follow_lists();
             if until == end {
-                return;
+                break;
+            }
+        }
+        if let Some(digest) = &mut self.digest {
+            for (id, node) in &self.nodes {
+                digest.record(self.now, *id, &node.controller.state_reply());
             }
         }
     }

@@ -1,6 +1,14 @@
-//! The wall clock's zone, for date rules.
+//! The wall clock.
 
-/// Seconds east of UTC, now; 0 if the system does not say.
+use std::time::{SystemTime, UNIX_EPOCH};
+
+/// Milliseconds since the epoch.
+pub fn wall_ms() -> u64 {
+    let time = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// The current offset of the local time zone, in seconds east of UTC; 0 if it is unknown.
 pub fn utc_offset_s() -> i32 {
     jiff::Zoned::now().offset().seconds()
 }

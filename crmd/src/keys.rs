@@ -8,15 +8,17 @@ use std::fs::{self, Permissions};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
 use std::time::Duration;
 
 use crm_messaging::config::{AuthKey, Keyring};
-use crm_messaging::engine::Handle;
 use crm_messaging::link::rotation::{Recipient, Request, Status, Step};
 use crmd_core::files;
 use prost::Message as _;
 use tokio::sync::watch;
+
+use crate::engine::Engine;
 
 const NEXT: &str = "next";
 const PREVIOUS: &str = "previous";
@@ -43,9 +45,14 @@ impl Keys {
     ///
     /// # Errors
     /// The thread cannot be created.
-    pub fn start(path: &Path, current: AuthKey, node: &str, ring: Handle) -> io::Result<Keys> {
+    pub fn start(
+        path: &Path,
+        current: AuthKey,
+        node: &str,
+        engine: Arc<dyn Engine>,
+    ) -> io::Result<Keys> {
         let mut store = Store::open(path, current.clone());
-        ring.set_keys(store.keyring());
+        engine.set_keys(store.keyring());
         let (jobs, queue) = sync_channel::<Job>(QUEUE);
         let (publish, state) = watch::channel((current, Vec::new()));
         let node = node.to_owned();
@@ -59,7 +66,7 @@ impl Keys {
                 publish.send_replace((store.current.clone(), store.problems(&node)));
                 if let Some((answer, reply)) = done {
                     // Before the answer, which lets other nodes take the next step.
-                    ring.set_keys(store.keyring());
+                    engine.set_keys(store.keyring());
                     reply(answer.map(|status| status.encode_to_vec()));
                 }
             }

@@ -1,15 +1,14 @@
-//! The cluster daemon: what connects the controller of [`crmd_core`] to ring, disk, agents and clients.
+//! The cluster daemon: connects the controller of [`crmd_core`] to the engine, the disk, agents and clients.
 
 mod adopt;
 mod agent_updates;
-mod alarm;
 mod alerts;
-mod batching;
-mod checkpoint;
 mod clock;
 mod connections;
 mod doorman;
 mod driver;
+mod engine;
+mod executor;
 mod fence_test;
 mod gate;
 mod guardian;
@@ -21,7 +20,6 @@ mod nodelist;
 mod notify;
 mod reload;
 mod remote;
-mod ringstate;
 mod running;
 mod scores;
 mod server;

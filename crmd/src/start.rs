@@ -1,34 +1,37 @@
 //! From configuration, key and state on disk to a running daemon.
 
-use std::collections::BTreeMap;
 use std::io::Write as _;
-use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::sync::Arc;
 use std::time::Duration;
 
+use crm_lrm::alerts::Alerts;
 use crm_lrm::{BuiltIn, Lrm, LrmConfig};
 use crm_messaging::config::{
     AuthKey, ClusterConf, LoggingConf, Severity, find_local, local_addresses,
 };
 use crm_messaging::door::Tokens;
-use crm_messaging::engine::{self, EngineConfig};
-use crm_messaging::group::NodeId;
+use crm_messaging::engine::EngineConfig;
 use crm_witness::Follower;
 use crmd_core::controller::{Controller, Settings};
 use crmd_core::storage;
-use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
 
 use crate::adopt::Own;
 use crate::doorman::Doorman;
-use crate::driver::{self, End, Surroundings};
+use crate::driver::{
+    self, Background, Clients, Configuration, Disk, End, EventLog, Fencer, Group, NodeQueries,
+    Parts, Planner, Supervision,
+};
 use crate::guardian::{self, GUARDED, Guardian, RELEASE};
 use crate::journal::Journal;
+use crate::keys::Keys;
 use crate::logging::say;
 use crate::reload::InForce;
 use crate::running::Running;
-use crate::{adopt, gate, logging, modes, nodelist, notify, server};
+use crate::scores::ScoreFile;
+use crate::{adopt, engine, gate, logging, modes, nodelist, notify, server};
 
 /// Results and requests that may wait for the controller.
 const QUEUE: usize = 1024;
@@ -294,27 +297,16 @@ async fn serve(
     in_force: InForce,
     lrm: LrmConfig,
 ) -> Result<End, String> {
-    let catch = |kind| signal(kind).map_err(|e| e.to_string());
-    let signals = [catch(SignalKind::terminate())?, catch(SignalKind::interrupt())?];
-    let (reported, stored) = mpsc::unbounded_channel();
-    let report = move |result| {
-        // The daemon may be ending.
-        let _ = reported.send(result);
-    };
-    let cib_dir = places.state.join("cib");
-    let storage = storage::start(cib_dir.clone(), report)
-        .map_err(|e| format!("cannot write to {}: {e}", cib_dir.display()))?;
-    let key = ring.key.clone();
-    let first = |node: &engine::Peer| Some((node.id, *node.addresses.first()?));
-    let doors: BTreeMap<NodeId, SocketAddr> = ring.nodes.iter().filter_map(first).collect();
-    let own_door = doors.get(&ring.local).copied();
-    let (ring, events) = engine::start(ring).map_err(|e| e.to_string())?;
-    let keys = crate::keys::Keys::start(&places.authkey, key, node, ring.clone())
+    let supervision = Supervision::new(guardian.clone(), controller.health())?;
+    let cib_directory = places.state.join("cib");
+    let disk = Disk::start(&cib_directory, places.state.join("secrets"))?;
+    let (key, peers) = (ring.key.clone(), ring.nodes.clone());
+    let local = peers.iter().find(|peer| peer.id == ring.local);
+    let join_address = local.and_then(|peer| peer.addresses.first().copied());
+    let connection = engine::ring::start(ring, device).map_err(|e| e.to_string())?;
+    let engine = Arc::clone(&connection.engine);
+    let keys = Keys::start(&places.authkey, key, node, Arc::clone(&engine))
         .map_err(|e| format!("cannot start the thread for the cluster key: {e}"))?;
-    let witness = device.as_ref().map(Follower::report);
-    if let Some(device) = device {
-        tokio::spawn(device.run(ring.clone()));
-    }
     let (done, results) = mpsc::channel(QUEUE);
     let lrm = Lrm::new(lrm, done).map_err(|e| format!("cannot run agents: {e}"))?;
     let (ask, requests) = mpsc::channel(QUEUE);
@@ -324,7 +316,7 @@ async fn serve(
         tokens: Tokens::new(&places.state),
         requests: ask.clone(),
     };
-    if let Some(address) = own_door
+    if let Some(address) = join_address
         && let Err(error) = doorman.start(address)
     {
         tracing::warn!("no machine can join through this node: TCP on {address}: {error}");
@@ -341,30 +333,26 @@ async fn serve(
         .map_err(|e| format!("cannot serve on {}: {e}", socket.display()))?;
     say(&format!("crmd: {node} is ready"));
     notify::ready(node);
-    let secrets = places.state.join("secrets");
-    let around = Surroundings {
-        door: server::Door::new(socket.clone(), open),
-        guardian,
-        running,
-        scores: crate::scores::ScoreFile::new(&places.run, node),
-        state: places.state.clone(),
-        keys,
-        doors,
-        secrets,
-        in_force,
-        ring,
-        events,
-        lrm,
+    tokio::spawn(guardian.beat(Arc::clone(&engine)));
+    let (background, completions) = Background::channel();
+    let state = places.state.clone();
+    let parts = Parts {
+        group: Group::new(connection),
+        executor: Box::new(lrm.clone()),
         results,
-        storage,
-        stored,
-        requests,
-        watchers,
-        journal,
-        witness,
-        signals,
+        fencer: Fencer::new(lrm.clone(), background.clone()),
+        planner: Planner::new(background.clone()),
+        disk,
+        running,
+        scores: ScoreFile::new(&places.run, node),
+        clients: Clients::new(requests, server::SocketMode::new(socket.clone(), open)),
+        events: EventLog::new(journal, watchers, Alerts::new(&lrm)),
+        queries: NodeQueries::new(places.config.clone(), lrm, background.clone()),
+        configuration: Configuration::new(in_force, keys, state, &peers, engine, background),
+        supervision,
+        completions,
     };
-    let end = driver::run(controller, around).await;
+    let end = driver::run(controller, parts, cib_directory).await;
     // A client that comes later sees at once that nobody is there.
     let _ = std::fs::remove_file(&socket);
     Ok(end)

@@ -14,11 +14,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use crm_messaging::engine::Handle;
 use crmd_core::controller::{Health, Watchdog};
 use crmd_core::watch::{Instruction, PULSES, Pulse};
 use tokio::io::{AsyncBufReadExt as _, BufReader, Lines};
 use tokio::time::MissedTickBehavior;
+
+use crate::engine::Engine;
 
 const ALIVE: u32 = 0;
 const INSTRUCT: u32 = 1;
@@ -55,13 +56,17 @@ impl Guardian {
     }
 
     /// Has the guardian feel the pulse of this process, beside its main loop.
-    pub(crate) async fn beat(self, ring: Handle) {
+    pub(crate) async fn beat(self, engine: Arc<dyn Engine>) {
         let mut beats = tokio::time::interval(PULSES);
         beats.set_missed_tick_behavior(MissedTickBehavior::Skip);
         loop {
             beats.tick().await;
             if self.is_leased.load(Ordering::Relaxed) {
-                self.say([PULSE, ring.is_quorate().into(), number(Some(ring.dead_after()))]);
+                self.say([
+                    PULSE,
+                    engine.is_quorate().into(),
+                    number(Some(engine.failure_timeout())),
+                ]);
             }
         }
     }

@@ -28,7 +28,7 @@ use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::{Pid, getpid, getppid};
 
 use life::Life;
-pub(crate) use link::{Guardian, reported};
+pub(crate) use link::{Guardian, Words, reported};
 use link::{Said, hear, report};
 pub(crate) use release::release;
 

@@ -11,34 +11,42 @@ use tokio::sync::{mpsc, oneshot};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 
-use super::authorize::denied;
-use super::{OPEN_REQUESTS, REQUEST_TIMEOUT, Service, answer, cut};
+use super::authorize::{Access, denied};
+use super::requests::{ControllerHandle, REQUEST_TIMEOUT, await_reply};
+use super::{OPEN_REQUESTS, sanitize};
 use crate::gate::Origin;
 
 /// One answer for each update of a stream.
 pub(super) type Answers = ReceiverStream<Result<AttributeReply, Status>>;
 
-impl Service {
+/// Authorizes attribute updates and submits them.
+#[derive(Clone)]
+pub(super) struct Attributes {
+    controller: ControllerHandle,
+    access: Access,
+}
+
+impl Attributes {
+    pub(super) fn new(controller: ControllerHandle, access: Access) -> Attributes {
+        Attributes { controller, access }
+    }
+
     /// Hands an update to the controller, if its sender may make it.
-    pub(super) async fn submit_update(
+    pub(super) async fn submit(
         &self,
         origin: Origin,
         mut update: AttributeUpdate,
     ) -> Result<oneshot::Receiver<Reply>, Status> {
-        let caller = self.member(origin).await?;
+        let caller = self.access.member(origin).await?;
         let wanted = update.clone();
-        self.check(&caller, move |policy, cib| may_update(policy, cib, &wanted)).await?;
+        self.access.check(&caller, move |policy, cib| may_update(policy, cib, &wanted)).await?;
         update.author = caller.name;
-        cut(&mut update.command);
-        self.submit(Wanted::UpdateAttribute(update)).await
+        sanitize(&mut update.command);
+        self.controller.submit(Wanted::UpdateAttribute(update)).await
     }
 
     /// Makes the updates of a stream in their order. Rights are checked for each one: a stream may last for days.
-    pub(super) fn update_all(
-        self,
-        origin: Origin,
-        mut updates: Streaming<AttributeUpdate>,
-    ) -> Answers {
+    pub(super) fn stream(self, origin: Origin, mut updates: Streaming<AttributeUpdate>) -> Answers {
         let (answers, stream) = mpsc::channel(OPEN_REQUESTS);
         tokio::spawn(async move {
             let mut open = VecDeque::new();
@@ -48,14 +56,14 @@ impl Service {
                 while let Some(update) = next.take() {
                     // A permanent attribute is a commit. It may have to be made again, and would be overtaken.
                     let is_transient = update.as_ref().is_ok_and(|update| update.transient);
-                    let reply = async { self.submit_update(origin.clone(), update?).await }.await;
+                    let reply = async { self.submit(origin.clone(), update?).await }.await;
                     if is_transient && reply.is_ok() && open.len() + 1 < OPEN_REQUESTS {
                         next = arrived(&mut updates).await;
                     }
                     open.push_back(reply);
                 }
                 while let Some(reply) = open.pop_front() {
-                    let outcome = async { answer(reply?, REQUEST_TIMEOUT).await }.await;
+                    let outcome = async { await_reply(reply?, REQUEST_TIMEOUT).await }.await;
                     let is_refused = outcome.is_err();
                     let sent = answers.send(outcome.map(|_| AttributeReply::default())).await;
                     if is_refused || sent.is_err() {

@@ -7,13 +7,30 @@ use crmd_core::controller::{Reply, Request as Wanted};
 use crmd_core::revisions::{self, Past};
 use tonic::{Code, Status};
 
-use super::{CurrentCib, REQUEST_TIMEOUT, Service, aside, unexpected};
-use crate::gate::{self, Caller, GROUP, Origin};
+use super::requests::{ControllerHandle, CurrentCib, REQUEST_TIMEOUT, unexpected};
+use super::run_blocking;
+use crate::gate::{self, Caller, GROUP, Gate, Origin};
 
 /// How often a commit without a base version is retried after losing a race.
 const MAX_RETRIES: u32 = 16;
 
-impl Service {
+/// Identifies callers, and checks their requests against the current CIB.
+#[derive(Clone)]
+pub(super) struct Access {
+    gate: Gate,
+    controller: ControllerHandle,
+}
+
+impl Access {
+    pub(super) fn new(controller: ControllerHandle) -> Access {
+        Access { gate: Gate::new(), controller }
+    }
+
+    /// The caller, who may be any local user.
+    pub(super) async fn caller(&self, origin: Origin) -> Result<Caller, Status> {
+        self.gate.caller(origin).await
+    }
+
     /// The caller, who must be allowed to use the socket.
     pub(super) async fn member(&self, origin: Origin) -> Result<Caller, Status> {
         let caller = self.gate.caller(origin).await?;
@@ -27,9 +44,9 @@ impl Service {
     }
 
     /// For requests that every local user may make if `status-for-everyone` is set.
-    pub(super) async fn onlooker(&self, origin: Origin) -> Result<(), Status> {
+    pub(super) async fn status_reader(&self, origin: Origin) -> Result<(), Status> {
         let caller = self.gate.caller(origin).await?;
-        if !caller.is_member() && !gate::is_open(&self.current_cib().await?.cib) {
+        if !caller.is_member() && !gate::is_open(&self.controller.current_cib().await?.cib) {
             return Err(status_is_private(&caller));
         }
         Ok(())
@@ -44,8 +61,10 @@ impl Service {
         if caller.is_exempt() {
             return Ok(());
         }
-        let (caller, CurrentCib { cib, .. }) = (caller.clone(), self.current_cib().await?);
-        aside(move || caller.policy(&cib).map_or(Ok(()), |policy| rule(&policy, &cib))).await?
+        let (caller, CurrentCib { cib, .. }) =
+            (caller.clone(), self.controller.current_cib().await?);
+        run_blocking(move || caller.policy(&cib).map_or(Ok(()), |policy| rule(&policy, &cib)))
+            .await?
     }
 
     /// For requests about one part of the CIB.
@@ -90,7 +109,7 @@ impl Service {
     ) -> Result<Reply, Status> {
         let mut retries = 0;
         loop {
-            let CurrentCib { cib, version, .. } = self.current_cib().await?;
+            let CurrentCib { cib, version, .. } = self.controller.current_cib().await?;
             let base = proto::Version {
                 admin_epoch: version.admin_epoch,
                 epoch: version.epoch,
@@ -104,16 +123,17 @@ impl Service {
             }
             let past = match request.settles {
                 None => None,
-                Some(_) => match self.ask(Wanted::Past, REQUEST_TIMEOUT).await? {
+                Some(_) => match self.controller.ask(Wanted::Past, REQUEST_TIMEOUT).await? {
                     Reply::Past(past) => Some(past),
                     other => return Err(unexpected(&other)),
                 },
             };
             let (who, wanted) = (caller.clone(), request.clone());
             let mut commit =
-                aside(move || authorized_commit(&who, &cib, past.as_deref(), wanted)).await??;
+                run_blocking(move || authorized_commit(&who, &cib, past.as_deref(), wanted))
+                    .await??;
             commit.base = Some(base);
-            match self.ask(Wanted::Commit(Box::new(commit)), REQUEST_TIMEOUT).await {
+            match self.controller.ask(Wanted::Commit(Box::new(commit)), REQUEST_TIMEOUT).await {
                 Err(stale)
                     if stale.code() == Code::Aborted
                         && named.is_none()

@@ -1,7 +1,7 @@
 //! The timer of the main loop.
 //!
-//! The time at which the loop wants to wake changes with nearly every input, and is hardly ever reached. To set one of
-//! tokio's timers wakes the thread that watches them, so this one is set anew only when it would be too late.
+//! The loop's deadline changes with nearly every input, and is rarely reached. Resetting a tokio timer wakes the timer
+//! thread, so this one is reset only when it would otherwise fire too late.
 
 use std::future::pending;
 use std::pin::Pin;
@@ -9,20 +9,20 @@ use std::time::{Duration, Instant};
 
 use tokio::time::Sleep;
 
-/// Rings at the time that was set last.
+/// Fires at the deadline that was set last.
 pub struct Alarm {
     wanted: Option<Instant>,
-    /// It ends at that time, or earlier.
+    /// Expires at or before `wanted`.
     timer: Pin<Box<Sleep>>,
 }
 
 impl Alarm {
-    /// One that is not set.
+    /// An alarm without a deadline.
     pub fn new() -> Alarm {
         Alarm { wanted: None, timer: Box::pin(tokio::time::sleep(Duration::ZERO)) }
     }
 
-    /// Takes the place of what was set before; none: it does not ring.
+    /// Replaces the deadline; `None` clears it.
     pub fn set(&mut self, at: Option<Instant>) {
         self.wanted = at;
         if let Some(at) = at.filter(|at| *at < self.timer.deadline().into_std()) {
@@ -30,7 +30,7 @@ impl Alarm {
         }
     }
 
-    /// Waits for the time. Nothing is lost if this is cancelled.
+    /// Waits for the deadline. Cancel-safe.
     pub async fn rings(&mut self) {
         let Some(at) = self.wanted else { return pending().await };
         self.timer.as_mut().await;

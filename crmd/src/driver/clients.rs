@@ -1,0 +1,78 @@
+//! Pairs the requests of local clients with the controller's replies.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crm_core::cib::Element;
+use crmd_core::controller::{Input, Reply, Request, RequestId};
+use tokio::sync::{mpsc, oneshot};
+
+use super::batching::Batch;
+use crate::server::{SocketMode, ToController};
+
+/// Requests of disconnected clients are forgotten after this many further requests.
+const SWEEP_INTERVAL: u64 = 256;
+
+/// The open requests of local clients.
+pub struct Clients {
+    requests: mpsc::Receiver<ToController>,
+    socket: SocketMode,
+    open: BTreeMap<RequestId, oneshot::Sender<Reply>>,
+    last_id: u64,
+    batch: Batch,
+}
+
+impl Clients {
+    /// Serves the requests that arrive on `requests`.
+    pub fn new(requests: mpsc::Receiver<ToController>, socket: SocketMode) -> Clients {
+        Clients { requests, socket, open: BTreeMap::new(), last_id: 0, batch: Batch::default() }
+    }
+
+    /// The time until which new requests are held back to form a batch, if they are.
+    pub(super) fn held_until(&self, now: Duration) -> Option<Duration> {
+        self.batch.holds_until(now)
+    }
+
+    /// The next request. Cancel-safe.
+    pub(super) async fn recv(&mut self) -> Option<ToController> {
+        self.requests.recv().await
+    }
+
+    pub(super) fn try_recv(&mut self) -> Option<ToController> {
+        self.requests.try_recv().ok()
+    }
+
+    /// Registers a request, and returns it as an input for the controller.
+    pub(super) fn accept(&mut self, request: ToController, now: Duration) -> Input {
+        let (request, reply) = match request {
+            ToController::Stop => return Input::Stop,
+            ToController::Restart(within) => return Input::Restart { within },
+            ToController::Request(request, reply) => (request, reply),
+        };
+        if self.last_id.is_multiple_of(SWEEP_INTERVAL) {
+            self.open.retain(|_, reply| !reply.is_closed());
+        }
+        self.last_id += 1;
+        let id = RequestId(self.last_id);
+        self.open.insert(id, reply);
+        match &request {
+            Request::Commit(_) => self.batch.add(id, true, now),
+            Request::UpdateAttribute(update) => self.batch.add(id, !update.transient, now),
+            _ => {}
+        }
+        Input::Client { id, request }
+    }
+
+    /// Delivers a reply, unless the client has disconnected.
+    pub(super) fn reply(&mut self, id: RequestId, reply: Reply, now: Duration) {
+        self.batch.answered(id, now);
+        if let Some(sender) = self.open.remove(&id) {
+            let _ = sender.send(reply);
+        }
+    }
+
+    /// Applies `status-for-everyone` to the socket.
+    pub(super) fn update_socket_mode(&mut self, cib: &Element) {
+        self.socket.update(cib);
+    }
+}

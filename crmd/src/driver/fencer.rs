@@ -1,0 +1,74 @@
+//! Runs fence agents on this node.
+
+use crm_lrm::operation::AgentName;
+use crm_lrm::{FenceAction, FenceDevice, Lrm};
+use crmd_core::controller::{FenceTask, FenceVerdict, Input, watchdog_wait};
+
+use super::background::Background;
+
+/// See the module's description.
+pub struct Fencer {
+    lrm: Lrm,
+    background: Background,
+}
+
+impl Fencer {
+    /// Runs the agents through `lrm`.
+    pub fn new(lrm: Lrm, background: Background) -> Fencer {
+        Fencer { lrm, background }
+    }
+
+    /// Runs one device, or waits for the target's watchdog. The result arrives as [`Input::FenceDone`].
+    pub(super) fn start(&self, task: FenceTask) {
+        let lrm = self.lrm.clone();
+        self.background.spawn(async move {
+            let (job, device) = (task.job, task.device.clone());
+            let verdict = match watchdog_wait(&task) {
+                Some(wait) => {
+                    tokio::time::sleep(wait).await;
+                    FenceVerdict::Done
+                }
+                None => run_device(&lrm, task).await,
+            };
+            Input::FenceDone { job, device, verdict }
+        });
+    }
+}
+
+async fn run_device(lrm: &Lrm, task: FenceTask) -> FenceVerdict {
+    let device = FenceDevice {
+        id: task.device,
+        agent: AgentName { class: "stonith".into(), provider: None, kind: task.kind },
+        params: task.params,
+    };
+    let action = match task.action.as_str() {
+        "on" => FenceAction::On,
+        "off" => FenceAction::Off,
+        _ => FenceAction::Reboot,
+    };
+    tokio::time::sleep(task.delay).await;
+    if action == FenceAction::On && !lrm.knows(&device, action).await {
+        return FenceVerdict::Failed(format!("{} cannot power nodes on", device.agent));
+    }
+    if !task.own && lrm.acts_only_on_target(&device, action).await {
+        let text = format!("{} acts only on the node that it is about", device.agent);
+        return FenceVerdict::Failed(text);
+    }
+    if task.check {
+        match lrm.can_fence(&device, &task.target, task.timeout).await {
+            Ok(true) => {}
+            Ok(false) => return FenceVerdict::NotMine,
+            Err(reason) => {
+                return FenceVerdict::Failed(format!("it does not list its hosts: {reason}"));
+            }
+        }
+    }
+    let result = lrm.fence(&device, action, &task.target, task.timeout).await;
+    if result.confirmed() {
+        FenceVerdict::Done
+    } else if result.reason.is_empty() {
+        FenceVerdict::Failed(format!("it failed with {}", result.exit.0))
+    } else {
+        FenceVerdict::Failed(result.reason)
+    }
+}

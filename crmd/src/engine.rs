@@ -1,0 +1,86 @@
+//! The interface to the group communication engine: membership views, totally ordered messages and quorum.
+//!
+//! The rest of the daemon uses only [`Engine`] and [`EventStream`]. [`ring`] implements them with our Totem ring. Any
+//! other implementation must keep the guarantees of [`crm_messaging::group`]. In particular, it must report gaps, use
+//! ring IDs that only increase, and end a quorate view promptly, because commits and leases depend on these.
+
+pub mod ring;
+
+use std::collections::VecDeque;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use crm_api::proto::{QuorumDevice, StateReply};
+use crm_messaging::config::Keyring;
+use crm_messaging::engine::Nodes;
+use crm_messaging::group::{Event, NodeId, SendError};
+use crm_messaging::totem::Timing;
+
+/// The result of an asynchronous trait method. All such methods here are cancel-safe.
+pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+
+/// The sending and controlling side of an engine. It is shared between threads, and no method blocks.
+pub trait Engine: Send + Sync {
+    /// Queues messages from the front of `messages` for all members, including this node.
+    ///
+    /// # Errors
+    /// Why the first remaining message was not queued.
+    fn multicast_all(&self, messages: &mut VecDeque<Bytes>) -> Result<(), SendError>;
+
+    /// Queues one message, waiting while the send queue is full.
+    fn send(&self, message: Bytes) -> BoxFuture<'_, Result<(), SendError>>;
+
+    /// Leaves the group once all queued messages are ordered. The [`EventStream`] then ends.
+    fn leave(&self);
+
+    /// Whether the newest view has quorum, even if that view has not been read from the [`EventStream`] yet.
+    fn is_quorate(&self) -> bool;
+
+    /// How long a member may be silent before it is declared failed.
+    fn failure_timeout(&self) -> Duration;
+
+    /// A hint that `node` has been fenced, so that failure detection need not wait for it.
+    fn declare_dead(&self, node: NodeId);
+
+    /// Ends `wait_for_all`: an operator has confirmed that the absent nodes are off.
+    fn stop_waiting(&self);
+
+    /// Applies new failure detection timeouts.
+    fn set_timing(&self, timing: Timing);
+
+    /// Begins a change of the node list. [`Event::Counts`] reports when it is in force.
+    fn set_nodes(&self, nodes: Nodes);
+
+    /// Uses these cluster keys for every message that is queued from now on.
+    fn set_keys(&self, keys: Keyring);
+
+    /// Adds the engine's statistics and warnings to a status reply.
+    fn add_status(&self, state: &mut StateReply);
+}
+
+/// The receiving side of an engine. Dropping it stops the engine.
+pub trait EventStream: Send {
+    /// The next event, or `None` once the engine has stopped.
+    fn recv(&mut self) -> BoxFuture<'_, Option<Event>>;
+
+    /// The next event, if one is already queued.
+    fn try_recv(&mut self) -> Option<Event>;
+}
+
+/// Status reports of a quorum device, for display only: its vote is part of the views.
+pub trait DeviceReports: Send {
+    /// The next report. Never completes if there will be no more.
+    fn next(&mut self) -> BoxFuture<'_, QuorumDevice>;
+}
+
+/// A running engine.
+pub struct Connection {
+    /// Sends messages and changes settings.
+    pub engine: Arc<dyn Engine>,
+    /// Delivers views and messages.
+    pub events: Box<dyn EventStream>,
+    /// Present if a quorum device is configured.
+    pub device: Option<Box<dyn DeviceReports>>,
+}

@@ -1,0 +1,32 @@
+//! The interface to the place where resource operations execute.
+//!
+//! The driver submits every operation through [`Executor`], and reads all results from one channel, whose sender each
+//! implementation receives when it is created. [`local`] runs agents on this machine. An implementation that serves
+//! several hosts can select one by the operation's `CRM_meta_on_node` parameter.
+//!
+//! Fence agents and alert agents do not use this interface: they always run on the cluster member itself.
+
+pub mod local;
+
+use std::time::Duration;
+
+use crm_lrm::operation::Operation;
+
+/// Runs resource operations. No method blocks, and the end of every accepted operation is reported, even if it was
+/// cancelled.
+pub trait Executor {
+    /// Queues an operation. Operations on one resource run one at a time.
+    fn execute(&self, operation: Operation);
+
+    /// Cancels one recurring operation.
+    fn cancel(&self, resource: &str, action: &str, interval: Duration);
+
+    /// Cancels all recurring operations of a resource.
+    fn cancel_recurring(&self, resource: &str);
+
+    /// Cancels or kills every one-time operation that could leave a resource active. Called when quorum is lost.
+    fn abort_starts(&self);
+
+    /// Cancels queued and recurring operations, and lets running ones finish. Called when the daemon leaves.
+    fn shut_down(&self);
+}

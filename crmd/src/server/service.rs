@@ -1,0 +1,363 @@
+//! The gRPC methods. Each one authorizes its caller, forwards the request and converts the reply.
+
+use std::time::Duration;
+
+use crm_api::proto::cluster_server::Cluster;
+use crm_api::proto::{self, Event};
+use crm_core::cib::{Element, Version};
+use crmd_core::controller::{Reply, Request as Wanted};
+use tonic::{Request, Response, Status, Streaming};
+
+use super::attributes::{self, Attributes};
+use super::authorize::{Access, seen_by};
+use super::history::{EventStream, History};
+use super::requests::{
+    ControllerHandle, CurrentCib, REQUEST_TIMEOUT, ToController, await_reply, unexpected,
+};
+use super::{run_blocking, sanitize};
+use crate::gate::Origin;
+
+pub(super) struct Service {
+    controller: ControllerHandle,
+    access: Access,
+    attributes: Attributes,
+    history: History,
+    /// The name of this node.
+    node: String,
+}
+
+impl Service {
+    pub(super) fn new(controller: ControllerHandle, history: History, node: &str) -> Service {
+        let access = Access::new(controller.clone());
+        let attributes = Attributes::new(controller.clone(), access.clone());
+        Service { controller, access, attributes, history, node: node.into() }
+    }
+}
+
+/// A client's timeout; 0 selects the default.
+fn limit(timeout_ms: u64) -> Duration {
+    match timeout_ms {
+        0 => REQUEST_TIMEOUT,
+        ms => Duration::from_millis(ms),
+    }
+}
+
+fn wire_version(v: Version) -> proto::Version {
+    proto::Version { admin_epoch: v.admin_epoch, epoch: v.epoch, num_updates: v.num_updates }
+}
+
+#[tonic::async_trait]
+impl Cluster for Service {
+    async fn query_cib(
+        &self,
+        request: Request<proto::CibQuery>,
+    ) -> Result<Response<proto::CibReply>, Status> {
+        let caller = self.access.caller(Origin::of(&request)).await?;
+        let section = request.into_inner().section;
+        let reply = |cib: &Element, version, quorate| proto::CibReply {
+            xml: cib.to_string(),
+            version: Some(wire_version(version)),
+            quorate,
+        };
+        if caller.is_exempt() {
+            return match self.controller.ask(Wanted::QueryCib { section }, REQUEST_TIMEOUT).await? {
+                Reply::Cib { cib, version, quorate } => {
+                    Ok(Response::new(reply(&cib, version, quorate)))
+                }
+                other => Err(unexpected(&other)),
+            };
+        }
+        let CurrentCib { cib, version, quorate } = self.controller.current_cib().await?;
+        let seen = run_blocking(move || {
+            let cib = seen_by(&caller, &cib)?;
+            let part = match section.as_str() {
+                "" | "all" | "cib" => Some(&cib),
+                "status" | "configuration" => cib.child(&section),
+                other => cib.at(&["configuration", other]),
+            };
+            let part = part.ok_or_else(|| {
+                Status::not_found(format!("there is no section '{section}' to see"))
+            })?;
+            Ok::<_, Status>(reply(part, version, quorate))
+        });
+        seen.await?.map(Response::new)
+    }
+
+    async fn commit(
+        &self,
+        request: Request<proto::CommitRequest>,
+    ) -> Result<Response<proto::CommitReply>, Status> {
+        let caller = self.access.member(Origin::of(&request)).await?;
+        let mut commit = request.into_inner();
+        // The author is the authenticated user, whatever the client claims.
+        commit.author.clone_from(&caller.name);
+        sanitize(&mut commit.command);
+        sanitize(&mut commit.reason);
+        let reply = match caller.is_exempt() {
+            true => self.controller.ask(Wanted::Commit(Box::new(commit)), REQUEST_TIMEOUT).await?,
+            false => self.access.commit_as(&caller, commit).await?,
+        };
+        match reply {
+            Reply::Committed(version) => {
+                Ok(Response::new(proto::CommitReply { version: Some(wire_version(version)) }))
+            }
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    async fn revisions(
+        &self,
+        request: Request<proto::RevisionQuery>,
+    ) -> Result<Response<proto::RevisionReply>, Status> {
+        self.access.reader(Origin::of(&request)).await?;
+        let query = request.into_inner();
+        match self.controller.ask(Wanted::Past, REQUEST_TIMEOUT).await? {
+            // Reconstructing a revision is too slow for the main loop.
+            Reply::Past(past) => run_blocking(move || past.answer(&query))
+                .await?
+                .map(Response::new)
+                .map_err(|unknown| Status::not_found(unknown.to_string())),
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    async fn update_attribute(
+        &self,
+        request: Request<proto::AttributeUpdate>,
+    ) -> Result<Response<proto::AttributeReply>, Status> {
+        let reply = self.attributes.submit(Origin::of(&request), request.get_ref().clone()).await?;
+        await_reply(reply, REQUEST_TIMEOUT).await?;
+        Ok(Response::new(proto::AttributeReply::default()))
+    }
+
+    type UpdateAttributesStream = attributes::Answers;
+
+    async fn update_attributes(
+        &self,
+        request: Request<Streaming<proto::AttributeUpdate>>,
+    ) -> Result<Response<attributes::Answers>, Status> {
+        let origin = Origin::of(&request);
+        self.access.member(origin.clone()).await?;
+        Ok(Response::new(self.attributes.clone().stream(origin, request.into_inner())))
+    }
+
+    async fn update_ticket(
+        &self,
+        request: Request<proto::TicketUpdate>,
+    ) -> Result<Response<proto::Empty>, Status> {
+        let ticket = request.get_ref().ticket.clone();
+        self.access
+            .authorize(Origin::of(&request), move |policy, cib| policy.allows_ticket(cib, &ticket))
+            .await?;
+        self.controller.done(Wanted::UpdateTicket(request.into_inner())).await?;
+        Ok(Response::new(proto::Empty {}))
+    }
+
+    async fn update_secret(
+        &self,
+        request: Request<proto::SecretUpdate>,
+    ) -> Result<Response<proto::Empty>, Status> {
+        self.access.administrator(Origin::of(&request)).await?;
+        self.controller.done(Wanted::UpdateSecret(request.into_inner())).await?;
+        Ok(Response::new(proto::Empty {}))
+    }
+
+    async fn query_attributes(
+        &self,
+        request: Request<proto::AttributeQuery>,
+    ) -> Result<Response<proto::AttributeReply>, Status> {
+        self.access.reader(Origin::of(&request)).await?;
+        let wanted = Wanted::QueryAttributes(request.into_inner());
+        match self.controller.ask(wanted, REQUEST_TIMEOUT).await? {
+            Reply::Attributes(attributes) => {
+                Ok(Response::new(proto::AttributeReply { attributes }))
+            }
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    async fn cleanup(
+        &self,
+        request: Request<proto::CleanupRequest>,
+    ) -> Result<Response<proto::CleanupReply>, Status> {
+        let origin = Origin::of(&request);
+        match request.get_ref().fencing {
+            true => self.access.administrator(origin).await?,
+            false => {
+                self.access.authorize(origin, |policy, cib| policy.allows_cleanup(cib)).await?
+            }
+        };
+        match self.controller.ask(Wanted::Cleanup(request.into_inner()), REQUEST_TIMEOUT).await? {
+            Reply::Cleaned(cleaned) => Ok(Response::new(proto::CleanupReply { cleaned })),
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    async fn fail(
+        &self,
+        request: Request<proto::FailRequest>,
+    ) -> Result<Response<proto::Empty>, Status> {
+        self.access.administrator(Origin::of(&request)).await?;
+        let mut request = request.into_inner();
+        sanitize(&mut request.reason);
+        self.controller.done(Wanted::Fail(request)).await?;
+        Ok(Response::new(proto::Empty {}))
+    }
+
+    async fn fence(
+        &self,
+        request: Request<proto::FenceRequest>,
+    ) -> Result<Response<proto::FenceReply>, Status> {
+        self.access.administrator(Origin::of(&request)).await?;
+        let mut request = request.into_inner();
+        sanitize(&mut request.client);
+        if !matches!(request.action.as_str(), "" | "on" | "off" | "reboot") {
+            let text = format!("'{}' is none of on, off and reboot", request.action);
+            return Err(Status::invalid_argument(text));
+        }
+        let limit = match request.timeout_ms {
+            0 => Duration::from_secs(120),
+            ms => Duration::from_millis(ms),
+        };
+        match self.controller.ask(Wanted::Fence(request), limit).await? {
+            Reply::Fence(reply) => Ok(Response::new(reply)),
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    async fn state(
+        &self,
+        request: Request<proto::StateRequest>,
+    ) -> Result<Response<proto::StateReply>, Status> {
+        self.access.status_reader(Origin::of(&request)).await?;
+        match self.controller.ask(Wanted::State, limit(request.into_inner().timeout_ms)).await? {
+            Reply::State(state) => Ok(Response::new(*state)),
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    async fn wait_idle(
+        &self,
+        request: Request<proto::StateRequest>,
+    ) -> Result<Response<proto::StateReply>, Status> {
+        self.access.status_reader(Origin::of(&request)).await?;
+        match self.controller.ask(Wanted::WaitIdle, limit(request.into_inner().timeout_ms)).await? {
+            Reply::State(state) => Ok(Response::new(*state)),
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    async fn read_file(
+        &self,
+        request: Request<proto::FileQuery>,
+    ) -> Result<Response<proto::FileReply>, Status> {
+        self.access.administrator(Origin::of(&request)).await?;
+        match self.controller.ask(Wanted::ReadFile(request.into_inner()), REQUEST_TIMEOUT).await? {
+            Reply::Files(copies) => Ok(Response::new(proto::FileReply { copies })),
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    async fn give_file(
+        &self,
+        request: Request<proto::FileGift>,
+    ) -> Result<Response<proto::FileReply>, Status> {
+        let caller = self.access.administrator(Origin::of(&request)).await?;
+        match self
+            .controller
+            .ask(Wanted::GiveFile(request.into_inner(), caller.name), REQUEST_TIMEOUT)
+            .await?
+        {
+            Reply::Files(copies) => Ok(Response::new(proto::FileReply { copies })),
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    async fn run_command(
+        &self,
+        request: Request<proto::CommandRequest>,
+    ) -> Result<Response<proto::FileReply>, Status> {
+        let caller = self.access.administrator(Origin::of(&request)).await?;
+        let request = request.into_inner();
+        let limit = Duration::from_millis(request.timeout_ms) + REQUEST_TIMEOUT;
+        match self.controller.ask(Wanted::RunCommand(request, caller.name), limit).await? {
+            Reply::Files(copies) => Ok(Response::new(proto::FileReply { copies })),
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    async fn reload(
+        &self,
+        request: Request<proto::ReloadRequest>,
+    ) -> Result<Response<proto::ReloadReply>, Status> {
+        self.access.administrator(Origin::of(&request)).await?;
+        match self.controller.ask(Wanted::Reload(request.into_inner()), REQUEST_TIMEOUT).await? {
+            Reply::Reloaded(nodes) => Ok(Response::new(proto::ReloadReply { nodes })),
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    async fn change_nodes(
+        &self,
+        request: Request<proto::NodesRequest>,
+    ) -> Result<Response<proto::Empty>, Status> {
+        self.access.administrator(Origin::of(&request)).await?;
+        self.controller.done(Wanted::ChangeNodes(request.into_inner().config)).await?;
+        Ok(Response::new(proto::Empty {}))
+    }
+
+    type EventsStream = tokio_stream::Iter<std::vec::IntoIter<Result<Event, Status>>>;
+
+    async fn events(
+        &self,
+        request: Request<proto::EventQuery>,
+    ) -> Result<Response<Self::EventsStream>, Status> {
+        self.access.reader(Origin::of(&request)).await?;
+        let query = request.into_inner();
+        let events = self.history.read(move |archive| archive.events(&query)).await?;
+        let answers: Vec<Result<Event, Status>> = events.into_iter().map(Ok).collect();
+        Ok(Response::new(tokio_stream::iter(answers)))
+    }
+
+    async fn inputs(
+        &self,
+        request: Request<proto::Empty>,
+    ) -> Result<Response<proto::InputList>, Status> {
+        self.access.reader(Origin::of(&request)).await?;
+        let inputs = self.history.read(|archive| archive.inputs()).await?;
+        Ok(Response::new(proto::InputList { inputs, node: self.node.clone() }))
+    }
+
+    async fn input(
+        &self,
+        request: Request<proto::InputQuery>,
+    ) -> Result<Response<proto::InputReply>, Status> {
+        self.access.reader(Origin::of(&request)).await?;
+        let name = request.into_inner().name;
+        let xml = self.history.read(move |archive| archive.input(&name)).await?;
+        Ok(Response::new(proto::InputReply { xml: xml.map_err(Status::not_found)? }))
+    }
+
+    type WatchStream = EventStream;
+
+    async fn watch(
+        &self,
+        request: Request<proto::WatchRequest>,
+    ) -> Result<Response<Self::WatchStream>, Status> {
+        self.access.reader(Origin::of(&request)).await?;
+        Ok(Response::new(self.history.watch(request.into_inner()).await?))
+    }
+
+    async fn shutdown(
+        &self,
+        request: Request<proto::ShutdownRequest>,
+    ) -> Result<Response<proto::Empty>, Status> {
+        self.access.administrator(Origin::of(&request)).await?;
+        let order = match request.into_inner().back_within_ms {
+            0 => ToController::Stop,
+            ms => ToController::Restart(Duration::from_millis(ms)),
+        };
+        self.controller.send(order).await?;
+        Ok(Response::new(proto::Empty {}))
+    }
+}

@@ -172,7 +172,10 @@ impl Detector {
         let back = peer.heard.is_none_or(|heard| now.since(heard) > silence);
         let restarted = peer.incarnation != incarnation;
         if restarted {
-            let (losses, lost_at) = (peer.losses, peer.lost_at);
+            let lost_at = peer.lost_at;
+            // A clean stop is no crash loop, and neither is a restart long after the last failure.
+            let is_forgiven = peer.gone || now.since(lost_at) > FORGIVEN_AFTER + LONGEST_WAIT;
+            let losses = if is_forgiven { 0 } else { peer.losses };
             let hears = vec![None; listed];
             *peer = Peer { incarnation, begun: now, hears, losses, lost_at, ..Peer::default() };
         }
@@ -606,6 +609,25 @@ impl Detector {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn earlier_failures_delay_only_a_node_that_keeps_crashing() {
+        let node = NodeId(2);
+        let waits = |stops_cleanly: bool, after_s: u64| {
+            let roster = Roster::new([NodeId(1), node]);
+            let mut detector = Detector::new(0, Timing::default(), roster, vec![1; 2]);
+            let start = Time::default() + Duration::from_secs(1_000);
+            detector.heard(node, Incarnation(1), start);
+            (0..4).for_each(|_| detector.lost(node, start));
+            if stops_cleanly {
+                detector.gone(node);
+            }
+            let now = start + Duration::from_secs(after_s);
+            detector.heard(node, Incarnation(2), now);
+            detector.on_probation(1, now)
+        };
+        assert_eq!([waits(false, 10), waits(true, 10), waits(false, 3_600)], [true, false, false]);
+    }
 
     #[test]
     fn nobody_reckons_with_a_part_of_a_ring_that_stays_together() {

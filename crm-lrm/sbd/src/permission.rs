@@ -73,6 +73,13 @@ impl Permission {
     }
 }
 
+/// How long the watchdog may run unfed between two supervisors. No process checks quorum or reads the slots meanwhile,
+/// so it must expire before peers take the node for reset: after `msgwait` or, without disks, after twice the timeout
+/// at the earliest. Half a timeout is left for the last check and the next.
+pub fn handover_time(wanted: Duration, timeout: Duration, msgwait: Option<Duration>) -> Duration {
+    wanted.min(msgwait.unwrap_or(2 * timeout).saturating_sub(timeout / 2)).max(timeout)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -26,11 +26,22 @@ pub enum News {
     Trouble(String),
 }
 
+/// What a node does with its slots.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SlotUse {
+    /// Clear them, then obey them. A message that is already there predates the boot or a clean stop.
+    Clear,
+    /// Obey them, including a message that is already there: the node has been running all along.
+    Resume,
+    /// Give them back, so that no peer believes that it has fenced this node.
+    Release,
+}
+
 /// The disks of a node, as they are read.
 #[derive(Debug)]
 pub struct Watchers {
     news: Receiver<(usize, News)>,
-    orders: Vec<Sender<bool>>,
+    orders: Vec<Sender<SlotUse>>,
 }
 
 impl Watchers {
@@ -50,12 +61,11 @@ impl Watchers {
         Watchers { news, orders }
     }
 
-    /// The node can be fenced: it takes its slots, and obeys what it finds there. If it cannot be, it
-    /// gives them back, so that nobody believes to have fenced it.
-    pub fn begin(&self, obeys: bool) {
+    /// Takes or releases the node's slots.
+    pub fn begin(&self, slots: SlotUse) {
         for order in &self.orders {
             // A thread that is gone has said why.
-            let _ = order.send(obeys);
+            let _ = order.send(slots);
         }
     }
 
@@ -77,7 +87,7 @@ pub fn was_fenced(disks: &[PathBuf], node: &str) -> Option<(Message, String)> {
 fn follow(
     path: &Path,
     node: &str,
-    orders: &Receiver<bool>,
+    orders: &Receiver<SlotUse>,
     tell: &dyn Fn(News) -> bool,
     pause: Pause<'_>,
 ) {
@@ -93,9 +103,10 @@ fn follow(
     if !tell(News::Ready(timeouts)) {
         return;
     }
-    match orders.recv() {
-        Ok(true) => {}
-        Ok(false) => {
+    let mut is_new = match orders.recv() {
+        Ok(SlotUse::Clear) => true,
+        Ok(SlotUse::Resume) => false,
+        Ok(SlotUse::Release) => {
             if let Ok((_, slot)) = disk.slot_of(node) {
                 // Should it fail, the others are as badly off as before.
                 let _ = disk.write(owner_sector(slot.number), vec![0; disk.sector()]);
@@ -103,16 +114,14 @@ fn follow(
             return;
         }
         Err(_) => return,
-    }
+    };
     let mut own: Option<Own> = None;
-    let mut is_new = true;
     loop {
         let looked = match &own {
             Some(own) => own.look(&mut disk),
-            None => Own::take(&mut disk, node, &timeouts, is_new, pause).map(|taken| {
-                own = Some(taken);
+            None => Own::take(&mut disk, node, &timeouts, is_new, pause).and_then(|taken| {
                 is_new = false;
-                News::Read
+                own.insert(taken).look(&mut disk)
             }),
         };
         let failed = looked.is_err();
@@ -195,10 +204,20 @@ mod tests {
         (path, disk)
     }
 
+    #[test]
+    fn a_message_that_arrived_during_a_restart_is_obeyed() {
+        let (path, mut disk) = created();
+        let slot = disk.allocate("n1", &|_| {}).unwrap();
+        disk.leave(slot, Message::Reset, "n2").unwrap();
+        let told = News::Told(Message::Reset);
+        assert!(followed(&path, SlotUse::Resume, vec![|_| {}]).contains(&told));
+        assert!(!followed(&path, SlotUse::Clear, vec![|_| {}]).contains(&told));
+    }
+
     /// Follows a disk, with something to happen on it at each pause; what was told.
-    fn followed(path: &Path, obeys: bool, script: Vec<fn(&mut Disk)>) -> Vec<News> {
+    fn followed(path: &Path, slots: SlotUse, script: Vec<fn(&mut Disk)>) -> Vec<News> {
         let (order, orders) = channel();
-        order.send(obeys).unwrap();
+        order.send(slots).unwrap();
         let (told, script) = (RefCell::new(Vec::new()), Mutex::new(script.into_iter()));
         let over = Mutex::new(false);
         let pause = |_| match script.lock().unwrap().next() {
@@ -222,7 +241,7 @@ mod tests {
         assert_eq!(was_fenced(&[path.to_path_buf()], "n1"), Some((Message::Reset, "n2".into())));
         let told = followed(
             &path,
-            true,
+            SlotUse::Clear,
             vec![|disk| disk.leave(0, Message::Test, "n2").unwrap(), |disk| {
                 assert_eq!(disk.slots().unwrap().1[0].message, Message::Clear);
                 disk.leave(0, Message::Off, "n2").unwrap();
@@ -249,7 +268,7 @@ mod tests {
             disk.create([3; 16], timeouts).unwrap();
         };
         // A pause of its own belongs to each look, and one to the allocation.
-        let told = followed(&path, true, vec![same, |_| {}, |_| {}, other, |_| {}]);
+        let told = followed(&path, SlotUse::Clear, vec![same, |_| {}, |_| {}, other, |_| {}]);
         let is_trouble =
             |news: &News| matches!(news, News::Trouble(text) if text.contains("changed"));
         let troubles: Vec<bool> = told.iter().skip(1).map(is_trouble).collect();
@@ -260,7 +279,7 @@ mod tests {
     fn who_cannot_be_fenced_has_no_slot() {
         let (path, mut disk) = created();
         disk.allocate("n1", &|_| {}).unwrap();
-        assert_eq!(followed(&path, false, vec![]), [News::Ready(Timeouts::default())]);
+        assert_eq!(followed(&path, SlotUse::Release, vec![]), [News::Ready(Timeouts::default())]);
         assert_eq!(disk.slots().unwrap().1, []);
     }
 }

@@ -7,9 +7,10 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crm_sbd::permission::Permission;
+use crm_sbd::permission::{Permission, handover_time};
 use crm_sbd::settings::DelayStart;
 use crm_sbd::slots::is_majority;
+use crm_sbd::watcher::SlotUse;
 use crm_sbd::{
     Disk, Fate, Message, News, Settings, Timeouts, Trials, Tried, Verdict, Watchdog, Watchers,
 };
@@ -17,7 +18,7 @@ use crmd_core::controller::{self, Health};
 
 use crate::logging::say;
 
-/// A file with this name says that the watchdog has been left armed for the next guardian.
+/// This file exists from when the watchdog is armed until it is disarmed, across supervisors.
 const HANDED_OVER: &str = "watchdog";
 /// More than the others wait for a daemon that has said that it will be back.
 const MARGIN: Duration = Duration::from_secs(10);
@@ -93,7 +94,9 @@ impl Life {
 
     /// The daemon has said that it lives.
     pub(super) fn heard(&mut self, now: Duration, health: Health) {
-        self.is_wanted |= health.guarded;
+        // An inherited watchdog must be fed even if the cluster no longer asks for one.
+        let inherits = || self.armed.is_none() && self.disks.is_none() && self.note.exists();
+        self.is_wanted |= health.guarded || (health.quorate && inherits());
         let quorate = health.permits_feeding(self.disks.is_some());
         self.has_quorum = quorate;
         if let Some((_, permission)) = &mut self.armed {
@@ -182,7 +185,7 @@ impl Life {
                 .and_then(|dog| dog.proven(path, &self.trials))
                 .map_err(|error| (error.to_string(), error.is_busy())),
         };
-        let (obeys, is_busy) = match armed {
+        let (slots, is_busy) = match armed {
             Ok(dog) => {
                 say(&format!(
                     "crmd: the watchdog is armed: without quorum this machine is reset within {} s",
@@ -201,17 +204,27 @@ impl Life {
                     permission.read(now + 2 * times.allocate, *disk);
                 }
                 self.armed = Some((dog, permission));
-                (true, false)
+                let slots = if self.note.exists() { SlotUse::Resume } else { SlotUse::Clear };
+                self.note_armed();
+                (slots, false)
             }
             Err((reason, is_busy)) => {
                 say(&format!("crmd: this node cannot fence itself: {reason}"));
                 self.refused = Some(reason);
-                (false, is_busy)
+                (SlotUse::Release, is_busy)
             }
         };
         // The slot may be that of the program that has the watchdog.
         if let Some(disks) = self.disks.as_ref().filter(|_| !is_busy) {
-            disks.begin(obeys);
+            disks.begin(slots);
+        }
+    }
+
+    /// Lets the next supervisor disarm the watchdog, and obey a message that arrives before it has started.
+    fn note_armed(&self) {
+        let path = self.settings.watchdog.as_deref().unwrap_or(Path::new(""));
+        if let Err(error) = std::fs::write(&self.note, path.to_string_lossy().as_bytes()) {
+            say(&format!("crmd: cannot write {}: {error}", self.note.display()));
         }
     }
 
@@ -257,10 +270,9 @@ impl Life {
         let note = std::fs::read_to_string(&self.note).ok();
         let done = match (self.armed.take(), back_within) {
             (Some((dog, _)), Some(within)) => {
-                // Without the note a clean stop before the next quorum would end in a reset.
-                let path = self.settings.watchdog.as_deref().unwrap_or(Path::new(""));
-                let _ = std::fs::write(&self.note, path.to_string_lossy().as_bytes());
-                return self.complain(dog.hand_over(within + MARGIN));
+                let msgwait = self.times.values().map(|times| times.msgwait).min();
+                let time = handover_time(within + MARGIN, dog.timeout(), msgwait);
+                return self.complain(dog.hand_over(time));
             }
             (Some((dog, _)), None) => dog.disarm(),
             (None, Some(_)) => return,
@@ -406,6 +418,19 @@ mod tests {
         let (mut last, _) = machine(directory.path());
         last.leave(None);
         assert_eq!(told(&mut reader), "");
+    }
+
+    #[test]
+    fn an_inherited_watchdog_is_fed_as_soon_as_there_is_quorum() {
+        let directory = tempfile::tempdir().unwrap();
+        let (mut life, _reader) = machine(directory.path());
+        life.heard(MS(0), WELL);
+        life.leave(Some(MS(120_000)));
+        let (mut next, _) = machine(directory.path());
+        next.heard(MS(0), Health::default());
+        assert_eq!(next.timeout(), None);
+        next.heard(MS(100), Health { guarded: false, ..WELL });
+        assert_eq!(next.timeout(), Some(MS(5000)));
     }
 
     #[test]

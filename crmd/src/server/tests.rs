@@ -1,4 +1,3 @@
-
 use super::authorize::{authorized_commit, seen_by};
 use super::*;
 use crate::gate::Caller;

@@ -406,6 +406,8 @@ impl Controller {
                 true => self.replan("resources are held on a node that has no armed watchdog"),
                 false => self.release_holds(target),
             }
+        } else if off && unnoticed {
+            self.release_holds(target);
         }
         // The plan under way knows that they come.
         for change in &fenced.attributes {

@@ -1,6 +1,6 @@
 //! Clusters of two nodes. The table in the guide is the specification: each of its cells is played.
 
-use super::chaos::Run;
+use super::chaos::{Run, set_property};
 use super::scenario::{Fencing, Quorum, Scenario};
 use super::*;
 
@@ -99,6 +99,76 @@ fn a_node_that_loses_the_sbd_disk_and_the_network_resets_itself() {
     w.split(&[N2]);
     w.run_for(LONG);
     assert_eq!((w.runs_where("a"), w.is_up(N2)), (vec![N1], false));
+}
+
+#[test]
+fn the_node_with_the_priority_survives_although_both_delays_are_equal() {
+    for active in [N1, N2] {
+        let mut w = pair(Quorum::TwoNode, Fencing::Power, active).w;
+        w.change(N1, |configuration| {
+            set_property(configuration, "priority-fencing-delay", Some("10s"));
+            let resources = configuration.child_or_insert("resources");
+            let priority = "<meta_attributes id='m'><nvpair id='p' name='priority' value='5'/></meta_attributes>";
+            let a = resources.find_child_mut(|resource| resource.id() == Some("a")).unwrap();
+            a.push(crm_core::cib::parse(priority).unwrap());
+        });
+        w.rest();
+        w.split(&[active]);
+        w.run_for(LONG);
+        assert_eq!((w.runs_where("a"), w.count_up()), (vec![active], 1));
+        assert_eq!(w.fence_calls.len(), 1, "the other node never reaches its device");
+    }
+}
+
+/// No process reads the slot or checks quorum between two supervisors.
+#[test]
+fn a_node_that_must_fence_itself_during_its_restart_is_reset() {
+    let layouts = [(Quorum::TwoNode, Fencing::Sbd), (Quorum::Ffsplit, Fencing::Watchdog)];
+    for ((quorum, fencing), returns) in layouts.into_iter().flat_map(|l| [(l, false), (l, true)]) {
+        let mut w = pair(quorum, fencing, N1).w;
+        w.run_for(10_000);
+        w.announce_restart(N1);
+        w.run_while(5_000, |w| w.is_up(N1));
+        w.run_for(1_000);
+        let id = w.request_fencing(N2, N1, "reboot");
+        w.run_for(1_000);
+        if returns {
+            w.split(&[N1]);
+            w.no_witness.insert(N1);
+            w.boot(N1);
+        }
+        w.run_for(LONG);
+        assert!(w.acknowledged(id));
+        assert_eq!(w.runs_where("a"), [N2]);
+    }
+}
+
+/// A daemon that stops cleanly disarms the watchdog, so a message on the SBD disk no longer resets the node.
+#[test]
+fn sbd_does_not_release_what_a_stopped_node_still_runs() {
+    let mut w = Scenario::new(3, Quorum::Majority, Fencing::Sbd).build(1);
+    let active = w.location("a");
+    let others: Vec<NodeId> = w.listed().into_iter().filter(|node| *node != active).collect();
+    let maintenance = |w: &mut World, value| {
+        w.change(others[0], |configuration| set_property(configuration, "maintenance-mode", value));
+    };
+    w.change(others[0], |configuration| {
+        let resources = configuration.child_or_insert("resources");
+        let device = resources.find_child_mut(|resource| resource.id() == Some("fence")).unwrap();
+        device.set_attr("type", "external/sbd");
+    });
+    w.rest();
+    maintenance(&mut w, Some("true"));
+    w.rest();
+    w.stop(active);
+    w.run_for(3_000);
+    others.iter().for_each(|node| w.crash(*node));
+    others.iter().for_each(|node| w.boot(*node));
+    w.run_for(3_000);
+    maintenance(&mut w, None);
+    w.run_for(LONG);
+    assert!(!w.fence_calls.is_empty(), "startup fencing was expected");
+    assert_eq!(w.runs_where("a"), [active]);
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Watchdogs and an sbd disk, with the real rules for feeding.
 
 use crm_sbd::Verdict;
-use crm_sbd::permission::Permission;
+use crm_sbd::permission::{Permission, handover_time};
 
 use super::*;
 use crate::controller::{Health, Watchdog};
@@ -60,7 +60,10 @@ impl SelfFencing {
                 _ = self.deadlines.insert(node, now)
             }
             (Some(_), Some(time)) => {
-                _ = self.deadlines.insert(node, now + guardians::ms(time) + MARGIN)
+                let ms = Duration::from_millis;
+                let msgwait = self.sbd.then_some(ms(MSGWAIT));
+                let time = handover_time(time + ms(MARGIN), ms(WATCHDOG), msgwait);
+                self.deadlines.insert(node, now + guardians::ms(time));
             }
             (None, Some(_)) => {}
             (_, None) => _ = self.deadlines.remove(&node),
@@ -107,8 +110,9 @@ impl World {
         if !fencing.feeders.contains_key(&node) && (reads || needed) {
             let permission = Permission::new(now, timeout, fencing.sbd.into(), true);
             fencing.feeders.insert(node, (permission, self.now));
-            fencing.deadlines.insert(node, self.now + WATCHDOG);
-            fencing.poisoned.remove(&node);
+            if fencing.deadlines.insert(node, self.now + WATCHDOG).is_none() {
+                fencing.poisoned.remove(&node);
+            }
         }
         let Some((permission, next)) = fencing.feeders.get_mut(&node) else { return true };
         if let Some(health) = health {

@@ -176,6 +176,9 @@ pub struct Hello {
     /// Absent nodes that cannot have newer commits until they meet the sender.
     #[prost(uint32, repeated, tag = "102")]
     pub excluded: ::prost::alloc::vec::Vec<u32>,
+    /// The sender's node list, if it has replaced an earlier one and is in effect.
+    #[prost(message, optional, tag = "160")]
+    pub effective_list: ::core::option::Option<NodeList>,
 }
 /// What a machine says to a member over TCP, sealed by a secret that both have.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -213,7 +213,12 @@ impl Register {
 
     /// Whether these nodes win every electorate that may be in force.
     fn allows(&self, members: &BTreeSet<NodeId>, claimed: bool) -> bool {
-        !self.is_new() && self.may_be_in_force().all(|e| e.is_won_by(members, claimed))
+        // `two_node` relies on `wait_for_all`, which a node applies only once it has the list of two nodes.
+        let is_premature = |e: &Electorate| {
+            e.either && members.len() == 1 && e.list > self.list && !self.config.two_node
+        };
+        let wins = |e: Cow<'_, Electorate>| e.is_won_by(members, claimed) && !is_premature(&e);
+        !self.is_new() && self.may_be_in_force().all(wins)
     }
 
     fn may_be_in_force(&self) -> impl Iterator<Item = Cow<'_, Electorate>> {
@@ -309,7 +314,9 @@ impl Register {
                 let made_here =
                     choice.id.ring == view.ring && view.ring.representative == told.from;
                 let known = self.known.chosen.iter().any(|e| e.id == choice.id);
-                if made_here && !known && self.is_news(choice.id) {
+                // A voter must have the node list first: the nodes that could send it later may be leaving.
+                let has_list = choice.list <= self.list || !choice.voters.contains_key(&self.me);
+                if made_here && !known && has_list && self.is_news(choice.id) {
                     self.choose(choice.clone(), &view.members);
                 }
             }

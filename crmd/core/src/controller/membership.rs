@@ -83,6 +83,8 @@ impl Controller {
             };
             self.stored.remove(node);
             self.rooms.remove(node);
+            self.diskless.remove(node);
+            self.disk_troubles.remove(node);
             let name = self.name_of(*node);
             self.damping.forget(&name);
         }
@@ -199,6 +201,7 @@ impl Controller {
             feature_level: features::LEVEL,
             current: Some(self.authority.is_current()),
             excluded: self.protocol.excluded().iter().map(|n| n.0).collect(),
+            effective_list: self.effective_list(),
         };
         self.send(Body::Hello(hello));
     }
@@ -277,6 +280,7 @@ impl Controller {
         // Said anew to all: who has just come knows none of them.
         self.rooms.clear();
         self.refused = resolution.refused.union(&self.silence.nodes).copied().collect();
+        self.adopt_members_lists(&hellos);
         let copies = copies(&hellos);
         self.protocol.compare(&copies);
         self.speakers = copies.into_keys().collect();

@@ -14,7 +14,7 @@ use crm_core::cib::Version;
 use crm_messaging::config::{ClusterConf, NodeConf};
 use crm_messaging::group::{ListId, NodeId};
 use crm_messaging::proto::peer::envelope::Body;
-use crm_messaging::proto::peer::{Answer, ListedNode, NodeList, ask};
+use crm_messaging::proto::peer::{Answer, Hello, ListedNode, NodeList, ask};
 
 use super::replica::version_at;
 use super::{Controller, Effect, Listing, Refusal, Reply, RequestId};
@@ -253,8 +253,39 @@ impl Controller {
 
     /// This node was away while the node list changed, and the others have told it so.
     pub(super) fn on_news(&mut self, conf: &ClusterConf) {
-        if conf.list > self.roster.newest.id && !self.quorate {
-            self.take_list(Listing::of(conf));
+        if !self.quorate {
+            self.adopt_effective(Listing::of(conf));
+        }
+    }
+
+    /// The node list for a `Hello`, if it has ever changed and no change is in progress.
+    pub(super) fn effective_list(&self) -> Option<NodeList> {
+        let has_changed = self.roster.newest.id != ListId::default();
+        (has_changed && self.is_settled()).then(|| (&self.roster.newest).into())
+    }
+
+    /// All members must count by the same list when they decide whether the view opens an era.
+    pub(super) fn adopt_members_lists(&mut self, hellos: &BTreeMap<NodeId, Hello>) {
+        let lists = hellos.values().filter_map(|hello| hello.effective_list.as_ref());
+        if let Some(list) = lists.map(Listing::from).max_by_key(|list| list.id) {
+            self.adopt_effective(list);
+        }
+    }
+
+    /// Takes a list that is in effect on another node. No acknowledgement under the old list is awaited: its nodes
+    /// may be gone.
+    fn adopt_effective(&mut self, list: Listing) {
+        if list.id < self.roster.newest.id {
+            return;
+        }
+        if list.id > self.roster.newest.id {
+            let votes = list.nodes.iter().map(|node| (node.id, node.votes)).collect();
+            self.take_list(list);
+            self.protocol.adopt_votes(votes);
+        } else {
+            self.protocol.settle_votes();
+        }
+        if self.roster.due.is_some() {
             self.tell_ring();
         }
     }

@@ -157,7 +157,7 @@ pub enum Word {
 }
 
 /// Why no entry can be added.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Closed {
     /// The members are not in step, or the view may not act.
     NoView,
@@ -188,6 +188,9 @@ pub struct Member {
     given_up: BTreeSet<NodeId>,
     view: Option<Electorate>,
     open: Option<Open>,
+    /// Why the last attempt to open an era failed. A new node list can remove the obstacle, but members learn of that
+    /// at different points in the order of messages, so it opens no era.
+    refusal: Option<Closed>,
 }
 
 /// The era that is open.
@@ -214,6 +217,7 @@ impl Member {
             next_votes: None,
             view: None,
             open: None,
+            refusal: None,
         }
     }
 
@@ -234,10 +238,18 @@ impl Member {
         }
     }
 
+    /// A node list took effect while this node was away. Any other node may therefore have newer entries.
+    pub fn adopt_votes(&mut self, votes: BTreeMap<NodeId, u32>) {
+        self.next_votes = Some(votes);
+        self.settle_votes();
+        self.excluded.clear();
+    }
+
     /// A view begins: the era before it ends. `joined` do not come from there together with this node.
     pub fn enter(&mut self, members: &BTreeSet<NodeId>, joined: &BTreeSet<NodeId>) {
         self.view = None;
         self.open = None;
+        self.refusal = None;
         self.excluded.retain(|n| !members.contains(n));
         self.given_up.retain(|n| !members.contains(n));
         self.bound.retain(|n| !joined.contains(n));
@@ -288,7 +300,8 @@ impl Member {
 
     fn begin(&mut self, mark: &Mark) -> Option<Mark> {
         let view = self.view.clone()?;
-        if self.open.is_some() || self.obstacle(&view).is_some() {
+        self.refusal = self.obstacle(&view).filter(|_| self.open.is_none());
+        if self.open.is_some() || self.refusal.is_some() {
             return None;
         }
         self.open = Some(Open { durable: BTreeMap::new(), ended: false });
@@ -359,7 +372,7 @@ impl Member {
     pub fn closed(&self) -> Option<Closed> {
         match (&self.open, &self.view) {
             (Some(_), _) => None,
-            (None, Some(view)) => self.obstacle(view),
+            (None, Some(_)) => self.refusal.clone(),
             (None, None) => Some(Closed::NoView),
         }
     }

@@ -13,7 +13,8 @@ pub struct Run {
     pub commits: Vec<(u64, String)>,
     /// The last request for the ticket, and whether it grants it.
     pub ticket: Option<(u64, bool)>,
-    /// The previous request for the ticket was unanswered when the last was made, so either may take effect later.
+    /// Either of the last two requests for the ticket may prevail: the first was unanswered when the second was made,
+    /// or they were made in different partitions with unsynchronized clocks.
     pub tickets_overlap: bool,
 }
 
@@ -135,7 +136,10 @@ pub const WORK: &[Event] = &[
         |r, _| r.scenario.ticket,
         |r, n| {
             let grants = r.ticket.is_none_or(|(_, granted)| !granted);
-            r.tickets_overlap = r.ticket.is_some_and(|(id, _)| !r.w.answers.contains_key(&id));
+            let is_unanswered = r.ticket.is_some_and(|(id, _)| !r.w.answers.contains_key(&id));
+            // The wall clock orders changes that were made without knowledge of each other.
+            let is_unordered = r.w.clocks_jump && !r.w.is_quorate(n);
+            r.tickets_overlap = is_unanswered || is_unordered;
             r.ticket = Some((r.w.set_ticket(n, "site", grants), grants));
         },
     ),

@@ -84,6 +84,65 @@ fn two_node_applies_after_a_removal_and_ends_with_a_join() {
 }
 
 #[test]
+fn a_node_that_missed_two_removals_commits_with_the_remaining_one() {
+    let mut run = Run::new(Scenario::new(4, Quorum::TwoNode, Fencing::Power), 1);
+    let away = NodeId(3);
+    run.w.crash(away);
+    run.w.run_for(5_000);
+    for removed in [N1, NodeId(4)] {
+        let id = run.w.remove_node(N2, removed);
+        run.w.run_for(5_000);
+        assert!(run.w.acknowledged(id), "{removed}: {:?}", run.w.troubles());
+    }
+    run.w.boot(away);
+    run.w.run_for(3_000);
+    for node in [N2, away] {
+        let id = run.commit(node);
+        run.w.run_for(500);
+        assert!(run.w.acknowledged(id), "{node}: {:?}", run.w.troubles());
+    }
+    assert!(run.w.lists_agree());
+}
+
+#[test]
+fn a_node_that_missed_the_change_to_two_nodes_has_no_quorum_alone() {
+    let mut w = Scenario::new(3, Quorum::TwoNode, Fencing::Power).build(1);
+    let away = NodeId(3);
+    w.crash(away);
+    w.run_for(5_000);
+    w.remove_node(N2, N1);
+    w.run_for(5_000);
+    // It hears the electorate in a probe, but its main loop never gets the list.
+    w.boot(away);
+    w.hang(away);
+    w.run_for(200);
+    w.split(&[away]);
+    w.restart_daemon(away);
+    w.run_for(2_000);
+    assert!(w.is_up(away) && !w.is_quorate(away));
+}
+
+#[test]
+fn a_commit_is_answered_when_the_peer_is_lost_during_its_removal() {
+    let mut asked = 0;
+    for after in (0..200).step_by(20) {
+        let mut run = Run::new(Scenario::new(2, Quorum::TwoNode, Fencing::Sbd), 1);
+        run.w.remove_node(N1, N2);
+        run.w.run_for(after);
+        run.w.split(&[N2]);
+        run.w.run_for(3_000);
+        // Each node may have fenced the other.
+        if run.w.is_up(N1) {
+            let id = run.commit(N1);
+            run.w.run_for(500);
+            assert!(run.w.answers.contains_key(&id), "cut after {after} ms");
+            asked += 1;
+        }
+    }
+    assert!(asked > 0);
+}
+
+#[test]
 fn the_entry_of_a_machine_that_is_not_listed_gets_nobody_fenced() {
     let (mut w, ..) = three(Fencing::Power);
     let id = w.change(N1, |configuration| {

@@ -7,6 +7,9 @@ impl World {
     pub fn boot(&mut self, node: NodeId) {
         let Some((conf, next)) = self.read_conf(node) else { return };
         self.fenced.remove(&node);
+        if self.runs_on(node).is_empty() {
+            self.safety.was_idle(node, self.now);
+        }
         // A daemon that cannot use its directory does not start.
         let Some(replica) = self.recover(node) else {
             return self.trace(node, format_args!("its daemon cannot start"));

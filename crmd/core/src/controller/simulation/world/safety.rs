@@ -39,6 +39,16 @@ impl Safety {
         self.off_at.insert(node, now);
     }
 
+    /// A machine has had neither a daemon nor resources until now, so a fencing request has had its effect.
+    pub fn was_idle(&mut self, node: NodeId, now: Ms) {
+        self.off_at.insert(node, now);
+    }
+
+    /// Whether a recent fencing request is unanswered. Older ones were lost with their daemon.
+    pub fn awaits_fencing(&self, now: Ms) -> bool {
+        self.fence_requests.values().any(|(_, asked)| now < asked + 30_000)
+    }
+
     pub fn stop_ended(&mut self, place: (NodeId, String), succeeded: bool) {
         match succeeded {
             true => self.unstoppable.remove(&place),
@@ -167,7 +177,8 @@ impl World {
         assert!(!in_maintenance, "R6: {action} of {resource} on {node} in maintenance mode");
         let promoted = self.safety.promoted.contains(&node);
         let in_order = match (action, resource) {
-            ("start", "d") => self.runs(node, "c"),
+            // After a split brain, `c` may be blocked as active on several nodes, and counts as running.
+            ("start", "d") => self.runs(node, "c") || self.policy(node) == "ignore",
             ("start", "c") => promoted || !self.safety.has_disk,
             ("promote", "disk") => self.runs(node, "disk"),
             ("stop", "c") => !self.runs(node, "c") || !self.runs(node, "d"),
@@ -197,7 +208,10 @@ impl World {
         let controller = &self.nodes[&node].controller;
         // Both are the administrator's decision to act without knowing.
         let accepts = self.conf().starts_alone || self.policy(node) == "ignore";
-        let is_later = controller.quorate && controller.ring().seq > ring.seq;
+        // Fabric fencing leaves its target running, and nothing tells it that it was fenced.
+        let is_later = controller.quorate
+            && controller.ring().seq > ring.seq
+            && !self.isolated.contains(&node);
         let has = controller.replica().version().configuration();
         assert!(
             accepts || !is_later || has >= version,

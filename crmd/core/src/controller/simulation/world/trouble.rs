@@ -93,6 +93,11 @@ impl World {
                 let removed: Vec<NodeId> =
                     self.nodes.keys().copied().filter(|n| !listed.contains(n)).collect();
                 removed.into_iter().for_each(|node| self.crash(node));
+                // Without fencing, a failed stop blocks a shutdown until it is cleaned up.
+                let stopping = self.nodes.iter().find(|(_, n)| n.controller.stopping.is_some());
+                if let Some(node) = stopping.map(|(node, _)| *node) {
+                    self.clean_up(node, "", true);
+                }
             }
             self.start_all();
             self.run_for(500);
@@ -101,7 +106,8 @@ impl World {
                 ends || !n.controller.diskless.is_empty()
             };
             let stalls = self.nodes.keys().any(|node| self.disk_is_busy(*node));
-            let calm = self.frozen.is_empty() && self.stopped.is_empty() && !stalls;
+            let waits = stalls || self.safety.awaits_fencing(self.now);
+            let calm = self.frozen.is_empty() && self.stopped.is_empty() && !waits;
             // The ring lets a node wait that it has lost again and again.
             if calm && self.is_complete() && !self.nodes.values().any(stops) {
                 return;
@@ -124,12 +130,22 @@ impl World {
             self.heal();
             self.retire_removed();
             let has_lost_nodes = |w: &World| !w.is_complete() || !w.isolated.is_empty();
-            self.rest_unless(has_lost_nodes);
+            self.rest_unless(|w| has_lost_nodes(w) || w.unfenceable_single_node().is_some());
+            if let Some(node) = self.unfenceable_single_node() {
+                self.crash(node);
+            }
             if !has_lost_nodes(self) {
                 return;
             }
         }
         panic!("nodes are lost again and again: {:?}", self.states());
+    }
+
+    /// The only node of a cluster, if it must be fenced. It has no peer for that, so an administrator reboots it.
+    fn unfenceable_single_node(&self) -> Option<NodeId> {
+        let [node] = self.listed()[..] else { return None };
+        let is_stuck = |trouble: &String| trouble.starts_with(&format!("n{node} cannot be fenced"));
+        (self.is_up(node) && self.troubles_of(node).iter().any(is_stuck)).then_some(node)
     }
 
     /// An administrator powers off the machines that were removed, and confirms that for those that the cluster keeps.

@@ -614,7 +614,7 @@ mod tests {
     fn earlier_failures_delay_only_a_node_that_keeps_crashing() {
         let node = NodeId(2);
         let waits = |stops_cleanly: bool, after_s: u64| {
-            let roster = Roster::new([NodeId(1), node]);
+            let roster = Roster::new((1..=2).map(NodeId));
             let mut detector = Detector::new(0, Timing::default(), roster, vec![1; 2]);
             let start = Time::default() + Duration::from_secs(1_000);
             detector.heard(node, Incarnation(1), start);

@@ -24,7 +24,7 @@ const PROGRAMS: &[Program] = &[
     ("crm_report", crm_shell::pacemaker_report::main),
     ("crm_simulate", crm_tools::compat::simulate::main),
     ("crmd", crmd),
-    ("demo", crm_shell::demo::run),
+    ("demo", |arguments| crm_web::demo(arguments, built_in())),
     (DEVICE, crm_lrm::carried::main),
     ("lab-stage", crm_shell::demo::stage),
     ("links", links),
@@ -34,6 +34,7 @@ const PROGRAMS: &[Program] = &[
     ("qnetd", crm_witness::qnetd::run),
     (SBD, crm_sbd::tool::main),
     ("unit-stop", crm_shell::unit::stop),
+    ("web", |arguments| crm_web::main(arguments, built_in())),
 ];
 
 /// The program that looks after the disks of sbd.
@@ -56,6 +57,7 @@ const SUBCOMMANDS: &[&str] = &[
     "mkqdisk",
     "qnetd",
     "unit-stop",
+    "web",
 ];
 
 /// Corosync's own program and its configuration: where both are, its commands stay its own.

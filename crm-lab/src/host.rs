@@ -237,6 +237,16 @@ impl Lab {
         self.locked().is_on(name) == Some(true)
     }
 
+    /// True while a host's cable is out of the service network.
+    pub fn is_cut(&self, name: &str) -> bool {
+        self.locked().hosts.get(name).is_some_and(|host| host.cut)
+    }
+
+    /// The root directory of a running host, with its mounts. It differs from boot to boot.
+    pub fn root(&self, name: &str) -> Option<PathBuf> {
+        self.locked().init(name).ok().map(|init| format!("/proc/{init}/root").into())
+    }
+
     /// Pulls the host's cable out of the service network, or plugs it in again.
     ///
     /// # Errors

@@ -13,9 +13,16 @@ struct Program {
 const PROGRAMS: &[Program] = &[
     Program {
         name: "demo",
-        arguments: "[--batch] [--only TEXT] [--repeat N] [--logs DIR]",
+        arguments: "[--batch] [--only TEXT] [--repeat N] [--logs DIR] [--console] [--port PORT]",
         about: "run a three-node cluster on this machine and show it fail over",
         details: "The nodes run in namespaces; the machine's own network and files are not changed.",
+        has_own_help: true,
+    },
+    Program {
+        name: "web",
+        arguments: "[OPTION ...] | login | token {create|list|revoke}",
+        about: "serve the web console and the HTTP API",
+        details: "It listens on port 7630 with TLS. 'crm web login' prints a one-time login link.",
         has_own_help: true,
     },
     Program {

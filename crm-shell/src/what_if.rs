@@ -2,6 +2,7 @@
 //! about an event that did not happen.
 
 pub mod commands;
+pub mod outlook;
 
 use std::cell::OnceCell;
 use std::ops::Deref;

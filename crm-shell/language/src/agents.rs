@@ -178,6 +178,13 @@ impl Installed {
         Installed { catalog, ocf_root, known: BTreeMap::new(), providers: BTreeMap::new() }
     }
 
+    /// The agents in other directories than the usual ones.
+    #[must_use]
+    pub fn with_paths(mut self, paths: AgentPaths) -> Installed {
+        self.catalog.paths = paths;
+        self
+    }
+
     fn load(&self, name: &AgentName) -> Result<Metadata, String> {
         let agent = self.catalog.resolve(name).map_err(|error| error.to_string())?;
         let ask = |word: &str| self.ask(&agent, name, &[word], "");

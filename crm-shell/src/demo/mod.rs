@@ -3,6 +3,7 @@
 //! Everything the demo claims is observed from outside: the client's pages, addresses asked of
 //! the kernel, the machine's process table, the power switch's record.
 
+mod console;
 mod files;
 mod narrator;
 mod scenes;
@@ -15,6 +16,7 @@ use std::process::ExitCode;
 use clap::Parser;
 use crm_lab::{Isolation, LabError};
 
+pub use console::{Console, Controls, Fault, Machine, Span};
 use narrator::Narrator;
 use scenes::SCENES;
 use stage::Stage;
@@ -38,6 +40,12 @@ struct Arguments {
     /// Save the nodes' logs to this directory at the end.
     #[arg(long, value_name = "DIR")]
     logs: Option<PathBuf>,
+    /// Skip the scenes and the shell: start the cluster and serve the web console until Ctrl-C.
+    #[arg(long, conflicts_with_all = ["batch", "only", "logs"])]
+    console: bool,
+    /// The loopback port of the web console [default: any free port].
+    #[arg(long, conflicts_with = "batch")]
+    port: Option<u16>,
 }
 
 /// An inner step of the lab.
@@ -46,7 +54,7 @@ pub fn stage(arguments: &[String]) -> ExitCode {
 }
 
 /// Runs the demo.
-pub fn run(arguments: &[String]) -> ExitCode {
+pub fn run(arguments: &[String], console: &mut dyn Console) -> ExitCode {
     let words = std::iter::once("crm demo").chain(arguments.iter().map(String::as_str));
     let arguments = match Arguments::try_parse_from(words) {
         Ok(arguments) => arguments,
@@ -55,9 +63,14 @@ pub fn run(arguments: &[String]) -> ExitCode {
             return ExitCode::from(u8::try_from(e.exit_code()).unwrap_or(2));
         }
     };
+    if !arguments.batch
+        && let Err(source) = console.listen(arguments.port.unwrap_or(0))
+    {
+        return complain(&LabError::System { what: "opening the console's port".into(), source });
+    }
     match crm_lab::isolate() {
         Ok(Isolation::Ended(code)) => code,
-        Ok(Isolation::Inside) => inside(&arguments).unwrap_or_else(|e| complain(&e)),
+        Ok(Isolation::Inside) => inside(&arguments, console).unwrap_or_else(|e| complain(&e)),
         Err(e) => complain(&e),
     }
 }
@@ -70,12 +83,19 @@ fn complain(error: &LabError) -> ExitCode {
     }
 }
 
-fn inside(arguments: &Arguments) -> Result<ExitCode, LabError> {
-    let mut tell = Narrator::new(!arguments.batch);
+fn inside(arguments: &Arguments, console: &mut dyn Console) -> Result<ExitCode, LabError> {
+    let mut tell = Narrator::new(!arguments.batch && !arguments.console);
     let stage = Stage::set_up()?;
+    let serve = || console.serve(Controls::new(&stage)).map_err(LabError::Host);
+    let url = (!arguments.batch).then(serve).transpose()?;
+    let announce = |tell: &mut Narrator| {
+        if let Some(url) = &url {
+            tell.say(&format!("\nWeb console: {url}"));
+        }
+    };
     let wanted = |title: &str| {
         let chosen = |text: &String| title.to_lowercase().contains(&text.to_lowercase());
-        title == SCENES[0].title || arguments.only.as_ref().is_none_or(chosen)
+        title == SCENES[0].title || !arguments.console && arguments.only.as_ref().is_none_or(chosen)
     };
     let chosen: Vec<_> = SCENES.iter().filter(|s| wanted(s.title)).collect();
     let (first, rest) = chosen.split_at(1);
@@ -93,6 +113,15 @@ fn inside(arguments: &Arguments) -> Result<ExitCode, LabError> {
             // What follows would build on a state that nobody has seen.
             break;
         }
+        if played == 1 {
+            announce(&mut tell);
+        }
+    }
+    if arguments.console && failures == 0 {
+        tell.say("Press Ctrl-C to stop the cluster.");
+        loop {
+            std::thread::park();
+        }
     }
     tell.summary();
     if let Some(directory) = &arguments.logs {
@@ -101,6 +130,7 @@ fn inside(arguments: &Arguments) -> Result<ExitCode, LabError> {
     if arguments.batch || !std::io::stdin().is_terminal() {
         tell.say(&format!("{} passed, {failures} failed", played - failures));
     } else if failures == 0 {
+        announce(&mut tell);
         shell(&stage, &mut tell)?;
     }
     Ok(if failures == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
@@ -128,6 +158,22 @@ fn shell(stage: &Stage, tell: &mut Narrator) -> Result<(), LabError> {
         "The shell of node2, on the live cluster: try 'status', 'configure show', 'resource move webservice node3', 'help'.",
     );
     let failed = |source| LabError::System { what: "starting the shell".into(), source };
-    stage.lab.command("node2", &["crm"])?.status().map_err(failed)?;
-    Ok(())
+    let mut node = "node2";
+    loop {
+        let booted = stage.lab.root(node);
+        let status = stage.lab.command(node, &["crm"]).map(|mut shell| shell.status());
+        if booted.is_some() && stage.lab.root(node) == booted {
+            return status?.map(drop).map_err(failed);
+        }
+        // The node was crashed from the console, or fenced.
+        let Some(next) = stage::NODES.into_iter().find(|n| stage.lab.is_on(n)) else {
+            tell.say("\nAll nodes are off. Power one on in the console, or press Ctrl-C.");
+            while !stage::NODES.iter().any(|n| stage.lab.is_on(n)) {
+                std::thread::sleep(std::time::Duration::from_millis(200));
+            }
+            continue;
+        };
+        tell.say(&format!("\n{node} was powered off; the shell continues on {next}."));
+        node = next;
+    }
 }

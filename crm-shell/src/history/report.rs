@@ -159,7 +159,7 @@ fn run_tar(mut tar: Process) -> Result<(), Failure> {
 }
 
 /// The nodes of which there is a report in a directory, and where.
-pub(super) fn node_directories(directory: &Path) -> Vec<(String, PathBuf)> {
+pub fn node_directories(directory: &Path) -> Vec<(String, PathBuf)> {
     let mut found = Vec::new();
     gather(directory, 3, &mut found);
     found.sort();

@@ -4,7 +4,7 @@
 //! `crm status` prints it, `crm status --watch` keeps it on the screen, `--json` writes it out.
 
 mod nodes;
-mod plan;
+pub(crate) mod plan;
 mod text;
 pub mod watch;
 

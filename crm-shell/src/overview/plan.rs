@@ -97,7 +97,7 @@ pub fn plan(cluster: &Cluster, graph: &Graph, is_probing: bool) -> Plan {
 
 /// Points of synchronisation and recurring monitors are not worth a line; what is not included is
 /// shown only if it is blocked.
-fn is_step(action: &Action) -> bool {
+pub(crate) fn is_step(action: &Action) -> bool {
     use crm_core::transition::Mark;
     let wanted = matches!(action.mark, Mark::Included | Mark::Blocked);
     let fencing = matches!(action.operation.as_str(), "stonith");
@@ -138,7 +138,7 @@ fn parent(
     best
 }
 
-fn words(action: &Action) -> String {
+pub(crate) fn words(action: &Action) -> String {
     let node = action.node.as_ref().map_or(String::new(), |n| format!(" on {}", n.name));
     if action.operation == "stonith" {
         let name = action.node.as_ref().map_or("", |n| &*n.name);

@@ -420,8 +420,11 @@ fn text_of(
     Ok((texts.join("\n") + "\n", names))
 }
 
-/// Puts edited text in place of the objects it was made of.
-fn put_back(session: &mut Session, text: String, names: &[String], xml: bool) -> Outcome {
+/// Replaces the objects `names` with those that an edited text defines.
+///
+/// # Errors
+/// The text is invalid; nothing has changed then.
+pub fn put_back(session: &mut Session, text: String, names: &[String], xml: bool) -> Outcome {
     let loaded = if xml {
         from_xml(session, &text, "edited text")?
     } else {

@@ -1,0 +1,47 @@
+// Requests to the API, and the session that they belong to.
+
+export class ApiError extends Error {
+  /** @param {number} status @param {Failure} failure */
+  constructor(status, failure) {
+    super(failure.error);
+    this.status = status;
+    this.messages = failure.messages;
+  }
+}
+
+/** @type {Session} */
+export const session = { user: "", csrf: null, source: "daemon", version: "", clusters: [] };
+
+/** Whether a daemon is behind the console, and not a file. */
+export const isLive = () => session.source === "daemon" || session.source === "demo";
+
+/** @param {"GET" | "POST" | "DELETE"} method @param {string} path @param {object} [body] @returns {Promise<any>} */
+export async function request(method, path, body) {
+  const headers = { "Content-Type": "application/json", "X-CSRF-Token": session.csrf ?? "" };
+  const response = await fetch(`/api/v1/${path}`, {
+    method,
+    headers,
+    ...(body && { body: JSON.stringify(body) }),
+  }).catch(() => {
+    throw new ApiError(0, { error: "the connection to the console's server is lost", messages: [] });
+  });
+  const value = await response.json();
+  if (response.ok) return value;
+  // The session has expired. The draft survives the reload and the login.
+  if (response.status === 401 && session.user) location.reload();
+  throw new ApiError(response.status, value);
+}
+
+/** @param {string} path */
+export const get = (path) => request("GET", path);
+/** @param {string} path @param {object} body */
+export const post = (path, body) => request("POST", path, body);
+
+/** @type {Promise<Catalog> | null} */
+let cached = null;
+
+export function catalog() {
+  cached ??= get("catalog");
+  cached.catch(() => (cached = null));
+  return cached;
+}

@@ -1,0 +1,166 @@
+// Edits one object in a form beside its text, or the whole configuration as text. The server keeps the two in step.
+
+import { catalog } from "./api.js";
+import { div, h, show } from "./dom.js";
+import { addEdit, check, drafted } from "./draft.js";
+import { FORMS } from "./forms.js";
+import { badge, button, card, empty, failure, heading, messages, notice, path } from "./widgets.js";
+
+/** Kinds of which "add" opens the existing object. */
+const SINGLE = ["property", "rsc_defaults", "op_defaults", "fencing_topology"];
+
+/** A text area with line numbers. @param {string} text */
+function textEditor(text) {
+  const area = h(
+    "textarea",
+    { "aria-label": "Configuration text", spellcheck: "false", autocapitalize: "none", wrap: "off" },
+    text,
+  );
+  const gutter = h("div", { class: "gutter", "aria-hidden": "true" });
+  /** @param {Message[]} said */
+  const mark = (said = []) => {
+    const lines = area.value.split("\n");
+    area.rows = Math.max(10, lines.length + 1);
+    show(
+      gutter,
+      lines.map((_, at) => div(said.some((m) => m.line === at + 1) ? "marked" : "", at + 1)),
+    );
+  };
+  mark();
+  return { area, mark, view: div("editor", gutter, area) };
+}
+
+/** @type {import("./main.js").Page} */
+export async function editorPage(root, signal, [kind, id]) {
+  const [{ revision, objects }, known] = await Promise.all([drafted(), catalog()]);
+  const object = objects.find((own) => own.kind === kind && (id ? own.id === id : SINGLE.includes(kind)));
+  if (id ? !object : kind && !FORMS[kind])
+    return show(root, empty("info", "There is no such object", "It may have been deleted."));
+  const edited = object ? [object] : kind ? [] : objects;
+  const replace = edited.map((own) => own.id);
+  /** @type {import("./forms.js").Form | undefined} */
+  const form = FORMS[object?.element.attributes.class === "stonith" && kind === "primitive" ? "stonith" : kind];
+  const { area, mark, view } = textEditor(edited.map((own) => own.text).join("\n"));
+  const [formView, state, diagnostics] = [div("pad"), h("div", { role: "status" }), div("stack tight")];
+  const save = button("Add to draft", submit, { class: "primary", disabled: true });
+  /** @type {EditRequest} */
+  let edit = { replace, text: area.value };
+  /** @type {() => string[]} */
+  let words = Array;
+  let [latest, timer] = [0, 0];
+
+  /** The objects that an edit defines. @param {DraftPreview} result */
+  const defined = (result) =>
+    result.objects?.filter(
+      (own) => (own.kind === object?.kind && own.id === object.id) || !objects.some((old) => old.id === own.id),
+    ) ?? [];
+
+  /** Shows the form, unless it would lose part of the object. @param {ConfigObject | undefined} shown */
+  async function buildForm(shown) {
+    if (!form) return;
+    const own = latest;
+    const names = (/** @type {string[]} */ ...kinds) =>
+      objects.filter((o) => kinds.includes(o.kind) && o !== object).map((o) => o.id);
+    const field = await form.build({
+      element: shown?.element ?? { tag: "", attributes: {}, children: [] },
+      catalog: known,
+      names,
+    });
+    const built = () => [form.keyword ?? kind, ...field.words()];
+    const again = shown && defined(await check(revision, edit, { replace: [shown.id], words: built() }))[0];
+    if (own !== latest) return;
+    words = built;
+    show(
+      formView,
+      !shown || (again && isSame(again.element, shown.element))
+        ? field.view
+        : notice("info", "Edit this object as text", "It uses features of the language that the form would lose."),
+    );
+  }
+
+  /** @param {boolean} isForm */
+  async function validate(isForm) {
+    const own = latest;
+    try {
+      const result = await check(revision, edit);
+      if (own !== latest || signal.aborted) return;
+      const made = defined(result);
+      if (isForm) area.value = result.objects ? made.map((o) => o.text).join("\n") : words().join(" ");
+      // For a form, positions refer to a text that the user does not see.
+      const said = result.messages.map((m) => (isForm ? { ...m, line: null } : m));
+      mark(said);
+      show(diagnostics, messages(said));
+      show(
+        state,
+        result.valid
+          ? badge("ok", "Valid")
+          : badge(
+              result.objects ? "warn" : "bad",
+              result.objects ? "The checks found errors" : "Incomplete or invalid",
+            ),
+      );
+      save.disabled = !result.objects;
+      if (!isForm && made.length === 1 && made[0].kind === (form?.keyword ?? kind)) await buildForm(made[0]);
+    } catch (error) {
+      show(diagnostics, failure(error));
+    }
+  }
+
+  /** @param {boolean} isForm */
+  function changed(isForm) {
+    edit = isForm ? { replace, words: words() } : { replace, text: area.value };
+    latest += 1;
+    save.disabled = true;
+    show(state, badge("busy", "Checking"));
+    if (!isForm) mark();
+    clearTimeout(timer);
+    timer = window.setTimeout(() => validate(isForm), 250);
+  }
+
+  function submit() {
+    addEdit(revision, edit);
+    location.hash = path("configuration");
+  }
+
+  formView.addEventListener("input", () => changed(true));
+  area.addEventListener("input", () => changed(false));
+  await buildForm(object);
+  const text = div(
+    "stack sticky",
+    card("Text", view, state),
+    diagnostics,
+    div("actions", h("a", { class: "button", href: path("configuration") }, "Cancel"), save),
+  );
+  if (!kind) return show(root, text);
+  show(
+    root,
+    heading(
+      object ? `Edit ${object.id}` : `New ${form?.title.replace(/^[A-Z][a-z]/, (start) => start.toLowerCase())}`,
+      form ? `${form.about}.` : kind,
+    ),
+    form ? div("split", card("Form", formView), text) : text,
+  );
+}
+
+/** Whether two elements differ only in generated ids and in the order of different kinds of children.
+ * @param {Xml} a @param {Xml} b
+ */
+function isSame(a, b) {
+  /** @param {Xml} element @returns {unknown} */
+  const essence = ({ tag, attributes, children }) => [
+    tag,
+    Object.entries(attributes)
+      .filter(
+        ([name, value]) =>
+          (name !== "id" || /_ref$|^(primitive|group|role)$/.test(tag)) && `${name}=${value}` !== "boolean-op=and",
+      )
+      .sort(),
+    children
+      .filter(
+        (child) => child.children.length || !/_attributes$|^operations$/.test(child.tag) || child.attributes["id-ref"],
+      )
+      .toSorted((x, y) => x.tag.localeCompare(y.tag))
+      .map(essence),
+  ];
+  return JSON.stringify(essence(a)) === JSON.stringify(essence(b));
+}

@@ -1,0 +1,162 @@
+// What a change would cause, as a list and as a graph; and the same graph while the cluster carries it out.
+
+import { ApiError, get, isLive } from "./api.js";
+import { div, h, span, update } from "./dom.js";
+import { essentialEdges, graph } from "./graph.js";
+import { live, refresh, watch } from "./live.js";
+import { badge, count, icon, notice, sentence, table } from "./widgets.js";
+
+/** @typedef {import("./widgets.js").Tone} Tone */
+/** @typedef {"planned" | "waiting" | "running" | "done" | "failed" | "blocked" | "not run"} Progress */
+
+/** @type {Record<Progress, [Tone, import("./widgets.js").Icon]>} */
+const LOOKS = {
+  planned: ["info", "clock"],
+  waiting: ["off", "clock"],
+  running: ["busy", "busy"],
+  done: ["ok", "ok"],
+  failed: ["bad", "bad"],
+  blocked: ["warn", "warn"],
+  "not run": ["off", "off"],
+};
+
+/** @param {Effect[]} effects */
+export function effectTable(effects) {
+  const rows = effects
+    .slice(0, 100)
+    .map((effect) => [
+      badge(
+        effect.blocked ? "bad" : effect.disturbs ? "warn" : "ok",
+        sentence(effect.action) + (effect.blocked ? " (blocked)" : ""),
+      ),
+      h("b", {}, effect.subject),
+      span("nowrap", effect.place.replace("->", "→")),
+      span("muted", effect.because.map((reason) => reason.text).join(", because ")),
+    ]);
+  return div(
+    "boxed",
+    table(["Action", "Subject", "Where", "Because"], rows),
+    effects.length > 100 && div("pad muted", `And ${effects.length - 100} more.`),
+  );
+}
+
+/** @param {Outlook} outlook @param {Progress[]} [progress] */
+export function transitionGraph({ steps, more, probes }, progress) {
+  if (!steps.length) return null;
+  const boxes = steps.map((step, at) => {
+    const state = progress?.[at] ?? (step.blocked ? "blocked" : "planned");
+    const [tone, symbol] = LOOKS[state];
+    const title = step.resource ? `${step.operation} ${step.resource}` : `${step.operation} ${step.node}`;
+    const detail = [step.resource && `on ${step.node}`, state !== "planned" && state].filter(Boolean).join(" · ");
+    return h(
+      "div",
+      { class: `vertex ${tone}`, title: step.text, "data-state": state },
+      h("b", {}, title),
+      span("", icon(symbol), detail || "planned"),
+    );
+  });
+  const omitted = [more && count(more, "more step"), probes && count(probes, "probe")].filter(Boolean).join(" and ");
+  return div(
+    "",
+    h("h3", {}, "Transition graph"),
+    graph(boxes, essentialEdges(steps.map((step) => step.after))),
+    omitted && h("p", { class: "muted" }, `Not drawn: ${omitted}.`),
+  );
+}
+
+/** @param {Outlook} outlook */
+export function outlookView(outlook) {
+  const { effects, pending } = outlook;
+  return [
+    effects.length ? effectTable(effects) : notice("info", "No resource starts, stops or moves because of this."),
+    pending.length > 0 &&
+      h("details", {}, h("summary", {}, `${count(pending.length, "action")} due anyway`), effectTable(pending)),
+    transitionGraph(outlook),
+  ];
+}
+
+/** The first event that reports the result of a step. @param {Step} step @param {ClusterEvent[]} events */
+export function resultOf(step, events) {
+  const text = step.text.replace(/:\d+ on /, " on ");
+  const isResult = (/** @type {ClusterEvent} */ event) =>
+    step.resource
+      ? event.text.replace(/:\d+ on /, " on ").startsWith(`${text}:`)
+      : event.kind === "fencing" && event.node === step.node && (event.failed || /confirmed/.test(event.text));
+  return events.findLast(isResult);
+}
+
+/** Whether the status shows the result of a step; for users who may not read events. @param {Step} step @param {Overview} overview */
+function isVisible(step, overview) {
+  const id = step.resource?.replace(/:\d+$/, "") ?? "";
+  const place = overview.resources
+    .find((row) => row.name === (overview.inside[id] ?? id))
+    ?.places.find((p) => p.node === step.node);
+  if (step.operation === "promote" || step.operation === "demote")
+    return (place?.role === "Promoted") === (step.operation === "promote");
+  return Boolean(place) === (step.operation === "start");
+}
+
+/** The events since a time on the server's clock; null if the user may not read them. @param {number} since @returns {Promise<Events | null>} */
+const eventsSince = (since) =>
+  get(`events?since_ms=${since}`).catch((error) => {
+    if (error instanceof ApiError && error.status === 403) return null;
+    throw error;
+  });
+
+/**
+ * Applies a change, and fills its graph in until `signal` ends. Rejects if the change is refused.
+ * @param {HTMLElement} target
+ * @param {AbortSignal} signal
+ * @param {Outlook | null} outlook
+ * @param {() => Promise<Done>} apply
+ */
+export async function follow(target, signal, outlook, apply) {
+  const start = isLive() ? await eventsSince(Number.MAX_SAFE_INTEGER) : null;
+  let isApplied = false;
+  // To a user from whom a parameter is hidden, its resource always seems due for a restart.
+  const isOutstanding = (/** @type {Overview["plan"]["steps"][0]} */ { state, text }) =>
+    state !== "blocked" && (start || !outlook?.pending.some(({ subject }) => text.split(" ")[1] === subject));
+  const draw = async (/** @type {Overview} */ overview) => {
+    const wasApplied = isApplied;
+    const events = start && (await eventsSince(start.now_ms).catch(() => null))?.events;
+    const isOver =
+      wasApplied && overview === live.overview && !overview.busy && !overview.plan.steps.some(isOutstanding);
+    /** @type {Progress[]} */
+    const progress = (outlook?.steps ?? []).map((step) => {
+      const result = events && resultOf(step, events);
+      if (result) return result.failed ? "failed" : "done";
+      if (overview.plan.steps.some((own) => own.text === step.text && own.state === "running")) return "running";
+      if (!start && wasApplied && isVisible(step, overview)) return "done";
+      return step.blocked ? "blocked" : isOver ? "not run" : "waiting";
+    });
+    const failed = events?.find((event) => event.failed && event.kind !== "transition");
+    const done = progress.filter((state) => state === "done").length;
+    let summary = notice(
+      "busy",
+      wasApplied ? "The cluster is working…" : "Applying…",
+      progress.length > 0 && `${done} of ${count(progress.length, "step")} done`,
+    );
+    if (wasApplied && !isLive())
+      summary = notice("ok", "Saved", "No cluster runs this file, so the steps are not carried out.");
+    else if (isOver && failed) summary = notice("bad", "Applied, but an operation failed", failed.text);
+    else if (isOver)
+      summary = notice(
+        done < progress.length ? "warn" : "ok",
+        "Finished",
+        done < progress.length && `${done} of ${count(progress.length, "predicted step")} ran.`,
+      );
+    if (!isRefused)
+      update(target, h("div", { role: "status" }, summary), outlook && transitionGraph(outlook, progress));
+  };
+  let isRefused = false;
+  const redraw = watch(signal, draw);
+  try {
+    await apply();
+  } catch (error) {
+    isRefused = true;
+    throw error;
+  }
+  live.overview = await get("overview").catch(() => live.overview);
+  isApplied = true;
+  await Promise.all([redraw(), refresh()]);
+}

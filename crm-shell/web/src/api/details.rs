@@ -1,0 +1,110 @@
+//! One resource or node.
+
+use crm_core::cib::Element;
+use crm_core::redact::attribute_value;
+use crm_language::configuration::Configuration;
+use crm_shell::what_if::{self, Snapshot};
+use crm_tools::render::status::result_text;
+use serde_json::{Value, json};
+
+use super::{Call, Reply, items, objects};
+use crate::error::{Error, Result};
+use crate::shell::{self, Shell};
+
+/// The explanation as text and as JSON.
+fn why(cib: &Element, name: &str, of_node: bool) -> Result<(String, Value)> {
+    let kind = if of_node { "node" } else { "resource" };
+    let report = what_if::why(&Snapshot::new(cib.clone()), name, None, of_node).ok();
+    let report = report.filter(|(_, report)| report.get(kind).is_some());
+    report.ok_or_else(|| Error::not_found(format!("there is no {kind} {name}")))
+}
+
+/// The recorded operations, newest first, with their results in words.
+fn operations(shell: &mut Shell, resource: Option<&str>, node: Option<&str>) -> Result<Vec<Value>> {
+    let words: Vec<&str> = ["resource", "operations"].into_iter().chain(resource).collect();
+    let listed = shell.run(&words)?;
+    let mut all: Vec<Value> =
+        items(&listed).iter().filter(|op| node.is_none_or(|n| op["node"] == n)).cloned().collect();
+    for op in &mut all {
+        let code =
+            op["exit_code"].as_i64().and_then(|code| code.try_into().ok()).unwrap_or_default();
+        let is_monitor = op["operation"] == "monitor";
+        let is_probe = is_monitor && op["interval_ms"] == 0;
+        let (result, failed) = match op["status"].as_i64().unwrap_or_default() {
+            -1 => ("pending", false),
+            1 => ("cancelled", false),
+            2 => ("timed out", true),
+            0 => (
+                result_text(code),
+                !(code == 0 || code == 8 && is_monitor || code == 7 && is_probe),
+            ),
+            _ => (result_text(code), true),
+        };
+        (op["result"], op["failed"]) = (result.into(), failed.into());
+    }
+    all.sort_by_key(|op| std::cmp::Reverse(op["time"].as_i64()));
+    // The last failure is recorded twice while it is also the last operation.
+    all.dedup();
+    Ok(all)
+}
+
+/// The permanent and transient attributes of the nodes whose name is `wanted`.
+fn attributes(cib: &Element, wanted: impl Fn(&str) -> bool) -> Vec<Value> {
+    let sections = [cib.at(&["configuration", "nodes"]), cib.child("status")];
+    let mut all = Vec::new();
+    for entry in sections.into_iter().flatten().flat_map(Element::children) {
+        let Some(node) = entry.attr("uname").filter(|node| wanted(node)) else { continue };
+        for set in entry.child("transient_attributes").unwrap_or(entry).children() {
+            let scope = match (set.name(), entry.name()) {
+                ("utilization", _) => "utilization",
+                (_, "node") => "permanent",
+                _ => "transient",
+            };
+            for (name, value) in
+                set.children().filter_map(|pair| pair.attr("name").zip(pair.attr("value")))
+            {
+                all.push(json!({ "node": node, "name": name, "value": attribute_value(name, value), "scope": scope }));
+            }
+        }
+    }
+    all
+}
+
+pub fn resource(call: &Call) -> Result<Reply> {
+    let name = shell::name(call.parameter("name"))?;
+    let mut shell = call.reading();
+    let (cib, _) = shell.cib()?;
+    let (explanation, why) = why(&cib, name, false)?;
+    let configuration = Configuration::new(&cib);
+    let style = objects::style(&configuration, shell.session.options.hidden());
+    let object = configuration.find_resource(name);
+    let operations = operations(&mut shell, Some(name), None)?;
+    let mut fail_counts = attributes(&cib, |_| true);
+    fail_counts.retain(|attribute| {
+        let counted = attribute["name"].as_str().and_then(|name| name.strip_prefix("fail-count-"));
+        counted
+            .and_then(|name| name.split('#').next())
+            .is_some_and(|id| operations.iter().any(|op| op["resource"] == id))
+    });
+    // An orphan has a history, but no configuration.
+    let constraints =
+        object.as_ref().map(|_| shell.run(&["resource", "constraints", name])).transpose()?;
+    Ok(json!({
+        "object": object.map(|object| objects::describe(&configuration, &object, &style)),
+        "why": why, "explanation": explanation, "operations": operations, "fail_counts": fail_counts,
+        "constraints": items(&constraints.unwrap_or_default()),
+    })
+    .into())
+}
+
+pub fn node(call: &Call) -> Result<Reply> {
+    let name = shell::name(call.parameter("name"))?;
+    let mut shell = call.reading();
+    let (cib, _) = shell.cib()?;
+    Ok(json!({
+        "explanation": why(&cib, name, true)?.0,
+        "attributes": attributes(&cib, |node| node == name),
+        "operations": operations(&mut shell, None, Some(name))?,
+    })
+    .into())
+}

@@ -1,0 +1,64 @@
+//! Failures: simulated by the scheduler, or real ones in the demo.
+
+use std::time::Duration;
+
+use crm_core::transition::Injections;
+use crm_language::configuration::Configuration;
+use crm_shell::demo::Controls;
+use crm_shell::what_if::now;
+use crm_shell::what_if::outlook::{Outlook, failure};
+use serde_json::json;
+
+use super::{Call, Reply, items, strings};
+use crate::cluster::Cluster;
+use crate::error::{Error, Result};
+
+pub fn simulate(call: &Call) -> Result<Reply> {
+    let (cib, _) = call.reading().cib()?;
+    let configuration = Configuration::new(&cib);
+    let mut injections = Injections {
+        nodes_fail: strings(&call.body["nodes_fail"]),
+        nodes_up: strings(&call.body["nodes_up"]),
+        quorum: call.flag("quorum_loss").then(|| "false".into()),
+        ..Injections::default()
+    };
+    let mut nodes = [injections.nodes_fail.clone(), injections.nodes_up.clone()].concat();
+    let failures = items(&call.body["failures"]);
+    if nodes.len() + failures.len() > crate::http::limits::FAULTS {
+        return Err(Error::invalid("too many simulated failures"));
+    }
+    for item in failures {
+        let [resource, node] =
+            ["resource", "node"].map(|field| item[field].as_str().unwrap_or_default());
+        if configuration
+            .find_resource(resource)
+            .is_none_or(|o| o.kind != crm_language::Kind::Primitive)
+        {
+            return Err(Error::not_found(format!("there is no primitive resource {resource}")));
+        }
+        injections.operations.push(failure(&cib, resource, node));
+        nodes.push(node.into());
+    }
+    if let Some(node) = nodes.iter().find(|node| configuration.find_node(node).is_none()) {
+        return Err(Error::not_found(format!("there is no node {node}")));
+    }
+    Ok(serde_json::to_value(Outlook::of(&cib, &injections, now())?.0)?.into())
+}
+
+fn controls(call: &Call) -> Result<&Controls> {
+    match &call.app.cluster {
+        Cluster::Demo(controls) => Ok(controls),
+        _ => Err(Error::not_found("this is available only in 'crm demo'")),
+    }
+}
+
+pub fn demo(call: &Call) -> Result<Reply> {
+    let controls = controls(call)?;
+    Ok(json!({ "machines": controls.machines(), "client": controls.client(Duration::from_secs(60)) }).into())
+}
+
+pub fn fault(call: &Call) -> Result<Reply> {
+    let fault = serde_json::from_value(call.body["fault"].clone())?;
+    controls(call)?.apply(call.text("node"), fault).map_err(Error::invalid)?;
+    demo(call)
+}

@@ -1,0 +1,45 @@
+//! `crm demo` with the console on its cluster.
+
+use std::net::TcpListener;
+use std::process::ExitCode;
+use std::sync::Arc;
+
+use crm_lrm::BuiltIn;
+use crm_shell::demo::{Console, Controls};
+
+use crate::app::App;
+use crate::auth::users;
+use crate::cluster::Cluster;
+use crate::{http, lock, log, sys};
+
+struct DemoConsole {
+    built_in: Vec<BuiltIn>,
+    listener: Option<TcpListener>,
+}
+
+impl Console for DemoConsole {
+    fn listen(&mut self, port: u16) -> std::io::Result<()> {
+        self.listener = Some(sys::inheritable_listener(port)?);
+        Ok(())
+    }
+
+    fn serve(&mut self, controls: Controls) -> Result<String, String> {
+        let listener = self.listener.take().ok_or("the console has no port")?;
+        let address = listener.local_addr().map_err(|error| error.to_string())?;
+        let app = App::new(Cluster::Demo(controls), self.built_in.clone(), address.port());
+        let secret =
+            lock(&app.sessions).permanent_link(users::own()).map_err(|error| error.text)?;
+        let serve = move || {
+            if let Err(error) = http::server::run(Arc::new(app), listener, None, false) {
+                log(&error.to_string());
+            }
+        };
+        std::thread::Builder::new().name("web".into()).spawn(serve).map_err(|e| e.to_string())?;
+        Ok(format!("http://{address}/#login={secret}"))
+    }
+}
+
+/// Runs `crm demo`; `built_in` are the agents in this executable.
+pub fn demo(arguments: &[String], built_in: Vec<BuiltIn>) -> ExitCode {
+    crm_shell::demo::run(arguments, &mut DemoConsole { built_in, listener: None })
+}

@@ -1,0 +1,248 @@
+//! HTTP: routing, authentication of requests, and the headers of responses.
+
+mod assets;
+pub mod limits;
+pub mod server;
+mod stream;
+pub mod tls;
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr};
+use std::sync::Arc;
+
+use axum::Router;
+use axum::body::{Body, Bytes};
+use axum::extract::{FromRequestParts as _, RawPathParams, Request};
+use axum::http::request::Parts;
+use axum::http::{HeaderValue, Method, StatusCode, header};
+use axum::response::Response;
+use axum::routing::any;
+use percent_encoding::percent_decode_str;
+use serde_json::{Value, json};
+use tokio::time::timeout;
+
+use crate::api::{Call, Class, ROUTES, Reply, Route};
+use crate::app::App;
+use crate::auth::{Credential, Identity, digest, users};
+use crate::cluster::Cluster;
+use crate::error::{Error, Result};
+use crate::schema;
+
+const JSON: &str = "application/json";
+
+/// The whole application. Every path has the same handler, so that axum's generic code is compiled once.
+pub fn router(app: &Arc<App>) -> Router {
+    let handler = |path: Option<&'static str>| {
+        let app = app.clone();
+        any(move |request: Request| respond(app, path, request))
+    };
+    let paths: std::collections::BTreeSet<&str> = ROUTES.iter().map(|route| route.path).collect();
+    let router = Router::new().fallback_service(handler(None));
+    paths.into_iter().fold(router, |router, path| router.route(path, handler(Some(path))))
+}
+
+async fn respond(app: Arc<App>, path: Option<&'static str>, request: Request) -> Response {
+    let (parts, body) = request.into_parts();
+    let routes = || ROUTES.iter().filter(|route| Some(route.path) == path);
+    let is_shared = routes().any(|route| route.cross_origin);
+    let method = if parts.method == Method::HEAD { "GET" } else { parts.method.as_str() };
+    let mut response = match routes().find(|route| route.method == method) {
+        Some(route) => dispatch(&app, route, parts, body).await.unwrap_or_else(failure),
+        None if is_shared && method == "OPTIONS" => {
+            response(StatusCode::NO_CONTENT, JSON, Body::empty())
+        }
+        None if path.is_some() => {
+            let allowed = routes().map(|route| route.method).collect::<Vec<_>>().join(", ");
+            let mut refusal =
+                failure(Error::new(StatusCode::METHOD_NOT_ALLOWED, format!("use {allowed}")));
+            set(&mut refusal, "allow", &allowed);
+            refusal
+        }
+        None => assets::serve(&app, &parts).unwrap_or_else(|| {
+            failure(Error::not_found("no such path; /api/v1/openapi.json describes the API"))
+        }),
+    };
+    if is_shared {
+        // With the wildcard, browsers send no cookies: another console needs an API token.
+        set(&mut response, "access-control-allow-origin", "*");
+        set(&mut response, "access-control-allow-headers", "authorization");
+    }
+    let policy = format!(
+        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self' {}; \
+         base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; \
+         trusted-types 'none'",
+        app.clusters.join(" ")
+    );
+    set(&mut response, "content-security-policy", &policy);
+    set(&mut response, "x-content-type-options", "nosniff");
+    set(&mut response, "referrer-policy", "no-referrer");
+    response
+}
+
+fn set(response: &mut Response, name: &'static str, value: &str) {
+    if let Ok(value) = HeaderValue::from_str(value) {
+        response.headers_mut().insert(name, value);
+    }
+}
+
+fn response(status: StatusCode, content_type: &str, body: Body) -> Response {
+    let mut response = Response::new(body);
+    *response.status_mut() = status;
+    set(&mut response, "content-type", content_type);
+    set(&mut response, "cache-control", "no-store");
+    response
+}
+
+fn failure(error: Error) -> Response {
+    let body = json!({ "error": error.text, "messages": error.messages }).to_string();
+    let mut response = response(error.status, JSON, body.into());
+    if error.status == StatusCode::UNAUTHORIZED {
+        set(&mut response, "www-authenticate", "Bearer");
+    }
+    response
+}
+
+fn busy() -> Error {
+    Error::new(StatusCode::SERVICE_UNAVAILABLE, "the server is busy; try again shortly")
+}
+
+fn bad_request(text: impl Into<String>) -> Error {
+    Error::new(StatusCode::BAD_REQUEST, text)
+}
+
+fn authorize(
+    app: &App,
+    route: &Route,
+    parts: &Parts,
+    credential: Option<&Credential>,
+) -> Result<Identity> {
+    if route.class.is_public() {
+        return Ok(Identity::default());
+    }
+    let identity =
+        credential.and_then(|credential| credential.identity(app, true)).ok_or_else(|| {
+            Error::new(
+                StatusCode::UNAUTHORIZED,
+                "log in, or send an API token as 'Authorization: Bearer TOKEN'",
+            )
+        })?;
+    if let Some(csrf) = identity.csrf.as_ref().filter(|_| route.method != "GET")
+        && parts.headers.get("x-csrf-token").is_none_or(|sent| digest(sent) != digest(csrf))
+    {
+        return Err(Error::forbidden(
+            "the header X-CSRF-Token is missing or wrong; reload the page",
+        ));
+    }
+    if identity.read_only && matches!(route.class, Class::Write | Class::Account) {
+        return Err(Error::forbidden("this API token is read-only"));
+    }
+    if route.class == Class::Write && matches!(app.cluster, Cluster::Report { .. }) {
+        return Err(Error::forbidden("a report cannot be changed"));
+    }
+    Ok(identity)
+}
+
+async fn parameters(route: &Route, parts: &mut Parts) -> Result<BTreeMap<String, String>> {
+    let path = RawPathParams::from_request_parts(parts, &())
+        .await
+        .map_err(|e| bad_request(e.body_text()))?;
+    let mut all: BTreeMap<String, String> =
+        path.iter().map(|(name, value)| (name.into(), value.into())).collect();
+    for pair in parts.uri.query().unwrap_or_default().split('&').filter(|pair| !pair.is_empty()) {
+        let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
+        let value = percent_decode_str(value).decode_utf8_lossy().into_owned();
+        let (_, kind) = route
+            .query
+            .iter()
+            .find(|(known, _)| *known == name)
+            .ok_or_else(|| bad_request(format!("unknown query parameter {name}")))?;
+        let typed = value.parse::<u64>().map_or_else(|_| json!(value), Value::from);
+        schema::validate(&schema::of(kind), &typed, name).map_err(bad_request)?;
+        if all.insert(name.into(), value).is_some() {
+            return Err(bad_request(format!("the query parameter {name} is repeated")));
+        }
+    }
+    Ok(all)
+}
+
+async fn read_body(route: &Route, parts: &Parts, body: Body) -> Result<Bytes> {
+    // A form on another site cannot send this content type, which also protects the login against CSRF.
+    let content_type =
+        parts.headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok());
+    if content_type.and_then(|value| value.split(';').next()).map(str::trim) != Some(JSON) {
+        return Err(Error::new(
+            StatusCode::UNSUPPORTED_MEDIA_TYPE,
+            "send 'Content-Type: application/json'",
+        ));
+    }
+    let limit = if route.class.is_public() { limits::LOGIN_BYTES } else { limits::BODY_BYTES };
+    timeout(limits::TIMEOUT, axum::body::to_bytes(body, limit))
+        .await
+        .map_err(|_| Error::new(StatusCode::REQUEST_TIMEOUT, "the body did not arrive in time"))?
+        .map_err(|_| {
+            Error::new(StatusCode::PAYLOAD_TOO_LARGE, format!("the body exceeds {limit} bytes"))
+        })
+}
+
+async fn dispatch(
+    app: &Arc<App>,
+    route: &'static Route,
+    mut parts: Parts,
+    body: Body,
+) -> Result<Response> {
+    let credential = Credential::of(app, &parts.headers);
+    let identity = authorize(app, route, &parts, credential.as_ref())?;
+    let parameters = parameters(route, &mut parts).await?;
+    let _queued = (!route.class.is_public())
+        .then(|| app.queue.try_acquire())
+        .transpose()
+        .map_err(|_| busy())?;
+    let bytes = match route.request {
+        Some(_) => read_body(route, &parts, body).await?,
+        None => Bytes::new(),
+    };
+    let pool = match route.class {
+        Class::Login => &app.logins,
+        Class::Write => &app.writers,
+        Class::Public | Class::Read | Class::Account | Class::Stream => &app.readers,
+    };
+    let worker =
+        timeout(limits::TIMEOUT, pool.clone().acquire_owned()).await.map_err(|_| busy())?;
+    let address = parts.extensions.get().copied().unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
+    let call = Call {
+        app: app.clone(),
+        identity,
+        credential: credential.clone(),
+        address,
+        parameters,
+        body: Value::Null,
+    };
+    // The permit goes with the work, which continues if the client disconnects.
+    let work = tokio::task::spawn_blocking(move || (run(route, call, &bytes), drop(worker)).0);
+    let Reply { status, body, cookie } = work.await.map_err(Error::internal)??;
+    if let (Class::Stream, Some(credential)) = (route.class, credential) {
+        return Ok(response(status, "text/event-stream", stream::subscribe(app, credential)?));
+    }
+    let mut response = response(status, JSON, body.into());
+    if let Some(cookie) = cookie {
+        set(&mut response, "set-cookie", &cookie);
+    }
+    Ok(response)
+}
+
+/// The part of a request that may block.
+fn run(route: &Route, mut call: Call, bytes: &[u8]) -> Result<Reply> {
+    if !route.class.is_public() {
+        users::admit(&call.identity.user)?;
+    }
+    if let Some(kind) = route.request {
+        call.body = serde_json::from_slice(bytes)
+            .map_err(|e| bad_request(format!("the body is not JSON: {e}")))?;
+        schema::validate(&schema::of(kind), &call.body, "body").map_err(bad_request)?;
+    }
+    let reply = (route.handler)(&call);
+    if route.class == Class::Write {
+        call.app.changes.announce();
+    }
+    reply
+}

@@ -1,0 +1,34 @@
+//! The web console and HTTP API: a client of the daemon's socket that runs the shell's commands for logged-in users.
+//!
+//! `docs/design/web.md` describes the structure.
+
+mod api;
+mod app;
+mod auth;
+mod cli;
+mod cluster;
+mod demo;
+mod drbd;
+mod error;
+mod guard;
+mod http;
+mod schema;
+mod shell;
+mod sys;
+#[cfg(test)]
+mod tests;
+mod watch;
+
+pub use cli::main;
+pub use demo::demo;
+
+/// Locks a mutex. A request that panicked must not take the other requests with it.
+fn lock<T>(mutex: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+}
+
+/// Writes a line to standard error, which is the journal under systemd.
+fn log(line: &str) {
+    use std::io::Write as _;
+    let _ = writeln!(std::io::stderr(), "crm web: {}", crm_core::redact::one_line(line, 500));
+}

@@ -1,0 +1,449 @@
+// End-to-end tests: Chromium against `crm web` with TLS and PAM, on three real daemons. Start them with ./run.
+// They run in order on one cluster.
+
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { after, afterEach, before, test } from "node:test";
+import axe from "axe-core";
+import { cluster, largeCib, launch, newPage, repository, run, scratch, serve, stopAll } from "./lab.js";
+
+const SECRET = "s3cr3t-of-the-switch";
+const MARKUP = '<img src=x onerror="alert(1)"><script>alert(2)</script>';
+
+let browser, demo, node3, web, admin;
+const errors = [];
+
+async function open(url, options) {
+  const page = await newPage(browser, options);
+  page.on("pageerror", (error) => errors.push(error.stack));
+  page.on(
+    "console",
+    (message) => /Content Security Policy|TrustedHTML/.test(message.text()) && errors.push(message.text()),
+  );
+  page.on("dialog", (dialog) => errors.push(`a script ran: ${dialog.message()}`));
+  await page.goto(url);
+  return page;
+}
+
+const button = (scope, name) => scope.getByRole("button", { name, exact: true });
+const field = (page, name) => page.getByLabel(name, { exact: true });
+const shell = (...words) => run(node3, words);
+
+async function logIn(user, password = `password of ${user}`) {
+  const page = await open(web.url);
+  await field(page, "User name").fill(user);
+  await field(page, "Password").fill(password);
+  await page.keyboard.press("Enter");
+  await page.locator("header, .notice").first().waitFor();
+  return page;
+}
+
+async function visit(page, path) {
+  await page.evaluate(async (hash) => {
+    if (location.hash === hash) return;
+    location.hash = hash;
+    await new Promise((done) => addEventListener("hashchange", done, { once: true }));
+  }, `#/${path}`);
+  await page.locator("main h1").waitFor();
+  await page.getByText("Loading…").waitFor({ state: "detached" });
+}
+
+/** A request with the page's session. */
+const api = (page, path, body) =>
+  page.evaluate(
+    async ([url, data]) => {
+      const { csrf } = await (await fetch("/api/v1/session")).json();
+      const headers = { "Content-Type": "application/json", "X-CSRF-Token": csrf };
+      const response = await fetch(
+        `/api/v1/${url}`,
+        data ? { method: "POST", headers, body: JSON.stringify(data) } : {},
+      );
+      return { status: response.status, text: await response.text() };
+    },
+    [path, body],
+  );
+
+async function addToDraft(page) {
+  await button(page, "Add to draft").click();
+  await page.getByRole("navigation", { name: "Configuration" }).waitFor();
+}
+
+async function finish(page, confirmation) {
+  const dialog = page.getByRole("dialog");
+  await button(dialog, confirmation).click();
+  await dialog.getByText("Finished").waitFor();
+  const steps = await dialog
+    .locator(".vertex")
+    .evaluateAll((all) => all.map((step) => `${step.title}: ${step.dataset.state}`));
+  await button(dialog, "Close").click();
+  return steps;
+}
+
+async function commit(page, reason) {
+  await button(page, "Review and commit").click();
+  await field(page, "Reason").fill(reason);
+  return finish(page, "Commit");
+}
+
+async function checkAccessibility(page, label) {
+  await page.evaluate(axe.source);
+  const { violations } = await page.evaluate("axe.run({ resultTypes: ['violations'] })");
+  const serious = violations.filter(({ impact }) => impact === "serious" || impact === "critical");
+  assert.deepEqual(
+    serious.map(({ id, nodes }) => `${label}: ${id}: ${nodes[0].html} ${nodes[0].failureSummary}`),
+    [],
+  );
+}
+
+before(async () => {
+  [browser, demo] = await Promise.all([launch(), cluster()]);
+  node3 = demo.on("node3");
+  shell("-w", "resource", "stop", "webservice");
+  shell("-F", "-w", "configure", "delete", "web-prefers-node1", "webservice", "webip", "webstore", "webserver");
+  web = await serve(["web", "--listen", "127.0.0.1:0"], node3);
+});
+
+afterEach(() => assert.deepEqual(errors.splice(0), []));
+
+after(async () => {
+  await browser?.close();
+  stopAll();
+});
+
+test("PAM admits members of haclient, and a link works once", async () => {
+  assert.match(web.url, /^https:/);
+  for (const [user, password] of [["web-admin", "wrong"], ["web-stranger"]]) {
+    const refused = await logIn(user, password);
+    await refused.getByText("Wrong user name or password").waitFor();
+    await checkAccessibility(refused, "login");
+    await refused.close();
+  }
+  const link = shell("web", "login").trim();
+  const page = await open(link);
+  await button(page, "Log out").click();
+  await field(page, "User name").waitFor();
+  await page.goto(link);
+  await page.getByText("already used").waitFor();
+  await page.close();
+  admin = await logIn("web-admin");
+  await admin.getByRole("heading", { name: "Overview" }).waitFor();
+});
+
+test("the web stack is built by forms alone", async () => {
+  const resources = {
+    webip: ["ocf:heartbeat:IPaddr2", { ip: "10.91.0.100", cidr_netmask: "24" }],
+    webstore: [
+      "ocf:heartbeat:Filesystem",
+      { device: "/srv/web", directory: "/var/www", fstype: "none", options: "bind" },
+    ],
+    webserver: ["lsb:webserver", {}],
+  };
+  for (const [name, [agent, parameters]] of Object.entries(resources)) {
+    await visit(admin, "configuration/new/primitive");
+    await field(admin, "Name").fill(name);
+    await field(admin, "Agent").fill(agent);
+    for (const [parameter, value] of Object.entries(parameters)) {
+      await field(admin, parameter).waitFor({ state: "attached" });
+      if (!(await field(admin, parameter).isVisible()))
+        await admin
+          .getByText(/^\d+ more$/)
+          .first()
+          .click();
+      await field(admin, parameter).fill(value);
+    }
+    await addToDraft(admin);
+  }
+  await visit(admin, "configuration/new/group");
+  await field(admin, "Name").fill("webservice");
+  for (const [at, name] of Object.keys(resources).entries()) {
+    if (at) await button(admin, "Add member").click();
+    await field(admin, "Member").nth(at).selectOption(name);
+  }
+  await addToDraft(admin);
+  await visit(admin, "configuration/new/location");
+  await field(admin, "Name").fill("web-prefers-node1");
+  await field(admin, "Resource").fill("webservice");
+  await field(admin, "Node").selectOption("node1");
+  await field(admin, "Score").fill("50");
+  await addToDraft(admin);
+  // This console checks against the agents of this machine, and the init script is only on the nodes.
+  await button(admin, "Review and commit").click();
+  await field(admin, "Reason").fill("the web stack");
+  const force = field(admin, "Commit although the checks found errors");
+  if (await force.count()) await force.check();
+  assert.ok((await finish(admin, "Commit")).includes("start webserver on node1: done"));
+  const [last] = JSON.parse(shell("--json", "configure", "history"));
+  assert.deepEqual([last.author, last.reason], ["web-admin", "the web stack"]);
+});
+
+test("a move is previewed, and its graph fills in", async () => {
+  await visit(admin, "resources/webservice");
+  await button(admin, "Move").click();
+  await admin.getByText("crm resource move webservice node2").waitFor();
+  await checkAccessibility(admin, "preview");
+  assert.match(shell("resource", "locate", "webservice"), /node1/);
+  const steps = await finish(admin, "Move");
+  assert.deepEqual([steps.length, steps.filter((step) => step.endsWith(": done")).length], [6, 6]);
+  assert.match(shell("resource", "locate", "webservice"), /node2/);
+});
+
+test("the service fails over when its node crashes", async () => {
+  const page = await open(demo.url);
+  const node = (name) => page.getByRole("region", { name });
+  await page.getByText("served by node2").waitFor();
+  await button(node("node2"), "Crash").click();
+  await node("node1")
+    .getByRole("link", { name: /webserver.*started/ })
+    .waitFor();
+  await page.getByText("served by node1").waitFor();
+  await page.getByRole("region", { name: "Problems" }).getByText(/node2/).first().waitFor();
+  await checkAccessibility(page, "failover");
+  await visit(admin, "timeline");
+  await admin
+    .getByRole("row", { name: /node2 confirmed/ })
+    .getByRole("button")
+    .click();
+  await admin
+    .getByRole("dialog")
+    .getByText(/fence node2/)
+    .first()
+    .waitFor({ state: "attached" });
+  await admin.keyboard.press("Escape");
+  await button(node("node2"), "Power on").click();
+  await node("node2")
+    .getByRole("link", { name: /webserver.*started/ })
+    .waitFor();
+  await page.close();
+});
+
+test("undo reverts the move", async () => {
+  await visit(admin, "configuration/revisions");
+  await button(admin.getByRole("row", { name: /cli-prefer-webservice/ }), "Undo").click();
+  await finish(admin, "Undo");
+  assert.doesNotMatch(shell("configure", "show"), /cli-prefer/);
+});
+
+test("health checks follow the resource", async () => {
+  const status = async (path) => (await admin.request.get(web.origin + path)).status();
+  const paths = ["/health", "/resources/fence/health", "/resources/webservice/health", "/resources/nothing/health"];
+  assert.deepEqual(await Promise.all(paths.map(status)), [200, 200, 503, 503]);
+});
+
+test("two users' edits are merged, unless they touch the same object", async () => {
+  const root = await open(shell("web", "login").trim());
+  await root.locator("header").waitFor();
+  const describe = async (page, id, text) => {
+    await visit(page, `configuration/edit/primitive/${id}`);
+    await field(page, "Description").fill(text);
+    await addToDraft(page);
+  };
+  await describe(admin, "webip", "by admin");
+  await describe(root, "webstore", "by root");
+  await commit(admin, "first");
+  await commit(root, "second");
+  assert.match(shell("configure", "show"), /by admin[^]*by root/);
+  await describe(admin, "webip", MARKUP);
+  await describe(root, "webip", "too late");
+  await commit(admin, "markup");
+  await button(root, "Review and commit").click();
+  await root
+    .getByRole("alert")
+    .getByText(/webip was also changed[^]*too late/)
+    .waitFor();
+  assert.equal(await button(root, "Commit").count(), 0);
+  assert.doesNotMatch(shell("configure", "show"), /too late/);
+  await root.close();
+});
+
+test("markup in a description stays text", async () => {
+  await visit(admin, "resources/webip");
+  await admin.getByText(MARKUP).waitFor();
+  await visit(admin, "configuration");
+  await admin.getByText("<script>alert(2)</script>").waitFor();
+  assert.equal(await admin.locator("main img, main script").count(), 0);
+});
+
+test("a read-only user sees the cluster and cannot change it", async () => {
+  const acls = `primitive switch ocf:pacemaker:Dummy params passwd=${SECRET}
+    role all write xpath:/cib
+    role look read xpath:/cib
+    role no-password deny xpath:"//nvpair[@name='passwd']"
+    acl_target web-admin all
+    acl_target web-reader look
+    acl_target web-limited look no-password
+    property enable-acl=true`;
+  run(node3, ["-F", "-w", "configure"], acls);
+  const page = await logIn("web-reader");
+  await visit(page, "resources/webservice");
+  await button(page, "Stop").click();
+  await page.getByText("Your access control lists do not allow this").waitFor();
+  const before = shell("configure", "show");
+  const { revision } = JSON.parse((await api(page, "overview")).text);
+  for (const [action, target] of [
+    ["stop", "webservice"],
+    ["standby", "node1"],
+    ["fence", "node1"],
+    ["cleanup", "webip"],
+  ]) {
+    assert.equal((await api(page, "actions", { action, target, revision })).status, 403, action);
+  }
+  assert.equal((await api(page, "configuration", { revision, edits: [{ text: "tag t webip" }] })).status, 403);
+  assert.equal(shell("configure", "show"), before);
+  await page.close();
+});
+
+const PAGES = [
+  "",
+  "resources",
+  "resources/switch",
+  "nodes",
+  "nodes/node1",
+  "configuration",
+  "configuration/edit/primitive/switch",
+  "configuration/text",
+  "configuration/graph",
+  "configuration/wizards",
+  "configuration/revisions",
+  "what-if/node1",
+  "timeline",
+  "lvs",
+  "drbd",
+  "clusters",
+  "tokens",
+];
+
+test("a denied password is on no page and in no reply", async () => {
+  assert.match(shell("configure", "save", "-"), new RegExp(SECRET));
+  assert.match((await api(admin, "resources/switch")).text, /"name":"passwd"/);
+  const page = await logIn("web-limited");
+  const seen = [];
+  page.on(
+    "response",
+    (response) =>
+      response.url().includes("/api/") &&
+      !response.url().endsWith("stream") &&
+      seen.push(response.text().catch(() => "")),
+  );
+  for (const path of PAGES) {
+    await visit(page, path);
+    seen.push(await page.content());
+  }
+  const { revision } = JSON.parse((await api(page, "overview")).text);
+  for (const path of ["events", "revisions", `revisions/${revision}`, "transitions/1"])
+    assert.equal((await api(page, path)).status, 403, path);
+  await api(page, "actions/preview", { action: "undo", target: revision });
+  await api(page, "configuration/preview", { revision: String(revision - 1), edits: [] });
+  await api(page, "configuration/preview", { revision, edits: [{ replace: ["switch"] }] });
+  const all = (await Promise.all(seen)).join("\n");
+  assert.match(all, /primitive switch/);
+  assert.doesNotMatch(all, new RegExp(`${SECRET}|"name":"passwd","value"|passwd=`));
+  await page.close();
+});
+
+test("every page is accessible in both themes, and fits a phone", async () => {
+  await admin.emulateMedia({ colorScheme: "light" });
+  for (const path of PAGES) {
+    await visit(admin, path);
+    await checkAccessibility(admin, path);
+  }
+  await admin.emulateMedia({ colorScheme: "dark" });
+  await admin.setViewportSize({ width: 390, height: 800 });
+  for (const path of PAGES) {
+    await visit(admin, path);
+    await checkAccessibility(admin, `dark ${path}`);
+    assert.ok(await admin.evaluate(() => document.documentElement.scrollWidth <= innerWidth), path);
+  }
+  await admin.setViewportSize({ width: 1360, height: 860 });
+});
+
+test("every kind of object opens in its form, from a CIB file", async () => {
+  const file = join(scratch, "kinds.xml");
+  writeFileSync(file, largeCib(2, 4));
+  run({ CIB_file: file }, ["-F", "configure", "load", "update", join(repository, "tests/web/kinds.crm")]);
+  const page = await open((await serve(["web", "--listen", "127.0.0.1:0"], { CIB_file: file })).url);
+  await page.locator("header").waitFor();
+  const textOnly = [];
+  for (const { kind, id } of JSON.parse((await api(page, "configuration")).text).objects) {
+    await visit(page, `configuration/edit/${kind}/${id}`);
+    if (await page.getByText("Edit this object as text").count()) textOnly.push(id);
+  }
+  assert.deepEqual(textOnly, ["at-night"]);
+  await visit(page, "configuration/wizards/vip-ipvs");
+  await field(page, "ip").fill("192.0.2.10");
+  await button(page, "Add to draft").click();
+  await button(page, "Review and commit").click();
+  await field(page, "Reason").waitFor();
+  const force = field(page, "Commit although the checks found errors");
+  if (await force.count()) await force.check();
+  await button(page, "Commit").click();
+  await page.getByText("Saved").waitFor();
+  assert.match(readFileSync(file, "utf8"), /192\.0\.2\.10/);
+  await page.close();
+});
+
+test("a report opens without a cluster, and lists another cluster", async () => {
+  shell("report", join(scratch, "report"));
+  const page = await open(
+    (
+      await serve([
+        "web",
+        "--listen",
+        "127.0.0.1:0",
+        "--report",
+        join(scratch, "report.tar.gz"),
+        "--cluster",
+        web.origin,
+      ])
+    ).url,
+  );
+  await page.locator("header").waitFor();
+  await visit(page, "timeline");
+  await page.getByRole("row", { name: /node2 confirmed/ }).waitFor();
+  assert.equal((await api(page, "actions", { action: "stop", target: "webip", revision: "1" })).status, 403);
+  await visit(page, "clusters");
+  await page.getByLabel("read-only API token").fill(shell("web", "token", "create", "wall", "--read-only"));
+  await button(page, "Use token").click();
+  await button(page, "Forget the token").waitFor();
+  shell("web", "token", "revoke", "wall");
+  await page.getByText("Token refused").waitFor();
+  await page.close();
+});
+
+test("the API conforms to its OpenAPI document", () => {
+  // As a user whose ACLs allow no change, so that generated requests cannot fence a node.
+  const token = shell("web", "token", "create", "schemathesis", "--user", "web-reader").trim();
+  const checks =
+    "not_a_server_error,status_code_conformance,content_type_conformance,response_schema_conformance,negative_data_rejection,ignored_auth,unsupported_method";
+  const words = [
+    "run",
+    `${web.origin}/api/v1/openapi.json`,
+    "--tls-verify=false",
+    "--header",
+    `Authorization: Bearer ${token}`,
+    "--checks",
+    checks,
+    "--phases=coverage,fuzzing",
+    "--max-examples=5",
+    "--seed=1",
+  ];
+  // The stream never ends, the health checks answer 503 by design, and PAM delays each failed login.
+  const excluded = ["--exclude-path-regex", "/stream$|/resources/[^/]+/health$|/session$"];
+  const { status, stdout, stderr, error } = spawnSync("schemathesis", [...words, ...excluded], {
+    cwd: scratch,
+    encoding: "utf8",
+  });
+  assert.equal(status, 0, `${error ?? ""}${stdout}${stderr}`);
+});
+
+test("the page says that its data is stale without quorum, and without a server", async () => {
+  await visit(admin, "");
+  const page = await open(demo.url);
+  for (const name of ["node1", "node2"]) await button(page.getByRole("region", { name }), "Crash").click();
+  await admin.getByText("node3 has no quorum, so it cannot know").waitFor();
+  assert.equal((await admin.request.get(`${web.origin}/health`)).status(), 503);
+  web.child.kill();
+  await admin.getByText("The connection to the console's server is lost").waitFor();
+  await admin.getByText("This data is stale").waitFor();
+});

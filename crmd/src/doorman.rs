@@ -129,8 +129,10 @@ impl Doorman {
         let request = door.receive()?;
         let Ok(request) = DoorRequest::decode(&*request) else { return Err(DoorError::Foreign) };
         let reply = match caller {
-            Caller::Member => self.catch_up(&request),
-            Caller::New(token) => self.let_in(&request, &token, &key),
+            Caller::Member if request.addresses.is_empty() => self.catch_up(&request),
+            // A machine that was given the key in advance needs no token.
+            Caller::Member => self.let_in(&request, None, &key),
+            Caller::New(token) => self.let_in(&request, Some(&token), &key),
         };
         let trouble = |trouble| DoorReply { trouble, ..DoorReply::default() };
         door.send(&reply.unwrap_or_else(trouble).encode_to_vec())
@@ -152,7 +154,7 @@ impl Doorman {
     fn let_in(
         &self,
         request: &DoorRequest,
-        token: &Token,
+        token: Option<&Token>,
         key: &AuthKey,
     ) -> Result<DoorReply, String> {
         let apart = wall().abs_diff(Duration::from_millis(request.time_ms));
@@ -171,10 +173,11 @@ impl Doorman {
             let text = with_nodes(conf.text(), &nodes, conf.list)?;
             self.change_nodes(text)?;
         }
-        if !self.tokens.spend(token) {
+        if token.is_some_and(|token| !self.tokens.spend(token)) {
             return Err("the token was used by another machine meanwhile".into());
         }
-        tracing::info!("{} joins the cluster with a token", request.name);
+        let proof = if token.is_some() { "a token" } else { "the cluster key" };
+        tracing::info!("{} joins the cluster with {proof}", request.name);
         let config = self.conf()?.text().as_bytes().to_vec().into();
         Ok(DoorReply { trouble: String::new(), config, key: key.bytes().to_vec().into() })
     }

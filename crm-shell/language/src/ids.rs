@@ -124,6 +124,7 @@ fn walk(
             store.used.insert(id.to_string());
         } else if let Some(id) = same.and_then(Element::id) {
             element.set_attr("id", id);
+            store.used.insert(id.to_string());
         } else {
             let id = automatic(element, prefix);
             let id = store.take(id);
@@ -213,6 +214,16 @@ mod tests {
         assign(&mut e, None, &mut store);
         let ids: Vec<_> = e.children().filter_map(Element::id).collect();
         assert_eq!(ids, ["p-meta_attributes", "p-meta_attributes-0"]);
+    }
+
+    #[test]
+    fn a_new_sibling_does_not_get_an_id_that_was_carried_over() {
+        let old = parse("<rule id='r'><expression id='r-expression' value='a'/></rule>").unwrap();
+        let mut new =
+            parse("<rule id='r'><expression value='a'/><expression value='b'/></rule>").unwrap();
+        assign(&mut new, Some(&old), &mut IdStore::default());
+        let ids: Vec<_> = new.children().filter_map(Element::id).collect();
+        assert_eq!(ids, ["r-expression", "r-expression-0"]);
     }
 
     #[test]

@@ -224,6 +224,11 @@ impl Context {
         self.variable("OCF_RESOURCE_INSTANCE").unwrap_or("default")
     }
 
+    /// The ID of the resource, without the number of a clone instance.
+    pub fn resource(&self) -> &str {
+        self.instance().split(':').next().unwrap_or_default()
+    }
+
     /// The name of this node in the cluster, which need not be its host name.
     pub fn node(&self) -> String {
         let host = || nix::unistd::gethostname().unwrap_or_default().to_string_lossy().into_owned();

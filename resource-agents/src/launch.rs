@@ -49,15 +49,23 @@ impl Launch {
         self.forget().map(|()| output)
     }
 
-    /// The running members of the recorded process group.
-    pub fn processes(&self) -> Result<Vec<i32>, Failure> {
+    /// The recorded process, and when it started.
+    fn leader(&self) -> Result<Option<(i32, u64)>, Failure> {
         let text = self.0.read()?.unwrap_or_default();
         let parse = |(pid, started): (&str, &str)| Some((pid.parse().ok()?, started.parse().ok()?));
-        let Some((group, started)): Option<(i32, u64)> =
-            text.trim().split_once(' ').and_then(parse)
-        else {
-            return Ok(Vec::new());
-        };
+        Ok(text.trim().split_once(' ').and_then(parse))
+    }
+
+    /// Whether the launched program itself still runs.
+    pub fn is_running(&self) -> Result<bool, Failure> {
+        let runs =
+            |(pid, started)| process::stat(pid).is_some_and(|s| s.runs && s.started == started);
+        Ok(self.leader()?.is_some_and(runs))
+    }
+
+    /// The running members of the recorded process group.
+    pub fn processes(&self) -> Result<Vec<i32>, Failure> {
+        let Some((group, started)) = self.leader()? else { return Ok(Vec::new()) };
         let is_reused = process::stat(group).is_some_and(|leader| leader.started != started);
         if is_reused || group <= 1 {
             return Ok(Vec::new());

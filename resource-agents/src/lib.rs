@@ -13,6 +13,7 @@ use std::process::ExitCode;
 
 mod apache;
 mod attribute;
+mod check;
 mod clock_skew;
 pub mod declare;
 mod delay;
@@ -29,9 +30,14 @@ mod mysql;
 mod nginx;
 mod ping;
 mod process;
+mod program;
+mod resident;
+mod route;
+mod script;
 mod state;
 mod stateful;
 mod sys;
+mod vrrp;
 mod web;
 
 use declare::{Agent, Code, Context, Failure, Outcome};
@@ -42,6 +48,7 @@ pub const PROVIDER: &str = "crm";
 /// Every agent, by name.
 pub const AGENTS: &[&Agent] = &[
     &apache::AGENT,
+    &check::AGENT,
     &clock_skew::AGENT,
     &delay::AGENT,
     &drbd::AGENT,
@@ -59,7 +66,11 @@ pub const AGENTS: &[&Agent] = &[
     &mysql::AGENT,
     &nginx::AGENT,
     &ping::AGENT,
+    &route::ROUTE,
+    &route::RULE,
+    &script::AGENT,
     &stateful::AGENT,
+    &vrrp::AGENT,
 ];
 
 /// One call of an agent; the answer is the exit code.

@@ -12,6 +12,11 @@ const DIRECTORY: &str = "/run/resource-agents";
 /// The longest file name, in bytes.
 const NAME_MAX: usize = 255;
 
+/// The directory of the run-time files.
+pub fn directory(context: &Context) -> &Path {
+    Path::new(context.variable("HA_RSCTMP").unwrap_or(DIRECTORY))
+}
+
 /// A file whose presence, or content, is the state.
 pub struct StateFile(PathBuf);
 
@@ -26,19 +31,17 @@ impl StateFile {
         Self(match context.text(parameter) {
             Some(path) => PathBuf::from(path),
             None => {
-                let directory = context.variable("HA_RSCTMP").unwrap_or(DIRECTORY);
                 let instance = context.instance().replace('/', "_");
-                Path::new(directory).join(format!("{agent}-{instance}.state"))
+                directory(context).join(format!("{agent}-{instance}.state"))
             }
         })
     }
 
     /// A file of this name among the run-time files of agents.
     pub fn in_place(context: &Context, name: &str) -> Self {
-        let directory = context.variable("HA_RSCTMP").unwrap_or(DIRECTORY);
         // A name may contain a long path, whose end is the distinctive part.
         let start = name.ceil_char_boundary(name.len().saturating_sub(NAME_MAX));
-        Self(Path::new(directory).join(name[start..].replace('/', "_")))
+        Self(directory(context).join(name[start..].replace('/', "_")))
     }
 
     /// What it says; `None` if it is not there.

@@ -13,9 +13,10 @@ use std::time::{Duration, Instant};
 
 use crate::declare::{Action, Agent, Code, Context, Failure, Kind, Outcome, Parameter};
 
-mod announce;
+pub mod announce;
 pub mod netlink;
 pub mod network;
+pub mod restore;
 
 use netlink::{Address, Netlink, Plan};
 use network::Wanted;
@@ -197,6 +198,22 @@ pub const AGENT: Agent = Agent {
             ..Parameter::OPTIONAL
         },
         Parameter {
+            name: "restore",
+            kind: Kind::Boolean,
+            default: Some("false"),
+            short: "Put the address back at once",
+            long: "A process watches the address through netlink, and adds it again if something else removes it, also in maintenance mode.",
+            ..Parameter::OPTIONAL
+        },
+        Parameter {
+            name: "monitor_link",
+            kind: Kind::Boolean,
+            default: Some("false"),
+            short: "Fail without a carrier",
+            long: "The start and the recurring monitor fail while the interface has no link.",
+            ..Parameter::OPTIONAL
+        },
+        Parameter {
             name: "network_namespace",
             short: "Network namespace",
             long: "The name of an existing namespace (\"ip netns\") in which to add the address.",
@@ -220,13 +237,48 @@ fn run(context: &Context, action: &str) -> Outcome {
         };
     }
     match action {
-        "start" => start(context, &wanted),
-        "stop" => stop(context, &wanted),
-        "monitor" => monitor(context, &wanted),
+        "start" => start(context, &wanted).and_then(|code| keep(context, &wanted, code)),
+        "stop" => restore::release(context, wanted.ip).and_then(|()| stop(context, &wanted)),
+        "monitor" => monitor(context, &wanted).and_then(|code| keep(context, &wanted, code)),
+        "serve" => restore::watch(context, &wanted),
         "announce" => announce_repeatedly(context, &wanted),
         // The parameters were read above; what is left is whether they fit this host.
         _ => wanted.plan(&mut open()?).map(|_| Code::Ok),
     }
+}
+
+/// Has an address that was added or found watched, if that is wanted.
+fn keep(context: &Context, wanted: &Wanted, code: Code) -> Outcome {
+    if code == Code::Ok && context.is_true("restore") {
+        restore::keep(context, wanted.ip)?;
+    }
+    Ok(code)
+}
+
+/// Fails if the link is monitored and down.
+fn require_link(context: &Context, netlink: &mut Netlink, index: u32) -> Result<(), Failure> {
+    let what = || "looking up the interface".to_owned();
+    if context.is_true("monitor_link")
+        && let Some(link) = doing(netlink.link_by_index(index), what)?
+        && !doing(netlink.is_up(&link.name), what)?
+    {
+        return Err(Failure::new(Code::Error, format!("{} has no link", link.name)));
+    }
+    Ok(())
+}
+
+/// Runs an action of this agent in a process that outlives this one.
+fn continue_in_background(context: &Context, action: &str) -> std::io::Result<()> {
+    Command::new("/proc/self/exe")
+        .args(["agent", crate::PROVIDER, AGENT.name, action])
+        .env_clear()
+        .envs(context.environment())
+        .stdin(Stdio::null())
+        .stdout(Stdio::null())
+        .stderr(Stdio::null())
+        .process_group(0)
+        .spawn()
+        .map(drop)
 }
 
 /// Goes on in a network namespace that has a name.
@@ -301,6 +353,7 @@ fn start(context: &Context, wanted: &Wanted) -> Outcome {
         }
     }
     doing(netlink.set_up(plan.index), || format!("bringing {nic} up"))?;
+    require_link(context, &mut netlink, plan.index)?;
     let flags = (context.is_true("nodad"), context.is_true("noprefixroute"));
     record_interface(context, wanted, plan.index);
     let added = netlink.add_address(&plan, flags);
@@ -408,16 +461,7 @@ fn announce(context: &Context, wanted: &Wanted, plan: &Plan) {
     if context.integer("arp_count") == 0 {
         return;
     }
-    let started = Command::new("/proc/self/exe")
-        .args(["agent", crate::PROVIDER, AGENT.name, "announce"])
-        .env_clear()
-        .envs(context.environment())
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .process_group(0)
-        .spawn();
-    if let Err(error) = started {
+    if let Err(error) = continue_in_background(context, "announce") {
         warn(&format!("the address is announced only once: {error}"));
         if let Err(error) = announce::once(plan, wanted.packets) {
             warn(&format!("announcing {} on {} failed: {error}", plan.ip, plan.nic));
@@ -542,6 +586,7 @@ fn monitor(context: &Context, wanted: &Wanted) -> Outcome {
         return Err(Failure::new(Code::Error, reason));
     }
     if !context.is_probe() {
+        require_link(context, &mut netlink, address.index)?;
         for _ in 0..context.integer("arp_count_refresh") {
             let link = doing(netlink.link_by_index(address.index), || "looking up".to_owned())?;
             if let Some(link) = link {

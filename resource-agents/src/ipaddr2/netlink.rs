@@ -37,6 +37,13 @@ pub struct Address {
     pub dad_failed: bool,
 }
 
+impl Address {
+    /// Whether it is on the loopback interface, as on a real server of LVS.
+    pub fn is_on_loopback(&self) -> bool {
+        self.index == super::LOOPBACK
+    }
+}
+
 /// An interface.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Link {
@@ -122,6 +129,18 @@ impl Netlink {
     /// The interface of this name.
     pub fn link(&mut self, name: &str) -> io::Result<Option<Link>> {
         self.one_link(0, route::named(name))
+    }
+
+    /// Whether the interface of this name exists, is up and has a carrier.
+    pub fn is_up(&mut self, name: &str) -> io::Result<bool> {
+        let needed = (libc::IFF_UP | libc::IFF_RUNNING).cast_unsigned();
+        let flags = |header: &[u8], _: &Reader<'_>| {
+            Some(u32::from_ne_bytes(*header.get(8..)?.first_chunk()?))
+        };
+        match self.list(&route::link(libc::RTM_GETLINK, 0, route::named(name)), flags) {
+            Err(error) if error.raw_os_error() == Some(libc::ENODEV) => Ok(false),
+            found => Ok(found?.iter().any(|flags| flags & needed == needed)),
+        }
     }
 
     /// The interface of this number.

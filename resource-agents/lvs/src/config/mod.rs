@@ -20,6 +20,8 @@ pub mod names;
 mod parameters;
 mod text;
 
+pub use keepalived::read as read_keepalived;
+pub use ldirectord::{is_ldirectord, read as read_ldirectord};
 use names::Names;
 pub use parameters::{PARAMETERS, from_parameters};
 
@@ -192,7 +194,7 @@ pub fn read(text: &str, names: &Names) -> Result<(Config, Vec<Note>), Note> {
 }
 
 fn either(text: &Text, file: Option<&Path>, names: &Names) -> Result<(Config, Vec<Note>), Note> {
-    if is_keepalived(text.as_str()) && !ldirectord::is_ldirectord(text.as_str()) {
+    if is_keepalived(text.as_str()) && !is_ldirectord(text.as_str()) {
         keepalived::read(&parse(text, file, names.own())?, names)
     } else {
         ldirectord::read(text, names)

@@ -1,0 +1,388 @@
+//! `check`: a health check that runs on every node and reports its verdict as a node attribute.
+
+use std::fmt;
+use std::fs::{self, File};
+use std::io::Read as _;
+use std::net::{TcpStream, ToSocketAddrs as _};
+use std::os::unix::fs::FileExt as _;
+use std::time::{Duration, Instant};
+
+use nix::sys::memfd::{MFdFlags, memfd_create};
+use nix::sys::signal::{Signal, killpg};
+use nix::unistd::Pid;
+
+use crate::declare::{Action, Agent, Code, Context, Failure, Kind, Outcome, Parameter};
+use crate::ipaddr2::netlink::Netlink;
+use crate::program::Program;
+use crate::resident::{Events, REPEAT, Resident};
+use crate::state::StateFile;
+use crate::{attribute, process};
+
+const fn text(name: &'static str, short: &'static str, long: &'static str) -> Parameter {
+    Parameter { name, short, long, ..Parameter::OPTIONAL }
+}
+
+const fn count(name: &'static str, short: &'static str, long: &'static str) -> Parameter {
+    Parameter { kind: Kind::Integer(1, i64::MAX), default: Some("1"), ..text(name, short, long) }
+}
+
+/// The declaration.
+pub const AGENT: Agent = Agent {
+    name: "check",
+    stands_in_for: &[],
+    short: "A health check whose verdict is a node attribute",
+    long: "Tests a command, a TCP port, a network link, a process or a file, and sets a node attribute to 1 while \
+           the test passes and to 0 while it fails. A failing test is not a resource failure: nothing is restarted, \
+           and no fail count remains. Run it as a clone, and use the attribute in location rules or the resource in \
+           the parameter track of vrrp. Set exactly one of command, connect, interface, process and file.",
+    parameters: &[
+        text(
+            "command",
+            "Command to run",
+            "Exit status 0 passes. Quotes group words; no shell is involved.",
+        ),
+        text("connect", "TCP port to connect to", "As HOST:PORT."),
+        text(
+            "interface",
+            "Network interface",
+            "Passes while it is up and has a carrier. Changes are noticed at once.",
+        ),
+        text("process", "Process name", "Passes while enough such processes run."),
+        text(
+            "file",
+            "File that holds a number",
+            "The attribute is that number, or 0 without the file.",
+        ),
+        Parameter {
+            kind: Kind::Select(&["name", "command", "exact", "initial", "partial"]),
+            default: Some("name"),
+            ..text(
+                "match",
+                "How process is compared",
+                "name: with the kernel's process name; command: with the first word of the command line; exact: with the whole command line; initial: with its first words; partial: with its beginning.",
+            )
+        },
+        count("minimum", "Processes that must run", "Fewer fail the check."),
+        Parameter {
+            kind: Kind::Integer(0, i64::MAX),
+            ..text("maximum", "Processes that may run", "Default: any number.")
+        },
+        Parameter {
+            kind: Kind::Time,
+            default: Some("1s"),
+            ..text(
+                "interval",
+                "Time between tests",
+                "From the start of one to the start of the next.",
+            )
+        },
+        Parameter {
+            kind: Kind::Time,
+            ..text(
+                "timeout",
+                "Time limit of a test",
+                "A command that takes longer is killed, and fails. Default: the interval.",
+            )
+        },
+        count("fall", "Failures that change the verdict", "In a row."),
+        count("rise", "Successes that change the verdict", "In a row."),
+        Parameter {
+            kind: Kind::Boolean,
+            default: Some("false"),
+            ..text(
+                "start_failed",
+                "Begin with the verdict failed",
+                "Otherwise the first test decides at once.",
+            )
+        },
+        text("user", "Account that runs the command", "USER or USER:GROUP. Default: root."),
+        text("name", "Name of the attribute", "Default: the ID of the resource."),
+    ],
+    actions: &[Action::once("start", 20), Action::once("stop", 20), Action::monitor(20, 10)],
+    run,
+};
+
+/// What a check currently reports.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    /// It passes.
+    Passed,
+    /// It fails.
+    Failed,
+    /// The number in its file.
+    Number(i32),
+}
+
+impl Verdict {
+    /// The verdict of the check with this resource ID on this node, if it has one.
+    pub fn of(context: &Context, resource: &str) -> Option<Self> {
+        match verdict_file(context, resource).read().ok()??.as_str() {
+            "passed" => Some(Self::Passed),
+            "failed" => Some(Self::Failed),
+            number => number.parse().ok().map(Self::Number),
+        }
+    }
+
+    fn attribute(self) -> i32 {
+        match self {
+            Self::Passed => 1,
+            Self::Failed => 0,
+            Self::Number(number) => number,
+        }
+    }
+}
+
+impl fmt::Display for Verdict {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Passed => f.write_str("passed"),
+            Self::Failed => f.write_str("failed"),
+            Self::Number(number) => number.fmt(f),
+        }
+    }
+}
+
+fn verdict_file(context: &Context, resource: &str) -> StateFile {
+    StateFile::in_place(context, &format!("check-{resource}.verdict"))
+}
+
+/// Changes the verdict only after enough contrary results in a row.
+struct Hysteresis {
+    rise: i64,
+    fall: i64,
+    verdict: Option<Verdict>,
+    contrary: i64,
+}
+
+impl Hysteresis {
+    /// Returns whether the verdict has changed.
+    fn record(&mut self, result: Verdict) -> bool {
+        self.contrary = if self.verdict == Some(result) { 0 } else { self.contrary + 1 };
+        let needed = match (self.verdict, result) {
+            (Some(Verdict::Failed), Verdict::Passed) => self.rise,
+            (Some(Verdict::Passed), Verdict::Failed) => self.fall,
+            _ => 1,
+        };
+        let changes = self.contrary >= needed;
+        if changes {
+            (self.verdict, self.contrary) = (Some(result), 0);
+        }
+        changes
+    }
+}
+
+enum Test<'a> {
+    Command(Program),
+    Connect(&'a str),
+    Interface(&'a str),
+    Process(&'a str),
+    File(&'a str),
+}
+
+impl<'a> Test<'a> {
+    fn read(context: &'a Context) -> Result<Self, Failure> {
+        let given = [
+            Program::read(context, "command")?.map(Self::Command),
+            context.text("connect").map(Self::Connect),
+            context.text("interface").map(Self::Interface),
+            context.text("process").map(Self::Process),
+            context.text("file").map(Self::File),
+        ];
+        let mut given = given.into_iter().flatten();
+        let wrong = |reason| Err(Failure::new(Code::NotConfigured, reason));
+        match (given.next(), given.next()) {
+            _ if context.time("interval") < Duration::from_millis(10) => {
+                wrong("\"interval\" must be at least 10ms")
+            }
+            (Some(test), None) => Ok(test),
+            _ => wrong("set exactly one of command, connect, interface, process and file"),
+        }
+    }
+}
+
+fn run(context: &Context, action: &str) -> Outcome {
+    let resident = Resident::new(context, AGENT.name);
+    match action {
+        "start" => Test::read(context).and_then(|_| resident.start()),
+        "monitor" => resident.monitor(),
+        "stop" => {
+            resident.stop("stop")?;
+            verdict_file(context, context.resource()).remove()?;
+            attribute::delete(context, attribute_name(context));
+            attribute::delete(context, &format!("{}-why", attribute_name(context)));
+            Ok(Code::Ok)
+        }
+        "serve" => Checker { context, events: Events::open(context)?, resident }.serve(),
+        _ => Test::read(context).map(|_| Code::Ok),
+    }
+}
+
+fn attribute_name(context: &Context) -> &str {
+    context.text("name").unwrap_or(context.resource())
+}
+
+struct Checker<'a> {
+    context: &'a Context,
+    resident: Resident<'a>,
+    events: Events,
+}
+
+impl Checker<'_> {
+    fn serve(&self) -> Outcome {
+        let context = self.context;
+        let test = Test::read(context)?;
+        let verdict = context.is_true("start_failed").then_some(Verdict::Failed);
+        let (rise, fall) = (context.integer("rise"), context.integer("fall"));
+        let mut hysteresis = Hysteresis { rise, fall, verdict, contrary: 0 };
+        let mut why = "failed: it has not passed yet".to_owned();
+        if let Some(verdict) = verdict {
+            verdict_file(context, context.resource()).write(&verdict.to_string())?;
+        }
+        self.resident.report_ready()?;
+        let (mut next_test, mut next_report) = (Instant::now(), Instant::now());
+        while self.resident.request().is_none() {
+            if Instant::now() >= next_test {
+                next_test = Instant::now() + context.time("interval");
+                let result = self.perform(&test);
+                if self.resident.request().is_some() {
+                    break;
+                }
+                let verdict = result.clone().unwrap_or(Verdict::Failed);
+                if hysteresis.record(verdict) {
+                    why = result.map_or_else(|why| format!("failed: {why}"), |v| v.to_string());
+                    verdict_file(context, context.resource()).write(&verdict.to_string())?;
+                    self.resident.log(&why);
+                    next_report = Instant::now();
+                }
+            }
+            if let Some(verdict) = hysteresis.verdict.filter(|_| Instant::now() >= next_report) {
+                let name = attribute_name(context);
+                attribute::set(context, name, &verdict.attribute().to_string());
+                attribute::set(context, &format!("{name}-why"), &why);
+                next_report = Instant::now() + REPEAT;
+            }
+            let left = next_test.min(next_report).saturating_duration_since(Instant::now());
+            if self.events.wait(left, &[]) && matches!(test, Test::Interface(_)) {
+                next_test = Instant::now();
+            }
+        }
+        Ok(Code::Ok)
+    }
+
+    /// One test; the error is the reason for its failure.
+    fn perform(&self, test: &Test<'_>) -> Result<Verdict, String> {
+        let limit = Some(self.context.time("timeout")).filter(|limit| !limit.is_zero());
+        let limit = limit.unwrap_or(self.context.time("interval"));
+        match test {
+            Test::Command(program) => self.command(program, limit)?,
+            Test::Connect(address) => {
+                let failed = |error| format!("{address}: {error}");
+                let first = address.to_socket_addrs().map_err(failed)?.next();
+                let first = first.ok_or_else(|| format!("{address} has no address"))?;
+                TcpStream::connect_timeout(&first, limit).map_err(failed)?;
+            }
+            Test::Interface(name) => {
+                if !Netlink::open().and_then(|mut it| it.is_up(name)).map_err(|e| e.to_string())? {
+                    return Err(format!("{name} has no link"));
+                }
+            }
+            Test::Process(name) => {
+                let how = self.context.text("match").unwrap_or_default();
+                let count = process::all().filter(|pid| is_process(*pid, name, how)).count();
+                let count = i64::try_from(count).unwrap_or(i64::MAX);
+                let most = self.context.text("maximum").map(|_| self.context.integer("maximum"));
+                if count < self.context.integer("minimum") || most.is_some_and(|most| count > most)
+                {
+                    return Err(format!("{count} such processes run"));
+                }
+            }
+            Test::File(path) => {
+                let mut text = String::new();
+                let _ = File::open(path).and_then(|file| file.take(64).read_to_string(&mut text));
+                let number = text.split_whitespace().next().and_then(|word| word.parse().ok());
+                return Ok(Verdict::Number(number.unwrap_or(0)));
+            }
+        }
+        Ok(Verdict::Passed)
+    }
+
+    fn command(&self, program: &Program, limit: Duration) -> Result<(), String> {
+        // Not a pipe, which a child that the command leaves behind would keep open.
+        let output = memfd_create(c"output", MFdFlags::MFD_CLOEXEC).map_err(|e| e.to_string())?;
+        let cannot_run = |error| format!("{}: {error}", program.name());
+        let mut child = program.spawn(&[], Some(&output)).map_err(cannot_run)?;
+        let begin = Instant::now();
+        let status = loop {
+            if let Some(status) = child.try_wait().map_err(cannot_run)? {
+                break status;
+            }
+            if begin.elapsed() >= limit || self.resident.request().is_some() {
+                let _ = killpg(Pid::from_raw(child.id().cast_signed()), Signal::SIGKILL);
+                let _ = child.wait();
+                return Err(format!("no result within {limit:?}"));
+            }
+            let pause = begin.elapsed().clamp(Duration::from_millis(4), Duration::from_millis(50));
+            self.events.wait(pause, &[]);
+        };
+        if status.success() {
+            return Ok(());
+        }
+        let mut start = [0; 120];
+        let length = File::from(output).read_at(&mut start, 0).unwrap_or(0);
+        let line = start[..length].iter().take_while(|byte| **byte != b'\n');
+        let line: String =
+            line.filter(|b| matches!(b, b' '..=b'~')).map(|b| char::from(*b)).collect();
+        Err(if line.is_empty() { status.to_string() } else { format!("{status} ({line})") })
+    }
+}
+
+fn is_process(pid: i32, wanted: &str, how: &str) -> bool {
+    let matches = if how == "name" {
+        let name = fs::read(format!("/proc/{pid}/comm")).unwrap_or_default();
+        // The kernel keeps 15 bytes of a name.
+        name.trim_ascii_end() == &wanted.as_bytes()[..wanted.len().min(15)]
+    } else {
+        is_command_line(&process::command_line(pid), wanted, how)
+    };
+    matches && process::stat(pid).is_some_and(|stat| stat.runs)
+}
+
+fn is_command_line(line: &str, wanted: &str, how: &str) -> bool {
+    let spaced = line.trim_end_matches('\0').replace('\0', " ");
+    match (how, spaced.strip_prefix(wanted)) {
+        ("command", _) => line.split('\0').next() == Some(wanted),
+        (_, None) => false,
+        ("exact", Some(rest)) => rest.is_empty(),
+        ("initial", Some(rest)) => rest.is_empty() || rest.starts_with(' '),
+        (_, Some(_)) => true,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn verdicts(verdict: Option<Verdict>, results: &str) -> String {
+        let mut hysteresis = Hysteresis { rise: 2, fall: 3, verdict, contrary: 0 };
+        let step = |result| {
+            hysteresis.record(if result == '+' { Verdict::Passed } else { Verdict::Failed });
+            if hysteresis.verdict == Some(Verdict::Passed) { '+' } else { '-' }
+        };
+        results.chars().map(step).collect()
+    }
+
+    #[test]
+    fn only_results_in_a_row_change_the_verdict() {
+        assert_eq!(verdicts(None, "+--+---+-++"), "++++++----+");
+        assert_eq!(verdicts(None, "-++"), "--+");
+        assert_eq!(verdicts(Some(Verdict::Failed), "++"), "-+");
+    }
+
+    #[test]
+    fn command_lines_are_compared_as_asked() {
+        let matches = |wanted, how| is_command_line("/bin/db\0-p\x005432\0", wanted, how);
+        assert!(matches("/bin/db", "command") && !matches("/bin/db", "exact"));
+        assert!(matches("/bin/db -p 5432", "exact") && matches("/bin/db -p", "initial"));
+        assert!(matches("/bin/db -p 54", "partial") && !matches("/bin/db -p 54", "initial"));
+    }
+}

@@ -15,6 +15,7 @@ pub mod failure;
 mod forecast;
 pub mod help;
 pub mod history;
+mod import;
 pub mod level;
 pub mod levels;
 mod lifecycle;

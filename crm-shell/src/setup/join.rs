@@ -91,7 +91,7 @@ fn wanted(call: &Call<'_>) -> Result<Wanted, Failure> {
     Ok(Wanted { member, token, name: name.unwrap_or(host), addresses })
 }
 
-fn resolve(member: &str) -> Result<SocketAddr, Failure> {
+pub(crate) fn resolve(member: &str) -> Result<SocketAddr, Failure> {
     let found = match member.parse::<std::net::IpAddr>() {
         Ok(ip) => Ok(Some(SocketAddr::new(ip, DEFAULT_PORT))),
         Err(_) if member.contains(':') => member.to_socket_addrs().map(|mut all| all.next()),
@@ -168,7 +168,7 @@ pub fn join(session: &mut Session, call: &Call<'_>) -> Outcome {
 }
 
 /// Waits until this node is with a member that it knows from the file.
-fn in_the_ring(session: &mut Session, conf: &ClusterConf) -> Outcome {
+pub(crate) fn in_the_ring(session: &mut Session, conf: &ClusterConf) -> Outcome {
     let _line = Progress::begin(&session.printer, "waiting for the other members");
     let end = std::time::Instant::now() + PATIENCE;
     loop {

@@ -26,7 +26,9 @@ fn explain(session: &mut Session, call: &Call<'_>, of_node: bool) -> Outcome {
     session.editor = None;
     let name = call.arguments[0].text.clone();
     let on = call.arguments.get(1).map(|a| a.text.as_str());
-    let report = what_if::why(current(session)?, &name, on, of_node);
+    let cib = current(session)?;
+    let (report, checks) =
+        (what_if::why(cib, &name, on, of_node), crate::import::why::explanations(cib, &name, on));
     let troubles = troubles_about(session, &name);
     let (mut text, mut json) = match report {
         Ok(report) => report,
@@ -38,9 +40,12 @@ fn explain(session: &mut Session, call: &Call<'_>, of_node: bool) -> Outcome {
     if session.printer.json {
         if let Some(fields) = json.as_object_mut() {
             fields.insert("troubles".into(), troubles.into());
+            fields
+                .extend((!checks.is_empty()).then(|| ("checks".into(), serde_json::json!(checks))));
         }
         return session.printer.print_json(&json);
     }
+    text += &crate::import::why::render(&checks);
     text.extend(troubles.iter().map(|trouble| format!("The daemon reports: {trouble}\n")));
     session.printer.print(&text);
     Ok(())

@@ -187,6 +187,15 @@ pub const COMMANDS: &[Command] = &[
         Action::Run(verify),
     ),
     Command::new(
+        "import",
+        "import [<host>=]<file> ... [--nodes <list>] [--output <dir>] [--apply [<option> ...]]",
+        "take over from keepalived, ldirectord, heartbeat or RHCS",
+        (1, None),
+        &[Argument::File],
+        Action::Run(crate::import::import),
+    )
+    .help(crate::import::HELP),
+    Command::new(
         "metrics",
         "metrics [listen [<address>:]<port>]",
         "Prometheus metrics of the cluster and of this node's view of the ring",

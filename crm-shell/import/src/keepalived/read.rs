@@ -1,0 +1,853 @@
+//! What one host's keepalived.conf means, including what keepalived 2.2 makes of mistakes in it.
+
+use std::net::IpAddr;
+use std::path::Path;
+
+use crm_lvs::config::names::Names;
+use crm_lvs::keepalived::{self, Node, shell_words};
+
+use super::network::{self, Address};
+use super::{DEFAULT_USER, keywords};
+use crate::account::{Account, At, Fate, Listing};
+use crate::config::Pairs;
+use crate::ldirectord::place;
+use crate::{Input, Machine, Program, Refusal};
+
+/// A script, file or process that can be tracked.
+#[derive(Clone, Debug)]
+pub struct Check {
+    /// The keyword of the blocks that track it.
+    pub kind: &'static str,
+    pub name: String,
+    /// For the agent `check`.
+    pub params: Pairs,
+    weight: (i32, bool),
+    /// Why keepalived does not track it.
+    defect: Option<String>,
+    pub lines: Vec<At>,
+}
+
+/// An entry of a `track_...` block.
+#[derive(Clone, Debug)]
+pub struct Track {
+    /// The index of the check; none for an interface.
+    pub check: Option<usize>,
+    pub name: String,
+    pub weight: i32,
+    pub is_reversed: bool,
+    pub at: At,
+}
+
+/// What instances and sync groups have in common.
+#[derive(Clone, Debug, Default)]
+pub struct Subject {
+    pub name: String,
+    pub at: At,
+    pub tracks: Vec<Track>,
+    /// The parameters for its notify scripts.
+    pub notify: Pairs,
+    pub mail: Option<At>,
+    /// The lines that become parameters of its `vrrp` resource.
+    pub lines: Vec<At>,
+}
+
+/// A `vrrp_instance`.
+#[derive(Clone, Debug, Default)]
+pub struct Instance {
+    pub subject: Subject,
+    /// For the agent `vrrp`, without addresses, tracks and scripts.
+    pub params: Pairs,
+    pub priority: u8,
+    pub addresses: Vec<Address>,
+    pub routes: Vec<network::Entry>,
+    pub ignores_own_link: bool,
+    pub arp_count: Option<String>,
+}
+
+/// A `vrrp_sync_group`.
+#[derive(Clone, Debug, Default)]
+pub struct SyncGroup {
+    pub subject: Subject,
+    /// Indexes of instances.
+    pub members: Vec<usize>,
+    pub allows_weights: bool,
+}
+
+/// One host's configuration.
+#[derive(Clone, Debug, Default)]
+pub struct Host {
+    pub checks: Vec<Check>,
+    pub instances: Vec<Instance>,
+    pub groups: Vec<SyncGroup>,
+    pub static_addresses: Vec<Address>,
+    pub static_routes: Vec<network::Entry>,
+    pub recipients: Vec<String>,
+    pub has_virtual_servers: bool,
+    /// The interfaces that `use_vmac` creates.
+    pub virtual_interfaces: Vec<String>,
+    /// The interface, instance and ID of `lvs_sync_daemon`.
+    pub sync_daemon: Option<(String, String, Option<String>)>,
+}
+
+pub struct Reader<'a> {
+    pub file: &'a str,
+    pub machine: &'a dyn Machine,
+    /// The file is this machine's, and will run here.
+    pub is_local: bool,
+    pub account: &'a mut Account,
+    globals: Pairs,
+    host: Host,
+}
+
+/// Reads the file of the host `name`.
+pub fn read(
+    input: &Input,
+    name: &str,
+    is_local: bool,
+    machine: &dyn Machine,
+    account: &mut Account,
+) -> Result<Host, Refusal> {
+    let names = Names::of_this_host().on_host(name);
+    let refuse = |note: crm_lvs::config::Note| place(&note, &input.name).refuse(note.text);
+    let mut tree = keepalived::parse(&input.text, Some(Path::new(&input.name)), names.own())
+        .map_err(refuse)?;
+    let mut reader = Reader {
+        file: &input.name,
+        machine,
+        is_local,
+        account,
+        globals: Pairs::default(),
+        host: Host::default(),
+    };
+    reader.add_included(&tree.nodes);
+    for note in std::mem::take(&mut tree.warnings) {
+        reader.account.mistake(&place(&note, &input.name), note.text);
+    }
+    reader.top_level(&tree.nodes)?;
+    if reader.host.has_virtual_servers {
+        let (_, notes) = crm_lvs::config::read_keepalived(&tree, &names).map_err(refuse)?;
+        for note in notes {
+            let at = place(&note, &input.name);
+            reader.account.record(
+                &at,
+                if note.text.contains("keepalived") { Fate::Ignored } else { Fate::Changed },
+                note.text,
+            );
+        }
+    }
+    for node in tree.nodes.iter().filter(|node| keywords::DIRECTOR.contains(&node.keyword())) {
+        reader.rest(node, Fate::Translated, "the director reads it from this file");
+    }
+    Ok(reader.host)
+}
+
+/// Accounts for the lines of a host's files that are no statements: includes, parameters and other hosts' lines.
+pub fn account_for_directives(
+    files: &mut [Listing],
+    input: &Input,
+    first_included: usize,
+    host: &str,
+) {
+    let own = files
+        .iter_mut()
+        .enumerate()
+        .filter(|(at, listing)| *at >= first_included || listing.file == input.name);
+    for line in
+        own.flat_map(|(_, listing)| &mut listing.lines).filter(|line| line.fate == Fate::Syntax)
+    {
+        (line.fate, line.detail) =
+            match line.text.trim_start_matches(['{', '}', ' ']).chars().next() {
+                None | Some('#' | '!') => continue,
+                Some('@') => (Fate::NoEffect, format!("it does not apply to {host}")),
+                Some(_) => (Fate::Translated, "expanded before the translation".into()),
+            };
+    }
+}
+
+fn named<'n>(nodes: &'n [Node], keywords: &'n [&str]) -> impl Iterator<Item = &'n Node> {
+    nodes.iter().filter(|node| keywords.contains(&node.keyword()))
+}
+
+impl Reader<'_> {
+    pub fn at(&self, node: &Node) -> At {
+        let file =
+            node.origin.file.as_ref().map_or(self.file.into(), |path| path.to_string_lossy());
+        At::new(&file, node.origin.line)
+    }
+
+    fn add_included(&mut self, nodes: &[Node]) {
+        for node in nodes {
+            let file = self.at(node).file;
+            if !self.account.has_file(&file) {
+                self.account.add_file(&file, &self.machine.read(&file).unwrap_or_default());
+            }
+            self.add_included(node.children());
+        }
+    }
+
+    /// Gives a fate to a statement and its block, where there is none yet.
+    pub fn rest(&mut self, node: &Node, fate: Fate, detail: &str) {
+        self.account.record_default(&self.at(node), fate, detail);
+        node.children().iter().for_each(|child| self.rest(child, fate, detail));
+    }
+
+    pub fn ignore(&mut self, node: &Node, why: impl AsRef<str>) {
+        self.account.ignored(&self.at(node), &why);
+        self.rest(node, Fate::Ignored, "its block is ignored");
+    }
+
+    /// Accounts for a statement that has no translation.
+    fn other(&mut self, node: &Node, table: &[keywords::Entry]) {
+        match keywords::find(table, node.keyword()) {
+            Some((fate, detail)) => self.rest(node, fate, detail),
+            None => self.ignore(
+                node,
+                format!("keepalived does not know \"{}\" here, and ignores it", node.keyword()),
+            ),
+        }
+    }
+
+    /// The first argument as a number within limits. Anything else is reported as ignored.
+    fn number(&mut self, node: &Node, least: f64, most: f64) -> Option<f64> {
+        let number = node.word(1).parse().ok().filter(|number| (least..=most).contains(number));
+        if number.is_none() {
+            self.ignore(
+                node,
+                format!(
+                    "{} must be a number from {least} to {most}, so the default applies",
+                    node.keyword()
+                ),
+            );
+        }
+        number
+    }
+
+    fn whole(&mut self, node: &Node, least: i32, most: i32) -> Option<i32> {
+        self.number(node, least.into(), most.into()).map(|number| number as i32)
+    }
+
+    fn top_level(&mut self, nodes: &[Node]) -> Result<(), Refusal> {
+        named(nodes, &["global_defs"]).for_each(|node| self.global_defs(node));
+        for node in nodes {
+            match node.keyword() {
+                "vrrp_script" => self.check(node, "track_script"),
+                "track_file" | "vrrp_track_file" => self.check(node, "track_file"),
+                "vrrp_track_process" => self.check(node, "track_process"),
+                _ => {}
+            }
+        }
+        for node in named(nodes, &["vrrp_instance"]) {
+            self.instance(node)?;
+        }
+        for node in nodes {
+            match node.keyword() {
+                "global_defs" | "vrrp_script" | "track_file" | "vrrp_track_file"
+                | "vrrp_track_process" | "vrrp_instance" => {}
+                "vrrp_sync_group" => self.sync_group(node),
+                "virtual_server" => self.host.has_virtual_servers = true,
+                "virtual_server_group" | "SSL" => {}
+                "static_ipaddress" => {
+                    let default =
+                        self.globals.get("default_interface").unwrap_or("eth0").to_owned();
+                    let addresses = self.addresses(node, &default);
+                    self.host.static_addresses.extend(addresses);
+                }
+                "static_routes" | "static_rules" => {
+                    let entries = self.entries(node);
+                    self.host.static_routes.extend(entries);
+                }
+                "net_namespace" => {
+                    let reason = "a keepalived in its own network namespace cannot be imported; run the import inside that namespace, without this line";
+                    return Err(self.at(node).refuse(reason));
+                }
+                _ => self.other(node, keywords::TOP_LEVEL),
+            }
+        }
+        Ok(())
+    }
+
+    fn global_defs(&mut self, block: &Node) {
+        self.account.translated(&self.at(block), "defaults for the resources");
+        for node in block.children() {
+            let (at, keyword) = (self.at(node), node.keyword());
+            match keyword {
+                "script_user" if !self.machine.has_user(node.word(1)) && self.is_local => {
+                    self.ignore(node, format!("there is no user {}", node.word(1)));
+                }
+                "script_user" => {
+                    self.globals.set(keyword, node.words[1..].join(":"));
+                    self.account.translated(&at, "the parameter user");
+                }
+                "enable_script_security" => {
+                    self.globals.set(keyword, true);
+                    self.account
+                        .changed(&at, "the scripts' permissions are checked once, by the import");
+                }
+                "vrrp_strict" => {
+                    self.globals.set(keyword, true);
+                    self.account
+                        .changed(&at, "no firewall rule drops packets for the addresses any more");
+                }
+                "vrrp_version"
+                | "vrrp_mcast_group4"
+                | "vrrp_mcast_group6"
+                | "default_interface"
+                | "vrrp_garp_master_repeat"
+                | "v3_checksum_as_v2"
+                | "smtp_alert"
+                | "smtp_alert_vrrp" => {
+                    self.globals.set(keyword, node.words.get(1).map_or("true", String::as_str));
+                    self.account.translated(&at, "a default for the instances");
+                }
+                "notification_email" => {
+                    let words = node.children().iter().flat_map(|line| &line.words);
+                    self.host.recipients.extend(words.filter(|word| word.contains('@')).cloned());
+                    for stray in node.children().iter().filter(|line| !line.text.contains('@')) {
+                        self.ignore(stray, "keepalived takes this for a mail address; a '}' is probably missing above");
+                    }
+                    self.rest(
+                        node,
+                        Fate::Translated,
+                        "the recipients for instances with smtp_alert",
+                    );
+                }
+                "lvs_sync_daemon" => {
+                    let after = |word| {
+                        node.words
+                            .windows(2)
+                            .find(|pair| pair[0] == word)
+                            .map(|pair| pair[1].clone())
+                    };
+                    let instance = after("inst").unwrap_or_else(|| node.word(2).to_owned());
+                    self.host.sync_daemon = Some((node.word(1).to_owned(), instance, after("id")));
+                    self.account.translated(&at, "sync_interface of the director");
+                }
+                _ => self.other(node, keywords::GLOBAL),
+            }
+        }
+    }
+
+    fn default_user(&self) -> Option<String> {
+        let fallback = self.machine.has_user(DEFAULT_USER).then_some(DEFAULT_USER);
+        self.globals.get("script_user").or(fallback).map(str::to_owned)
+    }
+
+    /// Why keepalived would not run a command. A doubt about another machine is only reported.
+    fn defect(&mut self, at: &At, command: &str, user: Option<&str>) -> Option<String> {
+        let words = shell_words(command).unwrap_or_default();
+        let Some(program) = words.first() else {
+            return Some("its command is empty or has an unclosed quote".into());
+        };
+        if words.iter().any(|word| {
+            ["|", "||", "&&", ";"].contains(&&**word)
+                || word.starts_with(['>', '&'])
+                || word.starts_with("2>")
+        }) {
+            self.account.mistake(
+                at,
+                format!(
+                    "no shell is involved, so {program} gets the pipe or redirection as an argument"
+                ),
+            );
+        }
+        let name = user.and_then(|user| user.split(':').next()).unwrap_or("root");
+        let defect = match self.machine.program(program) {
+            _ if program == "[[" || program == "if" => {
+                return Some(format!("\"{program}\" is not a program"));
+            }
+            _ if !self.machine.has_user(name) => format!("there is no user {name}"),
+            Program::Missing => format!("{program} is missing or not executable"),
+            Program::Writable
+                if name == "root" && self.globals.get("enable_script_security").is_some() =>
+            {
+                format!("{program} can be changed by a user other than root")
+            }
+            _ => {
+                let text = self.machine.read(program).unwrap_or_default() + "\n" + command;
+                let ends_it = |line: &str| {
+                    line.contains("keepalived") && (line.contains("stop") || line.contains("kill"))
+                };
+                if text.lines().any(|line| {
+                    !line.trim_start().starts_with('#')
+                        && ends_it(line)
+                        && line != command
+                        && !line.contains("/etc/keepalived")
+                }) {
+                    self.account.changed(at, format!("{program} seems to stop keepalived to force a failover, which will do nothing; make it exit with status 1 instead"));
+                }
+                return None;
+            }
+        };
+        if !self.is_local {
+            self.account
+                .translated(at, format!("assumed to work, although on this machine {defect}"));
+        }
+        self.is_local.then_some(defect)
+    }
+
+    fn check(&mut self, block: &Node, kind: &'static str) {
+        let name = block.word(1).to_owned();
+        if name.is_empty()
+            || self.host.checks.iter().any(|check| check.kind == kind && check.name == name)
+        {
+            return self
+                .ignore(block, "its name is missing or already taken, so keepalived ignores it");
+        }
+        let weight = (i32::from(kind == "track_file"), false);
+        let mut check = Check {
+            kind,
+            name,
+            params: Pairs::default(),
+            weight,
+            defect: None,
+            lines: vec![self.at(block)],
+        };
+        let (mut user, mut command_at) = (self.default_user(), self.at(block));
+        for node in block.children() {
+            let params = &mut check.params;
+            match (kind, node.keyword()) {
+                (_, "weight") => {
+                    let weight = self.whole(node, -254, 254).unwrap_or(check.weight.0);
+                    check.weight = (weight, node.word(2) == "reverse");
+                }
+                ("track_script", "script") => {
+                    let words = shell_words(&node.text).unwrap_or_default();
+                    params.set_some("command", words.get(1));
+                    command_at = self.at(node);
+                    if words.len() > 2 {
+                        self.account.mistake(
+                            &command_at,
+                            "without quotes around the command, its arguments are dropped",
+                        );
+                    }
+                }
+                ("track_script", key @ ("interval" | "timeout")) => {
+                    params.set_some(
+                        key,
+                        self.number(node, 0.01, 2_000_000.0).map(|seconds| format!("{seconds}s")),
+                    );
+                }
+                ("track_script", key @ ("rise" | "fall")) => {
+                    params.set_some(key, self.whole(node, 1, i32::MAX))
+                }
+                ("track_script", "user") => user = Some(node.words[1..].join(":")),
+                ("track_script", "init_fail") => params.set("start_failed", true),
+                ("track_file", "file") => params.set("file", node.word(1)),
+                ("track_file", "init_file") => self
+                    .account
+                    .changed(&self.at(node), "the file is not created; a missing one counts as 0"),
+                ("track_process", "process") => params.set("process", node.words[1..].join(" ")),
+                ("track_process", "full_command") if params.get("match").is_none() => {
+                    params.set("match", "command")
+                }
+                ("track_process", "full_command") => {}
+                ("track_process", "param_match") => {
+                    params.set(
+                        "match",
+                        if matches!(node.word(1), "initial" | "partial") {
+                            node.word(1)
+                        } else {
+                            "exact"
+                        },
+                    );
+                }
+                ("track_process", "quorum") => {
+                    params.set_some("minimum", self.whole(node, 1, 65535))
+                }
+                ("track_process", "quorum_max") => {
+                    params.set_some("maximum", self.whole(node, 0, 65535))
+                }
+                ("track_process", key @ ("delay" | "fork_delay" | "terminate_delay")) => {
+                    let tests = self.number(node, 0.0, 3600.0).map(|seconds| seconds.ceil() + 1.0);
+                    params.set_some("rise", tests.filter(|_| key != "terminate_delay"));
+                    params.set_some("fall", tests.filter(|_| key != "fork_delay"));
+                }
+                _ => {
+                    self.other(node, &[]);
+                    continue;
+                }
+            }
+            check.lines.push(self.at(node));
+        }
+        let params = &mut check.params;
+        if check.weight.0 == 0 && params.take("start_failed").is_some() {
+            self.account.mistake(
+                &check.lines[0],
+                "init_fail has no effect without a weight: keepalived waits for the first result",
+            );
+        }
+        let command = params.get("command").map(str::to_owned);
+        let redirection = command.as_deref().and_then(|text| text.strip_prefix('<')).map(str::trim);
+        if let Some((host, port)) =
+            redirection.and_then(|path| path.strip_prefix("/dev/tcp/")?.split_once('/'))
+        {
+            params.take("command");
+            params.0.insert(0, ("connect".into(), format!("{host}:{port}")));
+            self.account.changed(&command_at, "connects to the port itself; under keepalived this always failed where /bin/sh is dash");
+        } else if let Some(path) = redirection {
+            params.set("command", format!("test -r {path}"));
+        } else if let Some(command) = &command {
+            check.defect = self.defect(&command_at, command, user.as_deref());
+            params.set_some("user", user.filter(|user| user != "root"));
+        } else if params.get("file").or(params.get("process")).is_none() {
+            check.defect = Some("it names nothing to check".into());
+        } else {
+            self.account.changed(&command_at, "polled every second instead of watched");
+            if params.get("process").is_some_and(|words| words.contains(' '))
+                && params.get("match").is_none_or(|how| how == "command")
+            {
+                params.set("match", "exact");
+            }
+        }
+        self.host.checks.push(check);
+    }
+
+    fn tracks(&mut self, block: &Node, subject: &mut Subject) {
+        subject.lines.push(self.at(block));
+        for node in block.children() {
+            let name = node.keyword();
+            let check = self
+                .host
+                .checks
+                .iter()
+                .position(|it| it.kind == block.keyword() && it.name == name);
+            let (mut weight, mut is_reversed) =
+                check.map_or((0, false), |at| self.host.checks[at].weight);
+            if let Some(defect) = check.and_then(|at| self.host.checks[at].defect.clone()) {
+                self.ignore(
+                    node,
+                    format!("{name} is not tracked and counts as always good: {defect}"),
+                );
+            } else if check.is_none() && block.keyword() != "track_interface" {
+                self.ignore(node, format!("{name} is not defined, so it is not tracked"));
+            } else if subject.tracks.iter().any(|track| track.check == check && track.name == name)
+            {
+                self.ignore(node, format!("{name} is already tracked"));
+            } else {
+                if node.word(1) == "weight" {
+                    weight = node
+                        .word(2)
+                        .parse()
+                        .ok()
+                        .filter(|w: &i32| (-254..=254).contains(w))
+                        .unwrap_or(weight);
+                    is_reversed =
+                        node.word(3) == "reverse" || (is_reversed && node.word(3) != "noreverse");
+                }
+                subject.tracks.push(Track {
+                    check,
+                    name: name.to_owned(),
+                    weight,
+                    is_reversed,
+                    at: self.at(node),
+                });
+            }
+        }
+    }
+
+    /// Reads a statement that instances and sync groups share. Returns whether it was one.
+    fn shared(&mut self, node: &Node, subject: &mut Subject) -> bool {
+        let at = self.at(node);
+        match node.keyword() {
+            "track_script" | "track_file" | "track_process" | "track_interface" => {
+                self.tracks(node, subject)
+            }
+            "smtp_alert" => {
+                subject.mail =
+                    Some(at.clone()).filter(|_| !matches!(node.word(1), "off" | "no" | "false"));
+                subject.lines.push(at);
+            }
+            key @ ("notify" | "notify_master" | "notify_backup" | "notify_fault"
+            | "notify_stop") => {
+                let words = shell_words(&node.text).unwrap_or_default();
+                let command = words.get(1).cloned().unwrap_or_default();
+                let user =
+                    words.get(2..).filter(|rest| !rest.is_empty()).map(|rest| rest.join(":"));
+                let user = user.or_else(|| self.default_user()).filter(|user| user != "root");
+                if subject.notify.get(key).is_some() {
+                    self.ignore(node, format!("only the first {key} counts"));
+                } else if let Some(defect) = self.defect(&at, &command, user.as_deref()) {
+                    self.ignore(node, format!("keepalived never calls it: {defect}"));
+                } else {
+                    if subject.notify.0.is_empty() {
+                        subject.notify.set_some("user", user);
+                    } else if subject.notify.get("user") != user.as_deref() {
+                        self.account.changed(&at, "runs as the user of the first notify script");
+                    }
+                    subject.notify.set(key, command);
+                    subject.lines.push(at);
+                }
+            }
+            _ => return false,
+        }
+        true
+    }
+
+    fn instance(&mut self, block: &Node) -> Result<(), Refusal> {
+        let (at, name) = (self.at(block), block.word(1).to_owned());
+        if name.is_empty() || self.host.instances.iter().any(|known| known.subject.name == name) {
+            self.ignore(block, "its name is missing or already taken, so keepalived ignores it");
+            return Ok(());
+        }
+        let global = |key| {
+            self.globals.get(key).is_some_and(|value| !matches!(value, "off" | "no" | "false"))
+        };
+        let mail = (global("smtp_alert") || global("smtp_alert_vrrp")).then(|| at.clone());
+        let mut is_strict = global("vrrp_strict");
+        let mut it = Instance {
+            subject: Subject {
+                name,
+                at: at.clone(),
+                mail,
+                lines: vec![at.clone()],
+                ..Subject::default()
+            },
+            arp_count: self.globals.get("vrrp_garp_master_repeat").map(str::to_owned),
+            ..Instance::default()
+        };
+        let last = |keyword| block.children().iter().rfind(|node| node.keyword() == keyword);
+        let interface = last("interface").map_or("", |node| node.word(1));
+        let is_master = last("state").is_some_and(|node| node.word(1) == "MASTER");
+        let mut version = self.globals.get("vrrp_version").and_then(|text| text.parse().ok());
+        let (mut priority, mut interval, mut peers) = (None, None, Vec::new());
+        let mut later = Pairs::default();
+        for node in block.children() {
+            if self.shared(node, &mut it.subject) {
+                continue;
+            }
+            match node.keyword() {
+                "interface" => {}
+                "state" if matches!(node.word(1), "MASTER" | "BACKUP") => {
+                    self.account.no_effect(
+                        &self.at(node),
+                        "the priority decides; the state only shortened the first wait",
+                    );
+                    continue;
+                }
+                "state" => self.ignore(
+                    node,
+                    "the state must be MASTER or BACKUP in capitals, so it is BACKUP",
+                ),
+                "virtual_router_id" => it.params.set_some("router_id", self.whole(node, 1, 255)),
+                "priority" => priority = Some(self.whole(node, 1, 255).unwrap_or(100)),
+                "version" => version = self.whole(node, 2, 3).or(version),
+                "advert_int" => {
+                    interval = self.number(node, 0.01, 255.0).map(|seconds| (seconds, node))
+                }
+                key @ ("nopreempt" | "preempt_delay") if is_master => {
+                    self.ignore(
+                        node,
+                        format!(
+                            "{key} has no effect with state MASTER: this host preempts at once"
+                        ),
+                    );
+                }
+                "nopreempt" => later.set("preempt", false),
+                "preempt" => drop(later.take("preempt")),
+                "preempt_delay" => {
+                    let delay = self.number(node, 0.0, 1000.0).filter(|seconds| *seconds > 0.0);
+                    later.set_some("preempt_delay", delay.map(|seconds| format!("{seconds}s")));
+                }
+                "authentication" => self.authentication(node, &mut it.subject.lines, &mut later),
+                "unicast_src_ip" | "mcast_src_ip" => {
+                    later.set_some("source", self.bare_address(node, 1))
+                }
+                "unicast_peer" => {
+                    for peer in node.children() {
+                        peers.extend(self.bare_address(peer, 0));
+                        it.subject.lines.push(self.at(peer));
+                    }
+                }
+                "mcast_dst_ip" => later.set_some("peers", self.bare_address(node, 1)),
+                "virtual_ipaddress" | "virtual_ipaddress_excluded" => {
+                    it.addresses.extend(self.addresses(node, interface))
+                }
+                "virtual_routes" | "virtual_rules" => it.routes.extend(self.entries(node)),
+                "dont_track_primary" => it.ignores_own_link = true,
+                "garp_master_repeat" => {
+                    it.arp_count =
+                        self.whole(node, 0, i32::MAX).map(|count| count.min(100).to_string())
+                }
+                "v3_checksum_as_v2" => later.set("pseudo_header", false),
+                "strict_mode" => is_strict = !matches!(node.word(1), "off" | "no" | "false"),
+                "lvs_sync_daemon_interface" => {
+                    self.host.sync_daemon =
+                        Some((node.word(1).to_owned(), it.subject.name.clone(), None));
+                }
+                _ => {
+                    self.other(node, keywords::INSTANCE);
+                    continue;
+                }
+            }
+            it.subject.lines.push(self.at(node));
+        }
+        if it.params.get("router_id").is_none() {
+            return Err(at.refuse(
+                "the instance has no valid virtual_router_id, so keepalived does not start",
+            ));
+        }
+        if interface.is_empty()
+            && (peers.is_empty() || it.addresses.iter().any(|address| address.device.is_empty()))
+        {
+            return Err(at.refuse("the instance has no interface, so keepalived does not start"));
+        }
+        if let Some(vmac) = last("use_vmac").or(last("use_ipvlan")) {
+            let default = format!("vrrp.{}", it.params.get("router_id").unwrap_or_default());
+            let on_vmac = it
+                .addresses
+                .iter_mut()
+                .filter(|it| it.device == vmac.word(1) || it.device == default);
+            on_vmac.for_each(|address| address.device = interface.to_owned());
+            self.host.virtual_interfaces.push(vmac.words.get(1).cloned().unwrap_or(default));
+        }
+        let first =
+            it.addresses.iter().find(|address| address.is_advertised).map(|address| address.ip);
+        let is_ipv6 = first.or(peers.first().copied()).is_some_and(|ip| ip.is_ipv6());
+        for address in
+            it.addresses.iter_mut().filter(|it| it.is_advertised && it.ip.is_ipv6() != is_ipv6)
+        {
+            address.is_advertised = false;
+            self.account.mistake(&address.at, "keepalived ignores an address of the other family here; it is imported as if it were in virtual_ipaddress_excluded");
+        }
+        peers.retain(|peer: &IpAddr| peer.is_ipv6() == is_ipv6);
+        it.priority = priority.map_or(if is_master { 255 } else { 100 }, |number| {
+            u8::try_from(number).unwrap_or(100)
+        });
+        it.params.set("priority", it.priority);
+        let device = it.addresses.first().map(|address| &*address.device);
+        it.params.set_some("interface", Some(interface).filter(|name| !name.is_empty()).or(device));
+        let is_version_3 = is_ipv6 || version == Some(3);
+        it.params.set_some("version", (is_version_3 && !is_ipv6).then_some(3));
+        if let Some((seconds, node)) = interval {
+            let usable = if is_version_3 {
+                (seconds.min(40.95) * 100.0).round() / 100.0
+            } else {
+                seconds.round().max(1.0)
+            };
+            if usable != seconds {
+                self.account.mistake(
+                    &self.at(node),
+                    format!("this VRRP version cannot express it, so keepalived uses {usable} s"),
+                );
+            }
+            it.params.set_some(
+                "advert_interval",
+                (usable != 1.0).then(|| format!("{}ms", (usable * 1000.0).round())),
+            );
+            self.account.changed(&self.at(node), "between nodes of the cluster, the token in cluster.conf (0.6 s by default) detects a failure instead");
+        }
+        if is_version_3 || is_strict {
+            later.take("password");
+        }
+        let group =
+            self.globals.get(if is_ipv6 { "vrrp_mcast_group6" } else { "vrrp_mcast_group4" });
+        let peers: Vec<_> = peers.iter().map(IpAddr::to_string).collect();
+        later.set_some("peers", group.filter(|_| later.get("peers").is_none()));
+        later.set_some("peers", Some(peers.join(" ")));
+        later.set_some("pseudo_header", self.globals.get("v3_checksum_as_v2").map(|_| false));
+        it.params.0.extend(later.0);
+        if it.params.get("interface").is_none() {
+            it.params.set("advertise", false);
+            self.account.changed(
+                &at,
+                "without an interface no VRRP is spoken, so import all hosts at the same time",
+            );
+        }
+        self.host.instances.push(it);
+        Ok(())
+    }
+
+    fn bare_address(&mut self, node: &Node, word: usize) -> Option<IpAddr> {
+        let address = node.word(word).split('/').next().and_then(|text| text.parse().ok());
+        if address.is_none() {
+            self.ignore(node, format!("\"{}\" is not an IP address", node.word(word)));
+        }
+        address
+    }
+
+    fn authentication(&mut self, block: &Node, lines: &mut Vec<At>, params: &mut Pairs) {
+        let (mut has_type, mut password) = (false, String::new());
+        for node in block.children() {
+            let at = self.at(node);
+            match (node.keyword(), node.word(1)) {
+                ("auth_type", "PASS") => has_type = true,
+                ("auth_type", "AH") => {
+                    params.set("advertise", false);
+                    self.account.changed(&at, "AH is not supported, so no VRRP is spoken: stop keepalived on the backups, import the master, then the others");
+                }
+                ("auth_pass", text) => {
+                    password = text[..text.floor_char_boundary(8)].to_owned();
+                    if text.len() > 8 {
+                        self.account
+                            .mistake(&at, "only the first 8 characters of the password count");
+                    }
+                }
+                _ => self.other(node, &[]),
+            }
+            lines.push(at);
+        }
+        params.set_some("password", has_type.then_some(password));
+    }
+
+    fn sync_group(&mut self, block: &Node) {
+        let at = self.at(block);
+        let subject = Subject {
+            name: block.word(1).to_owned(),
+            lines: vec![at.clone()],
+            at,
+            ..Subject::default()
+        };
+        let mut group = SyncGroup { subject, ..SyncGroup::default() };
+        for node in block.children() {
+            match node.keyword() {
+                "group" => {
+                    for (line, name) in node
+                        .children()
+                        .iter()
+                        .flat_map(|line| line.words.iter().map(move |word| (line, word)))
+                    {
+                        let is_taken = |at: &usize| {
+                            self.host
+                                .groups
+                                .iter()
+                                .chain([&group])
+                                .any(|it| it.members.contains(at))
+                        };
+                        match self
+                            .host
+                            .instances
+                            .iter()
+                            .position(|it| it.subject.name == *name)
+                            .filter(|at| !is_taken(at))
+                        {
+                            Some(member) => group.members.push(member),
+                            None => self.ignore(
+                                line,
+                                format!("{name} is not an instance, or is already in a sync group"),
+                            ),
+                        }
+                        group.subject.lines.push(self.at(line));
+                    }
+                }
+                "sync_group_tracking_weight" | "global_tracking" => group.allows_weights = true,
+                _ if self.shared(node, &mut group.subject) => continue,
+                _ => {
+                    self.other(node, keywords::INSTANCE);
+                    continue;
+                }
+            }
+            group.subject.lines.push(self.at(node));
+        }
+        if group.members.is_empty() {
+            return self.ignore(block, "the sync group has no instance, so keepalived removes it");
+        }
+        self.host.groups.push(group);
+    }
+}
+
+impl Check {
+    /// Why it has no effect, given that nothing tracks it.
+    pub fn why_unused(&self) -> String {
+        self.defect.clone().unwrap_or_else(|| "no instance tracks it".into())
+    }
+}

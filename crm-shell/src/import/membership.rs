@@ -156,8 +156,10 @@ fn search(session: &mut Session, import: &Import, own: &Node) -> Result<Search, 
     let key = AuthKey::load(&paths::authkey()).map_err(|error| error.to_string())?;
     let address: IpAddr = own.addresses[0].parse().map_err(|_| "this host has no address")?;
     let others = import.cluster.nodes.iter().filter(|node| node.name != own.name);
-    let peers: Vec<IpAddr> =
+    let mut peers: Vec<IpAddr> =
         others.filter_map(|node| resolve(node.addresses.first()?).into_iter().next()).collect();
+    let local = machine::addresses();
+    peers.retain(|peer| local.iter().all(|(_, own)| own != peer));
     let listen = || {
         TcpListener::bind((address, DEFAULT_PORT))
             .and_then(|it| it.set_nonblocking(true).map(|()| it))

@@ -136,6 +136,11 @@ fn request(session: &mut Session, call: &Call<'_>) -> Result<Request, Failure> {
             _ => request.inputs.extend(read_inputs(word).map_err(wrong)?),
         }
     }
+    if request.options.applies
+        && let Ok(state) = session.access.state(None)
+    {
+        request.options.local = state.local_node;
+    }
     if request.inputs.is_empty() {
         return Err(call.usage());
     }

@@ -76,13 +76,13 @@ pub fn explanations(cib: &Element, id: &str, on: Option<&str>) -> Vec<Explanatio
     all
 }
 
-/// The same for people; empty if there are none.
+/// The same for people.
 pub fn render(explanations: &[Explanation]) -> String {
     let line = |it: &Explanation| {
         format!("  {}: {} is {} ({})\n", it.node, it.attribute, it.value, it.reason)
     };
     let lines: String = explanations.iter().map(line).collect();
-    if lines.is_empty() { lines } else { format!("Checks and priorities:\n{lines}") }
+    format!("Checks and priorities:\n{lines}")
 }
 
 #[cfg(test)]

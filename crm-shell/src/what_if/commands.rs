@@ -45,7 +45,9 @@ fn explain(session: &mut Session, call: &Call<'_>, of_node: bool) -> Outcome {
         }
         return session.printer.print_json(&json);
     }
-    text += &crate::import::why::render(&checks);
+    if !checks.is_empty() {
+        text = format!("{}\n{}", text.trim_end(), crate::import::why::render(&checks));
+    }
     text.extend(troubles.iter().map(|trouble| format!("The daemon reports: {trouble}\n")));
     session.printer.print(&text);
     Ok(())

@@ -20,7 +20,10 @@ pub fn merge(all: &mut Config, host: &str, part: Config, at: &At) -> Result<(), 
             (Statement::Primitive(known), Statement::Primitive(own))
                 if known.agent == own.agent =>
             {
-                known.set_params_on(host, &own.params);
+                // The administrator's decision to end VRRP holds for a new host too.
+                let mut params = own.params;
+                params.set_some("advertise", known.params.get("advertise"));
+                known.set_params_on(host, &params);
             }
             (
                 Statement::Container { kind, members, meta, .. },

@@ -58,11 +58,14 @@ const EXPECTED: &[(&str, &str)] = &[
     ("rhcs/rhel4-manual-fence", "clusterdev * *"),
 ];
 
+/// A test that gets the directory of the collected files.
+type Test = Box<dyn FnOnce(&Path) -> Result<(), Failed> + Send>;
+
 fn main() -> std::process::ExitCode {
     let beside = || Path::new(env!("CARGO_MANIFEST_DIR")).join("../shared/conformance");
     let files =
         std::env::var_os("CRM_CONFORMANCE").map_or_else(beside, PathBuf::from).join("import/files");
-    let trial = |name: &str, test: Box<dyn FnOnce(&Path) -> Result<(), Failed> + Send>| {
+    let trial = |name: &str, test: Test| {
         let root = files.clone();
         Trial::test(name, move || test(&root)).with_ignored_flag(!files.is_dir())
     };

@@ -123,11 +123,13 @@ fn walk(
         if let Some(id) = element.id() {
             store.used.insert(id.to_string());
         } else if let Some(id) = same.and_then(Element::id) {
-            element.set_attr("id", id);
             store.used.insert(id.to_string());
+            element.set_attr("id", id);
         } else {
             let id = automatic(element, prefix);
             let id = store.take(id);
+            // The store may lack the ids of `old`; a later sibling must not carry this one over.
+            taken.insert(id.clone());
             element.set_attr("id", id);
         }
         if let (Some(id), Some(kept)) = (element.id(), same.and_then(Element::id))
@@ -217,13 +219,16 @@ mod tests {
     }
 
     #[test]
-    fn a_new_sibling_does_not_get_an_id_that_was_carried_over() {
-        let old = parse("<rule id='r'><expression id='r-expression' value='a'/></rule>").unwrap();
-        let mut new =
-            parse("<rule id='r'><expression value='a'/><expression value='b'/></rule>").unwrap();
-        assign(&mut new, Some(&old), &mut IdStore::default());
-        let ids: Vec<_> = new.children().filter_map(Element::id).collect();
-        assert_eq!(ids, ["r-expression", "r-expression-0"]);
+    fn a_kept_id_and_a_new_one_never_collide() {
+        let rule = |content: &str| parse(&format!("<rule id='r'>{content}</rule>")).unwrap();
+        let old = rule("<expression id='r-expression' attribute='kept'/>");
+        let (kept, added) = ("<expression attribute='kept'/>", "<expression attribute='added'/>");
+        for content in [[kept, added], [added, kept]] {
+            let mut new = rule(&content.concat());
+            assign(&mut new, Some(&old), &mut IdStore::default());
+            let ids: Vec<_> = new.children().filter_map(Element::id).collect();
+            assert_eq!(ids, ["r-expression", "r-expression-0"]);
+        }
     }
 
     #[test]

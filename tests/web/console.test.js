@@ -257,6 +257,25 @@ test("two users' edits are merged, unless they touch the same object", async () 
   await root.close();
 });
 
+test("the text editor reports errors by line, and a commit can await confirmation", async () => {
+  await visit(admin, "configuration/text");
+  const area = field(admin, "Configuration text");
+  const text = await area.inputValue();
+  await area.fill(`locaton l webip 1: node1\n${text}`);
+  await admin.getByText(/^Line 1, column 1/).waitFor();
+  await area.fill(`tag addresses webip\n${text}`);
+  await addToDraft(admin);
+  await button(admin, "Review and commit").click();
+  await admin.getByText("Added: tag addresses").waitFor();
+  assert.equal(await admin.locator(".diff").count(), 1);
+  await admin.getByLabel("Roll back automatically").selectOption("30m");
+  await finish(admin, "Commit");
+  await button(admin, "Roll back now").click();
+  await finish(admin, "Undo");
+  await admin.getByText("awaits confirmation").waitFor({ state: "detached" });
+  assert.doesNotMatch(shell("configure", "show"), /addresses/);
+});
+
 test("markup in a description stays text", async () => {
   await visit(admin, "resources/webip");
   await admin.getByText(MARKUP).waitFor();

@@ -252,6 +252,9 @@ async fn a_preview_shows_the_graph_and_changes_nothing() {
     let restart =
         console.post("actions/preview", json!({ "action": "restart", "target": "db" })).await.body;
     assert_eq!(restart["outlook"]["steps"][1]["after"], json!([0]));
+    let refresh =
+        console.post("actions/preview", json!({ "action": "refresh", "target": "db" })).await.body;
+    assert_eq!(refresh["outlook"]["effects"], json!([]), "a probe is expected to find it running");
     let outlook = console.post("simulations", json!({ "nodes_fail": ["n1"] })).await.body;
     assert_eq!(outlook["placement"][0]["after"], json!([{ "node": "n2", "promoted": false }]));
     assert_eq!(console.stored(), CIB);

@@ -1,6 +1,7 @@
 //! Actions on resources, nodes, tickets and revisions. Each is one command of the shell; its preview is the same
 //! command on a scratch copy of the CIB.
 
+use std::collections::BTreeSet;
 use std::io::Write as _;
 
 use crm_core::cib::Element;
@@ -156,20 +157,21 @@ pub fn preview(call: &Call) -> Result<Reply> {
         "restart" => rehearse(call, "stop", &cib)?,
         _ => rehearse(call, action, &cib)?,
     };
-    let mut injections = Injections::default();
-    match action {
-        "fence" => injections.nodes_fail.push(target.into()),
-        "confirm-fencing" => changed = powered_off(changed, target),
-        _ => {}
-    }
-    let (mut outlook, settled) = Outlook::of(&changed, &injections, now())?;
-    outlook.separate(&cib, now())?;
     let denied = match objects::policy(user, &cib) {
         Some(policy) if is_fencing && !policy.changes_all(&cib) => {
             Some("fencing requires write access to the whole CIB".into())
         }
         _ => objects::denial(user, &cib, &changed),
     };
+    let mut injections = Injections::default();
+    match action {
+        "fence" => injections.nodes_fail.push(target.into()),
+        "confirm-fencing" => changed = powered_off(changed, target),
+        "cleanup" | "refresh" => assume_probes(&mut changed, &cib),
+        _ => {}
+    }
+    let (mut outlook, settled) = Outlook::of(&changed, &injections, now())?;
+    outlook.separate(&cib, now())?;
     if action == "restart" {
         // The second half brings the configuration back, or starts a resource that was stopped.
         changed = if outlook.effects.is_empty() { rehearse(call, "start", &cib)?.0 } else { cib };
@@ -183,6 +185,33 @@ pub fn preview(call: &Call) -> Result<Reply> {
         "messages": messages,
     })
     .into())
+}
+
+/// The scheduler takes a resource without a history for stopped. This gives back the last successful operation of
+/// every resource whose history was dropped, which is the state that the probes are expected to find.
+fn assume_probes(cleaned: &mut Element, before: &Element) {
+    const HISTORIES: &[&str] = &["lrm", "lrm_resources"];
+    let succeeded = |op: &Element| {
+        op.id().is_some_and(|id| id.ends_with("_last_0"))
+            && matches!(op.attr("rc-code"), Some("0" | "8"))
+    };
+    for state in before.child("status").into_iter().flat_map(Element::children) {
+        let now = cleaned.child_or_insert("status").find_child_mut(|own| own.id() == state.id());
+        let (Some(old), Some(now)) =
+            (state.at(HISTORIES), now.and_then(|now| now.at_mut(HISTORIES)))
+        else {
+            continue;
+        };
+        let kept: BTreeSet<String> =
+            now.children().filter_map(Element::id).map(str::to_string).collect();
+        for history in
+            old.children().filter(|history| history.id().is_some_and(|id| !kept.contains(id)))
+        {
+            let mut history = history.clone();
+            history.retain(succeeded);
+            now.push(history);
+        }
+    }
 }
 
 /// The status after a node has been confirmed off: it is down as expected, and runs nothing.

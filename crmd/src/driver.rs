@@ -137,7 +137,7 @@ impl Driver {
             Some(stored) = disk.next_report() => Some(Input::Stored(stored)),
             Some(completion) = completions.recv() => self.on_completion(completion),
             Some(request) = clients.recv(), if held.is_none() => {
-                Some(self.parts.clients.accept(request, self.started.elapsed()))
+                self.parts.clients.accept(request, self.parts.group.engine(), self.started.elapsed())
             }
             notice = notices.next() => Some(match notice {
                 SupervisionInput::Stop => Input::Stop,
@@ -176,9 +176,9 @@ impl Driver {
                 Some(Input::Message { .. }) => {
                     group.try_message().map(|(from, data)| Input::Message { from, data })
                 }
-                Some(Input::Client { .. }) => clients
-                    .try_recv()
-                    .map(|request| clients.accept(request, self.started.elapsed())),
+                Some(Input::Client { .. }) => clients.try_recv().and_then(|request| {
+                    clients.accept(request, group.engine(), self.started.elapsed())
+                }),
                 Some(Input::Operation(_)) => {
                     results.try_recv().ok().map(|result| Input::Operation(Box::new(result)))
                 }

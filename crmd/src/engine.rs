@@ -3,7 +3,9 @@
 //! The rest of the daemon uses only [`Engine`] and [`EventStream`]. [`ring`] implements them with our Totem ring. Any
 //! other implementation must keep the guarantees of [`crm_messaging::group`]. In particular, it must report gaps, use
 //! ring IDs that only increase, and end a quorate view promptly, because commits and leases depend on these.
+//! [`corosync_api`] is an optional layer on top of an engine, with the same interface.
 
+pub mod corosync_api;
 pub mod ring;
 
 use std::collections::VecDeque;
@@ -13,7 +15,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use crm_api::proto::{QuorumDevice, StateReply};
-use crm_messaging::config::Keyring;
+use crm_messaging::config::{ClusterConf, Keyring};
 use crm_messaging::engine::Nodes;
 use crm_messaging::group::{Event, NodeId, SendError};
 use crm_messaging::totem::Timing;
@@ -35,6 +37,14 @@ pub trait Engine: Send + Sync {
     /// Leaves the group once all queued messages are ordered. The [`EventStream`] then ends.
     fn leave(&self);
 
+    /// Called before the daemon announces a restart, during which its resources keep running.
+    ///
+    /// # Errors
+    /// Other programs use the engine, and would fail. The restart must be refused with this text.
+    fn prepare_restart(&self) -> Result<(), String> {
+        Ok(())
+    }
+
     /// Whether the newest view has quorum, even if that view has not been read from the [`EventStream`] yet.
     fn is_quorate(&self) -> bool;
 
@@ -52,6 +62,9 @@ pub trait Engine: Send + Sync {
 
     /// Begins a change of the node list. [`Event::Counts`] reports when it is in force.
     fn set_nodes(&self, nodes: Nodes);
+
+    /// Follows [`Engine::set_nodes`] with the rest of the new configuration, for an engine that publishes it.
+    fn conf_changed(&self, _conf: &ClusterConf) {}
 
     /// Uses these cluster keys for every message that is queued from now on.
     fn set_keys(&self, keys: Keyring);

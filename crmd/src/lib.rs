@@ -24,5 +24,6 @@ mod running;
 mod scores;
 mod server;
 mod start;
+mod sys;
 
 pub use start::{Carried, run};

@@ -185,6 +185,7 @@ fn needing_restart(old: &ClusterConf, new: &ClusterConf) -> Vec<String> {
     differs("quorum.last_man_standing", was.last_man_standing != is.last_man_standing, votes);
     differs("quorum.allow_downscale", was.downscale_to != is.downscale_to && same_list, votes);
     differs("quorum.device", old.device != new.device && same_list, votes);
+    differs("system.corosync_api", old.corosync_api != new.corosync_api, sockets);
     differs(
         "system.sched_rr",
         old.realtime != new.realtime,

@@ -24,6 +24,7 @@ use crate::driver::{
     self, Background, Clients, Configuration, Disk, End, EventLog, Fencer, Group, NodeQueries,
     Parts, Planner, Supervision,
 };
+use crate::engine::corosync_api;
 use crate::guardian::{self, GUARDED, Guardian, RELEASE};
 use crate::journal::Journal;
 use crate::keys::Keys;
@@ -212,7 +213,8 @@ fn start(carried: Carried, link: Guardian) -> Result<End, String> {
         .clone();
     let log = logging::start(&conf.logging)?;
     let errors = conf.warnings.iter().filter(|remark| remark.severity == Severity::Error);
-    let unprotected = errors.map(|error| format!("cluster.conf: {}", error.message)).collect();
+    let mut unprotected: Vec<String> =
+        errors.map(|error| format!("cluster.conf: {}", error.message)).collect();
     for (severity, remark) in conf.remarks() {
         match severity {
             Severity::Error => {
@@ -226,6 +228,9 @@ fn start(carried: Carried, link: Guardian) -> Result<End, String> {
         }
     }
     let _lock = prepare_directories(&places, &carried)?;
+    if conf.corosync_api {
+        corosync_api::check_no_lockspaces()?;
+    }
     let cib_dir = places.state.join("cib");
     let (replica, remarks) = storage::open(&cib_dir).map_err(|e| e.to_string())?;
     remarks.iter().for_each(|r| tracing::warn!("{r}"));
@@ -247,6 +252,18 @@ fn start(carried: Carried, link: Guardian) -> Result<End, String> {
         EngineConfig::new(&conf, local.id, key, places.state.clone()).map_err(|e| e.to_string())?;
     ring.last_ring = replica.mark().era.seq;
     let device = Follower::new(&conf, local.id, places.config.with_file_name("witness.pem"));
+    let api =
+        conf.corosync_api.then(|| corosync_api::bind(&conf, local.id, &ring.nodes, &places.run));
+    let api = api.transpose().unwrap_or_else(|error| {
+        // The resources that do not need the API can still be managed.
+        let text = format!(
+            "{} cannot serve Corosync's client API: {error}. Stop corosync if it runs, then run 'crm cluster restart'",
+            local.name
+        );
+        tracing::error!("{text}");
+        unprotected.push(text);
+        None
+    });
     let agents_log = conf.logging.clone();
     let in_force = InForce::new(places.config.clone(), conf, log);
     let runtime = tokio::runtime::Builder::new_multi_thread()
@@ -271,7 +288,7 @@ fn start(carried: Carried, link: Guardian) -> Result<End, String> {
             .with_saved(|name| running.saved(name))
             .with_unprotected(unprotected)
             .with_lease(lease);
-        let kept = Kept { running, journal, guardian: link, device };
+        let kept = Kept { running, journal, guardian: link, device, api };
         let lrm = executor(&places, &local.name, carried.agents, Some(&agents_log));
         serve(&places, &local.name, controller, ring, kept, in_force, lrm).await
     });
@@ -286,6 +303,7 @@ struct Kept {
     journal: Journal,
     guardian: Guardian,
     device: Option<Follower>,
+    api: Option<crm_corosync::ipc::Server>,
 }
 
 async fn serve(
@@ -293,7 +311,7 @@ async fn serve(
     node: &str,
     controller: Controller,
     ring: EngineConfig,
-    Kept { running, journal, guardian, device }: Kept,
+    Kept { running, journal, guardian, device, api }: Kept,
     in_force: InForce,
     lrm: LrmConfig,
 ) -> Result<End, String> {
@@ -303,7 +321,12 @@ async fn serve(
     let (key, peers) = (ring.key.clone(), ring.nodes.clone());
     let local = peers.iter().find(|peer| peer.id == ring.local);
     let join_address = local.and_then(|peer| peer.addresses.first().copied());
-    let connection = engine::ring::start(ring, device).map_err(|e| e.to_string())?;
+    let local = ring.local;
+    let mut connection = engine::ring::start(ring, device).map_err(|e| e.to_string())?;
+    if let Some(api) = api {
+        connection = corosync_api::start(connection, api, local, peers.clone())
+            .map_err(|e| format!("cannot start the thread for Corosync's client API: {e}"))?;
+    }
     let engine = Arc::clone(&connection.engine);
     let keys = Keys::start(&places.authkey, key, node, Arc::clone(&engine))
         .map_err(|e| format!("cannot start the thread for the cluster key: {e}"))?;

@@ -472,6 +472,11 @@ const SYSTEM: Kind = Kind {
     about: "Process settings of the daemon.",
     keys: &[
         works("sched_rr", "`no` disables real-time scheduling of the ring's thread"),
+        works(
+            "corosync_api",
+            "`yes` serves Corosync's client API, which [cluster file systems](../guide/cluster-fs.md) need; `no` by \
+             default. Not in corosync",
+        ),
         none("priority", "set `Nice=` in the daemon's systemd unit"),
         none("move_to_root_cgroup", "the daemon stays in the cgroup that systemd assigns"),
         none("qb_ipc_type", NOT_IPC),

@@ -33,6 +33,8 @@ pub struct ClusterConf {
     pub security: SecurityConf,
     /// Section `system`: the ring asks for real-time priority.
     pub realtime: bool,
+    /// Section `system`: the daemon serves Corosync's client API.
+    pub corosync_api: bool,
     /// What does not do what the file says, or is doubtful.
     pub warnings: Vec<Diagnostic>,
     path: String,
@@ -90,6 +92,7 @@ impl ClusterConf {
         let logging = reader.logging(&root);
         let security = reader.security(&root);
         let realtime = reader.realtime(&root);
+        let corosync_api = reader.corosync_api(&root);
         if !reader.errors.is_empty() {
             return fail(reader.errors);
         }
@@ -104,6 +107,7 @@ impl ClusterConf {
             logging,
             security,
             realtime,
+            corosync_api,
             warnings: reader.remarks,
             path: path.to_owned(),
             text: text.to_owned(),

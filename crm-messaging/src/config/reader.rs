@@ -171,6 +171,10 @@ impl Reader {
         realtime
     }
 
+    pub(super) fn corosync_api(&mut self, root: &Section) -> bool {
+        root.named("system").fold(false, |value, system| self.flag(system, "corosync_api", value))
+    }
+
     pub(super) fn security(&mut self, root: &Section) -> SecurityConf {
         let mut allows =
             |key| root.named("security").fold(true, |value, s| self.flag(s, key, value));

@@ -396,6 +396,28 @@ pub struct RingState {
     pub peers: ::prost::alloc::vec::Vec<PeerState>,
     #[prost(message, repeated, tag = "10")]
     pub deaf: ::prost::alloc::vec::Vec<Deaf>,
+    /// Present if this daemon serves Corosync's client API.
+    #[prost(message, optional, tag = "180")]
+    pub corosync_api: ::core::option::Option<CorosyncApi>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CorosyncApi {
+    /// The members of all closed process groups (CPG), on all nodes.
+    #[prost(message, repeated, tag = "1")]
+    pub members: ::prost::alloc::vec::Vec<GroupMember>,
+    /// The IDs of nodes that were fenced, and have had no process in any group since.
+    #[prost(uint32, repeated, tag = "2")]
+    pub fenced: ::prost::alloc::vec::Vec<u32>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GroupMember {
+    /// For example "dlm:controld", or "dlm:ls:NAME" for a lockspace.
+    #[prost(string, tag = "1")]
+    pub group: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "2")]
+    pub node: u32,
+    #[prost(uint32, tag = "3")]
+    pub pid: u32,
 }
 /// Packets that were dropped.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -1,12 +1,27 @@
 //! Facts derived from a daemon's reported state.
 
-use crate::proto::StateReply;
+use crate::proto::{CorosyncApi, StateReply};
 
 impl StateReply {
     /// The names of the online members other than the reporting node.
     pub fn online_peers(&self) -> Vec<&str> {
         let online = self.members.iter().filter(|member| member.online);
         online.map(|member| member.name.as_str()).filter(|name| *name != self.local_node).collect()
+    }
+
+    /// The state of Corosync's client API, if the reporting daemon serves it.
+    pub fn corosync_api(&self) -> Option<&CorosyncApi> {
+        self.ring.as_ref()?.corosync_api.as_ref()
+    }
+
+    /// The process groups, such as DLM lockspaces, that have members on a node. They do not survive its daemon.
+    pub fn groups_on(&self, node: &str) -> Vec<&str> {
+        let id = self.members.iter().find(|member| member.name == node).map(|member| member.id);
+        let members = self.corosync_api().into_iter().flat_map(|api| &api.members);
+        let mut groups: Vec<&str> =
+            members.filter(|m| Some(m.node) == id).map(|m| m.group.as_str()).collect();
+        groups.dedup();
+        groups
     }
 
     /// Whether a quorum device is configured and healthy.

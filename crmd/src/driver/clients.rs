@@ -8,6 +8,7 @@ use crmd_core::controller::{Input, Reply, Request, RequestId};
 use tokio::sync::{mpsc, oneshot};
 
 use super::batching::Batch;
+use crate::engine::Engine;
 use crate::server::{SocketMode, ToController};
 
 /// Requests of disconnected clients are forgotten after this many further requests.
@@ -42,11 +43,22 @@ impl Clients {
         self.requests.try_recv().ok()
     }
 
-    /// Registers a request, and returns it as an input for the controller.
-    pub(super) fn accept(&mut self, request: ToController, now: Duration) -> Input {
+    /// Registers a request, and returns it as an input for the controller. A restart that `engine` does not allow is
+    /// refused here.
+    pub(super) fn accept(
+        &mut self,
+        request: ToController,
+        engine: &dyn Engine,
+        now: Duration,
+    ) -> Option<Input> {
         let (request, reply) = match request {
-            ToController::Stop => return Input::Stop,
-            ToController::Restart(within) => return Input::Restart { within },
+            ToController::Stop => return Some(Input::Stop),
+            ToController::Restart(within, reply) => {
+                let verdict = engine.prepare_restart();
+                let input = verdict.is_ok().then_some(Input::Restart { within });
+                let _ = reply.send(verdict);
+                return input;
+            }
             ToController::Request(request, reply) => (request, reply),
         };
         if self.last_id.is_multiple_of(SWEEP_INTERVAL) {
@@ -60,7 +72,7 @@ impl Clients {
             Request::UpdateAttribute(update) => self.batch.add(id, !update.transient, now),
             _ => {}
         }
-        Input::Client { id, request }
+        Some(Input::Client { id, request })
     }
 
     /// Delivers a reply, unless the client has disconnected.

@@ -112,6 +112,7 @@ impl Configuration {
         self.join_services = join_services(&nodes.peers);
         self.unwritten_list = Some(conf.list);
         self.engine.set_nodes(nodes);
+        self.engine.conf_changed(self.in_force.conf());
         // A node that learns of the list late may already know that it is in force.
         self.write_node_list();
     }

@@ -144,6 +144,7 @@ fn add_statistics(state: &mut StateReply, stats: &Stats) {
         refused: refused.into(),
         peers: peers.collect(),
         deaf: deaf.collect(),
+        corosync_api: None,
     };
     state.ring = Some(ring);
     for trouble in &stats.troubles {

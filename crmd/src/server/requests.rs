@@ -17,8 +17,9 @@ pub enum ToController {
     Request(Wanted, oneshot::Sender<Reply>),
     /// Stop cleanly.
     Stop,
-    /// Exit and leave the resources running; the next daemon is expected within this time.
-    Restart(Duration),
+    /// Exit and leave the resources running; the next daemon is expected within this time. The channel returns
+    /// the reason for a refusal.
+    Restart(Duration, oneshot::Sender<Result<(), String>>),
 }
 
 /// The version of the CIB against which a request is authorized.
@@ -35,6 +36,12 @@ pub(super) struct ControllerHandle(pub(super) mpsc::Sender<ToController>);
 impl ControllerHandle {
     pub(super) async fn send(&self, message: ToController) -> Result<(), Status> {
         self.0.send(message).await.map_err(|_| stopping())
+    }
+
+    pub(super) async fn restart(&self, within: Duration) -> Result<(), Status> {
+        let (sender, verdict) = oneshot::channel();
+        self.send(ToController::Restart(within, sender)).await?;
+        verdict.await.map_err(|_| stopping())?.map_err(Status::failed_precondition)
     }
 
     /// Submits a request without waiting for the reply.

@@ -353,11 +353,10 @@ impl Cluster for Service {
         request: Request<proto::ShutdownRequest>,
     ) -> Result<Response<proto::Empty>, Status> {
         self.access.administrator(Origin::of(&request)).await?;
-        let order = match request.into_inner().back_within_ms {
-            0 => ToController::Stop,
-            ms => ToController::Restart(Duration::from_millis(ms)),
-        };
-        self.controller.send(order).await?;
+        match request.into_inner().back_within_ms {
+            0 => self.controller.send(ToController::Stop).await?,
+            ms => self.controller.restart(Duration::from_millis(ms)).await?,
+        }
         Ok(Response::new(proto::Empty {}))
     }
 }

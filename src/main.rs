@@ -26,6 +26,7 @@ const PROGRAMS: &[Program] = &[
     ("crmd", crmd),
     ("demo", |arguments| crm_web::demo(arguments, built_in())),
     (DEVICE, crm_lrm::carried::main),
+    (DLM_STONITH, crm_tools::dlm_stonith::main),
     ("lab-stage", crm_shell::demo::stage),
     ("links", links),
     ("lvs", crm_lvs::command::main),
@@ -37,6 +38,8 @@ const PROGRAMS: &[Program] = &[
     ("web", |arguments| crm_web::main(arguments, built_in())),
 ];
 
+/// The package of `dlm_controld` has a program of this name in /usr/sbin, so ours is linked only for agents.
+const DLM_STONITH: &str = "dlm_stonith";
 /// The program that looks after the disks of sbd.
 const SBD: &str = "sbd";
 /// Where others install programs of these names. Where one is, the name is taken: it does the same.
@@ -125,6 +128,7 @@ fn links(arguments: &[String]) -> ExitCode {
     let glue = Path::new(directory).join("ha_logger").symlink_metadata().is_ok_and(|m| m.is_file());
     let wanted = |name: &str| match name {
         "ha_logger" => !glue,
+        DLM_STONITH => false,
         _ => !(corosync && name.starts_with("corosync-")),
     };
     match target.and_then(|target| make_links(&target, Path::new(directory), wanted)) {

@@ -17,10 +17,23 @@ const LOOK: Duration = Duration::from_millis(100);
 
 /// `crm unit-stop`, for `ExecStop=`: ends the daemon as the job of the service manager wants it. A restart
 /// is announced to the other nodes, and services go on meanwhile; a stop moves them away first.
+///
+/// With `--check`, nothing is stopped, and the exit status is 1 if a restart could not leave the services running.
 pub fn stop(arguments: &[String]) -> ExitCode {
     let mut printer = Printer::default();
+    if arguments == ["--check"] {
+        let Ok(state) = access::open().state(None) else { return ExitCode::SUCCESS };
+        let groups = state.groups_on(&state.local_node).join(", ");
+        if groups.is_empty() {
+            return ExitCode::SUCCESS;
+        }
+        let text = format!("the daemon is not restarted, because {groups} is in use on this node");
+        let help = "run 'crm node standby', 'crm cluster restart' and 'crm node online' to use the new version";
+        printer.say(&Message::error(text).help(help));
+        return ExitCode::FAILURE;
+    }
     if !arguments.is_empty() {
-        printer.say(&Message::error("usage: crm unit-stop"));
+        printer.say(&Message::error("usage: crm unit-stop [--check]"));
         return ExitCode::from(2);
     }
     let back_within = is_restart(&jobs()).then_some(BACK_WITHIN);
@@ -54,7 +67,13 @@ fn end(cluster: &mut dyn Access, back_within: Option<Duration>) -> Result<(), Ac
         Err(AccessError::NoDaemon { .. }) => return Ok(()),
         answer => answer?.incarnation,
     };
-    cluster.shutdown(back_within)?;
+    let back_within = match cluster.shutdown(back_within) {
+        // The service manager cannot be refused, so the node is drained instead.
+        Err(AccessError::Refused(_)) if back_within.is_some() => {
+            cluster.shutdown(None).map(|()| None)
+        }
+        outcome => outcome.map(|()| back_within),
+    }?;
     let started = Instant::now();
     loop {
         match cluster.state(None) {

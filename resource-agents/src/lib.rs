@@ -15,6 +15,7 @@ mod apache;
 mod attribute;
 mod check;
 mod clock_skew;
+mod controld;
 pub mod declare;
 mod delay;
 mod drbd;
@@ -50,6 +51,7 @@ pub const AGENTS: &[&Agent] = &[
     &apache::AGENT,
     &check::AGENT,
     &clock_skew::AGENT,
+    &controld::AGENT,
     &delay::AGENT,
     &drbd::AGENT,
     &dummy::AGENT,

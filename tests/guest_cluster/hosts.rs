@@ -48,6 +48,7 @@ impl Lab {
             .env("LABVM_NET", NET)
             .env("LABVM_NICS", "3")
             .env("LABVM_DATA_MB", "256")
+            .env("LABVM_SHARED_MB", "400")
             .env("LABVM_INIT", "plain");
         command
     }

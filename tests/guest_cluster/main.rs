@@ -10,6 +10,7 @@
 mod clients;
 #[path = "../real_agents/cluster.rs"]
 mod cluster;
+mod cluster_fs;
 mod database;
 mod directors;
 mod hosts;
@@ -45,6 +46,8 @@ const SCENES: &[(&str, usize, Scene)] = &[
     ("guide_lvs", 1, directors::play),
     ("guide_mysql_drbd", 0, database::on_drbd),
     ("guide_mysql_replication", 0, database::replicated),
+    ("guide_gfs2_on_lvm", 0, cluster_fs::gfs2_on_lvm),
+    ("guide_ocfs2_on_drbd", 0, cluster_fs::ocfs2_on_drbd),
     ("old_listing_web", 1, services::old_listing_web),
     ("old_listing_mysql", 0, services::old_listing_mysql),
     ("example_lnmp_on_nfs", 1, services::lnmp_on_nfs),

@@ -61,7 +61,7 @@ const SCENES: &[Scene] = &[
 ];
 
 /// Pages that need kernels of their own: the suite `guest_cluster` carries out their commands.
-const ELSEWHERE: &[&str] = &["lvs.md", "mysql-drbd.md", "mysql-replication.md"];
+const ELSEWHERE: &[&str] = &["cluster-fs.md", "lvs.md", "mysql-drbd.md", "mysql-replication.md"];
 
 /// What every page begins with, as docs/guide/README.md says.
 const BEGIN: &str = "\

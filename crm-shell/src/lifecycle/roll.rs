@@ -361,6 +361,14 @@ fn forecast_drain(cib: &Element, node: &str) -> Result<(Load, Option<Shortfall>)
 }
 
 fn require_empty(session: &mut Session, node: &str) -> Outcome {
+    // Also with -F: a restart of the daemon or a reboot would get the node fenced.
+    let groups = session.access.state(None)?.groups_on(node).join(", ");
+    if !groups.is_empty() {
+        return Err(format!(
+            "{groups} is still in use on {node}: stop the programs that use DLM there"
+        )
+        .into());
+    }
     let cluster = as_it_is(&session.access.cib()?)?;
     let is_there = |on: &[_]| cluster.node_named(node).is_some_and(|node| on.contains(&node));
     match cluster.resources.iter().find(|r| r.is_primitive() && is_there(&r.active_on)) {

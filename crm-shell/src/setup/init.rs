@@ -15,6 +15,7 @@ use crate::daemon;
 use crate::editor;
 use crate::failure::{Failure, Outcome};
 use crate::session::Session;
+use crate::setup::cluster_fs::{self, ClusterFs};
 use crate::setup::join;
 use crate::what_if::now;
 
@@ -28,6 +29,7 @@ struct Wanted {
     transport: Option<String>,
     /// It has the newest schema, and so the newer rules.
     is_newest: bool,
+    file_system: Option<ClusterFs>,
 }
 
 fn wanted(call: &Call<'_>) -> Result<Wanted, Failure> {
@@ -38,7 +40,9 @@ fn wanted(call: &Call<'_>) -> Result<Wanted, Failure> {
         address: None,
         transport: None,
         is_newest: !crm_tools::neighbours::has_leftover_schemas(),
+        file_system: None,
     };
+    let mut mount_point = None;
     let mut words = call.arguments.iter().map(|word| &*word.text).enumerate();
     while let Some((at, word)) = words.next() {
         // The options of crmsh. Nothing is asked here, and neither ssh nor csync2 is used.
@@ -46,11 +50,9 @@ fn wanted(call: &Call<'_>) -> Result<Wanted, Failure> {
             "-y" | "--yes" | "-x" | "--skip-csync2-sync" | "--use-ssh-agent" => continue,
             "-n" | "--name" => ("name", words.next().unwrap_or_default().1),
             "-t" | "--transport" => ("transport", words.next().unwrap_or_default().1),
-            "-g" | "--gfs2-device" | "-o" | "--ocfs2-device" => {
-                let message = Message::error("init does not set up a cluster file system");
-                let help = "make the cluster first; docs/examples/dual-primary.crm shows OCFS2. GFS2 needs dlm, which needs Corosync";
-                return Err(message.at(call.place(at)).help(help).into());
-            }
+            "-g" | "--gfs2-device" => ("gfs2", words.next().unwrap_or_default().1),
+            "-o" | "--ocfs2-device" => ("ocfs2", words.next().unwrap_or_default().1),
+            "-m" | "--mount-point" => ("mount-point", words.next().unwrap_or_default().1),
             _ => word.split_once('=').unwrap_or_default(),
         };
         match (key, value) {
@@ -64,8 +66,21 @@ fn wanted(call: &Call<'_>) -> Result<Wanted, Failure> {
             ("transport", "knet" | "udpu" | "udp") => out.transport = Some(value.into()),
             ("schema", "pacemaker-3.9") => out.is_newest = false,
             ("schema", "pacemaker-4.0") => out.is_newest = true,
+            ("gfs2" | "ocfs2", _) if out.file_system.is_none() => {
+                let fstype = if key == "gfs2" { "gfs2" } else { "ocfs2" };
+                out.file_system = Some(ClusterFs { fstype, device: value.into(), directory: None });
+            }
+            ("mount-point", _) => mount_point = Some(value.to_owned()),
             _ => return Err(call.usage()),
         }
+    }
+    match &mut out.file_system {
+        Some(file_system) => {
+            file_system.directory = mount_point;
+            file_system.check(&out.cluster)?;
+        }
+        None if mount_point.is_some() => return Err(call.usage()),
+        None => {}
     }
     let plain = |t: &str| t.chars().all(|c| c.is_alphanumeric() || "._-".contains(c));
     if !plain(&out.cluster) || !plain(&out.node) {
@@ -169,6 +184,7 @@ pub fn init(session: &mut Session, call: &Call<'_>) -> Outcome {
          # Of two nodes one is enough; ignored with more.\n    two_node: 1\n}}\n",
         wanted.cluster, wanted.node
     );
+    let text = if wanted.file_system.is_some() { text + cluster_fs::CONF } else { text };
     make_key(&key_file)?;
     make(&config, 0o644, text.as_bytes())?;
     session.note(format!("wrote {} and {}", config.display(), key_file.display()));
@@ -188,6 +204,9 @@ pub fn init(session: &mut Session, call: &Call<'_>) -> Outcome {
              /usr/share/pacemaker. For 4.0, remove the package pacemaker-common, then run 'crm cluster restart' and \
              'crm configure upgrade'",
         );
+    }
+    if let Some(file_system) = &wanted.file_system {
+        file_system.configure(session, &wanted.cluster)?;
     }
     crate::setup::founding::mark_provisional(session);
     let token = join::make_token()?;

@@ -4,6 +4,7 @@
 pub mod access;
 pub mod cluster_conf;
 pub mod compat;
+pub mod dlm_stonith;
 pub mod exit;
 pub mod files;
 pub mod neighbours;

@@ -96,6 +96,8 @@ pub struct Wizard {
 /// Those in this executable.
 const CARRIED: &[(&str, &str)] = &[
     ("apache", include_str!("carried/apache.wizard")),
+    ("cluster-fs", include_str!("carried/cluster-fs.wizard")),
+    ("dlm", include_str!("carried/dlm.wizard")),
     ("drbd", include_str!("carried/drbd.wizard")),
     ("exportfs", include_str!("carried/exportfs.wizard")),
     ("fence-external", include_str!("carried/fence-external.wizard")),

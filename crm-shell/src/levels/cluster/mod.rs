@@ -97,13 +97,13 @@ pub const COMMANDS: &[Command] = &[
     .help("'upgrade' (in crmsh, 'sles16 [--local]') lists the settings that 'configure upgrade' would drop."),
     Command::new(
         "init",
-        "init [name=<cluster>] [node=<name>] [address=<ip>] [transport=knet|udpu|udp] [schema=pacemaker-3.9]",
+        "init [name=<cluster>] [node=<name>] [address=<ip>] [transport=knet|udpu|udp] [schema=pacemaker-3.9] [-g|-o <device> [-m <directory>]]",
         "make a cluster of this machine, and start it",
         (0, None),
         &[],
         Action::Run(crate::setup::init::init),
     )
-    .help("A new cluster has the schema pacemaker-4.0 and decides as Pacemaker 3 does. pcs 0.11 and crmsh 4 need schema=pacemaker-3.9\nwhile the package pacemaker-common of Pacemaker 2 is installed; init detects that and chooses 3.9.\nThe options -y, -n <cluster> and -t <transport> of crmsh are understood."),
+    .help("A new cluster has the schema pacemaker-4.0 and decides as Pacemaker 3 does. pcs 0.11 and crmsh 4 need schema=pacemaker-3.9\nwhile the package pacemaker-common of Pacemaker 2 is installed; init detects that and chooses 3.9.\nThe options -y, -n <cluster> and -t <transport> of crmsh are understood.\n-g (GFS2) and -o (OCFS2) prepare a cluster file system on a shared disk, to be mounted at /srv/clusterfs or -m <directory>.\nThe device is not formatted; init prints the remaining steps."),
     Command::new(
         "token",
         "token",
@@ -428,6 +428,16 @@ fn stop(session: &mut Session, call: &Call<'_>) -> Outcome {
         }
         Err(error) => return Err(error.into()),
     };
+    let groups = before.groups_on(&before.local_node).join(", ");
+    if !groups.is_empty()
+        && !session.options.force
+        && Configuration::new(&session.access.cib()?).property("maintenance-mode") == Some("true")
+    {
+        let text = format!(
+            "not stopped: in maintenance mode {groups} would stay in use, and this node would be fenced"
+        );
+        return Err(Message::error(text).help("end maintenance mode first, or use -F").into());
+    }
     if takes_the_quorum(session, &before)? {
         session
             .warn("without this node the remaining nodes have no quorum, and stop their resources");

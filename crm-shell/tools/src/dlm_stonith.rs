@@ -1,0 +1,152 @@
+//! `dlm_stonith`, the program that `dlm_controld` runs to have a failed node fenced.
+//!
+//! The scheduler normally fences the same node at the same moment. This program therefore first waits for that
+//! fencing, and requests one only if there is none.
+
+use std::io::{IsTerminal as _, Read as _, Write as _};
+use std::process::ExitCode;
+use std::time::{Duration, Instant};
+
+use crm_api::proto::{FenceRequest, StateReply};
+use crm_core::cib::Element;
+use crm_language::configuration::Configuration;
+
+use crate::access::{self, Access};
+
+const USAGE: &str = "Usage: dlm_stonith -n NODEID [-t FAIL_TIME]\n\n\
+    Exits with 0 once the node is fenced. Without options, the line node=NODEID is read from standard input.";
+/// How long the scheduler gets to begin fencing the node.
+const GRACE: Duration = Duration::from_secs(3);
+/// The timeout for waiting, and for a request of our own. `dlm_controld` then tries again.
+const TIMEOUT: Duration = Duration::from_secs(300);
+const POLL: Duration = Duration::from_millis(100);
+const MAX_INPUT: u64 = 64 << 10;
+
+/// Runs the program.
+pub fn main(arguments: &[String]) -> ExitCode {
+    if matches!(arguments, [option] if option == "-h" || option == "--help") {
+        let _ = writeln!(std::io::stdout(), "{USAGE}");
+        return ExitCode::SUCCESS;
+    }
+    let mut input = String::new();
+    if arguments.is_empty() && !std::io::stdin().is_terminal() {
+        // Unreadable input names no node, which is reported below.
+        let _ = std::io::stdin().take(MAX_INPUT).read_to_string(&mut input);
+    }
+    let outcome = match target(arguments, &input) {
+        Some(node) => fence(&mut *access::open(), node),
+        None => Err(format!("expected the ID of a node\n{USAGE}")),
+    };
+    match outcome {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(text) => {
+            let _ = writeln!(std::io::stderr(), "dlm_stonith: {text}");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+/// The node's ID. The time of the failure is accepted and ignored: the daemon knows which fencing came after it.
+fn target(arguments: &[String], input: &str) -> Option<u32> {
+    let mut node = input.lines().find_map(|line| line.strip_prefix("node="));
+    for option in arguments.chunks(2) {
+        match option {
+            [name, value] if name == "-n" => node = Some(value),
+            [name, _] if name == "-t" => {}
+            _ => return None,
+        }
+    }
+    node?.trim().parse().ok()
+}
+
+fn fence(cluster: &mut dyn Access, node: u32) -> Result<(), String> {
+    let before = cluster.cib().map_err(|e| e.to_string())?;
+    let started = Instant::now();
+    let mut last_seen_fencing = started;
+    let name = loop {
+        let state = cluster.state(None).map_err(|e| e.to_string())?;
+        let member = state.members.iter().find(|member| member.id == node);
+        // A node that was removed from the node list can still be fenced by its ID.
+        let name = member.map_or_else(|| node.to_string(), |member| member.name.clone());
+        if is_known_as_fenced(&state, node) {
+            return Ok(());
+        }
+        if state.fencing.iter().any(|job| job.target == name && job.action != "on") {
+            last_seen_fencing = Instant::now();
+        }
+        if last_seen_fencing.elapsed() >= GRACE {
+            break name;
+        }
+        if started.elapsed() >= TIMEOUT {
+            return Err(format!(
+                "the fencing of {name} has not ended within {} s",
+                TIMEOUT.as_secs()
+            ));
+        }
+        std::thread::sleep(POLL);
+    };
+    // A slow device may confirm a reboot only after the node has rejoined, which the daemon does not count.
+    let now = cluster.cib().map_err(|e| e.to_string())?;
+    if last_fencing(&now, &name).is_some_and(|last| Some(last) != last_fencing(&before, &name)) {
+        return Ok(());
+    }
+    let action = if Configuration::new(&now)
+        .property("stonith-action")
+        .is_some_and(|it| it.ends_with("off"))
+    {
+        "off"
+    } else {
+        "reboot"
+    };
+    let request = FenceRequest {
+        node: name.clone(),
+        action: action.into(),
+        timeout_ms: TIMEOUT.as_secs() * 1000,
+        client: "dlm_stonith".into(),
+        ..FenceRequest::default()
+    };
+    cluster.fence(&request).map(drop).map_err(|error| format!("{name} was not fenced: {error}"))
+}
+
+fn is_known_as_fenced(state: &StateReply, node: u32) -> bool {
+    state.quorate && state.corosync_api().is_some_and(|api| api.fenced.contains(&node))
+}
+
+/// The newest record of a successful fencing of a node.
+fn last_fencing<'a>(cib: &'a Element, node: &str) -> Option<&'a Element> {
+    let is_fencing = |event: &&Element| {
+        event.attr("target") == Some(node)
+            && event.attr("status") == Some("success")
+            && event.attr("action") != Some("on")
+    };
+    cib.at(&["status", "fence_history"])?.children().filter(is_fencing).last()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_node_comes_from_the_options_or_the_input() {
+        let words = |line: &str| line.split_whitespace().map(str::to_owned).collect::<Vec<_>>();
+        assert_eq!(target(&[], "fail_time=17\nnode=3\n"), Some(3));
+        assert_eq!(target(&words("-t 17 -n 2"), ""), Some(2));
+        for wrong in ["", "-n", "-n two", "-n 2 -x 1"] {
+            assert_eq!(target(&words(wrong), ""), None, "{wrong}");
+        }
+    }
+
+    #[test]
+    fn failures_and_unfencing_are_no_evidence() {
+        let cib = crm_core::cib::parse(
+            "<cib><status><fence_history>\
+             <fence_event target='a' action='off' status='success' completed='1'/>\
+             <fence_event target='a' action='on' status='success' completed='2'/>\
+             <fence_event target='a' action='reboot' status='failed' completed='3'/>\
+             </fence_history></status></cib>",
+        )
+        .unwrap();
+        assert_eq!(last_fencing(&cib, "a").unwrap().attr("completed"), Some("1"));
+        assert!(last_fencing(&cib, "b").is_none());
+    }
+}

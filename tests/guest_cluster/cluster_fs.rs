@@ -14,8 +14,8 @@ const PAGE: &str = include_str!("../../docs/guide/cluster-fs.md");
 const SURVIVOR: &str = NODES[0];
 const VICTIM: &str = NODES[1];
 
-/// The guests have no udev, and `crm cluster restart` starts the next daemon itself.
-const PREPARE: &str = "echo 'modprobe -a gfs2 dm-mod ocfs2_stack_user; ln -sfn . /dev/misc' > /etc/crm/before.sh
+/// The guests have neither udev nor tmpfiles, and `crm cluster restart` starts the next daemon itself.
+const PREPARE: &str = "echo 'modprobe -a gfs2 dm-mod; mkdir -p /run/lvm; ln -sfn . /dev/misc' > /etc/crm/before.sh
     sh /etc/crm/before.sh; touch /run/halt
     echo 'activation { udev_sync = 0 udev_rules = 0 monitoring = 0 } devices { obtain_device_list_from_udev = 0 }' \
         > /etc/lvm/lvmlocal.conf";

@@ -3,12 +3,14 @@
 //! A new cluster has one node and no fence device, so the resources are configured but not started. The device is
 //! never formatted.
 
-use std::collections::BTreeMap;
 use std::os::unix::fs::FileTypeExt as _;
 
 use crm_language::message::Message;
+use crm_language::wizard;
 
+use crate::editor;
 use crate::failure::Outcome;
+use crate::levels::configure::load;
 use crate::levels::script;
 use crate::session::Session;
 
@@ -59,25 +61,44 @@ impl ClusterFs {
 
     /// Configures the stopped resources, and prints the remaining steps.
     pub(super) fn configure(&self, session: &mut Session, cluster: &str) -> Outcome {
-        let values = |pairs: &[(&str, &str)]| -> BTreeMap<String, String> {
-            pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
-        };
         let (device, directory) = (&*self.device, self.directory.as_deref().unwrap_or(DIRECTORY));
-        script::run_wizard(session, "dlm", &values(&[("role", "Stopped")]))?;
-        let file_system = [("device", device), ("directory", directory), ("fstype", self.fstype)];
-        script::run_wizard(session, "cluster-fs", &values(&file_system))?;
+        add_wizard(session, "dlm", &[("role", "Stopped")])?;
+        add_wizard(
+            session,
+            "cluster-fs",
+            &[("device", device), ("directory", directory), ("fstype", self.fstype)],
+        )?;
+        // Without the checks of a commit, which refuse any resource while there is no fence device.
+        let editor = editor::open(session)?;
+        editor.pending = Some(editor.now.clone());
+        editor::flush(session)?;
         let mkfs = match self.fstype {
             "gfs2" => format!("mkfs.gfs2 -p lock_dlm -t {cluster}:shared -j NODES {device}"),
             _ => format!(
                 "mkfs.ocfs2 --cluster-stack pcmk --cluster-name {cluster} -N NODES {device}"
             ),
         };
+        let modules = match self.fstype {
+            "ocfs2" => {
+                "load the modules ocfs2 and ocfs2_stack_user on every node, also at boot, and run "
+            }
+            _ => "",
+        };
         session.note(format!(
             "{device} is configured to be mounted at {directory}, but not started. After the other nodes have joined:\n  \
              1. configure a fence device, and set stonith-enabled=true\n  \
              2. unless the file system exists, create it, which erases the device: {mkfs}\n  \
-             3. crm resource start dlm-clone"
+             3. {modules}crm resource start dlm-clone"
         ));
         Ok(())
     }
+}
+
+/// Adds a wizard's statements to the configuration that is being edited.
+fn add_wizard(session: &mut Session, name: &str, values: &[(&str, &str)]) -> Outcome {
+    let values =
+        values.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
+    let made = wizard::expand(&script::find(session, name)?, &values)
+        .map_err(|faults| faults.join("\n"))?;
+    load::add_text(session, name, made.configuration)
 }

@@ -235,16 +235,6 @@ fn run(session: &mut Session, call: &Call<'_>) -> Outcome {
     Ok(())
 }
 
-/// Runs a wizard for another command.
-pub(crate) fn run_wizard(
-    session: &mut Session,
-    name: &str,
-    values: &BTreeMap<String, String>,
-) -> Outcome {
-    let made = expand(&find(session, name)?, values)?;
-    put_in_force(session, name, &made)
-}
-
 fn put_in_force(session: &mut Session, name: &str, made: &Expanded) -> Outcome {
     if open(session)?.is_changed() {
         return Err("there are changes that are not committed; commit or refresh first".into());

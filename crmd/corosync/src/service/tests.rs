@@ -234,11 +234,13 @@ fn damaged_requests_get_one_answer_or_end_the_connection() {
 /// A process: node and PID.
 type Member = (u32, u32);
 
+/// A membership, and the messages that were delivered in it.
+type Epoch = (Vec<Member>, Vec<(Member, Bytes)>);
+
 /// What one client has been told.
 #[derive(Default)]
 struct History {
-    /// Each membership, with the messages that were delivered in it.
-    epochs: Vec<(Vec<Member>, Vec<(Member, Bytes)>)>,
+    epochs: Vec<Epoch>,
     last_ring: u64,
     awaits_ring: bool,
 }

@@ -20,13 +20,15 @@ const PREPARE: &str = "echo 'modprobe -a gfs2 dm-mod; mkdir -p /run/lvm; ln -sfn
     echo 'activation { udev_sync = 0 udev_rules = 0 monitoring = 0 } devices { obtain_device_list_from_udev = 0 }' \
         > /etc/lvm/lvmlocal.conf";
 
-/// Appends numbered lines to one file that all nodes share, and prints each line once it is synced.
+/// Appends numbered lines to one file that all nodes share, and prints each line once it is synced. Without the
+/// `stat`, OCFS2 appends at the size that this node saw last.
 const WRITER: &str = "
 import fcntl, itertools, os, sys, time
 log = os.open('/srv/shared/log', os.O_WRONLY | os.O_APPEND | os.O_CREAT)
 for number in itertools.count():
     line = f'{sys.argv[1]}-{number}'
     fcntl.lockf(log, fcntl.LOCK_EX)
+    os.stat(log)
     os.write(log, f'{line}\\n'.encode())
     os.fsync(log)
     fcntl.lockf(log, fcntl.LOCK_UN)

@@ -94,6 +94,9 @@ fn every_carried_wizard_makes_a_configuration_that_can_be_committed() {
         if wizard.parameters.iter().any(|p| p.name == "resource") {
             shell.good("configure primitive thing ocf:heartbeat:Dummy");
         }
+        if wizard.name == "cluster-fs" {
+            shell.good("script run dlm");
+        }
         let given: Vec<String> = wizard
             .parameters
             .iter()

@@ -119,7 +119,7 @@ fn last_fencing<'a>(cib: &'a Element, node: &str) -> Option<&'a Element> {
             && event.attr("status") == Some("success")
             && event.attr("action") != Some("on")
     };
-    cib.at(&["status", "fence_history"])?.children().filter(is_fencing).last()
+    cib.at(&["status", "fence_history"])?.children().rfind(is_fencing)
 }
 
 #[cfg(test)]

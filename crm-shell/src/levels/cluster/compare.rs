@@ -236,8 +236,8 @@ mod tests {
         let (same, other) = (copy("n2", "", "1"), copy("n3", "a\npasswd = old\nc\nd\n", "3"));
         let all = differences(&base, &[&same, &other], &["passw*".into()]);
         assert_eq!(all.len(), 1);
-        let wanted = "--- n3\n+++ n1\n -2 +2,2 \n-passwd ******\n+b\n+passwd ******\n\
-                       -4 +4,0 \n-d\n";
+        let wanted = "--- n3\n+++ n1\n@@ -2 +2,2 @@\n-passwd ******\n+b\n+passwd ******\n\
+                      @@ -4 +4,0 @@\n-d\n";
         assert_eq!(all[0].2, wanted);
     }
 

@@ -8,6 +8,8 @@ pub mod files;
 pub mod nodelist;
 pub mod replication;
 pub mod revisions;
+#[cfg(test)]
+mod simulation;
 pub mod stops;
 pub mod storage;
 pub mod watch;

@@ -66,7 +66,7 @@ impl Job {
                 (replica.mark().era, replica.version().configuration(), replica)
             }
         };
-        let ticket_stamp = crate::controller::tickets::newest_stamp(replica.cib());
+        let ticket_stamp = crate::controller::ticket_records::newest_stamp(replica.cib());
         Durable { era, version, away: status::away_nodes(replica.cib()), ticket_stamp }
     }
 }

@@ -1,4 +1,4 @@
-//! What goes into the controller, and what comes out.
+//! The controller's inputs and effects.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -26,11 +26,11 @@ pub struct Now {
     pub wall_ms: u64,
 }
 
-/// Names a request between the server and the controller.
+/// Identifies a client's request between the server and the controller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestId(pub u64);
 
-/// What a local client wants.
+/// A request of a local client.
 #[derive(Clone, Debug)]
 pub enum Request {
     /// The document or a section of it.
@@ -40,7 +40,7 @@ pub enum Request {
     },
     /// Change the configuration.
     Commit(Box<proto::CommitRequest>),
-    /// Tell of past commits.
+    /// List past commits.
     Past,
     /// Change a node attribute.
     UpdateAttribute(proto::AttributeUpdate),
@@ -50,7 +50,7 @@ pub enum Request {
     UpdateSecret(proto::SecretUpdate),
     /// Read node attributes.
     QueryAttributes(proto::AttributeQuery),
-    /// Forget history and failures.
+    /// Erase operation history and failures.
     Cleanup(proto::CleanupRequest),
     /// Record a failure.
     Fail(proto::FailRequest),
@@ -64,7 +64,7 @@ pub enum Request {
     RunCommand(proto::CommandRequest, String),
     /// Read cluster.conf again, everywhere.
     Reload(proto::ReloadRequest),
-    /// Another node list, as the text of a cluster.conf.
+    /// Change the node list to that of this cluster.conf text.
     ChangeNodes(String),
     /// The state now.
     State,
@@ -72,16 +72,16 @@ pub enum Request {
     WaitIdle,
 }
 
-/// The watchdog of this node, as its guardian reports it.
+/// The watchdog of this node, as the supervisor reports it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Watchdog {
-    /// Its time-out; none: it is not armed.
+    /// Its timeout, if it is armed.
     pub armed: Option<Duration>,
-    /// Why it is not, or what else keeps this node from being fenced by itself; empty if nothing does.
+    /// Why this node cannot fence itself; empty if it can.
     pub trouble: String,
 }
 
-/// One thing that has happened.
+/// Something that has happened outside the controller.
 #[derive(Debug)]
 pub enum Input {
     /// The ring has a new membership.
@@ -93,33 +93,33 @@ pub enum Input {
         /// Its content.
         data: Bytes,
     },
-    /// The ring ends: what comes until the next view lacks messages that others may have had.
+    /// The ring is ending: until the next view, messages may be missing that other members have received.
     Gap,
-    /// An agent ended.
+    /// An agent has finished.
     Operation(Box<OperationResult>),
-    /// A local client wants something.
+    /// A local client has sent a request.
     Client {
-        /// Names the request in the reply.
+        /// Identifies the request in the reply.
         id: RequestId,
-        /// What.
+        /// The request.
         request: Request,
     },
-    /// The disk has everything up to here, or failed.
+    /// A write to disk has completed or failed.
     Stored(Result<Durable, String>),
     /// The scheduler has run.
     Planned(Planned),
-    /// A fencing device has answered.
+    /// A fence device has finished.
     FenceDone {
         /// The job of the order.
         job: u64,
         /// The device.
         device: String,
-        /// What it said.
+        /// Its result.
         verdict: FenceVerdict,
     },
-    /// What was to be looked up on this machine has been found.
+    /// This node's reply to an [`Effect::LookUp`] is ready.
     Found(Box<Finding>),
-    /// The guardian has said how the watchdog of this node is.
+    /// The supervisor reports the state of this node's watchdog.
     Watchdog(Watchdog),
     /// How busy this machine is.
     Load {
@@ -128,13 +128,13 @@ pub enum Input {
         /// How many it has.
         cores: u32,
     },
-    /// Nobody can act by an older node list than this any more, and cluster.conf has it.
+    /// This node list is in effect and in cluster.conf: no partition can gain quorum by an older one.
     Counts(ListId),
-    /// Another member's cluster.conf has a newer node list, which counts: this node was away.
+    /// Another member's cluster.conf has a newer node list, which took effect while this node was offline.
     News(Box<ClusterConf>),
     /// SIGTERM, or a client's request to stop.
     Stop,
-    /// A client's request to end and come back; services go on.
+    /// A client's request to restart the daemon while resources keep running.
     Restart {
         /// After this time the node counts as lost.
         within: Duration,
@@ -150,7 +150,7 @@ pub struct Durable {
     pub era: Era,
     /// Its newest commit.
     pub version: Version,
-    /// Nodes that are away for an announced restart.
+    /// Nodes in an announced restart.
     pub away: BTreeSet<NodeId>,
     /// The stamp of the newest ticket change. All revocations up to it are on the disk.
     pub ticket_stamp: u64,
@@ -161,7 +161,7 @@ pub struct Durable {
 pub struct Planned {
     /// Of the [`Effect::Plan`] it answers.
     pub generation: u64,
-    /// What to do; none if the scheduler failed.
+    /// The transition graph, or why the scheduler failed.
     pub graph: Result<Graph, String>,
 }
 
@@ -177,7 +177,7 @@ pub enum Series {
 }
 
 impl Series {
-    /// Every one.
+    /// All series.
     pub const ALL: [Series; 3] = [Series::Input, Series::Warn, Series::Error];
 
     /// What the names of its inputs begin with.
@@ -203,12 +203,12 @@ impl Series {
     }
 }
 
-/// What came of asking a device.
+/// The result of running a fence device.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FenceVerdict {
-    /// The device says that it is done (R3: nothing else counts).
+    /// The device reports success (R3: nothing else counts).
     Done,
-    /// It failed or said nothing in time.
+    /// It failed or timed out.
     Failed(String),
     /// It does not know the target.
     NotMine,
@@ -217,7 +217,7 @@ pub enum FenceVerdict {
 /// A device to be run on this node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FenceTask {
-    /// Names the task in its outcome.
+    /// Identifies the task in its result.
     pub job: u64,
     /// The resource that configures the device.
     pub device: String,
@@ -227,22 +227,22 @@ pub struct FenceTask {
     pub params: BTreeMap<String, String>,
     /// The node that is fenced.
     pub target: String,
-    /// That is this node.
+    /// Whether the target is this node.
     pub own: bool,
     /// `off`, `on` or `reboot`.
     pub action: String,
     /// Ask the device for its hosts first.
     pub check: bool,
-    /// Before anything is done.
+    /// The wait before the device is run.
     pub delay: Duration,
-    /// For the whole.
+    /// The timeout for the whole task.
     pub timeout: Duration,
 }
 
-/// What a resource that runs was started with: enough to stop it without anybody's help.
+/// What a running resource was started with: enough to stop it without a coordinator.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Service {
-    /// Its agent; none if an earlier daemon has not kept it.
+    /// Its agent; none if an earlier daemon did not record it.
     pub agent: Option<Agent>,
     /// The agent's parameters, none of the cluster's.
     pub parameters: BTreeMap<String, String>,
@@ -261,7 +261,7 @@ pub struct Saved {
     pub age: Duration,
 }
 
-/// What can change while the cluster runs: its nodes, and its name.
+/// A node list: the part of cluster.conf that can change while the cluster runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Listing {
     /// Its number.
@@ -277,14 +277,14 @@ pub struct Listing {
 /// The `CRM_alert_*` variables of one event, without their prefix.
 pub type AlertNews = BTreeMap<&'static str, String>;
 
-/// One thing to do.
+/// Something that the driver has to do.
 #[derive(Debug)]
 pub enum Effect {
-    /// To every member, in order.
+    /// Broadcast a message to all members, in total order.
     Send(Bytes),
     /// Run an agent.
     Execute(Box<Operation>),
-    /// End a recurring operation.
+    /// Cancel a recurring operation.
     Cancel {
         /// The resource.
         resource: String,
@@ -293,23 +293,23 @@ pub enum Effect {
         /// Its interval.
         interval: Duration,
     },
-    /// End all recurring operations of a resource: its history is forgotten.
+    /// Cancel all recurring operations of a resource, whose history has been erased.
     CancelAll {
         /// The resource.
         resource: String,
     },
-    /// Kill every agent that works but those that stop something: this node has lost its quorum.
+    /// Kill all running agents except those that stop a resource, because this node has lost quorum.
     EndStarts,
     /// Run a fencing device.
     Fence(FenceTask),
-    /// Look something up on this machine, or read cluster.conf again.
+    /// Handle a node query on this machine: read or write a file, run a command, or reload cluster.conf.
     LookUp {
         /// The member that asks.
         to: NodeId,
-        /// What.
+        /// The request.
         inquiry: Inquiry,
     },
-    /// The cluster has another node list: tell the ring, and write it to cluster.conf when it counts.
+    /// Pass a new node list to the ring, and write it to cluster.conf when it takes effect.
     SetNodes(Box<Listing>),
     /// A node is known to be off: the ring need not wait for it.
     DeclareDead(NodeId),
@@ -333,17 +333,17 @@ pub enum Effect {
         /// Its content; none removes it.
         text: Option<String>,
     },
-    /// Tell the guardian what becomes of what runs here should this daemon end or hang.
+    /// Instruct the supervisor what to do with the resources if this daemon exits or hangs.
     Guard(crate::watch::Instruction),
     /// Append a commit to the log.
     Store(Box<LogEntry>),
-    /// Write the whole configuration, as the replica has it: it was taken from another member.
+    /// Write the replica's whole configuration, for example after it was adopted from another member.
     Snapshot,
-    /// Write that an era has begun with the configuration that is on the disk, which has this version.
+    /// Write the era mark for the configuration on disk, which has this version.
     Mark(Mark, Version),
     /// Run the scheduler.
     Plan {
-        /// Comes back with the plan.
+        /// Returned with the plan.
         generation: u64,
         /// On this document.
         cib: Element,
@@ -352,7 +352,7 @@ pub enum Effect {
     },
     /// Answer a client.
     Reply(RequestId, Reply),
-    /// Something that people may want to see.
+    /// Add an entry to the event history.
     Event {
         /// membership, quorum, dc, transition, operation, fencing, commit, attribute
         kind: &'static str,
@@ -362,9 +362,9 @@ pub enum Effect {
         resource: String,
         /// One line.
         text: String,
-        /// It tells of a failure.
+        /// Whether it reports a failure.
         failed: bool,
-        /// The step of a transition that it tells of.
+        /// The start or end of a transition that it reports.
         step: Option<Box<Step>>,
     },
     /// Keep the document that a plan was made from.
@@ -376,15 +376,15 @@ pub enum Effect {
         /// The number of the transition.
         number: u64,
     },
-    /// Something that alert agents may want to hear.
+    /// Notify alert agents.
     Alert(AlertNews),
-    /// Something that goes to the log only.
+    /// Write a warning to the log only.
     Warn(String),
-    /// Leave the ring and end: everything has been handed over.
+    /// Leave the ring and exit: everything has been handed over.
     Leave,
-    /// End at once: nothing has been handed over, and the others are to notice.
+    /// Exit at once without handing over, so that the other nodes see a failure.
     GiveUp {
-        /// In words.
+        /// The reason, for the log.
         reason: String,
         /// Restart the machine, too.
         reboot: bool,
@@ -394,13 +394,13 @@ pub enum Effect {
 /// Why a client is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Refusal {
-    /// Made from an older configuration.
+    /// The change is based on an older configuration.
     Stale,
-    /// Not now: no quorum, joining, no coordinator, disk broken.
+    /// Not possible now: there is no quorum or coordinator, the node is joining, or its disk has failed.
     NotNow,
     /// It is not known whether it was done.
     Unknown,
-    /// Not a thing that can be done.
+    /// The request is invalid.
     Invalid,
     /// No such node or resource.
     NotFound,
@@ -422,7 +422,7 @@ pub enum Reply {
     Committed(Version),
     /// Past commits.
     Past(Box<Past>),
-    /// Done, nothing to tell.
+    /// Success, without further data.
     Done,
     /// Attributes.
     Attributes(Vec<proto::Attribute>),
@@ -434,8 +434,8 @@ pub enum Reply {
     State(Box<proto::StateReply>),
     /// A file as members have it.
     Files(Vec<proto::FileCopy>),
-    /// What came of reading cluster.conf again.
+    /// The result of reloading cluster.conf on each node.
     Reloaded(Vec<proto::NodeReload>),
-    /// No.
+    /// The request was refused.
     Refused(Refusal, String),
 }

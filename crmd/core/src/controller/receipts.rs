@@ -9,57 +9,47 @@ use crm_messaging::group::{NodeId, RingId};
 use crm_messaging::proto::peer::Receipt;
 use crm_messaging::proto::peer::envelope::Body;
 
-use super::Controller;
-use super::wire::{ring_from_wire, ring_to_wire};
+use super::context::Context;
+use super::events::Event;
+use super::outbox::Outbox;
+use super::wire::ring_from_wire;
 
 /// The members that have applied one message in one ring.
 #[derive(Debug)]
-pub(super) struct Receipts {
+pub struct Receipts {
     ring: RingId,
     from: BTreeSet<NodeId>,
 }
 
 impl Receipts {
-    pub(super) fn new(ring: RingId) -> Receipts {
+    pub fn new(ring: RingId) -> Receipts {
         Receipts { ring, from: BTreeSet::new() }
     }
 
-    pub(super) fn ring(&self) -> RingId {
+    pub fn ring(&self) -> RingId {
         self.ring
     }
-}
 
-impl Controller {
-    /// Confirms a message that has just been applied.
-    pub(super) fn send_receipt(&mut self, to: NodeId, request: u64) {
-        let receipt = Receipt { ring: Some(ring_to_wire(self.ring())), to: to.0, request };
-        if to == self.settings.local {
-            self.deliver_receipt(to, &receipt);
-        } else {
-            self.send(Body::Receipt(receipt));
+    /// Counts a receipt if it is addressed to this node and was sent in the same ring.
+    pub fn add(&mut self, cx: &Context, from: NodeId, receipt: &Receipt) {
+        if receipt.to == cx.local().0 && ring_from_wire(receipt.ring.as_ref()) == self.ring {
+            self.from.insert(from);
         }
-    }
-
-    pub(super) fn deliver_receipt(&mut self, from: NodeId, receipt: &Receipt) {
-        if receipt.to != self.settings.local.0 {
-            return;
-        }
-        let ring = ring_from_wire(receipt.ring.as_ref());
-        let note = |receipts: Option<&mut Receipts>| {
-            receipts.filter(|r| r.ring == ring).into_iter().for_each(|r| _ = r.from.insert(from));
-        };
-        note(self.receipts_of_terms(receipt.request));
-        note(self.receipts_of_ticket(receipt.request));
     }
 
     /// Whether a majority of all votes has confirmed, or every active member of a smaller view.
-    pub(super) fn is_acknowledged(&self, receipts: &Receipts) -> bool {
-        let votes = |node: &NodeId| self.settings.votes.get(node).copied().unwrap_or(1);
-        let all: u32 = self.settings.nodes.keys().map(votes).sum();
-        let members = self.view.iter().flat_map(|view| &view.members);
-        let mut active = members.filter(|node| !self.refused.contains(node));
-        receipts.from.contains(&self.settings.local)
-            && (receipts.from.iter().map(votes).sum::<u32>() * 2 > all
-                || active.all(|node| receipts.from.contains(node)))
+    pub fn are_sufficient(&self, cx: &Context) -> bool {
+        let mut active = cx.membership.active_members();
+        self.from.contains(&cx.local())
+            && (cx.roster.is_majority(&self.from) || active.all(|node| self.from.contains(&node)))
+    }
+}
+
+/// Confirms a message that has just been applied.
+pub fn confirm(cx: &Context, to: NodeId, request: u64, out: &mut Outbox) {
+    let receipt = Receipt { ring: cx.wire_ring(), to: to.0, request };
+    match to == cx.local() {
+        true => out.raise(Event::OwnReceipt(receipt)),
+        false => out.send(Body::Receipt(receipt)),
     }
 }

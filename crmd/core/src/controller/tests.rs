@@ -18,8 +18,9 @@ use crm_messaging::proto::peer::{Order, Ring};
 use super::replica::{Chain, Replica, empty_cib};
 use super::*;
 
+mod housekeeping;
 mod together;
-mod upkeep;
+mod transfer;
 
 const ME: NodeId = NodeId(1);
 
@@ -198,9 +199,9 @@ fn primitive(id: &str) -> Request {
 fn a_lone_node_introduces_itself_and_plans() {
     let mut n = Alone::new();
     assert_eq!(n.done(), ["store 0.1.0", "plan"], "without nodes there is nothing to plan");
-    assert!(n.controller.is_in_step() && n.controller.coordinator() == Some(ME));
+    assert!(n.controller.is_in_sync() && n.controller.coordinator() == Some(ME));
     let said =
-        status::transient(n.controller.replica.cib(), ME, "#feature-set").map(str::to_string);
+        status::transient(n.controller.replica().cib(), ME, "#feature-set").map(str::to_string);
     assert_eq!(
         said.as_deref(),
         Some(crm_core::scheduler::model::FEATURE_SET),
@@ -328,7 +329,7 @@ fn a_ticket_that_is_granted_is_dated_and_planned_for() {
     };
     n.client(1, Request::UpdateTicket(grant.clone()));
     assert_eq!(n.done(), ["reply 1", "plan"]);
-    let state = ticket_state(n.controller.replica.cib(), "a").cloned();
+    let state = ticket_state(n.controller.replica().cib(), "a").cloned();
     assert_eq!(state.as_ref().and_then(|t| t.attr("last-granted")), Some("1000"));
     n.client(2, Request::UpdateTicket(grant));
     assert_eq!(n.done(), ["reply 2"], "what changes nothing is not planned for");
@@ -356,7 +357,7 @@ fn a_damped_attribute_takes_effect_when_its_time_is_over() {
     n.feed(Input::Tick);
     assert_eq!(n.done(), ["plan"]);
     let value = |n: &Alone| {
-        let pair = n.controller.replica.cib().find_id("status-1-pingd");
+        let pair = n.controller.replica().cib().find_id("status-1-pingd");
         pair.and_then(|p| p.attr("value")).map(str::to_string)
     };
     assert_eq!(value(&n).as_deref(), Some("0"));
@@ -389,7 +390,7 @@ fn a_private_attribute_stays_out_of_the_cib_and_out_of_plans() {
     assert_eq!(n.done(), ["reply 3", "plan", "reply 4"], "who was public stays so");
     let cib = n.controller.replica().cib();
     assert!(cib.to_string().contains("secret too"), "it is in the replica");
-    let published = private_attributes::published(cib).to_string();
+    let published = attributes::private::published(cib).to_string();
     assert!(!published.contains("key") && published.contains("open"), "{published}");
 }
 
@@ -415,6 +416,22 @@ fn orders_of_another_ring_or_of_nobody_are_refused() {
     assert_eq!(*n.controller.replica().cib(), before);
     send(&mut n, 1, Body::Order(order(1)));
     assert_eq!(n.done(), ["execute start a"]);
+}
+
+/// D6: orders still arrive while the ring lets a node go.
+#[test]
+fn a_node_that_has_left_starts_nothing() {
+    for has_left in [false, true] {
+        let mut n = at_rest();
+        if has_left {
+            n.controller.lifecycle.leave();
+        }
+        let (ring, operation, resource) =
+            (n.controller.context.wire_ring(), "start".into(), "a".into());
+        let order = Order { ring, node: 1, operation, resource, ..Order::default() };
+        n.feed(Input::Message { from: ME, data: wire::encode(Body::Order(order)) });
+        assert_eq!(n.operations.is_empty(), has_left);
+    }
 }
 
 #[test]
@@ -497,5 +514,5 @@ fn any_bytes_from_the_ring_are_survived() {
         random = random.wrapping_add(0x9e37_79b9_7f4a_7c15);
         n.feed(Input::Message { from: NodeId(2), data: data.into() });
     }
-    assert!(n.controller.is_in_step());
+    assert!(n.controller.is_in_sync());
 }

@@ -15,12 +15,12 @@ pub fn decode(data: Bytes) -> Option<Body> {
     Envelope::decode(data).ok()?.body
 }
 
-/// The form in which a ring travels.
+/// A ring ID as a field of a message.
 pub fn ring_to_wire(ring: RingId) -> Ring {
     Ring { seq: ring.seq, representative: ring.representative.0 }
 }
 
-/// The ring that a message names; absent is a ring that never exists.
+/// The ring that a message names. A missing field gives a ring that never exists.
 pub fn ring_from_wire(ring: Option<&Ring>) -> RingId {
     ring.map_or(RingId { seq: 0, representative: NodeId(0) }, |r| RingId {
         seq: r.seq,

@@ -7,8 +7,7 @@
 use crm_core::cib::{Element, parse};
 
 use super::files::Files;
-use crate::controller::leases::holds;
-use crate::controller::{status, tickets};
+use crate::controller::{holds, status, ticket_records};
 
 pub(super) const FILE: &str = "away.xml";
 /// A larger file is not ours.
@@ -19,7 +18,10 @@ pub(super) fn text(cib: &Element) -> String {
     let mut status = Element::new("status");
     status::away(cib).for_each(|state| status.push(state.clone()));
     let leases = cib.at(&["status", holds::SECTION]).cloned();
-    leases.into_iter().chain(tickets::revocations(cib)).for_each(|section| status.push(section));
+    leases
+        .into_iter()
+        .chain(ticket_records::revocations(cib))
+        .for_each(|section| status.push(section));
     if status.children().next().is_none() { String::new() } else { status.to_pretty() }
 }
 
@@ -49,6 +51,6 @@ pub(super) fn read(files: &(impl Files + ?Sized)) -> Result<Vec<Element>, String
     let text = std::str::from_utf8(&bytes).map_err(|e| e.to_string())?;
     let status = parse(text).map_err(|e| e.to_string())?;
     let is_known =
-        |e: &&Element| ["node_state", holds::SECTION, tickets::SECTION].contains(&e.name());
+        |e: &&Element| ["node_state", holds::SECTION, ticket_records::SECTION].contains(&e.name());
     Ok(status.children().filter(is_known).cloned().collect())
 }

@@ -1,175 +1,196 @@
-//! Orders to devices, as every member sees them: who has been asked to fence whom, and what that proves.
+//! The orders to devices that are not recorded yet, and what their outcomes prove. Every member tracks them, so that a
+//! new coordinator can complete what its predecessor began.
 
-use std::collections::BTreeSet;
-use std::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crm_messaging::group::NodeId;
-use crm_messaging::proto::peer::FenceOrder;
-use crm_messaging::proto::peer::envelope::Body;
+use crm_messaging::proto::peer::{FenceOrder, FenceOutcome};
 
-use super::super::devices::WATCHDOG;
-use super::super::effects::FenceTask;
-use super::super::wire::ring_from_wire;
-use super::super::{Controller, Effect};
-use super::Witnessed;
+use super::{WATCHDOG, same_purpose};
+use crate::controller::context::Context;
+use crate::controller::roster::removed::find_node;
 
-impl Controller {
-    /// An order to run a device: carried out by the member it names.
-    pub(in crate::controller) fn on_fence_order(&mut self, from: NodeId, order: FenceOrder) {
-        let stale = ring_from_wire(order.ring.as_ref()) != self.ring();
-        if stale || self.coordinator != Some(from) {
+/// One order, and its outcome so far.
+#[derive(Clone, Debug)]
+pub(super) struct Order {
+    /// The same on all members, so that records of one order can be recognized as duplicates.
+    pub(super) id: String,
+    pub(super) target: String,
+    pub(super) action: String,
+    pub(super) device: String,
+    pub(super) executor: String,
+    pub(super) client: String,
+    /// No further device has to succeed.
+    is_last: bool,
+    has_succeeded: bool,
+    has_failed: bool,
+    /// The target has joined a view since, so the device's effect is over.
+    pub(super) has_returned: bool,
+    /// This member has sent the record.
+    is_reported: bool,
+    /// The target was a member when the order was delivered.
+    was_member: bool,
+    /// The target has acknowledged that its watchdog will reset it.
+    is_acknowledged: bool,
+}
+
+/// By coordinator and job.
+#[derive(Debug, Default)]
+pub(super) struct Orders(BTreeMap<(NodeId, u64), Order>);
+
+impl Orders {
+    pub(super) fn add(&mut self, cx: &Context, from: NodeId, order: &FenceOrder) {
+        // Powering the target on again does not change that it was off.
+        if order.spare {
             return;
         }
-        let executor = self.name_of(NodeId(order.executor));
-        // What switches the target on again does not change that it was off.
-        if !order.spare {
-            let ring = self.ring();
-            let target = self.node_named(&order.target);
-            let was_here = target.is_some_and(|target| self.is_member(target));
-            self.witnessed.insert(
-                (from, order.job),
-                Witnessed {
-                    target: order.target.clone(),
-                    action: order.purpose.clone(),
-                    device: order.device.clone(),
-                    executor: executor.clone(),
-                    client: order.client.clone(),
-                    order: format!("{}.{}.{}", ring.seq, ring.representative, order.job),
-                    last: order.last,
-                    success: false,
-                    failed: false,
-                    back: false,
-                    told: false,
-                    was_here,
-                    heeded: false,
-                },
-            );
+        let ring = cx.ring();
+        let tracked = Order {
+            id: format!("{}.{}.{}", ring.seq, ring.representative, order.job),
+            target: order.target.clone(),
+            action: order.purpose.clone(),
+            device: order.device.clone(),
+            executor: cx.name_of(NodeId(order.executor)),
+            client: order.client.clone(),
+            is_last: order.last,
+            has_succeeded: false,
+            has_failed: false,
+            has_returned: false,
+            is_reported: false,
+            was_member: cx.is_member_named(&order.target),
+            is_acknowledged: false,
+        };
+        self.0.insert((from, order.job), tracked);
+    }
+
+    /// Returns whether the order has failed and belongs to an earlier coordinator.
+    pub(super) fn note_outcome(
+        &mut self,
+        cx: &Context,
+        from: NodeId,
+        outcome: &FenceOutcome,
+    ) -> bool {
+        let sender = cx.name_of(from);
+        let mut is_orphaned = false;
+        for ((coordinator, _), order) in
+            self.0.iter_mut().filter(|((_, job), _)| *job == outcome.job)
+        {
+            order.is_acknowledged |= order.device == WATCHDOG && order.target == sender;
+            if order.device == outcome.device && order.executor == sender {
+                order.has_succeeded |= outcome.success;
+                order.has_failed |= !outcome.success;
+                is_orphaned |=
+                    order.has_failed && cx.membership.coordinator() != Some(*coordinator);
+            }
         }
-        let text = format!("{executor} asks {} to {} {}", order.device, order.action, order.target);
-        self.event("fencing", &order.target, &order.device, text);
-        if order.device == WATCHDOG && self.node_named(&order.target) == Some(self.settings.local) {
-            self.end_by_watchdog(order.job);
+        is_orphaned
+    }
+
+    pub(super) fn note_joined(&mut self, cx: &Context, joined: &BTreeSet<NodeId>) {
+        let names: Vec<String> = joined.iter().map(|&node| cx.name_of(node)).collect();
+        for order in self.0.values_mut() {
+            order.has_returned |= names.contains(&order.target);
+            // An executor that has rejoined will not report the outcome.
+            order.has_failed |= !order.has_succeeded && names.contains(&order.executor);
         }
-        if order.executor != self.settings.local.0 {
-            return;
+    }
+
+    /// Forgets the orders that a record answers.
+    pub(super) fn close(&mut self, target: &str, action: &str) {
+        self.0.retain(|_, order| !(order.target == target && same_purpose(&order.action, action)));
+    }
+
+    /// The latest order of one of this member's jobs.
+    pub(super) fn own(&self, cx: &Context, job: u64) -> Option<&Order> {
+        self.0.get(&(cx.local(), job))
+    }
+
+    pub(super) fn remove_own(&mut self, cx: &Context, job: u64) {
+        self.0.remove(&(cx.local(), job));
+    }
+
+    /// Returns the successful orders that none of this member's jobs will record, each only once.
+    pub(super) fn take_unrecorded(
+        &mut self,
+        cx: &Context,
+        has_job: impl Fn(u64) -> bool,
+    ) -> Vec<Order> {
+        let mut unrecorded = Vec::new();
+        for (&(coordinator, job), order) in &mut self.0 {
+            let is_awaited = coordinator == cx.local() && has_job(job);
+            // If the target has returned and departed again, the device's success says nothing about it.
+            let is_valid = cx.is_member_named(&order.target) == order.has_returned;
+            if !is_awaited && order.has_succeeded && order.is_last && is_valid && !order.is_reported
+            {
+                order.is_reported = true;
+                unrecorded.push(order.clone());
+            }
         }
-        self.out.push(Effect::Fence(FenceTask {
-            job: order.job,
-            device: order.device,
-            kind: order.agent.map(|a| a.kind).unwrap_or_default(),
-            params: order.params,
-            own: self.node_named(&order.target) == Some(self.settings.local),
-            target: order.target,
-            action: order.action,
-            check: order.check,
-            delay: Duration::from_millis(order.delay_ms),
-            timeout: Duration::from_millis(order.timeout_ms),
-        }));
+        unrecorded
     }
 
-    /// Whoever joins has its fencing behind it.
-    pub(in crate::controller) fn note_back(&mut self, joined: &BTreeSet<NodeId>) {
-        let names: Vec<String> = joined.iter().map(|&node| self.name_of(node)).collect();
-        for seen in self.witnessed.values_mut() {
-            seen.back |= names.contains(&seen.target);
-            // What it was doing it will not tell any more.
-            seen.failed |= !seen.success && names.contains(&seen.executor);
-        }
-        // A daemon that has started afresh counts its questions from the beginning.
-        self.fenced_for.retain(|(asker, _)| !joined.contains(asker));
+    pub(super) fn targets(&self) -> impl Iterator<Item = &str> {
+        self.0.values().map(|order| order.target.as_str())
     }
 
-    /// Whether a device is fencing the node or has done so, and the record will come: nobody has to
-    /// ask for it again.
-    pub(in crate::controller) fn is_being_fenced(&self, node: &str) -> bool {
-        let target = self.fencing_target(node).map(|(_, name)| name);
-        let members = self.view.iter().flat_map(|v| &v.members);
-        let members: BTreeSet<String> = members.map(|&n| self.name_of(n)).collect();
-        self.witnessed.values().any(|w| {
-            let known = w.success || (!w.failed && members.contains(&w.executor));
-            Some(&w.target) == target.as_ref() && w.action != "on" && w.last && known
-        })
+    /// Whether the target of some order has joined a view since.
+    pub(super) fn has_returned(&self, target: &str) -> bool {
+        self.0.values().any(|order| order.target == target && order.has_returned)
     }
 
-    /// Whether a device has been ordered to fence this node, and has not failed.
-    pub(in crate::controller) fn is_target_of_fencing(&self) -> bool {
-        let is_own = |name: &str| self.node_named(name) == Some(self.settings.local);
-        self.witnessed.values().any(|w| w.action != "on" && !w.failed && is_own(&w.target))
+    fn fencing(&self) -> impl Iterator<Item = &Order> {
+        self.0.values().filter(|order| order.action != "on")
     }
 
-    /// Whether a fencing that is now confirmed has ended a node that is still in the view: not if
-    /// the node has come back since, nor if nothing is known of the order.
-    pub(in crate::controller) fn still_in_view(&self, target: &str) -> bool {
-        self.witnessed.values().any(|w| w.target == target && w.action != "on" && !w.back)
+    pub(super) fn is_being_fenced(&self, cx: &Context, node: &str) -> bool {
+        let Some((_, target)) = find_node(cx, node) else { return false };
+        let is_member = |name: &str| cx.members().iter().any(|member| cx.name_of(*member) == name);
+        let will_be_recorded = |order: &Order| {
+            order.has_succeeded || (!order.has_failed && is_member(&order.executor))
+        };
+        self.fencing()
+            .any(|order| order.target == target && order.is_last && will_be_recorded(order))
     }
 
-    /// Whether the target of a job of ours has come back after the order and is gone again: what
-    /// the device did says nothing about the life that it has lost now (R3).
-    pub(super) fn was_before_a_return(&self, job: u64) -> bool {
-        let Some(seen) = self.witnessed.get(&(self.settings.local, job)) else { return false };
-        let members = self.view.iter().flat_map(|view| &view.members);
-        let target = self.node_named(&seen.target);
-        seen.back && members.copied().all(|member| Some(member) != target)
+    pub(super) fn targets_this_node(&self, cx: &Context) -> bool {
+        self.fencing()
+            .any(|order| !order.has_failed && cx.node_named(&order.target) == Some(cx.local()))
     }
 
-    /// Whether the target of a job of ours is back: the loss for which it is fenced is over.
-    pub(super) fn has_come_back(&self, job: u64) -> bool {
-        let Some(seen) = self.witnessed.get(&(self.settings.local, job)) else { return false };
-        let target = self.node_named(&seen.target);
-        seen.back && self.view.iter().flat_map(|view| &view.members).any(|m| Some(*m) == target)
+    /// Whether a member is the same incarnation that a device was ordered to fence, and has not rejoined since.
+    pub(super) fn is_same_incarnation(&self, target: &str) -> bool {
+        self.fencing().any(|order| order.target == target && !order.has_returned)
     }
 
-    /// Why a node whose watchdog was waited for need not have been reset; none: it has been.
-    pub(in crate::controller) fn doubt_watchdog(&self, job: u64) -> Option<&'static str> {
-        let is_it = |seen: &&Witnessed| seen.device == WATCHDOG;
-        let orders = self.witnessed.iter().filter(|((_, id), _)| *id == job);
-        let seen = orders.map(|(_, seen)| seen).find(is_it)?;
-        if self.is_two_node() {
+    /// Whether the target of a job returned after the order and has departed again. The device's success then says
+    /// nothing about the incarnation that is lost now (R3).
+    pub(super) fn is_lost_again(&self, cx: &Context, job: u64) -> bool {
+        self.own(cx, job)
+            .is_some_and(|order| order.has_returned && !cx.is_member_named(&order.target))
+    }
+
+    /// Whether the target of a job is a member again, so the loss for which it is being fenced is over.
+    pub(super) fn has_rejoined(&self, cx: &Context, job: u64) -> bool {
+        self.own(cx, job)
+            .is_some_and(|order| order.has_returned && cx.is_member_named(&order.target))
+    }
+
+    /// Why a node may not have been reset although its watchdog was waited for; none if it has been.
+    pub(super) fn doubt_watchdog(&self, cx: &Context, job: u64) -> Option<&'static str> {
+        let (_, order) =
+            self.0.iter().find(|((_, id), order)| *id == job && order.device == WATCHDOG)?;
+        if cx.is_two_node() {
             return Some("only two nodes are left, and each keeps quorum alone");
         }
-        let is_here = self.node_named(&seen.target).is_some_and(|target| self.is_member(target));
-        match (is_here, seen.back) {
-            // It may have had its quorum back in time.
-            (true, true) => Some("it came back before its watchdog had reset it"),
-            (true, false) => Some("its watchdog has not reset it"),
-            // Its time counts from its loss.
-            (false, _) if seen.was_here && !seen.heeded => {
+        match cx.is_member_named(&order.target) {
+            // It may have regained quorum in time.
+            true if order.has_returned => Some("it came back before its watchdog had reset it"),
+            true => Some("its watchdog has not reset it"),
+            // Its timeout counts from its loss, which came after the order.
+            false if order.was_member && !order.is_acknowledged => {
                 Some("it was lost before it got the order to reset itself")
             }
-            (false, _) => None,
-        }
-    }
-
-    /// A coordinator that was itself the target cannot record its own fencing, nor can one that
-    /// was lost meanwhile or has begun anew: who coordinates now does it for them.
-    pub(in crate::controller) fn testify(&mut self) {
-        let Some(duty) = &self.duty else { return };
-        let is_under_way = |id: u64| duty.jobs.jobs.iter().any(|job| job.id == id);
-        let members = self.view.as_ref().map(|v| v.members.clone()).unwrap_or_default();
-        let done: Vec<((NodeId, u64), Witnessed)> = self
-            .witnessed
-            .iter()
-            .filter(|((coordinator, job), w)| {
-                let here = self.node_named(&w.target).is_some_and(|t| members.contains(&t));
-                let mine = *coordinator == self.settings.local && is_under_way(*job);
-                // Back and gone again is another life, of which the device knows nothing.
-                !mine && w.success && w.last && here == w.back && !w.told
-            })
-            .map(|(&key, w)| (key, w.clone()))
-            .collect();
-        for (key, w) in done {
-            let mut fenced =
-                self.record(&w.target, &w.action, &w.device, &w.executor, true, String::new(), 0);
-            fenced.returned = w.back;
-            fenced.order = if self.eras { w.order } else { String::new() };
-            // An older coordinator has not said for whom it asked.
-            if !w.client.is_empty() {
-                fenced.client = w.client;
-            }
-            self.send(Body::Fenced(fenced));
-            if let Some(seen) = self.witnessed.get_mut(&key) {
-                seen.told = true;
-            }
+            false => None,
         }
     }
 }

@@ -1,135 +1,164 @@
-//! The end of a fencing: what all members keep of it.
+//! The record of a fencing (`Fenced`), and what every member writes into the status for it.
 
-use crm_core::transition::Ending;
-use crm_messaging::proto::peer::envelope::Body;
-use crm_messaging::proto::peer::{Answer, AttributeChange, Fenced};
+use crm_core::cib::{Element, fencing};
+use crm_core::devices::Devices;
+use crm_messaging::group::NodeId;
+use crm_messaging::proto::peer::{Fenced, Forget};
 
-use super::super::Controller;
-use super::super::status::property;
-use super::super::wire::ring_to_wire;
-use super::{ATTEMPTS, BACK_OFF, BACK_OFF_MAX, GIVEN_UP, REMEMBERED, State, same_purpose};
+use super::WATCHDOG;
+use super::orders::Orders;
+use crate::controller::alerts;
+use crate::controller::context::{Context, StatusWriter};
+use crate::controller::events::Event;
+use crate::controller::membership::Capability;
+use crate::controller::outbox::Outbox;
+use crate::controller::roster::removed::find_node;
+use crate::controller::status::{self, Standing};
+use crate::controller::wire::ring_from_wire;
+use crate::replication::Word;
 
-impl Controller {
-    /// What a node's attributes say after the unfencing that the plan wanted: when it was, and what
-    /// the devices were like, so that the scheduler can see that they have changed.
-    pub(super) fn unfenced(&self, target: &str) -> Vec<AttributeChange> {
-        let running = self.duty.as_ref().and_then(|d| d.running.as_ref());
-        let Some((_, action)) = running.and_then(|r| r.fencing(target, "on").next()) else {
-            return Vec::new();
-        };
-        let change = |name: &str, value: &str| AttributeChange {
-            node: target.to_string(),
-            name: name.to_string(),
-            value: Some(value.to_string()),
-            ..AttributeChange::default()
-        };
-        let now = (self.now.wall_ms / 1000).to_string();
-        let digests = [("#digests-all", "digests_all"), ("#digests-secure", "digests_secure")];
-        let digests =
-            digests.iter().filter_map(|(name, meta)| Some(change(name, action.meta(meta)?)));
-        [change("#node-unfenced", &now)].into_iter().chain(digests).collect()
+/// The device in the record of an operator's confirmation.
+pub(super) const OPERATOR: &str = "manual confirmation";
+
+/// What became of a delivered record.
+#[derive(Debug)]
+pub enum Recorded {
+    /// Another member has reported the same order before.
+    Duplicate,
+    /// There is no node state to write, but the job has ended.
+    UnknownNode,
+    Node(Target),
+}
+
+/// What a record means for its target.
+#[derive(Debug)]
+pub struct Target {
+    pub node: NodeId,
+    pub name: String,
+    /// It is off and outside the view, on this evidence.
+    pub confirmed_down: Option<Word>,
+    /// It is off, and the ring has not missed it yet.
+    pub is_off_in_view: bool,
+    /// The device relies on the node to reset itself, which it may not have done.
+    pub may_keep_running: bool,
+    /// The fenced incarnation is the one that the ring knows, so the ring need not wait for it.
+    pub is_dead: bool,
+}
+
+/// A record without job, device or message.
+pub(super) fn new_record(
+    cx: &Context,
+    orders: &Orders,
+    target: &str,
+    action: &str,
+    success: bool,
+) -> Fenced {
+    let is_unnoticed = success
+        && action != "on"
+        && cx.is_member_named(target)
+        && orders.is_same_incarnation(target);
+    Fenced {
+        target: target.to_string(),
+        action: action.to_string(),
+        client: "human".to_string(),
+        success,
+        time_ms: cx.now.wall_ms,
+        unnoticed_in: cx.wire_ring().filter(|_| is_unnoticed),
+        ..Fenced::default()
     }
+}
 
-    pub(super) fn fence_job_failed(&mut self, id: u64) {
-        let now = self.now.mono;
-        let most = property(self.replica.cib(), "stonith-max-attempts");
-        let most = most.and_then(|n| n.trim().parse().ok()).filter(|n| *n > 0).unwrap_or(ATTEMPTS);
-        let Some(job) = self.job_mut(id) else { return };
-        let mut message = if job.errors.is_empty() {
-            format!("no fencing device is configured that could fence {}", job.target)
-        } else {
-            job.errors.join("; ")
-        };
-        job.at = (0, 0, 0);
-        let mut wait = BACK_OFF.saturating_mul(1 << job.failures.min(6)).min(BACK_OFF_MAX);
-        job.failures += 1;
-        if job.failures >= most {
-            (job.failures, wait) = (0, GIVEN_UP);
-            let minutes = GIVEN_UP.as_secs() / 60;
-            message.push_str(&format!(
-                "; retries are suspended for {minutes} minutes after {most} attempts, 'crm node fence {}' retries \
-                 immediately",
-                job.target
-            ));
-        }
-        job.state = State::Waiting(now + wait);
-        let (target, action) = (job.target.clone(), job.action.clone());
-        let failed = self.record(&target, &action, "", "", false, message, id);
-        self.send(Body::Fenced(failed));
+pub(super) fn write(cx: &mut StatusWriter<'_>, orders: &Orders, fenced: &Fenced) -> Recorded {
+    let Some((node, name)) = find_node(cx, &fenced.target) else { return Recorded::UnknownNode };
+    if cx.all_support(Capability::Eras) && is_recorded(cx.document(), &fenced.order) {
+        return Recorded::Duplicate;
     }
+    let is_off = fenced.success && fenced.action != "on";
+    let is_present = fenced.returned || cx.is_member(node);
+    let clears_error =
+        fenced.action != "on" || !cx.all_support(Capability::Release02) || is_present;
+    // The device was faster than the ring. The node must not be fenced again when the ring misses it.
+    let is_unnoticed =
+        fenced.unnoticed_in.is_some() && ring_from_wire(fenced.unnoticed_in.as_ref()) == cx.ring();
+    let may_keep_running = may_outlive_fencing(cx, node, &fenced.device);
+    cx.update(|cib| {
+        if is_off && (!is_present || is_unnoticed) {
+            status::set_standing(cib, node, &name, Standing::Fenced);
+        }
+        let state = status::node_state_mut(cib, node, &name);
+        if !fenced.success {
+            state.set_attr("fence-trouble", &fenced.message);
+        } else if clears_error {
+            state.remove_attr("fence-trouble");
+        }
+        record_fencing(cib, fenced);
+    });
+    let word = if fenced.device == OPERATOR { Word::Operator } else { Word::Ended };
+    Recorded::Node(Target {
+        node,
+        confirmed_down: (is_off && !is_present).then_some(word),
+        is_off_in_view: is_off && is_present && is_unnoticed,
+        may_keep_running,
+        is_dead: is_off && !fenced.returned && (!is_present || orders.is_same_incarnation(&name)),
+        name,
+    })
+}
 
-    #[allow(clippy::too_many_arguments)]
-    pub(super) fn record(
-        &self,
-        target: &str,
-        action: &str,
-        device: &str,
-        executor: &str,
-        success: bool,
-        message: String,
-        job: u64,
-    ) -> Fenced {
-        let here = self.node_named(target);
-        let here = self.view.as_ref().zip(here).is_some_and(|(v, node)| v.members.contains(&node));
-        let unnoticed = success && action != "on" && here && self.still_in_view(target);
-        let client = self
-            .duty
-            .iter()
-            .flat_map(|d| &d.jobs.jobs)
-            .find(|j| j.id == job)
-            .map_or_else(|| "human".to_string(), |j| j.client.clone());
-        Fenced {
-            target: target.to_string(),
-            action: action.to_string(),
-            device: device.to_string(),
-            executor: executor.to_string(),
-            client,
-            success,
-            message,
-            time_ms: self.now.wall_ms,
-            job,
-            attributes: Vec::new(),
-            returned: false,
-            order: String::new(),
-            unnoticed_in: unnoticed.then(|| ring_to_wire(self.ring())),
-        }
-    }
+/// Whether a node may still be running after this device has reported it fenced. sbd and watchdogs rely on the node to
+/// reset itself, and a daemon that stops cleanly disarms the watchdog.
+fn may_outlive_fencing(cx: &Context, node: NodeId, device: &str) -> bool {
+    let is_self_fencing = |kind: &str| kind.ends_with("sbd") || kind.ends_with(WATCHDOG);
+    !status::is_expected(cx.document(), node)
+        && (device == WATCHDOG
+            || Devices::new(cx.document(), cx.moment())
+                .find(device)
+                .is_some_and(|d| is_self_fencing(d.kind())))
+}
 
-    /// The end of a job is in every member's status.
-    pub(in crate::controller) fn fencing_recorded(&mut self, fenced: &Fenced) {
-        let answers = |target: &str, action: &str| {
-            target == fenced.target && same_purpose(action, &fenced.action)
-        };
-        self.witnessed.retain(|_, w| !answers(&w.target, &w.action));
-        if fenced.success && fenced.action != "on" {
-            self.note_fenced(&fenced.target);
-        }
-        let Some(duty) = &mut self.duty else { return };
-        let mut askers = Vec::new();
-        for job in duty.jobs.jobs.iter_mut().filter(|j| answers(&j.target, &j.action)) {
-            askers.append(&mut job.askers);
-        }
-        duty.jobs.jobs.retain(|j| !answers(&j.target, &j.action) || (!fenced.success && j.planned));
-        if fenced.success {
-            if self.fenced_for.len() >= REMEMBERED {
-                self.fenced_for.clear();
-            }
-            self.fenced_for.extend(&askers);
-        }
-        for (to, request) in askers {
-            self.send(Body::Answer(Answer {
-                to: to.0,
-                request,
-                success: fenced.success,
-                message: fenced.message.clone(),
-                ..Answer::default()
-            }));
-        }
-        let outcome = if fenced.success { Ending::Done } else { Ending::Failed };
-        let before = self.transition_progress();
-        self.finish_fencing(&fenced.target, &fenced.action, outcome);
-        if !fenced.success || before == self.transition_progress() {
-            self.replan("a node has been fenced, or could not be");
-        }
+/// Logs a record, and raises the alert.
+pub fn log_record(cx: &Context, name: &str, fenced: &Fenced, out: &mut Outbox) {
+    let text = match fenced.success {
+        true => format!("{} of {name} confirmed by {}", fenced.action, fenced.device),
+        false => format!("{} of {name} failed: {}", fenced.action, fenced.message),
+    };
+    out.log_outcome("fencing", name, "", text, !fenced.success);
+    alerts::fencing(cx, fenced, out);
+}
+
+/// Erases fencing history. No plan depends on it.
+pub fn clean_up_history(
+    cx: &mut StatusWriter<'_>,
+    from: NodeId,
+    forget: &Forget,
+    out: &mut Outbox,
+) {
+    let node = Some(forget.node.as_str()).filter(|node| !node.is_empty());
+    let mut cleaned = Vec::new();
+    cx.update(|cib| cleaned = fencing::forget(cib, node));
+    if from == cx.local() {
+        out.raise(Event::CleanedUp { request: forget.request, cleaned });
     }
+}
+
+/// Whether the fencing history has the outcome of this order.
+fn is_recorded(cib: &Element, order: &str) -> bool {
+    let mut events = cib.at(&["status", "fence_history"]).into_iter().flat_map(Element::children);
+    !order.is_empty() && events.any(|event| event.attr("order") == Some(order))
+}
+
+/// Adds a finished fencing to the history in the status.
+fn record_fencing(cib: &mut Element, fenced: &Fenced) {
+    let mut event = Element::new("fence_event")
+        .with("target", &fenced.target)
+        .with("action", &fenced.action)
+        .with("device", &fenced.device)
+        .with("delegate", &fenced.executor)
+        .with("client", &fenced.client)
+        .with("status", if fenced.success { "success" } else { "failed" })
+        .with("exit-reason", &fenced.message)
+        .with("completed", (fenced.time_ms / 1000).to_string());
+    if !fenced.order.is_empty() {
+        event.set_attr("order", &fenced.order);
+    }
+    fencing::record(cib, event);
 }

@@ -1,0 +1,272 @@
+//! Transient node attributes. Permanent ones are part of the configuration, and are changed by a commit.
+
+mod dampening;
+pub mod private;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crm_api::proto::{Attribute, AttributeQuery, AttributeUpdate};
+use crm_core::cib::{Element, attributes};
+use crm_core::scheduler::model::Release;
+use crm_messaging::group::NodeId;
+use crm_messaging::proto::peer::envelope::Body;
+use crm_messaging::proto::peer::{AttributeChange, Settle};
+use prost::Message as _;
+
+use super::context::{Context, StatusWriter};
+use super::events::Change;
+use super::outbox::Outbox;
+use super::{Refusal, Reply, RequestId, alerts, status};
+
+/// A message with several changes takes no more once it has this many bytes.
+const BATCH_BYTES: usize = 32 << 10;
+
+/// Attribute changes that have not taken effect yet.
+#[derive(Debug, Default)]
+pub struct Attributes {
+    /// Changes of local clients that will be sent together.
+    batch: Vec<AttributeChange>,
+    /// Local clients whose changes are in flight.
+    clients: BTreeMap<u64, RequestId>,
+    dampening: dampening::Dampening,
+}
+
+/// The outcome of one change.
+struct Applied {
+    is_node_known: bool,
+    /// A public attribute has a new value.
+    is_changed: bool,
+}
+
+impl Attributes {
+    /// How many clients are waiting.
+    pub fn pending(&self) -> usize {
+        self.clients.len()
+    }
+
+    pub fn wake_at(&self, cx: &Context) -> Option<Duration> {
+        self.dampening.wake_at().filter(|_| cx.is_in_sync())
+    }
+
+    /// A local client sets or deletes an attribute, or changes its delay.
+    pub fn update(
+        &mut self,
+        cx: &Context,
+        client: RequestId,
+        update: AttributeUpdate,
+        out: &mut Outbox,
+    ) {
+        if update.utilization && !Release::is_known_to_all(cx.document()) {
+            let text = "a member of the cluster has an older release, which does not support transient \
+                    utilization: upgrade that node first";
+            return out.refuse(client, Refusal::NotNow, text);
+        }
+        let (name, requested) = (&update.name, update.delay_ms.map(Duration::from_millis));
+        if update.delay_only {
+            if private::is_known(cx.document(), name) || self.dampening.knows(name) {
+                let before = self.dampening.delay(name, None, false);
+                if self.dampening.delay(name, requested, true) != before {
+                    self.dampening.end_wait(name, cx.now.mono);
+                }
+            }
+            return out.reply(client, Reply::Done);
+        }
+        let delay = self.dampening.delay(name, requested, update.change_delay);
+        let change = AttributeChange {
+            request: out.next_request(),
+            node: update.node,
+            name: update.name,
+            value: update.value,
+            delta: update.delta,
+            set: update.set,
+            damped: !delay.is_zero() && !self.dampening.is_full(),
+            delay_ms: u64::try_from(delay.as_millis()).unwrap_or(u64::MAX),
+            private: update.private,
+            utilization: update.utilization,
+        };
+        self.clients.insert(change.request, client);
+        match change.damped {
+            true => out.send(Body::Attribute(change)),
+            false => self.batch.push(change),
+        }
+    }
+
+    /// Sends the changes that arrived together, in as few messages as possible.
+    pub fn send_batch(&mut self, out: &mut Outbox) {
+        let (mut changes, mut bytes) = (Vec::new(), 0);
+        for change in std::mem::take(&mut self.batch) {
+            bytes += change.encoded_len();
+            changes.push(change);
+            if bytes >= BATCH_BYTES {
+                out.send(Body::Settle(Settle { changes: std::mem::take(&mut changes) }));
+                bytes = 0;
+            }
+        }
+        match changes.len() {
+            0 => {}
+            1 => out.send(Body::Attribute(changes.remove(0))),
+            _ => out.send(Body::Settle(Settle { changes })),
+        }
+    }
+
+    /// Sends the values whose delay has expired.
+    pub fn apply_dampened(&mut self, cx: &Context, out: &mut Outbox) {
+        if !cx.is_in_sync() {
+            return;
+        }
+        let mut changes = self.dampening.take_due(cx.now.mono);
+        if !changes.is_empty() {
+            // Their clients were answered when the delay began, and some belong to other members.
+            changes.iter_mut().for_each(|change| change.request = 0);
+            out.send(Body::Settle(Settle { changes }));
+        }
+    }
+
+    /// A single change has been delivered. It takes effect now, unless it is dampened.
+    pub fn on_change(
+        &mut self,
+        cx: &mut StatusWriter<'_>,
+        from: NodeId,
+        change: &AttributeChange,
+        out: &mut Outbox,
+    ) {
+        if !change.damped {
+            return self.on_batch(cx, from, std::slice::from_ref(change), out);
+        }
+        let is_own = from == cx.local();
+        let due = cx.now.mono + Duration::from_millis(change.delay_ms);
+        self.dampening.announced(change, is_own.then_some(due));
+        if is_own {
+            self.answer(change, attributes::node_id(cx.document(), &change.node).is_some(), out);
+        }
+    }
+
+    /// Changes that take effect now have been delivered.
+    pub fn on_batch(
+        &mut self,
+        cx: &mut StatusWriter<'_>,
+        from: NodeId,
+        changes: &[AttributeChange],
+        out: &mut Outbox,
+    ) {
+        for change in changes {
+            let applied = self.apply(cx, change, out);
+            if applied.is_changed {
+                out.changed(Change::Attribute { name: change.name.clone() });
+            }
+            if from == cx.local() {
+                self.answer(change, applied.is_node_known, out);
+            }
+        }
+    }
+
+    /// Sets the attributes that record an unfencing. The running transition expects them, so they cause no new plan.
+    pub fn apply_unfencing(
+        &mut self,
+        cx: &mut StatusWriter<'_>,
+        changes: &[AttributeChange],
+        out: &mut Outbox,
+    ) {
+        changes.iter().for_each(|change| _ = self.apply(cx, change, out));
+    }
+
+    fn apply(
+        &mut self,
+        cx: &mut StatusWriter<'_>,
+        change: &AttributeChange,
+        out: &mut Outbox,
+    ) -> Applied {
+        self.dampening.settled(change);
+        let (node, name, value) = (&change.node, &change.name, change.value.as_deref());
+        let mut is_node_known = false;
+        if private::is_private(cx.document(), name)
+            || (change.private && !private::is_known(cx.document(), name))
+        {
+            cx.update(|cib| is_node_known = private::set(cib, node, name, true, value));
+            return Applied { is_node_known, is_changed: false };
+        }
+        let wanted = attributes::AttributeChange {
+            node,
+            name,
+            value,
+            delta: change.delta,
+            transient: true,
+            set: &change.set,
+        };
+        let set = if change.utilization {
+            attributes::set_utilization
+        } else {
+            attributes::set_attribute
+        };
+        let write = |cib: &mut Element| is_node_known = set(cib, &wanted);
+        let is_changed = if attributes::replaces_transient(cx.document(), &wanted) {
+            cx.change(write);
+            true
+        } else {
+            cx.update(write)
+        };
+        if is_changed {
+            let shown =
+                value.map_or("(deleted)".into(), |v| crm_core::redact::attribute_value(name, v));
+            out.log("attribute", node, "", format!("{name} of {node} is {shown}"));
+            alerts::attribute(cx, node, name, value.unwrap_or_default(), out);
+        }
+        if is_node_known && value.is_none() && change.delta.is_none() {
+            cx.update(|cib| _ = private::set(cib, node, name, false, None));
+        }
+        Applied { is_node_known, is_changed }
+    }
+
+    fn answer(&mut self, change: &AttributeChange, is_node_known: bool, out: &mut Outbox) {
+        match self.clients.remove(&change.request) {
+            Some(client) if is_node_known => out.reply(client, Reply::Done),
+            Some(client) => out.refuse(
+                client,
+                Refusal::NotFound,
+                format!("node '{}' is not known", change.node),
+            ),
+            None => {}
+        }
+    }
+
+    /// Drops the dampened values of a node that has departed.
+    pub fn forget_node(&mut self, node: &str) {
+        self.dampening.forget(node);
+    }
+
+    /// The transient or permanent attributes that a client asks for.
+    pub fn query(&self, cx: &Context, query: &AttributeQuery) -> Vec<Attribute> {
+        let mut found = Vec::new();
+        for (&node, node_name) in cx.nodes() {
+            let id = node.to_string();
+            if !(query.node.is_empty() || query.node == *node_name || query.node == id) {
+                continue;
+            }
+            let known: BTreeMap<&str, &str> = if query.transient {
+                let mut known =
+                    status::node_state(cx.document(), node).map(private::known).unwrap_or_default();
+                // Clients see the newest value, even while it is dampened.
+                known.extend(
+                    self.dampening.waiting(node_name).map(|(n, v)| (n, v.unwrap_or_default())),
+                );
+                known
+            } else {
+                let entry =
+                    status::node_entries(cx.document()).find(|entry| entry.id() == Some(&id));
+                entry.map(private::pairs).unwrap_or_default()
+            };
+            let wanted =
+                known.into_iter().filter(|(name, _)| query.name.is_empty() || query.name == *name);
+            found.extend(wanted.map(|(name, value)| Attribute {
+                node: node_name.clone(),
+                name: name.into(),
+                value: value.into(),
+            }));
+        }
+        found
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,267 @@
+//! What this partition may do: run resources, fence, commit, and keep its watchdog fed.
+//!
+//! The ring decides quorum. Quorum alone is not always enough, and this module owns the two exceptions:
+//!
+//! - With `two_node`, both sides of a partition have quorum, so quorum proves nothing about the other side.
+//! - With `two_node` or a quorum device, a node that starts alone can get quorum although the other node has committed
+//!   changes without it. It is *outdated* until it meets that node: it neither fences nor starts anything.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crm_core::cib::Element;
+use crm_core::trouble::Kind as Trouble;
+use crm_messaging::group::{NodeId, View};
+use crm_messaging::proto::peer::Hello;
+use crm_messaging::quorum::QuorumConfig;
+
+use super::context::Context;
+use super::membership::Capability;
+use super::outbox::Outbox;
+use super::status::{self, Standing, property_is_on};
+use super::{Effect, Settings};
+use crate::replication::Closed;
+
+/// How the previous daemon on this node ended, if there was one since the machine booted.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum LastRun {
+    /// There was none, or it left the cluster: the other nodes may have continued without this one.
+    #[default]
+    Left,
+    /// It announced a restart. Its resources keep running, and the other nodes may commit meanwhile.
+    Restarting,
+    /// It died as an active member. The other nodes cannot continue without fencing this one.
+    Active,
+}
+
+/// What this daemon knows about how current it is.
+#[derive(Debug, Default)]
+pub struct Authority {
+    /// No commit can have been acknowledged without this node since it last knew the configuration.
+    is_current: bool,
+    /// This daemon has synchronized with another member.
+    has_met: bool,
+    /// The other nodes have excluded this one for its forked configuration. Their absence later does not undo that.
+    is_forked: bool,
+    /// What the next daemon will find.
+    recorded: LastRun,
+}
+
+impl Authority {
+    pub fn new(settings: &Settings, cib: &Element) -> Authority {
+        // The status is not stored. With `two_node` only startup fencing makes up for not knowing what the other runs.
+        let is_safe = !settings.conf.quorum.two_node || fences_unknown_nodes(cib);
+        let is_current = settings.last_run == LastRun::Active && is_safe;
+        Authority { is_current, recorded: settings.last_run, ..Authority::default() }
+    }
+
+    /// Whether this node's configuration is known to be the newest.
+    pub fn is_current(&self) -> bool {
+        self.is_current
+    }
+
+    /// Members have synchronized: the replica is current if that of any of them was.
+    pub fn note_synchronized(&mut self, hellos: &BTreeMap<NodeId, Hello>) {
+        let is_current = |hello: &Hello| hello.current.unwrap_or(hello.last_quorate > 0);
+        self.is_current |= hellos.values().any(is_current);
+        self.has_met |= hellos.len() > 1;
+        self.is_forked &= hellos.len() == 1;
+    }
+
+    /// The other members have excluded this node, because its configuration has forked from theirs.
+    pub fn note_fork(&mut self, out: &mut Outbox) {
+        self.is_forked = true;
+        self.record(LastRun::Left, out);
+    }
+
+    /// This node is a synchronized member of a partition that may act.
+    pub fn note_active(&mut self, out: &mut Outbox) {
+        self.is_current = true;
+        self.record(LastRun::Active, out);
+    }
+
+    /// This daemon leaves the ring.
+    pub fn note_leaving(&mut self, is_restarting: bool, out: &mut Outbox) {
+        let resumes = is_restarting && self.recorded != LastRun::Left;
+        self.record(if resumes { LastRun::Restarting } else { LastRun::Left }, out);
+    }
+
+    /// Leaves a record for the next daemon.
+    pub fn record(&mut self, run: LastRun, out: &mut Outbox) {
+        if std::mem::replace(&mut self.recorded, run) != run {
+            out.push(Effect::RecordRun(run));
+        }
+    }
+
+    /// An operator has confirmed that all absent nodes are off, which ends `wait_for_all`.
+    pub fn stop_waiting(&mut self, has_quorum: bool, out: &mut Outbox) {
+        self.is_forked = false;
+        if !has_quorum {
+            out.push(Effect::StopWaiting);
+        }
+    }
+}
+
+fn fences_unknown_nodes(cib: &Element) -> bool {
+    property_is_on(cib, "stonith-enabled", true) && property_is_on(cib, "startup-fencing", true)
+}
+
+/// The decisions, which combine all shared facts.
+impl Context {
+    /// Whether this partition may fence nodes and start resources.
+    pub fn may_act(&self) -> bool {
+        self.has_quorum() && !self.is_outdated()
+    }
+
+    /// Whether this partition may change the configuration.
+    pub fn may_commit(&self) -> bool {
+        self.has_quorum() && self.closed_era().is_none()
+    }
+
+    /// Why no era is open, if the members use eras.
+    fn closed_era(&self) -> Option<Closed> {
+        self.all_support(Capability::Eras).then(|| self.cib.closed())?
+    }
+
+    /// Whether this node accepts a change from a client now, or why not.
+    pub fn check_writable(&self) -> Result<(), String> {
+        if let Some(error) = self.cib.disk_error() {
+            return Err(format!("the disk of this node cannot be written: {error}"));
+        }
+        if !self.is_in_sync() {
+            return Err("this node has not joined the cluster yet".into());
+        }
+        if !self.may_commit() {
+            return Err(self.why_read_only());
+        }
+        if self.all_support(Capability::Eras) && !self.cib.has_enough_disks() {
+            return Err(
+                "too few nodes can write to their disks; 'crm status' shows which cannot, and why"
+                    .into(),
+            );
+        }
+        Ok(())
+    }
+
+    /// Whether each of two nodes can have quorum alone.
+    pub fn is_two_node(&self) -> bool {
+        self.roster.is_two_node(self.view())
+    }
+
+    /// Whether this partition has quorum, but an absent node may have a newer configuration.
+    ///
+    /// Tie-breakers and last man standing need no such rule: the ring stores who counts, and denies quorum instead.
+    /// `wait_for_all: 0` and `no-quorum-policy=ignore` are the administrator's decision to take the risk.
+    pub fn is_outdated(&self) -> bool {
+        let conf = &self.settings().conf;
+        let can_alternate = self.is_two_node() || conf.quorum_options.device.is_some();
+        let may_be_behind =
+            !self.authority.is_current && matches!(self.closed_era(), Some(Closed::Unsure(_)));
+        (may_be_behind || self.authority.is_forked)
+            && can_alternate
+            && !conf.starts_alone
+            && !self.ignores_quorum()
+    }
+
+    pub fn ignores_quorum(&self) -> bool {
+        self.property("no-quorum-policy") == Some("ignore")
+    }
+
+    pub fn is_fencing_enabled(&self) -> bool {
+        property_is_on(self.document(), "stonith-enabled", true)
+    }
+
+    /// Whether a node of which nothing is known is fenced before anything starts.
+    pub fn fences_unknown_nodes(&self) -> bool {
+        fences_unknown_nodes(self.document())
+    }
+
+    /// Whether only time shows that a lost node has stopped its resources (R4).
+    pub fn relies_on_leases(&self) -> bool {
+        status::relies_on_leases(self.document())
+    }
+
+    /// Whether not even time shows it, because each of two nodes keeps quorum alone.
+    pub fn needs_confirmation(&self) -> bool {
+        self.is_two_node() && self.relies_on_leases()
+    }
+
+    /// Whether another partition may fence this node although it has quorum.
+    pub fn may_have_rival(&self) -> bool {
+        let starts_alone = self.settings().conf.starts_alone;
+        // Once an era is open without the other node, that node has ended, and is outdated when it starts.
+        let is_possible = self.ignores_quorum()
+            || (self.is_two_node() && (starts_alone || !self.is_in_sync() || !self.may_commit()));
+        is_possible && self.nodes().keys().any(|node| !self.membership.is_active(*node))
+    }
+
+    /// The quorum settings with which this daemon starts its ring.
+    ///
+    /// `wait_for_all` does not apply to a daemon that replaces one whose resources still run, which would have to be
+    /// stopped without quorum, nor to the last node that was in the cluster, for which the others wait.
+    pub fn initial_quorum(&self) -> QuorumConfig {
+        let resumes = self.authority.recorded != LastRun::Left || self.replica().mark().is_last();
+        let configured = self.settings().conf.quorum;
+        QuorumConfig { wait_for_all: configured.wait_for_all && !resumes, ..configured }
+    }
+
+    /// How recently this replica had quorum, by which members choose between equal configurations.
+    ///
+    /// A new daemon with `two_node` has quorum before it meets its peer. Its empty status must not replace the peer's.
+    pub fn claimed_quorum(&self) -> u64 {
+        let knows_status = self.authority.has_met || self.replica().mark().alone;
+        let last_quorate = self.membership.last_quorate();
+        if knows_status { last_quorate } else { last_quorate.min(1) }
+    }
+
+    /// The warning while `wait_for_all` or an outdated configuration keeps resources from starting.
+    pub fn outdated_warning(&self) -> Option<String> {
+        let has_votes = |view: &View| self.is_two_node() || 2 * view.votes > view.expected_votes;
+        let waits = !self.has_quorum()
+            && self.view().is_some_and(has_votes)
+            && self.settings().conf.quorum.wait_for_all;
+        let absent = self.cib.absent_nodes();
+        let is_unknown = |node: &NodeId| self.standing(*node).is_none_or(|s| s == Standing::Away);
+        if !self.is_in_sync() || !(self.is_outdated() || waits && absent.iter().any(is_unknown)) {
+            return None;
+        }
+        Some(
+            Trouble::StartedAlone
+                .text(&[&self.roster.names_of(&absent), &self.clearstate(&absent)]),
+        )
+    }
+
+    /// The warning while this partition has quorum and still may not commit.
+    pub fn read_only_warning(&self) -> Option<String> {
+        if !self.has_quorum() || !self.is_in_sync() {
+            return None;
+        }
+        Some(match self.closed_era()? {
+            Closed::NoView => return None,
+            Closed::Unsure(nodes) => Trouble::MayHaveCommits
+                .text(&[&self.roster.names_of(&nodes), &self.clearstate(&nodes)]),
+            Closed::Unknown(nodes) if nodes.is_empty() => Trouble::LostCopies.text(&[]),
+            Closed::Unknown(nodes) => {
+                let names = self.roster.names_of(&nodes);
+                Trouble::LostCopy.text(&[&names, &names, &self.clearstate(&nodes)])
+            }
+        })
+    }
+
+    /// The reason that a client gets when this partition may not commit.
+    pub fn why_read_only(&self) -> String {
+        self.read_only_warning().unwrap_or_else(|| {
+            "this partition has no quorum, so nothing can be committed here: bring nodes back, or connect to \
+             the other side"
+                .into()
+        })
+    }
+
+    /// The commands with which an operator lets the cluster continue without these nodes.
+    fn clearstate(&self, nodes: &BTreeSet<NodeId>) -> String {
+        let command = |node: &NodeId| format!("'crm node clearstate {}'", self.name_of(*node));
+        nodes.iter().map(command).collect::<Vec<_>>().join(" and ")
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,49 @@
+//! The commits of local clients that are in flight, applied speculatively.
+//!
+//! A commit names its base, so two commits from the same base exclude each other. Clients of one member therefore
+//! build on each other's commits: as long as no other member commits, all of them succeed in one round.
+
+use std::collections::VecDeque;
+
+use crm_messaging::proto::peer::Commit;
+
+use crate::controller::context::Context;
+use crate::controller::replica::{Chain, Replica};
+
+#[derive(Debug, Default)]
+pub(super) struct Pipeline {
+    /// The replica as it will be when all commits in flight have been applied.
+    tip: Option<Box<Replica>>,
+    /// Their request numbers, and the chain after each.
+    in_flight: VecDeque<(u64, Chain)>,
+}
+
+impl Pipeline {
+    /// The base for a commit whose client has named none.
+    pub(super) fn tip<'a>(&'a self, cx: &'a Context) -> &'a Replica {
+        self.tip.as_deref().unwrap_or(cx.replica())
+    }
+
+    /// Adds a commit that is based on the tip.
+    pub(super) fn push(&mut self, cx: &Context, commit: &Commit) {
+        let mut next = self.tip(cx).clone();
+        // A commit that will be refused changes nothing.
+        if next.commit(commit, &cx.local_name()).is_ok() {
+            self.in_flight.push_back((commit.request, next.chain()));
+            self.tip = Some(Box::new(next));
+        }
+    }
+
+    /// A commit was delivered. `applied` is its request and the chain after it, if it is a local one and succeeded.
+    pub(super) fn on_delivered(&mut self, applied: Option<(u64, Chain)>) {
+        let expected = self.in_flight.pop_front();
+        if applied != expected || self.in_flight.is_empty() {
+            self.clear();
+        }
+    }
+
+    /// Ends the speculation.
+    pub(super) fn clear(&mut self) {
+        *self = Pipeline::default();
+    }
+}

@@ -1,0 +1,206 @@
+//! Limits on the size and depth of the CIB.
+//!
+//! The member that receives a request checks it before anything is sent, so members of different releases never
+//! disagree on a change that was delivered. Measuring the CIB takes time in proportion to its size. It is therefore
+//! repeated only after enough messages have been delivered, or before a request is refused.
+
+use std::time::Duration;
+
+use crm_core::cib::{Change, Element, ParseLimits, Patch, Version};
+use prost::Message as _;
+
+use crate::controller::Request;
+use crate::controller::cib::xml_length;
+use crate::controller::context::Context;
+
+/// The largest CIB, status included.
+const MAX_CIB: usize = 256 << 20;
+/// The same while a member can receive the state only as a single message of the ring.
+const MAX_CIB_MIXED: usize = 48 << 20;
+/// The largest patch of a commit: with its other fields it must fit a message of the ring.
+const MAX_PATCH: usize = 63 << 20;
+/// Changes up to this size are accepted until the CIB is an eighth above its limit, so that agents can still set
+/// promotion scores and a node can still be put in standby.
+const SMALL_CHANGE: usize = 4 << 10;
+/// The CIB is measured again after so many bytes of messages, or after an eighth of its size if that is more.
+const REMEASURE: usize = 1 << 20;
+/// How often a CIB that is being warned about is measured.
+const WATCH: Duration = Duration::from_secs(30);
+/// Levels of nesting that a patch adds around an element, and so the CIB must leave free.
+const PATCH_LEVELS: usize = 2;
+
+/// What is known about the size of the CIB.
+#[derive(Debug, Default)]
+pub(super) struct SizeLimit {
+    /// Its bytes, and the version at which they were counted.
+    measured: Option<(usize, Version)>,
+    /// Bytes of messages that were delivered since.
+    delivered: usize,
+    /// Bytes of local requests that were accepted and may not have been delivered yet.
+    in_flight: usize,
+    /// When a CIB that is being warned about may be measured again.
+    recheck_at: Duration,
+    /// A lower limit, for tests.
+    limit: Option<usize>,
+}
+
+fn depth(element: &Element) -> usize {
+    1 + element.children().map(depth).max().unwrap_or(0)
+}
+
+fn mebibytes(bytes: usize) -> usize {
+    bytes.div_ceil(1 << 20)
+}
+
+impl SizeLimit {
+    #[cfg(test)]
+    pub(super) fn of(bytes: usize) -> SizeLimit {
+        SizeLimit { limit: Some(bytes), ..SizeLimit::default() }
+    }
+
+    fn bytes(&self) -> usize {
+        self.measured.map_or(0, |(bytes, _)| bytes)
+    }
+
+    fn limit(&self, cx: &Context) -> usize {
+        self.limit.unwrap_or(if cx.membership.needs_single_message() {
+            MAX_CIB_MIXED
+        } else {
+            MAX_CIB
+        })
+    }
+
+    /// Counts the bytes of the CIB, unless that was done for this version.
+    fn measure(&mut self, cx: &Context) {
+        let version = cx.replica().version();
+        if self.measured.is_none_or(|(_, at)| at != version) {
+            self.measured = Some((xml_length(cx.document()), version));
+        }
+        self.delivered = 0;
+    }
+
+    pub(super) fn note_replaced(&mut self, cx: &Context, bytes: usize) {
+        self.measured = Some((bytes, cx.replica().version()));
+        self.delivered = 0;
+    }
+
+    pub(super) fn note_delivered(&mut self, cx: &Context, bytes: usize, is_own: bool) {
+        self.delivered += bytes;
+        if is_own {
+            self.in_flight = self.in_flight.saturating_sub(bytes);
+        }
+        if self.measured.is_none() || self.delivered > REMEASURE.max(self.bytes() / 8) {
+            self.measure(cx);
+        }
+    }
+
+    /// Accepts a change that may add `bytes` to the CIB, or gives the reason for refusing it. `is_quiet`: no other
+    /// request is in flight.
+    fn admit(&mut self, cx: &Context, is_quiet: bool, bytes: usize) -> Result<(), String> {
+        if is_quiet {
+            self.in_flight = 0;
+        }
+        let limit = self.limit(cx);
+        let allowed = if bytes <= SMALL_CHANGE { limit + limit / 8 } else { limit };
+        let expected = |size: &SizeLimit| size.bytes() + size.delivered + size.in_flight + bytes;
+        if expected(self) > allowed {
+            self.measure(cx);
+        }
+        if expected(self) > allowed {
+            return Err(format!(
+                "this change would make the CIB about {} MiB large, {}",
+                mebibytes(expected(self)),
+                self.limit_and_remedy(cx)
+            ));
+        }
+        self.in_flight += bytes;
+        Ok(())
+    }
+
+    fn limit_and_remedy(&self, cx: &Context) -> String {
+        let condition =
+            if cx.membership.needs_single_message() { " until all nodes are upgraded" } else { "" };
+        format!(
+            "and the limit is {} MiB{condition}: delete large attributes or resources that are not needed",
+            mebibytes(self.limit(cx))
+        )
+    }
+
+    /// Checks a request that adds to the status section. Deletions always pass.
+    pub(super) fn admit_request(
+        &mut self,
+        cx: &Context,
+        is_quiet: bool,
+        request: &Request,
+    ) -> Result<(), String> {
+        let bytes = match request {
+            Request::UpdateAttribute(u)
+                if u.transient && (u.value.is_some() || u.delta.is_some()) =>
+            {
+                u.encoded_len()
+            }
+            Request::UpdateTicket(update) if !update.set.is_empty() => update.encoded_len(),
+            _ => return Ok(()),
+        };
+        self.admit(cx, is_quiet, bytes)
+    }
+
+    /// Checks a commit that leads to the document `new`, by a patch of `bytes` bytes. One that does not make the
+    /// configuration larger passes whatever the size of the CIB.
+    pub(super) fn admit_commit(
+        &mut self,
+        cx: &Context,
+        is_quiet: bool,
+        new: &Element,
+        patch: &Patch,
+        bytes: usize,
+    ) -> Result<(), String> {
+        if bytes > MAX_PATCH {
+            return Err(format!(
+                "this change is {} MiB large, and the limit is {} MiB: split it into several commits",
+                mebibytes(bytes),
+                mebibytes(MAX_PATCH)
+            ));
+        }
+        // A document that cannot be parsed could be neither transferred nor read back from disk.
+        let deepest = ParseLimits::default().depth - PATCH_LEVELS;
+        for change in patch.changes() {
+            if let Change::Create { path, element, .. } = change
+                && path.depth() + depth(element) > deepest
+            {
+                return Err(format!(
+                    "this change would nest elements more than {deepest} deep: use fewer levels of rules"
+                ));
+            }
+        }
+        let configuration = |cib: &Element| cib.child("configuration").map_or(0, xml_length);
+        self.admit(cx, is_quiet, bytes).or_else(|_| {
+            match configuration(new).saturating_sub(configuration(cx.document())) {
+                0 => Ok(()),
+                growth => self.admit(cx, is_quiet, growth),
+            }
+        })
+    }
+
+    fn is_near_limit(&self, cx: &Context) -> bool {
+        self.bytes() > self.limit(cx) / 4 * 3
+    }
+
+    /// Measures a CIB that is being warned about, so that the warning ends when it has been made smaller.
+    pub(super) fn recheck(&mut self, cx: &Context) {
+        if self.delivered > 0 && cx.now.mono >= self.recheck_at && self.is_near_limit(cx) {
+            self.recheck_at = cx.now.mono + WATCH;
+            self.measure(cx);
+        }
+    }
+
+    pub(super) fn warning(&self, cx: &Context) -> Option<String> {
+        self.is_near_limit(cx).then(|| {
+            format!(
+                "the CIB is {} MiB large, {}",
+                mebibytes(self.bytes()),
+                self.limit_and_remedy(cx)
+            )
+        })
+    }
+}

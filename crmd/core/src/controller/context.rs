@@ -1,0 +1,196 @@
+//! The facts that all components may read.
+//!
+//! Components get `&Context`, so they cannot change it. Those that apply ordered messages get a [`StatusWriter`], which
+//! adds write access to the CIB's status section and nothing else. Only the router holds `&mut Context`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Deref;
+
+use crm_core::cib::Element;
+use crm_core::rules::Moment;
+use crm_messaging::group::{NodeId, RingId, View};
+use crm_messaging::proto::peer::Ring;
+
+use super::authority::Authority;
+use super::cib::{self, Cib};
+use super::membership::{self, Capability, Membership};
+use super::outbox::Outbox;
+use super::replica::Replica;
+use super::roster::Roster;
+use super::status::{self, Standing};
+use super::wire::{ring_from_wire, ring_to_wire};
+use super::{Now, Settings};
+
+/// The time, and the four components that own shared facts.
+#[derive(Debug)]
+pub struct Context {
+    pub now: Now,
+    pub roster: Roster,
+    pub membership: Membership,
+    pub cib: Cib,
+    pub authority: Authority,
+}
+
+impl Context {
+    pub fn new(settings: Settings, replica: Replica) -> Context {
+        let roster = Roster::new(settings);
+        let cib = Cib::new(&roster, replica);
+        let authority = Authority::new(roster.settings(), cib.replica().cib());
+        Context { now: Now::default(), roster, membership: Membership::default(), cib, authority }
+    }
+
+    /// Write access to the status section.
+    pub fn status(&mut self) -> StatusWriter<'_> {
+        StatusWriter(self)
+    }
+
+    /// The membership component, and the facts that it reads.
+    pub fn membership_mut(&mut self) -> (&mut Membership, membership::Env<'_>) {
+        let env = membership::Env { now: self.now.mono, roster: &self.roster, cib: &self.cib };
+        (&mut self.membership, env)
+    }
+
+    /// The CIB component, and the facts that it reads.
+    pub fn cib_mut(&mut self) -> (&mut Cib, cib::Env<'_>) {
+        let env =
+            cib::Env { now: self.now.mono, roster: &self.roster, membership: &self.membership };
+        (&mut self.cib, env)
+    }
+
+    /// The wall clock, for date rules.
+    pub fn moment(&self) -> Moment {
+        let epoch = i64::try_from(self.now.wall_ms / 1000).unwrap_or(i64::MAX);
+        Moment { epoch, offset: self.settings().utc_offset_s }
+    }
+
+    pub fn settings(&self) -> &Settings {
+        self.roster.settings()
+    }
+
+    pub fn local(&self) -> NodeId {
+        self.roster.local()
+    }
+
+    pub fn local_name(&self) -> String {
+        self.name_of(self.local())
+    }
+
+    /// Every known node, with its name.
+    pub fn nodes(&self) -> &BTreeMap<NodeId, String> {
+        &self.settings().nodes
+    }
+
+    pub fn name_of(&self, node: NodeId) -> String {
+        self.roster.name_of(node)
+    }
+
+    /// The node with this name or number.
+    pub fn node_named(&self, name: &str) -> Option<NodeId> {
+        self.roster.node_named(name)
+    }
+
+    pub fn view(&self) -> Option<&View> {
+        self.membership.view()
+    }
+
+    pub fn ring(&self) -> RingId {
+        self.membership.ring()
+    }
+
+    /// The current ring, as a field of a message.
+    pub fn wire_ring(&self) -> Option<Ring> {
+        Some(ring_to_wire(self.ring()))
+    }
+
+    /// The members of the view, including excluded ones.
+    pub fn members(&self) -> &BTreeSet<NodeId> {
+        self.membership.members()
+    }
+
+    pub fn is_member(&self, node: NodeId) -> bool {
+        self.members().contains(&node)
+    }
+
+    /// Whether the node with this name is in the view.
+    pub fn is_member_named(&self, name: &str) -> bool {
+        self.node_named(name).is_some_and(|node| self.is_member(node))
+    }
+
+    pub fn is_in_sync(&self) -> bool {
+        self.membership.is_in_sync()
+    }
+
+    /// Whether the view in which this member last synchronized has quorum.
+    pub fn has_quorum(&self) -> bool {
+        self.membership.has_quorum()
+    }
+
+    pub fn is_coordinator(&self) -> bool {
+        self.membership.coordinator() == Some(self.local())
+    }
+
+    /// Whether a message comes from the coordinator of the current ring. Orders from anyone else are ignored (D1).
+    pub fn is_from_coordinator(&self, from: NodeId, ring: Option<&Ring>) -> bool {
+        self.membership.coordinator() == Some(from) && ring_from_wire(ring) == self.ring()
+    }
+
+    /// Whether all members support a capability. They get the same answer at the same position in the message order.
+    pub fn all_support(&self, capability: Capability) -> bool {
+        self.membership.capabilities().all_support(capability)
+    }
+
+    pub fn replica(&self) -> &Replica {
+        self.cib.replica()
+    }
+
+    /// The CIB document.
+    pub fn document(&self) -> &Element {
+        self.replica().cib()
+    }
+
+    /// The value of a cluster property.
+    pub fn property(&self, name: &str) -> Option<&str> {
+        status::property(self.document(), name)
+    }
+
+    pub fn standing(&self, node: NodeId) -> Option<Standing> {
+        status::standing(self.document(), node)
+    }
+}
+
+/// The context, with write access to the status section of the CIB.
+///
+/// All members must write the same status, so it is given only to code that runs at a fixed position in the message
+/// order, or before the first view.
+#[derive(Debug)]
+pub struct StatusWriter<'a>(&'a mut Context);
+
+impl Deref for StatusWriter<'_> {
+    type Target = Context;
+
+    fn deref(&self) -> &Context {
+        self.0
+    }
+}
+
+impl StatusWriter<'_> {
+    /// Changes the status. Returns whether it differs afterwards; only then does the version advance.
+    pub fn update(&mut self, change: impl FnOnce(&mut Element)) -> bool {
+        self.0.cib.update_status(change)
+    }
+
+    /// Like [`StatusWriter::update`], but faster, for a change that is known to make a difference.
+    pub fn change(&mut self, change: impl FnOnce(&mut Element)) {
+        self.0.cib.change_status(change);
+    }
+
+    /// Drops the state of a node without advancing the version.
+    pub fn forget_node(&mut self, node: NodeId) {
+        self.0.cib.forget_node_state(node);
+    }
+
+    /// Writes the durable parts of the status to disk: announced restarts, leases and ticket revocations.
+    pub fn persist(&mut self, out: &mut Outbox) {
+        self.0.cib.write_mark(self.0.now.mono, out);
+    }
+}

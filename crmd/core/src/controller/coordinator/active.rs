@@ -1,0 +1,512 @@
+//! The state that exists only on the coordinator, and the interplay of its planner and its transitions.
+//!
+//! Nothing slow holds up what does not depend on it. An aborted transition gets a moment to finish the actions that it
+//! has started. The next plan is then made beside it, and omits only the resources that are related to an operation
+//! that is still running.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use crm_core::cib::Patch;
+use crm_core::scalar::milliseconds;
+use crm_core::scheduler::{Input, schedule};
+use crm_core::transition::{Action, ActionKind, Ending, Executor, Graph};
+use crm_messaging::group::NodeId;
+use crm_messaging::proto::peer::envelope::Body;
+use crm_messaging::proto::peer::{Result as OpResult, Step};
+
+use super::describe::describe;
+use super::graph::{limits, probe_before_leaving, probe_before_promoting};
+use super::hold::Hold;
+use super::input::{self, has_lost_node, is_left_alone, misses_a_member, pending};
+use super::overdue::{self, Overdue};
+use super::planner::{Planner, Urgency};
+use super::related::Related;
+use super::transitions::Transitions;
+use super::{Activity, Counters};
+use crate::controller::commits::by_cluster;
+use crate::controller::context::Context;
+use crate::controller::events::{Change, Event};
+use crate::controller::outbox::Outbox;
+use crate::controller::replica::Chain;
+use crate::controller::requests::Asker;
+use crate::controller::{Effect, Planned, Series, history, status};
+
+/// The pause after transitions have been found to loop.
+const LOOP_PAUSE: Duration = Duration::from_secs(2);
+/// The longest time that stops wait for the probes of a member that has just joined.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Clients that may wait for the cluster to become idle.
+const MAX_IDLE_WAITERS: usize = 1024;
+
+#[derive(Debug)]
+pub(super) struct Coordinator {
+    planner: Planner,
+    transitions: Transitions,
+    overdue: Overdue,
+    /// The value of `have-watchdog` and the configuration for which the cluster facts were last checked.
+    checked_facts: Option<(bool, Chain)>,
+    /// Members that had no history when this coordinator began, and until when stops wait for their probes.
+    newcomers: (BTreeSet<NodeId>, Duration),
+    /// The check for nodes to fence ahead of the plan has been made.
+    has_fenced_ahead: bool,
+    idle_waiters: Vec<Asker>,
+}
+
+impl Coordinator {
+    pub(super) fn new(reason: &str) -> Coordinator {
+        Coordinator {
+            planner: Planner::new(reason),
+            transitions: Transitions::default(),
+            overdue: Overdue::default(),
+            checked_facts: None,
+            newcomers: Default::default(),
+            has_fenced_ahead: false,
+            idle_waiters: Vec::new(),
+        }
+    }
+
+    pub(super) fn with_newcomers(self, cx: &Context) -> Coordinator {
+        let unknown = cx
+            .members()
+            .iter()
+            .copied()
+            .filter(|node| !status::is_known_to_run(cx.document(), *node));
+        Coordinator { newcomers: (unknown.collect(), cx.now.mono + PROBE_TIMEOUT), ..self }
+    }
+
+    pub(super) fn transitions(&self) -> &Transitions {
+        &self.transitions
+    }
+
+    pub(super) fn transitions_mut(&mut self) -> &mut Transitions {
+        &mut self.transitions
+    }
+
+    pub(super) fn scheduler_error(&self) -> Option<String> {
+        self.planner.error().map(|error| format!("no plan could be made: {error}"))
+    }
+
+    pub(super) fn activity(&self, cx: &Context, hold: &Hold) -> Activity {
+        if !self.transitions.is_empty() {
+            Activity::Executing
+        } else if hold.is_active(cx) {
+            Activity::WaitingForNodes
+        } else if self.planner.is_busy() || pending(cx).next().is_some() {
+            Activity::Planning
+        } else {
+            Activity::Idle
+        }
+    }
+
+    pub(super) fn wake_at(&self) -> Option<Duration> {
+        let interrupt = self.interruption().map(|(at, _)| at);
+        [
+            self.planner.wake_at(),
+            self.transitions.wake_at(),
+            interrupt,
+            Some(self.overdue.wake_at()),
+        ]
+        .into_iter()
+        .flatten()
+        .min()
+    }
+
+    /// When and why the current transition is aborted for a change that could wait a moment.
+    fn interruption(&self) -> Option<(Duration, &str)> {
+        self.planner.interruption().filter(|_| self.transitions.is_progressing())
+    }
+
+    pub(super) fn add_idle_waiter(&mut self, asker: Asker) -> Option<Asker> {
+        if !self.idle_waiters.contains(&asker) {
+            self.idle_waiters.push(asker);
+        }
+        (self.idle_waiters.len() > MAX_IDLE_WAITERS).then(|| self.idle_waiters.remove(0))
+    }
+
+    pub(super) fn has_idle_waiters(&self) -> bool {
+        !self.idle_waiters.is_empty()
+    }
+
+    pub(super) fn take_idle_waiters(&mut self) -> Vec<Asker> {
+        std::mem::take(&mut self.idle_waiters)
+    }
+
+    /// Aborts the current transition, and makes a plan due.
+    fn replan(&mut self, cx: &Context, reason: &str) {
+        self.planner.request(cx, reason, Urgency::Now);
+        self.transitions.abort(reason);
+    }
+
+    pub(super) fn on_change(
+        &mut self,
+        cx: &Context,
+        change: Change,
+        hold: &mut Hold,
+        out: &mut Outbox,
+    ) {
+        match change {
+            Change::Urgent { reason } => self.replan(cx, &reason),
+            Change::Configuration => {
+                let reason = "the configuration has changed";
+                self.planner.request_for_commit(cx, reason);
+                self.transitions.abort(reason);
+            }
+            Change::Attribute { name } => {
+                self.planner.request(
+                    cx,
+                    &format!("the attribute {name} has changed"),
+                    Urgency::Soon,
+                );
+            }
+            Change::Result { result, failed } => self.on_result(cx, &result, failed),
+            Change::History { resource } => self.planner.note_resource(&resource),
+            Change::RecurringEnded { node, resource, reason } => {
+                if self.transitions.fail_recurring(&cx.name_of(node), &resource) {
+                    self.replan(cx, &reason);
+                }
+            }
+            Change::OrderRefused { key } => {
+                self.transitions.finish(cx, &key, Ending::Failed);
+                self.replan(cx, "the daemon of a node is restarting");
+                // Nothing has run that takes time, so the next plan would follow at once.
+                self.check_for_loop(cx, hold, out);
+            }
+            Change::StatusActionDone { key } => {
+                self.transitions.finish(cx, &key, Ending::Done);
+                // The plan that ordered this was based on the history that is now erased.
+                self.planner.request(cx, "the history has changed", Urgency::Later);
+            }
+            Change::FencingRecorded { target, action, success } => {
+                if success && action != "on" {
+                    self.planner.note_fenced(&target);
+                }
+                let ending = if success { Ending::Done } else { Ending::Failed };
+                if !self.transitions.finish_fencing(&target, &action, ending) || !success {
+                    self.replan(cx, "a node has been fenced, or could not be");
+                }
+            }
+            Change::FencingAbandoned { target, action, reason } => {
+                self.transitions.finish_fencing(&target, &action, Ending::Failed);
+                self.replan(cx, &reason);
+            }
+        }
+    }
+
+    /// A result either completes an action of the current transition as expected, or requires a new plan.
+    fn on_result(&mut self, cx: &Context, result: &OpResult, failed: bool) {
+        self.planner.note_resource(&result.resource);
+        let reason = match history::is_discovery(result) {
+            _ if !failed => format!("{} has a new result", result.operation_key),
+            true => format!("{} was found running", result.resource),
+            false => format!("{} failed", result.operation_key),
+        };
+        if !self.transitions.on_result(cx, &result.key, failed.then_some(&reason)) || failed {
+            self.replan(cx, &reason);
+        }
+    }
+
+    fn check_for_loop(&mut self, cx: &Context, hold: &mut Hold, out: &mut Outbox) {
+        if self.transitions.note_productive(cx.now.mono) {
+            hold.pause_until(cx.now.mono + LOOP_PAUSE);
+            out.warn("transitions keep repeating without the cluster becoming idle: pausing");
+        }
+    }
+
+    pub(super) fn commit_cluster_facts(
+        &mut self,
+        cx: &Context,
+        have_watchdog: bool,
+        is_cold_start: bool,
+        out: &mut Outbox,
+    ) {
+        let chain = cx.replica().chain();
+        let is_current = |(watchdog, seen): (bool, Chain)| {
+            watchdog == have_watchdog && (seen == chain || !misses_a_member(cx))
+        };
+        if self.checked_facts.replace((have_watchdog, chain)).is_some_and(is_current) {
+            return;
+        }
+        let mut new = cx.document().clone();
+        input::add_cluster_facts(
+            &mut new,
+            cx.settings(),
+            |node| cx.cib.is_listed(node),
+            have_watchdog,
+        );
+        if is_cold_start {
+            // The count of status updates starts anew, so only a new epoch keeps the version from decreasing (C2). The
+            // commit fills in the time.
+            new.set_attr("cib-last-written", "");
+        }
+        let patch = Patch::between(cx.document(), &new);
+        if !patch.is_empty() {
+            out.raise(Event::ClusterCommit { patch, note: Box::new(by_cluster("crmd")) });
+        }
+    }
+
+    pub(super) fn check_timers(&mut self, cx: &Context, out: &mut Outbox) {
+        if self.planner.is_recheck_due(cx) {
+            self.replan(cx, "time has passed");
+        }
+        let late = self.transitions.fail_late_actions(cx.now.mono);
+        if late.is_empty() {
+            return;
+        }
+        let keys: Vec<&str> = late.iter().map(|action| action.key.as_str()).collect();
+        out.warn(format!("timed out waiting for the result of {}", keys.join(", ")));
+        self.replan(cx, "an action has timed out");
+        for action in late {
+            let node = action.node.as_ref().and_then(|node| cx.node_named(&node.name));
+            if let (Some(node), Some(resource)) = (node, &action.resource) {
+                overdue::give_up(cx, node, &resource.id, out);
+            }
+        }
+    }
+
+    pub(super) fn check_overdue(&mut self, cx: &Context, out: &mut Outbox) {
+        self.overdue.check(cx, |key| self.transitions.owns(cx, key), out);
+    }
+
+    /// All resources of a lost node wait for its fencing, and the need for that does not depend on them. So, once per
+    /// view, the scheduler runs on the nodes and fence devices alone, which is fast. The full plan finds the job running.
+    pub(super) fn fence_ahead_of_plan<'a>(
+        &mut self,
+        cx: &Context,
+        large_cluster: usize,
+        ordered: impl Iterator<Item = &'a str>,
+        out: &mut Outbox,
+    ) {
+        if std::mem::replace(&mut self.has_fenced_ahead, true) {
+            return;
+        }
+        let resources =
+            cx.document().at(&["configuration", "resources"]).map_or(0, |all| all.nodes().len());
+        let is_large = resources * cx.nodes().len() >= large_cluster;
+        // That delay depends on what runs where.
+        let delay = cx.property("priority-fencing-delay").and_then(milliseconds);
+        if !is_large || delay.unwrap_or(0) > 0 || !has_lost_node(cx) || misses_a_member(cx) {
+            return;
+        }
+        let Some(document) = input::without_services(input::scheduler_input(cx)) else { return };
+        let graph = schedule(&Input::new(&document, cx.moment())).graph;
+        // A device may have powered off an ordered target already, with the record still on its way.
+        let members = cx.members().iter().map(|&member| cx.name_of(member));
+        let spared: Vec<String> = members.chain(ordered.map(str::to_string)).collect();
+        let fences_lost_node = |action: &Action| {
+            action.operation == "stonith"
+                && action.meta("stonith_action") != Some("on")
+                && action.node.as_ref().is_some_and(|node| !spared.contains(&node.name))
+        };
+        self.overdue.postpone(cx.now.mono);
+        for (ix, action) in graph.included() {
+            if fences_lost_node(action) && graph.inputs(ix).is_empty() {
+                out.raise(Event::FencingNeeded(Box::new(action.clone())));
+            }
+        }
+    }
+
+    pub(super) fn end_transitions(&mut self, cx: &Context, hold: &mut Hold, out: &mut Outbox) {
+        let now = cx.now.mono;
+        // This comes after the first actions have started, so that every plan makes progress.
+        if let Some(reason) =
+            self.interruption().filter(|(at, _)| now >= *at).map(|(_, reason)| reason.to_string())
+        {
+            self.transitions.abort(&reason);
+        }
+        if self.transitions.drop_finished_tails() {
+            self.planner.request(
+                cx,
+                "the last operation of an earlier transition has finished",
+                Urgency::Soon,
+            );
+        }
+        let Some(ended) = self.transitions.end_current(now) else { return };
+        let (number, complete, all) = (ended.number, ended.complete, ended.all);
+        let failed = ended.abort_reason.is_none() && complete < all;
+        let text = match ended.abort_reason {
+            None => format!("transition {number} is complete"),
+            Some(reason) => {
+                self.planner.request(cx, &reason, Urgency::Now);
+                format!("transition {number} ended early ({complete} of {all}): {reason}")
+            }
+        };
+        if failed {
+            out.warn(format!(
+                "transition {number} could not be finished: {complete} of {all} actions"
+            ));
+        }
+        if complete > 0 {
+            self.check_for_loop(cx, hold, out);
+        }
+        out.send(Body::Step(Step {
+            number,
+            text,
+            failed,
+            ring: cx.wire_ring(),
+            ..Step::default()
+        }));
+    }
+
+    pub(super) fn start_planning(
+        &mut self,
+        cx: &Context,
+        hold: &Hold,
+        must_stop: bool,
+        counters: &mut Counters,
+        out: &mut Outbox,
+    ) {
+        let is_blocked =
+            || self.transitions.has_current() || hold.is_active(cx) || misses_a_member(cx);
+        if self.planner.start(cx, is_blocked, must_stop, counters.plan + 1) {
+            counters.plan += 1;
+            out.push(Effect::Plan {
+                generation: counters.plan,
+                cib: input::scheduler_input(cx),
+                now_s: cx.now.wall_ms / 1000,
+            });
+        }
+    }
+
+    pub(super) fn on_planned(
+        &mut self,
+        cx: &Context,
+        planned: Planned,
+        counters: &mut Counters,
+        out: &mut Outbox,
+    ) {
+        let generation = planned.generation;
+        // Numbers the transition, keeps its input on this node, and reports it to all members.
+        let mut announce = |series: Series, summary: String, detail: String, out: &mut Outbox| {
+            counters.transition += 1;
+            let number = counters.transition;
+            out.push(Effect::KeepInput { generation, series, number });
+            let (text, input) = (format!("transition {number}: {summary}"), series.name(number));
+            out.send(Body::Step(Step {
+                number,
+                text,
+                input,
+                detail,
+                failed: series == Series::Error,
+                ring: cx.wire_ring(),
+            }));
+            number
+        };
+        let graph = match self.planner.finish(cx, planned) {
+            Some(Ok(graph)) => graph,
+            Some(Err(error)) => {
+                announce(
+                    Series::Error,
+                    format!("no plan could be made: {error}"),
+                    String::new(),
+                    out,
+                );
+                return out.warn(error);
+            }
+            None => return,
+        };
+        out.raise(Event::FencingPlanned(planned_fencing(&graph)));
+        if graph.is_empty() {
+            return;
+        }
+        let summary =
+            format!("{} action{}", graph.work(), if graph.work() == 1 { "" } else { "s" });
+        let fences = graph.included().any(|(_, action)| action.operation == "stonith");
+        let detail = describe(&graph);
+        let mut executor = Executor::new(
+            probe_before_promoting(probe_before_leaving(graph)),
+            limits(cx.document()),
+        );
+        let is_reduced = self.withhold_busy(cx, &mut executor)
+            | withhold_absent(cx, &mut executor)
+            | self.withhold_stops(cx, &mut executor);
+        // If nothing is left, the outstanding results lead to the next plan.
+        if !is_reduced || executor.has_work() {
+            let number =
+                announce(if fences { Series::Warn } else { Series::Input }, summary, detail, out);
+            self.transitions.begin(executor, number);
+        }
+    }
+
+    /// Omits what is related to a running operation, or to something that has changed since the plan's input was taken.
+    /// Returns whether there is any such thing.
+    fn withhold_busy(&self, cx: &Context, executor: &mut Executor) -> bool {
+        let stale = self.planner.stale();
+        let mut busy: BTreeSet<String> = stale.resources.clone();
+        let mut busy_nodes = BTreeSet::new();
+        for (member, resource, _) in pending(cx) {
+            busy.insert(history::base(resource).to_string());
+            busy_nodes.insert(cx.name_of(member));
+        }
+        busy.extend(self.transitions.tail_resources());
+        if busy.is_empty() && stale.fenced.is_empty() {
+            return false;
+        }
+        let related = Related::new(cx.document(), &busy);
+        executor.withhold(|action: &Action| {
+            let node = action.node.as_ref().map(|node| &node.name);
+            match action.operation.as_str() {
+                "stonith" => node.is_some_and(|node| stale.fenced.contains(node)),
+                // The node would leave with an operation whose outcome is unknown.
+                "do_shutdown" => node.is_some_and(|node| busy_nodes.contains(node)),
+                _ => action.resource.as_ref().is_some_and(|r| related.has(history::base(&r.id))),
+            }
+        });
+        true
+    }
+
+    /// Omits stops while members that have just joined are probed. Their daemons may only have restarted, and a plan
+    /// that takes them for empty would move resources to them. Returns whether it omits any.
+    fn withhold_stops(&mut self, cx: &Context, executor: &mut Executor) -> bool {
+        let (newcomers, until) = &self.newcomers;
+        let is_planned = executor.graph().included().any(|(_, action)| {
+            let node = action.node.as_ref().and_then(|node| cx.node_named(&node.name));
+            action.key.ends_with("_monitor_0") && node.is_some_and(|node| newcomers.contains(&node))
+        });
+        let is_running = pending(cx).any(|(node, _, op)| {
+            newcomers.contains(&node) && op.attr("operation") == Some("monitor")
+        });
+        if cx.now.mono >= *until || !cx.has_quorum() || !(is_planned || is_running) {
+            return false;
+        }
+        let is_stop = |action: &Action| {
+            matches!(action.operation.as_str(), "stop" | "demote" | "migrate_to")
+                && action.kind == ActionKind::RscOp
+        };
+        if !executor.graph().included().any(|(_, action)| is_stop(action)) {
+            return false;
+        }
+        executor.withhold(is_stop);
+        self.planner.await_probes(cx);
+        true
+    }
+}
+
+/// Omits operations on nodes that cannot take orders. They are planned again when the node returns or its lease expires.
+/// Returns whether there is such a node.
+fn withhold_absent(cx: &Context, executor: &mut Executor) -> bool {
+    let absent = cx.nodes().iter().filter(|(node, _)| is_left_alone(cx.document(), **node));
+    let absent: BTreeSet<&String> = absent.map(|(_, name)| name).collect();
+    if absent.is_empty() {
+        return false;
+    }
+    executor.withhold(|action| {
+        action.kind == ActionKind::RscOp
+            && action.node.as_ref().is_some_and(|node| absent.contains(&node.name))
+    });
+    true
+}
+
+/// The target and the action of each fencing action in a graph.
+fn planned_fencing(graph: &Graph) -> Vec<(String, String)> {
+    let actions =
+        graph.included().map(|(_, action)| action).filter(|action| action.operation == "stonith");
+    actions
+        .filter_map(|a| {
+            Some((
+                a.node.as_ref()?.name.clone(),
+                a.meta("stonith_action").unwrap_or_default().to_string(),
+            ))
+        })
+        .collect()
+}

@@ -1,0 +1,71 @@
+//! The limits and the extra ordering that the coordinator adds to the scheduler's graph.
+
+use std::collections::BTreeMap;
+
+use crm_core::cib::Element;
+use crm_core::transition::{Action, ActionIx, Graph, Limits, Presence};
+
+use crate::controller::history;
+use crate::controller::status::property;
+
+/// The default of `batch-limit`: how many actions may be in flight.
+const BATCH_LIMIT: usize = 256;
+
+/// How many actions may be in flight, by the cluster properties. Without `node-action-limit`, the executors apply their
+/// own limits.
+pub(super) fn limits(cib: &Element) -> Limits {
+    let number = |name: &str, without: usize| {
+        let value = property(cib, name).and_then(|v| v.trim().parse().ok());
+        value.filter(|n: &usize| *n > 0).unwrap_or(without)
+    };
+    Limits {
+        all: number("batch-limit", BATCH_LIMIT),
+        node: number("node-action-limit", usize::MAX),
+        migrations: number("migration-limit", usize::MAX),
+    }
+}
+
+/// A resource is promoted only when all its probes are done. The scheduler orders just starts after probes, as Pacemaker's
+/// does, so it would promote a running instance beside a promoted one on a node whose daemon has only restarted.
+pub(super) fn probe_before_promoting(mut graph: Graph) -> Graph {
+    let mut probes: BTreeMap<&str, Vec<ActionIx>> = BTreeMap::new();
+    let mut promotions = Vec::new();
+    for (ix, action) in graph.included() {
+        let Some(resource) = action.resource.as_ref().map(|r| history::base(&r.id)) else {
+            continue;
+        };
+        match (action.operation.as_str(), action.interval_ms()) {
+            ("monitor", 0) => probes.entry(resource).or_default().push(ix),
+            ("promote", _) => promotions.push((resource, ix)),
+            _ => {}
+        }
+    }
+    let mut edges = Vec::new();
+    for (resource, promotion) in promotions {
+        edges.extend(probes.get(resource).into_iter().flatten().map(|probe| (*probe, promotion)));
+    }
+    for (probe, promotion) in edges {
+        graph.order(probe, promotion, Presence::Trigger);
+    }
+    graph
+}
+
+/// A node leaves only when its probes are done (D6), because a daemon that is stopped right after its restart may have
+/// resources that are not known yet. If a probe finds one, the next plan stops it.
+pub(super) fn probe_before_leaving(mut graph: Graph) -> Graph {
+    let on = |a: &Action| a.node.as_ref().map(|n| n.name.clone());
+    let leaving: Vec<_> = graph
+        .included()
+        .filter(|(_, a)| a.operation == "do_shutdown")
+        .map(|(ix, a)| (ix, on(a)))
+        .collect();
+    for (shutdown, node) in leaving {
+        let probes: Vec<_> = graph
+            .included()
+            .filter(|(_, a)| a.operation == "monitor" && a.interval_ms() == 0 && on(a) == node)
+            .map(|(ix, _)| ix)
+            .collect();
+        probes.into_iter().for_each(|p| graph.order(p, shutdown, Presence::Trigger));
+    }
+    graph
+}

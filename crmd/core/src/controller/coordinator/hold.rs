@@ -1,0 +1,93 @@
+//! Periods in which nothing is planned, because absent nodes may be about to join or may still run resources.
+
+use std::time::Duration;
+
+use crm_core::scalar::milliseconds;
+
+use crate::controller::context::Context;
+use crate::controller::leases::{HUNG_MARGIN, MARGIN, longest_lease};
+use crate::controller::membership::Exchange;
+use crate::controller::status::{self, Standing};
+use crate::controller::wire::ring_from_wire;
+
+/// How long a cold start without fencing waits for absent nodes.
+const COLD_START: Duration = Duration::from_millis(1500);
+/// The same if absent nodes would be fenced: the default of `dc-deadtime`.
+const COLD_START_FENCING: Duration = Duration::from_secs(20);
+/// How long a partition that regains quorum waits for nodes that are still absent.
+const STRAGGLERS: Duration = Duration::from_millis(700);
+
+#[derive(Debug, Default)]
+pub(super) struct Hold {
+    until: Option<Duration>,
+    /// Until when a silent member may be running resources that no replica knows of.
+    silent_until: Option<Duration>,
+}
+
+impl Hold {
+    pub(super) fn until(&self) -> Option<Duration> {
+        self.until
+    }
+
+    pub(super) fn is_active(&self, cx: &Context) -> bool {
+        self.until.is_some_and(|until| cx.now.mono < until)
+    }
+
+    pub(super) fn expire(&mut self, cx: &Context) {
+        self.until.take_if(|until| cx.now.mono >= *until);
+    }
+
+    pub(super) fn pause_until(&mut self, until: Duration) {
+        self.until = Some(until);
+    }
+
+    pub(super) fn release(&mut self) {
+        self.until = None;
+    }
+
+    pub(super) fn after_view(&mut self, cx: &Context, had_quorum: bool, is_cold_start: bool) {
+        let now = cx.now.mono;
+        let absent = || cx.nodes().keys().filter(|node| !cx.is_member(**node));
+        let gains_quorum = cx.has_quorum() && !had_quorum;
+        if is_cold_start {
+            let wait = match cx.property("dc-deadtime").and_then(milliseconds) {
+                Some(ms) => Duration::from_millis(ms),
+                None if cx.fences_unknown_nodes() && status::has_resources(cx.document()) => {
+                    COLD_START_FENCING
+                }
+                None => COLD_START,
+            };
+            // Nodes that were down before this daemon restarted are not about to start.
+            let is_waiting = absent().any(|node| cx.standing(*node) != Some(Standing::Left));
+            self.until = is_waiting.then_some(now + wait);
+        } else if gains_quorum {
+            // Links recover one after the other, so an absent node may be only a moment behind.
+            self.until = Some(now + STRAGGLERS);
+        }
+        if gains_quorum && cx.relies_on_leases() {
+            // An absent node may have had quorum until a moment ago, together with some of these members.
+            self.until = self.until.max(Some(now + longest_lease(cx, absent()) + MARGIN));
+        }
+        if absent().next().is_none() {
+            self.until = None;
+        }
+        if !cx.membership.silent_members().is_empty() {
+            self.until = self.until.max(self.silent_until);
+        }
+    }
+
+    /// The members have synchronized without one that hangs. Its resources are known only if the winning status has had
+    /// quorum up to this view. Otherwise it may have been in another quorum, of which no member has a trace, and nothing
+    /// is planned until its supervisor has stopped its resources or replaced its daemon.
+    pub(super) fn after_exchange(&mut self, cx: &Context, exchange: &Exchange) {
+        let latest = exchange.hellos.values().map(|hello| hello.last_quorate).max();
+        let is_current = exchange.holders().next().is_some_and(|holder| {
+            let ring = holder.position.as_ref().map(|at| ring_from_wire(at.ring.as_ref()).seq);
+            ring == Some(holder.last_quorate) && ring == latest
+        });
+        let silent = cx.membership.silent_members();
+        if !is_current && !silent.is_empty() && !cx.fences_unknown_nodes() {
+            self.silent_until = Some(cx.now.mono + longest_lease(cx, silent) + HUNG_MARGIN);
+        }
+    }
+}

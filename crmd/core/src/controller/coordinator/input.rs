@@ -1,0 +1,173 @@
+//! What the coordinator reads from the CIB, what it adds to the configuration, and the scheduler's input.
+
+use std::collections::BTreeMap;
+
+use crm_core::cib::Element;
+use crm_core::cib::remote::remove_remote_nodes;
+use crm_messaging::group::NodeId;
+
+use crate::controller::attributes::private;
+use crate::controller::context::Context;
+use crate::controller::roster::removed;
+use crate::controller::status::{self, Standing, property, property_is_on};
+use crate::controller::{Settings, history, holds};
+
+/// The non-recurring operations whose result a member has yet to report: the member, the resource and the entry.
+pub(super) fn pending(cx: &Context) -> impl Iterator<Item = (NodeId, &str, &Element)> {
+    cx.members().iter().flat_map(|&member| {
+        let once = history::pending(cx.document(), member)
+            .filter(|(_, op)| op.attr("interval") == Some("0"));
+        once.map(move |(resource, op)| (member, resource, op))
+    })
+}
+
+/// Whether an expected node has been lost, and this partition may fence it.
+pub(super) fn has_lost_node(cx: &Context) -> bool {
+    let is_lost = |&node: &NodeId| {
+        !cx.is_member(node)
+            && cx.standing(node) == Some(Standing::Lost)
+            && status::is_expected(cx.document(), node)
+    };
+    cx.may_act() && cx.is_fencing_enabled() && cx.nodes().keys().any(is_lost)
+}
+
+/// Whether the entry of a member has been erased, and this view may restore it. No sensible plan can be made before.
+pub(super) fn misses_a_member(cx: &Context) -> bool {
+    // A removed node stays a member until it has handed over its resources.
+    let mut listed = cx.members().iter().filter(|node| cx.cib.is_listed(**node));
+    cx.may_commit() && listed.any(|node| !status::has_entry(cx.document(), *node))
+}
+
+/// The document that the scheduler gets.
+pub(super) fn scheduler_input(cx: &Context) -> Element {
+    let mut input = planning_view(cx.document(), cx.has_quorum(), cx.nodes());
+    removed::restore_entries(cx, &mut input);
+    removed::mark_unlisted(cx, &mut input);
+    if cx.is_outdated() {
+        freeze(&mut input);
+    }
+    input
+}
+
+/// Makes the scheduler keep what runs, and do nothing else.
+fn freeze(input: &mut Element) {
+    input.set_attr("have-quorum", "0");
+    let config = input.child_or_insert("configuration").child_or_insert("crm_config");
+    let is_policy = |pair: &Element| pair.attr("name") == Some("no-quorum-policy");
+    config.children_mut().for_each(|set| set.retain(|pair| !is_policy(pair)));
+    let pair = Element::new("nvpair")
+        .with("id", "outdated-policy")
+        .with("name", "no-quorum-policy")
+        .with("value", "freeze");
+    let mut set = Element::new("cluster_property_set").with("id", "outdated");
+    set.push(pair);
+    config.push(set);
+}
+
+/// The document with the adjustments for leases, restarts and holds.
+///
+/// Without fencing, a partition without quorum stops its resources under every policy but `ignore`. On the other side,
+/// a lost node is shown as in maintenance until its lease has expired, so that its resources are left alone. So is a
+/// node whose daemon restarts, and an offline node on which resources are held. Their monitors cannot be cancelled.
+fn planning_view(cib: &Element, quorate: bool, nodes: &BTreeMap<NodeId, String>) -> Element {
+    let mut view = private::published(cib);
+    remove_remote_nodes(&mut view);
+    for (&node, name) in nodes {
+        let held = holds::in_force(cib, node);
+        if !held.is_empty() {
+            holds::show(&mut view, node, name, &held);
+        }
+        if is_left_alone(cib, node) {
+            history::forget_all_recurring(&mut view, node);
+            status::set_standing(&mut view, node, name, Standing::Member);
+            status::set_transient(&mut view, name, "maintenance", Some("true"));
+        }
+    }
+    let fencing = property_is_on(cib, "stonith-enabled", true);
+    let policy = property(cib, "no-quorum-policy").unwrap_or("stop");
+    if quorate || fencing || matches!(policy, "ignore" | "stop") {
+        return view;
+    }
+    if let Some(config) = view.at_mut(&["configuration", "crm_config"]) {
+        for set in config.children_mut() {
+            if let Some(p) = set.find_child_mut(|p| p.attr("name") == Some("no-quorum-policy")) {
+                p.set_attr("value", "stop");
+            }
+        }
+    }
+    view
+}
+
+/// Whether the scheduler is shown a node as a member in maintenance although the node cannot take orders.
+pub(super) fn is_left_alone(cib: &Element, node: NodeId) -> bool {
+    matches!(status::standing(cib, node), Some(Standing::Leased | Standing::Away))
+        || !holds::in_force(cib, node).is_empty()
+}
+
+/// Adds the node entries, and the properties that the cluster maintains, where Pacemaker keeps them.
+pub(super) fn add_cluster_facts(
+    cib: &mut Element,
+    settings: &Settings,
+    is_listed: impl Fn(NodeId) -> bool,
+    watchdog: bool,
+) {
+    let configuration = cib.child_or_insert("configuration");
+    let nodes = configuration.child_or_insert("nodes");
+    for (&node, name) in &settings.nodes {
+        let id = node.to_string();
+        match nodes.find_child_mut(|n| n.id() == Some(&id)) {
+            Some(node) => node.set_attr("uname", name),
+            None if !is_listed(node) => {}
+            None => nodes.push(Element::new("node").with("id", &id).with("uname", name)),
+        }
+    }
+    let config = configuration.child_or_insert("crm_config");
+    let is_set = |c: &Element| c.name() == "cluster_property_set";
+    if config.position(is_set).is_none() {
+        config.push(Element::new("cluster_property_set").with("id", "cib-bootstrap-options"));
+    }
+    let Some(set) = config.find_child_mut(is_set) else { return };
+    let set_id = set.id().unwrap_or("cib-bootstrap-options").to_string();
+    let facts = [
+        ("have-watchdog", if watchdog { "true" } else { "false" }),
+        ("dc-version", &settings.version),
+        ("cluster-infrastructure", "corosync"),
+        ("cluster-name", &settings.cluster_name),
+    ];
+    for (name, value) in facts {
+        match set.find_child_mut(|p| p.attr("name") == Some(name)) {
+            // The administrator may have named the cluster otherwise.
+            Some(_) if name == "cluster-name" => {}
+            Some(pair) => pair.set_attr("value", value),
+            None => set.push(
+                Element::new("nvpair")
+                    .with("id", format!("{set_id}-{name}"))
+                    .with("name", name)
+                    .with("value", value),
+            ),
+        }
+    }
+}
+
+/// The document with no resources but fence devices; none if these refer to something else. Everything that decides
+/// whether they are managed is kept, because no node is fenced if nothing is managed.
+pub(super) fn without_services(mut cib: Element) -> Option<Element> {
+    let configuration = cib.child_mut("configuration")?;
+    if let Some(constraints) = configuration.child_mut("constraints") {
+        constraints.retain(|constraint| constraint.name() == "rsc_ticket");
+    }
+    let resources = configuration.child_mut("resources")?;
+    resources.retain(|top| top.descendants().any(|part| part.attr("class") == Some("stonith")));
+    if resources.descendants().any(|part| part.attr("id-ref").is_some()) {
+        return None;
+    }
+    let primitives = resources.descendants().filter(|part| part.name() == "primitive");
+    let kept: Vec<String> = primitives.filter_map(Element::id).map(str::to_string).collect();
+    let is_kept = |entry: &Element| kept.iter().any(|id| entry.id().map(history::base) == Some(id));
+    for state in cib.child_mut("status")?.children_mut() {
+        if let Some(histories) = state.at_mut(&["lrm", "lrm_resources"]) {
+            histories.retain(is_kept);
+        }
+    }
+    Some(cib)
+}

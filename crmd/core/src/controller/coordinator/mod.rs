@@ -1,0 +1,340 @@
+//! The coordinator (DC): it plans when something has changed, and executes the resulting transitions.
+//!
+//! [`Coordinator`] exists only on the member that coordinates, and starts empty after every view change: pending
+//! operations are in the status, and everything else follows from it (D4). [`Coordination`] is the interface on every
+//! member, with the little that has to outlive a coordinator.
+
+mod active;
+mod describe;
+mod graph;
+mod hold;
+mod input;
+mod load;
+mod overdue;
+mod planner;
+mod related;
+mod transitions;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crm_core::transition::Action;
+use crm_core::trouble::Kind as Trouble;
+use crm_messaging::group::{NodeId, RingId};
+use crm_messaging::proto::peer::envelope::Body;
+use crm_messaging::proto::peer::{AttributeChange, HandOver, Load, Step};
+
+use super::context::{Context, StatusWriter};
+use super::events::Change;
+use super::membership::{Capability, Exchange};
+use super::outbox::Outbox;
+use super::requests::Asker;
+use super::{Effect, Planned};
+use active::Coordinator;
+pub use transitions::Round;
+
+/// Nodes times top-level resources from which a plan takes more than a few milliseconds.
+const LARGE_CLUSTER: usize = 1000;
+
+/// What the coordinator is doing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Activity {
+    Executing,
+    WaitingForNodes,
+    /// A plan is due or being made, or results are outstanding that will lead to one.
+    Planning,
+    Idle,
+}
+
+/// Numbers that are never used twice.
+#[derive(Debug)]
+struct Counters {
+    /// The newest transition that this member knows of.
+    transition: u64,
+    /// The newest plan of this daemon.
+    plan: u64,
+}
+
+/// The coordinator, if this member is it, and what outlives it.
+#[derive(Debug)]
+pub struct Coordination {
+    active: Option<Coordinator>,
+    counters: Counters,
+    hold: hold::Hold,
+    loads: load::Loads,
+    /// The last ring in which this member has handed over.
+    handed_over_in: Option<RingId>,
+    /// No member had had quorum before the current view.
+    is_cold_start: bool,
+    large_cluster: usize,
+}
+
+impl Coordination {
+    pub fn new(last_transition: u64) -> Coordination {
+        Coordination {
+            active: None,
+            counters: Counters { transition: last_transition, plan: 0 },
+            hold: hold::Hold::default(),
+            loads: load::Loads::default(),
+            handed_over_in: None,
+            is_cold_start: false,
+            large_cluster: LARGE_CLUSTER,
+        }
+    }
+
+    #[cfg(test)]
+    pub fn treat_cluster_as_large(&mut self) {
+        self.large_cluster = 0;
+    }
+
+    pub fn is_active(&self) -> bool {
+        self.active.is_some()
+    }
+
+    /// None unless this member coordinates.
+    pub fn activity(&self, cx: &Context) -> Option<Activity> {
+        self.active.as_ref().map(|dc| dc.activity(cx, &self.hold))
+    }
+
+    pub fn wake_at(&self) -> Option<Duration> {
+        self.active.as_ref()?.wake_at().into_iter().chain(self.hold.until()).min()
+    }
+
+    /// The warning while planning waits for absent nodes.
+    pub fn hold_warning(&self, cx: &Context) -> Option<String> {
+        let absent: Vec<&NodeId> = cx.nodes().keys().filter(|node| !cx.is_member(**node)).collect();
+        let is_waiting = self.is_active() && self.hold.is_active(cx) && !absent.is_empty();
+        is_waiting.then(|| Trouble::WaitingForNodes.text(&[&cx.roster.names_of(absent)]))
+    }
+
+    /// Why the last scheduler run has failed.
+    pub fn scheduler_error(&self) -> Option<String> {
+        self.active.as_ref()?.scheduler_error()
+    }
+
+    // On every member.
+
+    /// Decides how long planning waits in a view that has just been synchronized.
+    pub fn hold_after_view(&mut self, cx: &Context, had_quorum: bool, is_cold_start: bool) {
+        self.hold.after_view(cx, had_quorum, is_cold_start);
+    }
+
+    /// Decides whether planning has to wait for members that were excluded from an exchange for their silence.
+    pub fn hold_for_silent_members(&mut self, cx: &Context, exchange: &Exchange) {
+        self.hold.after_exchange(cx, exchange);
+    }
+
+    pub fn release_hold(&mut self) {
+        self.hold.release();
+    }
+
+    pub fn step_down(&mut self) {
+        self.active = None;
+    }
+
+    /// Begins to coordinate if the view's agreement names this member.
+    pub fn take_over_after_view(&mut self, cx: &Context, is_cold_start: bool) {
+        self.is_cold_start = is_cold_start;
+        self.active = cx
+            .is_coordinator()
+            .then(|| Coordinator::new("the membership has changed").with_newcomers(cx));
+    }
+
+    /// Begins to coordinate if the previous coordinator has named this member.
+    pub fn take_over_after_hand_over(&mut self, cx: &Context) {
+        self.active =
+            cx.is_coordinator().then(|| Coordinator::new("the coordinator has handed over"));
+    }
+
+    /// The coordinator reports the start or the end of a transition.
+    pub fn on_step(&mut self, cx: &Context, from: NodeId, step: Step, out: &mut Outbox) {
+        if !cx.is_from_coordinator(from, step.ring.as_ref()) {
+            return;
+        }
+        // A successor continues the count.
+        self.counters.transition = self.counters.transition.max(step.number);
+        out.push(Effect::Event {
+            kind: "transition",
+            node: cx.name_of(from),
+            resource: String::new(),
+            text: step.text.clone(),
+            failed: step.failed,
+            step: Some(Box::new(step)),
+        });
+    }
+
+    /// Broadcasts how many operations this node accepts at a load of `percent` of its cores, if that has changed.
+    pub fn publish_load(&self, cx: &Context, percent: u32, cores: u32, out: &mut Outbox) {
+        self.loads.publish(cx, percent, cores, out);
+    }
+
+    pub fn on_load(&mut self, from: NodeId, load: &Load) {
+        self.loads.set(from, load.operations);
+    }
+
+    pub fn forget_load_of(&mut self, node: NodeId) {
+        self.loads.set(node, 0);
+    }
+
+    /// A node that has joined knows no loads, so all members publish theirs again.
+    pub fn forget_loads(&mut self) {
+        self.loads = load::Loads::default();
+    }
+
+    /// How many operations each busy node accepts at a time. A partition that `must_stop` everything is not throttled.
+    pub fn load_limits(&self, cx: &Context, must_stop: bool) -> BTreeMap<String, usize> {
+        if must_stop { BTreeMap::new() } else { self.loads.limits(cx) }
+    }
+
+    // On the coordinator. Elsewhere these do nothing.
+
+    pub fn on_change(&mut self, cx: &Context, change: Change, out: &mut Outbox) {
+        if let Some(dc) = &mut self.active {
+            dc.on_change(cx, change, &mut self.hold, out);
+        }
+    }
+
+    /// The scheduler has finished.
+    pub fn on_planned(&mut self, cx: &Context, planned: Planned, out: &mut Outbox) {
+        if let Some(dc) = &mut self.active {
+            dc.on_planned(cx, planned, &mut self.counters, out);
+        }
+    }
+
+    /// Hands over to a healthy member if this one's disk has failed. A running fence device is waited for, because the
+    /// successor would run it again.
+    pub fn hand_over(&mut self, cx: &Context, is_device_running: bool, out: &mut Outbox) {
+        // A member from before eras would ignore the message.
+        let can_hand_over = cx.all_support(Capability::Eras)
+            && !is_device_running
+            && self.handed_over_in != Some(cx.ring());
+        if self.is_active()
+            && can_hand_over
+            && cx.cib.has_failed_disk(cx.local())
+            && let Some(successor) = cx.membership.best_candidate(&cx.cib)
+        {
+            self.handed_over_in = Some(cx.ring());
+            out.send(Body::HandOver(HandOver { ring: cx.wire_ring(), to: successor.0 }));
+        }
+    }
+
+    /// Commits the node entries and the properties that the cluster maintains, if they are missing or outdated.
+    pub fn commit_cluster_facts(&mut self, cx: &Context, have_watchdog: bool, out: &mut Outbox) {
+        if let Some(dc) = &mut self.active {
+            dc.commit_cluster_facts(cx, have_watchdog, self.is_cold_start, out);
+        }
+    }
+
+    /// Ends an expired hold, triggers time-based plans, and fails actions that have timed out.
+    pub fn check_timers(&mut self, cx: &Context, out: &mut Outbox) {
+        if let Some(dc) = &mut self.active {
+            self.hold.expire(cx);
+            dc.check_timers(cx, out);
+        }
+    }
+
+    /// In a large cluster, requests the fencing of lost nodes before the plan is ready, except those already `ordered`.
+    pub fn fence_ahead_of_plan<'a>(
+        &mut self,
+        cx: &Context,
+        ordered: impl Iterator<Item = &'a str>,
+        out: &mut Outbox,
+    ) {
+        if let Some(dc) = self.active.as_mut().filter(|_| !self.hold.is_active(cx)) {
+            dc.fence_ahead_of_plan(cx, self.large_cluster, ordered, out);
+        }
+    }
+
+    /// Gives up on operations of earlier coordinators whose results have not arrived.
+    pub fn check_overdue(&mut self, cx: &Context, out: &mut Outbox) {
+        if let Some(dc) = &mut self.active {
+            dc.check_overdue(cx, out);
+        }
+    }
+
+    /// Starts the actions that are ready, up to the next fencing action, which it returns. The caller starts that one and
+    /// calls again with the same `round`, until the result is none.
+    pub fn start_actions(
+        &mut self,
+        cx: &Context,
+        round: &mut Round,
+        out: &mut Outbox,
+    ) -> Option<Action> {
+        self.active.as_mut()?.transitions_mut().start_actions(cx, round, out)
+    }
+
+    /// Aborts and ends transitions as their time comes.
+    pub fn end_transitions(&mut self, cx: &Context, out: &mut Outbox) {
+        if let Some(dc) = &mut self.active {
+            dc.end_transitions(cx, &mut self.hold, out);
+        }
+    }
+
+    /// Runs the scheduler if a plan is due. A partition that `must_stop` its resources does not wait for anything.
+    pub fn start_planning(&mut self, cx: &Context, must_stop: bool, out: &mut Outbox) {
+        if let Some(dc) = &mut self.active {
+            dc.start_planning(cx, &self.hold, must_stop, &mut self.counters, out);
+        }
+    }
+
+    /// The attributes that record a planned unfencing: its time, and the digests by which the scheduler detects that
+    /// the devices have changed.
+    pub fn unfencing_attributes(&self, cx: &Context, target: &str) -> Vec<AttributeChange> {
+        let Some(action) =
+            self.active.as_ref().and_then(|dc| dc.transitions().unfencing_of(target))
+        else {
+            return Vec::new();
+        };
+        let change = |name: &str, value: &str| AttributeChange {
+            node: target.to_string(),
+            name: name.to_string(),
+            value: Some(value.to_string()),
+            ..AttributeChange::default()
+        };
+        let digests = [("#digests-all", "digests_all"), ("#digests-secure", "digests_secure")];
+        let digests =
+            digests.iter().filter_map(|(name, meta)| Some(change(name, action.meta(meta)?)));
+        [change("#node-unfenced", &(cx.now.wall_ms / 1000).to_string())]
+            .into_iter()
+            .chain(digests)
+            .collect()
+    }
+
+    /// A client waits until the cluster is idle. If too many do, returns the oldest, which has to be answered now.
+    pub fn add_idle_waiter(&mut self, asker: Asker) -> Option<Asker> {
+        self.active.as_mut()?.add_idle_waiter(asker)
+    }
+
+    pub fn has_idle_waiters(&self) -> bool {
+        self.active.as_ref().is_some_and(Coordinator::has_idle_waiters)
+    }
+
+    pub fn take_idle_waiters(&mut self) -> Vec<Asker> {
+        self.active.as_mut().map(Coordinator::take_idle_waiters).unwrap_or_default()
+    }
+}
+
+/// Records a delivered handover if it is valid, and returns the new coordinator.
+pub fn accept_hand_over(
+    cx: &mut StatusWriter<'_>,
+    from: NodeId,
+    order: &HandOver,
+    out: &mut Outbox,
+) -> Option<NodeId> {
+    let successor = NodeId(order.to);
+    if !cx.is_from_coordinator(from, order.ring.as_ref()) || !cx.is_member(successor) {
+        return None;
+    }
+    cx.update(|cib| cib.set_attr("dc-uuid", successor.to_string()));
+    let (old, new) = (cx.name_of(from), cx.name_of(successor));
+    out.log(
+        "dc",
+        &new,
+        "",
+        format!("{new} is now the coordinator (DC): the disk of {old} cannot be written"),
+    );
+    Some(successor)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,102 @@
+//! Results that never arrive, because their daemon or their message was lost. The resource's state is then unknown, and
+//! it is probed again.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crm_core::cib::Element;
+use crm_core::scalar::milliseconds;
+use crm_messaging::group::NodeId;
+use crm_messaging::proto::peer::envelope::Body;
+use crm_messaging::proto::peer::{Failure, Forget};
+
+use super::input::pending;
+use crate::controller::context::Context;
+use crate::controller::history;
+use crate::controller::outbox::Outbox;
+use crate::controller::status::{DEFAULT_TIMEOUT_MS, cluster_delay, property_is_on};
+
+/// How often the coordinator looks for operations that it has not ordered itself.
+const CHECK_INTERVAL: Duration = Duration::from_secs(10);
+
+/// Pending operations that no transition waits for. Those of a transition have their deadlines there.
+#[derive(Debug, Default)]
+pub(super) struct Overdue {
+    /// By transition key.
+    deadlines: BTreeMap<String, Duration>,
+    check_at: Duration,
+}
+
+impl Overdue {
+    /// Postpones the check to the next tick. It reads every history, and an order to fence should not wait for that.
+    pub(super) fn postpone(&mut self, now: Duration) {
+        self.check_at = now + Duration::from_millis(1);
+    }
+
+    pub(super) fn wake_at(&self) -> Duration {
+        self.check_at
+    }
+
+    /// Gives up on late operations, except those whose key `is_awaited` by a transition.
+    pub(super) fn check(
+        &mut self,
+        cx: &Context,
+        is_awaited: impl Fn(&str) -> bool,
+        out: &mut Outbox,
+    ) {
+        let now = cx.now.mono;
+        if now < self.check_at {
+            return;
+        }
+        self.check_at = now + CHECK_INTERVAL;
+        let inherited: Vec<(NodeId, &str, &str)> = pending(cx)
+            .filter_map(|(node, resource, op)| Some((node, resource, op.attr("transition-key")?)))
+            .filter(|(_, _, key)| !is_awaited(key))
+            .collect();
+        self.deadlines.retain(|known, _| inherited.iter().any(|(_, _, key)| key == known));
+        if inherited.is_empty() {
+            return;
+        }
+        let timeout = longest_timeout(cx.document()) + cluster_delay(cx.document());
+        for (node, resource, key) in inherited {
+            if now >= *self.deadlines.entry(key.to_string()).or_insert(now + timeout) {
+                give_up(cx, node, resource, out);
+            }
+        }
+    }
+}
+
+/// Closes the record of an operation whose result has not arrived, so that the resource is probed (D3). If probes are
+/// disabled, the resource counts as failed instead, and is stopped before it is started anywhere.
+pub(super) fn give_up(cx: &Context, node: NodeId, resource: &str, out: &mut Outbox) {
+    let Some((_, op)) = history::pending(cx.document(), node).find(|(id, _)| *id == resource)
+    else {
+        return;
+    };
+    let (node, operation) = (cx.name_of(node), op.attr("operation").unwrap_or("operation"));
+    let reason =
+        format!("{node} did not report the result of the {operation} of {resource} in time");
+    out.warn(reason.clone());
+    let resource = resource.to_string();
+    out.send(match property_is_on(cx.document(), "enable-startup-probes", true) {
+        true => Body::Forget(Forget { resource, node, history_only: true, ..Forget::default() }),
+        false => Body::Failure(Failure {
+            resource,
+            node,
+            reason,
+            time_s: cx.now.wall_ms / 1000,
+            ..Failure::default()
+        }),
+    });
+}
+
+/// The longest timeout of any configured operation. That of an order from another coordinator is not recorded.
+fn longest_timeout(cib: &Element) -> Duration {
+    let configuration = cib.child("configuration").into_iter().flat_map(Element::descendants);
+    let timeouts = configuration.filter_map(|e| match (e.name(), e.attr("name")) {
+        ("op", _) => milliseconds(e.attr("timeout")?),
+        ("nvpair", Some("timeout")) => milliseconds(e.attr("value")?),
+        _ => None,
+    });
+    Duration::from_millis(timeouts.max().unwrap_or(0).max(DEFAULT_TIMEOUT_MS))
+}

@@ -1,0 +1,124 @@
+//! The events by which components reach each other.
+//!
+//! A component raises an event in the [`Outbox`](super::outbox::Outbox), and does not know its receivers. The router
+//! dispatches events in order, each with all that it causes before the next. They never leave the controller; the
+//! event history that users see is [`Effect::Event`](super::Effect::Event).
+
+use std::collections::BTreeMap;
+
+use crm_core::cib::Patch;
+use crm_core::transition::Action;
+use crm_lrm::operation::Operation;
+use crm_messaging::group::NodeId;
+use crm_messaging::proto::peer::{Commit, Fenced, Hello, Order, Receipt, Result as OpResult, ask};
+
+use super::RequestId;
+use super::membership::Exchange;
+
+/// Something that concerns another component, grouped by the component that raises it.
+#[derive(Debug)]
+pub enum Event {
+    // Any component.
+    /// The cluster has changed in a way that matters to plans or transitions.
+    Changed(Change),
+    /// The cluster commits a change of the current configuration by itself.
+    ClusterCommit { patch: Patch, note: Box<Commit> },
+    /// This node confirms one of its own messages.
+    OwnReceipt(Receipt),
+
+    // Membership.
+    /// This member has to send its `Hello`.
+    HelloDue,
+    /// A member that was excluded for its silence has spoken, so all synchronize again.
+    Readmitted(NodeId),
+    /// All members that are waited for have sent their `Hello`.
+    HellosComplete(BTreeMap<NodeId, Hello>),
+    /// The state transfer is complete, or none was needed.
+    ExchangeComplete(Box<Exchange>),
+
+    // Commits.
+    /// A client has begun to wait for a commit, which may be durable already.
+    DurabilityAwaited,
+
+    // Reconfiguration.
+    /// A request of a local client has to be decided by the coordinator.
+    AskCoordinator { client: RequestId, what: ask::What },
+    /// The node list that is now in effect does not contain this node.
+    RemovedFromCluster,
+
+    // Operations.
+    /// The coordinator has ordered an operation on this node.
+    Ordered(Box<Order>),
+    /// The history of a resource on a node was erased.
+    HistoryErased { node: NodeId, resource: String },
+    /// A cleanup that a local client requested has been applied.
+    CleanedUp { request: u64, cleaned: Vec<String> },
+    /// A failure that a local client reported has been recorded, or refused for the given reason.
+    FailureRecorded { request: u64, outcome: Result<(), String> },
+
+    // Execution.
+    /// Something has happened to a resource on this node.
+    Resource(ResourceEvent),
+
+    // Execution and lifecycle.
+    /// Nothing is left to hand over, so this daemon leaves the ring.
+    ReadyToLeave,
+    /// This daemon exits without handing over its resources.
+    Aborted { reason: String, reboot: bool },
+
+    // Coordinator.
+    /// A lost node can be fenced ahead of the plan.
+    FencingNeeded(Box<Action>),
+    /// A new plan needs these fencing actions, as target and action, and no others.
+    FencingPlanned(Vec<(String, String)>),
+
+    // Fencing.
+    /// This node has been ordered to let its watchdog reset it.
+    SelfFencingOrdered { job: u64 },
+    /// A node has been unfenced. The record still lacks the attributes that the plan provides.
+    Unfenced(Box<Fenced>),
+
+    // Leases.
+    /// This node has lost quorum without fencing, and must stop its resources in time.
+    LeaseStarted,
+    /// This node has to demote or stop a resource without an order from the coordinator.
+    StopDue(Box<Operation>),
+}
+
+/// What the coordinator has to know. Other members ignore it.
+#[derive(Debug, PartialEq)]
+pub enum Change {
+    /// The current plan may be wrong.
+    Urgent { reason: String },
+    /// The configuration has changed.
+    Configuration,
+    /// A transient attribute has a new value.
+    Attribute { name: String },
+    /// The result of an operation has been recorded.
+    Result { result: Box<OpResult>, failed: bool },
+    /// The history of a resource has changed, but not by the result of an order.
+    History { resource: String },
+    /// The recurring operations of a resource on a node have ended without a result.
+    RecurringEnded { node: NodeId, resource: String, reason: String },
+    /// The order with this transition key was refused, because its node is restarting.
+    OrderRefused { key: String },
+    /// The action with this transition key, which only changes the status, has been applied.
+    StatusActionDone { key: String },
+    /// The outcome of a fencing job has been recorded.
+    FencingRecorded { target: String, action: String, success: bool },
+    /// A fencing job was dropped, because its target has rejoined.
+    FencingAbandoned { target: String, action: String, reason: String },
+}
+
+/// What the lease has to know about the resources on this node.
+#[derive(Debug, PartialEq, Eq)]
+pub enum ResourceEvent {
+    /// Some resource has started, stopped or changed its role.
+    Changed,
+    /// A probe has found a resource running that this daemon did not start.
+    Adopted(String),
+    /// A resource has stopped or is being started again, so no earlier stop is outstanding.
+    Settled(String),
+    /// An operation has failed.
+    Failed { resource: String, operation: String },
+}

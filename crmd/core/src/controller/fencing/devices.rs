@@ -1,0 +1,267 @@
+//! Which configured devices can fence a node, from which members, and in which order.
+
+mod levels;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crm_core::Score;
+use crm_core::cib::Element;
+use crm_core::devices::{self, Devices};
+use crm_core::rules::Moment;
+use crm_core::scalar::milliseconds;
+use crm_lrm::operation::AgentName;
+use crm_lrm::stonith::word;
+use crm_messaging::group::NodeId;
+
+use crate::controller::context::Context;
+use crate::controller::{FenceTask, history};
+use levels::topology;
+
+/// Parameters of a device.
+type Params = BTreeMap<String, String>;
+
+/// A configured fencing device.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Device {
+    /// The resource's id.
+    pub id: String,
+    /// The agent without its class, such as `external/ssh` or `fence_ipmilan`.
+    pub kind: String,
+    /// Its parameters, those for the cluster (`pcmk_...`) included, for its best executor.
+    pub params: Params,
+    /// Its parameters on the executors for which rules give other values.
+    elsewhere: BTreeMap<NodeId, Params>,
+    /// It is used for unfencing (meta attribute `provides`).
+    pub unfences: bool,
+    /// Members that may run it, best first.
+    pub executors: Vec<NodeId>,
+    /// The delay before it is run.
+    pub delay: Duration,
+}
+
+impl Device {
+    /// The target's own watchdog, waited for by this member.
+    fn watchdog(wait: Duration, keeper: NodeId) -> Device {
+        let time = format!("{}ms", wait.as_millis());
+        // The coordinator derives its timeout from these.
+        let names = [WAIT, "pcmk_off_timeout", "pcmk_reboot_timeout"];
+        Device {
+            id: WATCHDOG.to_string(),
+            kind: WATCHDOG.to_string(),
+            params: names.map(|name| (name.to_string(), time.clone())).into(),
+            elsewhere: BTreeMap::new(),
+            unfences: false,
+            executors: vec![keeper],
+            delay: Duration::ZERO,
+        }
+    }
+
+    /// The device as it is on one of its executors.
+    pub fn on(mut self, executor: NodeId) -> Device {
+        if let Some(params) = self.elsewhere.remove(&executor) {
+            self.params = params;
+        }
+        self
+    }
+}
+
+/// One thing that a device has to do.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Step {
+    pub device: Device,
+    /// `off`, `on` or `reboot`.
+    pub action: String,
+    /// The target is already off, so a failure of this step does not fail the attempt.
+    pub optional: bool,
+}
+
+/// The target of a fencing job, and the members that could run a device.
+#[derive(Clone, Copy, Debug)]
+pub struct Wanted<'a> {
+    /// The node.
+    pub target: &'a str,
+    /// `off`, `on` or `reboot`.
+    pub action: &'a str,
+    /// All members that may run a device.
+    pub members: &'a BTreeMap<NodeId, String>,
+    /// This node.
+    pub local: NodeId,
+    /// This side wins a fence race: the target is not on another side with a lower node number than all members.
+    pub is_first: bool,
+    /// For rules with dates.
+    pub now: Moment,
+    /// After this time the target has been reset by its own watchdog; none if that cannot be relied on.
+    pub watchdog: Option<Duration>,
+}
+
+/// The name of the device that is not a resource: the target's own watchdog.
+pub const WATCHDOG: &str = "watchdog";
+/// Its parameter: how long it has to be waited for.
+const WAIT: &str = "wait";
+
+/// The attempts that may fence a node, in order. Each is a list of steps that must all succeed, except for the optional
+/// ones at its end.
+///
+/// They are the target's levels if it has a topology, and otherwise each device by itself. Unfencing uses every device
+/// that unfences, whatever the levels, because one that is omitted would keep the node cut off. The executing node asks
+/// the device whether it knows the target.
+pub fn attempts(cib: &Element, wanted: &Wanted<'_>) -> Vec<Vec<Step>> {
+    let mut attempts = attempted_devices(cib, wanted);
+    // A device is faster than the target's watchdog, and confirms the result.
+    let watchdog = wanted.watchdog.filter(|_| wanted.action != "on");
+    attempts
+        .extend(watchdog.zip(keeper(wanted)).map(|(wait, at)| vec![Device::watchdog(wait, at)]));
+    attempts.into_iter().map(|devices| steps(devices, wanted.action)).collect()
+}
+
+/// The member that waits for the target's watchdog: the coordinator, unless it is the target.
+fn keeper(wanted: &Wanted<'_>) -> Option<NodeId> {
+    let is_other = |name: &String| !name.eq_ignore_ascii_case(wanted.target);
+    let others = wanted.members.iter().filter(|(_, name)| is_other(name)).map(|(node, _)| *node);
+    others.min_by_key(|node| (*node != wanted.local, *node))
+}
+
+/// How long a task waits for the target's own watchdog; none if it runs a device.
+pub fn watchdog_wait(task: &FenceTask) -> Option<Duration> {
+    let wait = (task.kind == WATCHDOG).then(|| task.params.get(WAIT))??;
+    milliseconds(wait).map(Duration::from_millis)
+}
+
+/// The devices that this node may run.
+pub fn local_devices(cx: &Context) -> Vec<crm_lrm::FenceDevice> {
+    let node = cx.local_name();
+    let devices = Devices::new(cx.document(), cx.moment());
+    let allowed = devices.iter().filter(|device| !device.preference(&node).is_forbidden());
+    let device = |device: devices::Device<'_>| crm_lrm::FenceDevice {
+        id: device.id().to_string(),
+        agent: AgentName { class: "stonith".into(), provider: None, kind: device.kind().into() },
+        params: device.params(Some(&node)),
+    };
+    allowed.map(device).collect()
+}
+
+/// The fencing levels of every node, in the order in which they are tried.
+pub fn levels(cx: &Context) -> BTreeMap<String, Vec<Vec<String>>> {
+    let levels = |name: &String| topology(cx.document(), name).into_values().collect();
+    cx.nodes().values().map(|name| (name.clone(), levels(name))).collect()
+}
+
+/// A reboot by several devices is `off` by all of them, then `on`, because two outlets that feed one host must be off
+/// at the same time. The fencing has then succeeded, so a failed `on` does not fail it (as in Pacemaker 2.1). Devices
+/// that are configured to only power off get no `on`, and those that unfence do so when the node is back.
+fn steps(devices: Vec<Device>, action: &str) -> Vec<Step> {
+    if action != "reboot" || devices.len() < 2 {
+        let step = |device| Step { device, action: action.to_string(), optional: false };
+        return devices.into_iter().map(step).collect();
+    }
+    let on: Vec<Device> = devices
+        .iter()
+        .filter(|d| !d.unfences && word(&d.params, "reboot") != "off")
+        .map(|d| Device { delay: Duration::ZERO, ..d.clone() })
+        .collect();
+    let step =
+        |device, action: &str, optional| Step { device, action: action.to_string(), optional };
+    let off = devices.into_iter().map(|device| step(device, "off", false));
+    off.chain(on.into_iter().map(|device| step(device, "on", true))).collect()
+}
+
+fn attempted_devices(cib: &Element, wanted: &Wanted<'_>) -> Vec<Vec<Device>> {
+    let mut devices = devices(cib, wanted);
+    let levels = topology(cib, wanted.target);
+    let unfencing: Vec<Device> =
+        devices.iter().filter(|d| wanted.action == "on" && d.unfences).cloned().collect();
+    if levels.is_empty() && !unfencing.is_empty() {
+        return vec![unfencing];
+    }
+    if levels.is_empty() {
+        // A device that names its hosts is tried before one that has to be asked.
+        let names = |d: &Device| {
+            ["pcmk_host_list", "pcmk_host_map"].iter().any(|name| d.params.contains_key(*name))
+        };
+        devices.sort_by_key(|d| !names(d));
+        return devices.into_iter().map(|d| vec![d]).collect();
+    }
+    let find = |id: &String| devices.iter().find(|d| d.id == *id).cloned();
+    let complete = |mut level: Vec<Device>| {
+        level.extend(unfencing.iter().filter(|d| !level.contains(d)).cloned().collect::<Vec<_>>());
+        level
+    };
+    let level = |ids: &Vec<String>| ids.iter().map(find).collect::<Option<Vec<_>>>().map(complete);
+    levels.values().filter_map(level).collect()
+}
+
+/// Every device that is not disabled, in the order of the document.
+fn devices(cib: &Element, wanted: &Wanted<'_>) -> Vec<Device> {
+    let configured = Devices::new(cib, wanted.now);
+    configured.iter().map(|device| executable(cib, device, wanted)).collect()
+}
+
+/// A device with the members that may run it.
+fn executable(cib: &Element, device: devices::Device<'_>, wanted: &Wanted<'_>) -> Device {
+    let unfences = device.unfences();
+    // Unfencing must often run on the target itself, for example to register it on a shared disk.
+    let own = unfences && wanted.action == "on";
+    let is_target = |name: &str| name.eq_ignore_ascii_case(wanted.target);
+    let mut executors: Vec<(&NodeId, &String, Score)> = wanted
+        .members
+        .iter()
+        .filter(|(_, name)| own || !is_target(name))
+        .map(|(node, name)| (node, name, device.preference(name)))
+        .filter(|(_, _, score)| !score.is_forbidden())
+        .collect();
+    executors.sort_by_key(|&(&node, name, score)| {
+        let runs = runs_on(cib, node, device.id());
+        (!is_target(name), score < Score::ZERO, !runs, node != wanted.local, node)
+    });
+    let params = device.params(executors.first().map(|(_, name, _)| name.as_str()));
+    let others = executors.iter().map(|(node, name, _)| (**node, device.params(Some(name))));
+    let elsewhere = others.filter(|(_, others)| *others != params).collect();
+    let executors: Vec<NodeId> = executors.into_iter().map(|(&node, ..)| node).collect();
+    // Unfencing is not a race, so it needs no delay.
+    let delay = match wanted.action {
+        "on" => Duration::ZERO,
+        _ => delay(&params, wanted.target, wanted.is_first),
+    };
+    let (id, kind) = (device.id().to_string(), device.kind().to_string());
+    Device { id, kind, params, elsewhere, unfences, executors, delay }
+}
+
+fn runs_on(cib: &Element, node: NodeId, id: &str) -> bool {
+    history::resources(cib, node)
+        .filter(|r| r.id().is_some_and(|r| r.split(':').next() == Some(id)))
+        .flat_map(Element::children)
+        .any(|op| {
+            matches!(op.attr("operation"), Some("start" | "monitor"))
+                && op.attr("rc-code") == Some("0")
+        })
+}
+
+/// `pcmk_delay_base` for the one with the lowest node and `pcmk_delay_max` for every other side, so that
+/// two halves do not fence each other at the same moment. The longer one is the limit of both.
+fn delay(params: &Params, target: &str, is_first: bool) -> Duration {
+    let base = params.get("pcmk_delay_base").and_then(|text| base_delay(text, target)).unwrap_or(0);
+    let most = params.get("pcmk_delay_max").and_then(|text| milliseconds(text)).unwrap_or(0);
+    let delay = match (most, is_first) {
+        (0, _) => base,
+        (_, true) => base.min(most),
+        (_, false) => most,
+    };
+    Duration::from_millis(delay)
+}
+
+/// One time, or `node:time` pairs, and beside these perhaps a time for all others.
+fn base_delay(text: &str, target: &str) -> Option<u64> {
+    let words = || text.split([';', ' ', '\t', ',']).filter(|word| !word.is_empty());
+    let of_target = words().filter_map(|word| word.split_once(':')).find_map(|(node, time)| {
+        node.eq_ignore_ascii_case(target).then(|| milliseconds(time)).flatten()
+    });
+    let of_all = || match text.contains(':') {
+        true => words().find(|word| !word.contains(':')).and_then(milliseconds),
+        false => milliseconds(text),
+    };
+    of_target.or_else(of_all)
+}
+
+#[cfg(test)]
+mod tests;

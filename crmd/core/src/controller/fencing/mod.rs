@@ -1,0 +1,406 @@
+//! Fencing: the coordinator's jobs, the orders to devices as every member sees them, and the records of the outcome.
+//!
+//! Only a device's success or an operator's confirmation counts (R3). Jobs run beside transitions, so an abort does not
+//! wait for them, and a job whose device is running outlives a view change.
+
+mod devices;
+mod jobs;
+mod orders;
+mod records;
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use crm_core::scalar::milliseconds;
+use crm_core::transition::Action;
+use crm_messaging::group::{NodeId, View};
+use crm_messaging::proto::peer::envelope::Body;
+use crm_messaging::proto::peer::{AskFence, FenceOrder, FenceOutcome, Fenced, FencingUnderWay};
+
+use super::context::{Context, StatusWriter};
+use super::events::{Change, Event};
+use super::membership::Capability;
+use super::outbox::Outbox;
+use super::requests::{Asker, answer};
+use super::roster::removed::find_node;
+use super::watchdogs::Watchdogs;
+use super::{Effect, FenceTask, FenceVerdict};
+pub use devices::{WATCHDOG, levels, local_devices, watchdog_wait};
+use jobs::{Job, Runner, State};
+use orders::Orders;
+use records::{OPERATOR, new_record};
+pub use records::{Recorded, clean_up_history, log_record};
+
+/// How long a job waits for the record of an earlier order that would make it unnecessary.
+const RECORD_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a partition that has just gained quorum waits before it fences nodes that were already absent.
+const GRACE: Duration = Duration::from_secs(2);
+/// How many answered requests are remembered. They matter only for a moment.
+const MAX_ANSWERED: usize = 64;
+
+/// Whether two fencing actions serve the same request: `off` and `reboot` do, and neither serves one for `on`.
+pub fn same_purpose(one: &str, other: &str) -> bool {
+    (one == "on") == (other == "on")
+}
+
+/// What a device's outcome means for requests.
+#[derive(Debug)]
+pub struct Observed {
+    /// The order has failed and its coordinator has been replaced, so no other device is tried unless clients ask again.
+    pub is_orphaned: bool,
+}
+
+/// The fencing that is in progress.
+#[derive(Debug)]
+pub struct Fencing {
+    orders: Orders,
+    is_coordinator: bool,
+    /// Empty unless this member coordinates.
+    jobs: Vec<Job>,
+    /// Jobs whose devices keep running while the members synchronize.
+    suspended: Vec<Job>,
+    last_job: u64,
+    /// Requests that this coordinator has answered by fencing.
+    answered: BTreeSet<Asker>,
+    /// Nodes that were already absent when this partition gained quorum, and until when they may return unfenced.
+    grace: Option<(Duration, BTreeSet<NodeId>)>,
+}
+
+impl Fencing {
+    /// Outcomes name only the number of their job, so no two daemons may use the same numbers. Each counts from a hash of
+    /// its incarnation.
+    pub fn new(incarnation: &str) -> Fencing {
+        let mix = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
+        Fencing {
+            orders: Orders::default(),
+            is_coordinator: false,
+            jobs: Vec::new(),
+            suspended: Vec::new(),
+            last_job: incarnation.bytes().fold(0xcbf2_9ce4_8422_2325, mix) & !0xf_ffff,
+            answered: BTreeSet::new(),
+            grace: None,
+        }
+    }
+
+    pub fn has_jobs(&self) -> bool {
+        !self.jobs.is_empty()
+    }
+
+    /// Whether a job has a device running, or an outcome that is not recorded yet.
+    pub fn is_device_running(&self) -> bool {
+        self.jobs.iter().any(Job::has_started)
+    }
+
+    /// Those jobs, for clients.
+    pub fn in_progress(&self) -> Vec<FencingUnderWay> {
+        self.jobs.iter().filter_map(Job::progress).collect()
+    }
+
+    pub fn warnings(&self) -> impl Iterator<Item = String> + '_ {
+        self.jobs.iter().filter_map(Job::warning)
+    }
+
+    pub fn wake_at(&self) -> Option<Duration> {
+        self.jobs.iter().filter_map(Job::wake_at).min()
+    }
+
+    /// The targets of orders whose outcome is not recorded yet.
+    pub fn ordered_targets(&self) -> impl Iterator<Item = &str> {
+        self.orders.targets()
+    }
+
+    /// Whether a device is fencing the node or has done so, and the record will follow.
+    pub fn is_being_fenced(&self, cx: &Context, node: &str) -> bool {
+        self.orders.is_being_fenced(cx, node)
+    }
+
+    /// Whether a device has been ordered to fence this node, and has not failed.
+    pub fn targets_this_node(&self, cx: &Context) -> bool {
+        self.orders.targets_this_node(cx)
+    }
+
+    // View changes.
+
+    /// `view` is about to be installed.
+    pub fn begin_view(&mut self, cx: &Context, view: &View) {
+        self.orders.note_joined(cx, &view.joined);
+        // A daemon that has restarted numbers its requests from the beginning.
+        self.answered.retain(|(asker, _)| !view.joined.contains(asker));
+        if view.quorate && !cx.view().is_some_and(|before| before.quorate) {
+            let is_absent = |node: &&NodeId| !cx.is_member(**node) && !view.members.contains(node);
+            self.grace =
+                Some((cx.now.mono + GRACE, cx.nodes().keys().filter(is_absent).copied().collect()));
+        } else if let Some((_, absent)) = &mut self.grace {
+            // A node that has returned and departs again is lost like any other.
+            absent.retain(|node| !view.members.contains(node));
+        }
+    }
+
+    /// This member stops coordinating, at least until the members are in sync again.
+    pub fn step_down(&mut self) {
+        if std::mem::take(&mut self.is_coordinator) {
+            self.suspended = std::mem::take(&mut self.jobs);
+            self.suspended.retain(|job| matches!(job.state, State::Running(_)));
+        }
+    }
+
+    pub fn drop_suspended_jobs(&mut self) {
+        self.suspended.clear();
+    }
+
+    /// If this member coordinates, it resumes the jobs whose device may still answer. Running the device again would
+    /// reboot a node that is already back.
+    pub fn take_over(&mut self, cx: &Context) {
+        let mut jobs = std::mem::take(&mut self.suspended);
+        self.is_coordinator = cx.is_coordinator();
+        if let Some(view) = cx.view().filter(|_| self.is_coordinator) {
+            jobs.retain_mut(|job| self.orders.own(cx, job.id).is_some() && job.resume(view));
+            self.jobs = jobs;
+        }
+    }
+
+    // Jobs, on the coordinator.
+
+    /// Starts the fencing action of a plan.
+    pub fn fence_for_plan(
+        &mut self,
+        cx: &Context,
+        watchdogs: &Watchdogs,
+        action: &Action,
+        out: &mut Outbox,
+    ) {
+        let Some(target) = action.node.as_ref().map(|node| node.name.as_str()) else { return };
+        let what = action.meta("stonith_action").unwrap_or("reboot");
+        let delay = action.meta("priority_fencing_delay").and_then(milliseconds).unwrap_or(0);
+        let text = match &action.reason {
+            Some(reason) => format!("{target} must be fenced ({what}): {reason}"),
+            None => format!("{target} must be fenced ({what})"),
+        };
+        out.log("fencing", target, "", text);
+        self.job_for(target, what, "scheduler", Some(Duration::from_millis(delay))).is_planned =
+            true;
+        if let (Some((until, absent)), Some(node)) = (&self.grace, cx.node_named(target))
+            && absent.contains(&node)
+            && cx.now.mono < *until
+        {
+            self.postpone(target, *until);
+        }
+        // The plan may be ready before the record of a fencing that an earlier coordinator ordered. That ends the job.
+        if self.orders.is_being_fenced(cx, target) && !self.orders.has_returned(target) {
+            self.postpone(target, cx.now.mono + RECORD_TIMEOUT);
+        }
+        self.run_jobs(cx, watchdogs, out);
+    }
+
+    /// Delays the jobs for a target that have not started and that no client has asked for.
+    fn postpone(&mut self, target: &str, until: Duration) {
+        let is_unstarted = |job: &&mut Job| {
+            job.target == target && job.state == State::Due && job.askers.is_empty()
+        };
+        self.jobs.iter_mut().filter(is_unstarted).for_each(|job| job.state = State::Waiting(until));
+    }
+
+    /// A client wants a node fenced, or confirms that it is off.
+    pub fn fence_for_client(
+        &mut self,
+        cx: &Context,
+        watchdogs: &Watchdogs,
+        asker: Asker,
+        ask: &AskFence,
+        out: &mut Outbox,
+    ) {
+        if self.answered.contains(&asker) {
+            // The request was repeated before the answer arrived.
+            return;
+        }
+        let Some((target, name)) = find_node(cx, &ask.node) else {
+            return answer(asker, false, format!("there is no node '{}'", ask.node), out);
+        };
+        if ask.confirm && cx.is_member(target) {
+            return answer(asker, false, format!("{name} is in the cluster: it is not off"), out);
+        }
+        if ask.confirm {
+            let message = "an operator has confirmed that it is off".to_string();
+            let record = new_record(cx, &self.orders, &name, "off", true);
+            out.send(Body::Fenced(Fenced { device: OPERATOR.into(), message, ..record }));
+            return answer(asker, true, String::new(), out);
+        }
+        if !cx.has_quorum() {
+            return answer(
+                asker,
+                false,
+                "this partition has no quorum and may not fence".into(),
+                out,
+            );
+        }
+        if let Some(why) = cx.outdated_warning().filter(|_| cx.is_outdated()) {
+            return answer(asker, false, format!("{name} is not fenced, and {why}"), out);
+        }
+        let action = if ask.action.is_empty() { "reboot" } else { &ask.action };
+        let client = if ask.client.is_empty() { cx.name_of(asker.0) } else { ask.client.clone() };
+        let delay = u64::try_from(ask.delay_s).ok().map(Duration::from_secs);
+        self.job_for(&name, action, &client, delay).add_asker(asker);
+        self.run_jobs(cx, watchdogs, out);
+    }
+
+    /// The job that serves this purpose. It is created if there is none.
+    fn job_for(
+        &mut self,
+        target: &str,
+        action: &str,
+        client: &str,
+        delay: Option<Duration>,
+    ) -> &mut Job {
+        self.last_job += 1;
+        let at = self.jobs.iter().position(|job| job.serves(target, action)).unwrap_or_else(|| {
+            self.jobs.push(Job::new(self.last_job, target, action, client, delay));
+            self.jobs.len() - 1
+        });
+        &mut self.jobs[at]
+    }
+
+    /// Drops the jobs that neither the new plan nor a client wants, unless their device has been started.
+    pub fn keep_planned(&mut self, planned: &[(String, String)]) {
+        self.jobs.retain_mut(|job| {
+            job.is_planned = planned.iter().any(|(target, action)| job.serves(target, action));
+            job.is_planned || !job.askers.is_empty() || job.has_started()
+        });
+    }
+
+    /// Advances every job as far as it can go.
+    pub fn run_jobs(&mut self, cx: &Context, watchdogs: &Watchdogs, out: &mut Outbox) {
+        Runner { jobs: &mut self.jobs, orders: &mut self.orders, cx, watchdogs, out }.run();
+    }
+
+    /// Advances the job that a delivered outcome belongs to.
+    pub fn continue_job(
+        &mut self,
+        cx: &Context,
+        watchdogs: &Watchdogs,
+        from: NodeId,
+        outcome: &FenceOutcome,
+        out: &mut Outbox,
+    ) {
+        Runner { jobs: &mut self.jobs, orders: &mut self.orders, cx, watchdogs, out }
+            .on_outcome(from, outcome);
+    }
+
+    // Orders and outcomes, on every member.
+
+    /// An order to run a device has been delivered. The member that it names runs it.
+    pub fn on_order(&mut self, cx: &Context, from: NodeId, order: FenceOrder, out: &mut Outbox) {
+        if !cx.is_from_coordinator(from, order.ring.as_ref()) {
+            return;
+        }
+        self.orders.add(cx, from, &order);
+        let executor = cx.name_of(NodeId(order.executor));
+        let text = format!("{executor} asks {} to {} {}", order.device, order.action, order.target);
+        out.log("fencing", &order.target, &order.device, text);
+        let is_own = cx.node_named(&order.target) == Some(cx.local());
+        if is_own && order.device == WATCHDOG {
+            out.raise(Event::SelfFencingOrdered { job: order.job });
+        }
+        if order.executor == cx.local().0 {
+            out.push(Effect::Fence(FenceTask {
+                job: order.job,
+                device: order.device,
+                kind: order.agent.map(|agent| agent.kind).unwrap_or_default(),
+                params: order.params,
+                own: is_own,
+                target: order.target,
+                action: order.action,
+                check: order.check,
+                delay: Duration::from_millis(order.delay_ms),
+                timeout: Duration::from_millis(order.timeout_ms),
+            }));
+        }
+    }
+
+    /// A device on this node has finished. Broadcasts the outcome.
+    pub fn on_device_result(
+        &self,
+        cx: &Context,
+        job: u64,
+        device: String,
+        verdict: FenceVerdict,
+        out: &mut Outbox,
+    ) {
+        let doubt = self.orders.doubt_watchdog(cx, job).filter(|_| device == WATCHDOG);
+        let verdict = doubt.map_or(verdict, |why| FenceVerdict::Failed(why.into()));
+        let (success, not_mine) = (verdict == FenceVerdict::Done, verdict == FenceVerdict::NotMine);
+        let message =
+            if let FenceVerdict::Failed(reason) = verdict { reason } else { String::new() };
+        out.send(Body::FenceOutcome(FenceOutcome { job, device, success, not_mine, message }));
+    }
+
+    /// The outcome of an order has been delivered.
+    pub fn observe_outcome(
+        &mut self,
+        cx: &Context,
+        from: NodeId,
+        outcome: &FenceOutcome,
+        out: &mut Outbox,
+    ) -> Observed {
+        let is_orphaned = self.orders.note_outcome(cx, from, outcome);
+        self.record_orphaned_orders(cx, out);
+        Observed { is_orphaned }
+    }
+
+    /// On the coordinator: records the successful orders that no job is waiting for, because their coordinator was the
+    /// target, was lost, or has started afresh.
+    pub fn record_orphaned_orders(&mut self, cx: &Context, out: &mut Outbox) {
+        if !self.is_coordinator {
+            return;
+        }
+        for order in self.orders.take_unrecorded(cx, |id| self.jobs.iter().any(|job| job.id == id))
+        {
+            let record = new_record(cx, &self.orders, &order.target, &order.action, true);
+            out.send(Body::Fenced(Fenced {
+                device: order.device,
+                executor: order.executor,
+                returned: order.has_returned,
+                order: if cx.all_support(Capability::Eras) { order.id } else { String::new() },
+                // An older coordinator does not name the client in its order.
+                client: if order.client.is_empty() { record.client.clone() } else { order.client },
+                ..record
+            }));
+        }
+    }
+
+    /// Writes a delivered record into the status.
+    pub fn record(&self, cx: &mut StatusWriter<'_>, fenced: &Fenced) -> Recorded {
+        records::write(cx, &self.orders, fenced)
+    }
+
+    /// Ends the orders and jobs that a record answers. A failed job stays if the plan needs it.
+    pub fn close_jobs(&mut self, fenced: &Fenced, out: &mut Outbox) {
+        let Fenced { target, action, success, .. } = fenced;
+        self.orders.close(target, action);
+        if !self.is_coordinator {
+            return;
+        }
+        let mut askers = Vec::new();
+        self.jobs.retain_mut(|job| {
+            if !job.serves(target, action) {
+                return true;
+            }
+            askers.append(&mut job.askers);
+            !success && job.is_planned
+        });
+        if *success {
+            if self.answered.len() >= MAX_ANSWERED {
+                self.answered.clear();
+            }
+            self.answered.extend(&askers);
+        }
+        askers.into_iter().for_each(|asker| answer(asker, *success, fenced.message.clone(), out));
+        out.changed(Change::FencingRecorded {
+            target: target.clone(),
+            action: action.clone(),
+            success: *success,
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,73 @@
+use crm_core::cib::Element;
+
+use super::*;
+use crate::controller::status::Standing;
+use crate::controller::testing::*;
+
+/// n3 is lost, and the order to fence it with the only device has been delivered.
+fn ordered() -> (Context, Fencing, FenceOrder) {
+    let (mut cx, mut fencing) = (context_after_loss(2, &[]), Fencing::new("test"));
+    let device = Element::new("primitive")
+        .with("id", "pdu")
+        .with("class", "stonith")
+        .with("type", "fence_x");
+    cx.status().update(|cib| cib.at_mut(&["configuration", "resources"]).unwrap().push(device));
+    fencing.take_over(&cx);
+    let ask = AskFence { node: "n3".into(), ..AskFence::default() };
+    let sent =
+        output(|out| fencing.fence_for_client(&cx, &Watchdogs::default(), (N2, 1), &ask, out))
+            .sent();
+    let [Body::FenceOrder(order)] = &sent[..] else { panic!("{sent:?}") };
+    fencing.on_order(&cx, N1, order.clone(), &mut Outbox::default());
+    (cx, fencing, order.clone())
+}
+
+fn finish(cx: &Context, fencing: &mut Fencing, order: &FenceOrder, success: bool) -> Vec<Body> {
+    let outcome = FenceOutcome {
+        job: order.job,
+        device: order.device.clone(),
+        success,
+        ..Default::default()
+    };
+    let finished = output(|out| {
+        fencing.observe_outcome(cx, NodeId(order.executor), &outcome, out);
+        fencing.continue_job(cx, &Watchdogs::default(), NodeId(order.executor), &outcome, out);
+    });
+    finished.sent()
+}
+
+#[test]
+fn a_failed_device_is_tried_from_the_next_member_and_only_success_fences() {
+    let (mut cx, mut fencing, first) = ordered();
+    let sent = finish(&cx, &mut fencing, &first, false);
+    let [Body::FenceOrder(second)] = &sent[..] else { panic!("{sent:?}") };
+    assert_eq!((first.executor, second.executor, cx.standing(N3)), (1, 2, Some(Standing::Lost)));
+    fencing.on_order(&cx, N1, second.clone(), &mut Outbox::default());
+    let sent = finish(&cx, &mut fencing, second, true);
+    let [Body::Fenced(record)] = &sent[..] else { panic!("{sent:?}") };
+    assert!(
+        matches!(fencing.record(&mut cx.status(), record), Recorded::Node(target) if target.is_dead)
+    );
+    assert!(matches!(fencing.record(&mut cx.status(), record), Recorded::Duplicate));
+    let sent = output(|out| fencing.close_jobs(record, out)).sent();
+    assert!(matches!(&sent[..], [Body::Answer(answer)] if answer.success) && !fencing.has_jobs());
+}
+
+#[test]
+fn a_success_from_before_the_targets_return_does_not_count() {
+    let (cx, mut fencing, order) = ordered();
+    fencing.begin_view(&cx, &View { joined: [N3].into(), ..view(3, 3) });
+    assert!(matches!(finish(&cx, &mut fencing, &order, true)[..], [Body::FenceOrder(_)]));
+}
+
+#[test]
+fn a_successor_records_the_order_of_its_predecessor() {
+    let (cx, _, order) = ordered();
+    let mut successor = Fencing::new("other");
+    successor.on_order(&cx, N1, order.clone(), &mut Outbox::default());
+    assert!(finish(&cx, &mut successor, &order, true).is_empty());
+    successor.take_over(&cx);
+    let records =
+        [(); 2].map(|()| output(|out| successor.record_orphaned_orders(&cx, out)).sent().len());
+    assert_eq!(records, [1, 0]);
+}

@@ -1,0 +1,122 @@
+//! What the simulator may do beyond the public interface. It exists in test builds only.
+//!
+//! [`Inspector`] reads the internal facts that invariants are stated in. [`Tamper`] plants the few bugs that cannot be
+//! planted by falsifying an input or an effect, and lowers thresholds that a small cluster would never reach.
+
+use crm_core::cib::{Element, Version};
+use crm_messaging::group::{ListId, NodeId, RingId, View};
+
+use super::Controller;
+use crate::replication::Word;
+
+/// Read-only access to a controller.
+pub struct Inspector<'a>(&'a Controller);
+
+/// Write access to a controller, for planted bugs and benchmarks.
+pub struct Tamper<'a>(&'a mut Controller);
+
+/// Inspects a controller.
+pub fn inspect(controller: &Controller) -> Inspector<'_> {
+    Inspector(controller)
+}
+
+/// Tampers with a controller.
+pub fn tamper(controller: &mut Controller) -> Tamper<'_> {
+    Tamper(controller)
+}
+
+impl<'a> Inspector<'a> {
+    /// The node that it runs on.
+    pub fn node(&self) -> NodeId {
+        self.0.context.local()
+    }
+
+    /// Its newest view.
+    pub fn view(&self) -> Option<&'a View> {
+        self.0.context.view()
+    }
+
+    /// The ring of that view.
+    pub fn ring(&self) -> RingId {
+        self.0.context.ring()
+    }
+
+    /// The ring in which it was last in sync, and the number of messages applied since.
+    pub fn position(&self) -> Option<(RingId, u64)> {
+        self.0.context.membership.position()
+    }
+
+    /// Whether that ring has quorum.
+    pub fn has_quorum(&self) -> bool {
+        self.0.context.has_quorum()
+    }
+
+    /// Whether it plans and gives orders.
+    pub fn is_coordinating(&self) -> bool {
+        self.0.coordination.is_active()
+    }
+
+    /// Whether all members support eras.
+    pub fn uses_eras(&self) -> bool {
+        self.0.context.all_support(super::membership::Capability::Eras)
+    }
+
+    /// Whether it knows a node, which may have been removed.
+    pub fn knows_node(&self, node: NodeId) -> bool {
+        self.0.context.nodes().contains_key(&node)
+    }
+
+    /// The number of its newest node list.
+    pub fn node_list(&self) -> ListId {
+        self.0.context.roster.newest().id
+    }
+
+    /// Whether it knows of a member that cannot write to its disk.
+    pub fn knows_failed_disk(&self) -> bool {
+        let cx = &self.0.context;
+        cx.members().iter().any(|node| cx.cib.has_failed_disk(*node))
+    }
+
+    /// Whether it may have shown this version for a commit that was not kept.
+    pub fn may_have_dropped(&self, version: Version) -> bool {
+        self.0.commits.may_have_dropped(version)
+    }
+
+    /// Whether a non-recurring operation is running on its node.
+    pub fn is_executing(&self) -> bool {
+        self.0.execution.is_busy()
+    }
+
+    /// Whether a clean stop has been requested.
+    pub fn is_stopping(&self) -> bool {
+        self.0.lifecycle.is_stopping()
+    }
+
+    /// Whether the announcement of its restart has been delivered.
+    pub fn has_announced_restart(&self) -> bool {
+        self.0.lifecycle.is_restart_announced()
+    }
+
+    /// Whether it has left the ring.
+    pub fn has_left(&self) -> bool {
+        self.0.lifecycle.has_left()
+    }
+}
+
+impl Tamper<'_> {
+    /// Changes the document on this member only.
+    pub fn update_document(self, change: impl FnOnce(&mut Element)) {
+        self.0.context.status().update(change);
+    }
+
+    /// Acts as if an operator had confirmed that a node is off.
+    pub fn confirm_off(self, node: NodeId) {
+        let cx = &mut self.0.context;
+        cx.cib.rule_out(cx.now.mono, node, Word::Operator, &mut self.0.out);
+    }
+
+    /// Makes it fence ahead of the plan, as it does in a large cluster.
+    pub fn treat_cluster_as_large(self) {
+        self.0.coordination.treat_cluster_as_large();
+    }
+}

@@ -1,0 +1,239 @@
+//! Commits that the cluster makes when their time has come: it reverts a `commit confirmed` that was not confirmed,
+//! removes expired move and ban constraints, and starts resources that were stopped for a restart.
+//!
+//! Every member derives what is due from its own replica, and the coordinator does it. An unconfirmed commit is
+//! therefore reverted even if the node on which it was made has failed.
+
+use std::time::Duration;
+
+use crm_api::proto::{CommitRequest, CommitTrial};
+use crm_core::cib::{Element, Patch, Version, impose, requests, restart};
+use crm_messaging::proto::peer::{Commit, Link, Revision};
+
+use super::commits::by_cluster;
+use super::context::Context;
+use super::events::Event;
+use super::membership::Capability;
+use super::outbox::Outbox;
+use super::replica::Chain;
+use crate::revisions::{name, shown_trial, version_of};
+
+/// How long a commit of the cluster may be in flight before it is made again.
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
+/// The shortest and the longest confirmation timeout, in seconds.
+const CONFIRMATION_TIMEOUT_S: std::ops::RangeInclusive<u32> = 5..=7 * 86_400;
+
+/// What is due when. It is derived again after every commit.
+#[derive(Debug, Default)]
+pub struct Housekeeping {
+    /// The configuration from which the rest was derived.
+    examined: Option<Chain>,
+    /// Commits that await confirmation, and when each is reverted.
+    unconfirmed: Vec<(Version, Duration)>,
+    /// When the next constraint expires, in seconds of the epoch.
+    next_expiry: Option<i64>,
+    /// A resource waits for the second half of its restart.
+    has_restart: bool,
+    /// A commit of this component may be in flight until then.
+    not_before: Duration,
+}
+
+impl Housekeeping {
+    /// Starts the confirmation timeout of a commit that has just been applied, independently of the wall clocks.
+    pub fn on_commit(&mut self, cx: &Context, version: Version, timeout_s: u32) {
+        if timeout_s > 0 {
+            self.unconfirmed.push((version, cx.now.mono + Duration::from_secs(timeout_s.into())));
+        }
+    }
+
+    fn deadline_of(&self, revision: &Revision) -> Option<Duration> {
+        let version = version_of(revision.made.as_ref());
+        self.unconfirmed.iter().find(|(v, _)| *v == version).map(|(_, deadline)| *deadline)
+    }
+
+    /// The commits that await confirmation, for clients.
+    pub fn unconfirmed_commits(&self, cx: &Context) -> Vec<CommitTrial> {
+        let left =
+            |revision| self.deadline_of(revision).unwrap_or_default().saturating_sub(cx.now.mono);
+        cx.replica()
+            .revisions()
+            .trials()
+            .map(|revision| shown_trial(revision, left(revision)))
+            .collect()
+    }
+
+    /// Whether something is due once the cluster is idle, and has thus stopped what it can stop.
+    pub fn awaits_idle(&self) -> bool {
+        self.has_restart
+    }
+
+    pub fn wake_at(&self, cx: &Context, is_idle: impl FnOnce() -> bool) -> Option<Duration> {
+        if !cx.is_coordinator() || !cx.is_in_sync() || !cx.may_commit() {
+            return None;
+        }
+        let revert = self.unconfirmed.iter().map(|(_, deadline)| *deadline).min();
+        let expiry = self.next_expiry.map(|at| {
+            let left = u64::try_from(at.saturating_sub(cx.moment().epoch)).unwrap_or(0);
+            // The wall clock may be set meanwhile.
+            cx.now.mono + Duration::from_secs(left.clamp(1, 60))
+        });
+        let restart = (self.has_restart && is_idle()).then_some(cx.now.mono);
+        [revert, expiry, restart].into_iter().flatten().min().map(|at| at.max(self.not_before))
+    }
+
+    /// Derives what is due when, if the configuration has changed.
+    pub fn refresh(&mut self, cx: &Context) {
+        let examined = Some(cx.replica().chain());
+        if self.examined == examined {
+            return;
+        }
+        let with_deadline = |revision: &Revision| {
+            // A member that did not see the commit delivered has only the wall clocks.
+            let (timeout_s, time_ms) =
+                revision.commit.as_ref().map_or((0, 0), |c| (c.trial_s, c.time_ms));
+            let left = (u64::from(timeout_s) * 1000)
+                .saturating_sub(cx.now.wall_ms.saturating_sub(time_ms));
+            let by_clock = cx.now.mono + Duration::from_millis(left);
+            (version_of(revision.made.as_ref()), self.deadline_of(revision).unwrap_or(by_clock))
+        };
+        let expiries =
+            requests::requests(cx.document()).filter_map(|r| requests::end_of(r, cx.moment()));
+        *self = Housekeeping {
+            examined,
+            unconfirmed: cx.replica().revisions().trials().map(with_deadline).collect(),
+            next_expiry: expiries.min(),
+            has_restart: !restart::pending_in(cx.document()).is_empty(),
+            not_before: Duration::ZERO,
+        };
+    }
+
+    /// On the coordinator: makes the first commit that is due.
+    pub fn run(&mut self, cx: &Context, is_idle: bool, out: &mut Outbox) {
+        let now = cx.now.mono;
+        if now < self.not_before || !cx.is_coordinator() || !cx.is_in_sync() {
+            return;
+        }
+        let overdue = self
+            .unconfirmed
+            .iter()
+            .find(|(_, deadline)| *deadline <= now)
+            .map(|(version, _)| *version);
+        let has_expired = self.next_expiry.is_some_and(|at| at <= cx.moment().epoch);
+        if !(overdue.is_some() || has_expired || (self.has_restart && is_idle)) {
+            return;
+        }
+        self.not_before = now + RETRY_INTERVAL;
+        if cx.check_writable().is_err() {
+            return;
+        }
+        let (new, note) = match overdue {
+            Some(version) => revert(cx, version),
+            None if has_expired => remove_expired(cx),
+            None => finish_restarts(cx),
+        };
+        out.raise(Event::ClusterCommit {
+            patch: Patch::between(cx.document(), &new),
+            note: Box::new(note),
+        });
+    }
+}
+
+/// Checks a client's commit that asks for confirmation, or that confirms or reverts an earlier one.
+pub fn check_confirmation(cx: &Context, request: &CommitRequest) -> Result<(), String> {
+    let mut unconfirmed = cx.replica().revisions().trials().map(|t| version_of(t.made.as_ref()));
+    if let Some(settled) = request.settles {
+        let settled =
+            Version { admin_epoch: settled.admin_epoch, epoch: settled.epoch, num_updates: 0 };
+        return match unconfirmed.any(|version| version == settled) {
+            true => Ok(()),
+            false => Err(format!(
+                "revision {} is not awaiting confirmation: it was already confirmed or rolled back. 'crm \
+                 configure history' shows which",
+                name(settled)
+            )),
+        };
+    }
+    if request.trial_s == 0 {
+        return Ok(());
+    }
+    if !CONFIRMATION_TIMEOUT_S.contains(&request.trial_s) {
+        return Err("the confirmation timeout must be between 5 seconds and 7 days".into());
+    }
+    if !cx.all_support(Capability::Eras) {
+        return Err(
+            "a node of an older release is in the cluster, and would not roll the commit back: upgrade it \
+             first, or commit without 'confirmed'"
+                .into(),
+        );
+    }
+    match unconfirmed.next() {
+        None => Ok(()),
+        Some(open) => Err(format!(
+            "revision {} still waits for its confirmation: 'crm configure confirm' keeps it, 'crm configure \
+             undo' rolls it back",
+            name(open)
+        )),
+    }
+}
+
+fn finish_restarts(cx: &Context) -> (Element, Commit) {
+    let mut new = cx.document().clone();
+    let command = format!("crmd: finish the restart of {}", restart::pending_in(&new).join(", "));
+    if let Some(resources) = new.at_mut(&["configuration", "resources"]) {
+        restart::remove(resources);
+    }
+    (new, by_cluster(command))
+}
+
+/// Reverts a commit, and keeps later ones. Objects that both have changed return to their state before the reverted
+/// commit, which is known to work.
+fn revert(cx: &Context, version: Version) -> (Element, Commit) {
+    let (replica, cib) = (cx.replica(), cx.document());
+    let mut new = cib.clone();
+    let mut command = format!("crmd: revision {} was not confirmed in time", name(version));
+    match replica.revisions().around(cib, replica.chain(), version) {
+        Ok((before, after)) => {
+            let configuration = |cib: &Element| {
+                cib.child("configuration").cloned().unwrap_or_else(|| Element::new("configuration"))
+            };
+            let [old, tried, current] = [&before, &after, cib].map(configuration);
+            let (merged, conflicts) = impose(&tried, &current, &old);
+            *new.child_or_insert("configuration") = merged;
+            if let Some(schema) = before.attr("validate-with")
+                && after.attr("validate-with") != Some(schema)
+            {
+                new.set_attr("validate-with", schema);
+            }
+            if !conflicts.is_empty() {
+                command.push_str(&format!(
+                    "; later changes of {} are reverted too",
+                    conflicts.join(", ")
+                ));
+            }
+            if !replica.would_take(&new) {
+                // The later commits are invalid without the reverted one.
+                *new.child_or_insert("configuration") = old;
+                command.push_str("; everything is as it was before it");
+            }
+        }
+        Err(why) => command.push_str(&format!(", and cannot be rolled back: {why}")),
+    }
+    let settles =
+        Link { admin_epoch: version.admin_epoch, epoch: version.epoch, ..Link::default() };
+    (new, Commit { settles: Some(settles), ..by_cluster(command) })
+}
+
+fn remove_expired(cx: &Context) -> (Element, Commit) {
+    let now = cx.moment();
+    let has_expired = |r: &&Element| requests::end_of(r, now).is_some_and(|end| end <= now.epoch);
+    let ids: Vec<&str> =
+        requests::requests(cx.document()).filter(has_expired).filter_map(Element::id).collect();
+    let mut new = cx.document().clone();
+    if let Some(constraints) = new.at_mut(&["configuration", "constraints"]) {
+        constraints.retain(|constraint| constraint.id().is_none_or(|id| !ids.contains(&id)));
+    }
+    (new, by_cluster(format!("crmd: the lifetime of {} has expired", ids.join(", "))))
+}
+
+#[cfg(test)]
+mod tests;

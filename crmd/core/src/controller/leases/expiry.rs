@@ -1,0 +1,201 @@
+//! The side that keeps quorum: waiting for the lease of a lost node, and what is held back after it has expired.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use crm_core::trouble::Kind as Trouble;
+use crm_messaging::group::NodeId;
+use crm_messaging::proto::peer::envelope::Body;
+use crm_messaging::proto::peer::{Forget, LeaseOver};
+
+use super::holds;
+use crate::controller::context::{Context, StatusWriter};
+use crate::controller::history::base;
+use crate::controller::membership::Capability;
+use crate::controller::outbox::Outbox;
+use crate::controller::status::{self, Standing};
+
+/// Added to a lease, because the two sides detect a partition at different times.
+pub const MARGIN: Duration = Duration::from_millis(500);
+/// The same for a member whose daemon hangs: its supervisor has to kill it first.
+pub const HUNG_MARGIN: Duration = Duration::from_millis(26_500);
+/// Added while it is uncertain that a majority is in the view. Also the interval at which an expiry is repeated.
+const UNCERTAINTY: Duration = Duration::from_secs(1);
+
+#[derive(Debug, Default)]
+pub(super) struct Expiry {
+    /// Members that have sent a message in the current view, and so are known to be in it.
+    heard: BTreeSet<NodeId>,
+    /// On the coordinator: when the lease or the announced restart of each absent node expires.
+    timers: BTreeMap<NodeId, Duration>,
+}
+
+impl Expiry {
+    pub(super) fn begin_view(&mut self) {
+        self.heard.clear();
+    }
+
+    pub(super) fn note_heard(&mut self, from: NodeId) {
+        self.heard.insert(from);
+    }
+
+    pub(super) fn stop_timers(&mut self) {
+        self.timers.clear();
+    }
+
+    pub(super) fn wake_at(&self) -> Option<Duration> {
+        self.timers.values().min().copied()
+    }
+
+    pub(super) fn is_awaited(&self, cx: &Context) -> bool {
+        self.timers.keys().any(|node| cx.standing(*node) == Some(Standing::Leased))
+    }
+
+    /// Whether so many members are known to be in this view that no other node can still count on them for its quorum.
+    /// If packets are lost, the first member to install a view may be alone in it for a while.
+    fn is_view_established(&self, cx: &Context) -> bool {
+        let members = cx.members();
+        cx.roster.is_majority(self.heard.intersection(members))
+            || members.len() == 1
+            || members.is_subset(&self.heard)
+    }
+
+    pub(super) fn announce(&mut self, cx: &Context, out: &mut Outbox) {
+        if cx.needs_confirmation() {
+            return self.stop_timers();
+        }
+        let waits: BTreeMap<NodeId, Duration> =
+            cx.nodes().keys().filter_map(|&node| Some((node, wait_for(cx, node)?))).collect();
+        self.timers.retain(|node, _| waits.contains_key(node));
+        let now = cx.now.mono;
+        for (node, wait) in waits {
+            // Members that cannot write to their disks may send nothing. The wait is then longer instead.
+            let is_established = self.is_view_established(cx);
+            let end = self.timers.entry(node).or_insert(now + wait + UNCERTAINTY);
+            if is_established {
+                *end = (*end).min(now + wait);
+            }
+            if now >= *end {
+                // It is repeated in case a view change drops the message.
+                *end = now + UNCERTAINTY;
+                out.send(Body::LeaseOver(LeaseOver { ring: cx.wire_ring(), node: node.0 }));
+            }
+        }
+    }
+}
+
+/// How long it takes until a node has stopped its resources, if the coordinator is waiting for that.
+fn wait_for(cx: &Context, node: NodeId) -> Option<Duration> {
+    let (is_silent, lease) = (cx.membership.is_silent(node), || longest_lease(cx, [&node]));
+    match cx.standing(node)? {
+        Standing::Leased if is_silent => Some(lease() + HUNG_MARGIN),
+        Standing::Leased if !cx.membership.is_active(node) => Some(lease() + MARGIN),
+        // While its daemon is still a member, it finishes its operations and monitors its resources.
+        Standing::Away if is_silent || !cx.membership.is_active(node) => {
+            // If the daemon does not return, its supervisor begins to stop the resources at the announced time.
+            let stopping = if cx.relies_on_leases() { lease() + MARGIN } else { Duration::ZERO };
+            Some(Duration::from_secs(status::away_seconds(cx.document(), node)?) + stopping)
+        }
+        _ => None,
+    }
+}
+
+/// The longest lease of these nodes. The property has no effect where an operator has to confirm every loss.
+pub fn longest_lease<'a>(cx: &Context, nodes: impl IntoIterator<Item = &'a NodeId>) -> Duration {
+    let leases = nodes.into_iter().map(|node| holds::lease_of(cx.document(), *node));
+    let is_used = cx.relies_on_leases() && !cx.needs_confirmation();
+    leases.max().filter(|_| is_used).unwrap_or(crm_core::lease::DEFAULT)
+}
+
+/// The lease of a node has expired, or the time for its restart.
+pub fn on_expiry(cx: &mut StatusWriter<'_>, from: NodeId, expiry: &LeaseOver, out: &mut Outbox) {
+    let node = NodeId(expiry.node);
+    let (name, standing) = (cx.name_of(node), cx.standing(node));
+    if !cx.is_from_coordinator(from, expiry.ring.as_ref())
+        || !matches!(standing, Some(Standing::Leased | Standing::Away))
+    {
+        return;
+    }
+    let erases_history = cx.all_support(Capability::UniformStatus);
+    let has_holds = cx.all_support(Capability::Release02) && cx.relies_on_leases();
+    cx.update(|cib| {
+        status::set_standing(cib, node, &name, Standing::Lost);
+        if has_holds {
+            holds::hold_failed_stops(cib, node);
+        }
+        if erases_history {
+            // If the node returns with a daemon that hangs, its old history must not count beside the new copies.
+            status::node_state_mut(cib, node, &name).retain(|part| part.name() != "lrm");
+        }
+    });
+    if holds::entry(cx.document(), node).is_some() {
+        cx.persist(out);
+    }
+    let text = match standing {
+        Some(Standing::Away) => format!("{name} has not returned from its restart in time"),
+        _ => format!("lease of {name} expired; its resources can be recovered"),
+    };
+    out.log("quorum", &name, "", text);
+    out.replan("a lease has expired");
+}
+
+/// A node has been reported as off. Its holds are released, unless it `may_keep_running` in spite of that.
+pub fn on_node_down(
+    cx: &mut StatusWriter<'_>,
+    node: NodeId,
+    may_keep_running: bool,
+    out: &mut Outbox,
+) {
+    let has_holds =
+        holds::entry(cx.document(), node).is_some_and(|entry| entry.children().next().is_some());
+    if has_holds && may_keep_running {
+        out.replan("resources are held on a node that has no armed watchdog");
+    } else if cx.all_support(Capability::Release02) && cx.update(|cib| holds::put(cib, node, None))
+    {
+        cx.persist(out);
+    }
+}
+
+/// An operator's cleanup releases the holds of failed stops. Returns the resources, with their nodes.
+pub fn clean_up_holds(
+    cx: &mut StatusWriter<'_>,
+    forget: &Forget,
+    out: &mut Outbox,
+) -> Vec<(NodeId, String)> {
+    let mut cleaned = Vec::new();
+    if forget.request == 0 || !cx.all_support(Capability::Release02) {
+        return cleaned;
+    }
+    let asked = &forget.resource;
+    let is_selected = |id: &str| asked.is_empty() || asked == id || asked == base(id);
+    let nodes =
+        cx.nodes().iter().filter(|(_, name)| forget.node.is_empty() || forget.node == **name);
+    let nodes: Vec<NodeId> = nodes.map(|(node, _)| *node).collect();
+    let is_changed = cx.update(|cib| {
+        for node in nodes {
+            cleaned
+                .extend(holds::clean_up(cib, node, is_selected).into_iter().map(|id| (node, id)));
+        }
+    });
+    if is_changed {
+        cx.persist(out);
+    }
+    cleaned
+}
+
+/// The warnings about resources that are held on offline nodes.
+pub(super) fn hold_warnings(cx: &Context) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for (&node, name) in cx.nodes() {
+        let holds = holds::in_force(cx.document(), node);
+        for (kind, failed) in [(Trouble::HeldUnmanaged, false), (Trouble::HeldByFailedStop, true)] {
+            let chosen =
+                holds.iter().filter(|hold| hold.attr(holds::FAILED_STOP).is_some() == failed);
+            let ids: BTreeSet<&str> = chosen.filter_map(|hold| hold.attr("resource")).collect();
+            if !ids.is_empty() {
+                warnings.push(kind.text(&[&Vec::from_iter(ids).join(", "), name, name]));
+            }
+        }
+    }
+    warnings
+}

@@ -1,0 +1,322 @@
+//! Leases: without fencing, a node that loses quorum stops its resources within a known time, and the other nodes
+//! recover them after that time.
+//!
+//! This file has the side that loses quorum; `expiry.rs` has the side that waits.
+
+mod expiry;
+pub(crate) mod holds;
+mod terms;
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use crm_core::trouble::Kind as Trouble;
+use crm_messaging::group::NodeId;
+use crm_messaging::proto::peer::{Order, Receipt};
+
+use super::context::Context;
+use super::events::{Event, ResourceEvent};
+use super::execution::{Execution, StopPolicy};
+use super::lifecycle::Lifecycle;
+use super::outbox::Outbox;
+use super::{Effect, Saved};
+use crate::stops::{Sequence, StopRules};
+use crate::watch::Instruction;
+pub use expiry::{HUNG_MARGIN, MARGIN, clean_up_holds, longest_lease, on_expiry, on_node_down};
+pub use terms::on_terms;
+
+/// How long the coordinator of a partition without quorum has to stop the resources. After that, each node stops its own.
+const TAKE_OVER: Duration = Duration::from_millis(500);
+/// How long resources keep running after their daemon has died.
+const UNSUPERVISED: Duration = Duration::from_millis(500);
+/// If a daemon does not return from an announced restart, its resources are stopped this long before the announced time.
+const RESTART_MARGIN: Duration = Duration::from_secs(1);
+
+/// What the supervisor does with this node's resources if the daemon exits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum OnExit {
+    /// They keep running: there is fencing, or everything has been handed over.
+    KeepRunning,
+    /// They are stopped, unless another daemon takes over at once.
+    Stop,
+    /// They keep running for the time of an announced restart. The instruction is repeated when the daemon has left.
+    AwaitRestart { has_left: bool },
+}
+
+/// This node's lease, and on the coordinator the leases of lost nodes.
+#[derive(Debug, Default)]
+pub struct Leases {
+    /// A daemon that has inherited running resources must have quorum by then.
+    join_by: Option<Duration>,
+    /// Quorum was lost: everything has to be stopped, as fast as possible.
+    must_stop: bool,
+    /// When this node begins to stop its resources without a coordinator.
+    take_over_at: Option<Duration>,
+    expires_at: Option<Duration>,
+    /// `join_by` or else `take_over_at`. It stays when it has passed, and the supervisor holds the daemon to it.
+    due: Option<Duration>,
+    /// The resources that this node is stopping by itself.
+    sequence: Sequence,
+    /// Resources that were still running when the lease expired and have not stopped since. Other nodes may run them.
+    overrun: BTreeSet<String>,
+    terms: terms::Terms,
+    /// The supervisor's last instruction: what happens on exit, and when the stops are due.
+    instructed: Option<(OnExit, Option<Duration>)>,
+    /// When the supervisor stops the resources during an announced restart.
+    restart_deadline: Option<Duration>,
+    expiry: expiry::Expiry,
+}
+
+impl Leases {
+    /// Takes over the time that the previous daemon had left.
+    pub fn inherit(&mut self, left: Duration, execution: &Execution) {
+        self.join_by = Some(left).filter(|_| !execution.running().is_empty());
+        self.due = self.join_by;
+    }
+
+    /// Takes over the stop rules of the previous daemon. An older release has saved none.
+    pub fn restore_stop_rules(&mut self, saved: Option<&Saved>, execution: &Execution) {
+        match saved.and_then(|saved| StopRules::parse(&saved.text)) {
+            Some(rules) => self.terms.restore(rules),
+            None => execution.running().keys().for_each(|resource| self.terms.adopt(resource)),
+        }
+    }
+
+    /// Whether this node has lost quorum and has little time to stop its resources.
+    pub fn must_stop(&self) -> bool {
+        self.must_stop
+    }
+
+    pub fn stop_policy(&self) -> StopPolicy<'_> {
+        StopPolicy { awaits_plan: self.take_over_at.is_some(), retried: &self.overrun }
+    }
+
+    pub fn wake_at(&self) -> Option<Duration> {
+        let own = [self.join_by, self.take_over_at, self.expires_at];
+        let parts = [self.sequence.wake_at(), self.terms.wake_at(), self.expiry.wake_at()];
+        own.into_iter().chain(parts).flatten().min()
+    }
+
+    pub fn on_resource(&mut self, cx: &Context, event: ResourceEvent) {
+        match event {
+            ResourceEvent::Changed => self.terms.note_change(),
+            ResourceEvent::Adopted(resource) => self.terms.adopt(&resource),
+            ResourceEvent::Settled(resource) => {
+                self.overrun.remove(&resource);
+                self.sequence.remove(&resource);
+            }
+            ResourceEvent::Failed { resource, operation } => {
+                self.sequence.failed(&resource, &operation, cx.now.mono)
+            }
+        }
+    }
+
+    pub fn on_receipt(&mut self, cx: &Context, from: NodeId, receipt: &Receipt) {
+        self.terms.on_receipt(cx, from, receipt);
+    }
+
+    /// Without fencing, losing quorum starts the lease; regaining it ends the lease.
+    pub fn on_quorum(
+        &mut self,
+        cx: &Context,
+        execution: &Execution,
+        had_quorum: bool,
+        has_quorum: bool,
+        out: &mut Outbox,
+    ) {
+        if has_quorum {
+            self.must_stop = false;
+            (self.join_by, self.take_over_at, self.expires_at, self.due) = (None, None, None, None);
+            // Other nodes may already run what has outlasted the lease. The rest is up to the coordinator again.
+            self.sequence.retain(|resource| self.overrun.contains(resource));
+        } else if had_quorum && !self.must_stop && cx.relies_on_leases() {
+            self.start(cx, execution, TAKE_OVER, out);
+        }
+    }
+
+    /// Starts the lease. This node stops its resources by itself after `delay`.
+    fn start(&mut self, cx: &Context, execution: &Execution, delay: Duration, out: &mut Outbox) {
+        self.join_by = None;
+        self.must_stop = true;
+        self.take_over_at = Some(cx.now.mono + delay);
+        self.expires_at = Some(cx.now.mono + holds::configured_lease(cx.document()));
+        self.due = self.due.or(self.take_over_at);
+        out.raise(Event::LeaseStarted);
+        self.cancel_starts(execution, out);
+    }
+
+    /// A resource that is starting would have to be stopped again. A killed probe counts as a failure, which an
+    /// unmanaged resource must be spared.
+    fn cancel_starts(&self, execution: &Execution, out: &mut Outbox) {
+        let is_managed = |order: &Order| !self.terms.is_unmanaged(&order.resource);
+        if execution.in_progress().any(|order| order.operation != "monitor" || is_managed(order)) {
+            out.push(Effect::EndStarts);
+        }
+    }
+
+    /// The resources that this node must stop if it has no quorum.
+    fn owed_stops(&self, execution: &Execution) -> Vec<String> {
+        let owed = execution
+            .running()
+            .iter()
+            .filter(|(id, service)| self.terms.rules().covers(id, service));
+        owed.map(|(id, _)| id.clone()).collect()
+    }
+
+    /// Keeps the terms up to date, and stops, in order, what the coordinator has not stopped in time.
+    pub fn enforce(
+        &mut self,
+        cx: &Context,
+        lifecycle: &Lifecycle,
+        execution: &Execution,
+        out: &mut Outbox,
+    ) {
+        self.terms.update(cx, lifecycle, execution, out);
+        let has_passed = |at: &mut Option<Duration>| at.take_if(|at| cx.now.mono >= *at).is_some();
+        if has_passed(&mut self.join_by) {
+            match is_recovered_after_lease(cx) {
+                true => self.start(cx, execution, Duration::ZERO, out),
+                false => self.due = None,
+            }
+        }
+        if cx.membership.is_self_excluded() && !self.must_stop && cx.relies_on_leases() {
+            // No coordinator plans for this node, and the others will start what it runs.
+            self.start(cx, execution, Duration::ZERO, out);
+        }
+        let has_expired = has_passed(&mut self.expires_at);
+        if has_passed(&mut self.take_over_at) || has_expired {
+            // A probe that has been repeated and still runs would delay the stop of its resource.
+            self.cancel_starts(execution, out);
+            self.sequence.extend(self.owed_stops(execution));
+        }
+        if has_expired {
+            self.overrun = self.sequence.remaining().map(str::to_string).collect();
+            if let Some(names) = self.overrun_names() {
+                let text = format!(
+                    "not stopped within the lease, so other nodes may start them too: {names} (see the quorum-lease property)"
+                );
+                out.log_failure("quorum", &cx.local_name(), "", text);
+            }
+        }
+        self.continue_stopping(cx, execution, out);
+    }
+
+    fn overrun_names(&self) -> Option<String> {
+        (!self.overrun.is_empty())
+            .then(|| Vec::from_iter(self.overrun.iter().map(String::as_str)).join(", "))
+    }
+
+    fn continue_stopping(&mut self, cx: &Context, execution: &Execution, out: &mut Outbox) {
+        if self.sequence.remaining().next().is_none() {
+            return;
+        }
+        let (running, rules) = (execution.running(), self.terms.rules());
+        let is_owed = |id: &str| running.get(id).is_some_and(|service| rules.covers(id, service));
+        self.sequence.retain(is_owed);
+        self.overrun.retain(|id| is_owed(id));
+        let busy: BTreeSet<&str> =
+            execution.in_progress().map(|order| order.resource.as_str()).collect();
+        for operation in
+            self.sequence.ready(&rules.order, running, |id| busy.contains(id), cx.now.mono)
+        {
+            out.raise(Event::StopDue(Box::new(operation)));
+        }
+    }
+
+    /// Sends the supervisor what to do if this daemon exits or hangs, whenever that changes.
+    pub fn instruct_supervisor(
+        &mut self,
+        cx: &Context,
+        lifecycle: &Lifecycle,
+        execution: &Execution,
+        out: &mut Outbox,
+    ) {
+        if lifecycle.is_aborted() {
+            return;
+        }
+        let (now, on_exit) = (cx.now.mono, on_exit(cx, lifecycle));
+        let due = self
+            .due
+            .filter(|_| on_exit != OnExit::KeepRunning && !self.owed_stops(execution).is_empty());
+        if self.instructed.replace((on_exit, due)) == Some((on_exit, due)) {
+            return;
+        }
+        let stop_after = match on_exit {
+            OnExit::KeepRunning => None,
+            OnExit::Stop => Some(UNSUPERVISED),
+            OnExit::AwaitRestart { .. } => {
+                let timeout =
+                    lifecycle.restart_timeout().unwrap_or_default().saturating_sub(RESTART_MARGIN);
+                Some(self.restart_deadline.get_or_insert(now + timeout).saturating_sub(now))
+            }
+        };
+        out.push(Effect::Guard(Instruction {
+            stop_after,
+            lease: due.map(|at| at.saturating_sub(now)),
+        }));
+    }
+
+    /// A view begins, in which no member has spoken yet.
+    pub fn begin_view(&mut self) {
+        self.expiry.begin_view();
+    }
+
+    /// A message of a member has been delivered in the current view.
+    pub fn note_heard(&mut self, from: NodeId) {
+        self.expiry.note_heard(from);
+    }
+
+    /// On the coordinator: times the leases and announced restarts of absent nodes, and broadcasts their expiry.
+    pub fn announce_expired(&mut self, cx: &Context, out: &mut Outbox) {
+        self.expiry.announce(cx, out);
+    }
+
+    /// Whether the coordinator waits for the lease of a lost node, after which it recovers the node's resources.
+    pub fn awaits_expiry(&self, cx: &Context) -> bool {
+        self.expiry.is_awaited(cx)
+    }
+
+    /// This member no longer coordinates. Its successor starts the timers anew.
+    pub fn step_down(&mut self) {
+        self.expiry.stop_timers();
+    }
+
+    pub fn warnings(&self, cx: &Context) -> Vec<String> {
+        let mut warnings =
+            Vec::from_iter(self.overrun_names().map(|names| Trouble::NotStopped.text(&[&names])));
+        warnings.extend(expiry::hold_warnings(cx));
+        if !cx.is_fencing_enabled() && cx.ignores_quorum() {
+            warnings.push(Trouble::NothingPrevents.text(&[]));
+        }
+        if cx.relies_on_leases() && cx.nodes().len() > 1 {
+            warnings.push(Trouble::FencingOff.text(&[]));
+        }
+        warnings
+    }
+}
+
+/// Whether other nodes start the resources of this one after its lease, without a confirmation.
+fn is_recovered_after_lease(cx: &Context) -> bool {
+    cx.relies_on_leases() && !cx.needs_confirmation() && cx.nodes().len() > 1
+}
+
+fn on_exit(cx: &Context, lifecycle: &Lifecycle) -> OnExit {
+    let has_left = lifecycle.has_left();
+    match lifecycle.is_restart_announced() {
+        _ if !is_recovered_after_lease(cx) => OnExit::KeepRunning,
+        false if has_left => OnExit::KeepRunning,
+        false => OnExit::Stop,
+        true if is_needed_for_quorum(cx) || lifecycle.may_be_forgotten(cx) => OnExit::Stop,
+        true => OnExit::AwaitRestart { has_left },
+    }
+}
+
+/// Whether the other members are no majority without this node.
+fn is_needed_for_quorum(cx: &Context) -> bool {
+    let others = cx.members().len().saturating_sub(1);
+    let has_device = cx.settings().conf.quorum_options.device.is_some();
+    others * 2 + usize::from(has_device) <= cx.nodes().len()
+}
+
+#[cfg(test)]
+mod tests;

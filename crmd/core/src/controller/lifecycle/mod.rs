@@ -1,0 +1,278 @@
+//! How this daemon ends: a clean stop, an announced restart, or an exit without handing over.
+//!
+//! During an announced restart the node's resources keep running, and the other members start none of them. Without
+//! fencing, nothing else keeps a resource from running twice, so that promise has to outlive their daemons: it is on
+//! their disks before this daemon leaves the ring. Any quorum without this node then has a member that knows of it.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use crm_core::cib::parse;
+use crm_core::scalar::milliseconds;
+use crm_messaging::group::{NodeId, RingId};
+use crm_messaging::proto::peer::envelope::Body;
+use crm_messaging::proto::peer::{AttributeChange, Away};
+
+use super::Effect;
+use super::context::{Context, StatusWriter};
+use super::events::Event;
+use super::execution::Execution;
+use super::membership::Exchange;
+use super::outbox::Outbox;
+use super::status::{self, Standing};
+use crate::watch::Instruction;
+
+/// The default of `shutdown-escalation`.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(20 * 60);
+/// The longest restart that may be announced, in seconds.
+const MAX_RESTART_S: u64 = 3600;
+/// How long a restarting daemon waits for the others to store its announcement.
+const STORE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// How far this daemon is on its way out.
+#[derive(Debug, Default)]
+pub struct Lifecycle {
+    /// When a clean stop was requested.
+    stopping_since: Option<Duration>,
+    /// A restart was requested: the daemon exits, and is back within this time.
+    restart_timeout: Option<Duration>,
+    /// The ring in which the announcement was last delivered, and until when it waits to be stored.
+    announced: Option<(RingId, Duration)>,
+    /// Members that have the announcement on disk.
+    stored_by: BTreeSet<NodeId>,
+    has_left: bool,
+    /// The daemon exits without having handed over its resources.
+    is_aborted: bool,
+}
+
+impl Lifecycle {
+    pub fn is_stopping(&self) -> bool {
+        self.stopping_since.is_some()
+    }
+
+    /// The time within which the daemon will be back, if a restart was requested.
+    pub fn restart_timeout(&self) -> Option<Duration> {
+        self.restart_timeout
+    }
+
+    /// Whether a stop or a restart was requested.
+    pub fn is_exiting(&self) -> bool {
+        self.is_stopping() || self.restart_timeout.is_some()
+    }
+
+    pub fn is_restart_announced(&self) -> bool {
+        self.announced.is_some()
+    }
+
+    pub fn has_left(&self) -> bool {
+        self.has_left
+    }
+
+    pub fn is_aborted(&self) -> bool {
+        self.is_aborted
+    }
+
+    pub fn has_ended(&self) -> bool {
+        self.has_left || self.is_aborted
+    }
+
+    pub fn wake_at(&self, cx: &Context) -> Option<Duration> {
+        let restart = self.announced.map(|(_, until)| until).filter(|until| *until > cx.now.mono);
+        restart.into_iter().chain(self.shutdown_deadline(cx)).min()
+    }
+
+    /// Marks the daemon as having left the ring. Returns false if it had left before.
+    pub fn leave(&mut self) -> bool {
+        !std::mem::replace(&mut self.has_left, true)
+    }
+
+    /// Begins a clean stop.
+    pub fn stop(&mut self, cx: &Context, execution: &Execution, out: &mut Outbox) {
+        if self.is_stopping() {
+            return;
+        }
+        self.stopping_since = Some(cx.now.mono);
+        out.log("membership", "", "", "clean stop requested".into());
+        // The configuration has no nodes before the first quorum, and nothing is planned for a node that it lacks.
+        if cx.is_in_sync() && status::has_entry(cx.document(), cx.local()) {
+            request_shutdown(cx, out);
+        } else if !execution.may_run_resources(cx) {
+            out.raise(Event::ReadyToLeave);
+        }
+    }
+
+    /// Begins a restart, for example into a newer release. Nothing is moved or fenced if the daemon is back in time.
+    pub fn restart(&mut self, cx: &Context, timeout: Duration, out: &mut Outbox) {
+        if self.is_exiting() {
+            return;
+        }
+        self.restart_timeout = Some(timeout);
+        out.log("membership", "", "", "restart requested".into());
+        if cx.is_in_sync() {
+            self.announce_restart(out);
+        } else if cx.membership.is_self_excluded() {
+            out.raise(Event::ReadyToLeave);
+        }
+    }
+
+    /// Repeats a request to stop or restart after a view change.
+    pub fn repeat_announcements(&self, cx: &Context, out: &mut Outbox) {
+        if self.is_stopping() && !status::is_shutting_down(cx.document(), cx.local()) {
+            request_shutdown(cx, out);
+        }
+        self.announce_restart(out);
+    }
+
+    fn announce_restart(&self, out: &mut Outbox) {
+        if let Some(timeout) = self.restart_timeout {
+            out.send(Body::Away(Away { seconds: timeout.as_secs() }));
+        }
+    }
+
+    /// A member has announced a restart.
+    pub fn on_announcement(
+        &mut self,
+        cx: &mut StatusWriter<'_>,
+        from: NodeId,
+        seconds: u64,
+        out: &mut Outbox,
+    ) {
+        let name = cx.name_of(from);
+        cx.update(|cib| status::set_away(cib, from, &name, seconds.min(MAX_RESTART_S)));
+        out.log(
+            "membership",
+            &name,
+            "",
+            format!("the daemon of {name} restarts; its services keep running unmonitored"),
+        );
+        if from == cx.local() {
+            self.announced = Some((cx.ring(), cx.now.mono + STORE_TIMEOUT));
+        }
+        cx.persist(out);
+        out.replan(format!("the daemon of {name} restarts"));
+    }
+
+    /// A member has the restarts of these nodes on its disk.
+    pub fn on_stored(&mut self, cx: &Context, from: NodeId, restarting: &[u32]) {
+        if restarting.contains(&cx.local().0) {
+            self.stored_by.insert(from);
+        }
+    }
+
+    /// Leaves once the restart is announced, no agent is running, and the others have stored the announcement.
+    ///
+    /// A member that sees this node leave without the announcement assumes a clean stop, and starts its resources. So
+    /// it must have been delivered in this ring. A node that is alone waits: it may have just started or just been cut
+    /// off, and still be a member for the others.
+    pub fn leave_for_restart(&self, cx: &Context, execution: &Execution, out: &mut Outbox) {
+        let Some((ring, wait_until)) = self.announced else { return };
+        let is_delivered = ring == cx.ring() || cx.membership.is_self_excluded();
+        let is_with_others = cx.has_quorum() && cx.members().len() >= cx.nodes().len().min(2);
+        let is_stored = is_with_others && self.not_stored_by(cx).next().is_none();
+        if is_delivered && !execution.is_busy() && (is_stored || cx.now.mono >= wait_until) {
+            out.raise(Event::ReadyToLeave);
+        }
+    }
+
+    /// Members that would not know of this restart after their own. The release before eras is not waited for, because
+    /// it neither stores nor confirms it.
+    fn not_stored_by<'a>(&'a self, cx: &'a Context) -> impl Iterator<Item = &'a NodeId> {
+        let can_store =
+            |node: NodeId| node != cx.local() && cx.membership.capabilities().stores_restarts(node);
+        cx.members().difference(&self.stored_by).filter(move |node| can_store(**node))
+    }
+
+    /// Whether the others could form a quorum in which no member knows of this restart.
+    pub fn may_be_forgotten(&self, cx: &Context) -> bool {
+        let absent = cx.nodes().keys().filter(|node| !cx.is_member(**node));
+        cx.roster.votes(self.not_stored_by(cx).chain(absent)) > cx.cib.total_votes() / 2
+    }
+
+    fn shutdown_deadline(&self, cx: &Context) -> Option<Duration> {
+        let since = self.stopping_since.filter(|_| !self.has_ended())?;
+        let configured = cx.property("shutdown-escalation").and_then(milliseconds);
+        Some(since + configured.map_or(SHUTDOWN_TIMEOUT, Duration::from_millis))
+    }
+
+    /// Abandons a clean stop that takes too long. The others recover what is left here, after fencing.
+    pub fn check_shutdown_timeout(&mut self, cx: &Context, out: &mut Outbox) {
+        if self.shutdown_deadline(cx).is_some_and(|at| cx.now.mono >= at) {
+            let text = "the clean shutdown did not finish within shutdown-escalation: this daemon exits, and the \
+                        other nodes must recover the resources that still run here";
+            self.abort(cx, text.into(), false, out);
+        }
+    }
+
+    /// A node has been fenced. If it is this one, it was only cut off from its disks or network, or the device is wrong.
+    /// Either way the others start its resources.
+    pub fn on_fenced(&mut self, cx: &Context, target: NodeId, out: &mut Outbox) {
+        if target != cx.local() || self.is_aborted {
+            return;
+        }
+        let reboot = cx.property("fence-reaction") == Some("panic");
+        out.push(Effect::Guard(Instruction { stop_after: Some(Duration::ZERO), lease: None }));
+        let what = if reboot { "it restarts" } else { "everything here is stopped" };
+        self.abort(
+            cx,
+            format!("this node was fenced and still runs: {what} (fence-reaction)"),
+            reboot,
+            out,
+        );
+    }
+
+    fn abort(&mut self, cx: &Context, reason: String, reboot: bool, out: &mut Outbox) {
+        out.log_failure("membership", &cx.local_name(), "", reason.clone());
+        self.is_aborted = true;
+        out.raise(Event::Aborted { reason, reboot });
+    }
+}
+
+/// Sets the attribute `shutdown`. The next plan moves this node's resources away, and ends with the order to leave.
+fn request_shutdown(cx: &Context, out: &mut Outbox) {
+    out.send(Body::Attribute(AttributeChange {
+        node: cx.local_name(),
+        name: "shutdown".into(),
+        value: Some((cx.now.wall_ms / 1000).to_string()),
+        ..AttributeChange::default()
+    }));
+}
+
+/// At a cold start, restores the announced restarts that members have on their disks. Holders that have had quorum since
+/// they started know better.
+///
+/// A stored record may be stale: the node may have returned since, and may run more than it did. So where unknown nodes
+/// are fenced, it counts as unknown.
+pub fn recall_restarts(cx: &mut StatusWriter<'_>, exchange: &Exchange) {
+    let hellos = &exchange.hellos;
+    // A member from before eras would not do the same.
+    if exchange.holders().any(|hello| hello.last_quorate > 0)
+        || hellos.values().any(|hello| hello.copy.is_none())
+    {
+        return;
+    }
+    let absent: Vec<NodeId> =
+        cx.nodes().keys().filter(|node| !hellos.contains_key(node)).copied().collect();
+    if cx.fences_unknown_nodes() {
+        for node in absent {
+            if cx.standing(node) == Some(Standing::Away) {
+                cx.forget_node(node);
+            }
+        }
+        return;
+    }
+    cx.update(|cib| {
+        for state in
+            hellos.values().flat_map(|hello| &hello.away).filter_map(|text| parse(text).ok())
+        {
+            let node = state.id().and_then(|id| id.parse().ok()).map(NodeId);
+            if node.is_some_and(|node| {
+                absent.contains(&node) && status::standing(cib, node) != Some(Standing::Away)
+            }) {
+                status::put_state(cib, state);
+            }
+        }
+    });
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,26 @@
+use super::*;
+use crate::controller::testing::*;
+
+#[test]
+fn a_restarting_daemon_leaves_when_all_others_have_stored_the_announcement() {
+    let (mut cx, mut lifecycle) = (context(&[]), Lifecycle::default());
+    lifecycle.restart(&cx, Duration::from_secs(60), &mut Outbox::default());
+    lifecycle.on_announcement(&mut cx.status(), N1, 60, &mut Outbox::default());
+    let leaves = [N2, N3].map(|node| {
+        lifecycle.on_stored(&cx, node, &[1]);
+        !output(|out| lifecycle.leave_for_restart(&cx, &Execution::default(), out)).is_empty()
+    });
+    assert_eq!(leaves, [false, true]);
+}
+
+#[test]
+fn a_clean_stop_is_abandoned_after_shutdown_escalation() {
+    let (mut cx, mut lifecycle) =
+        (context(&[("shutdown-escalation", "30s")]), Lifecycle::default());
+    let sent = output(|out| lifecycle.stop(&cx, &Execution::default(), out)).sent();
+    assert!(matches!(&sent[..], [Body::Attribute(change)] if change.name == "shutdown"));
+    pass(&mut cx, 30_000);
+    let events = output(|out| lifecycle.check_shutdown_timeout(&cx, out)).events;
+    assert!(matches!(events[..], [Event::Aborted { reboot: false, .. }]));
+    assert_eq!(lifecycle.wake_at(&cx), None);
+}

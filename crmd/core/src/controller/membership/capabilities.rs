@@ -1,0 +1,111 @@
+//! What all members of the view support.
+//!
+//! Every member must write the same status for the same messages, so a change in how messages are applied takes
+//! effect only once no member runs an older release. To add such a change, raise [`LEVEL`], add a [`Capability`] for
+//! the new level, and ask `Context::all_support` where the behavior differs.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crm_messaging::group::NodeId;
+use crm_messaging::proto::peer::Hello;
+
+/// The feature level that this release announces in its `Hello`.
+pub(super) const LEVEL: u32 = RELEASE_02;
+const RELEASE_02: u32 = 1;
+
+/// Replicated behavior that some release lacks. Those from before feature levels are recognized by a field of `Hello`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Capability {
+    /// Commits follow the rule of [`crate::replication`].
+    Eras,
+    /// A change of a permanent attribute is merged into whatever configuration is current on delivery.
+    MergedCommits,
+    /// The status is written as after release 0.1, and its update count continues across a synchronization.
+    UniformStatus,
+    /// Feature level 1: everything else that release 0.2 added.
+    Release02,
+}
+
+/// What one member has announced.
+#[derive(Debug)]
+struct Peer {
+    version: String,
+    level: u32,
+    has_eras: bool,
+    merges_commits: bool,
+    /// It has been in every view since its `Hello`.
+    is_present: bool,
+}
+
+/// What the members announced when they last synchronized, and what follows for the view.
+///
+/// Each answer changes at one fixed step of a view change, which is the same step in all releases.
+#[derive(Debug, Default)]
+pub struct Capabilities {
+    peers: BTreeMap<NodeId, Peer>,
+    eras: bool,
+    merged_commits: bool,
+    uniform_status: bool,
+}
+
+impl Capabilities {
+    pub fn all_support(&self, capability: Capability) -> bool {
+        match capability {
+            Capability::Eras => self.eras,
+            Capability::MergedCommits => self.merged_commits,
+            Capability::UniformStatus => self.uniform_status,
+            Capability::Release02 => {
+                self.present().map(|(_, peer)| peer.level).min() >= Some(RELEASE_02)
+            }
+        }
+    }
+
+    /// The release that a member runs; empty if it has not synchronized.
+    pub fn version_of(&self, node: NodeId) -> &str {
+        self.peers.get(&node).filter(|peer| peer.is_present).map_or("", |peer| &peer.version)
+    }
+
+    /// Whether a node stores the announced restarts of others, which came with eras.
+    pub fn stores_restarts(&self, node: NodeId) -> bool {
+        self.peers.get(&node).is_some_and(|peer| peer.has_eras)
+    }
+
+    /// The members that cannot receive a state in parts.
+    pub(super) fn without_parts(&self) -> BTreeSet<NodeId> {
+        self.present().filter(|(_, peer)| peer.level < RELEASE_02).map(|(node, _)| *node).collect()
+    }
+
+    fn present(&self) -> impl Iterator<Item = (&NodeId, &Peer)> {
+        self.peers.iter().filter(|(_, peer)| peer.is_present)
+    }
+
+    /// A view with these members begins.
+    pub(super) fn retain(&mut self, members: &BTreeSet<NodeId>) {
+        self.peers.iter_mut().for_each(|(node, peer)| peer.is_present &= members.contains(node));
+    }
+
+    /// All `Hello`s have arrived.
+    pub(super) fn compare(&mut self, hellos: &BTreeMap<NodeId, Hello>) {
+        let peer = |hello: &Hello| Peer {
+            version: hello.daemon_version.clone(),
+            level: hello.feature_level,
+            has_eras: hello.copy.is_some(),
+            merges_commits: hello.merges,
+            is_present: true,
+        };
+        self.peers = hellos.iter().map(|(&node, hello)| (node, peer(hello))).collect();
+    }
+
+    /// The state transfer is complete.
+    pub(super) fn finish_exchange(&mut self, hellos: &BTreeMap<NodeId, Hello>) {
+        self.uniform_status =
+            hellos.values().all(|hello| !hello.links.is_empty() && hello.num_updates.is_some());
+    }
+
+    /// These members are in sync.
+    pub(super) fn enter_sync<'a>(&mut self, members: impl Iterator<Item = &'a NodeId>) {
+        let peers: Vec<Option<&Peer>> = members.map(|node| self.peers.get(node)).collect();
+        self.eras = peers.iter().all(|peer| peer.is_some_and(|peer| peer.has_eras));
+        self.merged_commits = self.eras && peers.iter().flatten().all(|peer| peer.merges_commits);
+    }
+}

@@ -1,0 +1,77 @@
+//! The `Hello`, with which a member reports its state at the start of a synchronization.
+
+use crm_core::cib::Element;
+use crm_core::scheduler::model::FEATURE_SET;
+use crm_messaging::proto::peer::{Hello, Position};
+
+use super::capabilities;
+use crate::controller::cib::xml_length;
+use crate::controller::context::Context;
+use crate::controller::replica::mark_to_wire;
+use crate::controller::status;
+use crate::controller::wire::ring_to_wire;
+
+/// Bytes that the transient attributes of all nodes may take in a `Hello`.
+const MAX_HELLO_ATTRIBUTES: usize = 16 << 20;
+
+/// What components outside the context contribute to a `Hello`.
+#[derive(Debug, Default)]
+pub struct Introduction {
+    /// The others know this node's state better than its daemon does, so it reports no position.
+    pub is_fresh: bool,
+    /// Parts of the status that are merged into whichever replica wins, as XML.
+    pub memory: String,
+    /// The daemon is stopping or restarting.
+    pub is_exiting: bool,
+    pub is_restarting: bool,
+}
+
+/// Whether the transient attributes of a node may be part of a `Hello`, which is never sent in parts. Larger ones
+/// survive a restart only in the replicas of the other members.
+pub fn fits_hello(cx: &Context, attributes: &Element) -> bool {
+    xml_length(attributes) <= MAX_HELLO_ATTRIBUTES / cx.nodes().len().max(1)
+}
+
+pub fn hello(cx: &Context, own: Introduction) -> Hello {
+    let (membership, settings, replica) = (&cx.membership, cx.settings(), cx.replica());
+    let bounded = |state: &Element| {
+        let mut state = state.clone();
+        state.retain(|part| part.name() != "transient_attributes" || fits_hello(cx, part));
+        state.to_string()
+    };
+    let away = match membership.last_quorate {
+        0 => status::away(cx.document()).map(bounded).collect(),
+        _ => Vec::new(),
+    };
+    let position = membership.position().filter(|_| !own.is_fresh);
+    let list = cx.roster.newest().id;
+    Hello {
+        ring: cx.wire_ring(),
+        name: cx.local_name(),
+        incarnation: settings.incarnation.clone(),
+        boot: settings.boot.clone(),
+        position: position
+            .map(|(ring, applied)| Position { ring: Some(ring_to_wire(ring)), applied }),
+        last_quorate: cx.claimed_quorum(),
+        links: replica.links_to_wire(),
+        coordinator: membership.coordinator.map_or(0, |node| node.0),
+        left: membership.left.iter().map(|node| node.0).collect(),
+        storage_ok: cx.cib.disk_error().is_none(),
+        daemon_version: settings.version.clone(),
+        leaving: own.is_exiting,
+        restarts: Some(own.is_restarting),
+        merges: true,
+        feature_set: FEATURE_SET.into(),
+        copy: Some(mark_to_wire(&replica.mark())),
+        num_updates: Some(replica.version().num_updates),
+        away,
+        memory: own.memory,
+        without: membership.silent_members().iter().map(|node| node.0).collect(),
+        list_ring: list.ring,
+        list_step: list.step,
+        feature_level: capabilities::LEVEL,
+        current: Some(cx.authority.is_current()),
+        excluded: cx.cib.ruled_out().iter().map(|node| node.0).collect(),
+        effective_list: cx.roster.changed_list().map(Into::into),
+    }
+}

@@ -1,0 +1,92 @@
+//! What a synchronization and a view mean for the `node_state` elements of the status.
+
+use std::collections::BTreeMap;
+
+use crm_core::cib::Element;
+use crm_messaging::group::{NodeId, View};
+
+use super::{Agreement, Capability, Exchange};
+use crate::controller::context::StatusWriter;
+use crate::controller::status::{self, Standing};
+
+/// Each node is the authority on its own operation history and transient attributes, so those that a receiver has sent
+/// replace what was known of it. A daemon that has just started has no history, so its node is probed.
+pub fn merge_node_states(cx: &mut StatusWriter<'_>, exchange: &Exchange) {
+    let hellos = &exchange.hellos;
+    let names: BTreeMap<NodeId, String> =
+        hellos.keys().map(|&node| (node, cx.name_of(node))).collect();
+    let is_fresh = |node: &NodeId| hellos.get(node).is_some_and(|hello| hello.position.is_none());
+    cx.update(|cib| {
+        for (node, hello) in hellos {
+            if is_fresh(node) {
+                status::start_afresh(cib, *node, &names[node], &hello.boot);
+            }
+            status::set_boot(cib, *node, &names[node], &hello.boot);
+        }
+        for (&node, sent) in exchange.node_states.iter().filter(|(node, _)| !is_fresh(node)) {
+            let is_own = |part: &Element| matches!(part.name(), "lrm" | "transient_attributes");
+            let state = status::node_state_mut(cib, node, &names[&node]);
+            state.retain(|part| !is_own(part));
+            sent.children().filter(|part| is_own(part)).for_each(|part| state.push(part.clone()));
+        }
+        // The recorded feature set may be that of the daemon before an upgrade.
+        for (node, hello) in hellos.iter().filter(|(_, hello)| !hello.feature_set.is_empty()) {
+            status::node_state_mut(cib, *node, &names[node]);
+            status::set_transient(cib, &names[node], "#feature-set", Some(&hello.feature_set));
+        }
+    });
+}
+
+/// Writes quorum, the coordinator and the standing of every node for a view.
+pub fn write_node_states(cx: &mut StatusWriter<'_>, view: &View, agreement: &Agreement) {
+    let nodes = cx.nodes().clone();
+    let (excluded, silent) =
+        (cx.membership.excluded.clone(), cx.membership.silent_members().clone());
+    let uniform = cx.all_support(Capability::UniformStatus);
+    let gone =
+        if view.quorate && !cx.is_fencing_enabled() { Standing::Leased } else { Standing::Lost };
+    let has_leases = uniform && cx.relies_on_leases() && !cx.needs_confirmation();
+    cx.update(|cib| {
+        let leases_begin = has_leases && view.quorate && cib.attr("have-quorum") == Some("0");
+        cib.set_attr("have-quorum", if view.quorate { "1" } else { "0" });
+        match agreement.coordinator {
+            Some(dc) => cib.set_attr("dc-uuid", dc.to_string()),
+            None => _ = cib.remove_attr("dc-uuid"),
+        }
+        for (&node, name) in &nodes {
+            let is_excluded = excluded.contains(&node);
+            let standing = match status::standing(cib, node) {
+                None if uniform && silent.contains(&node) => {
+                    // All daemons that knew what it runs have restarted.
+                    status::set_standing(cib, node, name, Standing::Member);
+                    gone
+                }
+                // Its lease had expired before it reappeared.
+                Some(Standing::Lost)
+                    if uniform && is_excluded && !status::is_known_to_run(cib, node) =>
+                {
+                    continue;
+                }
+                // It takes no orders, so its resources cannot be stopped.
+                Some(Standing::Member | Standing::Lost | Standing::Leased) if is_excluded => gone,
+                // Its supervisor keeps its resources running for the announced time.
+                Some(Standing::Away) if uniform && is_excluded => continue,
+                _ if is_excluded => Standing::Pending,
+                Some(Standing::Away) if agreement.same_daemon.contains(&node) => continue,
+                _ if view.members.contains(&node) => Standing::Member,
+                Some(Standing::Member | Standing::Pending) if agreement.left.contains(&node) => {
+                    Standing::Left
+                }
+                Some(Standing::Member) => gone,
+                Some(Standing::Pending) => Standing::Lost,
+                Some(Standing::Leased) if !view.quorate => Standing::Lost,
+                // It was lost while there was no quorum. Only the expiry of a lease erases its history.
+                Some(Standing::Lost) if leases_begin && status::is_known_to_run(cib, node) => {
+                    Standing::Leased
+                }
+                _ => continue,
+            };
+            status::set_standing(cib, node, name, standing);
+        }
+    });
+}

@@ -1,0 +1,276 @@
+//! Whose replica wins after a node has joined, and who coordinates.
+//!
+//! Each member reports the position of its replica in a [`Hello`]. From the same set of them, every member computes the
+//! same [`Resolution`]. If all positions are equal, nothing more is needed. Otherwise one holder sends its replica, and
+//! the receivers send what only they know: their own operation history and transient attributes.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crm_core::cib::Version;
+use crm_messaging::group::NodeId;
+use crm_messaging::proto::peer::{Hello, Position};
+
+use crate::controller::replica::{Chain, head, links_from_wire, mark_from_wire};
+use crate::replication::{Claim as Copy, NO_ERA, best};
+
+/// What the members of a view conclude from each other's [`Hello`]s.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Resolution {
+    /// Members whose replica wins.
+    pub holders: BTreeSet<NodeId>,
+    /// Members that adopt the holders' replica.
+    pub receivers: BTreeSet<NodeId>,
+    /// Members whose configuration has forked, or that cannot receive the state.
+    pub excluded: BTreeSet<NodeId>,
+    /// The coordinator of this view, if any member can be.
+    pub coordinator: Option<NodeId>,
+    /// No member has had quorum since it started.
+    pub is_cold_start: bool,
+}
+
+/// How replicas are ranked without eras: by the latest quorum, then by the newest configuration.
+type Claim = (u64, Version);
+
+fn claim(hello: &Hello) -> Claim {
+    let newest = links_from_wire(&hello.links).next().map_or(Version::default(), |(v, _)| v);
+    (hello.last_quorate, newest)
+}
+
+/// What the members that support eras report about their copies.
+pub fn claims(hellos: &BTreeMap<NodeId, Hello>) -> BTreeMap<NodeId, Copy> {
+    let copy = |hello: &Hello| {
+        Some(Copy {
+            mark: mark_from_wire(hello.copy.as_ref()?),
+            log: links_from_wire(&hello.links).map(head).collect(),
+            preference: hello.last_quorate,
+            excluded: hello.excluded.iter().map(|&node| NodeId(node)).collect(),
+        })
+    };
+    hellos.iter().filter_map(|(node, hello)| Some((*node, copy(hello)?))).collect()
+}
+
+/// The member whose replica wins.
+///
+/// If a member does not support eras, or there has been no era yet, that is the best [`Claim`], and among equal ones
+/// the lowest node's.
+fn winner(
+    hellos: &BTreeMap<NodeId, Hello>,
+    copies: Option<&BTreeMap<NodeId, Copy>>,
+) -> Option<NodeId> {
+    if let Some(copies) = copies.filter(|c| c.values().any(|copy| copy.mark.era != NO_ERA)) {
+        return best(copies);
+    }
+    let best = hellos.values().map(claim).max();
+    hellos.iter().find(|(_, h)| Some(claim(h)) == best).map(|(&node, _)| node)
+}
+
+/// Decides whose replica wins. Nothing is merged: a member with an acknowledged commit that is not in the winner's
+/// history is excluded.
+pub fn resolve(hellos: &BTreeMap<NodeId, Hello>) -> Resolution {
+    let copies = Some(claims(hellos)).filter(|copies| copies.len() == hellos.len());
+    let first = winner(hellos, copies.as_ref());
+    let Some((first, winner)) = first.and_then(|n| Some((n, hellos.get(&n)?))) else {
+        return Resolution {
+            holders: BTreeSet::new(),
+            receivers: BTreeSet::new(),
+            excluded: BTreeSet::new(),
+            coordinator: None,
+            is_cold_start: true,
+        };
+    };
+    let mut resolution = Resolution {
+        holders: BTreeSet::from([first]),
+        receivers: BTreeSet::new(),
+        excluded: BTreeSet::new(),
+        coordinator: None,
+        is_cold_start: hellos.values().all(|h| h.last_quorate == 0),
+    };
+    for (&node, hello) in hellos.iter().filter(|(n, _)| **n != first) {
+        if same_position(winner.position.as_ref(), hello.position.as_ref()) {
+            resolution.holders.insert(node);
+        } else if match &copies {
+            Some(copies) => copies[&first].excludes(&copies[&node]),
+            None => forked(winner, hello),
+        } {
+            resolution.excluded.insert(node);
+        } else {
+            resolution.receivers.insert(node);
+        }
+    }
+    let able = |n: &NodeId| hellos.get(n).is_some_and(|h| h.storage_ok && !h.leaving);
+    let kept = NodeId(winner.coordinator);
+    resolution.coordinator = if resolution.holders.contains(&kept) && able(&kept) {
+        Some(kept)
+    } else {
+        let mut by_rank = resolution.holders.iter().chain(&resolution.receivers);
+        by_rank
+            .clone()
+            .find(|n| able(n))
+            .or_else(|| by_rank.find(|n| hellos.contains_key(n)))
+            .copied()
+    };
+    resolution
+}
+
+fn same_position(a: Option<&Position>, b: Option<&Position>) -> bool {
+    matches!((a, b), (Some(a), Some(b)) if a == b)
+}
+
+/// Whether `other` has commits that the winner's history excludes, by the rule from before eras.
+///
+/// A tail that only `other` has was never acknowledged, if the winner has been with the quorum: an
+/// acknowledged commit would be there too. It may then be dropped: any length if the winner simply
+/// lacks it, one commit if the winner has something else in its place. More than that is a fork.
+/// What the winner cannot know any more (older than its links) is believed.
+fn forked(winner: &Hello, other: &Hello) -> bool {
+    let ours: BTreeMap<Version, Chain> = links_from_wire(&winner.links).collect();
+    let theirs: Vec<_> = links_from_wire(&other.links).collect();
+    let Some(&(newest, chain)) = theirs.first() else { return false };
+    if newest == Version::default() && chain == Chain::default() {
+        return false;
+    }
+    match theirs.iter().position(|(v, c)| ours.get(v) == Some(c)) {
+        Some(0) => false,
+        Some(tail) => {
+            let lacks = ours.last_key_value().map(|(v, _)| *v) == Some(theirs[tail].0);
+            winner.last_quorate == 0 || !(lacks || tail == 1)
+        }
+        None => ours.first_key_value().is_none_or(|(oldest, _)| newest >= *oldest),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crm_messaging::proto::peer::{self, Link, Ring};
+
+    fn hello(last_quorate: u64, position: Option<(u64, u64)>, chain: &[(u64, u8)]) -> Hello {
+        Hello {
+            last_quorate,
+            position: position.map(|(seq, applied)| Position {
+                ring: Some(Ring { seq, representative: 1 }),
+                applied,
+            }),
+            links: chain
+                .iter()
+                .rev()
+                .map(|&(epoch, c)| Link { admin_epoch: 0, epoch, chain: vec![c; 32].into() })
+                .collect(),
+            storage_ok: true,
+            ..Hello::default()
+        }
+    }
+
+    fn decide(hellos: Vec<Hello>) -> Resolution {
+        let hellos = (1..).map(NodeId).zip(hellos).collect();
+        resolve(&hellos)
+    }
+
+    fn ids(set: &BTreeSet<NodeId>) -> Vec<u32> {
+        set.iter().map(|n| n.0).collect()
+    }
+
+    #[test]
+    fn the_partition_that_had_quorum_wins_over_a_newer_looking_copy() {
+        let r = decide(vec![
+            hello(4, Some((9, 2)), &[(5, 5), (6, 6)]),
+            hello(8, Some((8, 3)), &[(5, 5), (6, 6)]),
+            Hello { coordinator: 3, ..hello(8, Some((8, 3)), &[(5, 5), (6, 6)]) },
+        ]);
+        assert_eq!((ids(&r.holders), ids(&r.receivers)), (vec![2, 3], vec![1]));
+        assert_eq!(r.coordinator, Some(NodeId(2)), "the coordinator that the winner names");
+        assert!(!r.is_cold_start);
+    }
+
+    #[test]
+    fn at_a_cold_start_the_newest_configuration_wins() {
+        let r = decide(vec![
+            hello(0, None, &[(1, 1)]),
+            hello(0, None, &[(1, 1), (2, 2)]),
+            hello(0, None, &[]),
+        ]);
+        assert_eq!((ids(&r.holders), ids(&r.receivers)), (vec![2], vec![1, 3]));
+        assert!(r.is_cold_start && r.excluded.is_empty());
+        assert_eq!(r.coordinator, Some(NodeId(2)));
+    }
+
+    #[test]
+    fn a_forked_history_is_refused() {
+        let ours = [(1, 1), (2, 2), (3, 3)];
+        let r = decide(vec![
+            hello(3, Some((3, 0)), &ours),
+            hello(0, None, &[(1, 1), (2, 8), (3, 9)]),
+            hello(0, None, &[(1, 1), (2, 2)]),
+            hello(0, None, &[(7, 7)]),
+        ]);
+        assert_eq!((ids(&r.excluded), ids(&r.receivers)), (vec![2, 4], vec![3]));
+    }
+
+    #[test]
+    fn a_tail_that_was_never_acknowledged_is_dropped() {
+        let r = decide(vec![
+            hello(3, Some((3, 0)), &[(1, 1), (2, 2)]),
+            hello(0, None, &[(1, 1), (2, 2), (3, 3), (4, 4)]),
+            hello(0, None, &[(1, 1), (2, 9)]),
+        ]);
+        assert_eq!((ids(&r.holders), ids(&r.receivers)), (vec![1], vec![2, 3]));
+        // Without quorum in memory nobody can say what was acknowledged.
+        let r = decide(vec![hello(0, None, &[(1, 1), (2, 2)]), hello(0, None, &[(1, 1), (2, 9)])]);
+        assert_eq!(ids(&r.excluded), [2]);
+    }
+
+    #[test]
+    fn who_leaves_or_has_a_broken_disk_does_not_coordinate() {
+        let mut hellos: BTreeMap<_, _> =
+            (1..4).map(|n| (NodeId(n), hello(2, Some((2, 7)), &[(1, 1)]))).collect();
+        hellos.get_mut(&NodeId(1)).unwrap().coordinator = 1;
+        assert_eq!(resolve(&hellos).coordinator, Some(NodeId(1)));
+        hellos.get_mut(&NodeId(1)).unwrap().leaving = true;
+        assert_eq!(resolve(&hellos).coordinator, Some(NodeId(2)));
+        hellos.get_mut(&NodeId(2)).unwrap().storage_ok = false;
+        assert_eq!(resolve(&hellos).coordinator, Some(NodeId(3)));
+        hellos.get_mut(&NodeId(3)).unwrap().leaving = true;
+        assert_eq!(resolve(&hellos).coordinator, Some(NodeId(1)), "better than none");
+    }
+
+    /// Of a daemon that knows eras.
+    fn new(era: u64, chain: &[(u64, u8)]) -> Hello {
+        let ring = Ring { seq: era, representative: 1 };
+        let copy = peer::Copy { era: Some(ring), ..peer::Copy::default() };
+        Hello { copy: Some(copy), ..hello(0, None, chain) }
+    }
+
+    #[test]
+    fn the_latest_era_wins_over_a_longer_log() {
+        let r = decide(vec![
+            new(4, &[(1, 1), (2, 8), (3, 9)]),
+            new(7, &[(1, 1), (2, 2)]),
+            new(7, &[(1, 1)]),
+        ]);
+        assert_eq!((ids(&r.holders), ids(&r.receivers)), (vec![2], vec![1, 3]));
+        assert!(r.excluded.is_empty(), "nothing of the first was acknowledged");
+    }
+
+    #[test]
+    fn with_one_member_that_knows_no_eras_all_decide_as_it_does() {
+        let old = |hello: Hello| Hello { copy: None, ..hello };
+        let all = vec![
+            new(4, &[(1, 1), (2, 2), (3, 3)]),
+            new(7, &[(1, 1), (2, 2)]),
+            old(new(0, &[(1, 1)])),
+        ];
+        let without = all.iter().cloned().map(old).collect();
+        let r = decide(all);
+        assert_eq!(r, decide(without));
+        assert_eq!(ids(&r.holders), [1]);
+    }
+
+    #[test]
+    fn an_acknowledged_commit_that_the_winner_lacks_is_a_fork() {
+        let mut other = new(4, &[(1, 1), (2, 8)]);
+        let newest = other.links[0].clone();
+        other.copy.as_mut().unwrap().acknowledged = Some(newest);
+        let r = decide(vec![other, new(7, &[(1, 1), (2, 2)]), new(7, &[(1, 1), (2, 2)])]);
+        assert_eq!((ids(&r.excluded), ids(&r.holders)), (vec![1], vec![2]));
+    }
+}

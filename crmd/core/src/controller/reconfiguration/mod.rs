@@ -1,0 +1,221 @@
+//! Changing the node list while the cluster runs.
+//!
+//! A change is one ordered message with the whole new list. From then on, a commit is acknowledged only when majorities
+//! of the old *and* the new list have it on disk. Once that holds for all earlier commits, the list is passed to the
+//! ring ([`Effect::SetNodes`]). The ring makes sure that no partition can gain quorum by the old list, and reports that
+//! with [`Input::Counts`](super::Input::Counts). The new list is then in effect and in cluster.conf, and the client is
+//! answered.
+//!
+//! `docs/design/messaging.md` explains why two partitions never both have quorum meanwhile.
+
+use std::collections::BTreeMap;
+
+use crm_core::cib::Version;
+use crm_messaging::config::{ClusterConf, NodeConf};
+use crm_messaging::group::{ListId, NodeId};
+use crm_messaging::proto::peer::envelope::Body;
+use crm_messaging::proto::peer::{Hello, NodeList, ask};
+
+use super::context::Context;
+use super::events::Event;
+use super::membership::Capability;
+use super::outbox::Outbox;
+use super::requests::{Asker, answer};
+use super::roster::removed::removal_obstacle;
+use super::{Effect, Listing, Refusal, Reply, RequestId, watchdogs};
+use crate::nodelist::with_listing;
+
+const OLDER: &str = "a member has an older release, or this node has not synchronized with the others yet: \
+                     the node list cannot change while the cluster runs";
+
+const ONLY_WATCHDOGS: &str = "this would leave two nodes with two_node and no fencing but their watchdogs: both would \
+    keep quorum in a partition, and neither would be reset. Add a fence device, an sbd disk or a quorum device first";
+
+/// The change that is in progress.
+#[derive(Debug, Default)]
+pub struct Reconfiguration {
+    /// The newest list is passed to the ring once this version is acknowledged.
+    pass_after: Option<Version>,
+    /// On the coordinator: the clients of any member that wait for the list to take effect.
+    askers: Vec<Asker>,
+    /// Local clients whose list is in effect on the coordinator, but not on this node yet.
+    clients: Vec<RequestId>,
+    /// The list that each member had when the view began.
+    member_lists: BTreeMap<NodeId, ListId>,
+}
+
+impl Reconfiguration {
+    /// A local client wants the node list of the cluster.conf in `text`.
+    pub fn request(&self, cx: &Context, client: RequestId, text: &str, out: &mut Outbox) {
+        match ClusterConf::parse("cluster.conf", text).map(|conf| Listing::of(&conf)) {
+            Err(error) => out.refuse(client, Refusal::Invalid, error.to_string()),
+            // This also works with a coordinator whose release does not know the request.
+            Ok(list) if list.is_equivalent(cx.roster.newest()) && cx.roster.is_stable() => {
+                out.reply(client, Reply::Done);
+            }
+            Ok(_) if !cx.all_support(Capability::Eras) => {
+                out.refuse(client, Refusal::NotNow, OLDER)
+            }
+            Ok(list) => {
+                out.raise(Event::AskCoordinator { client, what: ask::What::Nodes((&list).into()) })
+            }
+        }
+    }
+
+    /// On the coordinator: starts the change that a client wants, or refuses it.
+    pub fn decide(&mut self, cx: &Context, asker: Asker, wanted: &NodeList, out: &mut Outbox) {
+        let (wanted, newest) = (Listing::from(wanted), cx.roster.newest());
+        if wanted.is_equivalent(newest) {
+            // The previous coordinator may have started it.
+            self.askers.push(asker);
+            return self.answer_askers(cx, out);
+        }
+        let wanted = Listing { founded_as: newest.founded_as.clone(), ..wanted };
+        if let Err(why) = self.check(cx, &wanted) {
+            return answer(asker, false, why, out);
+        }
+        let ring = cx.ring().seq;
+        let step = if newest.id.ring == ring { newest.id.step + 1 } else { 1 };
+        self.askers.push(asker);
+        out.send(Body::Nodes((&Listing { id: ListId { ring, step }, ..wanted }).into()));
+    }
+
+    fn check(&self, cx: &Context, wanted: &Listing) -> Result<(), String> {
+        let (nodes, newest) = (&wanted.nodes, cx.roster.newest());
+        cx.check_writable()?;
+        if !cx.all_support(Capability::Eras) {
+            return Err(OLDER.into());
+        }
+        if !cx.roster.is_stable() || !self.askers.is_empty() {
+            return Err("another change of the node list is under way: try again".into());
+        }
+        if wanted.id != newest.id {
+            return Err("the node list has changed meanwhile: make the change again".into());
+        }
+        let next = with_listing(&cx.settings().conf, wanted)?;
+        let mut removed = newest.nodes.iter().filter(|node| !wanted.contains(node.id));
+        if let Some(obstacle) = removed.find_map(|node| removal_obstacle(cx, node.id)) {
+            return Err(obstacle);
+        }
+        let is_pair = next.quorum.two_node && nodes.len() == 2;
+        if is_pair && watchdogs::are_only_fencing(cx) {
+            return Err(ONLY_WATCHDOGS.into());
+        }
+        let all = votes(nodes);
+        let present = votes(nodes.iter().filter(|node| cx.is_member(node.id)));
+        let device = cx.roster.device_votes(all);
+        if 2 * (present + device) > all + device || (is_pair && all == 2 && present == 1) {
+            return check_absent_nodes(cx, wanted);
+        }
+        Err(format!(
+            "with that node list the members that are here would have no quorum ({present} of {all} \
+             votes): start the missing nodes first, or let a new one begin with `quorum_votes: 0`"
+        ))
+    }
+
+    /// The roster has adopted a newer list.
+    pub fn on_adopted(&mut self, cx: &Context) {
+        self.pass_after = Some(cx.replica().version().configuration());
+    }
+
+    /// Passes the newest list to the ring once its majority has all earlier commits on disk.
+    pub fn pass_when_durable(&mut self, cx: &Context, out: &mut Outbox) {
+        if self.pass_after.is_some() && cx.is_in_sync() && cx.cib.acknowledged() >= self.pass_after
+        {
+            self.pass_to_ring(cx, out);
+        }
+    }
+
+    /// Passes the newest list to the ring now, unless that has been done.
+    pub fn pass_without_waiting(&mut self, cx: &Context, out: &mut Outbox) {
+        if self.pass_after.is_some() {
+            self.pass_to_ring(cx, out);
+        }
+    }
+
+    pub fn pass_to_ring(&mut self, cx: &Context, out: &mut Outbox) {
+        self.pass_after = None;
+        out.push(Effect::SetNodes(Box::new(cx.roster.newest().clone())));
+    }
+
+    /// The newest list has taken effect.
+    pub fn on_in_effect(&mut self, cx: &Context, out: &mut Outbox) {
+        // Watchdogs and leases depend on the number of nodes.
+        out.replan("the node list has changed");
+        let (list, votes) = (cx.roster.in_effect(), cx.cib.total_votes());
+        out.log("membership", "", "", format!("the node list {list} is in effect ({votes} votes)"));
+        self.answer_askers(cx, out);
+        for client in std::mem::take(&mut self.clients) {
+            self.reply_when_in_effect(cx, client, out);
+        }
+        if !cx.roster.newest().contains(cx.local()) {
+            let text =
+                "this node was removed from the cluster: it hands over its services and exits";
+            out.log_failure("membership", "", "", text.into());
+            out.raise(Event::RemovedFromCluster);
+        }
+    }
+
+    /// The coordinator has confirmed a local client's change. The client is answered once this node's cluster.conf has
+    /// the list too, because a joining machine gets that file.
+    pub fn reply_when_in_effect(&mut self, cx: &Context, client: RequestId, out: &mut Outbox) {
+        match cx.roster.is_stable() {
+            true => out.reply(client, Reply::Done),
+            false => self.clients.push(client),
+        }
+    }
+
+    fn answer_askers(&mut self, cx: &Context, out: &mut Outbox) {
+        if cx.roster.is_stable() {
+            self.askers.drain(..).for_each(|asker| answer(asker, true, String::new(), out));
+        }
+    }
+
+    pub fn on_hellos(&mut self, hellos: &BTreeMap<NodeId, Hello>) {
+        let list = |hello: &Hello| ListId { ring: hello.list_ring, step: hello.list_step };
+        self.member_lists = hellos.iter().map(|(&node, hello)| (node, list(hello))).collect();
+        // Members repeat their requests to the new coordinator.
+        self.askers.clear();
+    }
+
+    /// After synchronization, the lowest member with the newest list sends it if any member has missed a change.
+    pub fn share(&mut self, cx: &Context, out: &mut Outbox) {
+        if !cx.all_support(Capability::Eras) {
+            return;
+        }
+        let lists = std::mem::take(&mut self.member_lists);
+        let newest = lists.values().max().copied().unwrap_or_default();
+        let first = lists.iter().find(|(_, list)| **list == newest).map(|(node, _)| *node);
+        let is_missed = lists.values().any(|list| *list < newest);
+        if is_missed && first == Some(cx.local()) && newest == cx.roster.newest().id {
+            out.send(Body::Nodes(cx.roster.newest().into()));
+        }
+    }
+}
+
+fn votes<'a>(nodes: impl IntoIterator<Item = &'a NodeConf>) -> u32 {
+    nodes.into_iter().map(|node| node.votes).sum()
+}
+
+/// With a quorum device, the absent nodes may gain quorum later. They must not then count votes by the old list.
+fn check_absent_nodes(cx: &Context, new: &Listing) -> Result<(), String> {
+    let old = &cx.roster.newest().nodes;
+    let weights = |nodes: &[NodeConf]| nodes.iter().map(|n| (n.id, n.votes)).collect::<Vec<_>>();
+    let all = votes(old);
+    let device = cx.roster.device_votes(all);
+    if device == 0 || weights(old) == weights(&new.nodes) {
+        return Ok(());
+    }
+    let absent = old.iter().filter(|node| !cx.is_member(node.id) && new.contains(node.id));
+    if 2 * (votes(absent.clone()) + device) <= all + device {
+        return Ok(());
+    }
+    let names = absent.map(|node| node.name.as_str()).collect::<Vec<_>>().join(", ");
+    Err(format!(
+        "{names} could get the vote of the quorum device later and would count votes differently: start each \
+         missing node first, or remove it ('crm cluster remove')"
+    ))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,285 @@
+//! Requests of local clients that belong to no other component: reading the CIB, cleanups, requests for the
+//! coordinator, and queries to other nodes.
+
+mod node_queries;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crm_api::proto::{CleanupRequest, FailRequest, FenceReply, FenceRequest};
+use crm_messaging::group::NodeId;
+use crm_messaging::proto::peer::envelope::Body;
+use crm_messaging::proto::peer::{Answer, Ask, AskFence, Failure, Fenced, Finding, Forget, ask};
+
+use super::attributes::private;
+use super::context::Context;
+use super::fencing::same_purpose;
+use super::outbox::Outbox;
+use super::roster::removed;
+use super::{Refusal, Reply, RequestId};
+pub use node_queries::{
+    FENCE_TEST, command_limit, on_node_query, read_file, reload, run_command, write_file,
+};
+
+/// How long after its start a daemon waits for the other members before it shows its configuration.
+const STARTUP_DELAY: Duration = Duration::from_secs(2);
+
+/// A member that has sent a request to the coordinator, and the number of that request.
+pub type Asker = (NodeId, u64);
+
+/// On the coordinator: answers a request.
+pub fn answer((to, request): Asker, success: bool, message: String, out: &mut Outbox) {
+    out.send(Body::Answer(Answer { to: to.0, request, success, message, ..Answer::default() }));
+}
+
+/// A client whose request the coordinator has answered, and whose reply another component completes.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Answered {
+    State(RequestId),
+    NodeList(RequestId),
+}
+
+/// The clients that are waiting, mostly by the number of their message.
+#[derive(Debug, Default)]
+pub struct Requests {
+    /// Reads of the CIB that came before this node could answer them, with the section.
+    deferred_reads: Vec<(RequestId, String)>,
+    cleanups: BTreeMap<u64, RequestId>,
+    failures: BTreeMap<u64, RequestId>,
+    for_coordinator: BTreeMap<u64, (RequestId, ask::What)>,
+    node_queries: node_queries::NodeQueries,
+}
+
+impl Requests {
+    /// How many clients are waiting for other members.
+    pub fn pending(&self) -> usize {
+        self.cleanups.len()
+            + self.failures.len()
+            + self.for_coordinator.len()
+            + self.node_queries.len()
+    }
+
+    /// How many clients are waiting to read the CIB.
+    pub fn deferred_reads(&self) -> usize {
+        self.deferred_reads.len()
+    }
+
+    pub fn wake_at(&self, cx: &Context, readers_wait: Option<Duration>) -> Option<Duration> {
+        let reads =
+            reads_deferred_until(cx, readers_wait).filter(|_| !self.deferred_reads.is_empty());
+        reads.into_iter().chain(self.node_queries.wake_at()).min()
+    }
+
+    /// Answers with a section of the CIB. `readers_wait`: until when its version may be lower than one shown before.
+    pub fn read_cib(
+        &mut self,
+        cx: &Context,
+        client: RequestId,
+        section: String,
+        readers_wait: Option<Duration>,
+        out: &mut Outbox,
+    ) {
+        match reads_deferred_until(cx, readers_wait) {
+            Some(_) => self.deferred_reads.push((client, section)),
+            None => out.reply(client, cib_section(cx, &section)),
+        }
+    }
+
+    pub fn answer_deferred_reads(
+        &mut self,
+        cx: &Context,
+        readers_wait: Option<Duration>,
+        out: &mut Outbox,
+    ) {
+        if reads_deferred_until(cx, readers_wait).is_none() {
+            self.deferred_reads
+                .drain(..)
+                .for_each(|(client, section)| out.reply(client, cib_section(cx, &section)));
+        }
+    }
+
+    /// Sends a cleanup of the operation history or the fencing history.
+    pub fn clean_up(
+        &mut self,
+        cx: &Context,
+        client: RequestId,
+        cleanup: CleanupRequest,
+        out: &mut Outbox,
+    ) {
+        // The fencing history may have nodes that were removed since.
+        if !cleanup.fencing && !cleanup.node.is_empty() && cx.node_named(&cleanup.node).is_none() {
+            return out.refuse(
+                client,
+                Refusal::NotFound,
+                format!("node '{}' is not known", cleanup.node),
+            );
+        }
+        let request = out.next_request();
+        self.cleanups.insert(request, client);
+        out.send(Body::Forget(Forget {
+            request,
+            resource: cleanup.resource,
+            node: cleanup.node,
+            failed_only: cleanup.failed_only,
+            operation: cleanup.operation,
+            interval_ms: cleanup.interval_ms,
+            fencing: cleanup.fencing,
+            ..Forget::default()
+        }));
+    }
+
+    pub fn on_cleaned_up(&mut self, request: u64, cleaned: Vec<String>, out: &mut Outbox) {
+        if let Some(client) = self.cleanups.remove(&request) {
+            out.reply(client, Reply::Cleaned(cleaned));
+        }
+    }
+
+    /// Sends a client's report that a resource has failed.
+    pub fn fail(
+        &mut self,
+        cx: &Context,
+        client: RequestId,
+        failure: FailRequest,
+        out: &mut Outbox,
+    ) {
+        let (request, time_s) = (out.next_request(), cx.now.wall_ms / 1000);
+        self.failures.insert(request, client);
+        let FailRequest { resource, node, reason, .. } = failure;
+        out.send(Body::Failure(Failure { request, resource, node, reason, time_s }));
+    }
+
+    pub fn on_failure_recorded(
+        &mut self,
+        request: u64,
+        outcome: Result<(), String>,
+        out: &mut Outbox,
+    ) {
+        match (self.failures.remove(&request), outcome) {
+            (Some(client), Ok(())) => out.reply(client, Reply::Done),
+            (Some(client), Err(why)) => out.refuse(client, Refusal::NotFound, why),
+            (None, _) => {}
+        }
+    }
+
+    /// Asks the coordinator to fence a node, or to record that it is off.
+    pub fn fence(&mut self, client: RequestId, request: FenceRequest, out: &mut Outbox) {
+        let fence = AskFence {
+            node: request.node,
+            action: request.action,
+            confirm: request.confirm,
+            timeout_ms: request.timeout_ms,
+            client: request.client,
+            delay_s: request.delay_s,
+        };
+        self.ask(client, ask::What::Fence(fence), out);
+    }
+
+    /// Sends a request to the coordinator.
+    pub fn ask(&mut self, client: RequestId, what: ask::What, out: &mut Outbox) {
+        let request = out.next_request();
+        self.for_coordinator.insert(request, (client, what.clone()));
+        out.send(Body::Ask(Ask { request, what: Some(what) }));
+    }
+
+    /// Sends the open requests to the coordinator again, except for fencing in progress, whose record will answer them.
+    pub fn repeat(&self, is_being_fenced: impl Fn(&str) -> bool, out: &mut Outbox) {
+        for (&request, (_, what)) in &self.for_coordinator {
+            if !matches!(what, ask::What::Fence(fence) if fence.action != "on" && is_being_fenced(&fence.node))
+            {
+                out.send(Body::Ask(Ask { request, what: Some(what.clone()) }));
+            }
+        }
+    }
+
+    /// A successful fencing answers every local client that wants it. The coordinator may no longer know of them, and
+    /// would be asked again after the next view change.
+    pub fn on_fenced(&mut self, cx: &Context, fenced: &Fenced, out: &mut Outbox) {
+        let target = removed::find_node(cx, &fenced.target);
+        self.for_coordinator.retain(|_, (client, what)| {
+            let ask::What::Fence(ask) = what else { return true };
+            let is_answered = fenced.success
+                && !ask.confirm
+                && same_purpose(&ask.action, &fenced.action)
+                && removed::find_node(cx, &ask.node) == target;
+            if is_answered {
+                out.reply(
+                    *client,
+                    Reply::Fence(FenceReply { success: true, message: String::new() }),
+                );
+            }
+            !is_answered
+        });
+    }
+
+    /// The coordinator has answered some member.
+    pub fn on_answer(
+        &mut self,
+        cx: &Context,
+        answer: &Answer,
+        out: &mut Outbox,
+    ) -> Option<Answered> {
+        if answer.to != cx.local().0 {
+            return None;
+        }
+        let (client, what) = self.for_coordinator.remove(&answer.request)?;
+        let (success, message) = (answer.success, answer.message.clone());
+        match what {
+            ask::What::State(_) => return Some(Answered::State(client)),
+            ask::What::Nodes(_) if success => return Some(Answered::NodeList(client)),
+            ask::What::Nodes(_) => out.refuse(client, Refusal::NotNow, message),
+            ask::What::Fence(_) => out.reply(client, Reply::Fence(FenceReply { success, message })),
+        }
+        None
+    }
+
+    /// Sends a query that [`read_file`], [`write_file`], [`run_command`] or [`reload`] has prepared.
+    pub fn query_nodes(
+        &mut self,
+        cx: &Context,
+        client: RequestId,
+        query: Result<node_queries::Query, Box<Reply>>,
+        out: &mut Outbox,
+    ) {
+        match query {
+            Ok(query) => self.node_queries.start(cx, client, query, out),
+            Err(reply) => out.reply(client, *reply),
+        }
+    }
+
+    pub fn on_node_reply(&mut self, cx: &Context, from: NodeId, reply: Finding, out: &mut Outbox) {
+        self.node_queries.on_reply(cx, from, reply, out);
+    }
+
+    /// Answers the queries for which no further reply can come.
+    pub fn finish_node_queries(&mut self, cx: &Context, out: &mut Outbox) {
+        self.node_queries.finish(cx, out);
+    }
+}
+
+/// A daemon that has just started has only what reached its disk, which may be less than it has shown before (C2). The
+/// other members are about to send the rest.
+fn reads_deferred_until(cx: &Context, readers_wait: Option<Duration>) -> Option<Duration> {
+    let is_starting = cx.membership.last_quorate() == 0 && cx.now.mono < STARTUP_DELAY;
+    is_starting.then_some(STARTUP_DELAY).max(readers_wait)
+}
+
+fn cib_section(cx: &Context, section: &str) -> Reply {
+    let mut cib = private::published(cx.document());
+    removed::mark_unlisted(cx, &mut cib);
+    let found = match section {
+        "" | "all" | "cib" => Some(&cib),
+        "status" | "configuration" => cib.child(section),
+        other => cib.at(&["configuration", other]),
+    };
+    match found {
+        Some(found) => Reply::Cib {
+            cib: found.clone(),
+            version: cx.replica().version(),
+            quorate: cx.has_quorum(),
+        },
+        None => Reply::Refused(Refusal::NotFound, format!("the CIB has no section '{section}'")),
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,257 @@
+//! Requests that members answer from their own machines: reading or writing a configuration file, running a command,
+//! and reloading cluster.conf.
+//!
+//! The query is an ordered message (`Inquiry`). Each addressed member handles it outside the controller, and replies
+//! with a message of its own (`Finding`). The client gets the replies that arrive, and the names of the members that
+//! have left or did not reply in time.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use crm_api::proto::{self, FileCopy, NodeReload};
+use crm_messaging::group::NodeId;
+use crm_messaging::proto::peer::envelope::Body;
+use crm_messaging::proto::peer::{
+    CommandWanted, FileGiven, FileWanted, Finding, Inquiry, ReloadWanted, inquiry,
+};
+use crm_messaging::tasks::{self, Task};
+
+use crate::controller::context::Context;
+use crate::controller::outbox::Outbox;
+use crate::controller::{Effect, Refusal, Reply, RequestId};
+use crate::files;
+
+/// How long members may take to reply.
+const TIMEOUT: Duration = Duration::from_secs(15);
+/// Queries of local clients that may be in progress. Each reply may carry a whole file.
+const MAX_OPEN: usize = 4;
+
+/// The fence devices of other members are tested by reading a file with this name, which no real file can have. Daemons
+/// of every release therefore have a reply.
+pub const FENCE_TEST: &str = "fencing devices";
+/// How long members may take for that test.
+const FENCE_TEST_TIMEOUT: Duration = Duration::from_secs(25);
+/// The longest time for a command.
+const LONGEST_COMMAND: Duration = Duration::from_secs(3600);
+
+/// How long a command may take.
+pub fn command_limit(wanted: &CommandWanted) -> Duration {
+    Duration::from_millis(wanted.timeout_ms).min(LONGEST_COMMAND)
+}
+
+/// A query that is ready to be sent. Preparing one fails with the reply for the client if there is nothing to send.
+#[derive(Debug)]
+pub struct Query {
+    /// Empty for all nodes.
+    nodes: Vec<String>,
+    what: inquiry::What,
+    author: String,
+}
+
+fn invalid(why: String) -> Box<Reply> {
+    Box::new(Reply::Refused(Refusal::Invalid, why))
+}
+
+pub fn read_file(query: proto::FileQuery) -> Result<Query, Box<Reply>> {
+    if !query.path.is_empty() && query.path != FENCE_TEST {
+        files::may_be_shown(&query.path).map_err(invalid)?;
+    }
+    let what = inquiry::What::File(FileWanted { path: query.path, digest_only: query.digest_only });
+    Ok(Query { nodes: query.nodes, what, author: String::new() })
+}
+
+/// Without named nodes, the file is written on all others.
+pub fn write_file(
+    cx: &Context,
+    file: proto::FileGift,
+    author: String,
+) -> Result<Query, Box<Reply>> {
+    let proto::FileGift { path, content, mode, mut nodes } = file;
+    files::may_be_given(&path).map_err(invalid)?;
+    if nodes.is_empty() {
+        nodes = cx
+            .nodes()
+            .iter()
+            .filter(|(node, _)| **node != cx.local())
+            .map(|(_, name)| name.clone())
+            .collect();
+    }
+    if nodes.is_empty() {
+        return Err(Box::new(Reply::Files(Vec::new())));
+    }
+    Ok(Query { nodes, what: inquiry::What::Given(FileGiven { path, content, mode }), author })
+}
+
+pub fn run_command(request: proto::CommandRequest, author: String) -> Result<Query, Box<Reply>> {
+    let proto::CommandRequest { command, nodes, timeout_ms } = request;
+    Ok(Query { nodes, what: inquiry::What::Command(CommandWanted { command, timeout_ms }), author })
+}
+
+pub fn reload(request: proto::ReloadRequest) -> Result<Query, Box<Reply>> {
+    let what = inquiry::What::Reload(ReloadWanted { sha1: request.sha1 });
+    Ok(Query { nodes: Vec::new(), what, author: String::new() })
+}
+
+/// A query to which some members have not replied yet.
+#[derive(Debug)]
+struct Open {
+    client: RequestId,
+    is_reload: bool,
+    missing: BTreeSet<NodeId>,
+    replies: BTreeMap<NodeId, Finding>,
+    deadline: Duration,
+}
+
+/// The open queries of local clients, by request number.
+#[derive(Debug, Default)]
+pub(super) struct NodeQueries(BTreeMap<u64, Open>);
+
+impl NodeQueries {
+    pub(super) fn len(&self) -> usize {
+        self.0.len()
+    }
+
+    pub(super) fn wake_at(&self) -> Option<Duration> {
+        self.0.values().map(|open| open.deadline).min()
+    }
+
+    pub(super) fn start(
+        &mut self,
+        cx: &Context,
+        client: RequestId,
+        query: Query,
+        out: &mut Outbox,
+    ) {
+        let Query { nodes, what, author } = query;
+        let nodes: Result<BTreeSet<NodeId>, &String> =
+            nodes.iter().map(|name| cx.node_named(name).ok_or(name)).collect();
+        let missing = match nodes {
+            Ok(nodes) if nodes.is_empty() => cx.nodes().keys().copied().collect(),
+            Ok(nodes) => nodes,
+            Err(name) => {
+                return out.refuse(client, Refusal::NotFound, format!("node '{name}' is not known"));
+            }
+        };
+        if !cx.is_in_sync() {
+            return out.refuse(client, Refusal::NotNow, "this node has not joined the cluster yet");
+        }
+        if self.len() >= MAX_OPEN {
+            return out.refuse(
+                client,
+                Refusal::NotNow,
+                "too many such requests are in progress: try again",
+            );
+        }
+        let timeout = match &what {
+            inquiry::What::File(file) if file.path == FENCE_TEST => FENCE_TEST_TIMEOUT,
+            // The members kill a command that takes too long, and report that.
+            inquiry::What::Command(wanted) => command_limit(wanted) + TIMEOUT,
+            _ => TIMEOUT,
+        };
+        let (request, nodes) = (out.next_request(), missing.iter().map(|node| node.0).collect());
+        let is_reload = matches!(what, inquiry::What::Reload(_));
+        let deadline = cx.now.mono + timeout;
+        self.0.insert(
+            request,
+            Open { client, is_reload, missing, replies: BTreeMap::new(), deadline },
+        );
+        out.send(Body::Inquiry(Inquiry { request, nodes, what: Some(what), author }));
+        self.finish(cx, out);
+    }
+
+    pub(super) fn on_reply(
+        &mut self,
+        cx: &Context,
+        from: NodeId,
+        reply: Finding,
+        out: &mut Outbox,
+    ) {
+        if reply.to != cx.local().0 {
+            return;
+        }
+        if let Some(open) = self.0.get_mut(&reply.request)
+            && open.missing.remove(&from)
+        {
+            open.replies.insert(from, reply);
+        }
+        self.finish(cx, out);
+    }
+
+    pub(super) fn finish(&mut self, cx: &Context, out: &mut Outbox) {
+        self.0.retain(|_, open| {
+            open.missing.retain(|&node| {
+                let why = match cx.is_member(node) {
+                    false => "it is not in the cluster now",
+                    true if cx.now.mono >= open.deadline => "it has not answered in time",
+                    true => return true,
+                };
+                open.replies.insert(node, Finding { trouble: why.into(), ..Finding::default() });
+                false
+            });
+            if open.missing.is_empty() {
+                out.reply(
+                    open.client,
+                    collect(cx, open.is_reload, std::mem::take(&mut open.replies)),
+                );
+            }
+            !open.missing.is_empty()
+        });
+    }
+}
+
+fn collect(cx: &Context, is_reload: bool, replies: BTreeMap<NodeId, Finding>) -> Reply {
+    let named = replies.into_iter().map(|(node, reply)| (cx.name_of(node), reply));
+    if is_reload {
+        let reload = |(node, f): (String, Finding)| NodeReload {
+            node,
+            taken: f.taken,
+            later: f.later,
+            trouble: f.trouble,
+        };
+        Reply::Reloaded(named.map(reload).collect())
+    } else {
+        let copy = |(node, f): (String, Finding)| FileCopy {
+            node,
+            path: f.path,
+            content: f.content,
+            sha1: f.sha1,
+            trouble: f.trouble,
+        };
+        Reply::Files(named.map(copy).collect())
+    }
+}
+
+/// A query has been delivered. Every member logs who asked for a command or a file copy, even if it is not addressed.
+pub fn on_node_query(cx: &Context, from: NodeId, inquiry: Inquiry, out: &mut Outbox) {
+    if let Some(action) = inquiry.what.as_ref().and_then(audited_action) {
+        let origin = cx.name_of(from);
+        let author = if inquiry.author.is_empty() { "an unknown user" } else { &inquiry.author };
+        let targets: Vec<String> =
+            inquiry.nodes.iter().map(|node| cx.name_of(NodeId(*node))).collect();
+        out.log(
+            "remote",
+            &origin,
+            "",
+            format!("{author} on {origin} asks {} to {action}", targets.join(", ")),
+        );
+    }
+    if inquiry.nodes.contains(&cx.local().0) {
+        out.push(Effect::LookUp { to: from, inquiry });
+    }
+}
+
+/// What a query does, if that is logged.
+fn audited_action(what: &inquiry::What) -> Option<String> {
+    match what {
+        inquiry::What::Command(wanted) => match tasks::find(&wanted.command) {
+            None => Some(format!("run: {}", crate::audit::shell_command(&wanted.command))),
+            Some(Task { action, .. }) => action.map(str::to_string),
+        },
+        inquiry::What::Given(given) if given.path == crm_messaging::link::rotation::PATH => {
+            // The empty request only asks for the status.
+            (!given.content.is_empty()).then(|| "carry out a step of a key rotation".to_string())
+        }
+        inquiry::What::Given(given) => Some(format!("write {}", given.path)),
+        inquiry::What::File(_) | inquiry::What::Reload(_) => None,
+    }
+}

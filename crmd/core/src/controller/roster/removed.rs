@@ -1,0 +1,119 @@
+//! Nodes that the node list or the configuration no longer has.
+//!
+//! Removing a node does not stop its resources. A node that may still run some stays known to every member and to the
+//! scheduler until it is fenced, has left cleanly, or is confirmed as off, whatever was removed meanwhile. Conversely, a
+//! `<node>` entry for a machine that is not part of the cluster never gets that machine fenced.
+
+use std::collections::BTreeMap;
+
+use crm_core::cib::Element;
+use crm_messaging::group::NodeId;
+
+use crate::controller::context::Context;
+use crate::controller::holds;
+use crate::controller::membership::Capability;
+use crate::controller::status::{self, Standing, has_entry, node_entries, property_is_on};
+
+/// Whether, by the status, resources may be running on a node.
+fn may_run_resources(cib: &Element, node: NodeId) -> bool {
+    match status::standing(cib, node) {
+        _ if !holds::in_force(cib, node).is_empty() => true,
+        Some(Standing::Member | Standing::Pending | Standing::Leased | Standing::Away) => true,
+        Some(Standing::Lost) => {
+            property_is_on(cib, "stonith-enabled", true) || status::is_known_to_run(cib, node)
+        }
+        Some(Standing::Left | Standing::Fenced) | None => false,
+    }
+}
+
+/// The ID and name of a `<node>` or `<node_state>`.
+fn identity(element: &Element) -> Option<(NodeId, &str)> {
+    Some((NodeId(element.id()?.parse().ok()?), element.attr("uname")?))
+}
+
+/// Every node that has a state.
+pub fn in_status(cib: &Element) -> impl Iterator<Item = (NodeId, &str)> {
+    let states = cib.child("status").into_iter().flat_map(|s| s.children_named("node_state"));
+    states.filter_map(identity)
+}
+
+/// The node with this name: one of the node list, or else one that only the CIB has.
+pub fn find_node(cx: &Context, name: &str) -> Option<(NodeId, String)> {
+    if let Some(node) = cx.node_named(name) {
+        return Some((node, cx.name_of(node)));
+    }
+    let cib = cx.document();
+    let mut known = in_status(cib).chain(node_entries(cib).filter_map(identity));
+    let (node, _) = known.find(|(node, known)| *known == name && !cx.nodes().contains_key(node))?;
+    cx.all_support(Capability::Release02).then(|| (node, name.to_string()))
+}
+
+/// Whether a removed node has to stay known.
+pub fn must_keep(cx: &Context, node: NodeId) -> bool {
+    cx.all_support(Capability::Release02) && may_run_resources(cx.document(), node)
+}
+
+/// The removed nodes that the status has, that the roster lacks, and that have to stay known.
+pub fn still_active(cx: &Context) -> BTreeMap<NodeId, String> {
+    let is_kept =
+        |(node, _): &(NodeId, &str)| !cx.nodes().contains_key(node) && must_keep(cx, *node);
+    in_status(cx.document()).filter(is_kept).map(|(node, name)| (node, name.to_string())).collect()
+}
+
+/// Why a node cannot be removed now: it is not available to hand over what it may run.
+pub fn removal_obstacle(cx: &Context, node: NodeId) -> Option<String> {
+    let (cib, standing, name) = (cx.document(), cx.standing(node), cx.name_of(node));
+    let hands_over = cx.membership.is_active(node) && standing != Some(Standing::Away);
+    let awaits_startup_fencing = standing.is_none()
+        && cx.nodes().contains_key(&node)
+        && has_entry(cib, node)
+        && cx.fences_unknown_nodes()
+        && status::has_resources(cib);
+    if hands_over
+        && property_is_on(cib, "maintenance-mode", false)
+        && status::is_known_to_run(cib, node)
+    {
+        return Some(format!(
+            "{name} cannot hand over its resources in maintenance mode: run 'crm maintenance off' first"
+        ));
+    }
+    if hands_over || !(may_run_resources(cib, node) || awaits_startup_fencing) {
+        return None;
+    }
+    Some(format!(
+        "{name} cannot be removed yet: it is offline and may still run resources. Wait until it is fenced, or \
+         make sure that it is powered off and confirm that with 'crm node clearstate {name}'"
+    ))
+}
+
+/// Why the document cannot become `new`: that would delete the entry of such a node.
+pub fn deletion_obstacle(cx: &Context, new: &Element) -> Option<String> {
+    let is_deleted = |node: &&NodeId| {
+        !cx.is_member(**node) && has_entry(cx.document(), **node) && !has_entry(new, **node)
+    };
+    cx.nodes().keys().filter(is_deleted).find_map(|node| removal_obstacle(cx, *node))
+}
+
+/// Gives the scheduler's input an entry for each node that may run resources, if the configuration has lost it.
+pub fn restore_entries(cx: &Context, input: &mut Element) {
+    for (&node, name) in cx.nodes() {
+        if !has_entry(input, node) && may_run_resources(cx.document(), node) {
+            let entry = Element::new("node").with("id", node.to_string()).with("uname", name);
+            input.child_or_insert("configuration").child_or_insert("nodes").push(entry);
+        }
+    }
+}
+
+/// Shows entries of machines that are not in the cluster as offline. Without a state they would count as unclean.
+pub fn mark_unlisted(cx: &Context, cib: &mut Element) {
+    let is_unlisted = |entry: &&Element| {
+        let has_state =
+            |id| cib.child("status").is_some_and(|s| s.children().any(|c| c.id() == id));
+        entry.attr("type").is_none_or(|kind| kind == "member" || kind == "normal")
+            && entry.attr("uname").is_some_and(|name| cx.node_named(name).is_none())
+            && !has_state(entry.id())
+    };
+    let state = |entry: &Element| Some(status::offline_state(entry.id()?, entry.attr("uname")?));
+    let states: Vec<Element> = node_entries(cib).filter(is_unlisted).filter_map(state).collect();
+    states.into_iter().for_each(|state| cib.child_or_insert("status").push(state));
+}

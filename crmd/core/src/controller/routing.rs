@@ -1,0 +1,508 @@
+//! Which component gets each input, request, message and event, and in which order they then advance.
+
+use std::cmp::Ordering;
+
+use crm_messaging::group::NodeId;
+use crm_messaging::proto::peer::envelope::Body;
+use crm_messaging::proto::peer::{Answer, Ask, AskState, Commit, Fenced, Stored, ask};
+
+use super::coordinator::Round;
+use super::events::{Change, Event};
+use super::fencing::Recorded;
+use super::requests::{self, Answered};
+use super::roster::removed;
+use super::{
+    Controller, Effect, Input, LastRun, Listing, Refusal, Reply, Request, RequestId, fencing,
+    housekeeping, leases, operations, wire,
+};
+use crate::replication::Word;
+
+/// Requests of local clients that may be in progress.
+const MAX_WAITING: usize = 4096;
+
+impl Controller {
+    pub(super) fn route_input(&mut self, input: Input) {
+        let (cx, out) = (&self.context, &mut self.out);
+        match input {
+            Input::View(view) => self.on_view(view),
+            Input::Message { from, data } => {
+                if let Some(body) = wire::decode(data) {
+                    self.on_message(from, body);
+                }
+            }
+            Input::Gap => self.on_gap(),
+            Input::Operation(result) => {
+                self.execution.on_result(cx, &result, self.leases.stop_policy(), out);
+            }
+            Input::Client { id, request } => self.route_request(id, request),
+            Input::Stored(result) => {
+                let (cib, env) = self.context.cib_mut();
+                cib.on_written(env, result, out);
+            }
+            Input::Planned(planned) => self.coordination.on_planned(cx, planned, out),
+            Input::FenceDone { job, device, verdict } => {
+                self.fencing.on_device_result(cx, job, device, verdict, out);
+            }
+            Input::Found(finding) => out.send(Body::Finding(*finding)),
+            Input::Watchdog(watchdog) => self.watchdogs.on_report(cx, watchdog, out),
+            Input::Load { percent, cores } => {
+                self.coordination.publish_load(cx, percent, cores, out)
+            }
+            Input::Counts(list) => {
+                if self.context.roster.put_into_effect(list) {
+                    self.on_node_list_in_effect();
+                }
+            }
+            Input::News(conf) => {
+                if !cx.has_quorum() {
+                    self.adopt_effective_list(Listing::of(&conf));
+                }
+            }
+            Input::Stop => self.lifecycle.stop(cx, &self.execution, out),
+            Input::Restart { within } => self.lifecycle.restart(cx, within, out),
+            Input::Tick => {}
+        }
+        self.dispatch();
+    }
+
+    /// Lets each component act on what the inputs and the time have changed. This is the order in which they run.
+    pub(super) fn advance(&mut self) {
+        self.step(|c| c.attributes.send_batch(&mut c.out));
+        self.step(|c| {
+            if c.context.is_in_sync() && !c.lifecycle.has_ended() && c.context.may_act() {
+                c.context.authority.note_active(&mut c.out);
+            }
+        });
+        self.step(|c| {
+            let (membership, env) = c.context.membership_mut();
+            membership.check_timeout(env, &mut c.out);
+        });
+        self.step(|c| c.leases.enforce(&c.context, &c.lifecycle, &c.execution, &mut c.out));
+        self.step(|c| c.saved_status.save(&c.context, &c.lifecycle, &mut c.out));
+        self.step(|c| c.tickets.answer_clients(&c.context, &mut c.out));
+        self.step(|c| {
+            let (cib, env) = c.context.cib_mut();
+            cib.check_disk(env, c.lifecycle.is_exiting(), &mut c.out);
+        });
+        self.step(|c| c.commits.advance(&c.context, &c.lifecycle, &mut c.out));
+        self.step(|c| {
+            let readers_wait = c.commits.readers_wait_until(&c.context);
+            c.requests.answer_deferred_reads(&c.context, readers_wait, &mut c.out);
+        });
+        self.step(|c| c.attributes.apply_dampened(&c.context, &mut c.out));
+        self.step(|c| c.requests.finish_node_queries(&c.context, &mut c.out));
+        self.step(|c| {
+            c.housekeeping.refresh(&c.context);
+            let is_idle = c.housekeeping.awaits_idle() && c.is_idle();
+            c.housekeeping.run(&c.context, is_idle, &mut c.out);
+        });
+        self.step(|c| c.watchdogs.publish(&c.context, &mut c.out));
+        self.step(|c| {
+            c.reconfiguration.pass_when_durable(&c.context, &mut c.out);
+            for node in c.context.roster.removed_nodes() {
+                let stays_known = c.context.is_member(node) || removed::must_keep(&c.context, node);
+                c.context.roster.retire(node, stays_known);
+            }
+        });
+        if self.context.is_in_sync() && self.coordination.is_active() {
+            self.coordinate();
+        }
+        self.step(|c| c.lifecycle.leave_for_restart(&c.context, &c.execution, &mut c.out));
+        self.step(|c| c.lifecycle.check_shutdown_timeout(&c.context, &mut c.out));
+        self.step(|c| c.saved_status.save(&c.context, &c.lifecycle, &mut c.out));
+        self.step(Controller::instruct_supervisor);
+    }
+
+    /// The part of [`Controller::advance`] that runs on the coordinator only.
+    fn coordinate(&mut self) {
+        self.step(|c| {
+            c.coordination.hand_over(&c.context, c.fencing.is_device_running(), &mut c.out)
+        });
+        self.step(|c| {
+            if c.context.may_commit() {
+                let have_watchdog = c.watchdogs.check_all_armed(&c.context);
+                c.coordination.commit_cluster_facts(&c.context, have_watchdog, &mut c.out);
+            }
+        });
+        self.step(|c| c.leases.announce_expired(&c.context, &mut c.out));
+        self.step(|c| c.coordination.check_timers(&c.context, &mut c.out));
+        self.step(|c| {
+            c.coordination.fence_ahead_of_plan(&c.context, c.fencing.ordered_targets(), &mut c.out)
+        });
+        self.step(|c| c.coordination.check_overdue(&c.context, &mut c.out));
+        self.step(|c| c.fencing.run_jobs(&c.context, &c.watchdogs, &mut c.out));
+        let must_stop = self.leases.must_stop();
+        let mut round = Round::new(self.coordination.load_limits(&self.context, must_stop));
+        while let Some(action) =
+            self.coordination.start_actions(&self.context, &mut round, &mut self.out)
+        {
+            self.step(|c| c.fencing.fence_for_plan(&c.context, &c.watchdogs, &action, &mut c.out));
+        }
+        self.step(|c| c.coordination.end_transitions(&c.context, &mut c.out));
+        self.step(|c| c.coordination.start_planning(&c.context, must_stop, &mut c.out));
+        if self.coordination.has_idle_waiters() && self.is_idle() {
+            for (to, request) in self.coordination.take_idle_waiters() {
+                self.send_state(to, request);
+            }
+        }
+    }
+
+    /// Runs one step, and dispatches the events that it raises.
+    pub(super) fn step(&mut self, step: impl FnOnce(&mut Controller)) {
+        step(self);
+        self.dispatch();
+    }
+
+    /// Dispatches the raised events depth first. No event leads back to itself, so the recursion is shallow.
+    fn dispatch(&mut self) {
+        for event in self.out.take_events() {
+            self.route_event(event);
+            self.dispatch();
+        }
+    }
+
+    fn route_event(&mut self, event: Event) {
+        let (cx, out) = (&self.context, &mut self.out);
+        match event {
+            Event::Changed(change) => self.coordination.on_change(cx, change, out),
+            Event::ClusterCommit { patch, note } => self.commits.send_own(cx, &patch, *note, out),
+            Event::OwnReceipt(receipt) => {
+                self.leases.on_receipt(cx, cx.local(), &receipt);
+                self.tickets.on_receipt(cx, cx.local(), &receipt);
+            }
+            Event::HelloDue => self.send_hello(),
+            Event::Readmitted(node) => self.on_readmitted(node),
+            Event::HellosComplete(hellos) => self.on_hellos(hellos),
+            Event::ExchangeComplete(exchange) => self.on_exchange(&exchange),
+            Event::DurabilityAwaited => self.acknowledge_commits(),
+            Event::AskCoordinator { client, what } => self.requests.ask(client, what, out),
+            Event::RemovedFromCluster => self.lifecycle.stop(cx, &self.execution, out),
+            Event::Ordered(order) => {
+                // Messages still arrive until the ring has let this node go. The others then assume that nothing runs here.
+                if !self.lifecycle.has_left() {
+                    self.execution.execute(cx, *order, out);
+                }
+            }
+            Event::HistoryErased { node, resource } => {
+                if node == cx.local() {
+                    self.execution.cancel_recurring(&resource, out);
+                }
+                let reason = operations::CLEANED_UP.to_string();
+                out.changed(Change::RecurringEnded { node, resource: resource.clone(), reason });
+                out.changed(Change::History { resource });
+            }
+            Event::CleanedUp { request, cleaned } => {
+                self.requests.on_cleaned_up(request, cleaned, out)
+            }
+            Event::FailureRecorded { request, outcome } => {
+                self.requests.on_failure_recorded(request, outcome, out)
+            }
+            Event::Resource(event) => self.leases.on_resource(cx, event),
+            Event::ReadyToLeave => self.leave(),
+            Event::Aborted { reason, reboot } => {
+                self.context.authority.record(LastRun::Left, out);
+                out.push(Effect::GiveUp { reason, reboot });
+            }
+            Event::FencingNeeded(action) => {
+                self.fencing.fence_for_plan(cx, &self.watchdogs, &action, out)
+            }
+            Event::FencingPlanned(planned) => self.fencing.keep_planned(&planned),
+            Event::SelfFencingOrdered { job } => self.watchdogs.fence_self(cx, job, out),
+            Event::Unfenced(mut record) => {
+                record.attributes = self.coordination.unfencing_attributes(cx, &record.target);
+                out.send(Body::Fenced(*record));
+            }
+            Event::LeaseStarted => self.coordination.release_hold(),
+            Event::StopDue(operation) => self.execution.execute_unordered(cx, *operation, out),
+        }
+    }
+
+    fn route_request(&mut self, id: RequestId, request: Request) {
+        let others = self.pending_beside_commits();
+        let (cx, out) = (&self.context, &mut self.out);
+        if others + self.commits.pending() + self.requests.deferred_reads() >= MAX_WAITING {
+            return out.refuse(id, Refusal::NotNow, "too many requests are waiting");
+        }
+        if let Err(why) = self.commits.admit_status_change(cx, &request, others) {
+            return out.refuse(id, Refusal::Invalid, why);
+        }
+        match request {
+            Request::QueryCib { section } => {
+                self.requests.read_cib(cx, id, section, self.commits.readers_wait_until(cx), out);
+            }
+            Request::Past => out.reply(id, Reply::Past(Box::new(cx.replica().past()))),
+            Request::State
+                if cx.is_in_sync()
+                    && cx.membership.coordinator().is_some_and(|dc| dc != cx.local()) =>
+            {
+                self.requests.ask(id, ask::What::State(AskState { when_idle: false }), out);
+            }
+            Request::State => {
+                let state = self.state_reply();
+                self.out.reply(id, Reply::State(Box::new(state)));
+            }
+            Request::WaitIdle => {
+                self.requests.ask(id, ask::What::State(AskState { when_idle: true }), out)
+            }
+            Request::Commit(request) => {
+                match cx
+                    .check_writable()
+                    .and_then(|()| housekeeping::check_confirmation(cx, &request))
+                {
+                    Ok(()) => self.commits.submit(cx, id, request, others, out),
+                    Err(why) => out.refuse(id, Refusal::NotNow, why),
+                }
+            }
+            Request::UpdateAttribute(update) if update.transient => {
+                self.attributes.update(cx, id, update, out)
+            }
+            Request::UpdateAttribute(update) => {
+                self.commits.submit_attribute(cx, id, update, others, out)
+            }
+            Request::QueryAttributes(query) => {
+                out.reply(id, Reply::Attributes(self.attributes.query(cx, &query)))
+            }
+            Request::UpdateTicket(update) => self.tickets.update(cx, id, update, out),
+            Request::UpdateSecret(update) => self.secrets.update(cx, id, update, out),
+            Request::ChangeNodes(text) => self.reconfiguration.request(cx, id, &text, out),
+            Request::Cleanup(request) => self.requests.clean_up(cx, id, request, out),
+            Request::Fail(request) => self.requests.fail(cx, id, request, out),
+            Request::Fence(request) => self.requests.fence(id, request, out),
+            Request::ReadFile(query) => {
+                self.requests.query_nodes(cx, id, requests::read_file(query), out)
+            }
+            Request::GiveFile(file, author) => {
+                self.requests.query_nodes(cx, id, requests::write_file(cx, file, author), out);
+            }
+            Request::RunCommand(command, author) => {
+                self.requests.query_nodes(cx, id, requests::run_command(command, author), out);
+            }
+            Request::Reload(request) => {
+                self.requests.query_nodes(cx, id, requests::reload(request), out)
+            }
+        }
+    }
+
+    /// How many requests of local clients are waiting for the cluster, apart from commits and tickets.
+    fn pending_beside_commits(&self) -> usize {
+        self.requests.pending() + self.attributes.pending() + self.secrets.pending()
+    }
+
+    /// Applies one ordered message. Every member does the same at the same position.
+    pub(super) fn route_message(&mut self, from: NodeId, body: Body) {
+        self.context.membership.advance_position();
+        if self.context.membership.is_excluded(from) {
+            return;
+        }
+        self.leases.note_heard(from);
+        let (cx, out) = (&mut self.context, &mut self.out);
+        match body {
+            Body::Commit(commit) => self.on_commit(from, commit),
+            Body::Stored(stored) => self.on_stored(from, &stored),
+            Body::Attribute(change) => {
+                self.attributes.on_change(&mut cx.status(), from, &change, out)
+            }
+            Body::Settle(batch) => {
+                self.attributes.on_batch(&mut cx.status(), from, &batch.changes, out)
+            }
+            Body::Ticket(change) => self.tickets.on_change(&mut cx.status(), from, &change, out),
+            Body::Secret(secret) => self.secrets.on_change(cx, from, &secret, out),
+            Body::Order(order) => operations::on_order(&mut cx.status(), from, order, out),
+            Body::Result(result) => operations::on_result(&mut cx.status(), from, result, out),
+            Body::Forget(forget) if forget.fencing => {
+                fencing::clean_up_history(&mut cx.status(), from, &forget, out)
+            }
+            Body::Forget(forget) => {
+                let released = leases::clean_up_holds(&mut cx.status(), &forget, out);
+                operations::on_cleanup(&mut cx.status(), from, &forget, released, out);
+            }
+            Body::Failure(failure) => operations::on_failure(&mut cx.status(), from, &failure, out),
+            Body::FenceOrder(order) => self.fencing.on_order(cx, from, order, out),
+            Body::FenceOutcome(outcome) => {
+                if self.fencing.observe_outcome(cx, from, &outcome, out).is_orphaned {
+                    self.repeat_requests();
+                }
+                self.fencing.continue_job(
+                    &self.context,
+                    &self.watchdogs,
+                    from,
+                    &outcome,
+                    &mut self.out,
+                );
+            }
+            Body::Fenced(fenced) => self.on_fenced(&fenced),
+            Body::LeaseOver(expiry) => leases::on_expiry(&mut cx.status(), from, &expiry, out),
+            Body::LeaseTerms(terms) => leases::on_terms(&mut cx.status(), from, &terms, out),
+            Body::Receipt(receipt) => {
+                self.leases.on_receipt(cx, from, &receipt);
+                self.tickets.on_receipt(cx, from, &receipt);
+            }
+            Body::Away(away) => {
+                self.lifecycle.on_announcement(&mut cx.status(), from, away.seconds, out)
+            }
+            Body::Ask(ask) => self.on_ask(from, ask),
+            Body::Answer(answer) => self.on_answer(&answer),
+            Body::Inquiry(query) => requests::on_node_query(cx, from, query, out),
+            Body::Finding(reply) => self.requests.on_node_reply(cx, from, reply, out),
+            Body::Step(step) => self.coordination.on_step(cx, from, step, out),
+            Body::Load(load) => self.coordination.on_load(from, &load),
+            Body::Nodes(list) => self.adopt_node_list(Listing::from(&list)),
+            Body::HandOver(order) => self.on_hand_over(from, &order),
+            // The membership component has consumed these.
+            Body::Hello(_) | Body::State(_) | Body::Rejoin(_) | Body::Part(_) | Body::Silent(_) => {
+            }
+        }
+        self.dispatch();
+    }
+
+    fn on_commit(&mut self, from: NodeId, mut commit: Commit) {
+        let (cib, env) = self.context.cib_mut();
+        let outcome = cib.apply_commit(env, from, &mut commit, &mut self.out);
+        if let Ok(version) = outcome {
+            self.housekeeping.on_commit(&self.context, version, commit.trial_s);
+        }
+        let others = self.pending_beside_commits();
+        self.commits.on_delivered(&self.context, from, commit, outcome, others, &mut self.out);
+    }
+
+    fn on_stored(&mut self, from: NodeId, stored: &Stored) {
+        self.context.cib.on_stored(from, stored);
+        if stored.trouble.is_empty() {
+            self.lifecycle.on_stored(&self.context, from, &stored.away);
+            self.acknowledge_commits();
+        } else if !self.context.cib.has_enough_disks() {
+            self.commits.abandon_unconfirmed(&self.context, &mut self.out);
+        }
+    }
+
+    fn acknowledge_commits(&mut self) {
+        let (cib, env) = self.context.cib_mut();
+        if let Some(durable) = cib.acknowledge(env) {
+            self.commits.on_durable(&self.context, durable, &mut self.out);
+        }
+    }
+
+    /// A new coordinator does not know the requests that were sent to the previous one.
+    pub(super) fn repeat_requests(&mut self) {
+        let is_being_fenced = |node: &str| self.fencing.is_being_fenced(&self.context, node);
+        self.requests.repeat(is_being_fenced, &mut self.out);
+        self.acknowledge_commits();
+    }
+
+    /// The outcome of a fencing job has been delivered.
+    fn on_fenced(&mut self, fenced: &Fenced) {
+        let (cx, out) = (&mut self.context, &mut self.out);
+        match self.fencing.record(&mut cx.status(), fenced) {
+            Recorded::Duplicate => return,
+            Recorded::UnknownNode => {}
+            Recorded::Node(target) => {
+                if let Some(word) = target.confirmed_down {
+                    cx.cib.rule_out(cx.now.mono, target.node, word, out);
+                    if word == Word::Operator && cx.cib.absent_nodes().is_empty() {
+                        cx.authority.stop_waiting(cx.membership.has_quorum(), out);
+                    }
+                    leases::on_node_down(
+                        &mut cx.status(),
+                        target.node,
+                        target.may_keep_running,
+                        out,
+                    );
+                } else if target.is_off_in_view {
+                    leases::on_node_down(&mut cx.status(), target.node, false, out);
+                }
+                self.attributes.apply_unfencing(&mut cx.status(), &fenced.attributes, out);
+                fencing::log_record(cx, &target.name, fenced, out);
+                self.requests.on_fenced(cx, fenced, out);
+                if target.is_dead {
+                    out.push(Effect::DeclareDead(target.node));
+                    self.lifecycle.on_fenced(cx, target.node, out);
+                }
+                self.dispatch();
+            }
+        }
+        self.fencing.close_jobs(fenced, &mut self.out);
+    }
+
+    /// A client of some member has a request for the coordinator.
+    fn on_ask(&mut self, from: NodeId, ask: Ask) {
+        let (cx, out, asker) = (&self.context, &mut self.out, (from, ask.request));
+        match ask.what.filter(|_| self.coordination.is_active()) {
+            Some(ask::What::Fence(fence)) => {
+                self.fencing.fence_for_client(cx, &self.watchdogs, asker, &fence, out)
+            }
+            Some(ask::What::Nodes(wanted)) => self.reconfiguration.decide(cx, asker, &wanted, out),
+            Some(ask::What::State(AskState { when_idle: true })) => {
+                if let Some((to, request)) = self.coordination.add_idle_waiter(asker) {
+                    self.send_state(to, request);
+                }
+            }
+            Some(ask::What::State(_)) => self.send_state(from, ask.request),
+            None => {}
+        }
+    }
+
+    fn on_answer(&mut self, answer: &Answer) {
+        match self.requests.on_answer(&self.context, answer, &mut self.out) {
+            Some(Answered::State(client)) => {
+                let state = self.state_with_coordinator(answer);
+                self.out.reply(client, Reply::State(Box::new(state)));
+            }
+            Some(Answered::NodeList(client)) => {
+                self.reconfiguration.reply_when_in_effect(&self.context, client, &mut self.out);
+            }
+            None => {}
+        }
+    }
+
+    fn send_state(&mut self, to: NodeId, request: u64) {
+        let answer = self.state_answer(to, request);
+        self.out.send(Body::Answer(answer));
+    }
+
+    pub(super) fn adopt_node_list(&mut self, list: Listing) {
+        let cx = &mut self.context;
+        if cx.roster.adopt(list, &mut self.out) {
+            cx.cib.add_votes(cx.roster.newest());
+            self.reconfiguration.on_adopted(cx);
+        }
+    }
+
+    /// Adopts a list that is in effect on another node. No acknowledgement under the old list is awaited, because its
+    /// nodes may be gone.
+    pub(super) fn adopt_effective_list(&mut self, list: Listing) {
+        match list.id.cmp(&self.context.roster.newest().id) {
+            Ordering::Less => return,
+            Ordering::Equal => _ = self.context.cib.settle_votes(),
+            Ordering::Greater => {
+                self.adopt_node_list(list);
+                self.context.cib.adopt_votes(self.context.roster.newest());
+            }
+        }
+        self.reconfiguration.pass_without_waiting(&self.context, &mut self.out);
+    }
+
+    fn on_node_list_in_effect(&mut self) {
+        let cx = &mut self.context;
+        let votes = cx.cib.settle_votes();
+        cx.membership.set_expected_votes(votes + cx.roster.device_votes(votes));
+        self.reconfiguration.on_in_effect(cx, &mut self.out);
+    }
+
+    fn instruct_supervisor(&mut self) {
+        self.leases.instruct_supervisor(
+            &self.context,
+            &self.lifecycle,
+            &self.execution,
+            &mut self.out,
+        );
+    }
+
+    fn leave(&mut self) {
+        if self.lifecycle.leave() {
+            self.instruct_supervisor();
+            let is_restarting = self.lifecycle.restart_timeout().is_some();
+            self.context.authority.note_leaving(is_restarting, &mut self.out);
+            self.out.push(Effect::Leave);
+        }
+    }
+}

@@ -1,0 +1,191 @@
+//! Resource parameters that are kept out of the configuration, and are the same on every node.
+//!
+//! A change is an ordered message. Members that synchronize send all their secrets, and the later of two values wins.
+//! The controller never shows a value.
+
+use std::collections::BTreeMap;
+
+use crm_api::proto::SecretUpdate;
+use crm_lrm::secrets::{COUNT_MAX, DELETED_MAX, Hidden, Secret};
+use crm_messaging::group::NodeId;
+use crm_messaging::proto::peer::Secret as SecretMessage;
+use crm_messaging::proto::peer::envelope::Body;
+
+use super::context::Context;
+use super::membership::Capability;
+use super::outbox::Outbox;
+use super::{Effect, Refusal, Reply, RequestId};
+
+/// The secrets, and the local clients whose changes are in flight.
+#[derive(Debug, Default)]
+pub struct Secrets {
+    vault: Vault,
+    clients: BTreeMap<u64, RequestId>,
+}
+
+impl Secrets {
+    /// Loads what this node has on its disk.
+    pub fn restore(&mut self, secrets: &[Secret]) {
+        secrets.iter().for_each(|secret| _ = self.vault.take(secret));
+    }
+
+    /// How many clients are waiting.
+    pub fn pending(&self) -> usize {
+        self.clients.len()
+    }
+
+    /// All secrets, for a state transfer.
+    pub fn to_wire(&self) -> Vec<SecretMessage> {
+        self.vault.0.values().map(|secret| message(secret.clone(), 0)).collect()
+    }
+
+    /// A local client sets or deletes a secret.
+    pub fn update(
+        &mut self,
+        cx: &Context,
+        client: RequestId,
+        update: SecretUpdate,
+        out: &mut Outbox,
+    ) {
+        let key = (update.resource.clone(), update.parameter.clone());
+        let known = self.vault.0.get(&key);
+        // Older releases count deleted secrets too, and would drop a new one without notice.
+        let is_too_many = known.is_none() && self.vault.0.len() >= COUNT_MAX;
+        if is_too_many && update.value.is_some() && !cx.all_support(Capability::Release02) {
+            let text = format!(
+                "a node with an older release counts deleted secrets toward the limit of {COUNT_MAX}; upgrade it first"
+            );
+            return out.refuse(client, Refusal::NotNow, text);
+        }
+        if update.value.is_some() && !self.vault.has_room_for(&key) {
+            let text = format!(
+                "there are {COUNT_MAX} secrets already, which is the limit; delete one with 'crm resource secret \
+                 RESOURCE delete PARAMETER'"
+            );
+            return out.refuse(client, Refusal::Invalid, text);
+        }
+        let secret = Secret {
+            resource: update.resource,
+            parameter: update.parameter,
+            // Later than the one it replaces, even if the clocks disagree.
+            stamp_ms: cx.now.wall_ms.max(known.map_or(0, |k| k.stamp_ms + 1)),
+            value: update.value.map(Hidden),
+        };
+        if let Err(why) = secret.check() {
+            return out.refuse(client, Refusal::Invalid, why);
+        }
+        if let Err(why) = cx.check_writable() {
+            return out.refuse(client, Refusal::NotNow, why);
+        }
+        let request = out.next_request();
+        self.clients.insert(request, client);
+        out.send(Body::Secret(message(secret, request)));
+    }
+
+    /// A change has been delivered.
+    pub fn on_change(
+        &mut self,
+        cx: &Context,
+        from: NodeId,
+        change: &SecretMessage,
+        out: &mut Outbox,
+    ) {
+        self.merge([change], out);
+        if from == cx.local()
+            && let Some(client) = self.clients.remove(&change.request)
+        {
+            out.reply(client, Reply::Done);
+        }
+    }
+
+    /// Adopts and stores those of the secrets that are newer than this node's.
+    pub fn merge<'a>(
+        &mut self,
+        secrets: impl IntoIterator<Item = &'a SecretMessage>,
+        out: &mut Outbox,
+    ) {
+        for secret in secrets.into_iter().map(from_message) {
+            if self.vault.take(&secret) {
+                out.push(Effect::KeepSecret(secret));
+            }
+        }
+    }
+}
+
+/// Secrets and deletions, by resource and parameter.
+#[derive(Debug, Default)]
+struct Vault(BTreeMap<(String, String), Secret>);
+
+impl Vault {
+    /// Adopts a secret if it is valid and newer than the known one. Returns whether it did.
+    fn take(&mut self, secret: &Secret) -> bool {
+        let key = (secret.resource.clone(), secret.parameter.clone());
+        let is_newer = self.0.get(&key).is_none_or(|known| secret.replaces(known));
+        let fits = secret.value.is_none() || self.has_room_for(&key);
+        let news = secret.check().is_ok() && fits && is_newer;
+        if news {
+            self.0.insert(key, secret.clone());
+            self.forget_oldest_deletion();
+        }
+        news
+    }
+
+    /// Whether this secret can be set. Deleted secrets do not count toward the limit.
+    fn has_room_for(&self, key: &(String, String)) -> bool {
+        let exists = |secret: &&Secret| secret.value.is_some();
+        self.0.get(key).filter(exists).is_some()
+            || self.0.values().filter(exists).count() < COUNT_MAX
+    }
+
+    fn forget_oldest_deletion(&mut self) {
+        let deleted = self.0.iter().filter(|(_, secret)| secret.value.is_none());
+        if deleted.clone().count() > DELETED_MAX
+            && let Some(key) = deleted.min_by_key(|(_, s)| s.stamp_ms).map(|(key, _)| key.clone())
+        {
+            self.0.remove(&key);
+        }
+    }
+}
+
+fn message(secret: Secret, request: u64) -> SecretMessage {
+    SecretMessage {
+        request,
+        resource: secret.resource,
+        parameter: secret.parameter,
+        value: secret.value.map(|v| v.0),
+        stamp_ms: secret.stamp_ms,
+    }
+}
+
+fn from_message(message: &SecretMessage) -> Secret {
+    Secret {
+        resource: message.resource.clone(),
+        parameter: message.parameter.clone(),
+        stamp_ms: message.stamp_ms,
+        value: message.value.clone().map(Hidden),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn secret(number: usize, stamp_ms: u64, value: Option<&str>) -> Secret {
+        let value = value.map(|text| Hidden(text.into()));
+        Secret { resource: "r".into(), parameter: format!("p{number}"), stamp_ms, value }
+    }
+
+    #[test]
+    fn only_existing_secrets_count_toward_the_limit() {
+        let mut vault = Vault::default();
+        assert!((0..COUNT_MAX).all(|n| vault.take(&secret(n, 1, Some("x")))));
+        assert!(!vault.take(&secret(COUNT_MAX, 2, Some("x"))));
+        assert!(vault.take(&secret(0, 2, Some("changed"))));
+        assert!(vault.take(&secret(0, 3, None)));
+        assert!(vault.take(&secret(COUNT_MAX, 4, Some("x"))));
+        assert!(!vault.take(&secret(0, 5, Some("back"))));
+        assert!((0..DELETED_MAX).all(|n| vault.take(&secret(5000 + n, 6, None))));
+        assert_eq!(vault.0.len(), COUNT_MAX + DELETED_MAX);
+        assert!(!vault.0.contains_key(&("r".into(), "p0".into())), "the oldest deletion is gone");
+    }
+}

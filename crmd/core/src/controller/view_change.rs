@@ -1,0 +1,218 @@
+//! The order in which components learn of a new view, of each phase of synchronization, and of a new coordinator.
+//!
+//! A view that no node has joined needs no synchronization: [`Controller::on_view`] leads straight to
+//! [`Controller::enter_sync`]. That is the path of a failover. Otherwise [`Controller::on_hellos`] and
+//! [`Controller::on_exchange`] come in between.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crm_messaging::group::{Departure, NodeId, View};
+use crm_messaging::proto::peer::envelope::Body;
+use crm_messaging::proto::peer::{HandOver, Hello};
+
+use super::membership::{self, Agreement, Exchange, Held, Introduction, Next};
+use super::roster::removed;
+use super::{Controller, Listing, cib, coordinator, lifecycle};
+use crate::replication::Word;
+
+impl Controller {
+    pub(super) fn on_view(&mut self, view: View) {
+        let cx = &mut self.context;
+        membership::log_view(cx, &view, &mut self.out);
+        for (node, _) in &view.departed {
+            cx.cib.forget_disk_of(*node);
+            self.coordination.forget_load_of(*node);
+            self.attributes.forget_node(&cx.name_of(*node));
+        }
+        let next = cx.membership.next_step(&view, cx.local());
+        for held in cx.membership.close_view(&view) {
+            self.apply_held(held);
+        }
+
+        let (cx, out) = (&mut self.context, &mut self.out);
+        cx.membership.drop_departed(&view);
+        self.leases.begin_view();
+        self.commits.begin_view();
+        cx.cib.end_era(&view.members, &view.joined);
+        for (node, how) in &view.departed {
+            // A node that has restarted is back already.
+            if *how == Departure::Left && !view.members.contains(node) {
+                cx.cib.rule_out(cx.now.mono, *node, Word::Ended, out);
+            }
+        }
+        self.fencing.begin_view(cx, &view);
+        self.watchdogs.note_timeouts(cx);
+        if !view.quorate {
+            // The lease does not wait for synchronization, because a member may hang.
+            self.step(|c| {
+                c.leases.on_quorum(
+                    &c.context,
+                    &c.execution,
+                    c.context.has_quorum(),
+                    false,
+                    &mut c.out,
+                )
+            });
+        }
+
+        let (membership, env) = self.context.membership_mut();
+        membership.install(view);
+        match next {
+            Next::StayInSync => {
+                let agreement = membership.agree_without_exchange(env);
+                self.enter_sync(&agreement);
+            }
+            Next::StayExcluded if membership.is_silent(env.roster.local()) => self.send_hello(),
+            Next::StayExcluded => {}
+            Next::Synchronize => {
+                membership.collect_hellos(env);
+                self.step_down();
+                self.send_hello();
+            }
+        }
+    }
+
+    /// Applies a message at once, or holds it until this member is in sync.
+    pub(super) fn on_message(&mut self, from: NodeId, body: Body) {
+        let (membership, env) = self.context.membership_mut();
+        if let Some(body) = membership.receive(env, from, body, &mut self.out) {
+            let bytes = body.encoded_len();
+            self.route_message(from, body);
+            self.commits.note_delivered(&self.context, from, bytes);
+        }
+    }
+
+    pub(super) fn on_gap(&mut self) {
+        match self.context.is_in_sync() {
+            true => self.apply_held(Held::Gap),
+            false => self.context.membership.hold_gap(),
+        }
+    }
+
+    fn apply_held(&mut self, held: Held) {
+        match held {
+            Held::Message(from, body) => self.route_message(from, *body),
+            Held::Gap => {
+                let cx = &mut self.context;
+                cx.cib.note_gap();
+                cx.membership.note_gap(cx.roster.local());
+            }
+        }
+    }
+
+    pub(super) fn send_hello(&mut self) {
+        self.context.membership.cancel_transfer();
+        let cx = &self.context;
+        let introduction = Introduction {
+            is_fresh: self.saved_status.is_fresh(cx),
+            memory: self.saved_status.for_hello(cx),
+            is_exiting: self.lifecycle.is_exiting(),
+            is_restarting: self.lifecycle.restart_timeout().is_some(),
+        };
+        self.out.send(Body::Hello(membership::hello(cx, introduction)));
+    }
+
+    pub(super) fn on_readmitted(&mut self, node: NodeId) {
+        let cx = &mut self.context;
+        cx.cib.end_era(cx.membership.members(), &BTreeSet::from([node]));
+        self.step_down();
+    }
+
+    /// Every member computes the same resolution from these, and starts the state transfer if one is needed.
+    pub(super) fn on_hellos(&mut self, hellos: BTreeMap<NodeId, Hello>) {
+        let resolution = self.context.membership.compare(&hellos);
+        // All members must count by the same node list when they decide whether the view opens an era.
+        let lists = hellos.values().filter_map(|hello| hello.effective_list.as_ref());
+        if let Some(list) = lists.map(Listing::from).max_by_key(|list| list.id) {
+            self.adopt_effective_list(list);
+        }
+        let cx = &mut self.context;
+        cx.cib.compare(&hellos);
+        self.coordination.forget_loads();
+        self.reconfiguration.on_hellos(&hellos);
+        if resolution.excluded.contains(&cx.local()) {
+            cx.authority.note_fork(&mut self.out);
+            return cx.membership.exclude_self(resolution.coordinator);
+        }
+        let (membership, env) = cx.membership_mut();
+        membership.begin_exchange(env, hellos, resolution, &self.secrets, &mut self.out);
+    }
+
+    /// Adopts the winning replica, and merges in what only the other members know.
+    pub(super) fn on_exchange(&mut self, exchange: &Exchange) {
+        let (cx, out) = (&mut self.context, &mut self.out);
+        let before = cx.replica().clone();
+        let is_receiver = exchange.resolution.receivers.contains(&cx.local());
+        if let Some(state) = exchange.state.as_ref().filter(|_| is_receiver) {
+            if let Err(error) = cx.cib.adopt(state) {
+                // A holder wrote it, so it was damaged in transit in a way that the ring did not detect.
+                out.warn(format!("the cluster's CIB cannot be read: {error}"));
+                return cx.membership.exclude_self(cx.membership.coordinator());
+            }
+            self.commits.note_replaced(cx, state.cib.len());
+        }
+        cib::log_dropped_commits(cx, &before, out);
+        self.commits.note_dropped(cx, &before);
+        cx.authority.note_synchronized(&exchange.hellos);
+        let kept = removed::still_active(cx);
+        cx.roster.keep_without_vote(kept);
+        let agreement = cx.membership.finish_exchange(exchange, is_receiver);
+        cx.cib.finish_exchange(exchange, &cx.membership);
+        self.coordination.hold_for_silent_members(cx, exchange);
+        lifecycle::recall_restarts(&mut cx.status(), exchange);
+        super::saved_status::merge(&mut cx.status(), exchange, out);
+        membership::merge_node_states(&mut cx.status(), exchange);
+        self.secrets.merge(exchange.secrets(), out);
+        self.enter_sync(&agreement);
+    }
+
+    /// All members have the same replica from here on. The status follows the view, and the coordinator starts afresh.
+    fn enter_sync(&mut self, agreement: &Agreement) {
+        let Some(view) = self.context.view().cloned() else { return };
+        let (cx, out) = (&mut self.context, &mut self.out);
+        let had_quorum = cx.has_quorum();
+        membership::write_node_states(&mut cx.status(), &view, agreement);
+        cx.membership.enter_sync(&cx.roster, &view, agreement.coordinator, out);
+        self.coordination.hold_after_view(cx, had_quorum, agreement.is_cold_start);
+        self.step(|c| {
+            c.leases.on_quorum(&c.context, &c.execution, had_quorum, view.quorate, &mut c.out)
+        });
+        let (cib, env) = self.context.cib_mut();
+        cib.begin_era(env, &view, agreement.is_adopted, &mut self.out);
+
+        self.step_down();
+        self.coordination.take_over_after_view(&self.context, agreement.is_cold_start);
+        self.fencing.take_over(&self.context);
+
+        for held in self.context.membership.take_held() {
+            self.apply_held(held);
+        }
+        self.reconfiguration.share(&self.context, &mut self.out);
+        self.repeat_requests();
+        self.fencing.record_orphaned_orders(&self.context, &mut self.out);
+        self.lifecycle.repeat_announcements(&self.context, &mut self.out);
+    }
+
+    /// Another member coordinates from this position in the message order on (D1).
+    pub(super) fn on_hand_over(&mut self, from: NodeId, order: &HandOver) {
+        let Some(successor) =
+            coordinator::accept_hand_over(&mut self.context.status(), from, order, &mut self.out)
+        else {
+            return;
+        };
+        self.context.membership.set_coordinator(successor);
+        self.step_down();
+        self.fencing.drop_suspended_jobs();
+        self.coordination.take_over_after_hand_over(&self.context);
+        self.fencing.take_over(&self.context);
+        self.repeat_requests();
+        self.fencing.record_orphaned_orders(&self.context, &mut self.out);
+    }
+
+    /// Ends everything that only the coordinator does.
+    fn step_down(&mut self) {
+        self.coordination.step_down();
+        self.fencing.step_down();
+        self.leases.step_down();
+    }
+}

@@ -1,0 +1,253 @@
+//! Which nodes have an armed watchdog, and when the cluster may rely on that for fencing.
+//!
+//! With `stonith-watchdog-timeout`, a lost node counts as reset after that time, because its watchdog resets it. Once
+//! the property is set, every daemon has its supervisor arm the watchdog, and publishes the timeout in a private
+//! attribute. `have-watchdog` is true when every node has one.
+//!
+//! A member that has to be fenced, and that no device can fence, sees the order to wait for its watchdog. It then
+//! stops feeding the watchdog.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use crm_core::devices::Devices;
+use crm_core::scalar::milliseconds;
+use crm_core::trouble::Kind as Trouble;
+use crm_messaging::group::{NodeId, RingId};
+use crm_messaging::proto::peer::envelope::Body;
+use crm_messaging::proto::peer::{AttributeChange, FenceOutcome};
+
+use super::Watchdog;
+use super::attributes::private;
+use super::context::Context;
+use super::fencing::WATCHDOG;
+use super::outbox::Outbox;
+use super::status::{self, property_is_on};
+
+/// The attribute with the timeout of a node's watchdog in seconds; 0 if it has none that works.
+const ARMED: &str = "#watchdog";
+/// The attribute of a node that lets its watchdog reset it when it is ordered to.
+const OBEYS: &str = "#watchdog-obeys";
+/// How long a node that has joined may take to publish its watchdog before it counts as having none.
+const PUBLISH_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// What the supervisor needs to know to feed the watchdog.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Health {
+    /// This node is in a partition with quorum.
+    pub quorate: bool,
+    /// The cluster relies on watchdogs: this one has to be armed.
+    pub guarded: bool,
+    /// Another partition may fence this node in spite of its quorum.
+    pub contested: bool,
+}
+
+impl Health {
+    /// Whether quorum entitles this node to feed its watchdog. A node that is fenced through sbd disks must not rely on
+    /// a quorum that the other side can have, too: unable to read the disks, it would miss the message.
+    pub fn permits_feeding(self, has_sbd_disks: bool) -> bool {
+        self.quorate && !(has_sbd_disks && self.contested)
+    }
+
+    /// Whether the watchdog has to be armed now. A node that has never been able to read its sbd disks needs one as
+    /// well, as soon as it can be given resources.
+    pub fn needs_watchdog(self, has_sbd_disks: bool) -> bool {
+        self.guarded || (has_sbd_disks && self.permits_feeding(true))
+    }
+}
+
+/// What this member knows about watchdogs.
+#[derive(Debug, Default)]
+pub struct Watchdogs {
+    own: Watchdog,
+    /// The ring in which this node last published its timeout, and the value, until that is delivered.
+    publishing: Option<(RingId, String)>,
+    /// Since when some member has not published anything.
+    unpublished_since: Option<Duration>,
+    /// Absent nodes that had an armed watchdog when they departed.
+    departed_armed: BTreeSet<NodeId>,
+    /// The longest timeout that any node has had.
+    longest: Duration,
+    /// This node lets its watchdog reset it.
+    is_self_fencing: bool,
+}
+
+impl Watchdogs {
+    /// What the supervisor needs to know. `is_fence_target`: a device has been ordered to fence this node.
+    pub fn health(&self, cx: &Context, is_fence_target: bool) -> Health {
+        // An excluded member is fenced as if it had no quorum.
+        let is_active = !cx.membership.is_self_excluded() && !self.is_self_fencing;
+        let quorate = is_active && cx.view().is_some_and(|view| view.quorate);
+        let guarded = quorate && cx.is_in_sync() && are_wanted(cx);
+        Health { quorate, guarded, contested: cx.may_have_rival() || is_fence_target }
+    }
+
+    /// The supervisor has reported the state of this node's watchdog.
+    pub fn on_report(&mut self, cx: &Context, watchdog: Watchdog, out: &mut Outbox) {
+        if !watchdog.trouble.is_empty() && watchdog.trouble != self.own.trouble {
+            let node = cx.local_name();
+            out.log_failure(
+                "fencing",
+                &node,
+                "",
+                format!("{node} cannot rely on its watchdog: {}", watchdog.trouble),
+            );
+        }
+        self.own = watchdog;
+    }
+
+    /// Remembers the published timeouts. A node's attributes end with its membership, and the next coordinator needs them.
+    pub fn note_timeouts(&mut self, cx: &Context) {
+        let seconds = cx.nodes().keys().filter_map(|&node| published_timeout(cx, node)).max();
+        let own = self.own.armed.unwrap_or_default();
+        self.longest = self.longest.max(Duration::from_secs(seconds.unwrap_or_default())).max(own);
+    }
+
+    /// How long after its loss, or after the order to reset itself, a node counts as reset; none if it never does. Twice
+    /// the longest timeout is the least that is safe.
+    pub fn reset_time(&self, cx: &Context, target: &str) -> Option<Duration> {
+        // With `no-quorum-policy=ignore` a minority fences, too, but the majority keeps feeding its watchdogs.
+        let configured = effective_timeout(cx).filter(|_| cx.has_quorum())?;
+        let node = cx.node_named(target)?;
+        // A member has quorum, and keeps running unless its release understands the order.
+        let resets = !cx.is_member(node) || published(cx, node, OBEYS).is_some();
+        // Without a known timeout, no wait is long enough.
+        (have_watchdog(cx) && resets && !self.longest.is_zero())
+            .then(|| configured.max(2 * self.longest))
+    }
+
+    /// The order to wait for this node's watchdog has been delivered, so the watchdog is no longer fed.
+    pub fn fence_self(&mut self, cx: &Context, job: u64, out: &mut Outbox) {
+        self.is_self_fencing = true;
+        let node = cx.local_name();
+        let message = format!("{node} has to be fenced, and is reset by its own watchdog");
+        out.log_failure("fencing", &node, WATCHDOG, message.clone());
+        // The others rely on the reset only if they get this acknowledgement.
+        out.send(Body::FenceOutcome(FenceOutcome {
+            job,
+            device: WATCHDOG.to_string(),
+            message,
+            ..Default::default()
+        }));
+    }
+
+    /// Publishes the state of this node's watchdog, if the status does not have it.
+    pub fn publish(&mut self, cx: &Context, out: &mut Outbox) {
+        let is_reported = self.own.armed.is_some() || !self.own.trouble.is_empty();
+        if !is_reported
+            || !cx.is_in_sync()
+            || !cx.has_quorum()
+            || !status::has_entry(cx.document(), cx.local())
+        {
+            return;
+        }
+        let timeout = self.own.armed.map_or(0, |timeout| timeout.as_secs()).to_string();
+        let mut missing = vec![(ARMED, timeout.as_str()), (OBEYS, "1")];
+        missing.retain(|(name, value)| published(cx, cx.local(), name) != Some(value));
+        let publishing = (!missing.is_empty()).then(|| (cx.ring(), timeout.clone()));
+        if self.publishing == publishing {
+            return;
+        }
+        self.publishing = publishing;
+        for (name, value) in missing {
+            out.send(Body::Attribute(AttributeChange {
+                node: cx.local_name(),
+                name: name.into(),
+                value: Some(value.into()),
+                private: true,
+                ..AttributeChange::default()
+            }));
+        }
+    }
+
+    /// On the coordinator: whether every node has an armed watchdog. For absent nodes, which are the ones that matter,
+    /// the last known state holds.
+    pub fn check_all_armed(&mut self, cx: &Context) -> bool {
+        self.note_timeouts(cx);
+        let were_armed = have_watchdog(cx);
+        let (present, absent): (BTreeSet<NodeId>, BTreeSet<NodeId>) =
+            cx.nodes().keys().partition(|node| cx.is_member(**node));
+        match were_armed {
+            true => self.departed_armed.clone_from(&absent),
+            false => self.departed_armed.retain(|node| absent.contains(node)),
+        }
+        let timeouts: Vec<Option<u64>> =
+            present.into_iter().map(|node| published_timeout(cx, node)).collect();
+        let none_broken = !timeouts.contains(&Some(0));
+        if timeouts.contains(&None) {
+            let since = *self.unpublished_since.get_or_insert(cx.now.mono);
+            return were_armed && none_broken && cx.now.mono < since + PUBLISH_TIMEOUT;
+        }
+        self.unpublished_since = None;
+        none_broken && absent.is_subset(&self.departed_armed)
+    }
+
+    /// The warnings about watchdogs that the cluster relies on and does not have.
+    pub fn warnings(&self, cx: &Context) -> Vec<String> {
+        let mut warnings = Vec::new();
+        if !self.own.trouble.is_empty() {
+            warnings.push(Trouble::OwnWatchdog.text(&[&self.own.trouble]));
+        }
+        if cx.is_two_node() && configured_timeout(cx).is_some() {
+            warnings.push(Trouble::IdleWatchdogs.text(&[]));
+        }
+        if are_wanted(cx) {
+            let is_broken = |(node, _): &(&NodeId, &String)| {
+                **node != cx.local() && published(cx, **node, ARMED) == Some("0")
+            };
+            warnings.extend(
+                cx.nodes()
+                    .iter()
+                    .filter(is_broken)
+                    .map(|(_, name)| Trouble::NoWatchdog.text(&[name, name])),
+            );
+        }
+        warnings
+    }
+}
+
+/// Whether a node that no device can fence is reset by its own watchdog.
+pub fn are_relied_on(cx: &Context) -> bool {
+    are_wanted(cx) && have_watchdog(cx)
+}
+
+/// Whether watchdogs are the only way to fence a node.
+pub fn are_only_fencing(cx: &Context) -> bool {
+    are_wanted(cx)
+        && Devices::new(cx.document(), cx.moment())
+            .iter()
+            .all(|device| device.kind().ends_with(WATCHDOG))
+}
+
+fn are_wanted(cx: &Context) -> bool {
+    effective_timeout(cx).is_some()
+}
+
+fn have_watchdog(cx: &Context) -> bool {
+    property_is_on(cx.document(), "have-watchdog", false)
+}
+
+/// With `two_node` the property has no effect: each node keeps quorum alone, so neither is reset.
+fn effective_timeout(cx: &Context) -> Option<Duration> {
+    configured_timeout(cx).filter(|_| !cx.is_two_node())
+}
+
+/// `stonith-watchdog-timeout`: zero if the cluster derives it, none if it is off.
+fn configured_timeout(cx: &Context) -> Option<Duration> {
+    let text = cx.property("stonith-watchdog-timeout").filter(|_| cx.is_fencing_enabled())?.trim();
+    if text.starts_with('-') {
+        return Some(Duration::ZERO);
+    }
+    milliseconds(text).map(Duration::from_millis).filter(|time| !time.is_zero())
+}
+
+fn published<'a>(cx: &'a Context, node: NodeId, name: &str) -> Option<&'a str> {
+    private::value(status::node_state(cx.document(), node)?, name).filter(|value| !value.is_empty())
+}
+
+fn published_timeout(cx: &Context, node: NodeId) -> Option<u64> {
+    published(cx, node, ARMED)?.parse().ok()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,271 @@
+//! Whole clusters: complete nodes with the real ring, controller, scheduler, storage code and quorum devices go through
+//! random faults, while clients and administrators keep working.
+//!
+//! The world checks its invariants after every step. A majority makes progress while a fault lasts. After everything is
+//! repaired the cluster comes to rest, with every resource running once and every acknowledged change kept. It must then
+//! get through a daemon restart without any change, and through the loss of a node within a bounded time.
+
+use std::cell::RefCell;
+
+use super::chaos::{FAULTS, Run, WORK, revert, set_property};
+use super::coverage::Coverage;
+use super::many::many;
+use super::planted::Bug;
+use super::scenario::{FENCINGS, Fencing, POLICIES, QUORUMS, Quorum, Scenario};
+use super::*;
+
+const SERVICES: [&str; 4] = ["a", "b", "c", "d"];
+/// The seeds of an ordinary test run. They draw every configuration and every fault.
+const SEEDS: std::ops::Range<u64> = 9_000_000..9_000_160;
+
+/// Watchdogs alone do not count as fencing with `two_node`, and nothing is started.
+fn has_usable_fencing(scenario: Scenario, w: &World) -> bool {
+    scenario.fencing != Fencing::Watchdog || !w.conf().quorum.two_node
+}
+
+impl Run {
+    /// A majority that has had working machines for a while acknowledges a commit.
+    fn check_progress(&mut self) {
+        // A daemon that hung may have been started again a moment ago.
+        let mut healthy = 0;
+        for _ in 0..60 {
+            self.w.run_for(500);
+            healthy = if self.w.healthy_majority().is_some() { healthy + 1 } else { 0 };
+            if healthy == 24 {
+                break;
+            }
+        }
+        self.w.check_quorum_policy(25_000);
+        let Some(node) = self.w.healthy_majority().filter(|_| healthy == 24) else { return };
+        // Other options can deny a majority its quorum, and a new node's disk is no evidence of past commits.
+        let is_plain =
+            matches!(self.scenario.quorum, Quorum::Majority | Quorum::TwoNode | Quorum::Weighted);
+        if self.scenario.spares > 0 || !(is_plain || self.w.is_quorate(node)) {
+            return;
+        }
+        let id = self.commit(node);
+        self.w.run_for(3_000);
+        if self.w.healthy_majority().is_some() && self.w.is_up(node) {
+            let states = self.w.states();
+            assert!(
+                self.w.acknowledged(id),
+                "no progress: {:?}; {states:?}",
+                self.w.answers.get(&id)
+            );
+            self.w.seen.note("checked: progress during a fault");
+        }
+    }
+
+    /// Repairs everything, and reverts what administrators did to placement.
+    fn recover(&mut self) {
+        let w = &mut self.w;
+        w.heal_and_rest();
+        let node = w.coordinator_id();
+        let id = w.change(node, revert);
+        w.heal_and_rest();
+        assert!(w.acknowledged(id), "no commit after the repair: {:?}", w.troubles());
+        w.clean_up(w.coordinator_id(), "", false);
+        w.heal_and_rest();
+        match has_usable_fencing(self.scenario, w) {
+            true => w.all_run_once(&SERVICES),
+            false => assert_eq!(w.running("a"), 0),
+        }
+        w.fencing_is_recorded_once();
+        assert!(w.coordinator().state_reply().idle, "D7");
+        let is_lost = |(id, name): &&(u64, String)| {
+            w.acknowledged(*id) && w.who_has(name).len() < w.count_up()
+        };
+        let lost: Vec<_> = self.commits.iter().filter(is_lost).collect();
+        assert!(lost.is_empty(), "C1: acknowledged and lost: {lost:?}");
+        if let Some((id, false)) = self.ticket.filter(|_| !self.tickets_overlap) {
+            assert!(!w.acknowledged(id) || w.running("t") == 0, "C1: the ticket was revoked");
+        }
+    }
+
+    /// A witness votes for the whole cluster only when the claims of earlier partitions and daemons have expired.
+    fn await_witness(&mut self) {
+        if self.w.conf().quorum_options.device.is_some() {
+            self.w.run_for(10_000);
+        }
+    }
+
+    /// An announced restart keeps transient attributes, and starts and stops nothing.
+    fn check_restart(&mut self) {
+        self.await_witness();
+        let node = self.w.location("a");
+        let w = &mut self.w;
+        w.set_own_transient(node, "pingd", "100");
+        w.rest();
+        let placement = |w: &World| SERVICES.map(|name| (w.runs_where(name), w.starts(name)));
+        let before = placement(w);
+        w.announce_restart(node);
+        w.run_while(5_000, |w| w.is_up(node));
+        w.heal_and_rest();
+        // Without fencing, nodes that lose quorum by the restart must stop their resources.
+        if w.survives_without(node) || w.listed().len() == 1 {
+            assert_eq!(
+                w.attribute(node, "pingd").as_deref(),
+                Some("100"),
+                "the restart of {node} lost an attribute"
+            );
+            assert_eq!(placement(w), before, "the restart of {node} changed the placement");
+            w.seen.note("checked: restart");
+        }
+    }
+
+    /// R6: nothing is started or stopped in maintenance mode, whatever happens to daemons and the network.
+    fn check_maintenance(&mut self) {
+        let node = self.any_node();
+        self.w.change(node, |configuration| {
+            set_property(configuration, "maintenance-mode", Some("true"))
+        });
+        self.w.rest();
+        self.w.maintenance = true;
+        for _ in 0..4 {
+            let node = self.any_node();
+            match self.w.random(6) {
+                0 => self.w.split(&[node]),
+                1 => self.w.scatter(),
+                2 => self.w.restart_daemon(node),
+                3 => self.w.announce_restart(node),
+                4 => self.w.stop(node),
+                _ => self.w.start_all(),
+            }
+            self.w.run_for(2_000);
+        }
+        self.w.heal_and_rest();
+        self.w.seen.note("checked: maintenance");
+    }
+
+    /// The resources of a crashed node run elsewhere in time, and the survivors can commit.
+    fn check_failover(&mut self) {
+        self.await_witness();
+        let (victim, scenario) = (self.w.location("a"), self.scenario);
+        let w = &mut self.w;
+        let is_pair = w.conf().quorum.two_node;
+        if !w.survives_without(victim) {
+            return;
+        }
+        w.crash(victim);
+        let bound = scenario.failover_bound();
+        if is_pair && scenario.fencing == Fencing::Off && scenario.policy != "ignore" {
+            w.run_for(bound);
+            assert_eq!(w.running("a"), 0, "R2: nothing shows that {victim} is off");
+            w.confirm_off(victim);
+        }
+        w.run_while(bound, |w| w.running("a") == 0);
+        assert_eq!(
+            w.running("a"),
+            1,
+            "no failover from {victim} within {bound} ms: {:?}",
+            w.troubles()
+        );
+        w.seen.note("checked: failover time");
+        w.run_for(500);
+        let survivors = w.listed().len() - 1;
+        if scenario.fencing != Fencing::Off || survivors > 1 {
+            let id = self.commit(self.w.location("a"));
+            self.w.run_for(500);
+            assert!(
+                self.w.acknowledged(id),
+                "no commit after the failover: {:?}",
+                self.w.troubles()
+            );
+        }
+    }
+}
+
+/// One cluster from its start through faults to the final checks.
+pub fn life(seed: u64, bug: Option<Bug>) -> Coverage {
+    let scenario = Scenario::draw(seed);
+    let mut run = Run::new(scenario, seed);
+    run.w.trace(NodeId(1), format_args!("{scenario:?}"));
+    run.w.bug = bug;
+    run.w.clocks_jump = run.w.random(4) == 0;
+    for round in 0..10 {
+        run.work();
+        run.fault();
+        let pause = run.w.random(2_500);
+        run.w.run_for(pause);
+        if round == 6 && run.w.random(4) == 0 {
+            run.check_progress();
+        }
+    }
+    run.recover();
+    if has_usable_fencing(scenario, &run.w) {
+        run.check_restart();
+        match run.w.random(5) {
+            0 => run.check_maintenance(),
+            _ => run.check_failover(),
+        }
+    }
+    run.w.seen
+}
+
+/// The others still count the daemon before it as a member, and must not take its leave for a clean stop of the node.
+#[test]
+fn a_daemon_that_has_just_started_may_restart_again() {
+    for seed in 0..8 {
+        let fencing = if seed % 4 == 0 { Fencing::Off } else { Fencing::Power };
+        let mut w =
+            Scenario::new(if seed < 4 { 3 } else { 5 }, Quorum::Majority, fencing).build(seed);
+        let node = w.location("b");
+        w.restart_alone(node);
+        w.run_for(seed);
+        w.announce_restart(node);
+        w.heal_and_rest();
+        w.all_run_once(&SERVICES);
+    }
+}
+
+/// Everything that a run of the usual seeds has to count at least once.
+fn expected() -> Vec<String> {
+    let all = Scenario {
+        promotable: true,
+        clone: true,
+        ticket: true,
+        slow_stop: true,
+        ..Scenario::draw(0)
+    };
+    let scenarios = (1..=9).map(|nodes| Scenario { nodes, ..all });
+    let scenarios = scenarios
+        .chain(QUORUMS.map(|quorum| Scenario { quorum, ..all }))
+        .chain(FENCINGS.map(|fencing| Scenario { fencing, ..all }))
+        .chain(POLICIES.map(|policy| Scenario { policy, ..all }));
+    let outcomes = [
+        "checked: progress during a fault",
+        "checked: restart",
+        "checked: maintenance",
+        "checked: failover time",
+        "self-fencing",
+    ];
+    scenarios
+        .flat_map(|scenario| scenario.facts())
+        .chain(FAULTS.iter().map(|(name, ..)| format!("fault: {name}")))
+        .chain(WORK.iter().map(|(name, ..)| format!("work: {name}")))
+        .chain(outcomes.map(String::from))
+        .chain(["node list: grown", "node list: shrunk"].map(String::from))
+        .collect()
+}
+
+/// `SEED_FROM` and `SEED_TO` choose other seeds, `SIM_SECONDS` fresh ones; `SIM_TRACE` logs what happens.
+#[test]
+fn whole_clusters_survive_whatever_happens() {
+    let (total, seeds) = (RefCell::new(Coverage::default()), std::cell::Cell::new(0));
+    many(SEEDS, |seed| {
+        let seen = life(seed, None);
+        total.borrow_mut().add(seen);
+        seeds.set(seeds.get() + 1);
+    });
+    let total = total.into_inner();
+    println!("{total}");
+    // A few seeds that are chosen otherwise need not draw everything.
+    let is_usual =
+        ["SEED_FROM", "SEED_TO", "SIM_SECONDS"].iter().all(|name| std::env::var_os(name).is_none());
+    if is_usual || seeds.get() >= 2_000 {
+        let missing: Vec<String> =
+            expected().into_iter().filter(|what| total.count(what) == 0).collect();
+        assert!(missing.is_empty(), "never drawn: {missing:?}");
+        assert!(3 * total.count("nodes: 2") >= seeds.get(), "too few clusters of two nodes");
+    }
+}

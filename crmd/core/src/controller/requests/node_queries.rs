@@ -129,7 +129,11 @@ impl NodeQueries {
             Ok(nodes) if nodes.is_empty() => cx.nodes().keys().copied().collect(),
             Ok(nodes) => nodes,
             Err(name) => {
-                return out.refuse(client, Refusal::NotFound, format!("node '{name}' is not known"));
+                return out.refuse(
+                    client,
+                    Refusal::NotFound,
+                    format!("node '{name}' is not known"),
+                );
             }
         };
         if !cx.is_in_sync() {

@@ -102,8 +102,8 @@ impl Listed {
 }
 
 fn listing(configuration: &Configuration, hidden: &[String]) -> Vec<Listed> {
-    let style = configuration.style();
-    let masking = Style { hidden: hidden.to_vec(), ..configuration.style() };
+    let style = Style { unicode: true, ..configuration.style() };
+    let masking = Style { hidden: hidden.to_vec(), ..style.clone() };
     let all = configuration.select(&[], configuration);
     let objects = all.map(|s| s.objects).unwrap_or_default();
     objects

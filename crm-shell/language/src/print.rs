@@ -32,7 +32,16 @@ pub struct Style {
 
 impl Style {
     fn hides(&self, name: &str) -> bool {
-        self.hidden.iter().any(|p| matches_glob(p, name))
+        is_hidden(&self.hidden, name)
+    }
+
+    /// Masks the hidden values in an element and its descendants.
+    fn mask(&self, element: &mut Element) {
+        let hides = element.attr("name").is_some_and(|name| self.hides(name));
+        if element.name() == "nvpair" && hides && element.attr("value").is_some() {
+            element.set_attr("value", MASK);
+        }
+        element.children_mut().for_each(|child| self.mask(child));
     }
 
     fn shows_id(&self, element: &Element, owner: &str) -> bool {
@@ -67,6 +76,11 @@ pub fn matches_glob(pattern: &str, text: &str) -> bool {
         }
     }
     p[i..].iter().all(|c| *c == '*')
+}
+
+/// Whether a name matches one of the patterns, as it is or in lower case.
+pub(crate) fn is_hidden(patterns: &[String], name: &str) -> bool {
+    patterns.iter().any(|p| matches_glob(p, name) || matches_glob(p, &name.to_ascii_lowercase()))
 }
 
 /// Everything that belongs to an object: a head, and parts that go to a line each.
@@ -596,8 +610,12 @@ fn bundle_part(e: &Element) -> String {
 /// An object as an `xml` statement. Where ids are kept the XML is quoted, so that a batch reads it
 /// back; listings show it bare, as crmsh's do.
 pub fn as_xml(element: &Element, style: &Style) -> String {
+    let mut element = element.clone();
+    if !style.hidden.is_empty() {
+        style.mask(&mut element);
+    }
     let mut out = String::new();
-    xml_lines(element, 0, &mut out);
+    xml_lines(&element, 0, &mut out);
     let lines = out.lines().collect::<Vec<_>>().join(" \\\n");
     if style.ids {
         format!("xml '{}'", lines.replace('\'', "&apos;"))

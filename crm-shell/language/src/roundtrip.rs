@@ -55,7 +55,7 @@ pub fn text_noting(
             if style.hidden.is_empty() {
                 shown
             } else {
-                object(kind, element, style).unwrap_or(shown)
+                object(kind, element, style).unwrap_or_else(|| as_xml(element, style))
             }
         }
         Ok(_) => as_xml(element, style),

@@ -2,7 +2,8 @@
 
 use crm_core::cib::Element;
 
-use crate::{IdStore, Kind, MASK, assign, is_member, matches_glob};
+use crate::print::is_hidden;
+use crate::{IdStore, Kind, MASK, assign, is_member};
 
 use super::{Configuration, EditError, Result};
 
@@ -114,15 +115,23 @@ impl Configuration {
     /// Puts the values of another configuration in place of masked ones of an object, where a
     /// name fits one of the patterns; the name of a value that the other one does not have.
     pub fn unmask(&mut self, id: &str, old: &Configuration, hidden: &[String]) -> Option<String> {
-        let kind = self.find(id)?.kind;
-        let mut known = Vec::new();
-        if let Some(object) = old.find(id).filter(|o| o.kind == kind) {
-            pairs(object.element, &mut known);
-        }
-        let element = match kind {
-            Kind::Node => None,
-            kind => self.element_mut(kind, id),
+        let object = self.find(id).or_else(|| self.find_node(id))?;
+        let (kind, own) = (object.kind, object.element.id().unwrap_or(id).to_string());
+        // The XML of a group, clone or bundle includes its members.
+        let members = object.element.children().filter(|child| is_member(child));
+        let members: Vec<String> = members.filter_map(Element::id).map(str::to_string).collect();
+        let before = match kind {
+            Kind::Node => old.find_node(object.element.attr("uname").unwrap_or(id)),
+            _ => old.find(id).filter(|o| o.kind == kind),
         };
+        let mut known = Vec::new();
+        if let Some(before) = before {
+            pairs(before.element, &mut known);
+        }
+        if let Some(name) = members.iter().find_map(|member| self.unmask(member, old, hidden)) {
+            return Some(name);
+        }
+        let element = self.element_mut(kind, &own);
         let mut missing = None;
         put_values(element?, &known, hidden, &mut missing);
         missing
@@ -247,12 +256,10 @@ fn set_in(
 
 /// Every pair of an element: the kind of set that it is in, its name and its value. Pairs of members
 /// are theirs.
-fn pairs(element: &Element, out: &mut Vec<(String, String, String)>) {
+fn pairs(element: &Element, out: &mut Vec<(String, Element)>) {
     for child in element.children().filter(|c| !is_member(c)) {
-        if let (Some(name), Some(value)) = (child.attr("name"), child.attr("value"))
-            && child.name() == "nvpair"
-        {
-            out.push((element.name().into(), name.into(), value.into()));
+        if child.name() == "nvpair" && child.attr("value").is_some() {
+            out.push((element.name().into(), child.clone()));
         }
         pairs(child, out);
     }
@@ -260,17 +267,20 @@ fn pairs(element: &Element, out: &mut Vec<(String, String, String)>) {
 
 fn put_values(
     element: &mut Element,
-    known: &[(String, String, String)],
+    known: &[(String, Element)],
     hidden: &[String],
     missing: &mut Option<String>,
 ) {
     let tag = element.name().to_string();
     for child in element.children_mut().filter(|c| !is_member(c)) {
         let name = child.attr("name").unwrap_or_default().to_string();
-        let hides = hidden.iter().any(|p| matches_glob(p, &name));
+        let hides = is_hidden(hidden, &name);
         if child.name() == "nvpair" && child.attr("value") == Some(MASK) && hides {
-            match known.iter().find(|(t, n, _)| *t == tag && *n == name) {
-                Some((_, _, value)) => child.set_attr("value", value),
+            let same = || known.iter().filter(|(t, p)| *t == tag && p.attr("name") == Some(&name));
+            // Several sets may have a value of this name.
+            let own = same().find(|(_, pair)| pair.id() == child.id()).or_else(|| same().next());
+            match own.and_then(|(_, pair)| pair.attr("value")) {
+                Some(value) => child.set_attr("value", value),
                 None => *missing = Some(name),
             }
         }

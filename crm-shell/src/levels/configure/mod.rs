@@ -297,13 +297,20 @@ fn timeouts_of(session: &mut Session, id: &str) -> Outcome {
 }
 
 fn rename(session: &mut Session, call: &Call<'_>) -> Outcome {
-    let (old, new) = (call.arguments[0].text.clone(), call.arguments[1].text.clone());
+    rename_object(session, &call.arguments[0].text, &call.arguments[1].text)
+}
+
+/// Renames an object in the editor, and in the constraints that refer to it.
+///
+/// # Errors
+/// The object is unknown or running, or the new name is invalid or in use.
+pub fn rename_object(session: &mut Session, old: &str, new: &str) -> Outcome {
     let status = status_now(session)?;
     let editor = open(session)?;
-    if editor.now.find_resource(&old).is_some() && status.is_running(&old) {
+    if editor.now.find_resource(old).is_some() && status.is_running(old) {
         return Err(format!("cannot rename {old}: it is running; stop it first").into());
     }
-    editor.now.rename(&old, &new)?;
+    editor.now.rename(old, new)?;
     Ok(())
 }
 

@@ -19,6 +19,9 @@ type Failure = { error: string; messages: Message[] };
 
 type Done = { messages: Message[] };
 
+/** `revision` was read after the write; it is null if the daemon did not answer then. */
+type Written = { revision: string | null; messages: Message[] };
+
 type Health = { healthy: boolean; reason: string };
 
 /** Either `user` and `password`, or the secret of a login link. */
@@ -199,7 +202,8 @@ type ActionName =
 
 /**
  * `target` is a resource, node, ticket or revision. `node` and `lifetime` qualify move and ban; `server` is the real
- * server to drain or restore. `revision` is required, except in a preview.
+ * server to drain or restore. `revision` is required, except in a preview. With the `forecast` of a
+ * preview, the action is refused if the nodes, the quorum or the predicted outcome have changed since.
  */
 type ActionRequest = {
   action: ActionName;
@@ -208,12 +212,14 @@ type ActionRequest = {
   lifetime?: string;
   server?: string;
   revision?: string;
+  forecast?: string;
   reason?: string;
   force?: boolean;
 };
 
 /** `denied` predicts a refusal by the ACLs; the daemon decides when the change is applied. */
 type ActionPreview = {
+  forecast: string;
   revision: string;
   command: string;
   changes: Change[];
@@ -227,15 +233,25 @@ type Configuration = { revision: string; objects: ConfigObject[] };
 /**
  * Replaces the objects named in `replace` with those defined by `text`, or by one statement given as unquoted `words`.
  * Without `replace` it adds objects; without a definition it deletes them. With `merge`, it adds objects and merges
- * property sets into the existing ones, as wizards do.
+ * property sets into the existing ones, as wizards do. With `rename`, the one object in `replace` gets that name,
+ * as by `crm configure rename`.
  */
-type EditRequest = { replace?: string[]; text?: string; words?: string[]; merge?: boolean };
+type EditRequest = { replace?: string[]; text?: string; words?: string[]; merge?: boolean; rename?: string };
 
-/** Edits on top of a revision. `check_only` skips the scheduler's forecast. */
-type DraftRequest = { revision: string; edits: EditRequest[]; check_only?: boolean };
+/** Edits on top of a revision. `check_only` skips the scheduler's forecast. The fields of a commit are ignored. */
+type DraftRequest = {
+  revision: string;
+  edits: EditRequest[];
+  check_only?: boolean;
+  reason?: string;
+  confirm_within?: string;
+  force?: boolean;
+  forecast?: string;
+};
 
 /** `objects` is null if an edit cannot be applied; `valid` is false if a commit would be refused. */
 type DraftPreview = {
+  forecast: string | null;
   revision: string;
   valid: boolean;
   messages: Message[];
@@ -246,8 +262,9 @@ type DraftPreview = {
   denied: string | null;
 };
 
-/** With `confirm_within` (such as "5m"), the commit is rolled back unless it is confirmed in time. */
+/** With `confirm_within` (such as "5m"), the commit is rolled back unless it is confirmed in time. `forecast` is as for actions. */
 type CommitRequest = {
+  forecast?: string;
   revision: string;
   edits: EditRequest[];
   reason?: string;

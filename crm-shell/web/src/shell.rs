@@ -51,8 +51,7 @@ impl Shell {
         // The request is the confirmation.
         let mut options = Options { answer: Some(true), ..Options::default() };
         // The default for a file masks less.
-        let secrets =
-            crm_core::redact::secret_patterns().chain(["*Passw*".into(), "*PASSW*".into()]);
+        let secrets = crm_core::redact::secret_patterns();
         options.settings.insert("obscure_pattern".into(), secrets.collect::<Vec<_>>().join(" "));
         let mut session = Session::new(Box::new(guard), app.cluster.agents(&app.built_in), options);
         session.printer.json = true;

@@ -296,3 +296,91 @@ async fn an_edit_keeps_a_masked_secret_and_quotes_its_words() {
     assert_eq!(answer.status, 200, "{}", answer.body);
     assert!(console.stored().contains("hush") && console.stored().contains("a &quot;b&quot; #c"));
 }
+
+#[tokio::test]
+async fn a_preview_is_not_applied_after_the_status_has_changed() {
+    let ban = json!([{ "text": "location away db -inf: n1" }]);
+    let n2 = r#"uname="n2" in_ccm="true" crmd="online" join="member" expected="member""#;
+    let n2_left = r#"uname="n2" in_ccm="false" crmd="offline" join="down" expected="down""#;
+    for (path, mut request) in [
+        ("actions", json!({ "action": "standby", "target": "n1", "revision": "7" })),
+        ("configuration", json!({ "edits": ban, "revision": "7", "force": true })),
+    ] {
+        let console = Console::with_token(false);
+        let preview = console.post(&format!("{path}/preview"), request.clone()).await.body;
+        request["forecast"] = preview["forecast"].clone();
+        for changed in [CIB.replace(n2, n2_left), CIB.replace(r#"rc-code="0""#, r#"rc-code="1""#)] {
+            std::fs::write(&console.file, &changed).unwrap();
+            assert_eq!(console.post(path, request.clone()).await.status, 409, "{path}");
+            assert_eq!(console.stored(), changed);
+        }
+        std::fs::write(&console.file, CIB).unwrap();
+        assert_eq!(console.post(path, request).await.body["revision"], "8", "{path}");
+    }
+}
+
+#[tokio::test]
+async fn objects_shown_as_xml_mask_their_secrets_and_keep_them_when_edited() {
+    let group = r#"<resources><group id="g" description="a&#10;b">
+<primitive id="odd" class="systemd" type="odd" description="Grüße"><instance_attributes id="i">
+<nvpair id="i1" name="text" value="one&#10;two"/><nvpair id="i2" name="apiKey" value="hush-1"/></instance_attributes>
+<instance_attributes id="j"><nvpair id="j2" name="apiKey" value="hush-2"/></instance_attributes></primitive></group>"#;
+    for id in ["odd", "g"] {
+        let console = Console::with_token(false);
+        std::fs::write(&console.file, CIB.replace("<resources>", group)).unwrap();
+        let shown = console.get("configuration").await.body;
+        let object = shown["objects"].as_array().unwrap().iter().find(|o| o["id"] == id).unwrap();
+        let text = object["text"].as_str().unwrap().replace("two", "three");
+        assert!(text.starts_with("xml "), "{text}");
+        let edits = json!([{ "replace": [id], "text": text }]);
+        let draft = json!({ "revision": "7", "edits": edits, "force": true });
+        for answer in [
+            console.get("configuration").await,
+            console.get(&format!("resources/{id}")).await,
+            console.post("actions/preview", json!({ "action": "stop", "target": id })).await,
+            console.post("configuration/preview", draft.clone()).await,
+            console.post("configuration", draft).await,
+        ] {
+            assert_eq!(answer.status, 200, "{id}: {}", answer.body);
+            assert!(!answer.body.to_string().contains("hush"), "{id}: {}", answer.body);
+        }
+        let stored = console.stored();
+        assert!(["hush-1", "hush-2", "three"].iter().all(|s| stored.contains(s)), "{stored}");
+    }
+}
+
+#[tokio::test]
+async fn a_rename_keeps_membership_constraints_and_secrets() {
+    let console = Console::with_token(false);
+    let rename = json!({ "replace": ["db"], "rename": "sql" });
+    let edits = json!([{ "text": "location near db 50: n1" }, { "text": "group g db" }, rename]);
+    let draft = json!({ "revision": "7", "edits": edits, "force": true });
+    let refused = console.post("configuration", draft.clone()).await;
+    assert!(refused.body["error"].as_str().unwrap().contains("it is running"), "{}", refused.body);
+    std::fs::write(&console.file, CIB.replace(r#""start""#, r#""stop""#)).unwrap();
+    let both = json!([{ "text": "primitive p systemd:p\norder first db p" }, rename]);
+    let preview =
+        console.post("configuration/preview", json!({ "revision": "7", "edits": both })).await.body;
+    assert!(preview["changes"].to_string().contains("order first sql p"), "{preview}");
+    assert_eq!(console.post("configuration", draft).await.status, 200);
+    let objects = console.get("configuration").await.body["objects"].to_string();
+    assert!(objects.contains("group g sql") && objects.contains("location near"), "{objects}");
+    assert!(console.stored().contains("hush"));
+}
+
+#[tokio::test]
+async fn a_masked_node_attribute_keeps_its_value() {
+    let console = Console::with_token(false);
+    let node = r#"<node id="1" uname="n1"><instance_attributes id="a">
+<nvpair id="a1" name="bmc_password" value="quiet"/></instance_attributes></node>"#;
+    std::fs::write(&console.file, CIB.replace(r#"<node id="1" uname="n1"/>"#, node)).unwrap();
+    let shown = console.get("configuration").await.body;
+    assert!(!shown.to_string().contains("quiet"));
+    let object = shown["objects"].as_array().unwrap().iter().find(|o| o["id"] == "n1").unwrap();
+    let text = format!("{} rack=r7", object["text"].as_str().unwrap());
+    let draft =
+        json!({ "revision": "7", "edits": [{ "replace": ["n1"], "text": text }], "force": true });
+    assert_eq!(console.post("configuration", draft).await.status, 200);
+    let stored = console.stored();
+    assert!(stored.contains("quiet") && stored.contains("r7"), "{stored}");
+}

@@ -13,7 +13,7 @@ use crm_shell::what_if::{document, now};
 use crm_tools::access::FileAccess;
 use serde_json::{Value, json};
 
-use super::{Call, Reply, objects};
+use super::{Call, Reply, forecast, objects, written};
 use crate::error::{Error, Result};
 use crate::guard::outdated;
 use crate::shell::{self, Shell, command_line};
@@ -124,9 +124,10 @@ pub fn apply(call: &Call) -> Result<Reply> {
     if expected != current {
         return Err(Error::conflict(outdated(expected, &current)));
     }
+    forecast::check(call, || Ok(forecast::of(&cib, &predict(call, &cib)?.outlook)))?;
     shell.terms.borrow_mut().expected = Some(current);
     run(&mut shell, call, &words)?;
-    Ok(json!({ "messages": shell.messages }).into())
+    Ok(written(shell))
 }
 
 /// The CIB after an action, and the shell's messages.
@@ -142,47 +143,61 @@ fn rehearse(call: &Call, action: &str, cib: &Element) -> Result<(Element, Vec<Va
     Ok((shell.session.access.cib()?, shell.messages))
 }
 
-pub fn preview(call: &Call) -> Result<Reply> {
+/// What an action would do.
+struct Prediction {
+    changed: Element,
+    outlook: Outlook,
+    denied: Option<String>,
+    messages: Vec<Value>,
+}
+
+fn predict(call: &Call, cib: &Element) -> Result<Prediction> {
     let (action, target, user) = (call.text("action"), call.text("target"), &call.identity.user);
-    let mut shell = call.reading();
-    let (cib, revision) = shell.cib()?;
-    let command = command_line(&words(call, action, &cib)?);
     let is_fencing = matches!(action, "fence" | "confirm-fencing");
-    let before = Configuration::new(&cib);
-    if is_fencing && before.find_node(target).is_none() {
+    if is_fencing && Configuration::new(cib).find_node(target).is_none() {
         return Err(Error::not_found(format!("there is no node {target}")));
     }
     let (mut changed, messages) = match action {
         "fence" | "confirm-fencing" | "confirm" => (cib.clone(), Vec::new()),
-        "restart" => rehearse(call, "stop", &cib)?,
-        _ => rehearse(call, action, &cib)?,
+        "restart" => rehearse(call, "stop", cib)?,
+        _ => rehearse(call, action, cib)?,
     };
-    let denied = match objects::policy(user, &cib) {
-        Some(policy) if is_fencing && !policy.changes_all(&cib) => {
+    let denied = match objects::policy(user, cib) {
+        Some(policy) if is_fencing && !policy.changes_all(cib) => {
             Some("fencing requires write access to the whole CIB".into())
         }
-        _ => objects::denial(user, &cib, &changed),
+        _ => objects::denial(user, cib, &changed),
     };
     let mut injections = Injections::default();
     match action {
         "fence" => injections.nodes_fail.push(target.into()),
         "confirm-fencing" => changed = powered_off(changed, target),
-        "cleanup" | "refresh" => assume_probes(&mut changed, &cib),
+        "cleanup" | "refresh" => assume_probes(&mut changed, cib),
         _ => {}
     }
     let (mut outlook, settled) = Outlook::of(&changed, &injections, now())?;
-    outlook.separate(&cib, now())?;
+    outlook.separate(cib, now())?;
     if action == "restart" {
         // The second half brings the configuration back, or starts a resource that was stopped.
-        changed = if outlook.effects.is_empty() { rehearse(call, "start", &cib)?.0 } else { cib };
+        changed =
+            if outlook.effects.is_empty() { rehearse(call, "start", cib)?.0 } else { cib.clone() };
         let restored = document(&settled, Configuration::new(&changed).root())?;
         outlook.append(Outlook::of(&restored, &injections, now())?.0);
     }
+    Ok(Prediction { changed, outlook, denied, messages })
+}
+
+pub fn preview(call: &Call) -> Result<Reply> {
+    let mut shell = call.reading();
+    let (cib, revision) = shell.cib()?;
+    let command = command_line(&words(call, call.text("action"), &cib)?);
+    let Prediction { changed, outlook, denied, messages } = predict(call, &cib)?;
+    let before = Configuration::new(&cib);
     let hidden = shell.session.options.hidden();
     let changes = crm_language::diff::changes(&before, &Configuration::new(&changed), &hidden);
     Ok(json!({
         "revision": revision, "command": command, "changes": changes, "outlook": outlook, "denied": denied,
-        "messages": messages,
+        "messages": messages, "forecast": forecast::of(&cib, &outlook),
     })
     .into())
 }

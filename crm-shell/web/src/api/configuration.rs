@@ -1,17 +1,17 @@
 //! Drafts. The client keeps a draft as a list of edits on top of a revision, and the server replays it.
 
-use crm_core::cib::parse;
+use crm_core::cib::{Element, parse};
 use crm_language::configuration::{Configuration, merge};
 use crm_language::diff::{self, Change};
 use crm_shell::failure::Failure;
-use crm_shell::levels::configure::{load, revisions};
+use crm_shell::levels::configure::{load, rename_object, revisions};
 use crm_shell::session::Session;
 use crm_shell::what_if::outlook::Outlook;
 use crm_shell::what_if::{document, now};
 use crm_shell::{conflict, editor, revision};
 use serde_json::{Value, json};
 
-use super::{Call, Reply, items, objects, strings};
+use super::{Call, Reply, forecast, items, objects, strings, written};
 use crate::error::{Error, Result};
 use crate::guard::{outdated, revision_of};
 use crate::http::limits;
@@ -25,6 +25,13 @@ pub fn show(call: &Call) -> Result<Reply> {
 }
 
 fn apply_edit(session: &mut Session, edit: &Value) -> std::result::Result<(), Failure> {
+    if let Some(new) = edit["rename"].as_str() {
+        let has_more = ["text", "words", "merge"].iter().any(|field| edit.get(field).is_some());
+        return match &strings(&edit["replace"])[..] {
+            [old] if !has_more => rename_object(session, old, new),
+            _ => Err("a rename needs one object in replace, and no other field".into()),
+        };
+    }
     let words = strings(&edit["words"]);
     if edit.get("text").is_some() && !words.is_empty() {
         return Err("an edit has either text or words".into());
@@ -100,18 +107,30 @@ fn replay(shell: &mut Shell, call: &Call) -> Result<(String, Option<Error>)> {
 }
 
 /// The shell commands that make these changes.
-fn equivalent(changes: &[Change]) -> String {
-    let mut commands = Vec::new();
+fn equivalent(edits: &[Value], changes: &[Change]) -> String {
+    let renames: Vec<(&str, &str)> =
+        edits.iter().filter_map(|e| e["replace"][0].as_str().zip(e["rename"].as_str())).collect();
+    let mut commands: Vec<String> =
+        renames.iter().map(|(old, new)| format!("crm configure rename {old} {new}")).collect();
     let defined: Vec<&str> = changes.iter().filter_map(|change| change.after.as_deref()).collect();
     if !defined.is_empty() {
         commands.push(format!("crm configure load update - <<'EOF'\n{}\nEOF", defined.join("\n")));
     }
-    let deleted: Vec<&str> =
+    let mut deleted: Vec<&str> =
         changes.iter().filter(|c| c.after.is_none()).map(|c| c.id.as_str()).collect();
+    deleted.retain(|id| renames.iter().all(|(old, _)| old != id));
     if !deleted.is_empty() {
         commands.push(format!("crm configure delete --force {}", deleted.join(" ")));
     }
     commands.join("\n")
+}
+
+/// The CIB with the edited configuration, and what the cluster would do about it.
+fn predict(base: &Element, edited: &Configuration) -> Result<(Element, Outlook)> {
+    let changed = document(base, edited.root())?;
+    let mut outlook = Outlook::of(&changed, &Default::default(), now())?.0;
+    outlook.separate(base, now())?;
+    Ok((changed, outlook))
 }
 
 pub fn preview(call: &Call) -> Result<Reply> {
@@ -120,7 +139,7 @@ pub fn preview(call: &Call) -> Result<Reply> {
     if let Some(error) = error {
         return Ok(json!({
             "revision": revision, "valid": false, "messages": error.messages, "objects": null, "changes": [],
-            "command": "", "outlook": null, "denied": null,
+            "command": "", "outlook": null, "denied": null, "forecast": null,
         })
         .into());
     }
@@ -130,15 +149,16 @@ pub fn preview(call: &Call) -> Result<Reply> {
     let changes = diff::changes(&editor.start, &editor.now, &hidden);
     let (mut outlook, mut denied) = (None, None);
     if verdict.shape == 0 && !call.flag("check_only") {
-        let changed = document(&editor.base, editor.now.root())?;
-        let forecast = outlook.insert(Outlook::of(&changed, &Default::default(), now())?.0);
-        forecast.separate(&editor.base, now())?;
+        let (changed, predicted) = predict(&editor.base, &editor.now)?;
+        outlook = Some(predicted);
         denied = objects::denial(&call.identity.user, &editor.base, &changed);
     }
+    let forecast = outlook.as_ref().map(|outlook| forecast::of(&editor.base, outlook));
+    let command = equivalent(items(&call.body["edits"]), &changes);
     Ok(json!({
         "revision": revision, "valid": verdict.shape + verdict.other == 0, "messages": shell.messages,
-        "objects": objects::describe_all(&editor.now, hidden), "command": equivalent(&changes), "changes": changes,
-        "outlook": outlook, "denied": denied,
+        "objects": objects::describe_all(&editor.now, hidden), "command": command, "changes": changes,
+        "outlook": outlook, "denied": denied, "forecast": forecast,
     })
     .into())
 }
@@ -153,6 +173,10 @@ pub fn commit(call: &Call) -> Result<Reply> {
     if let Some(error) = error {
         return Err(error);
     }
+    let editor = editor::open(&mut shell.session)?;
+    forecast::check(call, || {
+        Ok(forecast::of(&editor.base, &predict(&editor.base, &editor.now)?.1))
+    })?;
     shell.terms.borrow_mut().expected = Some(revision);
     shell.terms.borrow_mut().note.command = "crm web: configure".into();
     shell.session.options.force = call.flag("force");
@@ -162,5 +186,5 @@ pub fn commit(call: &Call) -> Result<Reply> {
         editor::commit(session, false)?;
         editor::flush(session)
     })?;
-    Ok(json!({ "messages": shell.messages }).into())
+    Ok(written(shell))
 }

@@ -5,6 +5,7 @@ mod actions;
 mod catalog;
 mod configuration;
 mod details;
+mod forecast;
 mod history;
 mod objects;
 pub mod openapi;
@@ -103,6 +104,12 @@ impl From<Value> for Reply {
     }
 }
 
+/// The response to a write. The write has succeeded even if the new revision cannot be read.
+fn written(mut shell: Shell) -> Reply {
+    let revision = shell.cib().ok().map(|(_, revision)| revision);
+    serde_json::json!({ "revision": revision, "messages": shell.messages }).into()
+}
+
 type Handler = fn(&Call) -> Result<Reply>;
 
 /// An operation. Types are expressions over the declarations in `api.d.ts`.
@@ -167,7 +174,7 @@ pub const ROUTES: &[Route] = &[
     route("/health", "Health", status::health, "Whether this node is a member of a partition with quorum")
         .class(Class::Public).cross_origin(),
     route("/resources/{name}/health", "Health", status::resource_health, "Whether a resource is active on this node")
-        .class(Class::Public).query(&[("role", r#""started" | "promoted" | "unpromoted""#)]),
+        .class(Class::Public).query(&[("role", r#""started" | "promoted" | "unpromoted" | "Started" | "Promoted" | "Unpromoted""#)]),
     route("/api/v1/openapi.json", "unknown", |_| Ok(openapi::document().into()), "This document").class(Class::Public),
 
     route("/api/v1/session", "Session", account::log_in, "Log in").post("LoginRequest").class(Class::Login),
@@ -186,13 +193,13 @@ pub const ROUTES: &[Route] = &[
     route("/api/v1/nodes/{name}", "NodeDetails", details::node, "A node's state, attributes and history"),
 
     route("/api/v1/actions/preview", "ActionPreview", actions::preview, "Preview an action").post("ActionRequest"),
-    route("/api/v1/actions", "Done", actions::apply, "Carry out an action").post("ActionRequest").class(Class::Write),
+    route("/api/v1/actions", "Written", actions::apply, "Carry out an action").post("ActionRequest").class(Class::Write),
     route("/api/v1/simulations", "Outlook", simulation::simulate, "Simulate failures").post("SimulationRequest"),
 
     route("/api/v1/configuration", "Configuration", configuration::show, "All objects of the configuration"),
     route("/api/v1/configuration/preview", "DraftPreview", configuration::preview, "Check and preview edits")
         .post("DraftRequest"),
-    route("/api/v1/configuration", "Done", configuration::commit, "Commit edits")
+    route("/api/v1/configuration", "Written", configuration::commit, "Commit edits")
         .post("CommitRequest").class(Class::Write),
     route("/api/v1/catalog", "Catalog", catalog::list, "Agents, properties, meta attributes and wizards"),
     route("/api/v1/agents/{name}", "Agent", catalog::agent, "An agent's metadata"),

@@ -171,7 +171,8 @@ fn is_active(snapshot: &Snapshot, name: &str, role: &str) -> Check<()> {
         }
         let wanted =
             if role.is_empty() && row.kind == "promotable clone" { "promoted" } else { role };
-        if !matches!(wanted, "" | "started") && !place.role.eq_ignore_ascii_case(wanted) {
+        if !matches!(wanted, "" | "started" | "Started") && !place.role.eq_ignore_ascii_case(wanted)
+        {
             return Err("the resource has another role on this node");
         }
     }

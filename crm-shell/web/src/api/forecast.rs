@@ -1,0 +1,37 @@
+//! Ties a write to its preview. The revision covers only the configuration; what a change does also depends on
+//! the state of the nodes and resources.
+
+use crm_core::cib::Element;
+use crm_shell::what_if::Effect;
+use crm_shell::what_if::outlook::Outlook;
+use serde_json::{Value, json};
+
+use super::Call;
+use crate::auth::digest;
+use crate::error::{Error, Result};
+
+/// A digest of the membership, the quorum and the predicted outcome. Reasons are left out, since they may quote
+/// the time.
+pub fn of(cib: &Element, outlook: &Outlook) -> String {
+    let states = cib.child("status").into_iter().flat_map(Element::children);
+    let nodes: Value = states
+        .filter(|state| state.name() == "node_state")
+        .map(|state| json!(["uname", "in_ccm", "crmd", "join"].map(|name| state.attr(name))))
+        .collect();
+    let actions = |effects: &[Effect]| -> Value {
+        effects.iter().map(|e| json!([e.action, e.subject, e.place, e.blocked])).collect()
+    };
+    let Outlook { effects, pending, placement, .. } = outlook;
+    let quorum = cib.attr("have-quorum");
+    digest(json!([quorum, nodes, actions(effects), actions(pending), placement]).to_string())
+}
+
+/// Refuses a request that names a forecast other than the current one.
+pub fn check(call: &Call, current: impl FnOnce() -> Result<String>) -> Result<()> {
+    match call.body["forecast"].as_str() {
+        Some(shown) if shown != current()? => Err(Error::conflict(
+            "the state of the cluster has changed since the preview, so nothing was applied; review the new preview",
+        )),
+        _ => Ok(()),
+    }
+}

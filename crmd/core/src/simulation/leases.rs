@@ -186,6 +186,17 @@ fn recovery_starts_when_the_lease_ends() {
 }
 
 #[test]
+fn no_lease_is_awaited_when_quorum_is_ignored() {
+    let mut w = stack(N1);
+    set_property(&mut w, N1, "no-quorum-policy", "ignore");
+    let crash = w.time();
+    w.crash(N1);
+    w.rest();
+    let delay = began(&w, &others(N1), "start vip").unwrap() - crash;
+    assert!(delay < 500, "{delay} ms");
+}
+
+#[test]
 fn a_lower_lease_does_not_apply_to_a_node_that_is_cut_off() {
     for others_restart in [false, true] {
         let mut w = stack(N1);

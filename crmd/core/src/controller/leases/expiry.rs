@@ -89,6 +89,8 @@ fn wait_for(cx: &Context, node: NodeId) -> Option<Duration> {
     let (is_silent, lease) = (cx.membership.is_silent(node), || longest_lease(cx, [&node]));
     match cx.standing(node)? {
         Standing::Leased if is_silent => Some(lease() + HUNG_MARGIN),
+        // Under `no-quorum-policy=ignore` an unreachable node stops nothing, so there is nothing to wait for.
+        Standing::Leased if !cx.is_member(node) && cx.ignores_quorum() => Some(Duration::ZERO),
         Standing::Leased if !cx.membership.is_active(node) => Some(lease() + MARGIN),
         // While its daemon is still a member, it finishes its operations and monitors its resources.
         Standing::Away if is_silent || !cx.membership.is_active(node) => {

@@ -143,6 +143,14 @@ fn a_commit_is_answered_when_the_peer_is_lost_during_its_removal() {
 }
 
 #[test]
+fn a_removal_that_expected_votes_would_leave_without_quorum_is_refused() {
+    let mut w = Scenario::new(2, Quorum::Downscale, Fencing::Power).build(1);
+    let id = w.remove_node(N2, N1);
+    w.run_for(5_000);
+    assert_eq!((w.answers.get(&id), w.listed().len()), (Some(&false), 2));
+}
+
+#[test]
 fn the_entry_of_a_machine_that_is_not_listed_gets_nobody_fenced() {
     let (mut w, ..) = three(Fencing::Power);
     let id = w.change(N1, |configuration| {

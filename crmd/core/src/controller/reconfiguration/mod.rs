@@ -104,8 +104,16 @@ impl Reconfiguration {
         let all = votes(nodes);
         let present = votes(nodes.iter().filter(|node| cx.is_member(node.id)));
         let device = cx.roster.device_votes(all);
-        if 2 * (present + device) > all + device || (is_pair && all == 2 && present == 1) {
+        let expected = next.quorum.expected_votes.max(all);
+        if 2 * (present + device) > expected + device || (is_pair && expected == 2 && present == 1)
+        {
             return check_absent_nodes(cx, wanted);
+        }
+        if expected > all {
+            return Err(format!(
+                "with that node list the members would have no quorum ({present} votes, and `expected_votes` is \
+                 {expected}): lower or remove `expected_votes` in cluster.conf first"
+            ));
         }
         Err(format!(
             "with that node list the members that are here would have no quorum ({present} of {all} \

@@ -177,8 +177,7 @@ impl World {
         assert!(!in_maintenance, "R6: {action} of {resource} on {node} in maintenance mode");
         let promoted = self.safety.promoted.contains(&node);
         let in_order = match (action, resource) {
-            // After a split brain, `c` may be blocked as active on several nodes, and counts as running.
-            ("start", "d") => self.runs(node, "c") || self.policy(node) == "ignore",
+            ("start", "d") => self.runs(node, "c"),
             ("start", "c") => promoted || !self.safety.has_disk,
             ("promote", "disk") => self.runs(node, "disk"),
             ("stop", "c") => !self.runs(node, "c") || !self.runs(node, "d"),
@@ -186,8 +185,15 @@ impl World {
             ("stop", "disk") => !promoted,
             _ => true,
         };
+        // After a split brain, a resource that is also active on a restarting node is unmanaged on every node.
+        let is_blocked = || {
+            let controller = self.nodes.get(&node).map(|n| &n.controller);
+            let restarts =
+                controller.is_some_and(|c| status::away(c.replica().cib()).next().is_some());
+            restarts && self.policy(node) == "ignore"
+        };
         assert!(
-            in_order,
+            in_order || is_blocked(),
             "R5: {action} of {resource} on {node}, which runs {:?}",
             self.runs_on(node)
         );

@@ -352,8 +352,9 @@ async fn objects_shown_as_xml_mask_their_secrets_and_keep_them_when_edited() {
 #[tokio::test]
 async fn a_rename_keeps_membership_constraints_and_secrets() {
     let console = Console::with_token(false);
+    let others = "tag t db\nfencing_topology db\nrole r read ref:db";
     let rename = json!({ "replace": ["db"], "rename": "sql" });
-    let edits = json!([{ "text": "location near db 50: n1" }, { "text": "group g db" }, rename]);
+    let edits = json!([{ "text": "location near db 50: n1" }, { "text": "group g db" }, { "text": others }, rename]);
     let draft = json!({ "revision": "7", "edits": edits, "force": true });
     let refused = console.post("configuration", draft.clone()).await;
     assert!(refused.body["error"].as_str().unwrap().contains("it is running"), "{}", refused.body);
@@ -364,6 +365,9 @@ async fn a_rename_keeps_membership_constraints_and_secrets() {
     assert!(preview["changes"].to_string().contains("order first sql p"), "{preview}");
     assert_eq!(console.post("configuration", draft).await.status, 200);
     let objects = console.get("configuration").await.body["objects"].to_string();
+    for reference in [r#"<obj_ref id="sql""#, r#"devices="sql""#, r#"reference="sql""#] {
+        assert!(console.stored().contains(reference), "{reference}: {}", console.stored());
+    }
     assert!(objects.contains("group g sql") && objects.contains("location near"), "{objects}");
     assert!(console.stored().contains("hush"));
 }

@@ -266,6 +266,13 @@ impl Configuration {
         Ok(())
     }
 
+    /// Renames the references that [`rename`](Configuration::rename) leaves as they are, as crmsh does.
+    pub fn follow_rename(&mut self, old: &str, new: &str) {
+        rename_other_references(&mut self.root, old, new);
+        self.index.forget();
+        self.ids = crate::IdStore::of(&self.root);
+    }
+
     /// Deletes everything but the nodes.
     ///
     /// As crmsh does, it deletes the objects that have no members one by one, what others are
@@ -365,6 +372,24 @@ fn rename_references(constraint: &mut Element, old: &str, new: &str) {
     }
     keep_last(constraint, new);
     simplify(constraint);
+}
+
+/// Renames the references outside constraints: in tags, ACLs, the fencing topology, and to templates.
+fn rename_other_references(element: &mut Element, old: &str, new: &str) {
+    let attribute = match element.name() {
+        "obj_ref" | "role" => "id",
+        "acl_permission" => "reference",
+        "primitive" => "template",
+        "fencing-level" => "devices",
+        _ => "",
+    };
+    let names: Vec<&str> = element.attr(attribute).into_iter().flat_map(|v| v.split(',')).collect();
+    if names.contains(&old) {
+        let renamed: Vec<&str> = names.iter().map(|&n| if n == old { new } else { n }).collect();
+        let renamed = renamed.join(",");
+        element.set_attr(attribute, renamed.as_str());
+    }
+    element.children_mut().for_each(|child| rename_other_references(child, old, new));
 }
 
 /// A resource that stands for several others is named once; the last mention counts.

@@ -28,7 +28,11 @@ fn apply_edit(session: &mut Session, edit: &Value) -> std::result::Result<(), Fa
     if let Some(new) = edit["rename"].as_str() {
         let has_more = ["text", "words", "merge"].iter().any(|field| edit.get(field).is_some());
         return match &strings(&edit["replace"])[..] {
-            [old] if !has_more => rename_object(session, old, new),
+            [old] if !has_more => {
+                rename_object(session, old, new)?;
+                editor::open(session)?.now.follow_rename(old, new);
+                Ok(())
+            }
             _ => Err("a rename needs one object in replace, and no other field".into()),
         };
     }

@@ -72,8 +72,16 @@ async function addToDraft(page) {
 
 async function finish(page, confirmation) {
   const dialog = page.getByRole("dialog");
-  await button(dialog, confirmation).click();
-  await dialog.getByText("Finished").waitFor();
+  const outcome = dialog.getByText(/^(Finished|Applied, but not as predicted|Applied, and problems remain)$/);
+  // While the cluster settles, a preview may be replaced by a newer one.
+  for (let attempt = 0; attempt < 5 && !(await outcome.count()); attempt++) {
+    await button(dialog, confirmation).waitFor();
+    const force = field(dialog, "Commit although the checks found errors");
+    if (await force.count()) await force.check();
+    await button(dialog, confirmation).click();
+    await outcome.or(button(dialog, confirmation)).waitFor();
+  }
+  await outcome.waitFor();
   const steps = await dialog
     .locator(".vertex")
     .evaluateAll((all) => all.map((step) => `${step.title}: ${step.dataset.state}`));
@@ -223,6 +231,40 @@ test("undo reverts the move", async () => {
   await button(admin.getByRole("row", { name: /cli-prefer-webservice/ }), "Undo").click();
   await finish(admin, "Undo");
   assert.doesNotMatch(shell("configure", "show"), /cli-prefer/);
+});
+
+test("an open preview follows the state of the cluster, and an outdated one is refused", async () => {
+  const request = { action: "standby", target: "node1" };
+  const { revision, forecast } = JSON.parse((await api(admin, "actions/preview", request)).text);
+  await visit(admin, "nodes/node1");
+  await button(admin, "Standby").click();
+  await admin.getByText("crm node standby node1").waitFor();
+  // Standby until a reboot changes only the status.
+  const host = /node\d/.exec(shell("resource", "locate", "webservice"))[0];
+  shell("-w", "node", "standby", host, "reboot");
+  await admin.getByText("the earlier preview no longer holds").waitFor();
+  const refused = await api(admin, "actions", { ...request, revision, forecast });
+  assert.equal(refused.status, 409);
+  assert.match(refused.text, /since the preview/);
+  await button(admin, "Cancel").click();
+  shell("-w", "node", "online", host);
+  shell("-w", "resource", "move", "webservice", host);
+  shell("-w", "resource", "clear", "webservice");
+});
+
+test("a name changes only by a rename, which needs a stopped resource", async () => {
+  await visit(admin, "configuration/edit/primitive/webip");
+  assert.equal(await field(admin, "Name").first().isEditable(), false);
+  const area = field(admin, "Configuration text");
+  await area.fill((await area.inputValue()).replaceAll("webip", "address"));
+  await admin.getByText("To change its name, use Rename").waitFor();
+  await button(admin, "Rename").click();
+  const dialog = admin.getByRole("dialog");
+  await field(dialog, "New name").fill("address");
+  await button(dialog, "Add to draft").click();
+  await dialog.getByText("it is running; stop it first").waitFor();
+  await button(dialog, "Cancel").click();
+  await admin.getByRole("link", { name: "Cancel" }).click();
 });
 
 test("health checks follow the resource", async () => {
@@ -465,4 +507,5 @@ test("the page says that its data is stale without quorum, and without a server"
   web.child.kill();
   await admin.getByText("The connection to the console's server is lost").waitFor();
   await admin.getByText("This data is stale").waitFor();
+  await admin.locator("header").getByText("Unknown").waitFor();
 });

@@ -2,9 +2,9 @@
 
 import { ApiError, post, session } from "./api.js";
 import { div, h, show } from "./dom.js";
-import { live } from "./live.js";
-import { follow, outlookView } from "./preview.js";
-import { button, code, dialog, diff, failure, icon, loading, messages, notice } from "./widgets.js";
+import { isReachable, live } from "./live.js";
+import { follow, holdBack, obstacle, outlookView, watchPreview } from "./preview.js";
+import { button, code, dialog, diff, failure, icon, loading, messages } from "./widgets.js";
 
 /** @type {Record<ActionName, string>} */
 const TITLES = {
@@ -52,7 +52,7 @@ const SYMBOLS = { start: "play", stop: "stop", restart: "restart", move: "arrow"
 /** @param {ActionName} action @param {string} [target] @param {Partial<ActionRequest>} more */
 export function actionButton(action, target, more = {}) {
   const symbol = SYMBOLS[action];
-  const props = { class: action.includes("fenc") && "danger", disabled: session.source === "report" };
+  const props = { class: action.includes("fenc") && "danger", disabled: session.source === "report" || !isReachable() };
   return button([symbol && icon(symbol), TITLES[action]], () => perform({ action, target, ...more }), props);
 }
 
@@ -111,32 +111,36 @@ export function perform(request) {
   const options = (action === "move" || action === "ban") && placeOptions(request, () => void preview());
   const reason = h("input", { placeholder: "Reason (optional)", "aria-label": "Reason" });
   const result = div("stack");
-  let latest = 0;
+  let current = new AbortController();
+  signal.addEventListener("abort", () => current.abort());
 
   /** @param {unknown} [refusal] */
   async function preview(refusal) {
-    const own = ++latest;
+    current.abort();
+    if (signal.aborted) return;
+    const own = (current = new AbortController()).signal;
     if (!result.isConnected) show(body, options, result);
     show(result, loading());
     show(footer, button("Cancel", close));
     try {
       /** @type {ActionPreview} */
       const shown = await post("actions/preview", request);
-      if (own !== latest) return;
+      if (own.aborted) return;
+      const barrier = obstacle(shown);
       const risk = RISKS[action];
       const confirm = button(TITLES[action], () => apply(shown), {
         class: risk ? "primary danger" : "primary",
-        disabled: Boolean(risk || shown.denied),
+        disabled: Boolean(risk || barrier),
       });
       /** @type {HTMLInputElement} */
       const consent = h("input", {
         type: "checkbox",
-        onchange: () => (confirm.disabled = !consent.checked || Boolean(shown.denied)),
+        onchange: () => (confirm.disabled = !consent.checked || Boolean(barrier)),
       });
       show(
         result,
         refusal ? failure(refusal) : null,
-        shown.denied && notice("bad", "Your access control lists do not allow this", shown.denied),
+        barrier,
         messages(shown.messages.filter((message) => message.severity !== "info")),
         outlookView(shown.outlook),
         shown.changes.length > 0 &&
@@ -150,9 +154,13 @@ export function perform(request) {
         risk && h("label", { class: "check" }, consent, risk),
       );
       show(footer, shown.changes.length > 0 && reason, button("Cancel", close), confirm);
+      if (refusal) holdBack(confirm);
+      // Keeping a commit has no effects, and must not be delayed.
+      if (action !== "confirm") watchPreview(own, shown, () => post("actions/preview", request), preview);
     } catch (error) {
-      if (own !== latest) return;
-      show(result, failure(refusal ?? error));
+      if (own.aborted) return;
+      show(result, failure(refusal instanceof ApiError && refusal.status !== 409 ? refusal : error));
+      footer.append(button("Preview again", () => preview()));
       if (
         !request.force &&
         error instanceof ApiError &&
@@ -165,14 +173,15 @@ export function perform(request) {
   }
 
   /** @param {ActionPreview} shown */
-  async function apply({ revision, outlook }) {
+  async function apply({ revision, outlook, forecast }) {
+    current.abort();
     const progress = div("stack");
     const done = button("Close", close);
     show(body, progress);
     show(footer, done);
     done.focus();
     await follow(progress, signal, outlook, () =>
-      post("actions", { ...request, revision, reason: reason.value }),
+      post("actions", { ...request, revision, reason: reason.value, ...(action !== "confirm" && { forecast }) }),
     ).catch(preview);
   }
 

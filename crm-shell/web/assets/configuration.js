@@ -1,6 +1,6 @@
 // The configuration: its tabs, and the list of objects.
 
-import { isLive } from "./api.js";
+import { isLive, session } from "./api.js";
 import { constraintsTab } from "./constraints.js";
 import { div, h, show, span, update } from "./dom.js";
 import { addEdit, draftChanges, drafted } from "./draft.js";
@@ -53,6 +53,7 @@ function objectsTab(root, signal) {
         div(
           "actions",
           kind !== "node" &&
+            session.source !== "report" &&
             button("Delete", () => addEdit(revision, { replace: [id] }), { "aria-label": `Delete ${id}` }),
         ),
       ];
@@ -78,16 +79,18 @@ export function configurationPage(root, signal, [tab = "", ...rest]) {
     ["", "Objects", objectsTab],
     ["text", "Text", editorPage],
     ["graph", "Constraints", constraintsTab],
-    ["wizards", "Wizards", wizardsTab],
   ];
+  if (session.source !== "report") tabs.push(["wizards", "Wizards", wizardsTab]);
   if (isLive()) tabs.push(["revisions", "Revisions", revisionsTab]);
   const content = div("stack", loading());
   show(
     root,
     heading(
       "Configuration",
-      "Edits collect in a draft. Nothing changes until you commit it.",
-      button([icon("plus"), "Add"], chooseKind, { class: "primary" }),
+      session.source === "report"
+        ? "A report cannot be changed."
+        : "Edits collect in a draft. Nothing changes until you commit it.",
+      session.source !== "report" && button([icon("plus"), "Add"], chooseKind, { class: "primary" }),
     ),
     h(
       "nav",

@@ -2,7 +2,7 @@
 
 import { ApiError, get, isLive, post, session } from "./api.js";
 import { div, h, show, span } from "./dom.js";
-import { follow, outlookView } from "./preview.js";
+import { follow, holdBack, obstacle, outlookView, watchPreview } from "./preview.js";
 import { button, code, count, dialog, diff, failure, icon, loading, messages, notice } from "./widgets.js";
 
 /** `notes` are the manual steps of wizards. @type {{ revision: string, edits: EditRequest[], notes: string[] }} */
@@ -77,7 +77,12 @@ function review() {
     { disabled: !isLive() },
     periods.map(([value, text]) => h("option", { value }, text)),
   );
+  let current = new AbortController();
+  signal.addEventListener("abort", () => current.abort());
+  /** @returns {Promise<DraftPreview>} */
+  const load = () => post("configuration/preview", { revision: draft.revision, edits: draft.edits });
   const drop = () => {
+    if (!confirm(`Discard the draft and its ${count(draft.edits.length, "edit")}?`)) return;
     discard();
     close();
   };
@@ -91,19 +96,23 @@ function review() {
 
   /** @param {unknown} [refusal] */
   async function preview(refusal) {
+    current.abort();
+    if (signal.aborted) return;
+    const own = (current = new AbortController()).signal;
     show(body, loading());
     show(footer, leave());
     try {
-      /** @type {DraftPreview} */
-      const shown = await post("configuration/preview", { revision: draft.revision, edits: draft.edits });
-      const isBarred = Boolean(shown.denied) || !shown.outlook || !shown.changes.length || session.source === "report";
+      const shown = await load();
+      if (own.aborted) return;
+      const barrier = obstacle(shown);
+      const isBarred = Boolean(barrier) || !shown.outlook || !shown.changes.length || session.source === "report";
       const submit = button("Commit", () => commit(shown), { class: "primary", disabled: isBarred || !shown.valid });
       /** @type {HTMLInputElement} */
       const force = h("input", { type: "checkbox", onchange: () => (submit.disabled = isBarred || !force.checked) });
       show(
         body,
         refusal ? failure(refusal) : null,
-        shown.denied && notice("bad", "Your access control lists do not allow this", shown.denied),
+        barrier,
         shown.revision !== draft.revision &&
           notice(
             "info",
@@ -123,6 +132,8 @@ function review() {
         !shown.valid && !isBarred && h("label", { class: "check" }, force, "Commit although the checks found errors"),
       );
       footer.append(submit);
+      if (refusal) holdBack(submit);
+      watchPreview(own, shown, load, preview);
     } catch (error) {
       show(body, failure(error));
       if (error instanceof ApiError && error.status === 409)
@@ -131,7 +142,8 @@ function review() {
   }
 
   /** @param {DraftPreview} shown */
-  async function commit({ outlook, valid }) {
+  async function commit({ outlook, valid, forecast }) {
+    current.abort();
     const progress = div("stack");
     const done = button("Close", close);
     /** @type {CommitRequest} */
@@ -139,6 +151,7 @@ function review() {
       revision: draft.revision,
       edits: draft.edits,
       reason: reason.value,
+      forecast: forecast ?? undefined,
       force: !valid,
       confirm_within: rollback.value || undefined,
     };

@@ -1,13 +1,42 @@
 // Edits one object in a form beside its text, or the whole configuration as text. The server keeps the two in step.
 
-import { catalog } from "./api.js";
+import { catalog, session } from "./api.js";
 import { div, h, show } from "./dom.js";
 import { addEdit, check, drafted } from "./draft.js";
 import { FORMS } from "./forms.js";
-import { badge, button, card, empty, failure, heading, messages, notice, path } from "./widgets.js";
+import { badge, button, card, dialog, empty, failure, heading, messages, notice, path } from "./widgets.js";
 
 /** Kinds of which "add" opens the existing object. */
 const SINGLE = ["property", "rsc_defaults", "op_defaults", "fencing_topology"];
+
+/** Whether the open editor has input that is not in the draft. */
+export const unsaved = { exists: false };
+
+/** @param {string} revision @param {ConfigObject} object */
+function rename(revision, { id }) {
+  const { body, footer, close } = dialog(`Rename ${id}`);
+  const name = h("input", { value: id, autocapitalize: "none", spellcheck: "false" });
+  const problem = div("stack tight");
+  async function submit() {
+    const edit = { replace: [id], rename: name.value.trim() };
+    try {
+      const result = await check(revision, edit);
+      if (!result.objects) return show(problem, messages(result.messages));
+      addEdit(revision, edit);
+      location.hash = path("configuration");
+    } catch (error) {
+      show(problem, failure(error));
+    }
+  }
+  show(
+    body,
+    h("label", { class: "field" }, "New name", name),
+    h("p", { class: "muted" }, "References to it follow. A resource must be stopped first."),
+    problem,
+  );
+  show(footer, button("Cancel", close), button("Add to draft", submit, { class: "primary" }));
+  name.select();
+}
 
 /** A text area with line numbers. @param {string} text */
 function textEditor(text) {
@@ -74,8 +103,12 @@ export async function editorPage(root, signal, [kind, id]) {
       formView,
       !shown || (again && isSame(again.element, shown.element))
         ? field.view
-        : notice("info", "Edit this object as text", "It uses features of the language that the form would lose."),
+        : notice("info", "Edit this object as text", `The form cannot express ${lost(shown.element, again?.element)}.`),
     );
+    formView.classList.toggle("text-only", !formView.querySelector("input, select, button"));
+    // Another name would define another object, and delete this one.
+    const name = formView.querySelector("input");
+    if (name && name.value === object?.id) name.readOnly = true;
   }
 
   /** @param {boolean} isForm */
@@ -85,6 +118,10 @@ export async function editorPage(root, signal, [kind, id]) {
       const result = await check(revision, edit);
       if (own !== latest || signal.aborted) return;
       const made = defined(result);
+      if (object && result.objects && made.length && !made.some((other) => other.id === object.id))
+        throw new Error(
+          `This would delete ${object.id} with its constraints and group membership. To change its name, use Rename.`,
+        );
       if (isForm) area.value = result.objects ? made.map((o) => o.text).join("\n") : words().join(" ");
       // For a form, positions refer to a text that the user does not see.
       const said = result.messages.map((m) => (isForm ? { ...m, line: null } : m));
@@ -99,9 +136,11 @@ export async function editorPage(root, signal, [kind, id]) {
               result.objects ? "The checks found errors" : "Incomplete or invalid",
             ),
       );
-      save.disabled = !result.objects;
+      save.disabled = !result.objects || session.source === "report";
       if (!isForm && made.length === 1 && made[0].kind === (form?.keyword ?? kind)) await buildForm(made[0]);
     } catch (error) {
+      if (own !== latest) return;
+      show(state, badge("bad", "Not accepted"));
       show(diagnostics, failure(error));
     }
   }
@@ -110,6 +149,7 @@ export async function editorPage(root, signal, [kind, id]) {
   function changed(isForm) {
     edit = isForm ? { replace, words: words() } : { replace, text: area.value };
     latest += 1;
+    unsaved.exists = true;
     save.disabled = true;
     show(state, badge("busy", "Checking"));
     if (!isForm) mark();
@@ -118,6 +158,7 @@ export async function editorPage(root, signal, [kind, id]) {
   }
 
   function submit() {
+    unsaved.exists = false;
     addEdit(revision, edit);
     location.hash = path("configuration");
   }
@@ -129,7 +170,11 @@ export async function editorPage(root, signal, [kind, id]) {
     "stack sticky",
     card("Text", view, state),
     diagnostics,
-    div("actions", h("a", { class: "button", href: path("configuration") }, "Cancel"), save),
+    div(
+      "actions",
+      h("a", { class: "button", href: path("configuration"), onclick: () => void (unsaved.exists = false) }, "Cancel"),
+      save,
+    ),
   );
   if (!kind) return show(root, text);
   show(
@@ -137,9 +182,31 @@ export async function editorPage(root, signal, [kind, id]) {
     heading(
       object ? `Edit ${object.id}` : `New ${form?.title.replace(/^[A-Z][a-z]/, (start) => start.toLowerCase())}`,
       form ? `${form.about}.` : kind,
+      object &&
+        kind !== "node" &&
+        !SINGLE.includes(kind) &&
+        session.source !== "report" &&
+        button("Rename", () => rename(revision, object)),
     ),
     form ? div("split", card("Form", formView), text) : text,
   );
+}
+
+/** The attributes and name-value pairs in an element. @param {Xml} element @returns {string[]} */
+const parts = ({ tag, attributes, children }) =>
+  tag === "nvpair"
+    ? [`${attributes.name}=${attributes.value}`]
+    : [
+        tag,
+        ...Object.entries(attributes).flatMap(([name, value]) => (name === "id" ? [] : `${name}=${value}`)),
+        ...children.flatMap(parts),
+      ];
+
+/** Names what a form would drop from an object. @param {Xml} whole @param {Xml | undefined} reproduced */
+function lost(whole, reproduced) {
+  const kept = reproduced && parts(reproduced);
+  const missing = parts(whole).filter((part) => (kept ? !kept.includes(part) : /[\r\n]/.test(part)));
+  return [...new Set(missing.map((part) => part.split("=")[0]))].slice(0, 5).join(", ") || "its structure";
 }
 
 /** Whether two elements differ only in generated ids and in the order of different kinds of children.

@@ -68,7 +68,11 @@ function operations(element, agent) {
   const rows = element.attributes.id ? children(children(element, "operations")[0], "op") : advised;
   return repeated("operation", rows, (op) => {
     const { name = "", interval, timeout, role, "on-fail": onFail } = op?.attributes ?? {};
-    const kept = attributeWords(op, "name", "interval", "timeout", "role", "on-fail");
+    const parameters = op?.children.filter(({ tag }) => tag === "instance_attributes").flatMap((set) => set.children);
+    const kept = [
+      ...attributeWords(op, "name", "interval", "timeout", "role", "on-fail"),
+      ...(parameters ?? []).map(({ attributes }) => `${attributes.name}=${attributes.value}`),
+    ];
     const inputs = [
       input("Operation", name, {
         choices: [...new Set(["monitor", ...ACTIONS, ...(agent?.operations ?? []).map((own) => own.name)])],

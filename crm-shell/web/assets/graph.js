@@ -59,6 +59,8 @@ export function graph(boxes, edges, gap = 26) {
   boxes.forEach(
     (box, at) => (box.style.cssText = `left:${x(at)}px;top:${y(at)}px;width:${WIDTH}px;height:${HEIGHT}px`),
   );
+  /** The places of the labels so far. @type {number[][]} */
+  const labels = [];
   const lines = edges.map((edge) => {
     const isBack = column[edge.from] > column[edge.to];
     const [left, right] = isBack ? [edge.to, edge.from] : [edge.from, edge.to];
@@ -69,12 +71,18 @@ export function graph(boxes, edges, gap = 26) {
     const lift = y1 === y2 && x2 - x1 > gap ? HEIGHT * 0.85 : 0;
     const bend = lift ? 10 : (x2 - x1) / 2;
     const [tipX, tipY, back] = isBack ? [x1, y1, 7] : [x2, y2, -7];
+    const [labelX, labelY] = [(x1 + x2) / 2, (y1 + y2) / 2 - 5 - lift * 0.7];
+    // A label that would overprint another is left to the tooltip.
+    const hasRoom =
+      edge.label && labels.every(([atX, atY]) => Math.abs(atX - labelX) > 70 || Math.abs(atY - labelY) > 14);
+    if (hasRoom) labels.push([labelX, labelY]);
     return svg(
       "g",
       { class: `edge ${edge.kind ?? ""}` },
       svg("path", { d: `M${x1} ${y1}C${x1 + bend} ${y1 - lift} ${x2 - bend - 4} ${y2 - lift} ${x2 - 2} ${y2}` }),
       svg("polygon", { points: `${tipX},${tipY} ${tipX + back},${tipY - 4} ${tipX + back},${tipY + 4}` }),
-      edge.label && svg("text", { x: (x1 + x2) / 2, y: (y1 + y2) / 2 - 5 - lift * 0.7 }, edge.label),
+      edge.label && svg("title", {}, edge.label),
+      hasRoom && svg("text", { x: labelX, y: labelY }, edge.label),
     );
   });
   const width = Math.max(...boxes.map((_, at) => x(at))) + WIDTH;

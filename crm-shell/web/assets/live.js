@@ -16,6 +16,9 @@ export const live = {
 
 const changes = new EventTarget();
 
+/** Whether the serving node can be asked at all. Without quorum it can, and some actions are needed then. */
+export const isReachable = () => live.connected && !live.error && (live.available || !isLive());
+
 /** Why the page may not show the cluster as it is; null if it does. */
 export function staleness() {
   if (!live.connected) return "The connection to the console's server is lost.";

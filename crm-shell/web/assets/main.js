@@ -5,7 +5,8 @@ import { clustersPage } from "./clusters.js";
 import { configurationPage } from "./configuration.js";
 import { div, h, show, span, update } from "./dom.js";
 import { draftBar, loadDraft } from "./draft.js";
-import { connect, live, onChange, refresh, staleness } from "./live.js";
+import { unsaved } from "./editor.js";
+import { connect, isReachable, live, onChange, refresh, staleness } from "./live.js";
 import { logIn } from "./login.js";
 import { nodesPage } from "./nodes.js";
 import { overviewPage } from "./overview.js";
@@ -63,6 +64,18 @@ async function logOut() {
   location.reload();
 }
 
+/** Where the other nodes' consoles are, if they use this port. */
+function otherConsoles() {
+  if (session.source !== "daemon") return [];
+  const others =
+    live.overview?.nodes.filter(({ name }) => name !== live.overview?.node && /^[\w.-]+$/.test(name)) ?? [];
+  return others
+    .slice(0, 3)
+    .map(({ name }) =>
+      h("a", { class: "button", href: `${location.protocol}//${name}:${location.port}/` }, `Try ${name}`),
+    );
+}
+
 function drawStatus() {
   const { overview } = live;
   const stale = staleness();
@@ -72,7 +85,11 @@ function drawStatus() {
     status,
     h("strong", {}, overview?.cluster || "Cluster"),
     overview &&
-      (worst ? badge(problemTone(worst), count(overview.troubles.length, "problem")) : badge("ok", "Healthy")),
+      (!isReachable()
+        ? badge("off", "Unknown")
+        : worst
+          ? badge(problemTone(worst), count(overview.troubles.length, "problem"))
+          : badge("ok", "Healthy")),
     stale
       ? badge("bad", "Stale")
       : isLive()
@@ -81,7 +98,13 @@ function drawStatus() {
   );
   update(
     banners,
-    stale && notice("bad", overview ? ["This data is stale; it was read at ", time(overview.time)] : "No data", stale),
+    stale &&
+      notice(
+        "bad",
+        overview ? ["This data is stale; it was read at ", time(overview.time)] : "No data",
+        stale,
+        otherConsoles(),
+      ),
     overview?.unconfirmed.map((commit) =>
       notice(
         "warn",
@@ -146,7 +169,11 @@ onChange(drawStatus);
 loadDraft();
 await refresh();
 connect();
-addEventListener("hashchange", () => {
+addEventListener("beforeunload", (event) => unsaved.exists && event.preventDefault());
+addEventListener("hashchange", ({ oldURL }) => {
+  if (unsaved.exists && !confirm("Leave this page, and lose what is not in the draft yet?"))
+    return history.replaceState(null, "", oldURL);
+  unsaved.exists = false;
   void navigate();
   scrollTo(0, 0);
   main.focus({ preventScroll: true });

@@ -82,7 +82,10 @@ function nodePage(root, signal, name) {
         card("Operation history", operationTable(details.operations, "node")),
         div(
           "stack",
-          card("State", div("pad", code(details.explanation))),
+          card("State", [
+            div("pad", nodeBadge(node), node.why && div("muted", node.why)),
+            h("details", { class: "row" }, h("summary", {}, "Full explanation"), div("pad", code(details.explanation))),
+          ]),
           card(
             "Attributes",
             table(

@@ -4,12 +4,13 @@ import { actionButton } from "./actions.js";
 import { session } from "./api.js";
 import { clientStrip, machineControls, watchDemo } from "./demo.js";
 import { div, h, span, update } from "./dom.js";
-import { watch } from "./live.js";
+import { live, watch } from "./live.js";
 import {
   badge,
   card,
   count,
   empty,
+  eventText,
   heading,
   icon,
   nodeBadge,
@@ -39,7 +40,16 @@ function nextStep({ code, scope, subject }) {
     : scope === "cluster"
       ? go("Open timeline", "timeline")
       : go("Explain", `${scope}s`, name);
+  const { nodes = [], troubles = [] } = live.overview ?? {};
   switch (code) {
+    case "resource-stopped": {
+      const resting = !nodes.some((node) => node.available) && nodes.find((node) => node.state.includes("standby"));
+      return [details, resting && actionButton("online", resting.name)];
+    }
+    case "configuration-read-only": {
+      const unfenced = troubles.find((other) => /^fencing-(failed|unconfirmed)$/.test(other.code))?.subject;
+      return unfenced ? actionButton("confirm-fencing", unfenced) : details;
+    }
     case "operation-failed":
     case "resource-blocked":
     case "fence-device-stopped":
@@ -65,11 +75,21 @@ function nextStep({ code, scope, subject }) {
   }
 }
 
+/** Advice that only leads from the shell to what the console shows already. */
+const SHELL_ADVICE = /^'crm (why \S+|status --watch)' (has the details|shows the progress)$/;
+
 /** @param {Problem[]} problems */
 export function problemList(problems) {
-  const all = problems
+  // Problems of nodes and of the cluster cause those of resources, so they must not be folded away behind them.
+  const isCause = (/** @type {Problem} */ p) => p.scope !== "resource" && p.severity !== "notice";
+  const causes = problems.filter(isCause).slice(0, 2);
+  const others = problems.filter((problem) => !causes.includes(problem));
+  const first = [...causes, ...others.slice(0, 4 - causes.length)];
+  const all = [...problems.filter((p) => first.includes(p)), ...others.slice(4 - causes.length)]
     .slice(0, 200)
-    .map((p) => notice(problemTone(p), [span("severity", p.severity), p.text], p.help, nextStep(p)));
+    .map((p) =>
+      notice(problemTone(p), [span("severity", p.severity), p.text], !SHELL_ADVICE.test(p.help) && p.help, nextStep(p)),
+    );
   const rest =
     problems.length > 4 &&
     h(
@@ -186,7 +206,9 @@ const tile = (label, value, detail, tone) =>
 function tiles({ nodes, resources, quorate, coordinator, device, busy, plan, revision }) {
   const available = nodes.filter((node) => node.available).length;
   const leaves = resources.filter((row) => row.kind !== "group");
-  const running = leaves.filter((row) => row.places.some((place) => !place.unclean) && row.state !== "FAILED").length;
+  const running = leaves.filter(
+    (row) => row.places.some((place) => !place.unclean) && !["FAILED", "starting"].includes(row.state),
+  ).length;
   const troubled = leaves.filter((row) => row.trouble).length;
   const steps = plan.steps.length + plan.more;
   return div(
@@ -201,15 +223,17 @@ function tiles({ nodes, resources, quorate, coordinator, device, busy, plan, rev
     tile(
       "Resources",
       `${running} of ${leaves.length}`,
-      troubled ? `running; ${troubled} with problems` : "running",
-      troubled ? "bad" : leaves.length ? "ok" : "off",
+      troubled ? `running; ${troubled} of ${leaves.length} with problems` : "running",
+      troubled ? "bad" : leaves.some((row) => row.state === "starting") ? "busy" : leaves.length ? "ok" : "off",
     ),
-    tile(
-      "Activity",
-      steps ? count(steps, "step") : busy ? "Working" : "Idle",
-      `at revision ${revision}`,
-      busy ? "busy" : steps ? "warn" : "ok",
-    ),
+    session.source === "report"
+      ? tile("Activity", "Snapshot", `at revision ${revision}`, "off")
+      : tile(
+          "Activity",
+          steps ? count(steps, "step") : busy ? "Working" : "Idle",
+          `at revision ${revision}`,
+          busy ? "busy" : steps ? "warn" : "ok",
+        ),
   );
 }
 
@@ -237,12 +261,20 @@ function sideCards({ plan, leftovers, tickets, recent }) {
     div("actions", actionButton("clear", left.resource)),
   ]);
   const events = recent.map((event) =>
-    h("li", { class: event.failed && "bad" }, time(event.time), event.failed && icon("bad"), span("", event.text)),
+    h(
+      "li",
+      { class: event.failed && "bad" },
+      time(event.time),
+      event.failed && icon("bad"),
+      span("", eventText(event)),
+    ),
   );
   return div(
     "panels",
     steps.length > 0 &&
-      card("Pending operations", [
+      card(session.source === "report" ? "Operations computed from the report" : "Pending operations", [
+        session.source === "report" &&
+          div("pad muted", "A report masks passwords, so a resource that has one seems changed and due for a restart."),
         table(["State", "Operation"], steps),
         more > 0 && div("pad muted", `And ${more} more.`),
       ]),
@@ -271,7 +303,7 @@ export function overviewPage(root, signal) {
           ? sentence(`${count(overview.troubles.length, "problem")} to look at.`)
           : "All nodes are online, and everything that should run is running.",
         !inMaintenance && actionButton("maintenance-on"),
-        go("Add resource", "configuration", "new", "primitive"),
+        session.source !== "report" && go("Add resource", "configuration", "new", "primitive"),
       ),
       problemList(overview.troubles),
       tiles(overview),

@@ -3,7 +3,7 @@
 import { ApiError, get, isLive } from "./api.js";
 import { div, h, span, update } from "./dom.js";
 import { essentialEdges, graph } from "./graph.js";
-import { live, refresh, watch } from "./live.js";
+import { isReachable, live, refresh, watch } from "./live.js";
 import { badge, count, icon, notice, sentence, table } from "./widgets.js";
 
 /** @typedef {import("./widgets.js").Tone} Tone */
@@ -20,6 +20,40 @@ const LOOKS = {
   "not run": ["off", "off"],
 };
 
+/** After a preview has changed by itself, a click that was meant for the old one must not confirm it. */
+const REREAD_MS = 2000;
+
+/** Why the cluster would refuse a previewed change. @param {{ denied: string | null, changes: Change[] }} shown */
+export function obstacle({ denied, changes }) {
+  if (denied) return notice("bad", "Your access control lists do not allow this", denied);
+  const readOnly = live.overview?.troubles.find((problem) => problem.code === "configuration-read-only");
+  return readOnly && changes.length ? notice("bad", "The cluster would refuse this change", readOnly.text) : null;
+}
+
+/**
+ * Keeps a preview current until `signal` ends. The server checks the forecast again when the change is applied.
+ * @template {ActionPreview | DraftPreview} T
+ * @param {AbortSignal} signal
+ * @param {T} shown
+ * @param {() => Promise<T>} load
+ * @param {(outdated: Error) => unknown} replace
+ */
+export function watchPreview(signal, shown, load, replace) {
+  const essence = (/** @type {T} */ preview) => [preview.revision, preview.forecast, Boolean(obstacle(preview))].join();
+  const before = essence(shown);
+  watch(signal, async () => {
+    const current = isReachable() ? await load().catch(() => null) : null;
+    if (signal.aborted || (current && essence(current) === before)) return;
+    replace(new ApiError(409, { error: "the earlier preview no longer holds; review this one", messages: [] }));
+  });
+}
+
+/** Holds a dialog's confirmation back while its changed preview is read. @param {HTMLElement} confirmation */
+export function holdBack(confirmation) {
+  confirmation.hidden = true;
+  setTimeout(() => (confirmation.hidden = false), REREAD_MS);
+}
+
 /** @param {Effect[]} effects */
 export function effectTable(effects) {
   const rows = effects
@@ -34,7 +68,7 @@ export function effectTable(effects) {
       span("muted", effect.because.map((reason) => reason.text).join(", because ")),
     ]);
   return div(
-    "boxed",
+    "boxed effects",
     table(["Action", "Subject", "Where", "Because"], rows),
     effects.length > 100 && div("pad muted", `And ${effects.length - 100} more.`),
   );
@@ -131,6 +165,7 @@ export async function follow(target, signal, outlook, apply) {
     });
     const failed = events?.find((event) => event.failed && event.kind !== "transition");
     const done = progress.filter((state) => state === "done").length;
+    const critical = overview.troubles.filter((problem) => problem.severity === "critical");
     let summary = notice(
       "busy",
       wasApplied ? "The cluster is working…" : "Applying…",
@@ -139,14 +174,25 @@ export async function follow(target, signal, outlook, apply) {
     if (wasApplied && !isLive())
       summary = notice("ok", "Saved", "No cluster runs this file, so the steps are not carried out.");
     else if (isOver && failed) summary = notice("bad", "Applied, but an operation failed", failed.text);
-    else if (isOver)
+    else if (isOver && done < progress.length)
       summary = notice(
-        done < progress.length ? "warn" : "ok",
-        "Finished",
-        done < progress.length && `${done} of ${count(progress.length, "predicted step")} ran.`,
+        "warn",
+        "Applied, but not as predicted",
+        `${done} of ${count(progress.length, "predicted step")} ran.`,
       );
+    else if (isOver)
+      summary = notice(critical.length ? "warn" : "ok", critical.length ? "Applied, and problems remain" : "Finished");
     if (!isRefused)
-      update(target, h("div", { role: "status" }, summary), outlook && transitionGraph(outlook, progress));
+      update(
+        target,
+        h(
+          "div",
+          { class: "stack tight", role: "status" },
+          summary,
+          isOver && isLive() && critical.slice(0, 4).map((problem) => notice("bad", problem.text)),
+        ),
+        outlook && transitionGraph(outlook, progress),
+      );
   };
   let isRefused = false;
   const redraw = watch(signal, draw);

@@ -1,7 +1,7 @@
 // The list of resources, and the page of one.
 
 import { actionButton } from "./actions.js";
-import { get } from "./api.js";
+import { get, session } from "./api.js";
 import { div, h, span, update } from "./dom.js";
 import { watch } from "./live.js";
 import { problemList } from "./overview.js";
@@ -29,7 +29,9 @@ import {
 function places({ places: all }) {
   const shown = all
     .slice(0, 4)
-    .map((place) => span("", nodeLink(place.node), place.role === "Promoted" && " (promoted)"));
+    .map((place) =>
+      span("", nodeLink(place.node), place.role === "Promoted" && " (promoted)", place.unclean && " (unclean)"),
+    );
   return span("list", shown, all.length > 4 && span("muted", `${all.length - 4} more`), !all.length && "–");
 }
 
@@ -47,7 +49,7 @@ export function resourceTable(rows) {
     time(row.places[0]?.since ?? null),
     div("actions", actionButton(row.notes.includes("disabled") || !row.places.length ? "start" : "stop", row.name)),
   ]);
-  return table(["Name", "State", "Runs on", "Type", "Since", ""], cells, "No resources.");
+  return div("resource-table", table(["Name", "State", "Runs on", "Type", "Since", ""], cells, "No resources."));
 }
 
 /** @type {import("./main.js").Page} */
@@ -55,6 +57,7 @@ export function resourcesPage(root, signal, [name]) {
   if (name) return resourcePage(root, signal, name);
   const view = { filter: "", limit: 100 };
   const add = () =>
+    session.source !== "report" &&
     h("a", { class: "button primary", href: path("configuration", "new", "primitive") }, icon("plus"), "Add resource");
   /** @type {() => void} */
   const redraw = watch(signal, ({ resources }) => {
@@ -215,7 +218,11 @@ function resourcePage(root, signal, name) {
         return notice(
           "bad",
           [`${op.operation} of ${op.resource} on ${op.node} failed at `, time(op.time), `: ${op.result}`],
-          [op.reason && `The agent reports: ${op.reason}\n`, times && `Fail count: ${times}`],
+          [
+            op.reason && `The agent reports: ${op.reason}\n`,
+            times && `Fail count: ${times}\n`,
+            `For the agent's log, run 'crm history agents ${op.resource}' on ${op.node}.`,
+          ],
         );
       });
     const about = span(

@@ -28,7 +28,7 @@ const row = (r) => [
   div(
     "actions",
     button("Diff", () => showRevision(r)),
-    r.objects.length > 0 && actionButton("undo", r.revision),
+    r.objects.length > 0 && r.revision !== "1" && actionButton("undo", r.revision),
   ),
 ];
 

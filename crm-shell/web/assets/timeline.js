@@ -13,6 +13,7 @@ import {
   dialog,
   duration,
   empty,
+  eventText,
   failure,
   heading,
   icon,
@@ -65,7 +66,7 @@ function eventTable(events) {
     .map((e) => [
       time(e.time_ms / 1000),
       e.failed ? badge("bad", e.kind) : span("tag", e.kind),
-      e.text,
+      eventText(e),
       div("actions", e.transition > 0 && button(`Transition ${e.transition}`, () => showTransition(e.transition))),
     ]);
   return table(["Time", "Kind", "Event", ""], rows, "No events in this period.");
@@ -189,7 +190,7 @@ export function timelinePage(root, signal) {
         .map((own) => {
           const [left, right] = [percent(own.from), percent(Math.min(own.to, data.now_ms))];
           const share = overlaps
-            ? `top:${7 + (24 * hosts.indexOf(own.node)) / hosts.length}px;height:${24 / hosts.length - 0.5}px`
+            ? `top:${7 + (24 * hosts.indexOf(own.node)) / hosts.length}px;height:${24 / hosts.length - 0.5}px;font-size:9px;line-height:11px`
             : "";
           return h(
             "span",
@@ -198,7 +199,7 @@ export function timelinePage(root, signal) {
               style: `left:${left}%;width:${right - left}%;${share}`,
               title: `on ${own.node}`,
             },
-            !overlaps && own.node,
+            (!overlaps || hosts.length === 2) && own.node,
           );
         });
       return div("lane", span("name", icon(symbol), name), div("track", bars, markers));
@@ -210,7 +211,7 @@ export function timelinePage(root, signal) {
         ...overview.resources.filter((row) => row.kind.includes(":")).map((row) => row.name),
         ...data.events.map(idOf),
       ]),
-    ].filter((name) => name && matches(name));
+    ].filter((name) => name && (matches(name) || matches(overview.inside[name] ?? name)));
     const ofCluster = (/** @type {ClusterEvent} */ event) => ["transition", "commit", "quorum"].includes(event.kind);
     const lanes = [
       lane(
@@ -235,7 +236,7 @@ export function timelinePage(root, signal) {
       ...resources.slice(0, MAX_LANES).map((name) => {
         const own = data.events.filter((event) => idOf(event) === name);
         return lane(
-          name,
+          overview.inside[name] ? `${overview.inside[name]} (${name})` : name,
           "resource",
           own,
           activity(

@@ -138,6 +138,13 @@ export function whatIfPage(root, signal, [first]) {
         h(
           "div",
           { class: "stack tight", role: "status" },
+          !faults.size &&
+            outlook.effects.length > 0 &&
+            notice(
+              "info",
+              "The cluster has not settled",
+              "No failure is simulated. The changes shown are those that are due anyway.",
+            ),
           faults.size > 0 &&
             (lost.length
               ? notice("bad", `${count(lost.length, "resource")} would run nowhere`, lost.slice(0, 30).join(", "))
@@ -150,7 +157,8 @@ export function whatIfPage(root, signal, [first]) {
               `This simulation assumes that quorum is ${isQuorumLost ? "lost" : "kept, as with two_node or a quorum device"}. The button “Lose quorum” changes that.`,
             ),
         ),
-        faults.size > 0 && card("What the cluster would do", div("pad stack", outlookView(outlook))),
+        (faults.size > 0 || outlook.effects.length > 0) &&
+          card("What the cluster would do", div("pad stack", outlookView(outlook))),
       );
     } catch (error) {
       update(root, head, failure(error));

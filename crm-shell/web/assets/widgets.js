@@ -123,7 +123,7 @@ export const messages = (list) =>
 export function failure(error) {
   const text = error instanceof Error ? error.message : String(error);
   const known = error instanceof ApiError ? error : null;
-  const title = { 403: "Not permitted", 404: "Not found", 409: "The configuration has changed" }[known?.status ?? 0];
+  const title = { 403: "Not permitted", 404: "Not found", 409: "The cluster has changed" }[known?.status ?? 0];
   const others = known?.messages.filter((m) => m.message !== text) ?? [];
   const help = known?.messages.find((m) => m.message === text)?.help;
   return h(
@@ -243,6 +243,12 @@ export function resourceTone(row) {
 /** @param {ResourceRow} row */
 export const resourceBadge = (row) =>
   badge(resourceTone(row), row.trouble && row.state === "Started" ? "Degraded" : sentence(row.state.toLowerCase()));
+
+/** The daemon calls a transition complete even if some of its actions could not run.
+ * @param {{ failed?: boolean, text: string }} event
+ */
+export const eventText = ({ failed, text }) =>
+  failed ? text.replace(/^(transition \d+) is complete$/, "$1 ended, but not all its actions ran") : text;
 
 /** @param {Problem} problem @returns {Tone} */
 export const problemTone = (problem) =>

@@ -1,5 +1,6 @@
 //! What became of each line of the input.
 
+use std::collections::BTreeSet;
 use std::fmt::{self, Write as _};
 
 use serde::Serialize;
@@ -8,6 +9,8 @@ use crate::Refusal;
 
 /// Words that mark a line as holding a secret, which the account does not repeat.
 const SECRET: &[&str] = &["pass", "secret", "community", "stonith_host", " md5 ", " sha1 "];
+/// Options with which common clients take credentials.
+const SECRET_OPTIONS: &[&str] = &[" -p", " -a ", " -u", " -w ", " --user", "authorization:"];
 /// The most that is said about one line.
 const LONGEST_DETAIL: usize = 2000;
 
@@ -105,14 +108,42 @@ pub struct Account {
     pub mistakes: Vec<Mistake>,
 }
 
-fn without_secret(line: &str) -> String {
+/// A line up to its first secret. With `hides_value`, an XML attribute `value` is one.
+fn without_secret(line: &str, hides_value: bool) -> String {
     let line = line.trim().replace(char::is_control, " ");
     let lower = line.to_ascii_lowercase();
-    let Some(start) = SECRET.iter().filter_map(|word| lower.find(word)).min() else { return line };
-    match line[start + 1..].find([' ', '=', '"']) {
-        Some(end) => format!("{} ******", &line[..start + 1 + end]),
+    let after = |mark: &str| Some(lower.find(mark)? + mark.len());
+    let after_word = SECRET.iter().filter_map(|word| {
+        let start = lower.find(word)? + 1;
+        Some(start + lower[start..].find([' ', '=', '"'])?)
+    });
+    // A parameter of keepalived may be used as a password anywhere.
+    let is_parameter = lower
+        .split_whitespace()
+        .find(|word| !word.starts_with('@'))
+        .is_some_and(|word| word.starts_with('$'));
+    let others = [
+        lower.find('=').filter(|_| is_parameter),
+        after("value=").filter(|_| hides_value),
+        after("://").filter(|at| lower[*at..].contains('@')),
+    ];
+    let after_option = SECRET_OPTIONS.iter().filter_map(|option| after(option));
+    match after_word.chain(after_option).chain(others.into_iter().flatten()).min() {
+        Some(end) => format!("{} ******", &line[..end]),
         None => line,
     }
+}
+
+/// The numbers of the lines of XML tags that name a secret. Its value may be on any of them.
+fn secret_tag_lines(text: &str) -> BTreeSet<usize> {
+    let (mut lines, mut first) = (BTreeSet::new(), 1);
+    for tag in text.to_ascii_lowercase().split('<') {
+        if SECRET.iter().any(|word| tag.contains(word)) {
+            lines.extend(first..=first + tag.trim_end().matches('\n').count());
+        }
+        first += tag.matches('\n').count();
+    }
+    lines
 }
 
 impl Account {
@@ -121,9 +152,10 @@ impl Account {
     }
 
     pub(crate) fn add_file(&mut self, name: &str, text: &str) {
+        let secret_tags = secret_tag_lines(text);
         let line = |(line, text)| Line {
             line,
-            text: without_secret(text),
+            text: without_secret(text, secret_tags.contains(&line)),
             fate: Fate::Syntax,
             detail: String::new(),
         };

@@ -161,6 +161,10 @@ pub struct Import {
     pub routers: Vec<Router>,
     /// The VMAC interfaces that keepalived creates on this host.
     pub virtual_interfaces: Vec<String>,
+    /// The nftables table that keepalived creates on this host, if it uses nftables.
+    pub firewall_table: Option<String>,
+    /// keepalived's firewall rules on this host drop packets for the addresses.
+    pub drops_packets: bool,
 }
 
 /// The kinds of files.
@@ -241,6 +245,8 @@ pub fn translate(
         risks_data: false,
         routers: Vec::new(),
         virtual_interfaces: Vec::new(),
+        firewall_table: None,
+        drops_packets: false,
     };
     for input in inputs {
         import.account.add_file(&input.name, input.text.as_str());

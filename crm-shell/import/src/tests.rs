@@ -204,6 +204,89 @@ fn refusals_name_the_line() {
     }
 }
 
+fn instance(name: &str, id: u8, body: &str) -> String {
+    format!(
+        "vrrp_instance {name} {{\ninterface eth0\nvirtual_router_id {id}\nvirtual_ipaddress {{\n192.0.2.{id}\n}}\n{body}\n}}\n"
+    )
+}
+
+#[test]
+fn a_check_is_tracked_only_below_its_definition() {
+    for (kind, definition) in [
+        ("track_script", "vrrp_script c {\nscript /bin/false\n}\n"),
+        ("track_file", "track_file c {\nfile /run/c\n}\n"),
+        ("track_process", "vrrp_track_process c {\nprocess c\n}\n"),
+    ] {
+        let track = format!("{kind} {{\nc\n}}");
+        let group = format!("vrrp_sync_group G {{\ngroup {{\nA\n}}\n{track}\n}}\n");
+        for user in [instance("A", 1, &track), group + &instance("A", 1, "")] {
+            assert_has(&import(&[&format!("{definition}{user}")]).unwrap(), &["ocf:crm:check"]);
+            let late = import(&[&format!("{user}{definition}")]).unwrap();
+            assert!(!late.config.render().contains("ocf:crm:check"));
+            assert!(late.account.mistakes.iter().any(|it| it.text.contains("only later")));
+        }
+    }
+}
+
+#[test]
+fn rules_get_the_priorities_that_keepalived_gives_them() {
+    let first = "virtual_rules {\nfrom 10.0.0.1 table 5\nfrom fd00::1 table 5\nfwmark 1 table 5 priority 7\n}";
+    let text = instance("A", 1, first)
+        + "static_rules {\nfwmark 2 table 5\n}\n"
+        + &instance("B", 2, "virtual_rules {\nfwmark 3 table 5\n}");
+    assert_has(
+        &import(&[&text]).unwrap(),
+        &[
+            "10.0.0.1 table 5 priority 16384",
+            "fd00::1 table 5 priority 16384",
+            "1 table 5 priority 7\"",
+            "2 table 5 priority 16383",
+            "3 table 5 priority 16382",
+        ],
+    );
+}
+
+#[test]
+fn a_virtual_server_does_not_change_the_account_of_other_blocks() {
+    let server = "virtual_server 192.0.2.1 80 {\nlb_algo rr\nlb_kind DR\nprotocol TCP\n}\n";
+    let alone = import(&[KEEPALIVED]).unwrap();
+    let both = import(&[&format!("{KEEPALIVED}{server}")]).unwrap();
+    for (alone, both) in alone.account.files[0].lines.iter().zip(&both.account.files[0].lines) {
+        assert_eq!((alone.fate, &alone.detail), (both.fate, &both.detail));
+    }
+}
+
+#[test]
+fn the_takeover_learns_of_keepaliveds_firewall_table() {
+    let options = Options { local: "n1".into(), applies: true, ..Options::default() };
+    for (globals, body, table) in [
+        ("", "", None),
+        ("", "no_accept", Some("keepalived")),
+        ("", "use_vmac", Some("keepalived")),
+        ("vrrp_strict\nnftables own", "", Some("own")),
+    ] {
+        let text = format!("global_defs {{\n{globals}\n}}\n{}", instance("A", 1, body));
+        assert_eq!(import_with(&[&text], &options).unwrap().firewall_table.as_deref(), table);
+    }
+}
+
+#[test]
+fn secrets_are_masked_in_parameters_commands_and_split_tags() {
+    for text in [
+        "$PW=hidden",
+        "@n1 $PW=hidden",
+        "script \"mysqladmin -phidden ping\"",
+        "script \"curl http://me:hidden@localhost/\"",
+        "<nvpair name='passwd'\n value='hidden'/>",
+        "<nvpair value='hidden'\n name='passwd'/>",
+    ] {
+        let mut account = Account::default();
+        account.add_file("f", &format!("{text}\n<nvpair name='ip' value='shown'/>"));
+        let listing = format!("{:?}", account.files);
+        assert!(!listing.contains("hidden") && listing.contains("shown"), "{listing}");
+    }
+}
+
 fn is_syntax(text: &str) -> bool {
     text.starts_with(['#', '!'])
         || text.starts_with("</")

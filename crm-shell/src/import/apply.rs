@@ -4,6 +4,7 @@ use std::process::{Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use crm_core::cib::Element;
 use crm_import::cluster::Node;
 use crm_import::config::Statement;
 use crm_import::{Import, System};
@@ -14,7 +15,7 @@ use crate::levels::configure::load::load_text;
 use crate::progress::Progress;
 use crate::session::{Failure, Outcome, Session};
 use crate::setup::join;
-use crate::{daemon, editor};
+use crate::{conf_file, daemon, editor};
 
 /// The limit for a commit that others keep getting ahead of, and for the routers' start.
 const WAIT: Duration = Duration::from_secs(30);
@@ -52,19 +53,23 @@ pub fn apply(session: &mut Session, request: &Request, import: &Import) -> Outco
     }
     let has_founded = membership::establish(session, request, import, &own)?;
     if is_keepalived {
+        let held = takeover::held_addresses(import);
         if takes_over {
             takeover::prepare(session, import, &own.name)?;
         }
         commit(session, |cib| Ok(request.translate(Some(cib.to_pretty()))?.config.render()))?;
         await_routers(session, import, &own.name, takes_over)?;
         if takes_over {
-            takeover::finish(session, request, import)?;
+            takeover::check_routers(session, import, &own.name, &held)?;
+            takeover::finish(session, request, import, &held)?;
         }
         takeover::disable(session);
     } else {
         commit_whole(session, import, &own)?;
     }
-    if has_founded {
+    warn_of_failures(session, &own.name);
+    // The first run may have been interrupted before it printed this.
+    if has_founded || conf_file::read_nodes().is_ok_and(|conf| conf.nodes.len() == 1) {
         let (address, token) = (&own.addresses[0], join::make_token()?);
         let files: Vec<_> = request.inputs.iter().map(|input| &*input.name).collect();
         let choice = match (request.has_chosen_partition, request.options.waits_in_partition) {
@@ -79,6 +84,30 @@ pub fn apply(session: &mut Session, request: &Request, import: &Import) -> Outco
         ));
     }
     Ok(())
+}
+
+/// Names the resources that could not be started or probed on this host.
+fn warn_of_failures(session: &mut Session, node: &str) {
+    let Ok(cib) = session.access.cib() else { return };
+    let has_failed = |operation: &Element| {
+        let code = operation.attr("rc-code").and_then(|text| text.parse::<u8>().ok());
+        let is_start = operation.attr("operation") == Some("start");
+        // The OCF codes from 2 to 6 are errors of configuration or installation.
+        matches!(code, Some(2..=6)) || (is_start && code == Some(1))
+    };
+    let states = cib.child("status").into_iter().flat_map(Element::children);
+    let failed: Vec<_> = states
+        .filter(|state| state.attr("uname") == Some(node))
+        .flat_map(Element::descendants)
+        .filter(|it| it.name() == "lrm_resource" && it.descendants().any(has_failed))
+        .filter_map(Element::id)
+        .collect();
+    if !failed.is_empty() {
+        session.warn(format!(
+            "could not start on this host: {}; 'crm status' shows why",
+            failed.join(", ")
+        ));
+    }
 }
 
 /// Runs the checks of `configure verify`, such as for missing agents, before anything is changed.
@@ -124,7 +153,7 @@ fn verify_offline(import: &Import) -> Outcome {
 /// Commits the statements that `text_for` makes for the current CIB, again if another host was faster.
 fn commit(
     session: &mut Session,
-    mut text_for: impl FnMut(&crm_core::cib::Element) -> Result<String, Failure>,
+    mut text_for: impl FnMut(&Element) -> Result<String, Failure>,
 ) -> Outcome {
     let end = Instant::now() + WAIT;
     loop {
@@ -181,7 +210,7 @@ fn commit_whole(session: &mut Session, import: &Import, own: &Node) -> Outcome {
         .collect();
     let first =
         config.primitives().next().map(|primitive| primitive.id.clone()).unwrap_or_default();
-    let is_there = |cib: &crm_core::cib::Element| {
+    let is_there = |cib: &Element| {
         cib.descendants().any(|it| it.name() == "primitive" && it.id() == Some(&first))
     };
     let is_first = !is_there(&session.access.cib()?);
@@ -201,8 +230,8 @@ fn commit_whole(session: &mut Session, import: &Import, own: &Node) -> Outcome {
     }
     if editor::open(session)?.now.property("maintenance-mode") == Some("true") {
         session.note(format!(
-            "the cluster is in maintenance mode, so it starts and stops nothing. When all nodes have joined, {} has \
-             ended on each, and 'crm status' shows what runs, run 'crm maintenance off'",
+            "the cluster is in maintenance mode, so it starts and stops nothing. When all nodes have joined, {} no \
+             longer runs on any of them, and 'crm status' shows what runs, run 'crm maintenance off'",
             import.system
         ));
     } else if !machine::processes(MANAGERS).is_empty() {
@@ -239,7 +268,7 @@ fn await_routers(session: &mut Session, import: &Import, node: &str, takes_over:
             }
         }
     }
-    // A failed resource must not make the import fail; 'crm status' reports it.
+    // A failed resource must not make the import fail; it gets a warning.
     let _ = daemon::idle_within(session, WAIT / 3);
     Ok(())
 }

@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 use std::io::{Read as _, Write as _};
 use std::net::{IpAddr, SocketAddr, TcpListener, ToSocketAddrs as _};
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::sleep;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -95,6 +96,9 @@ pub fn establish(
     own: &Node,
 ) -> Result<bool, Failure> {
     if paths::cluster_conf().exists() {
+        if let Some(member) = &request.member {
+            expect_member(member)?;
+        }
         daemon::start_here(session)?;
         return Ok(false);
     }
@@ -119,6 +123,37 @@ pub fn establish(
         Search::Admitted(reply) => enter(session, &reply, own).map(|()| false),
         Search::Nobody { importing } => found(session, import, own, importing).map(|()| true),
     }
+}
+
+/// Refuses `--join` on a host that is in a cluster without that member.
+fn expect_member(member: &str) -> Outcome {
+    let (conf, ip) = (conf_file::read_nodes()?, join::resolve(member)?.ip());
+    let has_address = |address: &String| resolve(address).contains(&ip);
+    if conf
+        .nodes
+        .iter()
+        .any(|it| is_same_host(&it.name, member) || it.addresses.iter().any(has_address))
+    {
+        return Ok(());
+    }
+    let names: Vec<_> = conf.nodes.iter().map(|node| &*node.name).collect();
+    let text = format!(
+        "this host is already in a cluster (nodes: {}), and {member} is not a member of it; nothing was changed",
+        names.join(", ")
+    );
+    let help = format!(
+        "to join the other cluster, run 'crm cluster stop' here, which stops this host's resources; move {}, {} and {} \
+         away; then repeat this command",
+        paths::cluster_conf().display(),
+        paths::authkey().display(),
+        paths::state().display()
+    );
+    Err(Message::error(text).help(help).into())
+}
+
+/// What is in the state directory.
+fn state_entries() -> BTreeSet<PathBuf> {
+    std::fs::read_dir(paths::state()).into_iter().flatten().flatten().map(|it| it.path()).collect()
 }
 
 enum Search {
@@ -250,12 +285,17 @@ fn found(session: &mut Session, import: &Import, own: &Node, importing: usize) -
         init::make_key(&paths::authkey())?;
     }
     init::make(&paths::cluster_conf(), 0o644, cluster.render().as_bytes())?;
+    let earlier = state_entries();
     daemon::start_here(session).inspect_err(|_| {
+        // What the daemon has written would block the next attempt.
+        for path in state_entries().difference(&earlier) {
+            let _ = std::fs::remove_dir_all(path).or_else(|_| std::fs::remove_file(path));
+        }
         let _ = std::fs::remove_file(paths::cluster_conf());
         let _ = is_new_key.then(|| std::fs::remove_file(paths::authkey()));
     })?;
-    daemon::start_at_boot(session);
-    session.note(format!("{} is the first node of the cluster {}", own.name, cluster.name));
+    start_at_boot(session);
+    session.note(format!("{} is the first node of a new cluster, \"{}\"", own.name, cluster.name));
     // Hosts that start together must be in the first election together.
     let end = Instant::now() + WAIT / 2;
     while session.access.state(None)?.members.iter().filter(|it| it.online).count() <= importing
@@ -264,6 +304,13 @@ fn found(session: &mut Session, import: &Import, own: &Node, importing: usize) -
         sleep(POLL / 2);
     }
     Ok(())
+}
+
+fn start_at_boot(session: &mut Session) {
+    daemon::start_at_boot(session);
+    if !machine::has_systemd() || !daemon::has_unit() {
+        session.warn("there is no crm.service, so nothing starts the cluster at boot; have the init system run 'crm cluster start'");
+    }
 }
 
 fn enter(session: &mut Session, reply: &DoorReply, own: &Node) -> Outcome {
@@ -278,9 +325,9 @@ fn enter(session: &mut Session, reply: &DoorReply, own: &Node) -> Outcome {
     }
     init::make(&paths::cluster_conf(), 0o644, text.as_bytes())?;
     daemon::start_here(session)?;
-    daemon::start_at_boot(session);
+    start_at_boot(session);
     join::in_the_ring(session, &conf)?;
-    session.note(format!("{} has joined the cluster {}", own.name, conf.totem.cluster_name));
+    session.note(format!("{} has joined the cluster \"{}\"", own.name, conf.totem.cluster_name));
     if own.votes == 1 {
         return Ok(());
     }

@@ -3,6 +3,8 @@
 //! keepalived keeps working until the cluster's routers do. It removes its addresses at any signal that it can catch,
 //! and its parent process restarts a killed child, so all its processes are first stopped and then killed.
 
+use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -80,11 +82,103 @@ pub fn prepare(session: &mut Session, import: &Import, node: &str) -> Outcome {
     Ok(())
 }
 
-/// Once the routers work: ends keepalived.
-pub fn finish(session: &mut Session, request: &Request, import: &Import) -> Outcome {
+/// The routers' addresses that are on this host.
+pub fn held_addresses(import: &Import) -> Vec<IpAddr> {
+    let is_virtual = |ip: &IpAddr| import.routers.iter().any(|it| it.addresses.contains(ip));
+    machine::addresses().into_iter().map(|(_, ip)| ip).filter(is_virtual).collect()
+}
+
+/// Refuses to end a keepalived that was master of an instance which the cluster would not serve here.
+pub fn check_routers(
+    session: &mut Session,
+    import: &Import,
+    node: &str,
+    held: &[IpAddr],
+) -> Outcome {
+    for router in &import.routers {
+        let Some(name) = &router.attribute else { continue };
+        let reasons = session.access.transient(&format!("{name}-why"))?;
+        let states = session.access.transient(&format!("{name}-state"))?;
+        if !states.iter().any(|it| it.node == node && it.value.starts_with("FAULT")) {
+            continue;
+        }
+        let why = reasons.iter().find(|it| it.node == node).map_or("FAULT", |it| &*it.value);
+        let text = format!("{} cannot serve on this host ({why})", router.id);
+        if router.addresses.iter().any(|ip| held.contains(ip)) {
+            let text = format!(
+                "{text}, although keepalived was master; the configuration is committed, and keepalived is still running"
+            );
+            return Err(Message::error(text)
+                .help(
+                    "correct the check, or remove it from the file; then run the same import again",
+                )
+                .into());
+        }
+        session.warn(text);
+    }
+    Ok(())
+}
+
+/// A killed keepalived leaves its firewall rules, which would drop packets on this host only.
+fn remove_firewall_table(session: &mut Session, import: &Import, is_shared: bool) {
+    let Some(table) = &import.firewall_table else { return };
+    let remove = |family: &str| {
+        let output = Command::new("nft").args(["delete", "table", family, table]).output();
+        output.is_ok_and(|it| it.status.success())
+    };
+    if !is_shared && ["ip", "ip6"].map(remove).contains(&true) {
+        session.note(format!("removed keepalived's nftables table \"{table}\""));
+    } else if import.drops_packets {
+        session.warn(format!(
+            "keepalived's firewall rules were not removed, and may still drop packets for the addresses on this host; \
+             look for them in the nftables table \"{table}\" and in iptables"
+        ));
+    }
+}
+
+/// keepalived may hold an address that was deleted from the file without a reload. Nothing marks it as keepalived's.
+fn warn_of_unknown_addresses(session: &mut Session, import: &Import, held: &[IpAddr]) {
+    let local = machine::addresses();
+    let managed: Vec<IpAddr> =
+        import.config.primitives().filter_map(|it| it.params.get("ip")?.parse().ok()).collect();
+    let is_unknown = |ip: &IpAddr| {
+        !managed.contains(ip) && !matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local())
+    };
+    let networks: BTreeSet<_> = local
+        .iter()
+        .filter(|(_, ip)| held.contains(ip))
+        .map(|(name, ip)| (name, ip.is_ipv6()))
+        .collect();
+    for (interface, is_ipv6) in networks {
+        let unknown: Vec<_> = local
+            .iter()
+            .filter(|(name, ip)| name == interface && ip.is_ipv6() == is_ipv6 && is_unknown(ip))
+            .map(|(_, ip)| ip.to_string())
+            .collect();
+        // One is the host's own.
+        if unknown.len() > 1 {
+            session.warn(format!(
+                "{interface} has several addresses that are not in the file: {}. If keepalived added one of them, it \
+                 no longer moves; remove it, or make it a resource",
+                unknown.join(", ")
+            ));
+        }
+    }
+}
+
+/// Once the routers work: ends keepalived. `held` are the addresses that it had at the beginning.
+pub fn finish(
+    session: &mut Session,
+    request: &Request,
+    import: &Import,
+    held: &[IpAddr],
+) -> Outcome {
     // Masked, so that systemd does not restart it.
     systemctl(&["mask", "--runtime"]);
     let all = processes(request);
+    let has_others = machine::processes(&["keepalived"])
+        .iter()
+        .any(|pid| !all.contains(pid) && file_of(*pid).is_some());
     for signal in [Signal::SIGSTOP, Signal::SIGKILL] {
         for pid in &all {
             match kill(Pid::from_raw(*pid), signal) {
@@ -106,8 +200,21 @@ pub fn finish(session: &mut Session, request: &Request, import: &Import) -> Outc
             ));
         }
     }
-    session
-        .note("took over from keepalived without removing an address or calling a notify script");
+    remove_firewall_table(session, import, has_others);
+    warn_of_unknown_addresses(session, import, held);
+    let remaining = held_addresses(import);
+    let gone: Vec<_> =
+        held.iter().filter(|ip| !remaining.contains(ip)).map(IpAddr::to_string).collect();
+    if gone.is_empty() {
+        session.note(
+            "took over from keepalived without removing an address or calling a notify script",
+        );
+    } else {
+        session.warn(format!(
+            "took over from keepalived, but this host no longer has {}; check 'crm status'",
+            gone.join(", ")
+        ));
+    }
     Ok(())
 }
 

@@ -131,6 +131,9 @@ pub fn translate(
         }
         if is_local {
             import.virtual_interfaces.clone_from(&host.virtual_interfaces);
+            import.drops_packets = host.drops_packets;
+            import.firewall_table = (host.drops_packets || !host.virtual_interfaces.is_empty())
+                .then(|| host.firewall_table.clone().unwrap_or_else(|| "keepalived".into()));
         }
         if host.has_virtual_servers {
             import.advice.push(format!(

@@ -34,6 +34,9 @@ pub struct Entry {
     pub at: At,
 }
 
+/// keepalived counts down from here, in each address family, for the rules without a priority.
+pub const FIRST_RULE_PRIORITY: u32 = 16384;
+
 const ROUTE_TYPES: &[&str] = &[
     "unicast",
     "local",
@@ -107,7 +110,10 @@ impl Reader<'_> {
                 }
                 "preferred_lft" => address.params.set_some(word, words.next()),
                 "noprefixroute" => address.params.set(word, true),
-                "no_track" => address.is_tracked = false,
+                "no_track" => {
+                    address.is_tracked = false;
+                    self.account.changed(&address.at, "its link is still not tracked, but the address is restored if something removes it");
+                }
                 "scope" | "peer" | "track_group" => match words.next() {
                     Some("global") => {}
                     value => self.account.changed(
@@ -155,7 +161,8 @@ impl Reader<'_> {
                 !["no_track", "inet", "inet6", "add", "append", "prepend"].contains(word)
             });
             let (agent, name, mut params) = if block.keyword().ends_with("rules") {
-                ("ocf:crm:RouteRule", "rule".to_owned(), Pairs::of(&[("rule", &words.join(" "))]))
+                let Some(rule) = self.rule(node, &words, is_ipv6) else { continue };
+                ("ocf:crm:RouteRule", "rule".to_owned(), Pairs::of(&[("rule", &rule)]))
             } else if let Some(params) = route(&words) {
                 (
                     "ocf:crm:Route",
@@ -171,6 +178,25 @@ impl Reader<'_> {
             entries.push(Entry { agent, name, params, tracked, at: self.at(node) });
         }
         entries
+    }
+
+    /// A rule with the priority that keepalived gives it. The kernel would put it ahead of all others.
+    fn rule(&mut self, node: &Node, words: &[&str], is_ipv6: bool) -> Option<String> {
+        if words.contains(&"pref") {
+            self.ignore(
+                node,
+                "keepalived does not know \"pref\", and skips the rule; it expects \"preference\"",
+            );
+            return None;
+        }
+        let rule = words.join(" ");
+        if words.iter().any(|word| ["preference", "priority", "order"].contains(word)) {
+            return Some(rule);
+        }
+        let is_ipv6 = is_ipv6 || words.iter().any(|word| word.matches(':').count() > 1);
+        let next = &mut self.rule_priorities[usize::from(is_ipv6)];
+        let priority = std::mem::replace(next, next.saturating_sub(1));
+        Some(format!("{rule} priority {priority}"))
     }
 }
 

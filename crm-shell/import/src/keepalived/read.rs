@@ -1,5 +1,6 @@
 //! What one host's keepalived.conf means, including what keepalived 2.2 makes of mistakes in it.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::path::Path;
 
@@ -85,6 +86,10 @@ pub struct Host {
     pub has_virtual_servers: bool,
     /// The interfaces that `use_vmac` creates.
     pub virtual_interfaces: Vec<String>,
+    /// The argument of `nftables`.
+    pub firewall_table: Option<String>,
+    /// `no_accept` or strict mode makes keepalived add firewall rules.
+    pub drops_packets: bool,
     /// The interface, instance and ID of `lvs_sync_daemon`.
     pub sync_daemon: Option<(String, String, Option<String>)>,
 }
@@ -95,6 +100,10 @@ pub struct Reader<'a> {
     /// The file is this machine's, and will run here.
     pub is_local: bool,
     pub account: &'a mut Account,
+    /// The priority of the next IPv4 and IPv6 rule that names none.
+    pub rule_priorities: [u32; 2],
+    /// How many checks are defined above the current block. keepalived finds only those.
+    visible_checks: usize,
     globals: Pairs,
     host: Host,
 }
@@ -116,6 +125,8 @@ pub fn read(
         machine,
         is_local,
         account,
+        rule_priorities: [network::FIRST_RULE_PRIORITY; 2],
+        visible_checks: 0,
         globals: Pairs::default(),
         host: Host::default(),
     };
@@ -126,8 +137,16 @@ pub fn read(
     reader.top_level(&tree.nodes)?;
     if reader.host.has_virtual_servers {
         let (_, notes) = crm_lvs::config::read_keepalived(&tree, &names).map_err(refuse)?;
+        // The director also reports the blocks that are not its own, which are translated here.
+        let mut translated = BTreeSet::new();
+        for node in tree.nodes.iter().filter(|it| !keywords::DIRECTOR.contains(&it.keyword())) {
+            reader.collect_lines(node, &mut translated);
+        }
         for note in notes {
             let at = place(&note, &input.name);
+            if translated.contains(&(at.file.clone(), at.line)) {
+                continue;
+            }
             reader.account.record(
                 &at,
                 if note.text.contains("keepalived") { Fate::Ignored } else { Fate::Changed },
@@ -173,6 +192,12 @@ impl Reader<'_> {
         let file =
             node.origin.file.as_ref().map_or(self.file.into(), |path| path.to_string_lossy());
         At::new(&file, node.origin.line)
+    }
+
+    fn collect_lines(&self, node: &Node, lines: &mut BTreeSet<(String, usize)>) {
+        let At { file, line } = self.at(node);
+        lines.insert((file, line));
+        node.children().iter().for_each(|child| self.collect_lines(child, lines));
     }
 
     fn add_included(&mut self, nodes: &[Node]) {
@@ -228,7 +253,9 @@ impl Reader<'_> {
 
     fn top_level(&mut self, nodes: &[Node]) -> Result<(), Refusal> {
         named(nodes, &["global_defs"]).for_each(|node| self.global_defs(node));
+        let mut checks_above = Vec::new();
         for node in nodes {
+            checks_above.push(self.host.checks.len());
             match node.keyword() {
                 "vrrp_script" => self.check(node, "track_script"),
                 "track_file" | "vrrp_track_file" => self.check(node, "track_file"),
@@ -236,13 +263,23 @@ impl Reader<'_> {
                 _ => {}
             }
         }
-        for node in named(nodes, &["vrrp_instance"]) {
-            self.instance(node)?;
+        // In the order of the file, which numbers the rules.
+        for (node, checks) in nodes.iter().zip(&checks_above) {
+            self.visible_checks = *checks;
+            match node.keyword() {
+                "vrrp_instance" => self.instance(node)?,
+                "static_routes" | "static_rules" => {
+                    let entries = self.entries(node);
+                    self.host.static_routes.extend(entries);
+                }
+                _ => {}
+            }
         }
-        for node in nodes {
+        for (node, checks) in nodes.iter().zip(&checks_above) {
+            self.visible_checks = *checks;
             match node.keyword() {
                 "global_defs" | "vrrp_script" | "track_file" | "vrrp_track_file"
-                | "vrrp_track_process" | "vrrp_instance" => {}
+                | "vrrp_track_process" | "vrrp_instance" | "static_routes" | "static_rules" => {}
                 "vrrp_sync_group" => self.sync_group(node),
                 "virtual_server" => self.host.has_virtual_servers = true,
                 "virtual_server_group" | "SSL" => {}
@@ -251,10 +288,6 @@ impl Reader<'_> {
                         self.globals.get("default_interface").unwrap_or("eth0").to_owned();
                     let addresses = self.addresses(node, &default);
                     self.host.static_addresses.extend(addresses);
-                }
-                "static_routes" | "static_rules" => {
-                    let entries = self.entries(node);
-                    self.host.static_routes.extend(entries);
                 }
                 "net_namespace" => {
                     let reason = "a keepalived in its own network namespace cannot be imported; run the import inside that namespace, without this line";
@@ -282,6 +315,10 @@ impl Reader<'_> {
                     self.globals.set(keyword, true);
                     self.account
                         .changed(&at, "the scripts' permissions are checked once, by the import");
+                }
+                "nftables" => {
+                    self.host.firewall_table = node.words.get(1).cloned();
+                    self.other(node, keywords::GLOBAL);
                 }
                 "vrrp_strict" => {
                     self.globals.set(keyword, true);
@@ -471,10 +508,9 @@ impl Reader<'_> {
         }
         let params = &mut check.params;
         if check.weight.0 == 0 && params.take("start_failed").is_some() {
-            self.account.mistake(
-                &check.lines[0],
-                "init_fail has no effect without a weight: keepalived waits for the first result",
-            );
+            for node in named(block.children(), &["init_fail"]) {
+                self.ignore(node, "init_fail has no effect without a weight: keepalived waits for the first result");
+            }
         }
         let command = params.get("command").map(str::to_owned);
         let redirection = command.as_deref().and_then(|text| text.strip_prefix('<')).map(str::trim);
@@ -513,7 +549,13 @@ impl Reader<'_> {
                 .position(|it| it.kind == block.keyword() && it.name == name);
             let (mut weight, mut is_reversed) =
                 check.map_or((0, false), |at| self.host.checks[at].weight);
-            if let Some(defect) = check.and_then(|at| self.host.checks[at].defect.clone()) {
+            if let Some(late) = check.filter(|at| *at >= self.visible_checks) {
+                let place = &self.host.checks[late].lines[0];
+                let why = format!(
+                    "{name} is defined only later, at {place}, so keepalived does not track it here"
+                );
+                self.ignore(node, why);
+            } else if let Some(defect) = check.and_then(|at| self.host.checks[at].defect.clone()) {
                 self.ignore(
                     node,
                     format!("{name} is not tracked and counts as always good: {defect}"),
@@ -736,6 +778,7 @@ impl Reader<'_> {
             );
             self.account.changed(&self.at(node), "between nodes of the cluster, the token in cluster.conf (0.6 s by default) detects a failure instead");
         }
+        self.host.drops_packets |= is_strict || last("no_accept").is_some();
         if is_version_3 || is_strict {
             later.take("password");
         }
@@ -785,6 +828,17 @@ impl Reader<'_> {
                 _ => self.other(node, &[]),
             }
             lines.push(at);
+        }
+        if password.is_empty() {
+            self.account.mistake(
+                &self.at(block),
+                "no password is set: auth_pass must begin a line of its own",
+            );
+        } else if !named(block.children(), &["auth_type"])
+            .any(|it| matches!(it.word(1), "PASS" | "AH"))
+        {
+            self.account
+                .mistake(&self.at(block), "without auth_type PASS, the password is not used");
         }
         params.set_some("password", has_type.then_some(password));
     }

@@ -101,9 +101,9 @@ pub fn translate(
         if levels.is_empty() {
             let primitive = Primitive::new("manual", MANUAL);
             levels.push(add(&mut devices, config, primitive, (node.name.clone(), String::new())));
-            ledger.translated(
+            ledger.changed(
                 element,
-                "nothing can fence this node, so recovery waits for 'crm node clearstate'",
+                "nothing can fence this node, so it gets the device fence-manual (meatware), and recovery waits for 'crm node clearstate'",
             );
         }
         topology += &format!(" \\\n\t{}: {}", node.name, levels.join(" "));

@@ -174,7 +174,8 @@ impl Detector {
         if restarted {
             let lost_at = peer.lost_at;
             // A clean stop is no crash loop, and neither is a restart long after the last failure.
-            let is_forgiven = peer.gone || now.since(lost_at) > FORGIVEN_AFTER + LONGEST_WAIT;
+            let is_forgiven =
+                peer.gone || now.since(lost_at.max(peer.begun)) > FORGIVEN_AFTER + LONGEST_WAIT;
             let losses = if is_forgiven { 0 } else { peer.losses };
             let hears = vec![None; listed];
             *peer = Peer { incarnation, begun: now, hears, losses, lost_at, ..Peer::default() };

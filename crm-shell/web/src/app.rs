@@ -5,13 +5,13 @@ use std::sync::{Arc, Mutex};
 use crm_lrm::BuiltIn;
 use tokio::sync::Semaphore;
 
-use crate::api::status::Cache;
 use crate::auth::sessions::Sessions;
 use crate::auth::throttle::Throttle;
 use crate::auth::tokens::Tokens;
+use crate::changes::Changes;
 use crate::cluster::Cluster;
 use crate::http::limits;
-use crate::watch::Changes;
+use crate::overviews::Cache;
 
 /// Checks a user's password.
 pub type PasswordCheck = fn(user: &str, password: &str) -> Result<(), String>;

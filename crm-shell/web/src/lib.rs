@@ -5,6 +5,7 @@
 mod api;
 mod app;
 mod auth;
+mod changes;
 mod cli;
 mod cluster;
 mod demo;
@@ -12,6 +13,7 @@ mod drbd;
 mod error;
 mod guard;
 mod http;
+mod overviews;
 mod schema;
 mod shell;
 mod sys;

@@ -1,45 +1,16 @@
-//! Notices that the cluster has changed. Subscribers learn only that; they fetch the data under their own ACLs.
+//! Watches the cluster or the file for changes.
 
-use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::sync::Arc;
+use std::time::Duration;
 
 use crm_api::proto::StateReply;
-use tokio::sync::watch;
 
 use crate::app::App;
 use crate::auth::users;
 use crate::cluster::Cluster;
-use crate::lock;
 
 /// How often the daemon's state is compared. Not every change causes an event: a link that fails, for example.
 const POLL: Duration = Duration::from_millis(500);
-/// A daemon that has not answered for this long counts as unavailable.
-const SILENCE: Duration = Duration::from_secs(3);
-
-#[derive(Default)]
-pub struct Changes {
-    sequence: watch::Sender<u64>,
-    /// When the source last answered.
-    answered: Mutex<Option<Instant>>,
-}
-
-impl Changes {
-    pub fn announce(&self) {
-        self.sequence.send_modify(|sequence| *sequence += 1);
-    }
-
-    pub fn sequence(&self) -> u64 {
-        *self.sequence.borrow()
-    }
-
-    pub fn subscribe(&self) -> watch::Receiver<u64> {
-        self.sequence.subscribe()
-    }
-
-    pub fn is_available(&self) -> bool {
-        lock(&self.answered).is_some_and(|at| at.elapsed() < SILENCE)
-    }
-}
 
 /// Starts the threads that watch the source for as long as the process runs.
 pub fn start(app: &Arc<App>) -> std::io::Result<()> {
@@ -73,7 +44,7 @@ fn poll(app: &App) {
             }
             live => live.access(users::own()).state(None).ok().map(fingerprint),
         };
-        *lock(&app.changes.answered) = current.as_ref().map(|_| Instant::now());
+        app.changes.set_available(current.is_some());
         if current != last {
             last = current;
             app.changes.announce();

@@ -15,7 +15,7 @@ use crm_core::cib::{Element, Patch, Version, parse};
 use crm_messaging::proto::peer::{Commit, Link, Revision};
 use prost::Message as _;
 
-use crate::controller::replica::Chain;
+use crate::controller::cib::replica::Chain;
 
 /// Revisions that are kept.
 const MOST: usize = 500;

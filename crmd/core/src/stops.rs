@@ -11,8 +11,8 @@ use crm_lrm::operation::{AgentName, Operation};
 use serde::{Deserialize, Serialize};
 
 use crate::controller::Service;
-use crate::controller::history::base;
-use crate::controller::status::DEFAULT_TIMEOUT_MS;
+use crate::controller::cib::history::base;
+use crate::controller::cib::status::DEFAULT_TIMEOUT_MS;
 
 /// The name under which the rules are saved.
 pub const FILE: &str = "stop-rules";

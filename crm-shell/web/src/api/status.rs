@@ -1,10 +1,9 @@
 //! The overview and the health checks.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::sync::Arc;
+use std::time::Instant;
 
-use axum::body::Bytes;
 use axum::http::StatusCode;
 use crm_api::proto::StateReply;
 use crm_core::cib::Element;
@@ -17,43 +16,11 @@ use super::{Call, Reply};
 use crate::app::App;
 use crate::auth::users;
 use crate::error::Result;
-use crate::lock;
+use crate::overviews::Snapshot;
 use crate::shell::Shell;
 
-/// An overview is reused for this long, unless the cluster changes.
-const MAX_AGE: Duration = Duration::from_secs(5);
-
-struct Snapshot {
-    sequence: u64,
-    taken: Instant,
-    overview: Overview,
-    inside: BTreeMap<String, String>,
-    /// The node that answered.
-    node: Option<String>,
-    body: Bytes,
-}
-
-type Slot = Arc<Mutex<Option<Arc<Snapshot>>>>;
-
-/// The last overview of each user. However many pages a user has open, it is computed once for a change.
-#[derive(Default)]
-pub struct Cache(Mutex<BTreeMap<String, Slot>>);
-
 fn snapshot(app: &App, user: &str) -> Result<Arc<Snapshot>> {
-    let sequence = app.changes.sequence();
-    let is_fresh = |s: &Arc<Snapshot>| s.sequence >= sequence && s.taken.elapsed() < MAX_AGE;
-    let slot = {
-        let mut slots = lock(&app.overviews.0);
-        slots.retain(|_, slot| {
-            Arc::strong_count(slot) > 1 || lock(slot).as_ref().is_some_and(is_fresh)
-        });
-        slots.entry(user.into()).or_default().clone()
-    };
-    let mut slot = lock(&slot);
-    if let Some(snapshot) = slot.take().filter(is_fresh) {
-        return Ok(slot.insert(snapshot).clone());
-    }
-    Ok(slot.insert(Arc::new(take(app, user)?)).clone())
+    app.overviews.get(user, app.changes.sequence(), || take(app, user))
 }
 
 fn take(app: &App, user: &str) -> Result<Snapshot> {

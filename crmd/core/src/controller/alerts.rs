@@ -7,8 +7,8 @@ use crm_core::alerts;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::{Fenced, Result as OpResult};
 
+use super::cib::history::TransitionKey;
 use super::context::Context;
-use super::history::TransitionKey;
 use super::outbox::Outbox;
 use super::{AlertNews, Effect};
 

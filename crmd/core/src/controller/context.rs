@@ -12,12 +12,12 @@ use crm_messaging::group::{NodeId, RingId, View};
 use crm_messaging::proto::peer::Ring;
 
 use super::authority::Authority;
+use super::cib::replica::Replica;
+use super::cib::status::{self, Standing};
 use super::cib::{self, Cib};
 use super::membership::{self, Capability, Membership};
 use super::outbox::Outbox;
-use super::replica::Replica;
 use super::roster::Roster;
-use super::status::{self, Standing};
 use super::wire::{ring_from_wire, ring_to_wire};
 use super::{Now, Settings};
 

@@ -13,7 +13,7 @@ use crm_messaging::config::{ClusterConf, NodeConf};
 use crm_messaging::group::{ListId, NodeId, View};
 use crm_messaging::proto::peer::{Agent, Finding, Inquiry, Step};
 
-use super::replica::LogEntry;
+use super::cib::replica::LogEntry;
 use crate::replication::{Era, Mark};
 use crate::revisions::Past;
 
@@ -316,7 +316,7 @@ pub enum Effect {
     /// An operator has confirmed that all missing nodes are off: the ring no longer waits for them (`wait_for_all`).
     StopWaiting,
     /// Record this where the next daemon finds it, until the machine reboots.
-    RecordRun(super::LastRun),
+    RecordRun(LastRun),
     /// Write a secret to the disk, or remove it.
     KeepSecret(Secret),
     /// Write what a resource runs with where the next daemon finds it, or that it does not run.
@@ -438,4 +438,16 @@ pub enum Reply {
     Reloaded(Vec<proto::NodeReload>),
     /// The request was refused.
     Refused(Refusal, String),
+}
+
+/// How the previous daemon on this node ended, if there was one since the machine booted.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum LastRun {
+    /// There was none, or it left the cluster: the other nodes may have continued without this one.
+    #[default]
+    Left,
+    /// It announced a restart. Its resources keep running, and the other nodes may commit meanwhile.
+    Restarting,
+    /// It died as an active member. The other nodes cannot continue without fencing this one.
+    Active,
 }

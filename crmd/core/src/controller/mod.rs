@@ -12,7 +12,7 @@
 
 // Components whose state everyone may read.
 mod authority;
-mod cib;
+pub(crate) mod cib;
 mod membership;
 mod roster;
 
@@ -61,11 +61,10 @@ use crm_messaging::config::ClusterConf;
 use crm_messaging::group::NodeId;
 use crm_messaging::quorum::QuorumConfig;
 
-pub use authority::LastRun;
 pub use cib::{history, replica, status};
 pub use effects::{
-    AlertNews, Durable, Effect, FenceTask, FenceVerdict, Input, Listing, Now, Planned, Refusal,
-    Reply, Request, RequestId, Saved, Series, Service, Watchdog,
+    AlertNews, Durable, Effect, FenceTask, FenceVerdict, Input, LastRun, Listing, Now, Planned,
+    Refusal, Reply, Request, RequestId, Saved, Series, Service, Watchdog,
 };
 pub use fencing::watchdog_wait;
 pub(crate) use leases::holds;

@@ -14,24 +14,12 @@ use crm_messaging::group::{NodeId, View};
 use crm_messaging::proto::peer::Hello;
 use crm_messaging::quorum::QuorumConfig;
 
+use super::cib::status::{self, Standing, property_is_on};
 use super::context::Context;
 use super::membership::Capability;
 use super::outbox::Outbox;
-use super::status::{self, Standing, property_is_on};
-use super::{Effect, Settings};
+use super::{Effect, LastRun, Settings};
 use crate::replication::Closed;
-
-/// How the previous daemon on this node ended, if there was one since the machine booted.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum LastRun {
-    /// There was none, or it left the cluster: the other nodes may have continued without this one.
-    #[default]
-    Left,
-    /// It announced a restart. Its resources keep running, and the other nodes may commit meanwhile.
-    Restarting,
-    /// It died as an active member. The other nodes cannot continue without fencing this one.
-    Active,
-}
 
 /// What this daemon knows about how current it is.
 #[derive(Debug, Default)]

@@ -488,7 +488,7 @@ fn schema_of(cib: &Element) -> Schema {
 }
 
 /// Why a change cannot be proposed while a member runs an older release, which would refuse or misread it.
-pub(in crate::controller) fn too_new(before: &Element, new: &Element) -> Option<String> {
+pub(crate) fn too_new(before: &Element, new: &Element) -> Option<String> {
     if Release::is_known_to_all(before) {
         return None;
     }

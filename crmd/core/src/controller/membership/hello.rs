@@ -5,10 +5,10 @@ use crm_core::scheduler::model::FEATURE_SET;
 use crm_messaging::proto::peer::{Hello, Position};
 
 use super::capabilities;
+use crate::controller::cib::replica::mark_to_wire;
+use crate::controller::cib::status;
 use crate::controller::cib::xml_length;
 use crate::controller::context::Context;
-use crate::controller::replica::mark_to_wire;
-use crate::controller::status;
 use crate::controller::wire::ring_to_wire;
 
 /// Bytes that the transient attributes of all nodes may take in a `Hello`.

@@ -21,10 +21,10 @@ use crm_messaging::proto::peer::envelope::Body;
 
 use super::alerts;
 use super::cib::Cib;
+use super::cib::status::{self, Standing};
 use super::context::Context;
 use super::outbox::Outbox;
 use super::roster::Roster;
-use super::status::{self, Standing};
 pub use capabilities::{Capabilities, Capability};
 pub use hello::{Introduction, fits_hello, hello};
 pub use node_states::{merge_node_states, write_node_states};

@@ -6,8 +6,8 @@ use crm_core::cib::Element;
 use crm_messaging::group::{NodeId, View};
 
 use super::{Agreement, Capability, Exchange};
+use crate::controller::cib::status::{self, Standing};
 use crate::controller::context::StatusWriter;
-use crate::controller::status::{self, Standing};
 
 /// Each node is the authority on its own operation history and transient attributes, so those that a receiver has sent
 /// replace what was known of it. A daemon that has just started has no history, so its node is probed.

@@ -10,7 +10,7 @@ use crm_core::cib::Version;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::{Hello, Position};
 
-use crate::controller::replica::{Chain, head, links_from_wire, mark_from_wire};
+use crate::controller::cib::replica::{Chain, head, links_from_wire, mark_from_wire};
 use crate::replication::{Claim as Copy, NO_ERA, best};
 
 /// What the members of a view conclude from each other's [`Hello`]s.

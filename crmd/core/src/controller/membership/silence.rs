@@ -15,9 +15,9 @@ use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Hello, Silent};
 
 use super::{Env, Membership, Phase};
+use crate::controller::cib::status::property;
 use crate::controller::events::Event;
 use crate::controller::outbox::Outbox;
-use crate::controller::status::property;
 use crate::controller::wire::ring_to_wire;
 
 /// The default of `join-integration-timeout`: how long a member may take to send its `Hello`.

@@ -10,10 +10,10 @@ use crm_messaging::proto::peer::{Hello, Rejoin, Secret, State};
 use super::resolution::{Resolution, resolve};
 use super::transfer::Sending;
 use super::{Agreement, Env, Held, Membership, Phase};
+use crate::controller::cib::status;
 use crate::controller::events::Event;
 use crate::controller::outbox::Outbox;
 use crate::controller::secrets::Secrets;
-use crate::controller::status;
 use crate::controller::wire::ring_from_wire;
 
 /// Messages that are held during a synchronization. With more, something is wrong with the other members.

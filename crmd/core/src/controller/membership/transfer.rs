@@ -20,8 +20,8 @@ use prost::Message;
 
 use super::Capabilities;
 use super::resolution::Resolution;
+use crate::controller::cib::replica::{Replica, mark_to_wire};
 use crate::controller::outbox::Outbox;
-use crate::controller::replica::{Replica, mark_to_wire};
 use crate::controller::wire::ring_to_wire;
 
 /// Bytes of one part.

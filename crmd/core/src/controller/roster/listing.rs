@@ -8,7 +8,7 @@ use crate::controller::Listing;
 use crate::controller::outbox::Outbox;
 
 impl Listing {
-    pub(in crate::controller) fn of(conf: &ClusterConf) -> Listing {
+    pub(crate) fn of(conf: &ClusterConf) -> Listing {
         Listing {
             id: conf.list,
             nodes: conf.nodes.clone(),
@@ -18,11 +18,11 @@ impl Listing {
     }
 
     /// Whether two lists have the same nodes and cluster name, whatever their numbers.
-    pub(in crate::controller) fn is_equivalent(&self, other: &Listing) -> bool {
+    pub(crate) fn is_equivalent(&self, other: &Listing) -> bool {
         (&self.nodes, &self.name) == (&other.nodes, &other.name)
     }
 
-    pub(in crate::controller) fn contains(&self, node: NodeId) -> bool {
+    pub(crate) fn contains(&self, node: NodeId) -> bool {
         self.nodes.iter().any(|listed| listed.id == node)
     }
 }

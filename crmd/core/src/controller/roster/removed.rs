@@ -9,10 +9,10 @@ use std::collections::BTreeMap;
 use crm_core::cib::Element;
 use crm_messaging::group::NodeId;
 
+use crate::controller::cib::status::{self, Standing, has_entry, node_entries, property_is_on};
 use crate::controller::context::Context;
 use crate::controller::holds;
 use crate::controller::membership::Capability;
-use crate::controller::status::{self, Standing, has_entry, node_entries, property_is_on};
 
 /// Whether, by the status, resources may be running on a node.
 fn may_run_resources(cib: &Element, node: NodeId) -> bool {

@@ -120,6 +120,25 @@ fn the_node_with_the_priority_survives_although_both_delays_are_equal() {
     }
 }
 
+/// SBD confirms only after `msgwait`, by when a fast machine is back and runs resources again.
+#[test]
+fn a_confirmation_does_not_cover_a_stop_that_fails_after_the_reboot() {
+    let mut w = pair(Quorum::TwoNode, Fencing::Sbd, N2).w;
+    w.crash(N2);
+    w.run_for(1_500);
+    w.boot(N2);
+    w.run_for(1_500);
+    assert_eq!((w.runs_where("a"), w.fence_calls.len()), (vec![N2], 1));
+    w.broken_stop = Some("a");
+    w.change(N1, |configuration| {
+        configuration.child_or_insert("constraints").retain(|c| c.id() != Some("home"));
+        let ban = "<rsc_location id='ban' rsc='a' node='n2' score='-INFINITY'/>";
+        configuration.child_or_insert("constraints").push(crm_core::cib::parse(ban).unwrap());
+    });
+    w.run_for(LONG);
+    assert_eq!((w.runs_where("a"), w.fence_calls.len()), (vec![N1], 2));
+}
+
 /// No process reads the slot or checks quorum between two supervisors.
 #[test]
 fn a_node_that_must_fence_itself_during_its_restart_is_reset() {

@@ -65,6 +65,8 @@ pub(super) struct Job {
     pub(super) askers: Vec<Asker>,
     /// The plan needs it, not only a client.
     pub(super) is_planned: bool,
+    /// The plan needs a later incarnation of the target fenced than the one that the device was ordered for.
+    pub(super) is_outdated: bool,
     /// The delay that the plan or the client asks for. None also disables the delays of the devices.
     delay: Option<Duration>,
     attempts: Vec<Vec<Step>>,
@@ -94,6 +96,7 @@ impl Job {
             client: client.to_string(),
             askers: Vec::new(),
             is_planned: false,
+            is_outdated: false,
             delay,
             attempts: Vec::new(),
             at: Cursor::default(),
@@ -102,6 +105,14 @@ impl Job {
             state: State::Due,
             failures: 0,
             errors: Vec::new(),
+        }
+    }
+
+    /// A new job for the same need of the plan.
+    pub(super) fn renewed(&self, id: u64) -> Job {
+        Job {
+            is_planned: true,
+            ..Job::new(id, &self.target, &self.action, "scheduler", self.delay)
         }
     }
 
@@ -201,7 +212,7 @@ impl Job {
             watchdog: watchdogs.reset_time(cx, &self.target),
         };
         self.attempts = attempts(cx.document(), &wanted);
-        (self.has_progress, self.has_delayed) = (false, false);
+        (self.has_progress, self.has_delayed, self.is_outdated) = (false, false, false);
         self.errors.clear();
     }
 

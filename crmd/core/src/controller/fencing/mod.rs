@@ -177,8 +177,10 @@ impl Fencing {
             None => format!("{target} must be fenced ({what})"),
         };
         out.log("fencing", target, "", text);
-        self.job_for(target, what, "scheduler", Some(Duration::from_millis(delay))).is_planned =
-            true;
+        let has_returned = what != "on" && self.orders.has_returned(target);
+        let job = self.job_for(target, what, "scheduler", Some(Duration::from_millis(delay)));
+        job.is_planned = true;
+        job.is_outdated |= has_returned && job.has_started();
         if let (Some((until, absent)), Some(node)) = (&self.grace, cx.node_named(target))
             && absent.contains(&node)
             && cx.now.mono < *until
@@ -379,13 +381,22 @@ impl Fencing {
         if !self.is_coordinator {
             return;
         }
-        let mut askers = Vec::new();
+        let (mut askers, mut is_still_needed) = (Vec::new(), false);
         self.jobs.retain_mut(|job| {
             if !job.serves(target, action) {
                 return true;
             }
             askers.append(&mut job.askers);
-            !success && job.is_planned
+            // The device has ended an earlier incarnation, which says nothing about what runs there now.
+            if *success && job.is_planned && action != "on" && (job.is_outdated || fenced.returned)
+            {
+                is_still_needed = true;
+                if job.is_outdated {
+                    self.last_job += 1;
+                    *job = job.renewed(self.last_job);
+                }
+            }
+            job.is_planned && (!success || is_still_needed)
         });
         if *success {
             if self.answered.len() >= MAX_ANSWERED {
@@ -394,6 +405,9 @@ impl Fencing {
             self.answered.extend(&askers);
         }
         askers.into_iter().for_each(|asker| answer(asker, *success, fenced.message.clone(), out));
+        if is_still_needed {
+            return;
+        }
         out.changed(Change::FencingRecorded {
             target: target.clone(),
             action: action.clone(),

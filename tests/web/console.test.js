@@ -74,12 +74,17 @@ async function finish(page, confirmation) {
   const dialog = page.getByRole("dialog");
   const outcome = dialog.getByText(/^(Finished|Applied, but not as predicted|Applied, and problems remain)$/);
   // While the cluster settles, a preview may be replaced by a newer one.
-  for (let attempt = 0; attempt < 5 && !(await outcome.count()); attempt++) {
-    await button(dialog, confirmation).waitFor();
+  for (let attempt = 0; attempt < 10; attempt++) {
+    await outcome.or(button(dialog, confirmation)).waitFor();
+    if (await outcome.count()) break;
     const force = field(dialog, "Commit although the checks found errors");
     if (await force.count()) await force.check();
-    await button(dialog, confirmation).click();
-    await outcome.or(button(dialog, confirmation)).waitFor();
+    // A button that has disappeared or is replaced meanwhile leads to the next attempt.
+    const [shown] = await button(dialog, confirmation).elementHandles();
+    await shown?.click().then(
+      () => shown.waitForElementState("hidden"),
+      () => {},
+    );
   }
   await outcome.waitFor();
   const steps = await dialog
@@ -291,6 +296,7 @@ test("two users' edits are merged, unless they touch the same object", async () 
   await commit(admin, "markup");
   await button(root, "Review and commit").click();
   await root
+    .getByRole("dialog")
     .getByRole("alert")
     .getByText(/webip was also changed[^]*too late/)
     .waitFor();

@@ -46,6 +46,7 @@ pub const TABLE: &[Try] = &[
     good("simulate quorum-loss", "quorum"),
     good("lint", "fencing"),
     good("verify", ""),
+    bad("import /nonexistent", "No such file"),
     good("report -d $HOME/all", "all"),
     good("report $HOME/all.tar.gz", "all.tar.gz"),
     // === ra ===

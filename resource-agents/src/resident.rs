@@ -144,7 +144,8 @@ impl Events {
             let directory = state::directory(context);
             fs::create_dir_all(directory)?;
             let files = Inotify::init(InitFlags::IN_NONBLOCK | InitFlags::IN_CLOEXEC)?;
-            files.add_watch(directory, AddWatchFlags::IN_CLOSE_WRITE | AddWatchFlags::IN_DELETE)?;
+            let changes = AddWatchFlags::IN_CLOSE_WRITE | AddWatchFlags::IN_MOVED_TO;
+            files.add_watch(directory, changes | AddWatchFlags::IN_DELETE)?;
             Ok(Self { files, network: network_events()? })
         };
         subscribe().map_err(|e| Failure::new(Code::Error, format!("cannot watch for changes: {e}")))

@@ -53,13 +53,14 @@ impl StateFile {
         }
     }
 
-    /// Writes it; the directory is made if need be.
+    /// Writes it atomically, so that an agent that is killed leaves the old or the new text. The directory is created
+    /// if necessary.
     pub fn write(&self, text: &str) -> Result<(), Failure> {
         if let Some(directory) = self.0.parent() {
             fs::create_dir_all(directory)
                 .map_err(|error| self.failure("make a place for", &error))?;
         }
-        fs::write(&self.0, text).map_err(|error| self.failure("write", &error))
+        crm_lvs::replace_file(&self.0, text).map_err(|error| self.failure("write", &error))
     }
 
     /// Removes it; that it was not there is no error.

@@ -60,8 +60,13 @@ fn run(context: &Context, action: &str) -> Outcome {
         std::thread::sleep(context.time("notify_delay"));
     }
     let file = StateFile::new(context, AGENT.name);
-    let role = role(&file)?;
-    match (action, role) {
+    // A stop must succeed whatever the file contains.
+    if action == "stop" {
+        file.remove()?;
+        attribute::promotion(context, None);
+        return Ok(Code::Ok);
+    }
+    match (action, role(&file)?) {
         ("start", Code::RunningPromoted) => {
             Err(Failure::new(Code::Error, "it runs already, and is promoted"))
         }
@@ -72,11 +77,6 @@ fn run(context: &Context, action: &str) -> Outcome {
             become_role(context, &file, "promoted", SCORE_PROMOTED)
         }
         ("promote" | "demote", _) => Err(Failure::new(Code::NotRunning, "it is not running")),
-        ("stop", _) => {
-            file.remove()?;
-            attribute::promotion(context, None);
-            Ok(Code::Ok)
-        }
         ("monitor", role) => {
             // Asked again each time: the attribute may have been cleaned up.
             match role {

@@ -10,5 +10,8 @@ pub mod director;
 pub mod keepalived;
 pub mod kernel;
 pub mod probe;
+mod replace;
 pub mod run;
 pub mod table;
+
+pub use replace::replace_file;

@@ -61,6 +61,8 @@ pub enum Event {
     Resource(ResourceEvent),
 
     // Execution and lifecycle.
+    /// The coordinator has ordered this daemon to leave.
+    ShutdownOrdered,
     /// Nothing is left to hand over, so this daemon leaves the ring.
     ReadyToLeave,
     /// This daemon exits without handing over its resources.

@@ -198,6 +198,7 @@ impl Controller {
                 self.requests.on_failure_recorded(request, outcome, out)
             }
             Event::Resource(event) => self.leases.on_resource(cx, event),
+            Event::ShutdownOrdered => self.lifecycle.on_shutdown_order(cx, &self.execution, out),
             Event::ReadyToLeave => self.leave(),
             Event::Aborted { reason, reboot } => {
                 self.context.authority.record(LastRun::Left, out);

@@ -77,7 +77,9 @@ impl Run {
         };
         let lost: Vec<_> = self.commits.iter().filter(is_lost).collect();
         assert!(lost.is_empty(), "C1: acknowledged and lost: {lost:?}");
-        if let Some((id, false)) = self.ticket.filter(|_| !self.tickets_overlap) {
+        // A node that ignores quorum accepts a revocation alone, and may have been removed without knowing it.
+        let may_be_lost = self.scenario.policy == "ignore" && self.scenario.spares > 0;
+        if let Some((id, false)) = self.ticket.filter(|_| !self.tickets_overlap && !may_be_lost) {
             assert!(!w.acknowledged(id) || w.running("t") == 0, "C1: the ticket was revoked");
         }
     }
@@ -246,6 +248,15 @@ fn expected() -> Vec<String> {
         .chain(outcomes.map(String::from))
         .chain(["node list: grown", "node list: shrunk"].map(String::from))
         .collect()
+}
+
+/// A probe that ends after the order to start, a late stop after a node has rejoined (two seeds), a restarted node
+/// that ignores quorum, and a clean stop as maintenance mode ends.
+#[test]
+fn rare_races_stay_fixed() {
+    for seed in [11348, 11863, 13661, 13507, 14954] {
+        life(seed, None);
+    }
 }
 
 /// `SEED_FROM` and `SEED_TO` choose other seeds, `SIM_SECONDS` fresh ones; `SIM_TRACE` logs what happens.

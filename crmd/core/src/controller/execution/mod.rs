@@ -78,7 +78,7 @@ impl Execution {
     /// Executes an order of the coordinator.
     pub fn execute(&mut self, cx: &Context, order: Order, out: &mut Outbox) {
         match order.operation.as_str() {
-            "do_shutdown" => out.raise(Event::ReadyToLeave),
+            "do_shutdown" => out.raise(Event::ShutdownOrdered),
             "cancel" => {
                 let action = order.params.get("CRM_meta_operation").cloned().unwrap_or_default();
                 let interval_ms = match order.interval_ms {
@@ -265,6 +265,12 @@ impl Execution {
         out.send(Body::Result(result_message(&order, result, cx.now.wall_ms)));
     }
 
+    fn is_activating(&self, resource: &str) -> bool {
+        self.in_progress().any(|order| {
+            order.resource == resource && ACTIVATING.contains(&order.operation.as_str())
+        })
+    }
+
     /// Learns from a result what its resource runs with. An agent that could not run to its end shows nothing.
     fn note_outcome(&mut self, order: &Order, result: &OperationResult, out: &mut Outbox) {
         if result.status != ExecutionStatus::Done {
@@ -280,7 +286,10 @@ impl Execution {
                 self.set_running(resource, Some(Service { promoted, ..service_of(order) }), out);
             }
             ("demote", ExitCode::OK) => self.set_role(resource, false, out),
-            ("monitor", ExitCode::NOT_RUNNING) | ("stop", ExitCode::OK) => {
+            // A start that was queued behind this operation makes its result obsolete.
+            ("monitor", ExitCode::NOT_RUNNING) | ("stop", ExitCode::OK)
+                if !self.is_activating(resource) =>
+            {
                 out.raise(Event::Resource(ResourceEvent::Settled(resource.clone())));
                 self.set_running(resource, None, out);
             }

@@ -19,7 +19,7 @@ use super::events::{Event, ResourceEvent};
 use super::execution::{Execution, StopPolicy};
 use super::lifecycle::Lifecycle;
 use super::outbox::Outbox;
-use super::{Effect, Saved};
+use super::{Effect, Saved, history};
 use crate::stops::{Sequence, StopRules};
 use crate::watch::Instruction;
 pub use expiry::{HUNG_MARGIN, MARGIN, clean_up_holds, longest_lease, on_expiry, on_node_down};
@@ -211,7 +211,15 @@ impl Leases {
             return;
         }
         let (running, rules) = (execution.running(), self.terms.rules());
-        let is_owed = |id: &str| running.get(id).is_some_and(|service| rules.covers(id, service));
+        // With quorum, a resource in this node's history is up to the coordinator, which may start others on top of it.
+        let is_directed = |id: &str| {
+            !self.must_stop
+                && cx.is_in_sync()
+                && history::resources(cx.document(), cx.local()).any(|it| it.id() == Some(id))
+        };
+        let is_owed = |id: &str| {
+            running.get(id).is_some_and(|service| rules.covers(id, service)) && !is_directed(id)
+        };
         self.sequence.retain(is_owed);
         self.overrun.retain(|id| is_owed(id));
         let busy: BTreeSet<&str> =

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crm_core::cib::parse;
+use crm_core::cib::{Version, parse};
 use crm_core::scalar::milliseconds;
 use crm_messaging::group::{NodeId, RingId};
 use crm_messaging::proto::peer::envelope::Body;
@@ -34,6 +34,8 @@ const STORE_TIMEOUT: Duration = Duration::from_secs(2);
 pub struct Lifecycle {
     /// When a clean stop was requested.
     stopping_since: Option<Duration>,
+    /// The configuration in which the stop was last requested, and the value of the attribute `shutdown`.
+    stop_request: Option<(Version, u64)>,
     /// A restart was requested: the daemon exits, and is back within this time.
     restart_timeout: Option<Duration>,
     /// The ring in which the announcement was last delivered, and until when it waits to be stored.
@@ -92,12 +94,39 @@ impl Lifecycle {
             return;
         }
         self.stopping_since = Some(cx.now.mono);
+        self.stop_request = Some((cx.replica().version().configuration(), cx.now.wall_ms / 1000));
         out.log("membership", "", "", "clean stop requested".into());
         // The configuration has no nodes before the first quorum, and nothing is planned for a node that it lacks.
         if cx.is_in_sync() && status::has_entry(cx.document(), cx.local()) {
-            request_shutdown(cx, out);
+            self.request_shutdown(cx, out);
         } else if !execution.may_run_resources(cx) {
             out.raise(Event::ReadyToLeave);
+        }
+    }
+
+    /// Sets the attribute `shutdown`. The next plan moves this node's resources away, and ends with the order to leave.
+    fn request_shutdown(&self, cx: &Context, out: &mut Outbox) {
+        out.send(Body::Attribute(AttributeChange {
+            node: cx.local_name(),
+            name: "shutdown".into(),
+            value: self.stop_request.map(|(_, seconds)| seconds.to_string()),
+            ..AttributeChange::default()
+        }));
+    }
+
+    /// Obeys the order to leave, unless resources still run here and the configuration has changed since the request.
+    /// The order may then stem from a plan that left them unmanaged, while the next plan would start them elsewhere. A
+    /// new request brings a new plan.
+    pub fn on_shutdown_order(&mut self, cx: &Context, execution: &Execution, out: &mut Outbox) {
+        let current = cx.replica().version().configuration();
+        match self.stop_request {
+            Some((requested, seconds))
+                if requested != current && !execution.running().is_empty() =>
+            {
+                self.stop_request = Some((current, seconds + 1));
+                self.request_shutdown(cx, out);
+            }
+            _ => out.raise(Event::ReadyToLeave),
         }
     }
 
@@ -118,7 +147,7 @@ impl Lifecycle {
     /// Repeats a request to stop or restart after a view change.
     pub fn repeat_announcements(&self, cx: &Context, out: &mut Outbox) {
         if self.is_stopping() && !status::is_shutting_down(cx.document(), cx.local()) {
-            request_shutdown(cx, out);
+            self.request_shutdown(cx, out);
         }
         self.announce_restart(out);
     }
@@ -225,16 +254,6 @@ impl Lifecycle {
         self.is_aborted = true;
         out.raise(Event::Aborted { reason, reboot });
     }
-}
-
-/// Sets the attribute `shutdown`. The next plan moves this node's resources away, and ends with the order to leave.
-fn request_shutdown(cx: &Context, out: &mut Outbox) {
-    out.send(Body::Attribute(AttributeChange {
-        node: cx.local_name(),
-        name: "shutdown".into(),
-        value: Some((cx.now.wall_ms / 1000).to_string()),
-        ..AttributeChange::default()
-    }));
 }
 
 /// At a cold start, restores the announced restarts that members have on their disks. Holders that have had quorum since

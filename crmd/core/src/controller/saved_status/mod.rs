@@ -117,6 +117,9 @@ impl SavedStatus {
         let is_valid = age <= VALIDITY.saturating_add(restart.unwrap_or_default());
         let is_announced = restart.is_some_and(|within| age <= within);
         let (local, name, boot) = (cx.local(), cx.local_name(), cx.settings().boot.clone());
+        // A node that was down may have joined a third one meanwhile, which takes this node for restarting and does not
+        // fence it. Without quorum, this node must then not assume that the other is still down.
+        let acts_alone = cx.ignores_quorum() && cx.fences_unknown_nodes() && cx.nodes().len() > 2;
         let on_disk = ticket_records::revocations(cx.document());
         cx.update(|cib| {
             for part in file.children() {
@@ -125,7 +128,7 @@ impl SavedStatus {
                         |name: &str| name == "shutdown" || (is_internal(name) && !is_announced);
                     status::set_boot(cib, local, &name, &boot);
                     status::node_state_mut(cib, local, &name).push(without(part, is_void));
-                } else if is_valid {
+                } else if is_valid && !(acts_alone && part.name() == "node_state") {
                     status::put_state(cib, part.clone());
                 }
             }

@@ -185,12 +185,21 @@ impl World {
             ("stop", "disk") => !promoted,
             _ => true,
         };
-        // After a split brain, a resource that is also active on a restarting node is unmanaged on every node.
+        // After a split brain, a resource that is also active on a node that restarts, or whose lease is still running,
+        // is unmanaged on every node.
         let is_blocked = || {
             let controller = self.nodes.get(&node).map(|n| &n.controller);
             let restarts =
                 controller.is_some_and(|c| status::away(c.replica().cib()).next().is_some());
-            restarts && self.policy(node) == "ignore"
+            let is_absent = |other: &NodeId| {
+                controller.is_some_and(|c| {
+                    status::standing(c.replica().cib(), *other) != Some(status::Standing::Member)
+                })
+            };
+            let runs_on_absent = |(on, name): &(NodeId, String)| {
+                matches!(name.as_str(), "c" | "d") && is_absent(on) && !self.has_fencing(node)
+            };
+            (restarts || self.active.iter().any(runs_on_absent)) && self.policy(node) == "ignore"
         };
         assert!(
             in_order || is_blocked(),

@@ -1,0 +1,134 @@
+//! TLS streams: GnuTLS for a pre-shared key, which rustls lacks, and rustls for X.509.
+
+mod psk;
+mod sys;
+mod x509;
+
+use std::io;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+
+use rustls::ClientConfig;
+use rustls::pki_types::ServerName;
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, ReadBuf};
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+
+use crate::frame::Frame;
+pub use x509::x509_from_files;
+
+/// What a [`Stream`] can do.
+pub trait Io: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Io for T {}
+
+/// An established TLS connection. Each write begins a new record.
+pub type Stream = Box<dyn Io>;
+
+/// How a client and a server recognize each other.
+#[derive(Clone)]
+pub enum Credentials {
+    /// A pre-shared key.
+    Psk(Arc<[u8]>),
+    /// Certificates.
+    X509(Arc<ClientConfig>),
+}
+
+/// Why there is no TLS connection.
+#[derive(Debug, thiserror::Error)]
+pub enum HandshakeError {
+    /// The connection ended before the peer had judged the credentials.
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    /// One side does not accept the other's credentials.
+    #[error("{0}")]
+    Rejected(String),
+    /// GnuTLS cannot be used on this machine.
+    #[error("{0}")]
+    Unavailable(String),
+}
+
+/// Performs the client's handshake.
+///
+/// # Errors
+/// See [`HandshakeError`].
+pub async fn connect(tcp: TcpStream, credentials: &Credentials) -> Result<Stream, HandshakeError> {
+    let name = ServerName::from(tcp.peer_addr()?.ip());
+    let socket = Socket::new(tcp)?;
+    match credentials {
+        Credentials::Psk(key) => psk::handshake(socket, sys::Role::Client, Arc::clone(key)).await,
+        Credentials::X509(config) => {
+            match TlsConnector::from(Arc::clone(config)).connect(name, socket).await {
+                Ok(stream) => Ok(Box::new(stream)),
+                Err(error) if error.kind() == io::ErrorKind::InvalidData => {
+                    Err(HandshakeError::Rejected(error.to_string()))
+                }
+                Err(error) => Err(error.into()),
+            }
+        }
+    }
+}
+
+/// Performs the server's handshake with a pre-shared key.
+///
+/// # Errors
+/// See [`HandshakeError`].
+pub async fn accept_psk(tcp: TcpStream, key: Arc<[u8]>) -> Result<Stream, HandshakeError> {
+    psk::handshake(Socket::new(tcp)?, sys::Role::Server, key).await
+}
+
+/// Sends a frame with its header in a record of its own. pacemaker-remoted stalls or loses frames otherwise.
+///
+/// # Errors
+/// The connection has failed.
+pub async fn write_frame(
+    stream: &mut (impl AsyncWrite + Unpin + ?Sized),
+    frame: &Frame,
+) -> io::Result<()> {
+    stream.write_all(&frame.header).await?;
+    stream.write_all(&frame.payload).await?;
+    stream.flush().await
+}
+
+/// A TCP connection that acknowledges at once what it reads. pacemaker-remoted writes header and payload separately with
+/// Nagle's algorithm on, so a delayed acknowledgement would hold up each of its frames for 40 ms.
+struct Socket(TcpStream);
+
+impl Socket {
+    fn new(tcp: TcpStream) -> io::Result<Socket> {
+        tcp.set_nodelay(true)?;
+        Ok(Socket(tcp))
+    }
+}
+
+impl AsyncRead for Socket {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        ready!(Pin::new(&mut self.0).poll_read(cx, buffer))?;
+        // A failure costs only time.
+        let _ = socket2::SockRef::from(&self.0).set_tcp_quickack(true);
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl AsyncWrite for Socket {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.0).poll_write(cx, bytes)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_flush(cx)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_shutdown(cx)
+    }
+}

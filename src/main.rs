@@ -32,7 +32,10 @@ const PROGRAMS: &[Program] = &[
     ("lvs", crm_lvs::command::main),
     ("man", crm_shell::help::write_manual),
     ("mkqdisk", crm_witness::disk::run),
+    ("pacemaker-remoted", remoted),
+    ("pacemaker_remoted", remoted),
     ("qnetd", crm_witness::qnetd::run),
+    ("remoted", remoted),
     (SBD, crm_sbd::tool::main),
     ("unit-stop", crm_shell::unit::stop),
     ("web", |arguments| crm_web::main(arguments, built_in())),
@@ -58,7 +61,11 @@ const SUBCOMMANDS: &[&str] = &[
     "lvs",
     "man",
     "mkqdisk",
+    // Only an administrator or an image links these: the package pacemaker-remote may be installed.
+    "pacemaker-remoted",
+    "pacemaker_remoted",
     "qnetd",
+    "remoted",
     "unit-stop",
     "web",
 ];
@@ -97,17 +104,20 @@ fn crmd(arguments: &[String]) -> ExitCode {
     if arguments.is_empty() {
         crm_shell::setup::founding::make_way_for_daemon();
     }
-    let carried = crmd::Carried {
-        agents: built_in(),
-        make_links: |directory| {
-            let executable = std::env::current_exe().map_err(|e| e.to_string())?;
-            crm_tools::neighbours::provide(&executable);
-            // Agents ask about this cluster, whatever else is installed.
-            make_links(&executable, directory, |_| true)
-                .map_err(|(path, error)| format!("{}: {error}", path.display()))
-        },
-    };
-    crmd::run(arguments, carried)
+    crmd::run(arguments, crmd::Carried { agents: built_in(), make_links: links_for_agents })
+}
+
+/// The daemon of a remote node.
+fn remoted(arguments: &[String]) -> ExitCode {
+    crm_remoted::run(arguments, built_in(), links_for_agents)
+}
+
+fn links_for_agents(directory: &Path) -> Result<(), String> {
+    let executable = std::env::current_exe().map_err(|e| e.to_string())?;
+    crm_tools::neighbours::provide(&executable);
+    // Agents ask about this cluster, whatever else is installed.
+    make_links(&executable, directory, |_| true)
+        .map_err(|(path, error)| format!("{}: {error}", path.display()))
 }
 
 /// `crm links [--to FILE] DIR`: makes a symbolic link for every name that this executable answers to. They

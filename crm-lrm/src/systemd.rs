@@ -217,7 +217,7 @@ impl Systemd {
 
     async fn set_drop_in(&self, connection: &Connection, unit: &str) -> Step<()> {
         let text = "# Written by crm while this unit belongs to the cluster.\n\
-                    [Unit]\nBefore=crm.service\n\n[Service]\nRestart=no\n";
+                    [Unit]\nBefore=crm.service crm-remoted.service\n\n[Service]\nRestart=no\n";
         let path = self.drop_in(unit);
         if std::fs::read(&path).is_ok_and(|there| there == text.as_bytes()) {
             return Ok(());

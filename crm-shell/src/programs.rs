@@ -54,6 +54,13 @@ const PROGRAMS: &[Program] = &[
         has_own_help: true,
     },
     Program {
+        name: "remoted",
+        arguments: "[OPTION ...]",
+        about: "run the daemon of a remote node",
+        details: "'crm cluster join --remote' sets it up. It can also take the place of pacemaker-remoted.",
+        has_own_help: true,
+    },
+    Program {
         name: "qnetd",
         arguments: "[OPTION ...] | status | sign CLUSTER",
         about: "run a quorum server for other clusters",

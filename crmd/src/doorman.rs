@@ -13,11 +13,13 @@ use crm_messaging::door::{self, DoorError, Token, Tokens};
 use crm_messaging::group::{ListId, NodeId};
 use crm_messaging::lobby::{Arrival, Lobby};
 use crm_messaging::proto::peer::{DoorReply, DoorRequest};
+use crm_remoted::enrollment;
 use crmd_core::controller::{Reply, Request};
 use crmd_core::files;
 use prost::Message as _;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
+use crate::enroll::{self, Admission};
 use crate::server::ToController;
 
 /// Requests that are served at a time. Connections that have not sent a greeting do not count.
@@ -38,6 +40,8 @@ pub struct Doorman {
     pub authkey: PathBuf,
     /// One-time tokens.
     pub tokens: Tokens,
+    /// One-time tokens that admit only remote nodes.
+    pub remote_tokens: Tokens,
     /// To the controller.
     pub requests: mpsc::Sender<ToController>,
 }
@@ -45,6 +49,7 @@ pub struct Doorman {
 enum Caller {
     Member,
     New(Token),
+    Remote(Token),
 }
 
 /// Logs refused requests at a bounded rate, since anybody who reaches the port can cause them.
@@ -122,17 +127,35 @@ impl Doorman {
             if *name == door::name_of(key.bytes()) {
                 return Ok(key.bytes().to_vec());
             }
-            let token = self.tokens.find(name, wall())?;
-            caller = Caller::New(token);
+            let token;
+            (token, caller) = match self.tokens.find(name, wall()) {
+                Err(DoorError::Unknown) => {
+                    self.remote_tokens.find(name, wall()).map(|t| (t, Caller::Remote(t)))?
+                }
+                found => found.map(|token| (token, Caller::New(token)))?,
+            };
             Ok(token.secret().to_vec())
         })?;
         let request = door.receive()?;
+        let as_remote = enrollment::Request::decode(&*request).ok();
+        if let Some(request) = as_remote.filter(|request| !request.name.is_empty()) {
+            stream.set_read_timeout(Some(enroll::START_TIMEOUT))?;
+            let cluster = self.conf().map_err(std::io::Error::other)?.totem.cluster_name;
+            let spend_token = || match &caller {
+                Caller::Member => true,
+                Caller::New(token) => self.tokens.spend(token),
+                Caller::Remote(token) => self.remote_tokens.spend(token),
+            };
+            return Admission { requests: &self.requests, cluster, request }
+                .run(&mut door, spend_token);
+        }
         let Ok(request) = DoorRequest::decode(&*request) else { return Err(DoorError::Foreign) };
         let reply = match caller {
             Caller::Member if request.addresses.is_empty() => self.catch_up(&request),
             // A machine that was given the key in advance needs no token.
             Caller::Member => self.let_in(&request, None, &key),
             Caller::New(token) => self.let_in(&request, Some(&token), &key),
+            Caller::Remote(_) => Err("the token admits only a remote node: add --remote".into()),
         };
         let trouble = |trouble| DoorReply { trouble, ..DoorReply::default() };
         door.send(&reply.unwrap_or_else(trouble).encode_to_vec())

@@ -8,6 +8,7 @@ mod connections;
 mod doorman;
 mod driver;
 mod engine;
+mod enroll;
 mod executor;
 mod fence_test;
 mod gate;

@@ -337,6 +337,7 @@ async fn serve(
         config: places.config.clone(),
         authkey: places.authkey.clone(),
         tokens: Tokens::new(&places.state),
+        remote_tokens: Tokens::new(&places.state.join(crm_remoted::enrollment::TOKENS)),
         requests: ask.clone(),
     };
     if let Some(address) = join_address

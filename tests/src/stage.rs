@@ -26,6 +26,7 @@ const PROGRAMS: &[Program] = &[
     (DEVICE, crm_lrm::carried::main),
     ("mkqdisk", crm_witness::disk::run),
     ("qnetd", crm_witness::qnetd::run),
+    ("remoted", |arguments| crm_remoted::run(arguments, built_in(), make_links)),
     ("sbd", crm_sbd::tool::main),
     (STAGE, run_stage),
 ];

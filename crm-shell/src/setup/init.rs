@@ -136,7 +136,7 @@ pub(crate) fn make_key(path: &Path) -> Outcome {
 
 /// Refuses on a machine that has a cluster already.
 pub(crate) fn belongs_to_none() -> Outcome {
-    for file in [paths::cluster_conf(), paths::authkey()] {
+    for file in [paths::cluster_conf(), paths::authkey(), crm_remoted::enrollment::conf_path()] {
         if file.exists() {
             return Err(Message::error(format!(
                 "{} already exists; nothing was changed",

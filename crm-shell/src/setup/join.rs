@@ -1,6 +1,7 @@
 //! Machines become nodes of a running cluster, and nodes leave it for good.
 
 use std::net::{Ipv6Addr, SocketAddr, ToSocketAddrs as _};
+use std::path::Path;
 use std::process::{Command, Output, Stdio};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -8,6 +9,7 @@ use crm_language::message::Message;
 use crm_messaging::config::{ClusterConf, DEFAULT_PORT, NodeConf};
 use crm_messaging::door::{self, DoorError, LIFE, Token, Tokens};
 use crm_messaging::proto::peer::DoorRequest;
+use crm_remoted::enrollment;
 use crm_tools::paths;
 
 use crate::command::Call;
@@ -16,7 +18,7 @@ use crate::levels::cluster::health;
 use crate::levels::node;
 use crate::progress::Progress;
 use crate::session::Session;
-use crate::setup::init;
+use crate::setup::{init, remote};
 use crate::{conf_file, daemon};
 
 /// The member has to change the node list of the cluster before it answers.
@@ -31,14 +33,25 @@ fn now() -> Duration {
 
 /// A new one-time token of this node.
 pub(crate) fn make_token() -> Result<Token, Failure> {
-    let tokens = Tokens::new(&paths::state());
-    tokens.make(now()).map_err(|e| Failure::from(format!("no token: {e}")))
+    make_token_in(&paths::state())
 }
 
-/// `cluster token`
-pub fn token(session: &mut Session, _call: &Call<'_>) -> Outcome {
+fn make_token_in(directory: &Path) -> Result<Token, Failure> {
+    Tokens::new(directory).make(now()).map_err(|e| Failure::from(format!("no token: {e}")))
+}
+
+/// `cluster token [--remote]`
+pub fn token(session: &mut Session, call: &Call<'_>) -> Outcome {
+    let option = match call.get(0) {
+        None => "",
+        Some("--remote") => "--remote ",
+        Some(_) => return Err(call.usage()),
+    };
     let conf = conf_file::read_nodes()?;
-    let token = make_token()?;
+    let token = match option {
+        "" => make_token()?,
+        _ => make_token_in(&paths::state().join(enrollment::TOKENS))?,
+    };
     if session.printer.json {
         return session.printer.print_json(&serde_json::json!({
             "token": token.to_string(), "seconds": LIFE.as_secs(),
@@ -49,7 +62,7 @@ pub fn token(session: &mut Session, _call: &Call<'_>) -> Outcome {
     let host = host.to_string_lossy();
     let own = conf.nodes.iter().find(|n| *n.name == *host).and_then(|n| Some(n.links().next()?.1));
     session.note(format!(
-        "good once, for {} minutes; on the new machine: crm cluster join {} --token {token}",
+        "good once, for {} minutes; on the new machine: crm cluster join {option}{} --token {token}",
         LIFE.as_secs() / 60,
         own.map_or(&*host, String::as_str),
     ));
@@ -61,10 +74,13 @@ struct Wanted {
     token: Option<Token>,
     name: String,
     addresses: Vec<String>,
+    /// With `--remote`: the port of the remote daemon.
+    remote_port: Option<u16>,
 }
 
 fn wanted(call: &Call<'_>) -> Result<Wanted, Failure> {
     let (mut member, mut token, mut name, mut addresses) = (None, None, None, Vec::new());
+    let (mut is_remote, mut port) = (false, None);
     let mut words = call.arguments.iter().enumerate().peekable();
     while let Some((at, word)) = words.next() {
         let read = |text: &str, at: usize| {
@@ -75,6 +91,11 @@ fn wanted(call: &Call<'_>) -> Result<Wanted, Failure> {
             Some(("--token", text)) => token = Some(read(text, at)?),
             Some(("name", text)) if !text.is_empty() => name = Some(text.to_string()),
             Some(("address", text)) => addresses = text.split(',').map(str::to_string).collect(),
+            Some(("port", text)) => {
+                let wrong = |why| Failure::from(Message::error(why).at(call.place(at)));
+                port = Some(enrollment::parse_port(text).map_err(wrong)?);
+            }
+            None if word.text == "--remote" => is_remote = true,
             None if word.text == "--token" => {
                 let (at, text) = words.next().ok_or_else(|| call.usage())?;
                 token = Some(read(&text.text, at)?);
@@ -88,7 +109,14 @@ fn wanted(call: &Call<'_>) -> Result<Wanted, Failure> {
     let host = nix::unistd::gethostname().map_err(|e| Failure::from(format!("host name: {e}")))?;
     let host = host.to_string_lossy().into_owned();
     let Some(member) = member else { return Err(call.usage()) };
-    Ok(Wanted { member, token, name: name.unwrap_or(host), addresses })
+    if is_remote && addresses.len() > 1 {
+        return Err("a remote node has one address".into());
+    }
+    if !is_remote && port.is_some() {
+        return Err("port= is for --remote; write the port of a member as MEMBER:PORT".into());
+    }
+    let remote_port = is_remote.then(|| port.unwrap_or(enrollment::DEFAULT_PORT));
+    Ok(Wanted { member, token, name: name.unwrap_or(host), addresses, remote_port })
 }
 
 pub(crate) fn resolve(member: &str) -> Result<SocketAddr, Failure> {
@@ -102,11 +130,12 @@ pub(crate) fn resolve(member: &str) -> Result<SocketAddr, Failure> {
 }
 
 /// Has the member make a token, over ssh; that may ask for a password.
-fn token_by_ssh(member: &str) -> Result<Token, Failure> {
+fn token_by_ssh(member: &str, is_remote: bool) -> Result<Token, Failure> {
     let with_port = member.rsplit_once(':').filter(|_| member.parse::<Ipv6Addr>().is_err());
     let host = with_port.map_or(member, |(host, _)| host.trim_matches(['[', ']']));
     let mut ssh = Command::new("ssh");
-    ssh.args(["--", host, "crm --json cluster token"])
+    let option = if is_remote { " --remote" } else { "" };
+    ssh.args(["--", host, &format!("crm --json cluster token{option}")])
         .stdin(Stdio::inherit())
         .stderr(Stdio::inherit());
     let token = |output: Output| {
@@ -115,23 +144,28 @@ fn token_by_ssh(member: &str) -> Result<Token, Failure> {
     };
     ssh.output().ok().and_then(token).ok_or_else(|| {
         Message::error(format!("no token was given, and ssh did not get one from {host}"))
-            .help(format!("run 'crm cluster token' on {host}, and give it here with --token"))
+            .help(format!(
+                "run 'crm cluster token{option}' on {host}, and give it here with --token"
+            ))
             .into()
     })
 }
 
-/// `cluster join <member> [--token <token>] [name=<name>] [address=<ip>,...]`
+/// `cluster join [--remote] <member> [--token <token>] [name=<name>] [address=<ip>,...] [port=<port>]`
 pub fn join(session: &mut Session, call: &Call<'_>) -> Outcome {
-    let Wanted { member, token, name, addresses } = wanted(call)?;
-    init::belongs_to_none()?;
+    let Wanted { member, token, name, addresses, remote_port } = wanted(call)?;
+    match remote_port {
+        Some(_) => remote::check_may_join(session, &name)?,
+        None => init::belongs_to_none()?,
+    }
     let old = paths::state().join("cib");
-    if old.exists() {
+    if old.exists() && remote_port.is_none() {
         return Err(Message::error(format!("{} has the state of another cluster", old.display()))
             .help(format!("move {} away, or remove what is in it", paths::state().display()))
             .into());
     }
     let address = resolve(&member)?;
-    let token = token.map_or_else(|| token_by_ssh(&member), Ok)?;
+    let token = token.map_or_else(|| token_by_ssh(&member, remote_port.is_some()), Ok)?;
     let line = Progress::begin(&session.printer, format!("asking {member}"));
     let failed = |error: DoorError| {
         let text = format!("{member} did not admit this machine: {error}");
@@ -145,7 +179,14 @@ pub fn join(session: &mut Session, call: &Call<'_>) -> Outcome {
     };
     let mut door = door::connect(address, token.secret(), PATIENCE).map_err(failed)?;
     let seen = door.own_address().map(|ip| ip.to_string());
-    let addresses = if addresses.is_empty() { seen.into_iter().collect() } else { addresses };
+    let addresses: Vec<String> =
+        if addresses.is_empty() { seen.into_iter().collect() } else { addresses };
+    if let Some(port) = remote_port {
+        drop(line);
+        let server = addresses.concat();
+        let request = enrollment::Request { name, server, port: port.into(), ..Default::default() };
+        return remote::join(session, door, request, &member, failed);
+    }
     let time_ms = u64::try_from(now().as_millis()).unwrap_or(u64::MAX);
     let request = DoorRequest { name: name.clone(), addresses, time_ms, ..DoorRequest::default() };
     let reply = door.ask(&request).map_err(failed)?;
@@ -191,6 +232,9 @@ pub(crate) fn in_the_ring(session: &mut Session, conf: &ClusterConf) -> Outcome 
 /// `cluster remove <node>`
 pub fn remove(session: &mut Session, call: &Call<'_>) -> Outcome {
     let name = &call.arguments[0].text;
+    if session.access.cib().is_ok_and(|cib| remote::connection(&cib, name).is_some()) {
+        return remote::remove(session, name);
+    }
     let conf = conf_file::read_nodes()?;
     let kept: Vec<NodeConf> = conf.nodes.iter().filter(|n| n.name != *name).cloned().collect();
     if kept.len() == conf.nodes.len() {

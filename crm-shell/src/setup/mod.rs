@@ -4,3 +4,4 @@ mod cluster_fs;
 pub mod founding;
 pub mod init;
 pub mod join;
+pub mod remote;

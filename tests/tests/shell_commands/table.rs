@@ -226,6 +226,8 @@ pub const TABLE: &[Try] = &[
     Try("cluster fence-test", ANY, ""),
     bad("cluster join", ""),
     bad("cluster join c1 --token 1", "32 hexadecimal digits"),
+    good("cluster token --remote", "-"),
+    bad("cluster join --remote c1 port=0", "not a TCP port"),
     bad("cluster delete c9", "c9"),
     bad("cluster remove c9", "c9"),
     bad("cluster rename a/b", "Invalid name"),

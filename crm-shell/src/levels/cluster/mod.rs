@@ -28,6 +28,7 @@ use crate::daemon::{
 };
 use crate::lifecycle::{key, power, rename, roll};
 use crate::session::{Call, Failure, Outcome, Session};
+use crate::setup::remote as remote_node;
 use crate::table::{Action, Argument, Command};
 
 const HERE: &str = "Acts on this node only; a node name, if given, must be its own.";
@@ -106,21 +107,22 @@ pub const COMMANDS: &[Command] = &[
     .help("A new cluster has the schema pacemaker-4.0 and decides as Pacemaker 3 does. pcs 0.11 and crmsh 4 need schema=pacemaker-3.9\nwhile the package pacemaker-common of Pacemaker 2 is installed; init detects that and chooses 3.9.\nThe options -y, -n <cluster> and -t <transport> of crmsh are understood.\n-g (GFS2) and -o (OCFS2) prepare a cluster file system on a shared disk, to be mounted at /srv/clusterfs or -m <directory>.\nThe device is not formatted; init prints the remaining steps."),
     Command::new(
         "token",
-        "token",
+        "token [--remote]",
         "make a one-time token with which another machine can join",
-        (0, Some(0)),
-        &[],
+        (0, Some(1)),
+        &[Argument::OneOf(&["--remote"])],
         Action::Run(crate::setup::join::token),
-    ),
+    )
+    .help("With --remote the token admits only a remote node, so it cannot be exchanged for the cluster key."),
     Command::new(
         "join",
-        "join <member>[:<port>] [--token <token>] [name=<name>] [address=<ip>[,<ip>]]",
+        "join [--remote] <member>[:<port>] [--token <token>] [name=<name>] [address=<ip>[,<ip>]] [port=<port>]",
         "make this machine a node of a running cluster",
-        (1, Some(5)),
+        (1, Some(7)),
         &[],
         Action::Run(crate::setup::join::join),
     )
-    .help("'crm cluster token' on the member makes the token, which is good once and for half an hour. The member\ngives cluster.conf and the key, sealed with it; no ssh is needed, but the TCP port of the first link (5405).\nWithout --token, the token is fetched from the member with ssh."),
+    .help("'crm cluster token' on the member makes the token, which is good once and for half an hour. The member\ngives cluster.conf and the key, sealed with it; no ssh is needed, but the TCP port of the first link (5405).\nWithout --token, the token is fetched from the member with ssh.\nWith --remote this machine becomes a remote node: it runs resources, but has no vote and never gets the cluster key.\nMembers connect to its TCP port 3121, or to port=. 'cluster remove' revokes its certificate."),
     Command::new(
         "delete",
         "delete <node>",
@@ -408,6 +410,7 @@ fn start(session: &mut Session, call: &Call<'_>) -> Outcome {
     match call.texts().as_slice() {
         [word] if word == "--all" => power::start_all(session),
         [word] if word == "--wait-for-all" => start_local(session, true),
+        [] if remote_node::is_joined() => remote_node::start(session),
         _ => only_here(session, call).and_then(|()| start_local(session, false)),
     }
 }
@@ -420,6 +423,9 @@ fn stop(session: &mut Session, call: &Call<'_>) -> Outcome {
         return power::stop_all(session);
     }
     only_here(session, call)?;
+    if remote_node::is_joined() {
+        return remote_node::stop_daemon(session);
+    }
     let before = match session.access.state(None) {
         Ok(state) => state,
         Err(AccessError::NoDaemon { .. }) => {
@@ -471,6 +477,9 @@ fn takes_the_quorum(session: &mut Session, state: &StateReply) -> Result<bool, F
 
 fn restart(session: &mut Session, call: &Call<'_>) -> Outcome {
     only_here(session, call)?;
+    if remote_node::is_joined() {
+        return remote_node::stop_daemon(session).and_then(|()| remote_node::start(session));
+    }
     let before = session.access.state(None)?;
     let changed_key = key::changed_files(session, std::slice::from_ref(&before.local_node)).pop();
     if let Some(problem) =
@@ -528,6 +537,9 @@ fn wait(session: &mut Session, call: &Call<'_>) -> Outcome {
 
 /// Whether the daemon starts with the system is the service manager's business.
 fn boot(action: &str) -> Outcome {
+    if remote_node::is_joined() {
+        return remote_node::systemctl(action);
+    }
     if has_unit() {
         return service(action);
     }

@@ -1,0 +1,301 @@
+//! Remote nodes: joining as one, starting and stopping its daemon, and removing one.
+
+use std::io::ErrorKind;
+use std::net::TcpStream;
+use std::os::unix::process::CommandExt as _;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+
+use crm_api::proto::{CleanupRequest, SecretUpdate};
+use crm_core::cib::Element;
+use crm_core::scalar::is_true;
+use crm_language::message::Message;
+use crm_messaging::door::{Door, DoorError};
+use crm_remoted::enrollment::{self, Enrollment, FINGERPRINT, IDENTITY, Reply, Request};
+use crm_remoted::instance;
+use crm_remoted::pinned::{Identity, parse_fingerprint};
+use crm_tools::access::socket_path;
+use crm_tools::{files, paths};
+use nix::sys::signal::{Signal, kill};
+use prost::Message as _;
+
+use crate::change::{change, set_checked};
+use crate::failure::{Failure, Outcome};
+use crate::progress::Progress;
+use crate::session::Session;
+use crate::{daemon, editor};
+
+const UNIT: &str = "crm-remoted.service";
+/// The log of a daemon that no service manager runs.
+const LOGFILE: &str = "/var/log/crm/remoted.log";
+const START_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long the resources of a node may take to stop.
+const STOP_TIMEOUT: Duration = Duration::from_secs(30 * 60);
+
+/// Whether this machine has joined a cluster as a remote node.
+pub fn is_joined() -> bool {
+    enrollment::conf_path().exists()
+}
+
+/// Refuses a machine that belongs to a cluster. With `-F`, a remote node may join again.
+pub(super) fn check_may_join(session: &Session, name: &str) -> Outcome {
+    enrollment::check_name(name)?;
+    if is_joined() {
+        let text = format!(
+            "this machine is a remote node already ({})",
+            enrollment::conf_path().display()
+        );
+        let help = "after 'crm cluster remove' on a member, -F replaces its certificate";
+        return session.options.force.then_some(()).ok_or(Message::error(text).help(help).into());
+    }
+    super::init::belongs_to_none()?;
+    match instance::running(&run_directory()) {
+        Some(pid) => {
+            Err(format!("a remote daemon is already running here (PID {pid}); stop it first")
+                .into())
+        }
+        None => Ok(()),
+    }
+}
+
+/// The host's side of [`enrollment`]. `refused` describes an error of the connection to `member`.
+pub(super) fn join(
+    session: &mut Session,
+    mut door: Door<TcpStream>,
+    mut request: Request,
+    member: &str,
+    refused: impl Fn(DoorError) -> Failure,
+) -> Outcome {
+    let mut exchange = |message: &[u8]| -> Result<Reply, Failure> {
+        let reply = door.send(message).and_then(|()| door.receive()).map_err(&refused)?;
+        let reply = Reply::decode(&*reply).map_err(|_| refused(DoorError::Foreign))?;
+        match (reply.unsupported.is_empty(), reply.refusal.is_empty()) {
+            (true, true) => Ok(reply),
+            (true, false) => {
+                Err(format!("{member} did not admit this machine: {}", reply.refusal).into())
+            }
+            (false, _) => {
+                Err(format!("{member} does not support remote nodes: upgrade it first").into())
+            }
+        }
+    };
+    let identity = Identity::generate(&request.name)?;
+    request.fingerprint = identity.fingerprint;
+    let Reply { cluster, fingerprint, .. } = exchange(&request.encode_to_vec())?;
+    let enrollment = Enrollment {
+        port: u16::try_from(request.port).map_err(|error| error.to_string())?,
+        cluster_fingerprint: parse_fingerprint(&fingerprint)?,
+    };
+    let name = &request.name;
+    stop_daemon(session)?;
+    let admitted = store(&identity.pem, &enrollment.to_text(name, &cluster))
+        .and_then(|()| start_daemon(session))
+        .and_then(|()| exchange(&[]));
+    if let Err(failure) = admitted {
+        // The first error is the one that matters.
+        let _ = stop_daemon(session);
+        [enrollment::conf_path(), enrollment::key_path()]
+            .iter()
+            .for_each(|f| _ = std::fs::remove_file(f));
+        return Err(failure);
+    }
+    session.note(format!("{name} is a remote node of the cluster {cluster} now"));
+    if has_unit() && systemctl("enable").is_err() {
+        session.warn("the daemon will not start at boot: 'crm cluster enable' shows the reason");
+    }
+    if !wait(session, "waiting for a member to connect", START_TIMEOUT, |s| {
+        Ok(s.access.state(None).is_ok())
+    })? {
+        let text = format!("{name} is configured, but no member has connected yet");
+        return Err(Message::error(text).help(format!("run 'crm why {name}' on a member")).into());
+    }
+    Ok(())
+}
+
+fn store(key: &str, conf: &str) -> Outcome {
+    let files = [(enrollment::key_path(), key, true), (enrollment::conf_path(), conf, false)];
+    files.into_iter().try_for_each(|(path, content, is_private)| {
+        let directory = path.parent().map_or(Ok(()), std::fs::create_dir_all);
+        let stored = directory.and_then(|()| files::replace(&path, content.as_bytes(), is_private));
+        stored.map_err(|error| format!("{}: {error}", path.display()).into())
+    })
+}
+
+/// `cluster start` on a remote node.
+pub fn start(session: &mut Session) -> Outcome {
+    if instance::running(&run_directory()).is_none() {
+        return start_daemon(session);
+    }
+    let is_connected = session.access.state(None).is_ok();
+    let state = if is_connected { "" } else { ", and waits for a member to connect" };
+    session.note(format!("the remote daemon is already running{state}"));
+    Ok(())
+}
+
+fn start_daemon(session: &mut Session) -> Outcome {
+    if has_unit() {
+        return systemctl("start");
+    }
+    let run = run_directory();
+    let errors = run.join("remoted.err");
+    let failed = |error: std::io::Error| format!("cannot start the remote daemon: {error}");
+    std::fs::create_dir_all(&run).map_err(failed)?;
+    let mut daemon = Command::new(std::env::current_exe().map_err(failed)?)
+        .args(["remoted", "--logfile", LOGFILE])
+        .stdin(Stdio::null())
+        .stdout(Stdio::null())
+        .stderr(std::fs::File::create(&errors).map_err(failed)?)
+        .process_group(0)
+        .spawn()
+        .map_err(failed)?;
+    let is_up = wait(session, "waiting for the daemon", START_TIMEOUT, |_| {
+        if daemon.try_wait().map_err(failed)?.is_none() {
+            return Ok(instance::is_listening(&run));
+        }
+        let why = std::fs::read_to_string(&errors).unwrap_or_default();
+        let why = why.trim().trim_start_matches("crm remoted: ");
+        Err(format!("the remote daemon does not start: {why}").into())
+    });
+    is_up?
+        .then_some(())
+        .ok_or_else(|| format!("the remote daemon is not ready yet; see {LOGFILE}").into())
+}
+
+/// `cluster stop` on a remote node: the cluster stops the resources before the daemon exits.
+pub fn stop_daemon(session: &mut Session) -> Outcome {
+    if has_unit() {
+        let _line = Progress::begin(&session.printer, "waiting for the resources to stop");
+        systemctl("stop")?;
+    }
+    let run = run_directory();
+    let Some(pid) = instance::running(&run) else { return Ok(()) };
+    match kill(pid, Signal::SIGTERM) {
+        Ok(()) | Err(nix::Error::ESRCH) => {}
+        Err(error) => return Err(format!("cannot stop the remote daemon: {error}").into()),
+    }
+    let has_exited = |_: &mut Session| Ok(instance::running(&run) != Some(pid));
+    if wait(session, "waiting for the resources to stop", STOP_TIMEOUT, has_exited)? {
+        return Ok(());
+    }
+    let text = "the remote daemon has not stopped yet: resources are still being moved away";
+    Err(Message::error(text).help("'crm status' shows the progress").into())
+}
+
+fn has_unit() -> bool {
+    Path::new("/run/systemd/system").is_dir()
+        && crm_language::agents::UNITS.iter().any(|units| Path::new(units).join(UNIT).is_file())
+}
+
+/// Runs `systemctl` on the unit of the remote daemon.
+pub fn systemctl(action: &str) -> Outcome {
+    match Command::new("systemctl").args([action, "--quiet", UNIT]).status() {
+        Ok(status) if status.success() => Ok(()),
+        Ok(status) => Err(Message::error(format!("systemctl {action} {UNIT} failed ({status})"))
+            .help("'journalctl -u crm-remoted' may show the reason")
+            .into()),
+        Err(error) if error.kind() == ErrorKind::NotFound => {
+            Err("there is no systemctl; have your init system run 'crm remoted'".into())
+        }
+        Err(error) => Err(format!("systemctl {action} {UNIT}: {error}").into()),
+    }
+}
+
+fn run_directory() -> PathBuf {
+    socket_path().parent().map_or_else(paths::state, Path::to_owned)
+}
+
+/// Returns false on timeout or interruption.
+fn wait(
+    session: &mut Session,
+    what: &str,
+    limit: Duration,
+    mut is_done: impl FnMut(&mut Session) -> Result<bool, Failure>,
+) -> Result<bool, Failure> {
+    let _line = Progress::begin(&session.printer, what);
+    let end = Instant::now() + limit;
+    while !is_done(session)? {
+        if Instant::now() >= end || crm_tools::sys::interrupted() {
+            return Ok(false);
+        }
+        std::thread::sleep(Duration::from_millis(50));
+    }
+    Ok(true)
+}
+
+/// The connection resource of a remote node.
+pub(super) fn connection<'a>(cib: &'a Element, name: &str) -> Option<&'a Element> {
+    cib.at(&["configuration", "resources"])?.descendants().find(|resource| {
+        let agent = ["class", "provider", "type"].map(|part| resource.attr(part));
+        resource.id() == Some(name) && agent == [Some("ocf"), Some("pacemaker"), Some("remote")]
+    })
+}
+
+/// `cluster remove` of a remote node. With `-F` its resources are not stopped first.
+pub(super) fn remove(session: &mut Session, name: &str) -> Outcome {
+    if session.access.state(None)?.local_node == name {
+        return Err(Message::error(format!("{name} is this node, which cannot remove itself"))
+            .help(format!("run 'crm cluster remove {name}' on a member"))
+            .into());
+    }
+    let cib = session.access.cib()?;
+    let mut pairs = connection(&cib, name).into_iter().flat_map(Element::descendants);
+    let was_joined = pairs.any(|pair| pair.attr("name") == Some(FINGERPRINT));
+    if !session.options.force {
+        disconnect(session, name)?;
+    }
+    change(session, |session| {
+        // Both the resource and the entry in the section `nodes` have this name.
+        let configuration = &mut editor::open(session)?.now;
+        configuration.delete(&[name.to_owned()])?;
+        if configuration
+            .root()
+            .child("nodes")
+            .is_some_and(|all| all.children().any(|n| is_node(n, name)))
+        {
+            configuration.delete(&[name.to_owned()])?;
+        }
+        Ok(())
+    })?;
+    if was_joined {
+        let (resource, parameter) = (name.to_owned(), IDENTITY.to_owned());
+        session.access.update_secret(&SecretUpdate { resource, parameter, value: None })?;
+    }
+    // The history of a node that is gone has no effect, so a failure does no harm.
+    let _ = session.access.cleanup(&CleanupRequest { node: name.into(), ..Default::default() });
+    let remaining = crate::lifecycle::rename::objects_naming(&session.access.cib()?, name);
+    if !remaining.is_empty() {
+        session.warn(format!("{name} is still named in {}", remaining.join(", ")));
+    }
+    session.note(match was_joined {
+        true => format!("{name} is removed, and its certificate is revoked"),
+        false => {
+            format!("{name} is removed; it still has the key that all such remote nodes share")
+        }
+    });
+    Ok(())
+}
+
+/// Stops the connection, and with it the resources of the node.
+fn disconnect(session: &mut Session, name: &str) -> Outcome {
+    change(session, |session| {
+        set_checked(session, name, "meta_attributes", "target-role", "Stopped")
+    })?;
+    daemon::idle_within(session, STOP_TIMEOUT)?;
+    let cib = session.access.cib()?;
+    let state = cib.child("status").and_then(|all| all.children().find(|node| is_node(node, name)));
+    let is_online = is_true(state.and_then(|state| state.attr("in_ccm")));
+    let overview = crate::status::look_at(session)?;
+    if is_online || overview.nodes.iter().any(|node| node.name == name && node.unclean) {
+        let text = format!("{name} is not removed, because it may still run resources");
+        let help = format!(
+            "see 'crm why {name}'; if the host is off, confirm that with 'crm node clearstate {name}'. -F removes it anyway"
+        );
+        return Err(Message::error(text).help(help).into());
+    }
+    Ok(())
+}
+
+fn is_node(element: &Element, name: &str) -> bool {
+    element.attr("uname") == Some(name)
+}

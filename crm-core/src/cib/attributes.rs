@@ -1,6 +1,6 @@
 //! Node attributes in the document: where they live and how they are changed.
 
-use super::Element;
+use super::{Element, remote};
 
 /// The two kinds of sets that a node has.
 const INSTANCE: &str = "instance_attributes";
@@ -42,6 +42,13 @@ fn set_in(cib: &mut Element, change: &AttributeChange<'_>, wanted: &'static str)
     let known = cib.child("status").filter(|_| change.transient);
     let node_id = node_id(cib, change.node).or_else(|| id_among(known?, change.node));
     let Some(node_id) = node_id else { return false };
+    // A remote node gets an entry in `nodes` with its first permanent attribute.
+    if !change.transient && entry_id(cib, change.node).is_none() {
+        if change.value.is_none() && change.delta.is_none() {
+            return true;
+        }
+        remote::add_entry(cib.child_or_insert("configuration"), &node_id);
+    }
     let owner = if change.transient {
         cib.child_or_insert("status")
             .find_child_mut(|s| s.name() == "node_state" && s.id() == Some(&node_id))
@@ -145,8 +152,12 @@ pub fn set_pair(owner: &mut Element, which: &PairName<'_>, value: Option<&str>) 
     }
 }
 
-/// The id of a node by its name (an id is accepted too).
+/// The id of a node by its name (an id is accepted too). The id of a remote or guest node is its name.
 pub fn node_id(cib: &Element, name: &str) -> Option<String> {
+    entry_id(cib, name).or_else(|| remote::is_node(cib, name).then(|| name.to_string()))
+}
+
+fn entry_id(cib: &Element, name: &str) -> Option<String> {
     id_among(cib.at(&["configuration", "nodes"])?, name)
 }
 

@@ -1,9 +1,7 @@
-//! Remote and guest nodes: machines without a daemon of their own, which Pacemaker drives over a connection.
-//!
-//! The scheduler knows them, so that it can judge Pacemaker's documents. The daemon has no such connection. It plans
-//! without them, since the scheduler would fence a machine whose connection cannot be started.
+//! Remote and guest nodes: hosts outside the ring, which a member controls over a connection.
 
 use super::Element;
+use crate::scalar::is_true;
 
 /// The meta attribute that makes a virtual machine a guest node.
 const GUEST: &str = "remote-node";
@@ -54,6 +52,80 @@ pub fn remote_resources(configuration: &Element) -> Vec<&str> {
         collect(resources, resources, &mut found);
     }
     found
+}
+
+/// What defines a node outside the ring.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Kind {
+    /// An `ocf:pacemaker:remote` resource.
+    Remote,
+    /// A resource with the meta attribute `remote-node`.
+    Guest,
+    /// A replica of a bundle that contains a resource.
+    Bundle,
+}
+
+/// A node that the configuration defines through a resource.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RemoteNode<'a> {
+    /// Its name, which is also its ID.
+    pub name: String,
+    /// How it is defined.
+    pub kind: Kind,
+    /// The connection, the virtual machine or the bundle.
+    pub resource: &'a Element,
+}
+
+/// Replicas of one bundle that [`nodes`] lists at most.
+const MAX_REPLICAS: u32 = 10_000;
+
+fn replicas(bundle: &Element) -> u32 {
+    let number = |name| bundle.children().find_map(|c| c.attr(name)?.parse::<u32>().ok());
+    let promoted = || number("promoted-max").or_else(|| number("masters"));
+    number("replicas").or_else(promoted).unwrap_or(1).clamp(1, MAX_REPLICAS)
+}
+
+/// The remote, guest and bundle nodes that a `configuration` element defines, in its order.
+pub fn nodes(configuration: &Element) -> Vec<RemoteNode<'_>> {
+    let mut found = Vec::new();
+    let Some(resources) = configuration.child("resources") else { return found };
+    let members = resources.children_named("group").flat_map(Element::children);
+    for resource in resources.children().chain(members) {
+        let id = resource.id().unwrap_or_default();
+        let mut add = |name, kind| found.push(RemoteNode { name, kind, resource });
+        match resource.name() {
+            "bundle" if is_remote(resource, resources) => {
+                (0..replicas(resource)).for_each(|n| add(format!("{id}-{n}"), Kind::Bundle));
+            }
+            "primitive" if is_remote(resource, resources) => add(id.into(), Kind::Remote),
+            "primitive" => {
+                let pairs = resource.children_named("meta_attributes").flat_map(Element::children);
+                if let Some(name) =
+                    pairs.rev().find(|p| makes_guest(p)).and_then(|p| p.attr("value"))
+                {
+                    add(name.into(), Kind::Guest);
+                }
+            }
+            _ => {}
+        }
+    }
+    found
+}
+
+/// Whether a `cib` element has a remote, guest or bundle node of this name, in its status or its configuration.
+pub fn is_node(cib: &Element, name: &str) -> bool {
+    let mut states = cib.child("status").into_iter().flat_map(Element::children);
+    states.any(|state| state.id() == Some(name) && is_true(state.attr("remote_node")))
+        || cib.child("configuration").is_some_and(|all| nodes(all).iter().any(|n| n.name == name))
+}
+
+/// Adds the entry in `nodes` that holds the permanent attributes of a remote node, if the node has none yet.
+pub fn add_entry(configuration: &mut Element, name: &str) {
+    let entries = configuration.child_or_insert("nodes");
+    if entries.children().all(|entry| entry.id() != Some(name)) {
+        entries
+            .push(Element::new("node").with("type", "remote").with("id", name).with("uname", name));
+    }
 }
 
 fn remove_from(parent: &mut Element, resources: &Element) {
@@ -120,6 +192,11 @@ mod tests {
             "<node_state id='r1' remote_node='true'/>",
         ]);
         assert_eq!(remote_resources(cib.child("configuration").unwrap()), ["r1", "r2", "b", "vm"]);
+        let all = nodes(cib.child("configuration").unwrap());
+        let all: Vec<_> = all.iter().map(|node| (node.name.as_str(), node.kind)).collect();
+        let (remote, bundle) = (Kind::Remote, Kind::Bundle);
+        assert_eq!(all, [("r1", remote), ("r2", remote), ("b-0", bundle), ("guest", Kind::Guest)]);
+        assert!(is_node(&cib, "b-0") && !is_node(&cib, "b-1") && !is_node(&cib, "1"));
         remove_remote_nodes(&mut cib);
         assert_eq!(cib, document([""; 5]));
     }

@@ -1,5 +1,6 @@
 //! What an expression selects.
 
+use std::cell::Cell;
 use std::cmp::Ordering;
 
 use super::{Axis, Expression, Function, Index, Node, Operator, Start, Step, Test};
@@ -18,21 +19,35 @@ struct Context<'a> {
     node: Node,
     position: usize,
     size: usize,
+    /// The work that may still be done. At 0, every path is empty and the result is discarded.
+    budget: &'a Cell<usize>,
 }
 
-pub(super) fn select(expression: &Expression, index: &Index<'_>) -> Vec<usize> {
-    let context = Context { index, node: TOP, position: 1, size: 1 };
-    let Value::Nodes(nodes) = context.value(expression) else { return Vec::new() };
+/// The selected elements; none if `budget` does not suffice.
+pub(super) fn select(
+    expression: &Expression,
+    index: &Index<'_>,
+    budget: usize,
+) -> Option<Vec<usize>> {
+    let budget = Cell::new(budget);
+    let context = Context { index, node: TOP, position: 1, size: 1, budget: &budget };
+    let Value::Nodes(nodes) = context.value(expression) else { return Some(Vec::new()) };
     let mut found: Vec<usize> = nodes.into_iter().filter_map(|n| n.at).collect();
     found.sort_unstable();
     found.dedup();
-    found
+    (budget.get() > 0).then_some(found)
 }
 
 /// The root above the document's element.
 const TOP: Node = Node { at: None, attribute: None };
 
 impl Context<'_> {
+    /// Charges work to the budget. False once that is spent.
+    fn spend(&self, work: usize) -> bool {
+        self.budget.set(self.budget.get().saturating_sub(work));
+        self.budget.get() > 0
+    }
+
     fn element(&self, node: &Node) -> Option<&Element> {
         Some(self.index.element(node.at?))
     }
@@ -55,6 +70,9 @@ impl Context<'_> {
     }
 
     fn value(&self, expression: &Expression) -> Value {
+        if !self.spend(1) {
+            return Value::Nodes(Vec::new());
+        }
         match expression {
             Expression::Number(number) => Value::Number(*number),
             Expression::Text(text) => Value::Text(text.clone()),
@@ -81,6 +99,9 @@ impl Context<'_> {
             let mut next = Vec::new();
             for node in &nodes {
                 let mut found = self.along(*node, step.axis);
+                if !self.spend(found.len()) {
+                    return Value::Nodes(Vec::new());
+                }
                 found.retain(|n| self.passes(n, step));
                 for predicate in &step.predicates {
                     found = self.filtered(found, predicate);
@@ -97,7 +118,7 @@ impl Context<'_> {
     fn filtered(&self, nodes: Vec<Node>, predicate: &Expression) -> Vec<Node> {
         let size = nodes.len();
         let keeps = |position: usize, node: &Node| {
-            let context = Context { index: self.index, node: *node, position, size };
+            let context = Context { node: *node, position, size, ..*self };
             match context.value(predicate) {
                 #[allow(clippy::cast_precision_loss)] // positions are small
                 Value::Number(number) => number == position as f64,
@@ -227,6 +248,7 @@ impl Context<'_> {
     /// Section 3.4: a node set compares if any of its nodes does.
     fn compare(&self, operator: Operator, left: &Value, right: &Value) -> bool {
         let texts = |nodes: &[Node]| -> Vec<Value> {
+            let nodes = if self.spend(nodes.len()) { nodes } else { &[] };
             nodes.iter().map(|n| Value::Text(self.text_of(n))).collect()
         };
         match (left, right) {
@@ -303,6 +325,17 @@ impl Context<'_> {
             Function::StringLength => count(text(0).chars().count()),
             Function::NormalizeSpace => {
                 Value::Text(text(0).split_whitespace().collect::<Vec<_>>().join(" "))
+            }
+            Function::Translate => {
+                let (whole, from, to) = (text(0), text(1), text(2));
+                let replace = |c: char| match from.chars().position(|known| known == c) {
+                    Some(at) => to.chars().nth(at),
+                    None => Some(c),
+                };
+                match self.spend(whole.len().saturating_mul(from.len()) / 64) {
+                    true => Value::Text(whole.chars().filter_map(replace).collect()),
+                    false => Value::Text(String::new()),
+                }
             }
             Function::Not => Value::Truth(!self.truth(&value(0))),
             Function::True => Value::Truth(true),

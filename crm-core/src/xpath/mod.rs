@@ -1,8 +1,7 @@
 //! XPath 1.0 over a document, as far as a document without namespaces, comments and processing
 //! instructions needs it (W3C recommendation of 1999).
 //!
-//! Left out: variables, `id()`, `lang()`, `translate()` and the namespace axis. They are refused
-//! by name.
+//! Left out: variables, `id()`, `lang()` and the namespace axis. They are refused by name.
 
 mod eval;
 mod parse;
@@ -185,6 +184,7 @@ enum Function {
     Substring,
     StringLength,
     NormalizeSpace,
+    Translate,
     Not,
     True,
     False,
@@ -214,7 +214,15 @@ impl XPath {
 
     /// The numbers of the same elements.
     pub fn select_in(&self, index: &Index<'_>) -> Vec<usize> {
-        eval::select(&self.0, index)
+        eval::select(&self.0, index, usize::MAX).unwrap_or_default()
+    }
+
+    /// As [`XPath::select`], for an untrusted expression: nested predicates can take exponential time. None if the
+    /// evaluation would visit more than `budget` nodes.
+    pub fn select_within(&self, root: &Element, budget: usize) -> Option<Vec<Vec<usize>>> {
+        let index = Index::new(root);
+        let found = eval::select(&self.0, &index, budget)?;
+        Some(found.into_iter().map(|at| index.path(at)).collect())
     }
 }
 
@@ -262,6 +270,21 @@ mod tests {
         assert_eq!(ids("//b[@n = 5 + 4]"), ["3"]);
         assert_eq!(ids("//a[b/@id = '5']"), ["4"]);
         assert_eq!(ids("//*[name()='c']/a"), ["4"]);
+    }
+
+    #[test]
+    fn translate_replaces_and_removes_characters() {
+        assert_eq!(ids("//b[translate(@x,'yz','YZ')='Y Z']"), ["2"]);
+        assert_eq!(ids("//b[translate(@x,'yy ','ab')='az']"), ["2"]);
+        assert!(XPath::parse("translate('a','b')").is_err());
+    }
+
+    #[test]
+    fn evaluation_stops_when_the_budget_is_spent() {
+        let cib = parse(&format!("<cib>{}</cib>", "<a/>".repeat(100))).unwrap();
+        let within = |text| XPath::parse(text).unwrap().select_within(&cib, 10_000);
+        assert_eq!(within("//a").map(|found| found.len()), Some(100));
+        assert_eq!(within("//a[//a[//a[//a[//a[//a[//a]]]]]]"), None);
     }
 
     #[test]

@@ -238,6 +238,7 @@ impl Parser {
             "substring" => (Function::Substring, 2..=3),
             "string-length" => (Function::StringLength, 0..=1),
             "normalize-space" => (Function::NormalizeSpace, 0..=1),
+            "translate" => (Function::Translate, 3..=3),
             "not" => (Function::Not, 1..=1),
             "true" => (Function::True, 0..=0),
             "false" => (Function::False, 0..=0),

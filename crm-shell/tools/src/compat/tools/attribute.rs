@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use crm_api::proto::AttributeUpdate;
 use crm_core::cib::Element;
 use crm_core::cib::attributes::{PairName, node_id, set_pair};
+use crm_core::cib::edit::counted;
 use crm_lrm::BuiltIn;
 use regex::Regex;
 
@@ -291,6 +292,9 @@ impl Place {
             }
             Place::Node { node, .. } => {
                 let id = node_id(cib, node)?;
+                if crm_core::cib::remote::is_node(cib, &id) {
+                    crm_core::cib::remote::add_entry(cib.child_mut("configuration")?, &id);
+                }
                 cib.at_mut(&["configuration", "nodes"])?.find_child_mut(|n| n.id() == Some(&id))
             }
         }
@@ -561,21 +565,4 @@ impl Target {
 /// `value++` and `value+=N` count from the old number (O-183).
 pub(super) fn arithmetic(text: &str, old: Option<&str>) -> String {
     counted("value", text, old)
-}
-
-/// The same for an XML attribute of any name: `admin_epoch++`.
-pub(super) fn counted(name: &str, text: &str, old: Option<&str>) -> String {
-    let step = match text.strip_prefix(name) {
-        Some("++") => Some(1),
-        Some(rest) => rest.strip_prefix("+=").and_then(|n| n.parse::<i64>().ok()),
-        None => None,
-    };
-    let Some(step) = step else { return text.to_string() };
-    let old: i64 = match old {
-        Some("INFINITY") => 1_000_000,
-        Some(number) => number.parse().unwrap_or(0),
-        None => 0,
-    };
-    let sum = old.saturating_add(step);
-    if sum >= 1_000_000 { "INFINITY".into() } else { sum.to_string() }
 }

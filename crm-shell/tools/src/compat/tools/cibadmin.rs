@@ -5,6 +5,9 @@ use std::io::{IsTerminal, Write as _};
 use std::process::ExitCode;
 
 use crm_core::acl::{self, Policy};
+use crm_core::cib::edit::{
+    self, SECTIONS, at_mut, empty_configuration, find_same, node_path, objects, remove_at,
+};
 use crm_core::cib::schema::Schema;
 use crm_core::cib::{Child, Element, PatchError, Version, parse, upgrade_to};
 use crm_core::scheduler::model::{FEATURE_SET, Release};
@@ -14,7 +17,6 @@ use md5::{Digest, Md5};
 
 use super::super::options::{Group, NEWER_FORMS, PLAIN, Value, long, opt};
 use super::access_marks::{Form, marked};
-use super::attribute::counted;
 use super::mended::mended;
 use super::{Done, Failure, IGNORED, Run, Tool, now, patchset, usage};
 use crate::access::is_in_group;
@@ -100,20 +102,6 @@ fn call(run: &Run<'_>) -> &'static str {
     let found = calls.into_iter().find(|option| run.options.has(option));
     found.or(others.map(|(_, call)| call)).unwrap_or("query")
 }
-
-/// Sections below `configuration`, by the names that `--scope` takes.
-const SECTIONS: [&str; 10] = [
-    "crm_config",
-    "nodes",
-    "resources",
-    "constraints",
-    "rsc_defaults",
-    "op_defaults",
-    "acls",
-    "fencing-topology",
-    "tags",
-    "alerts",
-];
 
 /// Runs `cibadmin`.
 pub(super) fn cibadmin(arguments: &[String], carried: &[BuiltIn]) -> ExitCode {
@@ -264,11 +252,6 @@ fn bring_up(run: &mut Run<'_>, cib: &mut Element) -> Result<(), Failure> {
         Version { admin_epoch: version.admin_epoch + 1, epoch: 1, num_updates: 0 }.write(cib);
     }
     Ok(())
-}
-
-fn empty_configuration() -> Element {
-    let sections = ["crm_config", "nodes", "resources", "constraints"].map(Element::new);
-    sections.into_iter().fold(Element::new("configuration"), Element::with_child)
 }
 
 /// A document with nothing in it, of the schema that an option names. Without one it has the newest schema that goes
@@ -433,12 +416,7 @@ fn in_usual_order(mut cib: Element) -> Element {
 
 /// The part of a document that `--scope` names.
 fn section<'a>(run: &Run<'_>, cib: &'a Element) -> Result<&'a Element, Failure> {
-    let part = match run.options.last("scope").unwrap_or_default() {
-        scope @ ("configuration" | "status") => cib.child(scope),
-        section if SECTIONS.contains(&section) => cib.at(&["configuration", section]),
-        _ => Some(cib),
-    };
-    part.ok_or_else(no_such)
+    edit::section(cib, run.options.last("scope").unwrap_or_default()).ok_or_else(no_such)
 }
 
 fn query(run: &mut Run<'_>) -> Done {
@@ -446,13 +424,8 @@ fn query(run: &mut Run<'_>) -> Done {
     if run.access.is_live() {
         cib = in_usual_order(cib);
     }
-    let bare = |e: &Element| {
-        let mut e = e.clone();
-        e.nodes_mut().clear();
-        e
-    };
     let no_children = run.options.has("no-children");
-    let shown = |e: &Element| if no_children { bare(e) } else { e.clone() };
+    let shown = |e: &Element| if no_children { edit::without_children(e) } else { e.clone() };
     if let Some(path) = run.options.last("xpath").map(str::to_string) {
         let found = selected(&path, &cib)?;
         if found.is_empty() {
@@ -465,10 +438,7 @@ fn query(run: &mut Run<'_>) -> Done {
         }
         let elements: Vec<Element> =
             found.iter().filter_map(|p| xpath::at(&cib, p)).map(shown).collect();
-        let whole = match elements.as_slice() {
-            [one] => one.clone(),
-            many => many.iter().fold(Element::new("xpath-query"), |q, e| q.with_child(e.clone())),
-        };
+        let whole = edit::query_result(elements);
         run.print("output", &whole.to_pretty());
         return Ok(Exit::OK);
     }
@@ -490,49 +460,9 @@ fn selected(path: &str, cib: &Element) -> Result<Vec<Vec<usize>>, Failure> {
     }
 }
 
-fn node_path(root: &Element, path: &[usize]) -> String {
-    (0..=path.len())
-        .filter_map(|n| xpath::at(root, &path[..n]))
-        .map(|e| match e.id() {
-            Some(id) => format!("/{}[@id='{id}']", e.name()),
-            None => format!("/{}", e.name()),
-        })
-        .collect()
-}
-
 /// The part of the document that `--scope` names; without it all of it.
 fn scoped<'a>(run: &Run<'_>, cib: &'a mut Element) -> Result<&'a mut Element, Failure> {
-    let scope = run.options.last("scope").unwrap_or("all");
-    match scope {
-        "all" => Ok(cib),
-        "configuration" | "status" => Ok(cib.child_or_insert(scope)),
-        section => {
-            let name = SECTIONS.into_iter().find(|known| *known == section).ok_or_else(no_such)?;
-            Ok(cib.child_or_insert("configuration").child_or_insert(name))
-        }
-    }
-}
-
-fn same(a: &Element, b: &Element) -> bool {
-    a.name() == b.name() && a.id() == b.id()
-}
-
-/// The first element below `root` (or itself) with the tag and the id of `wanted`.
-fn find_same<'a>(root: &'a mut Element, wanted: &Element) -> Option<&'a mut Element> {
-    if same(root, wanted) {
-        return Some(root);
-    }
-    let inside = root.find_child_mut(|c| c.descendants().any(|e| same(e, wanted)))?;
-    find_same(inside, wanted)
-}
-
-/// The objects of the input: itself, or what is in the section that it is.
-fn objects(input: &Element) -> Vec<Element> {
-    if SECTIONS.contains(&input.name()) {
-        input.children().cloned().collect()
-    } else {
-        vec![input.clone()]
-    }
+    edit::section_mut(cib, run.options.last("scope").unwrap_or("all")).ok_or_else(no_such)
 }
 
 fn create(run: &mut Run<'_>, cib: &mut Element) -> Result<(), Failure> {
@@ -564,7 +494,7 @@ fn modify(run: &mut Run<'_>, cib: &mut Element) -> Result<(), Failure> {
     let part = scoped(run, cib)?;
     // What is inside is made where it is missing; only the outermost element must be there.
     match find_same(part, &input) {
-        Some(old) => merge(old, &input),
+        Some(old) => edit::update(old, &input),
         None if run.options.has("allow-create") => part.push(input),
         None => return Err(no_such()),
     }
@@ -575,23 +505,6 @@ fn modify(run: &mut Run<'_>, cib: &mut Element) -> Result<(), Failure> {
         return Err(failed(Exit(4), text));
     }
     Ok(())
-}
-
-/// Attributes of `new` win; its children are merged into those of the same tag and id, or added.
-fn merge(old: &mut Element, new: &Element) {
-    for (name, value) in new.attrs() {
-        old.set_attr(name, counted(name, value, old.attr(name)));
-    }
-    for child in new.children() {
-        match old.find_child_mut(|c| same(c, child)) {
-            Some(known) => merge(known, child),
-            None => old.push(child.clone()),
-        }
-    }
-}
-
-pub(super) fn at_mut<'a>(root: &'a mut Element, path: &[usize]) -> Option<&'a mut Element> {
-    path.iter().try_fold(root, |e, at| e.children_mut().nth(*at))
 }
 
 /// Refuses a document that says of itself that it is older than the one in force.
@@ -655,32 +568,9 @@ fn delete(run: &mut Run<'_>, cib: &mut Element) -> Result<(), Failure> {
         false => cib,
     };
     for object in all {
-        remove_first(part, &|e| {
-            e.name() == object.name() && object.attrs().all(|(n, v)| e.attr(n) == Some(v))
-        });
+        edit::remove_matching(part, &object);
     }
     Ok(())
-}
-
-fn remove_at(root: &mut Element, path: &[usize]) {
-    let Some((last, parents)) = path.split_last() else { return };
-    let Some(parent) = at_mut(root, parents) else { return };
-    let elements =
-        parent.nodes().iter().enumerate().filter(|(_, n)| matches!(n, Child::Element(_)));
-    if let Some((at, _)) = elements.clone().nth(*last) {
-        parent.nodes_mut().remove(at);
-    }
-}
-
-fn remove_first(element: &mut Element, wanted: &dyn Fn(&Element) -> bool) -> bool {
-    if let Some(at) = element.position(wanted) {
-        element.nodes_mut().remove(at);
-        return true;
-    }
-    let Some(inside) = element.find_child_mut(|c| c.descendants().skip(1).any(wanted)) else {
-        return false;
-    };
-    remove_first(inside, wanted)
 }
 
 fn patch(run: &mut Run<'_>, cib: &mut Element) -> Result<(), Failure> {

@@ -6,11 +6,10 @@
 
 use std::fmt::Write as _;
 
+use crm_core::cib::edit::at_mut;
 use crm_core::cib::{Child, Element, Patch, PatchError, Version};
 use crm_core::scheduler::model::Release;
 use crm_core::xpath::XPath;
-
-use super::cibadmin::at_mut;
 
 /// How the path of a comment ends.
 const COMMENT: &str = "/comment";

@@ -4,13 +4,16 @@
 //! do everything, also on behalf of another user (`CIB_user`, `cibadmin -U`). Members of the group `haclient` may do
 //! what the access control lists allow ([`crm_core::acl`]), or everything while those are disabled. Other users can
 //! only see the status, without resource parameters, and only if `status-for-everyone` is set.
+//!
+//! A request from a remote host counts as that of a member of `haclient` who has the name of the remote node and
+//! belongs to no other group. It is never exempt, whatever the node is called.
 
 use std::collections::BTreeMap;
 use std::ffi::CString;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use crm_core::acl::Policy;
+use crm_core::acl::{self, Policy};
 use crm_core::cib::Element;
 use crm_core::scalar::is_true;
 use nix::unistd::{Gid, Group, Uid, User, getgrouplist};
@@ -35,6 +38,8 @@ pub struct Caller {
     pub name: String,
     groups: Vec<String>,
     exempt: bool,
+    /// A remote node, not a local user.
+    remote: bool,
 }
 
 impl Caller {
@@ -45,13 +50,13 @@ impl Caller {
 
     /// He may use the socket for more than the status.
     pub fn is_member(&self) -> bool {
-        self.exempt || self.is_in(GROUP)
+        self.exempt || self.remote || self.is_in(GROUP)
     }
 
     /// A member of the group, wherever the tests run.
     #[cfg(test)]
     pub fn member(name: &str) -> Caller {
-        Caller { name: name.into(), groups: vec![GROUP.into()], exempt: false }
+        Caller { name: name.into(), groups: vec![GROUP.into()], ..Caller::default() }
     }
 
     fn is_in(&self, group: &str) -> bool {
@@ -62,6 +67,9 @@ impl Caller {
     pub fn policy(&self, cib: &Element) -> Option<Policy> {
         match self.exempt {
             true => None,
+            false if self.remote => {
+                acl::are_enabled(cib).then(|| Policy::written(cib, &self.name, |_| false))
+            }
             false => Policy::of(cib, &self.name, |group| self.is_in(group)),
         }
     }
@@ -73,7 +81,7 @@ impl Caller {
         let name_of = |gid: Gid| Group::from_gid(gid).ok().flatten().map(|group| group.name);
         let exempt = user.uid.is_root() || user.name == CLUSTER;
         let groups = groups.into_iter().filter_map(name_of).collect();
-        Caller { name: user.name, groups, exempt }
+        Caller { name: user.name, groups, exempt, remote: false }
     }
 }
 
@@ -87,6 +95,10 @@ pub struct Gate {
     known: Arc<Mutex<BTreeMap<String, (Instant, Caller)>>>,
 }
 
+/// The request extension that marks a request as coming from this remote node. Only the daemon itself can set it.
+#[derive(Clone, Debug)]
+pub struct RemoteNode(pub String);
+
 /// What a request shows of who has sent it.
 #[derive(Clone, Debug)]
 pub struct Origin {
@@ -94,6 +106,7 @@ pub struct Origin {
     uid: Option<u32>,
     /// For whom the request says that it is, if it does: the name, if that is text.
     other: Option<Option<String>>,
+    remote: Option<RemoteNode>,
 }
 
 impl Origin {
@@ -101,7 +114,7 @@ impl Origin {
     pub fn of<T>(request: &Request<T>) -> Origin {
         let peer = request.extensions().get::<UdsConnectInfo>().and_then(|i| i.peer_cred);
         let other = request.metadata().get(FOR).map(|name| name.to_str().ok().map(str::to_string));
-        Origin { uid: peer.map(|c| c.uid()), other }
+        Origin { uid: peer.map(|c| c.uid()), other, remote: request.extensions().get().cloned() }
     }
 }
 
@@ -119,7 +132,10 @@ impl Gate {
     /// # Errors
     /// The socket does not say it, or he may not act for that one.
     pub async fn caller(&self, origin: Origin) -> Result<Caller, Status> {
-        let Origin { uid, other } = origin;
+        let Origin { uid, other, remote } = origin;
+        if let Some(RemoteNode(name)) = remote {
+            return Ok(Caller { name, remote: true, ..Caller::default() });
+        }
         let uid = uid.ok_or_else(|| {
             Status::permission_denied("the user of the connection cannot be determined")
         })?;
@@ -213,6 +229,23 @@ mod tests {
         let shown = public(&cib).to_string();
         assert!(!shown.contains("hush") && !shown.contains("\"oi\"") && !shown.contains("alert"));
         assert!(shown.contains("\"m\"") && shown.contains("\"n\"") && shown.contains("<status"));
+    }
+
+    #[tokio::test]
+    async fn a_remote_node_is_subject_to_the_lists_even_if_it_is_called_root() {
+        let mut request = Request::new(());
+        request.extensions_mut().insert(RemoteNode("root".into()));
+        let caller = Gate::new().caller(Origin::of(&request)).await.unwrap();
+        assert!(caller.is_member() && !caller.is_exempt());
+        let cib = |enabled: bool| {
+            parse(&format!(
+                "<cib><configuration><crm_config><cluster_property_set id='o'><nvpair id='a' \
+                 name='enable-acl' value='{enabled}'/></cluster_property_set></crm_config></configuration></cib>"
+            ))
+            .unwrap()
+        };
+        assert!(caller.policy(&cib(false)).is_none());
+        assert!(caller.policy(&cib(true)).unwrap().visible(&cib(true)).is_none());
     }
 
     #[test]

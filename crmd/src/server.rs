@@ -1,17 +1,20 @@
 //! The gRPC server on the local socket.
 //!
 //! [`service`] has the methods. They use [`authorize`] for access control, [`requests`] to reach the controller,
-//! [`attributes`] for streams of updates and [`history`] for events.
+//! [`attributes`] for streams of updates and [`history`] for events. [`proxy`] makes the same requests for remote hosts.
 
 mod attributes;
 mod authorize;
 mod history;
+#[allow(dead_code)] // until the executor for remote nodes attaches its connections
+mod proxy;
 mod requests;
 mod service;
 #[cfg(test)]
 mod tests;
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use crm_api::proto::cluster_server::ClusterServer;
@@ -26,6 +29,7 @@ use crate::journal::Archive;
 use crate::{connections, gate, modes};
 use history::History;
 pub use history::Watchers;
+pub use proxy::RemoteProxy;
 use requests::ControllerHandle;
 pub use requests::ToController;
 use service::Service;
@@ -60,6 +64,7 @@ impl SocketMode {
 }
 
 /// Serves on `socket` until the daemon exits, replacing a stale socket file. With `open`, every user may connect.
+/// Returns the proxy through which remote hosts reach the same service.
 ///
 /// # Errors
 /// The socket cannot be created.
@@ -70,7 +75,7 @@ pub fn start(
     archive: Archive,
     node: &str,
     open: bool,
-) -> std::io::Result<()> {
+) -> std::io::Result<RemoteProxy> {
     match std::fs::remove_file(socket) {
         Err(e) if e.kind() != std::io::ErrorKind::NotFound => return Err(e),
         _ => {}
@@ -78,7 +83,9 @@ pub fn start(
     let listener = UnixListener::bind(socket)?;
     modes::socket(socket, open)?;
     let service = Service::new(ControllerHandle(requests), History::new(watchers, archive), node);
-    let service = ClusterServer::new(service)
+    let service = Arc::new(service);
+    let proxy = RemoteProxy::new(Arc::clone(&service));
+    let service = ClusterServer::from_arc(service)
         .max_decoding_message_size(MESSAGE_LIMIT)
         .max_encoding_message_size(512 << 20);
     let server = Server::builder()
@@ -92,7 +99,7 @@ pub fn start(
             tracing::error!("the local socket is closed: {error}");
         }
     });
-    Ok(())
+    Ok(proxy)
 }
 
 /// Runs CPU-intensive work on the thread pool.

@@ -32,6 +32,13 @@ impl Service {
         let attributes = Attributes::new(controller.clone(), access.clone());
         Service { controller, access, attributes, history, node: node.into() }
     }
+
+    /// The part of the CIB that the caller may read, and the version of the whole.
+    pub(super) async fn visible_cib(&self, origin: Origin) -> Result<(Element, Version), Status> {
+        let caller = self.access.caller(origin).await?;
+        let CurrentCib { cib, version, .. } = self.controller.current_cib().await?;
+        Ok((run_blocking(move || seen_by(&caller, &cib)).await??, version))
+    }
 }
 
 /// A client's timeout; 0 selects the default.

@@ -318,10 +318,6 @@ pub fn verify(session: &mut Session, all: bool) -> Result<Verdict, Failure> {
         [] => check::cluster(&editor.now, Moment { epoch: now(), offset: 0 }),
         _ => Vec::new(),
     };
-    // A file may be meant for Pacemaker.
-    if is_live {
-        cluster.extend(check::remote_nodes(&editor.now, (!all).then_some(&editor.start)));
-    }
     if options.force {
         // Said all the same, but a forced commit does not fail over it.
         cluster.iter_mut().for_each(|f| f.severity = Severity::Warning);

@@ -15,6 +15,7 @@ use crm_core::scheduler::model::{ActionIx, Cluster, NodeIx, Role, RscIx};
 use crm_core::scheduler::{self, Input, Plan, Recorded};
 use crm_core::transition::{AgentRef, Injections, inject, simulate};
 use crm_language::configuration::Configuration;
+use crm_tools::problems::Attachment;
 use crm_tools::render::transition::{Line, RscLine, summary};
 use serde::Serialize;
 
@@ -318,6 +319,15 @@ pub fn why(
     let cib = document(base, &configuration)?;
     let plan = decide(&cib, base.recorded()).plan;
     let json = |r: Result<serde_json::Value, serde_json::Error>| r.unwrap_or_default();
+    // For a remote node, how it is attached comes first.
+    let attachment = find_node(&plan, name).and_then(|node| Attachment::of(&plan, node));
+    let with_attachment = |text: String, mut json: serde_json::Value| {
+        let (Some(attachment), Some(fields)) = (&attachment, json.as_object_mut()) else {
+            return Ok((text, json));
+        };
+        fields.insert("remote".into(), serde_json::json!(attachment));
+        Ok((format!("{name} is {attachment}\n{text}"), json))
+    };
     if let Some(rsc) = find_resource(&plan, name).filter(|_| !of_node) {
         let mut report = explain::resource(&plan, rsc);
         if let Some(node) = on {
@@ -326,11 +336,11 @@ pub fn why(
             };
             report = report.on_node(&plan[node].name);
         }
-        return Ok((report.to_string(), json(serde_json::to_value(&report))));
+        return with_attachment(report.to_string(), json(serde_json::to_value(&report)));
     }
     if let Some(node) = find_node(&plan, name) {
         let report = explain::node(&plan, node);
-        return Ok((report.to_string(), json(serde_json::to_value(&report))));
+        return with_attachment(report.to_string(), json(serde_json::to_value(&report)));
     }
     let kind = if of_node { "node" } else { "resource or node" };
     Err(format!("why: {name} not found: there is no such {kind}").into())

@@ -59,6 +59,16 @@ type NodeRow = {
   version: string | null;
   since: number | null;
   runs: string[];
+  /** Absent for a member. */
+  remote?: Attachment;
+};
+
+type Attachment = {
+  kind: "remote" | "guest" | "bundle";
+  holder: string | null;
+  container: string | null;
+  host: string | null;
+  failure: string | null;
 };
 
 type Place = { node: string; role: string; unclean: boolean; since: number | null };

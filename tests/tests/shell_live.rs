@@ -79,7 +79,12 @@ const SCENES: &[Scene] = &[
         play: background,
     },
     Scene { name: "settings_of_sbd_are_those_of_all_nodes", needs: &[], users: false, play: sbd },
-    Scene { name: "a_remote_node_is_refused_or_ignored", needs: &[], users: false, play: remote },
+    Scene {
+        name: "a_remote_node_that_is_unreachable_is_reported",
+        needs: &[],
+        users: false,
+        play: remote,
+    },
     Scene {
         name: "why_knows_of_a_node_with_another_key",
         needs: &[],
@@ -561,18 +566,18 @@ fn sbd(stage: &Stage) -> Result<(), Failed> {
 fn remote(stage: &Stage) -> Result<(), Failed> {
     stage.up(&["i1", "i2"])?;
     stage.configure("i1", "property stonith-enabled=false")?;
-    let define = "configure primitive far ocf:pacemaker:remote params server=192.0.2.9 2>&1";
-    let ignored = "far makes a remote or guest node";
-    assert!(stage.sh("i1", &format!("! crm {define}"))?.contains(ignored));
-    stage.sh("i1", &format!("! crm configure show far && crm -F {define}"))?;
-    stage.rest(&["i1", "i2"])?;
-    for command in ["crm status", "crm why far"] {
-        let said = stage.sh("i2", &format!("{command}; true"))?;
-        assert!(said.contains(ignored) && !said.contains("is not up yet"), "{said}");
-    }
-    stage
-        .sh("i1", "! crm cibadmin -Q -o status | grep '\"far\"' && crm configure delete far")
-        .map(drop)
+    let connection =
+        "primitive far ocf:pacemaker:remote params server=127.0.0.1 port=1 op start timeout=1s";
+    stage.configure("i1", connection)?;
+    let said = |command: &str| stage.sh("i2", &format!("{command}; true")).unwrap_or_default();
+    stage.until("the failure is reported", || {
+        said("crm why far").contains("its connection has failed")
+    })?;
+    let status = said("crm status");
+    check(status.contains("Remote nodes:") && status.contains("far is offline: "), &status)?;
+    stage.sh("i1", "crm node standby far && crm node utilization far set cpu 2")?;
+    let entry = stage.sh("i1", "crm cibadmin -Q -o nodes")?;
+    check(entry.contains("type=\"remote\"") && entry.contains("name=\"cpu\""), &entry)
 }
 
 fn wrong_key(stage: &Stage) -> Result<(), Failed> {

@@ -79,7 +79,8 @@ fn unknown_nodes(configuration: &Configuration, object: &Object<'_>, out: &mut V
     if !matches!(object.kind, Kind::Location | Kind::Fencing) {
         return;
     }
-    let nodes = configuration.node_names();
+    let (nodes, has_members) =
+        (configuration.all_node_names(), !configuration.node_names().is_empty());
     let named = object.element.descendants().filter_map(|e| match e.name() {
         "rsc_location" => e.attr("node"),
         "fencing-level" => e.attr("target"),
@@ -88,7 +89,7 @@ fn unknown_nodes(configuration: &Configuration, object: &Object<'_>, out: &mut V
     });
     // A file may list no nodes at all.
     let is_unknown =
-        |name: &&str| !nodes.is_empty() && !nodes.iter().any(|n| n.eq_ignore_ascii_case(name));
+        |name: &&str| has_members && !nodes.iter().any(|n| n.eq_ignore_ascii_case(name));
     for name in named.filter(is_unknown).collect::<BTreeSet<_>>() {
         let text = format!("it names the node {name}, which is not in the cluster");
         let help = "correct the name with 'configure edit', or remove it with 'configure delete'";

@@ -103,7 +103,7 @@ fn command_request(command: &str, nodes: Vec<String>) -> CommandRequest {
 }
 
 /// Commits a change of the CIB in the name of the current command.
-pub(super) fn commit(session: &mut Session, change: impl FnMut(&mut Element)) -> Outcome {
+pub(crate) fn commit(session: &mut Session, change: impl FnMut(&mut Element)) -> Outcome {
     session.editor = None;
     Ok(crm_tools::resources::edit(session.access.as_mut(), &session.line, change)?)
 }

@@ -6,9 +6,10 @@ mod load;
 use std::time::Duration;
 
 use crm_api::proto::StateReply;
-use crm_core::cib::Element;
 use crm_core::cib::attributes::{AttributeChange, set_attribute};
+use crm_core::cib::{Element, remote};
 use crm_language::message::Message;
+use crm_tools::render::names::node_list;
 
 use self::job::{Job, quote};
 use self::load::{Load, Shortfall};
@@ -145,6 +146,7 @@ pub fn roll(session: &mut Session, call: &Call<'_>) -> Outcome {
     let mut nodes: Vec<String> = state.members.iter().map(|member| member.name.clone()).collect();
     // This node comes last, since its reboot ends this process.
     nodes.sort_by_key(|node| (*node != position.node, *node == state.local_node));
+    note_remote_nodes(session)?;
     let outcome = roll.all_nodes(session, &mut position, &nodes, &state.local_node);
     outcome.map_err(|failure| match (position.node.as_str(), position.done.is_empty()) {
         ("", true) => {
@@ -163,6 +165,21 @@ pub fn roll(session: &mut Session, call: &Call<'_>) -> Outcome {
             )
         }
     })
+}
+
+/// Remote nodes take no commands from a member, so a roll covers only the members.
+fn note_remote_nodes(session: &mut Session) -> Outcome {
+    let cib = session.access.cib()?;
+    let mut nodes = cib.child("configuration").map(remote::nodes).unwrap_or_default();
+    nodes.retain(|node| node.kind != remote::Kind::Bundle);
+    if !nodes.is_empty() {
+        let names = node_list(nodes.iter().map(|node| node.name.as_str()), ", ");
+        session.note(format!(
+            "the command does not run on the remote and guest nodes ({names}); their connections and guests move \
+             off each member in turn"
+        ));
+    }
+    Ok(())
 }
 
 fn abort(session: &mut Session) -> Outcome {

@@ -86,6 +86,19 @@ fn services(overview: &Overview, cib: &Element) -> String {
             page.value("crm_node_version", &[("node", &node.name), ("version", version)], 1);
         }
     }
+    page.metric(
+        "crm_remote_node_connected",
+        "gauge",
+        "Whether a member is connected to a remote node.",
+    );
+    for (node, remote) in
+        overview.nodes.iter().filter_map(|node| Some((node, node.remote.as_ref()?)))
+    {
+        let is_connected = remote.holder.is_some() && remote.failure.is_none() && !node.unclean;
+        let holder = remote.holder.as_deref().unwrap_or_default();
+        let labels = [("node", &*node.name), ("kind", remote.kind), ("holder", holder)];
+        page.value("crm_remote_node_connected", &labels, u8::from(is_connected));
+    }
     page.metric("crm_resource_active", "gauge", "Where a resource runs, and in which role.");
     // The members of a group have rows of their own; the instances of a clone do not.
     let resources = || overview.resources.iter().filter(|r| r.kind != "group");

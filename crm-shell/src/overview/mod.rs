@@ -5,6 +5,7 @@
 
 mod nodes;
 pub(crate) mod plan;
+mod remote;
 mod text;
 pub mod watch;
 
@@ -15,7 +16,7 @@ use crm_core::cib::Element;
 use crm_core::rules::Moment;
 use crm_core::scheduler;
 use crm_core::scheduler::model::{Cluster, History, NodeIx, Role, RscIx, Task, Variant, View as _};
-use crm_tools::problems::{Assessment, Code, Daemon, Problem, Scope, Severity};
+use crm_tools::problems::{Assessment, Attachment, Code, Daemon, Problem, Scope, Severity};
 use serde::Serialize;
 
 pub use plan::{Plan, Step, StepState};
@@ -53,6 +54,9 @@ pub struct NodeRow {
     pub found: bool,
     /// What runs there.
     pub runs: Vec<String>,
+    /// How a remote, guest or bundle node is attached; absent for a member.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub remote: Option<Attachment>,
 }
 
 /// Where a resource runs.

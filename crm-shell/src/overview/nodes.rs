@@ -1,7 +1,7 @@
 //! The overview's table of nodes.
 
 use crm_core::scheduler::model::{Node, NodeIx};
-use crm_tools::problems::Assessment;
+use crm_tools::problems::{Assessment, Attachment};
 use crm_tools::render::status::{node_state_words, printable_id};
 
 use super::{NodeRow, Seen};
@@ -29,6 +29,7 @@ pub(super) fn rows(
             available: node.online && !node.standby && !node.pending && !node.unclean,
             unclean: node.unclean,
             runs,
+            remote: Attachment::of(cluster, ix),
         }
     };
     cluster.node_order.iter().map(row).collect()

@@ -1,12 +1,18 @@
 //! The overview as text: aligned columns when piped, tables with colours on a terminal.
 
+use std::collections::BTreeMap;
+
 use comfy_table::{
     Attribute, Cell, Color, ColumnConstraint, ContentArrangement, LineStyle, Table, Width, presets,
 };
-use crm_tools::problems::{Problem, Severity};
+use crm_tools::problems::{Code, Problem, Severity};
+use crm_tools::render::names::{FEW, node_list};
 use crm_tools::render::status::{ago, ctime};
 
-use super::{Happening, NodeRow, Overview, ResourceRow, StepState};
+use super::{Happening, NodeRow, Overview, ResourceRow, StepState, remote};
+
+/// Problems of one code that are shown in full when there are many remote nodes.
+const ALIKE: usize = 3;
 
 /// How it is to look.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,6 +46,7 @@ pub fn text(overview: &Overview, look: Look) -> String {
         }
     }
     nodes(overview, look, &mut out);
+    remote_nodes(overview, look, &mut out);
     resources(overview, look, &mut out);
     if !overview.tickets.is_empty() {
         section("Tickets", look, &mut out);
@@ -91,7 +98,14 @@ fn troubles(overview: &Overview, look: Look, out: &mut String) {
         return;
     }
     out.push_str(&format!("\n{}\n", paint("Trouble:", "1;31", look)));
-    for Problem { code, severity, text, help, .. } in &overview.troubles {
+    let is_crowded = remote::is_crowded(overview);
+    let mut subjects: BTreeMap<Code, Vec<&str>> = BTreeMap::new();
+    for Problem { code, severity, text, help, subject, .. } in &overview.troubles {
+        let alike = subjects.entry(*code).or_default();
+        alike.push(subject.as_deref().unwrap_or_default());
+        if is_crowded && alike.len() > ALIKE {
+            continue;
+        }
         let colour = match severity {
             Severity::Critical => "31",
             Severity::Warning => "33",
@@ -99,6 +113,12 @@ fn troubles(overview: &Overview, look: Look, out: &mut String) {
         };
         let label = paint(&format!("[{}: {code}]", severity.as_str()), "2", look);
         out.push_str(&format!("  * {} {label}\n      {help}\n", paint(text, colour, look)));
+    }
+    for (code, alike) in subjects.iter().filter(|(_, alike)| is_crowded && alike.len() > ALIKE) {
+        let (count, names) = (alike.len() - ALIKE, node_list(alike[ALIKE..].iter().copied(), " "));
+        out.push_str(&format!(
+            "  * {count} more [{code}]: {names}\n      'crm cluster health' lists each one\n"
+        ));
     }
 }
 
@@ -110,24 +130,22 @@ fn has_mixed_versions(nodes: &[NodeRow]) -> bool {
 
 fn nodes(overview: &Overview, look: Look, out: &mut String) {
     section("Nodes", look, out);
+    let is_crowded = remote::is_crowded(overview);
     let is_mixed = has_mixed_versions(&overview.nodes);
     let mut titles = vec!["node", "state", "since", "runs"];
     if is_mixed {
         titles.insert(3, "version");
     }
     let mut table = table(look, &titles);
-    for node in &overview.nodes {
-        let why = node.why.as_ref().map_or(String::new(), |w| format!(": {w}"));
-        let dc = if node.coordinator { " (coordinator)" } else { "" };
-        let colour = match () {
-            () if node.unclean => Color::Red,
-            () if node.available => Color::Green,
-            () => Color::Yellow,
+    for node in overview.nodes.iter().filter(|node| node.remote.is_none()) {
+        let runs = match node.runs.len() {
+            0 => "-".to_string(),
+            count if is_crowded && count > FEW => format!("{count} resources"),
+            _ => node.runs.join(" "),
         };
-        let runs = if node.runs.is_empty() { "-".to_string() } else { node.runs.join(" ") };
         let mut cells = vec![
             Cell::new(&node.name),
-            Cell::new(format!("{}{why}{dc}", node.state)).fg(colour),
+            state_cell(node),
             Cell::new(node_since(node, overview.time)),
             Cell::new(runs),
         ];
@@ -139,6 +157,39 @@ fn nodes(overview: &Overview, look: Look, out: &mut String) {
     out.push_str(&finished(&table));
 }
 
+fn state_cell(node: &NodeRow) -> Cell {
+    let why = node.why.as_ref().map_or(String::new(), |w| format!(": {w}"));
+    let dc = if node.coordinator { " (coordinator)" } else { "" };
+    let colour = match () {
+        () if node.unclean => Color::Red,
+        () if node.available => Color::Green,
+        () => Color::Yellow,
+    };
+    Cell::new(format!("{}{why}{dc}", node.state)).fg(colour)
+}
+
+fn remote_nodes(overview: &Overview, look: Look, out: &mut String) {
+    let groups = remote::groups(overview);
+    if groups.is_empty() {
+        return;
+    }
+    section("Remote nodes", look, out);
+    let mut table = table(look, &["node", "kind", "state", "via", "since", "runs"]);
+    for group in groups {
+        let is_single = group.names == group.first.name;
+        let since = if is_single { node_since(group.first, overview.time) } else { String::new() };
+        table.add_row(vec![
+            Cell::new(group.names),
+            Cell::new(group.kind),
+            state_cell(group.first),
+            Cell::new(group.via),
+            Cell::new(since),
+            Cell::new(group.runs),
+        ]);
+    }
+    out.push_str(&finished(&table));
+}
+
 fn resources(overview: &Overview, look: Look, out: &mut String) {
     section("Resources", look, out);
     if overview.resources.is_empty() {
@@ -146,7 +197,10 @@ fn resources(overview: &Overview, look: Look, out: &mut String) {
         return;
     }
     let mut table = table(look, &["resource", "state", "where", "since", ""]);
-    for row in &overview.resources {
+    let is_crowded = remote::is_crowded(overview);
+    let (folded, rows): (Vec<_>, Vec<_>) =
+        overview.resources.iter().partition(|row| is_crowded && remote::is_plain_connection(row));
+    for row in rows {
         table.add_row(vec![
             Cell::new(format!("{}{}", "  ".repeat(row.depth), row.name)),
             Cell::new(&row.state).fg(colour(row)),
@@ -156,6 +210,9 @@ fn resources(overview: &Overview, look: Look, out: &mut String) {
         ]);
     }
     out.push_str(&finished(&table));
+    if !folded.is_empty() {
+        out.push_str(&format!("  and {} working connections to remote nodes\n", folded.len()));
+    }
 }
 
 /// What stands in the last column: the agent or kind, and notes.
@@ -185,7 +242,14 @@ pub fn places(row: &ResourceRow) -> String {
         "Promoted" if row.state != "Promoted" => format!("{} (promoted)", p.node),
         _ => p.node.clone(),
     };
-    row.places.iter().map(place).collect::<Vec<_>>().join(" ")
+    let places: Vec<String> = row.places.iter().map(place).collect();
+    // Places with a remark stay in full.
+    let (plain, marked): (Vec<&str>, Vec<&str>) =
+        places.iter().map(String::as_str).partition(|place| !place.ends_with(')'));
+    if plain.len() <= FEW {
+        return places.join(" ");
+    }
+    format!("{} {}", marked.join(" "), node_list(plain, " ")).trim_start().to_string()
 }
 
 /// Since when the whole of it runs.

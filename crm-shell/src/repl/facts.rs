@@ -50,7 +50,7 @@ impl Facts {
             .filter(|o| o.kind != Kind::Node)
             .map(|o| (o.kind, o.id.to_string()))
             .collect();
-        self.nodes = configuration.node_names();
+        self.nodes = configuration.all_node_names();
         let of_kind = |kind: Kind| {
             objects
                 .iter()

@@ -1,8 +1,9 @@
 //! Commands about what would happen, and why things are as they are.
 
-use crm_core::cib::remote::remove_remote_nodes;
+use crm_core::cib::remote::{remote_resources, remove_remote_nodes};
 use crm_language::is_member;
 use crm_language::message::Message;
+use crm_tools::problems::Daemon;
 
 use crate::command::Call;
 use crate::editor::{self, open};
@@ -63,7 +64,11 @@ fn troubles_about(session: &mut Session, name: &str) -> Vec<String> {
 /// The CIB as it is now. While it stays the same, further questions reuse what was read of it.
 fn current(session: &mut Session) -> Result<&Snapshot, Failure> {
     let mut cib = session.access.cib()?;
-    if session.access.is_live() {
+    let has_remote_nodes =
+        cib.child("configuration").is_some_and(|all| !remote_resources(all).is_empty());
+    if has_remote_nodes
+        && Daemon::ask(session.access.as_mut()).is_some_and(|d| d.ignores_remote_nodes())
+    {
         remove_remote_nodes(&mut cib);
     }
     session.asked_about.take_if(|known| **known != cib);
@@ -114,7 +119,7 @@ fn known_nodes(
 ) -> Result<Vec<String>, Failure> {
     let editor = open(session)?;
     for (at, name) in names.iter().enumerate() {
-        if editor.now.find_node(name).is_none() {
+        if !editor.now.has_node(name) {
             return Err(Message::error(format!("node {name} not found"))
                 .at(call.place(at + 1))
                 .into());

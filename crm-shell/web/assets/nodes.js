@@ -24,7 +24,10 @@ import {
 export function nodesPage(root, signal, [name]) {
   if (name) return nodePage(root, signal, name);
   watch(signal, (overview) => {
-    const rows = overview.nodes.map((node) => [
+    // Members first, then the remote nodes that need attention.
+    const rank = (/** @type {NodeRow} */ node) => (node.remote ? 1 + Number(node.available) : 0);
+    const nodes = overview.nodes.toSorted((a, b) => rank(a) - rank(b));
+    const rows = nodes.map((node) => [
       span("name", icon("node"), nodeLink(node.name), node.coordinator && span("tag", "DC")),
       [nodeBadge(node), node.why && div("muted", node.why)],
       node.runs.length,
@@ -60,7 +63,8 @@ function nodePage(root, signal, name) {
       heading(
         [name, nodeBadge(node), node.coordinator && span("tag", "DC")],
         span("list", linkStates(node, overview), node.version && span("", `crm ${node.version}`)),
-        h("a", { class: "button", href: path("configuration", "edit", "node", name) }, icon("edit"), "Edit"),
+        !node.remote &&
+          h("a", { class: "button", href: path("configuration", "edit", "node", name) }, icon("edit"), "Edit"),
       ),
       div(
         "actions toolbar",

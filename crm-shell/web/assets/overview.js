@@ -5,6 +5,7 @@ import { session } from "./api.js";
 import { clientStrip, machineControls, watchDemo } from "./demo.js";
 import { div, h, span, update } from "./dom.js";
 import { live, watch } from "./live.js";
+import { attachmentText, isFolded, remoteCard } from "./remote.js";
 import {
   badge,
   card,
@@ -166,6 +167,7 @@ function resourceItems(list, overview, node) {
 /** @param {NodeRow} node @param {Overview} overview */
 export function linkStates(node, overview) {
   if (node.name === overview.node) return span("", "Serves this page");
+  if (node.remote) return span("", attachmentText(node.remote));
   const links = overview.links.filter((link) => link.node === node.name);
   const state = (/** @type {Link} */ l) =>
     !l.up ? "down" : l.round_trip_ms === null ? "up" : `${l.round_trip_ms.toFixed(1)} ms`;
@@ -292,6 +294,8 @@ function sideCards({ plan, leftovers, tickets, recent }) {
 export function overviewPage(root, signal) {
   const redraw = watch(signal, (overview) => {
     const all = families(overview.resources);
+    const folded = isFolded(overview);
+    const shown = overview.nodes.filter((node) => !(folded && node.remote));
     const stopped = all.filter(({ row }) => !row.places.length);
     const inMaintenance = overview.troubles.some((problem) => problem.code === "maintenance");
     const worst = overview.troubles[0];
@@ -311,7 +315,7 @@ export function overviewPage(root, signal) {
       h("h2", { class: "hidden-label" }, "Nodes"),
       div(
         "nodes",
-        overview.nodes.map((node) => nodeCard(node, overview, all)),
+        shown.map((node) => nodeCard(node, overview, all)),
         stopped.length > 0 &&
           h(
             "section",
@@ -320,6 +324,7 @@ export function overviewPage(root, signal) {
             resourceItems(stopped, overview),
           ),
       ),
+      div("", folded && remoteCard(overview)),
       div(
         "",
         !all.length &&

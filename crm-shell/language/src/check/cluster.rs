@@ -1,29 +1,15 @@
 //! What the cluster refuses although every object is well formed: the scheduler is asked, as
 //! `crm_verify` asks it.
 
-use crm_core::cib::remote::remote_resources;
 use crm_core::cib::{Element, upgrade};
 use crm_core::rules::Moment;
 use crm_core::scheduler::model::{Severity, Subject};
 use crm_core::scheduler::{self, Input};
-use crm_core::trouble::Kind as Trouble;
 
 use crate::Kind;
 use crate::configuration::Configuration;
 
 use super::Finding;
-
-/// The resources that make a remote or guest node, which a running cluster would ignore. Those that did so `before`
-/// do not stand in the way of other changes.
-pub fn remote_nodes(configuration: &Configuration, before: Option<&Configuration>) -> Vec<Finding> {
-    let known = before.map(|before| remote_resources(before.root())).unwrap_or_default();
-    let finding = |id: &str| Finding {
-        help: Trouble::RemoteNode.remedy().map(str::to_string),
-        ..Finding::error(Trouble::RemoteNode.text(&[id])).at(Some(id))
-    };
-    let all = remote_resources(configuration.root()).into_iter();
-    all.filter(|id| !known.contains(id)).map(finding).collect()
-}
 
 /// Everything the cluster would complain about at that time; nothing as long as there is no
 /// resource.

@@ -6,7 +6,7 @@ mod meta;
 mod schema;
 mod semantic;
 
-pub use cluster::{check as cluster, remote_nodes};
+pub use cluster::check as cluster;
 pub use schema::check as schema;
 pub use semantic::{Context, check as semantic, is_common, unique, unknown_properties};
 

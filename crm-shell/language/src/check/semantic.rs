@@ -324,7 +324,7 @@ fn wrong_interval(op: &Element, advised: Option<&str>, monitors: &mut Vec<u64>) 
 
 fn constraint(configuration: &Configuration, object: &Object<'_>) -> Vec<Finding> {
     let mut out = Vec::new();
-    let nodes = configuration.node_names();
+    let nodes = configuration.all_node_names();
     let known = |n: &str| nodes.iter().any(|k| k.eq_ignore_ascii_case(n));
     let named = object.element.attr("node").into_iter().chain(
         object
@@ -399,7 +399,7 @@ fn fencing(configuration: &Configuration, object: &Object<'_>) -> Vec<Finding> {
     let mut out = Vec::new();
     for level in object.element.children() {
         if let Some(target) = level.attr("target")
-            && configuration.find_node(target).is_none()
+            && !configuration.has_node(target)
         {
             out.push(
                 Finding::warning(format!("fencing_topology: there is no node {target}"))

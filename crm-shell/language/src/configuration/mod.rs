@@ -219,6 +219,21 @@ impl Configuration {
         nodes.filter_map(|n| n.attr("uname").or(n.id())).map(str::to_string).collect()
     }
 
+    /// The same, followed by the remote, guest and bundle nodes that have no entry in `nodes`.
+    pub fn all_node_names(&self) -> Vec<String> {
+        let mut names = self.node_names();
+        let mut implied = crm_core::cib::remote::nodes(&self.root);
+        implied.retain(|node| !names.contains(&node.name));
+        names.extend(implied.into_iter().map(|node| node.name));
+        names
+    }
+
+    /// Whether there is a node with this name or id, in `nodes` or defined by a resource.
+    pub fn has_node(&self, name: &str) -> bool {
+        self.find_node(name).is_some()
+            || crm_core::cib::remote::nodes(&self.root).iter().any(|node| node.name == name)
+    }
+
     /// The value of a cluster property, whichever of its names it is set by.
     pub fn property(&self, name: &str) -> Option<&str> {
         let value = |name: &str| {

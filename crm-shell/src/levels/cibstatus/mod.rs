@@ -150,7 +150,7 @@ fn quorum(session: &mut Session, call: &Call<'_>) -> Outcome {
 
 fn known_node(session: &mut Session, call: &Call<'_>, at: usize) -> Result<String, Failure> {
     let name = call.arguments[at].text.clone();
-    if open(session)?.now.find_node(&name).is_none() {
+    if !open(session)?.now.has_node(&name) {
         let text = format!("node {name} not found");
         return Err(Message::error(text).at(call.place(at)).into());
     }

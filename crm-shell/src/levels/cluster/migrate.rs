@@ -30,6 +30,9 @@ const COROSYNC: &str = "/etc/corosync";
 const PACEMAKER: &str = "/var/lib/pacemaker/cib";
 /// Parameters that are kept out of the CIB, a directory for each resource.
 const SECRETS: &str = "/var/lib/pacemaker/lrm/secrets/cib";
+/// The key of remote nodes, and the files that can name another key or a certificate.
+const REMOTE_KEY: &str = "/etc/pacemaker/authkey";
+const PACEMAKER_SETTINGS: [&str; 2] = ["/etc/default/pacemaker", "/etc/sysconfig/pacemaker"];
 /// Pacemaker's daemons run as this user of this group, and read the CIB as it.
 const OWNER: (&str, &str) = ("hacluster", "haclient");
 /// Their daemons, as the kernel names them, and their units.
@@ -91,6 +94,7 @@ pub fn import(session: &mut Session, call: &Call<'_>) -> Outcome {
                 _ => session.warn(remark),
             }
         }
+        document.iter().for_each(|document| check_remote_nodes(session, document));
         end_theirs(session, document.as_ref().ok())?;
         take_key(session, &theirs.key)?;
         init::make(&paths::cluster_conf(), 0o644, text.as_bytes())?;
@@ -113,6 +117,31 @@ pub fn import(session: &mut Session, call: &Call<'_>) -> Outcome {
     }
     daemon::wait_idle(session)?;
     bring(session, document?, &theirs.cib)
+}
+
+/// Remote hosts keep their daemon and their key. Every member needs that key, or its certificate.
+fn check_remote_nodes(session: &mut Session, document: &Element) {
+    let nodes = document.child("configuration").map(cib::remote::nodes).unwrap_or_default();
+    if nodes.is_empty() {
+        return;
+    }
+    let names = crm_tools::render::names::node_list(nodes.iter().map(|node| &*node.name), ", ");
+    session.note(format!(
+        "the remote and guest nodes ({names}) need no change. They are shown as offline until 'crm maintenance off' \
+         reconnects them; their services keep running"
+    ));
+    let settings = PACEMAKER_SETTINGS.map(|path| std::fs::read_to_string(path).unwrap_or_default());
+    let mut lines = settings
+        .iter()
+        .flat_map(|text| text.lines())
+        .filter(|line| !line.trim_start().starts_with('#'));
+    let is_elsewhere = lines
+        .any(|line| line.contains("PCMK_authkey_location=") || line.contains("PCMK_key_file="));
+    if !is_elsewhere && !Path::new(REMOTE_KEY).exists() {
+        session.warn(format!(
+            "{REMOTE_KEY} does not exist, so this node cannot connect to them: copy it from a remote host"
+        ));
+    }
 }
 
 /// Their document, without the status.

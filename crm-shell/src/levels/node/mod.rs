@@ -1,8 +1,9 @@
 //! Nodes.
 
 use crm_api::proto::{AttributeUpdate, CleanupRequest, FenceRequest};
-use crm_core::cib::Element;
-use crm_core::cib::attributes::{AttributeChange, set_attribute};
+use crm_core::cib::attributes::{AttributeChange, set_attribute, set_utilization};
+use crm_core::cib::{Element, remote};
+use crm_core::scalar::is_true;
 use crm_language::message::Message;
 use crm_language::{Style, pair};
 use crm_tools::access::AccessError;
@@ -157,10 +158,10 @@ fn this_node(session: &mut Session) -> Result<String, Failure> {
 
 fn check_node(session: &mut Session, name: &str, what: &str) -> Outcome {
     let editor = open(session)?;
-    if editor.now.find_node(name).is_some() {
+    if editor.now.has_node(name) {
         return Ok(());
     }
-    let names = editor.now.node_names();
+    let names = editor.now.all_node_names();
     let near = crm_language::vocabulary::nearest(name, names.iter().map(String::as_str));
     let mut message = Message::error(format!("{what}: there is no node '{name}'"));
     message.help = near.map(|n| format!("did you mean '{n}'?"));
@@ -193,7 +194,11 @@ fn show(session: &mut Session, call: &Call<'_>) -> Outcome {
     let editor = open(session)?;
     let status = editor.base.child("status");
     let mut out = String::new();
-    let nodes = editor.now.root().child("nodes").into_iter().flat_map(Element::children);
+    let mut configuration = editor.now.root().clone();
+    for node in remote::nodes(editor.now.root()) {
+        remote::add_entry(&mut configuration, &node.name);
+    }
+    let nodes = configuration.child("nodes").into_iter().flat_map(Element::children);
     let name_of =
         |node: &&Element| node.attr("uname").or(node.id()).unwrap_or_default().to_string();
     let mut nodes: Vec<&Element> = nodes.collect();
@@ -207,8 +212,10 @@ fn show(session: &mut Session, call: &Call<'_>) -> Outcome {
         let id = node.id().unwrap_or_default();
         let label = if id == name { name.clone() } else { format!("{name}({id})") };
         let state = status.and_then(|s| s.children().find(|n| n.attr("uname") == Some(&name)));
-        let online = state
-            .is_some_and(|s| s.attr("crmd") == Some("online") && s.attr("join") == Some("member"));
+        let online = state.is_some_and(|s| match kind {
+            "remote" => is_true(s.attr("in_ccm")),
+            _ => s.attr("crmd") == Some("online") && s.attr("join") == Some("member"),
+        });
         let offline = if online { "" } else { "(offline)" };
         out.push_str(&format!("{label}: {kind}{offline}\n"));
         if let Some(description) = node.attr("description") {
@@ -265,7 +272,7 @@ fn status(session: &mut Session, _call: &Call<'_>) -> Outcome {
 fn targets(session: &mut Session, call: &Call<'_>) -> Result<Vec<String>, Failure> {
     let words = call.texts();
     if words.iter().any(|w| w == "--all") {
-        return Ok(open(session)?.now.node_names());
+        return Ok(open(session)?.now.all_node_names());
     }
     let names: Vec<String> = words
         .into_iter()
@@ -403,6 +410,16 @@ pub fn delete(session: &mut Session, call: &Call<'_>) -> Outcome {
     session.editor = None;
     check_node(session, &node, "delete")?;
     let editor = open(session)?;
+    if let Some(found) = remote::nodes(editor.now.root()).iter().find(|found| found.name == node) {
+        let resource = found.resource.id().unwrap_or_default();
+        return Err(Message::error(format!(
+            "cannot delete {node}: the resource {resource} defines it"
+        ))
+        .help(format!(
+            "run 'crm resource stop {resource}' and 'crm configure delete {resource}' first"
+        ))
+        .into());
+    }
     let state = editor
         .base
         .child("status")
@@ -489,11 +506,25 @@ fn utilization(session: &mut Session, call: &Call<'_>) -> Outcome {
     let (node, action, name) = (words[0].clone(), words[1].as_str(), words[2].clone());
     check_node(session, &node, "utilization")?;
     let id = open(session)?.now.find_node(&node).map(|o| o.id.to_string()).unwrap_or(node.clone());
+    // A remote node has the ID of its connection, and may have no entry in `nodes` yet.
+    let is_remote = remote::is_node(&open(session)?.base, &node);
     match (action, words.get(3).cloned()) {
+        ("set", value @ Some(_)) | ("delete", value @ None) if is_remote => {
+            let (node, name, value) = (node.as_str(), name.as_str(), value.as_deref());
+            let change = AttributeChange { node, name, value, ..AttributeChange::default() };
+            crate::lifecycle::commit(session, |cib| _ = set_utilization(cib, &change))
+        }
         ("show", None) => {
             let editor = open(session)?;
-            let Some(value) = editor.now.value(&id, "utilization", &name).map(str::to_string)
-            else {
+            let value = match is_remote {
+                true => editor.now.find_node(&node).and_then(|entry| {
+                    let sets = entry.element.children_named("utilization");
+                    let mut pairs = sets.flat_map(Element::children);
+                    pairs.find(|pair| pair.attr("name") == Some(&name))?.attr("value")
+                }),
+                false => editor.now.value(&id, "utilization", &name),
+            };
+            let Some(value) = value.map(str::to_string) else {
                 return Err(Message::error(format!("{node}: {name} not found"))
                     .at(call.place(2))
                     .into());

@@ -39,7 +39,7 @@ fn forget(session: &mut Session, call: &Call<'_>, failed_only: bool) -> Outcome 
     for (at, word) in words.iter().enumerate() {
         if at == 0 && !named(&editor.now, word).is_empty() {
             ids = named(&editor.now, word);
-        } else if editor.now.find_node(word).is_some() {
+        } else if editor.now.has_node(word) {
             request.node = word.clone();
         } else if at == 0 {
             return Err(not_found(word, call, at));
@@ -74,7 +74,7 @@ pub(super) fn failcount(session: &mut Session, call: &Call<'_>) -> Outcome {
     let editor = open(session)?;
     let ids = targets(&editor.now, id, call, 0)?;
     let inside = primitives(editor, id);
-    if editor.now.find_node(node).is_none() {
+    if !editor.now.has_node(node) {
         return Err(Message::error(format!("node {node} not found")).at(call.place(2)).into());
     }
     match action {

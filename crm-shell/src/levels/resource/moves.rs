@@ -50,14 +50,14 @@ fn moving(session: &mut Session, call: &Call<'_>) -> Result<Moving, Failure> {
         let iso =
             word.starts_with('P') && word.len() > 1 && word.chars().any(|c| c.is_ascii_digit());
         let duration = iso || plain_time(&word).is_some();
-        if editor.now.find_node(&word).is_some() {
+        if editor.now.has_node(&word) {
             out.node = Some(word);
         } else if duration || word.contains('-') && word.contains(':') {
             out.lifetime = Some(expiry(&word)?);
         } else {
             let near = crm_language::vocabulary::nearest(
                 &word,
-                editor.now.node_names().iter().map(String::as_str).collect::<Vec<_>>(),
+                editor.now.all_node_names().iter().map(String::as_str).collect::<Vec<_>>(),
             )
             .map(str::to_string);
             let mut message =

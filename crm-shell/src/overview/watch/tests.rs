@@ -17,6 +17,7 @@ fn node(name: &str, state: &str, why: Option<&str>) -> NodeRow {
         version: None,
         since: Some(940),
         runs: Vec::new(),
+        remote: None,
     }
 }
 

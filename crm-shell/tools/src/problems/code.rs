@@ -90,7 +90,7 @@ codes! {
     OperationFailed "operation-failed" Warning Resource
         "An operation has failed, and the failure has not been cleaned up.";
     ResourceUnsupported "resource-unsupported" Warning Resource
-        "The resource defines a remote or guest node, which the cluster ignores.";
+        "The resource defines a remote or guest node, which the cluster ignores until every member is upgraded.";
     FenceDeviceStopped "fence-device-stopped" Warning Resource
         "A fence device is not running, so nothing monitors it.";
     NoFenceDevice "no-fence-device" Warning Cluster

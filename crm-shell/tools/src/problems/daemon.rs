@@ -31,6 +31,12 @@ impl Daemon {
         self.reply.as_ref().ok()
     }
 
+    /// Whether the cluster plans without its remote and guest nodes, because a member's release predates them.
+    pub fn ignores_remote_nodes(&self) -> bool {
+        let mut troubles = self.state().into_iter().flat_map(|state| &state.troubles);
+        troubles.any(|text| Kind::of(text) == Some(Kind::RemoteNode))
+    }
+
     /// The nodes that the daemon uses, and those that were added to cluster.conf since it read the file.
     pub(super) fn node_names(&self) -> Vec<String> {
         let members = self.state().into_iter().flat_map(|state| &state.members);

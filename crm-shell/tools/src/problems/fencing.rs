@@ -2,7 +2,7 @@
 
 use crm_core::devices::{Device, Devices};
 use crm_core::rules::Moment;
-use crm_core::scheduler::model::NodeKind;
+use crm_core::scheduler::model::{NodeIx, NodeKind};
 use crm_lrm::stonith::{HostCheck, host_check, is_static_host};
 
 use super::{Assessment, Code, Problem};
@@ -23,9 +23,12 @@ pub(super) fn check(it: &Assessment, now: Moment, all: &mut Vec<Problem>) {
         all.push(Problem::new(Code::NoFenceDevice, "", text, help));
     } else if several && !options.have_watchdog {
         let devices = Devices::new(&it.cib, now);
-        let nodes = it.cluster.node_order.iter().map(|&ix| &it.cluster[ix]);
-        for node in nodes.filter(|node| node.kind == NodeKind::Member) {
-            let name = &*node.name;
+        // A guest is fenced by stopping its resource.
+        let needs_device = |ix: &&NodeIx| {
+            it.cluster[**ix].kind == NodeKind::Member || it.cluster.is_plain_remote(**ix)
+        };
+        for &node in it.cluster.node_order.iter().filter(needs_device) {
+            let name = &*it.cluster[node].name;
             if !devices.iter().any(|device| may_fence(device, name)) {
                 let text = format!(
                     "no fencing device lists {name}: if it fails, its resources cannot be recovered"

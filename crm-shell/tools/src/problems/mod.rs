@@ -7,6 +7,7 @@ mod code;
 mod daemon;
 mod fencing;
 mod nodes;
+mod remote;
 mod resources;
 pub mod unfinished;
 
@@ -24,6 +25,7 @@ use crate::access::{Access, AccessError};
 
 pub use code::{Code, Scope, Severity};
 pub use daemon::Daemon;
+pub use remote::Attachment;
 
 /// Something that is not as it should be.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -68,7 +70,7 @@ pub fn worst(problems: &[Problem]) -> Option<Severity> {
 
 /// A cluster's state, what the scheduler would do about it, and its problems.
 pub struct Assessment {
-    /// The document, without the remote nodes that a running cluster ignores.
+    /// The document. It lacks the remote nodes while an older member makes the cluster ignore them.
     pub cib: Element,
     /// The current state.
     pub cluster: Arc<Cluster>,
@@ -84,7 +86,7 @@ impl Assessment {
     /// Assesses a document in a current schema. `daemon` is none for a file; `now` is in seconds of the epoch.
     pub fn new(cib: &Element, daemon: Option<&Daemon>, now: i64) -> Assessment {
         let mut cib = cib.clone();
-        if daemon.is_some() {
+        if daemon.is_some_and(Daemon::ignores_remote_nodes) {
             remove_remote_nodes(&mut cib);
         }
         let moment = Moment { epoch: now, offset: 0 };

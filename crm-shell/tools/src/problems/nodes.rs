@@ -91,7 +91,7 @@ fn membership(it: &Assessment, ix: NodeIx, conf: &str) -> Option<Problem> {
     } else if node.online || node.kind == NodeKind::Ping {
         return None;
     } else if node.is_remote() {
-        (Code::NodeOffline, format!("{name} is offline: its remote connection is not running"))
+        return super::remote::offline(&it.cluster, ix);
     } else {
         return Some(offline(name, conf));
     };

@@ -7,7 +7,9 @@ use crm_core::scalar::is_true;
 use crm_core::scheduler::model::{Cause, NodeIx, Role, RscIx, Task, View as _};
 use crm_core::transition::OpKey;
 
+use super::remote::awaits_guest;
 use super::{Assessment, Code, Problem};
+use crate::render::names::node_list;
 use crate::render::report::{Style, write_text};
 use crate::render::status::{View, configured_role, failure_items, failures_element, printable_id};
 
@@ -27,7 +29,8 @@ pub(super) fn check(it: &Assessment, all: &mut Vec<Problem>) {
     let probes = probes(it);
     for &top in &cluster.top {
         let mut services: Vec<Service<'_>> = Vec::new();
-        for leaf in cluster.leaves(top).into_iter().filter(|&leaf| cluster[leaf].is_primitive()) {
+        let counts = |&leaf: &RscIx| cluster[leaf].is_primitive() && !awaits_guest(cluster, leaf);
+        for leaf in cluster.leaves(top).into_iter().filter(counts) {
             let name = printable_id(&cluster[leaf]);
             match services.iter_mut().find(|service| service.name == name) {
                 Some(service) => service.leaves.push(leaf),
@@ -94,7 +97,7 @@ fn is_enabled(it: &Assessment, rsc: RscIx) -> bool {
 
 fn names(it: &Assessment, nodes: impl IntoIterator<Item = NodeIx>) -> String {
     let names: BTreeSet<&str> = nodes.into_iter().map(|node| &*it.cluster[node].name).collect();
-    names.into_iter().collect::<Vec<_>>().join(", ")
+    node_list(names, ", ")
 }
 
 impl Service<'_> {
@@ -167,7 +170,7 @@ impl Service<'_> {
             return self.explained(Code::ResourceStopped, text);
         }
         if let Some(nodes) = probes.filter(|_| active().next().is_none()) {
-            let nodes = nodes.iter().copied().collect::<Vec<_>>().join(", ");
+            let nodes = node_list(nodes.iter().copied(), ", ");
             let text = format!("{name} is being probed on {nodes}: it may already be running");
             return Problem::new(Code::ResourceProbing, name, text, WATCH);
         }
@@ -240,7 +243,9 @@ impl Service<'_> {
         }
         let shown = groups.iter().take(REASONS);
         let mut parts: Vec<String> = shown
-            .map(|((head, tail), nodes)| format!("{head}{}{tail}", nodes.join(", ")))
+            .map(|((head, tail), nodes)| {
+                format!("{head}{}{tail}", node_list(nodes.iter().copied(), ", "))
+            })
             .collect();
         if groups.len() > REASONS {
             parts.push("...".into());

@@ -154,7 +154,7 @@ struct Prediction {
 fn predict(call: &Call, cib: &Element) -> Result<Prediction> {
     let (action, target, user) = (call.text("action"), call.text("target"), &call.identity.user);
     let is_fencing = matches!(action, "fence" | "confirm-fencing");
-    if is_fencing && Configuration::new(cib).find_node(target).is_none() {
+    if is_fencing && !Configuration::new(cib).has_node(target) {
         return Err(Error::not_found(format!("there is no node {target}")));
     }
     let (mut changed, messages) = match action {

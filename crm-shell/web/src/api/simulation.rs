@@ -39,7 +39,7 @@ pub fn simulate(call: &Call) -> Result<Reply> {
         injections.operations.push(failure(&cib, resource, node));
         nodes.push(node.into());
     }
-    if let Some(node) = nodes.iter().find(|node| configuration.find_node(node).is_none()) {
+    if let Some(node) = nodes.iter().find(|node| !configuration.has_node(node)) {
         return Err(Error::not_found(format!("there is no node {node}")));
     }
     Ok(serde_json::to_value(Outlook::of(&cib, &injections, now())?.0)?.into())

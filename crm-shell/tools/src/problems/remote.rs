@@ -1,0 +1,103 @@
+//! Remote, guest and bundle nodes: how each is attached, and why one is offline.
+
+use std::fmt;
+
+use crm_core::scheduler::model::{Cluster, NodeIx, Role, RscIx};
+use serde::Serialize;
+
+use super::{Code, Problem};
+use crate::render::status::configured_role;
+
+/// How a node that is not a member is attached to the cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Attachment {
+    /// `remote`, `guest` or `bundle`.
+    pub kind: &'static str,
+    /// The member that holds the connection.
+    pub holder: Option<String>,
+    /// The virtual machine or container of a guest or bundle node.
+    pub container: Option<String>,
+    /// The node that runs the container.
+    pub host: Option<String>,
+    /// The reason of the connection's most recent failure, while the node is offline.
+    pub failure: Option<String>,
+}
+
+impl Attachment {
+    /// None for a member.
+    pub fn of(cluster: &Cluster, node: NodeIx) -> Option<Attachment> {
+        cluster[node].is_remote().then_some(())?;
+        let (connection, container) = (cluster[node].connection, cluster.guest_container(node));
+        let place =
+            |rsc: Option<RscIx>| Some(cluster[*cluster[rsc?].active_on.first()?].name.to_string());
+        let kind = match container {
+            None => "remote",
+            Some(container) if cluster.bundle_of(container).is_some() => "bundle",
+            Some(_) => "guest",
+        };
+        Some(Attachment {
+            kind,
+            holder: place(connection),
+            container: container.map(|rsc| cluster[rsc].id.to_string()),
+            host: place(container),
+            failure: connection
+                .filter(|_| !cluster[node].online)
+                .and_then(|rsc| failure(cluster, rsc)),
+        })
+    }
+}
+
+impl fmt::Display for Attachment {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "a {} node", self.kind)?;
+        match (&self.container, &self.host) {
+            (Some(container), Some(host)) => write!(f, " in {container} on {host}")?,
+            (Some(container), None) => write!(f, " in {container}, which is stopped")?,
+            (None, _) => {}
+        }
+        match (&self.failure, &self.holder) {
+            (Some(reason), _) => write!(f, "; its connection has failed: {reason}"),
+            (None, Some(holder)) => write!(f, "; {holder} holds its connection"),
+            (None, None) => write!(f, "; no member is connected to it"),
+        }
+    }
+}
+
+fn failure(cluster: &Cluster, connection: RscIx) -> Option<String> {
+    let failed = cluster.failed_ops.iter().filter(|f| cluster[f.history].rsc == Some(connection));
+    let operations = failed.filter_map(|f| cluster[f.history].ops.get(f.op));
+    let reasons =
+        operations.filter_map(|op| Some((op.last_change, op.rare().exit_reason.as_deref()?)));
+    reasons.filter(|(_, reason)| !reason.is_empty()).max().map(|(_, reason)| reason.to_string())
+}
+
+/// Whether a resource is the implicit connection to a guest that does not run. The guest's own problem covers that.
+pub(super) fn awaits_guest(cluster: &Cluster, rsc: RscIx) -> bool {
+    let node = cluster.node_named(&cluster[rsc].id).filter(|&n| cluster[n].connection == Some(rsc));
+    let container = node.and_then(|node| cluster.guest_container(node));
+    container.is_some_and(|container| cluster[container].active_on.is_empty())
+}
+
+/// The problem of a node that is offline, unless its connection is disabled or its guest does not run.
+pub(super) fn offline(cluster: &Cluster, node: NodeIx) -> Option<Problem> {
+    let is_expected = |rsc: RscIx| {
+        configured_role(&cluster[rsc]) == Some(Role::Stopped) || awaits_guest(cluster, rsc)
+    };
+    if cluster[node].connection.is_some_and(is_expected) {
+        return None;
+    }
+    let name = &*cluster[node].name;
+    let (text, help) = match Attachment::of(cluster, node)?.failure {
+        Some(reason) => (
+            format!("{name} is offline: {reason}"),
+            format!(
+                "check the remote daemon on {name}, its key and its port; 'crm why {name}' has the details"
+            ),
+        ),
+        None => (
+            format!("{name} is offline: its remote connection is not running"),
+            format!("'crm why {name}' has the details"),
+        ),
+    };
+    Some(Problem::new(Code::NodeOffline, name, text, help))
+}

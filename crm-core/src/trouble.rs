@@ -76,6 +76,9 @@ kinds! {
     FencingOff: "fencing is off: a service may run twice if a node hangs or its service is slow to stop", DEFINE_DEVICE;
     /// Lost nodes are believed to be off.
     FencingOffAlone: "fencing is off: a lost node may still run what is started elsewhere", DEFINE_DEVICE;
+    /// The Corosync engine has no leases that could replace fencing.
+    NeedsFencing: "resources are not managed: on the Corosync engine the cluster needs a fence device or a watchdog, \
+                   and stonith-enabled is false", DEFINE_DEVICE;
     /// No device has done it.
     CannotBeFenced: "{} cannot be fenced: {}",
         Some("repair the device, or power the node off yourself and confirm that: 'crm node clearstate NODE'");

@@ -141,7 +141,10 @@ impl Driver {
             }
             notice = notices.next() => Some(match notice {
                 SupervisionInput::Stop => Input::Stop,
-                SupervisionInput::Watchdog(watchdog) => Input::Watchdog(watchdog),
+                SupervisionInput::Watchdog(watchdog) => {
+                    self.parts.group.engine().set_watchdog(watchdog.armed);
+                    Input::Watchdog(watchdog)
+                }
             }),
             () = self.alarm.rings() => Some(Input::Tick),
         })

@@ -1,10 +1,11 @@
 //! The interface to the group communication engine: membership views, totally ordered messages and quorum.
 //!
-//! The rest of the daemon uses only [`Engine`] and [`EventStream`]. [`ring`] implements them with our Totem ring. Any
-//! other implementation must keep the guarantees of [`crm_messaging::group`]. In particular, it must report gaps, use
+//! The rest of the daemon uses only [`Engine`] and [`EventStream`]. [`ring`] implements them with our Totem ring, and
+//! [`corosync`] with a running Corosync. Every implementation must keep the guarantees of [`crm_messaging::group`]. In particular, it must report gaps, use
 //! ring IDs that only increase, and end a quorate view promptly, because commits and leases depend on these.
 //! [`corosync_api`] is an optional layer on top of an engine, with the same interface.
 
+pub mod corosync;
 pub mod corosync_api;
 pub mod ring;
 
@@ -59,6 +60,10 @@ pub trait Engine: Send + Sync {
 
     /// Applies new failure detection timeouts.
     fn set_timing(&self, timing: Timing);
+
+    /// This node's watchdog is armed with this timeout, or not at all. An engine that does not end a quorum promptly must
+    /// then withhold a view until the lost nodes have stopped feeding theirs.
+    fn set_watchdog(&self, _timeout: Option<Duration>) {}
 
     /// Begins a change of the node list. [`Event::Counts`] reports when it is in force.
     fn set_nodes(&self, nodes: Nodes);

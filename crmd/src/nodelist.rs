@@ -6,7 +6,7 @@
 
 use std::path::{Path, PathBuf};
 
-use crm_messaging::config::ClusterConf;
+use crm_messaging::config::{ClusterConf, EngineKind};
 use crm_messaging::engine::{Nodes, has_agreed_to, list_that_counts};
 use crmd_core::controller::Listing;
 use crmd_core::files;
@@ -65,7 +65,8 @@ pub fn recover(config: &Path, state: &Path) -> Result<Option<ClusterConf>, Strin
         return Ok(None);
     }
     if let (Some(wanted), Some(present)) = (read(&next(state)), read(config)) {
-        let agreed = has_agreed_to(state, wanted.list);
+        // On Corosync the prepared file itself is this node's agreement.
+        let agreed = present.engine == EngineKind::Corosync || has_agreed_to(state, wanted.list);
         match recovery(present.list, wanted.list, list_that_counts(state), agreed) {
             Recovery::Finish => return finish(config, state).map(|()| None),
             Recovery::Continue => return Ok(Some(wanted)),

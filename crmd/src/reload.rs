@@ -7,7 +7,7 @@
 
 use std::path::{Path, PathBuf};
 
-use crm_messaging::config::{ClusterConf, LoggingConf, TotemConf};
+use crm_messaging::config::{ClusterConf, EngineKind, LoggingConf, TotemConf};
 use crm_messaging::group::ListId;
 use crm_messaging::totem::Timing;
 use crmd_core::files;
@@ -111,7 +111,7 @@ impl InForce {
         let nodes = self.conf.nodes.len();
         let before = Timing::from_conf(&self.conf.totem, nodes);
         let now = Timing::from_conf(&new.totem, nodes);
-        if before != now {
+        if before != now && self.conf.engine == EngineKind::Ring {
             change.taken.extend(time_changes(&before, &now));
             set_timing(now);
         }
@@ -185,6 +185,11 @@ fn needing_restart(old: &ClusterConf, new: &ClusterConf) -> Vec<String> {
     differs("quorum.last_man_standing", was.last_man_standing != is.last_man_standing, votes);
     differs("quorum.allow_downscale", was.downscale_to != is.downscale_to && same_list, votes);
     differs("quorum.device", old.device != new.device && same_list, votes);
+    differs(
+        "system.engine",
+        old.engine != new.engine,
+        "nodes on different engines do not see each other",
+    );
     differs("system.corosync_api", old.corosync_api != new.corosync_api, sockets);
     differs(
         "system.sched_rr",

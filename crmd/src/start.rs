@@ -1,5 +1,6 @@
 //! From configuration, key and state on disk to a running daemon.
 
+use std::hash::{BuildHasher as _, RandomState};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -9,7 +10,7 @@ use std::time::Duration;
 use crm_lrm::alerts::Alerts;
 use crm_lrm::{BuiltIn, Lrm, LrmConfig};
 use crm_messaging::config::{
-    AuthKey, ClusterConf, LoggingConf, Severity, find_local, local_addresses,
+    AuthKey, ClusterConf, EngineKind, LoggingConf, Severity, find_local, local_addresses,
 };
 use crm_messaging::door::Tokens;
 use crm_messaging::engine::EngineConfig;
@@ -251,7 +252,9 @@ fn start(carried: Carried, link: Guardian) -> Result<End, String> {
     let mut ring =
         EngineConfig::new(&conf, local.id, key, places.state.clone()).map_err(|e| e.to_string())?;
     ring.last_ring = replica.mark().era.seq;
-    let device = Follower::new(&conf, local.id, places.config.with_file_name("witness.pem"));
+    let device = (conf.engine == EngineKind::Ring)
+        .then(|| Follower::new(&conf, local.id, places.config.with_file_name("witness.pem")))
+        .flatten();
     let api =
         conf.corosync_api.then(|| corosync_api::bind(&conf, local.id, &ring.nodes, &places.run));
     let api = api.transpose().unwrap_or_else(|error| {
@@ -319,10 +322,14 @@ async fn serve(
     let cib_directory = places.state.join("cib");
     let disk = Disk::start(&cib_directory, places.state.join("secrets"))?;
     let (key, peers) = (ring.key.clone(), ring.nodes.clone());
-    let local = peers.iter().find(|peer| peer.id == ring.local);
+    let kind = in_force.conf().engine;
+    let local = peers.iter().find(|peer| peer.id == ring.local && kind == EngineKind::Ring);
     let join_address = local.and_then(|peer| peer.addresses.first().copied());
     let local = ring.local;
-    let mut connection = engine::ring::start(ring, device).map_err(|e| e.to_string())?;
+    let mut connection = match kind {
+        EngineKind::Ring => engine::ring::start(ring, device).map_err(|e| e.to_string())?,
+        EngineKind::Corosync => engine::corosync::start(&ring, RandomState::new().hash_one(node))?,
+    };
     if let Some(api) = api {
         connection = corosync_api::start(connection, api, local, peers.clone())
             .map_err(|e| format!("cannot start the thread for Corosync's client API: {e}"))?;

@@ -477,6 +477,11 @@ const SYSTEM: Kind = Kind {
             "`yes` serves Corosync's client API, which [cluster file systems](../guide/cluster-fs.md) need; `no` by \
              default. Not in corosync",
         ),
+        works(
+            "engine",
+            "`ring` (default): the daemon's own ring; `corosync`: [a Corosync that runs beside the \
+             daemon](../guide/corosync-engine.md). All nodes need the same value. Not in corosync",
+        ),
         none("priority", "set `Nice=` in the daemon's systemd unit"),
         none("move_to_root_cgroup", "the daemon stays in the cgroup that systemd assigns"),
         none("qb_ipc_type", NOT_IPC),

@@ -30,7 +30,9 @@ pub use edit::{with_name, with_nodes};
 pub use local::{LocalError, find_local, local_addresses};
 pub use model::ClusterConf;
 pub use reference::reference;
-pub use sections::{IpVersion, LoggingConf, Multicast, NodeConf, Profile, SecurityConf, TotemConf};
+pub use sections::{
+    EngineKind, IpVersion, LoggingConf, Multicast, NodeConf, Profile, SecurityConf, TotemConf,
+};
 
 /// The port of a ring where the file names none, as corosync's.
 pub const DEFAULT_PORT: u16 = 5405;

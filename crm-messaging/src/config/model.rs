@@ -4,8 +4,8 @@ use std::path::Path;
 
 use super::reader::Reader;
 use super::{
-    ConfigError, DeviceConf, Diagnostic, LoggingConf, NodeConf, SecurityConf, Severity, TotemConf,
-    check, syntax,
+    ConfigError, DeviceConf, Diagnostic, EngineKind, LoggingConf, NodeConf, SecurityConf, Severity,
+    TotemConf, check, syntax,
 };
 use crate::group::{ListId, NodeId};
 use crate::quorum::{QuorumConfig, QuorumOptions};
@@ -35,6 +35,8 @@ pub struct ClusterConf {
     pub realtime: bool,
     /// Section `system`: the daemon serves Corosync's client API.
     pub corosync_api: bool,
+    /// Section `system`: the group communication engine.
+    pub engine: EngineKind,
     /// What does not do what the file says, or is doubtful.
     pub warnings: Vec<Diagnostic>,
     path: String,
@@ -81,6 +83,11 @@ impl ClusterConf {
         };
         let mut reader = Reader::default();
         check::check(&root, &mut reader.remarks);
+        let engine = reader.engine(&root);
+        if engine == EngineKind::Corosync {
+            // Corosync implements the settings that the ring lacks.
+            reader.remarks.retain(|remark| remark.severity == Severity::Warning);
+        }
         let mut totem = reader.totem(&root);
         totem.multicast = reader.multicast(&root, totem.first_name());
         let nodes = reader.nodes(&root);
@@ -108,6 +115,7 @@ impl ClusterConf {
             security,
             realtime,
             corosync_api,
+            engine,
             warnings: reader.remarks,
             path: path.to_owned(),
             text: text.to_owned(),

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use super::syntax::{Section, Setting};
 use super::{
-    DEFAULT_PORT, Diagnostic, IpVersion, LoggingConf, MAX_LINKS, NodeConf, Profile, SecurityConf,
-    TotemConf,
+    DEFAULT_PORT, Diagnostic, EngineKind, IpVersion, LoggingConf, MAX_LINKS, NodeConf, Profile,
+    SecurityConf, TotemConf,
 };
 use crate::group::{ListId, NodeId};
 use crate::totem::wire::MAX_NODES;
@@ -173,6 +173,29 @@ impl Reader {
 
     pub(super) fn corosync_api(&mut self, root: &Section) -> bool {
         root.named("system").fold(false, |value, system| self.flag(system, "corosync_api", value))
+    }
+
+    /// A wrong value is an error: nodes on different engines do not see each other.
+    pub(super) fn engine(&mut self, root: &Section) -> EngineKind {
+        let last = |key| root.named("system").filter_map(|system| system.setting(key)).last();
+        let Some(setting) = last("engine") else { return EngineKind::Ring };
+        match setting.value.as_str() {
+            "ring" => EngineKind::Ring,
+            "corosync" => {
+                if let Some(api) =
+                    last("corosync_api").filter(|_| Reader::default().corosync_api(root))
+                {
+                    let message = "`corosync_api` cannot be used with `engine: corosync`, because \
+                                   Corosync serves its clients itself; remove this line";
+                    self.error(api, message);
+                }
+                EngineKind::Corosync
+            }
+            _ => {
+                self.error(setting, "`engine` is `ring` or `corosync`");
+                EngineKind::Ring
+            }
+        }
     }
 
     pub(super) fn security(&mut self, root: &Section) -> SecurityConf {

@@ -138,3 +138,13 @@ pub struct SecurityConf {
     /// It writes configuration files.
     pub allow_remote_copy: bool,
 }
+
+/// What provides membership, ordered messages and quorum (`system.engine`).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum EngineKind {
+    /// The daemon's own ring.
+    #[default]
+    Ring,
+    /// A Corosync that runs beside the daemon.
+    Corosync,
+}

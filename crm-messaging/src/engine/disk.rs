@@ -71,6 +71,26 @@ pub(super) fn load(
     Ok((first, upto))
 }
 
+/// Reserves the ring numbers with which another engine starts. All engines share the file, so that eras stay ordered
+/// when a cluster changes its engine. `last_ring` is a ring that this node is known to have been in, or 0.
+///
+/// # Errors
+/// The file cannot be read or written.
+pub fn reserve_ring_numbers(
+    state_dir: &Path,
+    last_ring: u64,
+) -> Result<std::ops::Range<u64>, StartError> {
+    load(state_dir, last_ring, SystemTime::now()).map(|(first, upto)| first..upto)
+}
+
+/// Stores that ring numbers below `upto` may be used.
+///
+/// # Errors
+/// The file cannot be written.
+pub fn store_ring_number(state_dir: &Path, upto: u64) -> std::io::Result<()> {
+    store(state_dir, NUMBER, &format!("{upto}\n"))
+}
+
 /// Who counts for quorum, as far as an earlier start has stored it.
 pub(super) fn load_electorates(state_dir: &Path) -> Result<Option<Electorates>, StartError> {
     let path = state_dir.join(ELECTORATES);

@@ -115,6 +115,7 @@ fn code_of(kind: Kind) -> Code {
         Kind::MayHaveCommits | Kind::LostCopy | Kind::LostCopies => Code::ConfigurationReadOnly,
         Kind::NotStopped => Code::ResourceMultipleActive,
         Kind::NothingPrevents | Kind::FencingOff | Kind::FencingOffAlone => Code::FencingDisabled,
+        Kind::NeedsFencing => Code::NoFenceDevice,
         Kind::CannotBeFenced | Kind::NotFenced => Code::FencingFailed,
         Kind::Unconfirmed | Kind::StartedAlone | Kind::HeldUnmanaged | Kind::HeldByFailedStop => {
             Code::FencingUnconfirmed

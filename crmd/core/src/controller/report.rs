@@ -119,6 +119,7 @@ impl Controller {
         warnings.extend(cx.cib.warnings(&cx.roster));
         warnings.extend(self.commits.warning(cx));
         warnings.extend(cx.outdated_warning().or_else(|| cx.read_only_warning()));
+        warnings.extend(cx.lacks_required_fencing().then(|| Trouble::NeedsFencing.text(&[])));
         warnings.extend(self.watchdogs.warnings(cx));
         let remote = cx.document().child("configuration").map(remote_resources).unwrap_or_default();
         warnings.extend(remote.iter().map(|id| Trouble::RemoteNode.text(&[id])));

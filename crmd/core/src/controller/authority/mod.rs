@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crm_core::cib::Element;
 use crm_core::trouble::Kind as Trouble;
+use crm_messaging::config::EngineKind;
 use crm_messaging::group::{NodeId, View};
 use crm_messaging::proto::peer::Hello;
 use crm_messaging::quorum::QuorumConfig;
@@ -165,7 +166,12 @@ impl Context {
 
     /// Whether only time shows that a lost node has stopped its resources (R4).
     pub fn relies_on_leases(&self) -> bool {
-        status::relies_on_leases(self.document())
+        status::relies_on_leases(self.document()) && !self.lacks_required_fencing()
+    }
+
+    /// Whether nothing is managed, because fencing is off and the engine does not end a quorum promptly enough for leases.
+    pub fn lacks_required_fencing(&self) -> bool {
+        self.settings().conf.engine == EngineKind::Corosync && !self.is_fencing_enabled()
     }
 
     /// Whether not even time shows it, because each of two nodes keeps quorum alone.

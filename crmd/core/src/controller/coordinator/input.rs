@@ -46,20 +46,27 @@ pub(super) fn scheduler_input(cx: &Context) -> Element {
     if cx.is_outdated() {
         freeze(&mut input);
     }
+    if cx.lacks_required_fencing() {
+        override_property(&mut input, "unfenced", "maintenance-mode", "true");
+    }
     input
 }
 
 /// Makes the scheduler keep what runs, and do nothing else.
 fn freeze(input: &mut Element) {
     input.set_attr("have-quorum", "0");
+    override_property(input, "outdated", "no-quorum-policy", "freeze");
+}
+
+/// Replaces every value of a property by one in a new set.
+fn override_property(input: &mut Element, set_id: &str, name: &str, value: &str) {
     let config = input.child_or_insert("configuration").child_or_insert("crm_config");
-    let is_policy = |pair: &Element| pair.attr("name") == Some("no-quorum-policy");
-    config.children_mut().for_each(|set| set.retain(|pair| !is_policy(pair)));
+    config.children_mut().for_each(|set| set.retain(|pair| pair.attr("name") != Some(name)));
     let pair = Element::new("nvpair")
-        .with("id", "outdated-policy")
-        .with("name", "no-quorum-policy")
-        .with("value", "freeze");
-    let mut set = Element::new("cluster_property_set").with("id", "outdated");
+        .with("id", format!("{set_id}-policy"))
+        .with("name", name)
+        .with("value", value);
+    let mut set = Element::new("cluster_property_set").with("id", set_id);
     set.push(pair);
     config.push(set);
 }

@@ -43,8 +43,8 @@ pub fn write_node_states(cx: &mut StatusWriter<'_>, view: &View, agreement: &Agr
     let (excluded, silent) =
         (cx.membership.excluded.clone(), cx.membership.silent_members().clone());
     let uniform = cx.all_support(Capability::UniformStatus);
-    let gone =
-        if view.quorate && !cx.is_fencing_enabled() { Standing::Leased } else { Standing::Lost };
+    let is_leased = view.quorate && !cx.is_fencing_enabled() && !cx.lacks_required_fencing();
+    let gone = if is_leased { Standing::Leased } else { Standing::Lost };
     let has_leases = uniform && cx.relies_on_leases() && !cx.needs_confirmation();
     cx.update(|cib| {
         let leases_begin = has_leases && view.quorate && cib.attr("have-quorum") == Some("0");

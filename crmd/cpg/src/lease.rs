@@ -1,0 +1,115 @@
+//! The bound on a stale quorum, which Corosync does not give.
+//!
+//! A node keeps its view only while all members keep confirming its heartbeats. Each confirmation grants it a lease.
+//! Watchdog and SBD fencing assume that a lost node has stopped feeding its watchdog, so where watchdogs are armed, a
+//! quorate view is withheld until the leases of the absent nodes and their watchdogs have expired.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use crm_messaging::group::NodeId;
+
+use crate::round::Proposal;
+use crate::wire::{Wait, from_ms, to_ms};
+
+/// The lease of this node.
+pub struct Lease {
+    length: Duration,
+    expires: Duration,
+    /// Heartbeats that not all members have confirmed: the position in the view, and when each was sent.
+    heartbeats: VecDeque<(u64, Duration)>,
+}
+
+impl Lease {
+    pub fn new(from: Duration, length: Duration) -> Lease {
+        Lease { length, expires: from + length, heartbeats: VecDeque::new() }
+    }
+
+    pub fn expires(&self) -> Duration {
+        self.expires
+    }
+
+    pub fn note_heartbeat(&mut self, position: u64, sent: Duration) {
+        self.heartbeats.push_back((position, sent));
+    }
+
+    /// All members have received the frames up to `position`.
+    pub fn renew(&mut self, position: u64) {
+        while let Some((_, sent)) = self.heartbeats.pop_front_if(|(at, _)| *at <= position) {
+            self.expires = self.expires.max(sent + self.length);
+        }
+    }
+}
+
+/// The leases of other nodes.
+pub struct Grants {
+    started: Duration,
+    /// When each node was last heard in a view, and the length of its lease.
+    granted: BTreeMap<NodeId, (Duration, Duration)>,
+    /// The watchdog timeout that each node has last reported.
+    watchdogs: BTreeMap<NodeId, Duration>,
+}
+
+impl Grants {
+    pub fn new(now: Duration) -> Grants {
+        Grants { started: now, granted: BTreeMap::new(), watchdogs: BTreeMap::new() }
+    }
+
+    pub fn note_watchdog(&mut self, node: NodeId, timeout: Duration) {
+        self.watchdogs.insert(node, timeout);
+    }
+
+    /// This node is about to confirm a proposal.
+    pub fn grant(&mut self, proposal: &Proposal, now: Duration) {
+        for (process, offer) in &proposal.members {
+            self.granted.insert(process.node, (now, from_ms(offer.lease_ms)));
+        }
+    }
+
+    pub fn extend(&mut self, node: NodeId, now: Duration) {
+        self.granted.entry(node).and_modify(|(heard, _)| *heard = now);
+    }
+
+    /// The daemon of a node has exited, and its lease with it.
+    pub fn revoke(&mut self, node: NodeId) {
+        self.granted.remove(&node);
+    }
+
+    /// How long a quorate view must be withheld. `absent` are the nodes outside it that may have a daemon, `lease` is this
+    /// node's own, and Corosync's ring has existed at least since `ring_since`.
+    pub fn wait(
+        &self,
+        absent: &[NodeId],
+        lease: Duration,
+        ring_since: Duration,
+        now: Duration,
+    ) -> Wait {
+        let watchdog = self.watchdogs.values().copied().max().unwrap_or_default();
+        if watchdog.is_zero() || absent.is_empty() {
+            return Wait::default();
+        }
+        let left =
+            |from: Duration, lease: Duration| to_ms((from + lease + watchdog).saturating_sub(now));
+        let granted = absent.iter().filter_map(|node| self.granted.get(node));
+        Wait {
+            granted_ms: granted.map(|(heard, lease)| left(*heard, *lease)).max().unwrap_or(0),
+            inherited_ms: left(self.started, lease),
+            limit_ms: left(ring_since, lease),
+        }
+    }
+
+    pub fn nodes(&self) -> impl Iterator<Item = NodeId> + '_ {
+        self.granted.keys().copied()
+    }
+}
+
+/// How long the members of a complete proposal withhold it, if it has quorum.
+pub fn delay(proposal: &Proposal) -> Duration {
+    let waits = || proposal.entered.values().map(|enter| enter.wait);
+    let granted = waits().map(|wait| wait.granted_ms).max().unwrap_or(0);
+    // A member that still has quorum was in every view whose leases can be running, or has waited for them.
+    let is_known = proposal.members.values().any(|offer| offer.is_quorate);
+    let inherited = waits().map(|wait| wait.inherited_ms).max().filter(|_| !is_known).unwrap_or(0);
+    let limit = waits().map(|wait| wait.limit_ms).min().unwrap_or(0);
+    from_ms(granted.max(inherited.min(limit)))
+}

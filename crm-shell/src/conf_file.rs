@@ -1,5 +1,7 @@
 //! `cluster.conf` of this node: reading it, changing it, and giving it to the running cluster.
 
+pub mod on_corosync;
+
 use std::time::{Duration, Instant};
 
 use crm_api::proto::{FileCopy, FileQuery};

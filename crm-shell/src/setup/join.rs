@@ -13,6 +13,7 @@ use crm_remoted::enrollment;
 use crm_tools::paths;
 
 use crate::command::Call;
+use crate::conf_file::on_corosync::{self, RingOnly};
 use crate::failure::{Failure, Outcome};
 use crate::levels::cluster::health;
 use crate::levels::node;
@@ -43,7 +44,7 @@ fn make_token_in(directory: &Path) -> Result<Token, Failure> {
 /// `cluster token [--remote]`
 pub fn token(session: &mut Session, call: &Call<'_>) -> Outcome {
     let option = match call.get(0) {
-        None => "",
+        None => on_corosync::refuse(RingOnly::NewNode).map(|()| "")?,
         Some("--remote") => "--remote ",
         Some(_) => return Err(call.usage()),
     };
@@ -156,7 +157,7 @@ pub fn join(session: &mut Session, call: &Call<'_>) -> Outcome {
     let Wanted { member, token, name, addresses, remote_port } = wanted(call)?;
     match remote_port {
         Some(_) => remote::check_may_join(session, &name)?,
-        None => init::belongs_to_none()?,
+        None => on_corosync::refuse(RingOnly::NewNode).and_then(|()| init::belongs_to_none())?,
     }
     let old = paths::state().join("cib");
     if old.exists() && remote_port.is_none() {

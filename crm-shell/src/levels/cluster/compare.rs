@@ -146,7 +146,7 @@ fn veiled(line: &str, hidden: &[String]) -> String {
 /// `corosync reload`: every daemon reads cluster.conf again, provided that all have the same.
 pub fn reload(session: &mut Session, _call: &Call<'_>) -> Outcome {
     // The node list first: the daemons write it into the files of all nodes.
-    let wanted = crate::conf_file::read_config()?;
+    let wanted = crate::conf_file::on_corosync::wanted_conf(crate::conf_file::read_config()?)?;
     let before = session.access.state(None)?.members;
     let has_changed = crate::conf_file::change(session, &wanted)?;
     for now in session.access.state(None)?.members {

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use crm_api::proto::{SecretUpdate, StateReply};
 use crm_core::cib::attributes::{PairName, set_pair};
 use crm_core::cib::{self, Element, needs_upgrade, upgrade};
+use crm_language::configuration::Configuration;
 use crm_language::legacy;
 use crm_language::message::Message;
 use crm_messaging::config::{ClusterConf, Severity};
@@ -18,7 +19,7 @@ use crm_tools::access::AccessError;
 use crm_tools::{files, paths};
 use nix::unistd::{Group, User, chown};
 
-use crate::conf_file::of_new_cluster;
+use crate::conf_file::{of_new_cluster, on_corosync};
 use crate::levels::cluster::export;
 use crate::progress::Progress;
 use crate::session::{Call, Failure, Outcome, Session};
@@ -35,9 +36,10 @@ const REMOTE_KEY: &str = "/etc/pacemaker/authkey";
 const PACEMAKER_SETTINGS: [&str; 2] = ["/etc/default/pacemaker", "/etc/sysconfig/pacemaker"];
 /// Pacemaker's daemons run as this user of this group, and read the CIB as it.
 const OWNER: (&str, &str) = ("hacluster", "haclient");
-/// Their daemons, as the kernel names them, and their units.
+/// Their daemons, as the kernel names them, and their units. Pacemaker comes first.
 const DAEMONS: [&str; 2] = ["pacemakerd", "corosync"];
 const UNITS: [&str; 2] = ["pacemaker.service", "corosync.service"];
+const KEEP_COROSYNC: &str = "--keep-corosync";
 /// How long nodes that run may take to meet.
 const MEET_WITHIN: Duration = Duration::from_secs(10);
 /// How often the configuration is read again if somebody else commits meanwhile.
@@ -52,8 +54,8 @@ struct Files {
 
 impl Files {
     /// Those in the directory that was named, or in the usual places.
-    fn of(call: &Call<'_>) -> Files {
-        let (of_ring, of_cib) = match call.get(0) {
+    fn of(directory: Option<&str>) -> Files {
+        let (of_ring, of_cib) = match directory {
             Some(directory) => (Path::new(directory), Path::new(directory)),
             None => (Path::new(COROSYNC), Path::new(PACEMAKER)),
         };
@@ -69,15 +71,21 @@ fn failed(path: &Path) -> impl Fn(std::io::Error) -> Failure + '_ {
     move |error| format!("{}: {error}", path.display()).into()
 }
 
-/// `cluster import [<directory>]`
+/// `cluster import [--keep-corosync] [<directory>]`
 pub fn import(session: &mut Session, call: &Call<'_>) -> Outcome {
-    let mut theirs = Files::of(call);
+    let (keeps_corosync, directory) = match (call.get(0), call.get(1)) {
+        (Some(KEEP_COROSYNC), directory) | (directory, Some(KEEP_COROSYNC)) => (true, directory),
+        (directory, None) => (false, directory),
+        _ => return Err(call.usage()),
+    };
+    let mut theirs = Files::of(directory);
     // rpm gives it this name when the package of Corosync goes.
     let left = theirs.conf.with_extension("conf.rpmsave");
     if !theirs.conf.exists() && left.exists() {
         theirs.conf = left;
     }
     let text = of_new_cluster(&files::read_text(&theirs.conf.display().to_string())?);
+    let text = if keeps_corosync { on_corosync::for_cluster_conf(&text) } else { text };
     let conf = ClusterConf::parse(&theirs.conf.display().to_string(), &text)
         .map_err(|wrong| Failure::from(wrong.to_string()))?;
     let document = read_cib(&theirs.cib);
@@ -95,7 +103,10 @@ pub fn import(session: &mut Session, call: &Call<'_>) -> Outcome {
             }
         }
         document.iter().for_each(|document| check_remote_nodes(session, document));
-        end_theirs(session, document.as_ref().ok())?;
+        if keeps_corosync {
+            check_corosync(session, document.as_ref().ok())?;
+        }
+        end_theirs(session, document.as_ref().ok(), if keeps_corosync { 1 } else { 2 })?;
         take_key(session, &theirs.key)?;
         init::make(&paths::cluster_conf(), 0o644, text.as_bytes())?;
     }
@@ -176,9 +187,36 @@ fn running(names: &[&'static str]) -> Vec<&'static str> {
     names.iter().copied().filter(|name| found.iter().any(|comm| comm.trim() == *name)).collect()
 }
 
-/// Two cluster managers must never manage the same services.
-fn end_theirs(session: &mut Session, document: Option<&Element>) -> Outcome {
-    let before = running(&DAEMONS);
+/// Refuses to replace Pacemaker alone where that cannot work, and warns of what needs attention afterwards.
+fn check_corosync(session: &mut Session, document: Option<&Element>) -> Outcome {
+    let found = running(&["corosync", "sbd", "dlm_controld"]);
+    if !found.contains(&"corosync") {
+        return Err(Message::error("Corosync is not running here; nothing was changed")
+            .help("start it with 'systemctl start corosync', or import without --keep-corosync to replace it too")
+            .into());
+    }
+    if found.contains(&"sbd") {
+        return Err(Message::error("sbd runs here; it holds the watchdog and needs Pacemaker. Nothing was changed")
+            .help("run 'systemctl disable sbd' and restart Corosync on this node first; the daemon has its own SBD")
+            .into());
+    }
+    if found.contains(&"dlm_controld") {
+        session.warn(
+            "dlm_controld runs here, and its dlm_stonith asks Pacemaker for fencing. Until the DLM resource is restarted \
+             on this node, lockspaces recover from a node failure only after 'dlm_tool fence_ack NODEID'",
+        );
+    }
+    let fencing = document
+        .and_then(|cib| Configuration::new(cib).property("stonith-enabled").map(str::to_owned));
+    if fencing.is_some_and(|value| !crm_core::scalar::is_true(Some(&value))) {
+        session.warn("stonith-enabled is false: on Corosync no resource is managed until fencing is configured");
+    }
+    Ok(())
+}
+
+/// Stops the first `count` of their daemons. Two cluster managers must never manage the same services.
+fn end_theirs(session: &mut Session, document: Option<&Element>, count: usize) -> Outcome {
+    let before = running(&DAEMONS[..count]);
     if !before.is_empty() && !document.is_some_and(is_in_maintenance) {
         let text = format!("{} runs here and manages the services", before.join(" with "));
         return Err(Message::error(text)
@@ -189,13 +227,13 @@ fn end_theirs(session: &mut Session, document: Option<&Element>) -> Outcome {
             .into());
     }
     if Path::new("/run/systemd/system").is_dir() {
-        for unit in UNITS {
+        for unit in &UNITS[..count] {
             // A unit that is not installed has nothing to disable.
             let words = ["disable", "--now", "--quiet", unit];
             let _ = std::process::Command::new("systemctl").args(words).output();
         }
     }
-    let left = running(&DAEMONS);
+    let left = running(&DAEMONS[..count]);
     if left.is_empty() {
         if !before.is_empty() {
             session.note(format!(
@@ -323,15 +361,19 @@ fn secrets(session: &mut Session) -> Outcome {
 
 /// `cluster export [<directory>]`
 pub fn export(session: &mut Session, call: &Call<'_>) -> Outcome {
-    let to = Files::of(call);
+    let to = Files::of(call.get(0));
+    // Corosync's own files are in use, and cluster.conf is only a partial copy.
+    let keeps_corosync = call.get(0).is_none() && on_corosync::is_selected();
     let mut document = session.access.cib()?;
     document.retain(|part| part.name() != "status");
     let hidden = document.descendants().filter(|e| e.attr("value") == Some("lrm://")).count();
     export::use_older_names(&mut document);
     let conf = export::with_encryption(&of_new_cluster(&conf_file::read_config()?));
     let key = std::fs::read(paths::authkey()).map_err(failed(&paths::authkey()))?;
-    write(&to.conf, conf.as_bytes(), 0o644)?;
-    write(&to.key, &key, 0o400)?;
+    if !keeps_corosync {
+        write(&to.conf, conf.as_bytes(), 0o644)?;
+        write(&to.key, &key, 0o400)?;
+    }
     write(&to.cib, document.to_pretty().as_bytes(), 0o600)?;
     // The checksum is that of the old document; without one Pacemaker takes what is there.
     let checksum = to.cib.with_extension("xml.sig");
@@ -363,6 +405,14 @@ pub fn export(session: &mut Session, call: &Call<'_>) -> Outcome {
             "the cluster is not in maintenance mode: its services would move and stop. 'crm maintenance on', and \
              export again, to keep them running",
         );
+    }
+    if keeps_corosync {
+        session.note(format!(
+            "wrote {}; Corosync's files are unchanged. When every node has it: 'crm cluster stop' and 'crm cluster \
+             disable' there, then start pacemaker",
+            to.cib.display()
+        ));
+        return Ok(());
     }
     session.note(format!(
         "wrote {}, {} and {}. When every node has them: 'crm cluster stop' and 'crm cluster disable' there, then \

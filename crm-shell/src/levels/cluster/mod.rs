@@ -215,13 +215,13 @@ pub const COMMANDS: &[Command] = &[
     .help(HERE),
     Command::new(
         "import",
-        "import [<directory>]",
+        "import [--keep-corosync] [<directory>]",
         "migrate this node's Pacemaker and Corosync cluster; resources keep running",
-        (0, Some(1)),
+        (0, Some(2)),
         &[Argument::File],
         Action::Run(migrate::import),
     )
-    .help("Run it on every node. It takes corosync.conf and the key from /etc/corosync, and the configuration from\n/var/lib/pacemaker/cib/cib.xml, or all three from a directory. The cluster begins in maintenance mode."),
+    .help("Run it on every node. It takes corosync.conf and the key from /etc/corosync, and the configuration from\n/var/lib/pacemaker/cib/cib.xml, or all three from a directory. The cluster begins in maintenance mode.\nWith --keep-corosync only Pacemaker is replaced: Corosync keeps running, and becomes the engine of the cluster."),
     Command::new(
         "export",
         "export [<directory>]",

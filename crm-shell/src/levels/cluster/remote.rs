@@ -11,6 +11,7 @@ use crm_tools::paths;
 use serde_json::json;
 
 use crate::command::Call;
+use crate::conf_file::on_corosync::{self, RingOnly};
 use crate::failure::{Failure, Outcome};
 use crate::progress::Progress;
 use crate::session::Session;
@@ -93,6 +94,7 @@ pub fn give(session: &mut Session, path: String, nodes: Vec<String>) -> Outcome 
 
 /// `cluster rename <name>`
 pub fn rename(session: &mut Session, call: &Call<'_>) -> Outcome {
+    on_corosync::refuse(RingOnly::Totem)?;
     let name = &call.arguments[0].text;
     if name.is_empty() || !name.chars().all(|c| c.is_alphanumeric() || "._-".contains(c)) {
         let text = "Invalid name: expected letters, digits, '.', '-' and '_'";
@@ -105,6 +107,7 @@ pub fn rename(session: &mut Session, call: &Call<'_>) -> Outcome {
 
 /// `cluster address <node> <ip>[,<ip>]`
 pub fn address(session: &mut Session, call: &Call<'_>) -> Outcome {
+    on_corosync::refuse(RingOnly::NodeList)?;
     let (name, addresses) = (&call.arguments[0].text, &call.arguments[1].text);
     let addresses: Vec<String> = addresses.split(',').map(str::to_string).collect();
     let conf = conf_file::read_nodes()?;

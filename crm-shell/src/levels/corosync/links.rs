@@ -7,6 +7,7 @@ use crm_tools::cluster_conf::{Entry, entries};
 use serde_json::json;
 
 use crate::command::Call;
+use crate::conf_file::on_corosync::{self, RingOnly};
 use crate::conf_file::{AFTER, read_config, write};
 use crate::failure::{Failure, Outcome};
 use crate::session::Session;
@@ -47,6 +48,9 @@ fn numbers(nodes: &[Node]) -> BTreeSet<usize> {
 
 /// `link show|add|update|remove ...`
 pub fn link(session: &mut Session, call: &Call<'_>) -> Outcome {
+    if call.get(0).is_some_and(|action| action != "show") {
+        on_corosync::refuse(RingOnly::NodeList)?;
+    }
     let text = read_config()?;
     let nodes = nodes(&text);
     match call.get(0) {

@@ -13,6 +13,7 @@ use crm_tools::paths;
 use crm_tools::render::status::ctime;
 use serde_json::{Value, json};
 
+use crate::conf_file::on_corosync::{self, RingOnly};
 use crate::conf_file::{AFTER, RESTART, read_config, read_nodes, set_nodes, write};
 use crate::history::report;
 use crate::levels::cluster::compare;
@@ -159,6 +160,7 @@ fn get(session: &mut Session, call: &Call<'_>) -> Outcome {
 
 fn set(session: &mut Session, call: &Call<'_>) -> Outcome {
     let (path, value) = (&call.arguments[0].text, &call.arguments[1].text);
+    on_corosync::refuse_setting(path)?;
     let text = read_config()?;
     let mut lines: Vec<String> = text.lines().map(str::to_string).collect();
     let mut hits: Vec<Entry> = entries(&text).into_iter().filter(|e| e.path == *path).collect();
@@ -307,6 +309,7 @@ fn status(session: &mut Session, call: &Call<'_>) -> Outcome {
         // There is one process group, and it has the members of the ring.
         None | Some("ring" | "quorum" | "cpg") => {}
         Some(kind @ ("qdevice" | "qnetd")) => {
+            on_corosync::refuse(RingOnly::Device)?;
             let state = session.access.state(None)?;
             let Some(device) = state.device else {
                 let text = format!("there is no {kind}: the nodes alone have the votes here");
@@ -339,6 +342,7 @@ fn status(session: &mut Session, call: &Call<'_>) -> Outcome {
 }
 
 fn add_node(session: &mut Session, call: &Call<'_>) -> Outcome {
+    on_corosync::refuse(RingOnly::NewNode)?;
     let address = &call.arguments[0].text;
     let name = call.get(1).map_or(address.clone(), str::to_string);
     let conf = match read_nodes() {

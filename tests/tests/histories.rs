@@ -20,6 +20,9 @@ const THREE: &[&str] = &["h1", "h2", "h3"];
 const WITH_WITNESS: &[&str] = &["w1", "w2"];
 const WITH_SBD: &[&str] = &["s1", "s2"];
 const RESIZED: &[&str] = &["g1", "g2", "g3", "g4"];
+const THREE_ON_COROSYNC: &[&str] = &["c1", "c2", "c3"];
+const TWO_ON_COROSYNC: &[&str] = &["d1", "d2"];
+const COROSYNC: &[&str] = &["/usr/sbin/corosync"];
 const WITNESS: &str = "witness";
 
 const fn scene(name: &'static str, play: fn(&Stage) -> Result<(), Failed>) -> Scene {
@@ -31,6 +34,14 @@ const SCENES: &[Scene] = &[
     scene("histories_of_two_nodes_with_a_witness", |stage| play(stage, WITH_WITNESS)),
     scene("histories_of_two_nodes_with_sbd", |stage| play(stage, WITH_SBD)),
     scene("histories_of_a_cluster_that_grows_and_shrinks", |stage| play(stage, RESIZED)),
+    Scene {
+        needs: COROSYNC,
+        ..scene("histories_of_three_nodes_on_corosync", |stage| play(stage, THREE_ON_COROSYNC))
+    },
+    Scene {
+        needs: COROSYNC,
+        ..scene("histories_of_two_nodes_on_corosync", |stage| play(stage, TWO_ON_COROSYNC))
+    },
 ];
 
 const STACK: &str =
@@ -74,10 +85,11 @@ fn main() -> ExitCode {
             ("/usr/lib/ocf/resource.d/test/disk", 0o755, include_str!("histories/disk.sh")),
             ("/usr/lib/stonith/plugins/external/slots", 0o755, include_str!("histories/sbd.sh")),
             ("/srv/start", 0o755, include_str!("histories/start.sh")),
+            ("/srv/corosync", 0o755, include_str!("histories/corosync.sh")),
             ("/srv/daemon", 0o644, &daemon),
             ("/srv/clock", 0o644, "+0"),
         ];
-        let clusters = [THREE, WITH_WITNESS, WITH_SBD, RESIZED];
+        let clusters = [THREE, WITH_WITNESS, WITH_SBD, RESIZED, THREE_ON_COROSYNC, TWO_ON_COROSYNC];
         let stage = Stage::new(&clusters, &files)?;
         for host in clusters.concat() {
             stage.lab.give_disk(host, "/var/lib/crm", 16 << 20)?;

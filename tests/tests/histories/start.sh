@@ -6,12 +6,14 @@ host=$(hostname)
 if [ ! -e /srv/prepared ]; then
     case $host in
     w*) quorum='device {\n model: net\n votes: 1\n net {\n host: 10.94.1.30\n tls: off\n }\n }' ;;
-    s* | g*) quorum='two_node: 1' ;;
+    s* | g* | d*) quorum='two_node: 1' ;;
     *) quorum= ;;
     esac
     sed -i "s/^quorum {/quorum {\n $quorum/" $conf
     touch /srv/prepared
 fi
+
+case $host in c* | d*) sh /srv/corosync ;; esac
 
 # A watchdog: a pipe, and a reader that resets the host when the pipe is silent or asks for it.
 watchdog() {

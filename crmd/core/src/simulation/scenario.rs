@@ -192,6 +192,11 @@ impl Scenario {
 
     /// A cluster that has come to rest with its resources.
     pub fn build(&self, seed: u64) -> World {
+        self.build_with(seed, |_| {})
+    }
+
+    /// The same, with a change to the world before its nodes start.
+    pub fn build_with(&self, seed: u64, prepare: impl FnOnce(&mut World)) -> World {
         let mut w = World::whole(self.nodes + self.spares, seed);
         let mut votes = vec![1; self.nodes as usize];
         votes[0] += u32::from(self.quorum == Quorum::Weighted);
@@ -202,6 +207,7 @@ impl Scenario {
         w.self_fencing.sbd = self.fencing == Fencing::Sbd;
         w.slow_stop = self.slow_stop.then_some(("d", SLOW_STOP));
         (w.safety.checks_stack, w.safety.has_disk) = (true, self.promotable);
+        prepare(&mut w);
         w.start_all();
         w.rest();
         let id = w.change(NodeId(1), |configuration| self.configure(configuration));

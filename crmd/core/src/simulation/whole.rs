@@ -5,6 +5,8 @@
 //! repaired the cluster comes to rest, with every resource running once and every acknowledged change kept. It must then
 //! get through a daemon restart without any change, and through the loss of a node within a bounded time.
 
+mod corosync;
+
 use std::cell::RefCell;
 
 use super::chaos::{FAULTS, Run, WORK, revert, set_property};
@@ -149,7 +151,7 @@ impl Run {
             return;
         }
         w.crash(victim);
-        let bound = scenario.failover_bound();
+        let bound = scenario.failover_bound() + w.engine_delay();
         if is_pair && scenario.fencing == Fencing::Off && scenario.policy != "ignore" {
             w.run_for(bound);
             assert_eq!(w.running("a"), 0, "R2: nothing shows that {victim} is off");

@@ -2,6 +2,7 @@
 
 mod agents;
 mod clients;
+mod corosync;
 mod devices;
 mod disks;
 mod faults;
@@ -40,6 +41,7 @@ use crate::controller::{
 };
 use crate::storage::{Job, Writer};
 use crate::watch::End;
+pub use corosync::Flaw;
 use crm_messaging::proto::peer::Finding;
 use disks::Disk;
 use guardians::Guardians;
@@ -239,6 +241,8 @@ pub struct World {
     guardians: Guardians,
     /// The real rings; without them messages go through an ordered channel.
     wires: Option<Box<super::ring::world::World>>,
+    /// The Corosync engine, which then takes the place of those rings.
+    corosync: Option<Box<corosync::Engine>>,
     /// Processes that are stopped, and until when.
     stopped: BTreeMap<NodeId, Ms>,
     files: BTreeMap<NodeId, node_lists::Files>,
@@ -332,6 +336,7 @@ impl World {
             touched: BTreeSet::new(),
             guardians: Guardians::default(),
             wires: None,
+            corosync: None,
             stopped: BTreeMap::new(),
             files: BTreeMap::new(),
             witness: None,

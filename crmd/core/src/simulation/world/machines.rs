@@ -87,6 +87,7 @@ impl World {
         self.trace(node, format_args!("it loses its power"));
         *self.boots.entry(node).or_default() += 1;
         self.disk_loses_power(node);
+        self.model().into_iter().for_each(|model| model.power_off(node));
         self.active.retain(|(n, _)| *n != node);
         self.kept.remove(&node);
         self.remove_saved(node);

@@ -91,7 +91,8 @@ impl World {
         files.counts = stored.in_force.as_ref().map_or(ListId::default(), |e| e.list);
         (files.is_told, files.asks_at) = (false, self.now + NEWS_AFTER);
         if let Some(next) = files.next.take() {
-            match recovery(files.conf.list, next.list, files.counts, stored.knows(next.list)) {
+            let agreed = stored.knows(next.list) || self.corosync.is_some();
+            match recovery(files.conf.list, next.list, files.counts, agreed) {
                 Recovery::Finish => files.conf = next,
                 Recovery::Continue => files.next = Some(next),
                 Recovery::Discard => {}
@@ -104,21 +105,24 @@ impl World {
         let files = self.files.get_mut(&node).unwrap();
         let conf = with_listing(&files.conf, list).unwrap();
         let rings = self.wires.as_mut().expect("the node list changes only with the real ring");
-        rings.set_list(node, &Nodes::new(&conf).unwrap().list);
+        let list = Nodes::new(&conf).unwrap().list;
+        if self.corosync.is_none() {
+            rings.set_list(node, &list);
+        }
         if let Some(n) = self.nodes.get_mut(&node) {
             n.controller.follow_conf(&conf);
         }
         (files.next, files.is_told) = (Some(conf), true);
+        self.with_adapter(node, |adapter| adapter.set_list(list));
     }
 
     /// Writes lists that count into cluster.conf, and lets daemons without quorum ask for newer ones.
     pub(super) fn follow_lists(&mut self) {
         for node in self.nodes.keys().copied().collect::<Vec<_>>() {
             let hangs = self.frozen.contains(&node) || self.stopped.contains_key(&node);
-            let ring = self.wires.as_mut().and_then(|rings| rings.nodes.get_mut(&node)?.as_mut());
-            let Some(ring) = ring.filter(|_| !hangs) else { continue };
+            let Some(counts) = self.list_in_effect(node).filter(|_| !hangs) else { continue };
             let files = self.files.get_mut(&node).unwrap();
-            files.counts = files.counts.max(ring.station.ring.register().counts());
+            files.counts = files.counts.max(counts);
             if let Some(next) =
                 files.next.take_if(|next| files.is_told && next.list <= files.counts)
             {
@@ -129,7 +133,7 @@ impl World {
                 self.feed(node, Input::Counts(list));
             } else if self.nodes.get(&node).is_some_and(|n| n.quorate) {
                 files.asks_at = self.now + NEWS_AFTER;
-            } else if self.now >= files.asks_at {
+            } else if self.now >= files.asks_at && self.corosync.is_none() {
                 files.asks_at = self.now + NEWS_AFTER;
                 self.ask_for_news(node);
             }

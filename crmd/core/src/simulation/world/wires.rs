@@ -28,6 +28,9 @@ impl World {
     }
 
     pub(super) fn start_ring(&mut self, node: NodeId, config: QuorumConfig) {
+        if self.start_adapter(node, config) {
+            return;
+        }
         let Some(rings) = &mut self.wires else { return };
         let conf = &self.files[&node].conf;
         rings.record.allows_rivals |= conf.text().contains("two_node") || conf.device.is_some();
@@ -39,6 +42,10 @@ impl World {
 
     /// The ring of a node no longer waits for all nodes.
     pub(super) fn stop_waiting(&mut self, node: NodeId) {
+        if let Some(model) = self.model() {
+            model.corosync.stop_waiting(node);
+            return model.with(node, |adapter| adapter.stop_waiting());
+        }
         match &mut self.wires {
             Some(rings) => rings.with(node, |ring, _| ring.stop_waiting()),
             None if self.seen_all.insert(node) => self.form(&[node], &BTreeSet::new()),
@@ -47,13 +54,17 @@ impl World {
     }
 
     pub(super) fn end_ring(&mut self, node: NodeId) {
-        if let Some(rings) = &mut self.wires {
+        if let Some(model) = self.model() {
+            model.kill(node);
+        } else if let Some(rings) = &mut self.wires {
             rings.crash(node);
         }
     }
 
     pub(super) fn send(&mut self, node: NodeId, message: Bytes) {
-        if let Some(rings) = &mut self.wires {
+        if let Some(model) = self.model() {
+            model.send(node, &message);
+        } else if let Some(rings) = &mut self.wires {
             rings.send(node, &message);
         } else if let Some(n) = self.nodes.get_mut(&node) {
             n.unsent.push_back(message);
@@ -62,13 +73,16 @@ impl World {
 
     /// The node goes when its ring has let it go.
     pub(super) fn leave_ring(&mut self, node: NodeId) -> bool {
+        if self.with_adapter(node, |adapter| adapter.leave()) {
+            return true;
+        }
         let Some(rings) = &mut self.wires else { return false };
         rings.leave(node);
         true
     }
 
     pub(super) fn declare_dead(&mut self, node: NodeId, dead: NodeId) {
-        if let Some(rings) = &mut self.wires {
+        if let (Some(rings), None) = (&mut self.wires, &self.corosync) {
             rings.with(node, |ring, _| ring.declare_dead(dead));
         }
     }
@@ -76,7 +90,8 @@ impl World {
     /// What rings have delivered waits for the daemons' main loops. True if there was anything.
     pub(super) fn distribute(&mut self) -> bool {
         let heard = self.wires.as_mut().and_then(|rings| rings.heard.as_mut());
-        let heard = heard.map(std::mem::take).unwrap_or_default();
+        let mut heard = heard.map(std::mem::take).unwrap_or_default();
+        heard.extend(self.heard_from_corosync());
         let any = !heard.is_empty();
         for (node, effect) in heard {
             let Some(n) = self.nodes.get_mut(&node) else { continue };
@@ -90,6 +105,9 @@ impl World {
 
     /// Rings live up to this time, or until one of them has something for its daemon. True if it has.
     pub(super) fn run_rings(&mut self, until: Ms) -> bool {
+        if self.corosync.is_some() {
+            return self.run_corosync(until);
+        }
         let Some(rings) = &mut self.wires else { return false };
         rings.run_until(Duration::from_millis(until));
         self.now = self.now.max(Ms::try_from(rings.now.as_millis()).unwrap());
@@ -136,7 +154,8 @@ impl World {
         if self.log {
             println!("{:>7} cut: {cut:?}", self.now);
         }
-        rings.network.cut = cut;
+        rings.network.cut.clone_from(&cut);
+        self.model().into_iter().for_each(|model| model.corosync.set_cut(cut.clone()));
     }
 
     pub(super) fn is_cut(&self, a: NodeId, b: NodeId) -> bool {
@@ -151,8 +170,12 @@ impl World {
             return;
         }
         self.trace(node, format_args!("its process is stopped for {time} ms"));
-        let Some(rings) = &mut self.wires else { return };
-        rings.pause(node, Duration::from_millis(time));
+        if let Some(model) = self.model() {
+            model.pause_daemon(node, Duration::from_millis(time));
+        } else {
+            let Some(rings) = &mut self.wires else { return };
+            rings.pause(node, Duration::from_millis(time));
+        }
         self.stopped.insert(node, self.now + time);
     }
 

@@ -1,0 +1,188 @@
+//! Whole clusters on the Corosync engine: the same faults, work and checks, and the faults of Corosync itself.
+
+use std::time::Duration;
+
+use crm_cpg::Timing;
+
+use super::super::many::quietly;
+use super::super::world::Flaw;
+use super::*;
+
+const SEEDS: std::ops::Range<u64> = 0..40;
+/// What both Corosync and the adapter's own count support.
+const SUPPORTED: [Quorum; 7] = {
+    use Quorum::*;
+    [Majority, TwoNode, TwoNodeWithoutWaiting, WaitForAll, Weighted, TieBreaker, Ffsplit]
+};
+
+fn timing(token: u64) -> Timing {
+    let token = Duration::from_millis(token);
+    Timing { token, consensus: token * 6 / 5, device: Duration::ZERO }
+}
+
+/// A scenario with fencing, and Corosync's `token`: its default, or a short one.
+fn draw(seed: u64) -> (Scenario, u64) {
+    let fits = |scenario: &Scenario| {
+        scenario.fencing != Fencing::Off && SUPPORTED.contains(&scenario.quorum)
+    };
+    let scenario = (0..).map(|attempt| Scenario::draw(seed << 8 | attempt)).find(fits).unwrap();
+    (scenario, if seed % 3 == 0 { 1000 } else { 3000 })
+}
+
+fn start(scenario: Scenario, seed: u64, token: u64, flaw: Option<Flaw>) -> Run {
+    let w = scenario.build_with(seed, |w| w.use_corosync(timing(token), flaw));
+    Run { w, scenario, commits: Vec::new(), ticket: None, tickets_overlap: false }
+}
+
+impl Run {
+    fn corosync_fault(&mut self) {
+        let node = self.any_node();
+        let name = match self.w.random(6) {
+            0 | 1 => {
+                let time = self.w.random(40_000);
+                self.w.pause_corosync(node, time);
+                self.w.run_for(time);
+                "Corosync paused"
+            }
+            2 => {
+                self.w.crash_corosync(node);
+                "Corosync crashes"
+            }
+            3 => {
+                self.w.listed().into_iter().for_each(|node| self.w.crash(node));
+                self.w.start_all();
+                "power loss of all nodes"
+            }
+            _ => {
+                self.w.split(&[node]);
+                for node in self.w.listed() {
+                    if self.w.is_up(node) {
+                        self.commit(node);
+                    }
+                }
+                "commits while a ring ends"
+            }
+        };
+        self.w.trace(node, format_args!("fault: {name}"));
+        self.w.seen.note(format!("fault: {name}"));
+    }
+}
+
+fn life(seed: u64, flaw: Option<Flaw>) -> Coverage {
+    let (scenario, token) = draw(seed);
+    let mut run = start(scenario, seed, token, flaw);
+    run.w.trace(NodeId(1), format_args!("{scenario:?}, token {token}"));
+    run.w.clocks_jump = run.w.random(4) == 0;
+    for round in 0..10 {
+        run.work();
+        if run.w.random(4) == 0 {
+            run.corosync_fault()
+        } else {
+            run.fault()
+        }
+        let pause = run.w.random(3 * token);
+        run.w.run_for(pause);
+        // The check allows for a silence of 3 s.
+        if round == 6 && run.w.engine_delay() < 3_000 {
+            run.w.await_corosync();
+            run.check_progress();
+        }
+    }
+    run.w.await_corosync();
+    run.recover();
+    if has_usable_fencing(scenario, &run.w) {
+        run.check_restart();
+        match run.w.random(5) {
+            0 => run.check_maintenance(),
+            _ => run.check_failover(),
+        }
+    }
+    run.w.await_corosync();
+    run.w.seen
+}
+
+/// `SEED_FROM` and `SEED_TO` choose other seeds, `SIM_SECONDS` fresh ones; `SIM_TRACE` logs what happens.
+#[test]
+fn clusters_on_corosync_survive_random_faults() {
+    let (total, seeds) = (RefCell::new(Coverage::default()), std::cell::Cell::new(0));
+    many(SEEDS, |seed| {
+        let seen = life(seed, None);
+        total.borrow_mut().add(seen);
+        seeds.set(seeds.get() + 1);
+    });
+    let total = total.into_inner();
+    println!("{total}");
+    let weaknesses = ["silent gap", "dropped message", "ring ID went back", "late verdict"];
+    let missing = weaknesses.iter().find(|name| total.count(&format!("corosync: {name}")) == 0);
+    assert!(seeds.get() < SEEDS.end || missing.is_none(), "never drawn: {missing:?}");
+}
+
+/// One of the first seeds that can show the flaw fails with it, and passes without.
+fn finds(flaw: Flaw, can_show: fn(&Scenario, u64) -> bool) {
+    let mut seeds = (0..).filter(|seed| can_show(&draw(*seed).0, draw(*seed).1)).take(60);
+    let found = seeds
+        .find_map(|seed| Some((seed, quietly(seed, |seed| drop(life(seed, Some(flaw)))).err()?)));
+    let Some((seed, text)) = found else { panic!("{flaw:?} is not found") };
+    println!("{flaw:?}: seed {seed}: {}", text.lines().next().unwrap_or_default());
+    life(seed, None);
+}
+
+#[test]
+fn planted_gaps_that_stay_silent() {
+    finds(Flaw::NoEcho, |scenario, _| scenario.nodes == 3);
+}
+
+#[test]
+fn planted_ring_ids_of_corosync() {
+    finds(Flaw::CorosyncRingIds, |scenario, _| scenario.nodes == 3);
+}
+
+#[test]
+fn planted_quorum_without_a_lease() {
+    finds(Flaw::NoLease, |scenario, _| scenario.nodes == 3);
+}
+
+#[test]
+fn planted_views_that_do_not_wait_for_watchdogs() {
+    finds(Flaw::NoWait, |scenario, token| {
+        (scenario.nodes, scenario.fencing, token) == (3, Fencing::Watchdog, 3000)
+    });
+}
+
+#[test]
+fn planted_verdict_of_an_earlier_ring() {
+    finds(Flaw::StaleVerdict, |scenario, _| {
+        (scenario.nodes, scenario.quorum) == (2, Quorum::Ffsplit)
+    });
+}
+
+#[test]
+fn planted_quorum_of_nodes_without_daemons() {
+    finds(Flaw::VerdictAlone, |scenario, _| scenario.nodes == 3);
+}
+
+#[test]
+fn nothing_is_managed_without_fencing() {
+    let mut w = start(Scenario::new(3, Quorum::Majority, Fencing::Power), 1, 1000, None).w;
+    let set_fencing = |w: &mut World, node, value| {
+        w.change(node, |configuration| set_property(configuration, "stonith-enabled", Some(value)));
+        w.rest();
+    };
+    let node = w.location("a");
+    let other = NodeId(1 + node.0 % 3);
+    set_fencing(&mut w, other, "false");
+    assert!(
+        w.troubles().iter().any(|text| text.starts_with("resources are not managed")),
+        "{:?}",
+        w.troubles()
+    );
+    // Any start or stop now violates an invariant.
+    w.maintenance = true;
+    w.split(&[node]);
+    w.run_for(60_000);
+    assert_eq!((w.runs_where("a"), w.fencings), (vec![node], 0));
+    w.maintenance = false;
+    set_fencing(&mut w, other, "true");
+    assert!(w.fenced.contains(&node));
+    w.all_run_once(&SERVICES);
+}

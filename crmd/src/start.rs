@@ -323,7 +323,7 @@ async fn serve(
     let disk = Disk::start(&cib_directory, places.state.join("secrets"))?;
     let (key, peers) = (ring.key.clone(), ring.nodes.clone());
     let kind = in_force.conf().engine;
-    let local = peers.iter().find(|peer| peer.id == ring.local && kind == EngineKind::Ring);
+    let local = peers.iter().find(|peer| peer.id == ring.local);
     let join_address = local.and_then(|peer| peer.addresses.first().copied());
     let local = ring.local;
     let mut connection = match kind {

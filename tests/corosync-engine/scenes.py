@@ -77,7 +77,7 @@ def a_node_is_added_with_corosyncs_tools(c: Cluster) -> None:
     c.build(3, nodes=2, quorum=TWO_NODE)
     c.start('n1', 'n2')
     c.given_online('n1', 'n2')
-    serve(c, DEVICE, 'property startup-fencing=false')
+    serve(c, DEVICE)
     c.keep_powered('n2', 'n3')
     entry = f'nodelist {{\n node {{\n name: n3\n nodeid: 3\n ring0_addr: {c.address("n3")}\n }}\n'
     text = Path(c.lab.disk('n1', 'etc-corosync/corosync.conf')).read_text()
@@ -87,10 +87,11 @@ def a_node_is_added_with_corosyncs_tools(c: Cluster) -> None:
     shutil.copy('/usr/sbin/corosync-cfgtool', c.shared)
     c.given_done('n1', f'{SHARED}/corosync-cfgtool -R')
     c.expect(lambda: 'other nodes or votes' in c.run('n1', 'crm cluster status', quiet=True).output, 'no warning came')
-    c.given_done('n1', 'crm corosync reload')
-    for name in ('cluster.conf', 'authkey'):
-        shutil.copy(c.lab.disk('n1', f'etc-crm/{name}'), c.lab.disk('n3', 'etc-crm'))
+    shutil.copy(c.lab.disk('n1', 'etc-crm/authkey'), c.lab.disk('n3', 'etc-crm'))
+    Path(c.lab.disk('n3', 'etc-crm/cluster.conf')).write_text(f'{text}system {{\n engine: corosync\n}}\n')
     c.start('n3')
+    c.expect(lambda: 'not in the node list' in c.run('n3', 'crm cluster status', quiet=True).output, 'n3 did not wait')
+    c.given_done('n1', 'crm corosync reload')
     c.expect_online('n1', 'n2', 'n3')
     c.power_off('n1')
     c.expect_running('db', 'n2', 'n3')
@@ -100,14 +101,15 @@ def a_node_is_added_with_corosyncs_tools(c: Cluster) -> None:
 def import_replaces_only_pacemaker(c: Cluster) -> None:
     """Needs the package pacemaker. Neither db nor Corosync may be interrupted."""
     c.build(2, quorum=TWO_NODE)
-    shutil.copy('/usr/sbin/crm_attribute', c.shared)
+    for program in ('crm_attribute', 'pacemakerd'):
+        shutil.copy(f'/usr/sbin/{program}', c.shared)
     for host in c.nodes:
         Path(c.lab.disk(host, 'var-lib-pacemaker/cib/cib.xml')).write_text(PACEMAKERS_CIB)
         c.given_done(host, 'mv /etc/crm/authkey /etc/corosync && rm /etc/crm/cluster.conf && '
                            'chown hacluster:haclient /var/lib/pacemaker/cib/cib.xml', quiet=True)
         expect_text(c, host, 'crm cluster import --keep-corosync', 'Corosync is not running', False)
-        c.given_done(host, 'corosync')
-        c.spawn(host, 'env PCMK_logfacility=none pacemakerd -f')
+        c.given_done(host, 'corosync && until grep -q @votequorum /proc/net/unix; do sleep 0.1; done')
+        c.spawn(host, f'env PCMK_logfacility=none {SHARED}/pacemakerd -f')
     c.given(lambda: c.journal.running('db') == ['n1'], 'Pacemaker did not start db', 120)
     c.keep_powered('n2')
     c.forbid('db', 'stop-begins', 'db was stopped on {host}')

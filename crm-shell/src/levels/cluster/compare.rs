@@ -7,6 +7,7 @@ use crm_language::message::Message;
 use serde_json::{Value, json};
 
 use crate::command::Call;
+use crate::conf_file::on_corosync;
 use crate::failure::{Failure, Outcome};
 use crate::session::Session;
 
@@ -146,7 +147,7 @@ fn veiled(line: &str, hidden: &[String]) -> String {
 /// `corosync reload`: every daemon reads cluster.conf again, provided that all have the same.
 pub fn reload(session: &mut Session, _call: &Call<'_>) -> Outcome {
     // The node list first: the daemons write it into the files of all nodes.
-    let wanted = crate::conf_file::on_corosync::wanted_conf(crate::conf_file::read_config()?)?;
+    let wanted = on_corosync::wanted_conf(crate::conf_file::read_config()?)?;
     let before = session.access.state(None)?.members;
     let has_changed = crate::conf_file::change(session, &wanted)?;
     for now in session.access.state(None)?.members {
@@ -155,6 +156,10 @@ pub fn reload(session: &mut Session, _call: &Call<'_>) -> Outcome {
             session.warn(format!("{old} is called {new} only in the node list: 'crm node rename {old} {new}' completes that"));
         }
     }
+    let mut known: Vec<String> = before.iter().map(|member| member.name.clone()).collect();
+    known.extend(
+        session.access.state(None)?.members.into_iter().filter(|m| m.online).map(|m| m.name),
+    );
     let online: Vec<String> = before.into_iter().filter(|m| m.online).map(|m| m.name).collect();
     for problem in crate::lifecycle::key::changed_files(session, &online) {
         session
@@ -186,7 +191,11 @@ pub fn reload(session: &mut Session, _call: &Call<'_>) -> Outcome {
             .help("'corosync diff' shows where; copy it to all nodes first")
             .into());
     }
-    let nodes = session.access.reload(&ReloadRequest { sha1: mine.sha1 })?;
+    let mut nodes = session.access.reload(&ReloadRequest { sha1: mine.sha1 })?;
+    // On Corosync this is how nodes are added, and they get their cluster.conf afterwards.
+    if on_corosync::is_selected() {
+        nodes.retain(|node| known.contains(&node.node));
+    }
     if session.printer.json {
         let node = |n: &NodeReload| {
             let trouble = (!n.trouble.is_empty()).then_some(&n.trouble);

@@ -30,7 +30,12 @@ fn draw(seed: u64) -> (Scenario, u64) {
 }
 
 fn start(scenario: Scenario, seed: u64, token: u64, flaw: Option<Flaw>) -> Run {
-    let w = scenario.build_with(seed, |w| w.use_corosync(timing(token), flaw));
+    let w = scenario.build_with(seed, |w| {
+        w.use_corosync(timing(token), flaw);
+        // Nodes that have not met yet would look as if they were at rest.
+        w.start_all();
+        w.run_for(token);
+    });
     Run { w, scenario, commits: Vec::new(), ticket: None, tickets_overlap: false }
 }
 
@@ -40,6 +45,7 @@ impl Run {
         let name = match self.w.random(6) {
             0 | 1 => {
                 let time = self.w.random(40_000);
+                let node = self.w.runs_where("a").first().copied().unwrap_or(node);
                 self.w.pause_corosync(node, time);
                 self.w.run_for(time);
                 "Corosync paused"
@@ -117,48 +123,52 @@ fn clusters_on_corosync_survive_random_faults() {
     assert!(seeds.get() < SEEDS.end || missing.is_none(), "never drawn: {missing:?}");
 }
 
-/// One of the first seeds that can show the flaw fails with it, and passes without.
-fn finds(flaw: Flaw, can_show: fn(&Scenario, u64) -> bool) {
-    let mut seeds = (0..).filter(|seed| can_show(&draw(*seed).0, draw(*seed).1)).take(60);
-    let found = seeds
-        .find_map(|seed| Some((seed, quietly(seed, |seed| drop(life(seed, Some(flaw)))).err()?)));
-    let Some((seed, text)) = found else { panic!("{flaw:?} is not found") };
-    println!("{flaw:?}: seed {seed}: {}", text.lines().next().unwrap_or_default());
+/// One of the first seeds that can show the flaw fails with this symptom, and passes without the flaw.
+fn finds(flaw: Flaw, symptom: &str, can_show: fn(&Scenario, u64) -> bool) {
+    let shows = |seed: &u64| {
+        quietly(*seed, |seed| drop(life(seed, Some(flaw))))
+            .is_err_and(|text| text.contains(symptom))
+    };
+    let seed = (0..).filter(|seed| can_show(&draw(*seed).0, draw(*seed).1)).take(40).find(shows);
+    let Some(seed) = seed else { panic!("{flaw:?} is not found") };
+    println!("{flaw:?}: seed {seed}");
     life(seed, None);
 }
 
 #[test]
 fn planted_gaps_that_stay_silent() {
-    finds(Flaw::NoEcho, |scenario, _| scenario.nodes == 3);
+    finds(Flaw::NoEcho, "silent gap", |scenario, _| scenario.nodes == 3);
 }
 
 #[test]
 fn planted_ring_ids_of_corosync() {
-    finds(Flaw::CorosyncRingIds, |scenario, _| scenario.nodes == 3);
+    finds(Flaw::CorosyncRingIds, "goes from", |scenario, _| scenario.nodes == 3);
 }
 
 #[test]
 fn planted_quorum_without_a_lease() {
-    finds(Flaw::NoLease, |scenario, _| scenario.nodes == 3);
+    finds(Flaw::NoLease, "stale quorum", |scenario, _| scenario.nodes == 3);
 }
 
+/// Under other policies the isolated node stops its resources before its watchdog expires.
 #[test]
 fn planted_views_that_do_not_wait_for_watchdogs() {
-    finds(Flaw::NoWait, |scenario, token| {
-        (scenario.nodes, scenario.fencing, token) == (3, Fencing::Watchdog, 3000)
+    finds(Flaw::NoWait, "R1/R2", |scenario, token| {
+        (scenario.nodes, scenario.fencing, scenario.policy, token)
+            == (3, Fencing::Watchdog, "freeze", 3000)
     });
 }
 
 #[test]
 fn planted_verdict_of_an_earlier_ring() {
-    finds(Flaw::StaleVerdict, |scenario, _| {
+    finds(Flaw::StaleVerdict, "has not given it", |scenario, _| {
         (scenario.nodes, scenario.quorum) == (2, Quorum::Ffsplit)
     });
 }
 
 #[test]
 fn planted_quorum_of_nodes_without_daemons() {
-    finds(Flaw::VerdictAlone, |scenario, _| scenario.nodes == 3);
+    finds(Flaw::VerdictAlone, "a minority of daemons", |scenario, _| scenario.nodes == 3);
 }
 
 #[test]

@@ -133,7 +133,7 @@ impl World {
                 self.feed(node, Input::Counts(list));
             } else if self.nodes.get(&node).is_some_and(|n| n.quorate) {
                 files.asks_at = self.now + NEWS_AFTER;
-            } else if self.now >= files.asks_at && self.corosync.is_none() {
+            } else if self.now >= files.asks_at {
                 files.asks_at = self.now + NEWS_AFTER;
                 self.ask_for_news(node);
             }

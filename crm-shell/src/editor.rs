@@ -591,7 +591,9 @@ pub fn say_trial(session: &mut Session, trial: Duration) {
 /// # Errors
 /// The configuration cannot be read.
 pub fn agreed(session: &mut Session) -> Result<bool, Failure> {
-    Ok(!announce(session)? || session.ask("This affects running resources. Commit"))
+    let disturbs = announce(session)?;
+    crate::assess::commit::warn(session, crate::assess::commit::BUDGET)?;
+    Ok(!disturbs || session.ask("This affects running resources. Commit"))
 }
 
 /// Shows the difference and its consequences; true if something that runs would be touched.

@@ -2,6 +2,7 @@
 
 mod abbreviations;
 mod advice;
+pub mod assess;
 pub mod change;
 pub mod command;
 pub mod completion;

@@ -336,6 +336,51 @@ type WizardResult = { text: string; after: string };
 type FailureRequest = { resource: string; node: string };
 type SimulationRequest = { nodes_fail?: string[]; nodes_up?: string[]; failures?: FailureRequest[]; quorum_loss?: boolean };
 
+/** With pairs, also every two failures at once. With resources, only their services are reported. */
+type AssessmentRequest = { pairs?: boolean; resources?: string[] };
+/** The cluster keeps or recovers a service by itself in the first three cases. */
+type Survival = "degraded" | "restarted" | "moved" | "at-risk" | "lost" | "runs-twice";
+type SimulatedFault = {
+  kind: "node" | "partition" | "fence-device" | "witness" | "quorum" | "resource" | "restart";
+  node?: string;
+  nodes?: string[];
+  resource?: string;
+};
+/** The effect of a scenario on one service. The outage is null if the service does not survive. */
+type Impact = {
+  service: string;
+  verdict: Survival;
+  nodes: string[];
+  outage_ms: Count | null;
+  collateral: boolean;
+  restarted: string[];
+  reasons: string[];
+  remedies: string[];
+};
+type FailureScenario = { failure: string; faults: SimulatedFault[]; impacts: Impact[] };
+/** Services that do not survive, for one cause. A depth of 1 is a single point of failure. */
+type WeakPoint = {
+  depth: Count;
+  failures: string[];
+  services: string[];
+  verdict: Survival;
+  reasons: string[];
+  remedies: string[];
+};
+type ServiceSummary = { service: string; nodes: string[]; fatal: string[]; outage_ms: Count; failure: string | null };
+/** The output of 'crm assess --json'. Fewer scenarios than the total are simulated if the time limit is reached. */
+type Assessment = {
+  resilient: boolean;
+  depth: Count;
+  total: Count;
+  simulated: Count;
+  findings: WeakPoint[];
+  services: ServiceSummary[];
+  scenarios: FailureScenario[];
+  warnings: string[];
+  assumptions: string[];
+};
+
 type ClusterEvent = {
   time_ms: Count;
   kind: string;

@@ -51,6 +51,7 @@ const SCENES: &[Scene] = &[
     page("services.md", |stage| play(stage, "services.md")),
     page("layouts.md", |stage| play(stage, "layouts.md")),
     page("changes.md", |stage| play(stage, "changes.md")),
+    page("assess.md", |stage| play(stage, "assess.md")),
     page("what-happened.md", |stage| play(stage, "what-happened.md")),
     page("symptoms.md", |stage| play(stage, "symptoms.md")),
     page("monitoring.md", |stage| play(stage, "monitoring.md")),

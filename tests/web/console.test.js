@@ -231,6 +231,13 @@ test("the service fails over when its node crashes", async () => {
   await page.close();
 });
 
+test("the assessment lists failures, and pairs on request", async () => {
+  await visit(admin, "assessment");
+  await admin.getByRole("row", { name: /^node2 fails/ }).waitFor();
+  await button(admin, "Pairs of failures").click();
+  await admin.getByText("no quorum: 1 of 3 votes remain").first().waitFor();
+});
+
 test("undo reverts the move", async () => {
   await visit(admin, "configuration/revisions");
   await button(admin.getByRole("row", { name: /cli-prefer-webservice/ }), "Undo").click();
@@ -374,6 +381,7 @@ const PAGES = [
   "configuration/wizards",
   "configuration/revisions",
   "what-if/node1",
+  "assessment",
   "timeline",
   "lvs",
   "drbd",

@@ -62,7 +62,7 @@ fn troubles_about(session: &mut Session, name: &str) -> Vec<String> {
 }
 
 /// The CIB as it is now. While it stays the same, further questions reuse what was read of it.
-fn current(session: &mut Session) -> Result<&Snapshot, Failure> {
+pub(crate) fn current(session: &mut Session) -> Result<&Snapshot, Failure> {
     let mut cib = session.access.cib()?;
     let has_remote_nodes =
         cib.child("configuration").is_some_and(|all| !remote_resources(all).is_empty());

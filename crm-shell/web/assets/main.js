@@ -1,6 +1,7 @@
 // The frame around all pages, and navigation.
 
 import { isLive, request, session } from "./api.js";
+import { assessmentPage } from "./assessment.js";
 import { clustersPage } from "./clusters.js";
 import { configurationPage } from "./configuration.js";
 import { div, h, show, span, update } from "./dom.js";
@@ -27,6 +28,7 @@ const PAGES = [
   ["nodes", "Nodes", "node", nodesPage],
   ["configuration", "Configuration", "settings", configurationPage],
   ["what-if", "What if", "flask", whatIfPage, "Analyze"],
+  ["assessment", "Assessment", "shield", assessmentPage],
   ["timeline", "Timeline", "timeline", timelinePage],
   ["lvs", "Load balancer", "balance", lvsPage, "Stacks"],
   ["drbd", "DRBD", "disk", drbdPage],

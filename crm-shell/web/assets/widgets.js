@@ -23,6 +23,7 @@ const ICONS = {
   clone: "M9 9h11v11H9zM5 15H4V4h11v1",
   settings: "M4 6h16M4 12h16M4 18h16M9 4v4M16 10v4M8 16v4",
   flask: "M9 3h6M10 3v6L4 20h16L14 9V3M7 15h10",
+  shield: "M12 3l8 3v6c0 5-4 8-8 9c-4-1-8-4-8-9V6zM8.5 12l2.5 2.5 4.5-5",
   timeline: "M3 6h8M8 12h10M13 18h8",
   balance: "M12 3v7M5 20v-5h14v5M12 10v10",
   disk: "M4 6c0-4 16-4 16 0s-16 4-16 0v12c0 4 16 4 16 0V6M4 12c0 4 16 4 16 0",

@@ -261,6 +261,17 @@ async fn a_preview_shows_the_graph_and_changes_nothing() {
 }
 
 #[tokio::test]
+async fn an_assessment_names_the_single_points_of_failure() {
+    let console = Console::with_token(false);
+    let report = console.post("assessments", json!({ "pairs": true })).await.body;
+    assert_eq!(report["resilient"], false);
+    assert_eq!(report["services"][0]["fatal"], json!(["n1 fails", "db fails on n1"]));
+    assert!(report["findings"][0]["reasons"][0].as_str().unwrap().contains("clearstate n1"));
+    assert_eq!(console.post("assessments", json!({ "resources": ["none"] })).await.status, 404);
+    assert_eq!(console.stored(), CIB);
+}
+
+#[tokio::test]
 async fn invalid_and_outdated_writes_change_nothing() {
     let console = Console::with_token(false);
     for (status, request) in [

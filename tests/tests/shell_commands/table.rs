@@ -44,6 +44,8 @@ pub const TABLE: &[Try] = &[
     good("simulate node-up c2", "c2"),
     good("simulate failure d", "d"),
     good("simulate quorum-loss", "quorum"),
+    Try("assess", ANY, "failures simulated"),
+    bad("assess --depth 3", "1 or 2"),
     good("lint", "fencing"),
     good("verify", ""),
     bad("import /nonexistent", "No such file"),

@@ -171,6 +171,15 @@ pub const COMMANDS: &[Command] = &[
         Action::Run(commands::simulate),
     ),
     Command::new(
+        "assess",
+        "assess [--depth 2] [--all] [--cib <file>] [--conf <file>] [--fence-time <time>] [<rsc> ...]",
+        "simulate every failure: single points of failure, and the outage of each service",
+        (0, None),
+        &[Argument::Resource],
+        Action::Run(crate::assess::assess),
+    )
+    .help(crate::assess::HELP),
+    Command::new(
         "lint",
         "lint",
         "look for common mistakes in the configuration",

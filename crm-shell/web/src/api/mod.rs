@@ -2,6 +2,7 @@
 
 mod account;
 mod actions;
+mod assessment;
 mod catalog;
 mod configuration;
 mod details;
@@ -195,6 +196,7 @@ pub const ROUTES: &[Route] = &[
     route("/api/v1/actions/preview", "ActionPreview", actions::preview, "Preview an action").post("ActionRequest"),
     route("/api/v1/actions", "Written", actions::apply, "Carry out an action").post("ActionRequest").class(Class::Write),
     route("/api/v1/simulations", "Outlook", simulation::simulate, "Simulate failures").post("SimulationRequest"),
+    route("/api/v1/assessments", "Assessment", assessment::assess, "Find single points of failure").post("AssessmentRequest"),
 
     route("/api/v1/configuration", "Configuration", configuration::show, "All objects of the configuration"),
     route("/api/v1/configuration/preview", "DraftPreview", configuration::preview, "Check and preview edits")

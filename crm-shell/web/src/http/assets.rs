@@ -22,7 +22,7 @@ const ASSETS: &[(&str, &str)] = assets![
     "console.css" "icon.svg" "main.js" "api.js" "dom.js" "widgets.js" "live.js" "login.js" "graph.js" "preview.js"
     "actions.js" "overview.js" "demo.js" "resources.js" "nodes.js" "remote.js" "draft.js" "configuration.js" "editor.js"
     "fields.js" "forms.js" "constraints.js" "wizards.js" "revisions.js" "what-if.js" "timeline.js" "stacks.js"
-    "clusters.js" "tokens.js"
+    "clusters.js" "tokens.js" "assessment.js"
 ];
 
 /// Changes whenever an asset does.

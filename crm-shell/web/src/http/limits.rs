@@ -23,6 +23,8 @@ pub const FAULTS: usize = 256;
 /// Events in one response.
 pub const EVENTS: u32 = 5000;
 
+/// For an assessment, which then reports what it has found so far.
+pub const ASSESSMENT: Duration = Duration::from_secs(20);
 /// For the TLS handshake, for the headers, and between two requests on a connection.
 pub const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
 /// For the body, and for the wait for a worker.

@@ -42,6 +42,7 @@ mod outbox;
 mod receipts;
 mod report;
 mod routing;
+pub mod rules;
 mod view_change;
 pub mod wire;
 

@@ -12,6 +12,7 @@ mod large;
 mod leases;
 mod many;
 mod planted;
+mod predictions;
 mod properties;
 mod recovery;
 mod releases;

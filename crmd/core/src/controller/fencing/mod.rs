@@ -3,7 +3,7 @@
 //! Only a device's success or an operator's confirmation counts (R3). Jobs run beside transitions, so an abort does not
 //! wait for them, and a job whose device is running outlives a view change.
 
-mod devices;
+pub(super) mod devices;
 mod jobs;
 mod orders;
 mod records;

@@ -188,7 +188,7 @@ impl Watchdogs {
         if !self.own.trouble.is_empty() {
             warnings.push(Trouble::OwnWatchdog.text(&[&self.own.trouble]));
         }
-        if cx.is_two_node() && configured_timeout(cx).is_some() {
+        if cx.is_two_node() && configured_timeout(cx.document()).is_some() {
             warnings.push(Trouble::IdleWatchdogs.text(&[]));
         }
         if are_wanted(cx) {
@@ -229,12 +229,13 @@ fn have_watchdog(cx: &Context) -> bool {
 
 /// With `two_node` the property has no effect: each node keeps quorum alone, so neither is reset.
 fn effective_timeout(cx: &Context) -> Option<Duration> {
-    configured_timeout(cx).filter(|_| !cx.is_two_node())
+    configured_timeout(cx.document()).filter(|_| !cx.is_two_node())
 }
 
 /// `stonith-watchdog-timeout`: zero if the cluster derives it, none if it is off.
-fn configured_timeout(cx: &Context) -> Option<Duration> {
-    let text = cx.property("stonith-watchdog-timeout").filter(|_| cx.is_fencing_enabled())?.trim();
+pub fn configured_timeout(cib: &crm_core::cib::Element) -> Option<Duration> {
+    let is_enabled = property_is_on(cib, "stonith-enabled", true);
+    let text = status::property(cib, "stonith-watchdog-timeout").filter(|_| is_enabled)?.trim();
     if text.starts_with('-') {
         return Some(Duration::ZERO);
     }

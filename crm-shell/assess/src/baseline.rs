@@ -1,0 +1,295 @@
+//! The cluster before any failure.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use crm_core::cib::{Element, upgrade};
+use crm_core::rules::Moment;
+use crm_core::scheduler::model::{Cluster, NodeKind, Resource, Role, RscIx, Task};
+use crm_core::scheduler::{self, Input, Recorded};
+use crm_core::transition::{Missing, StatusEditor};
+use crm_messaging::config::ClusterConf;
+
+use crate::durations::{Durations, UNRECORDED};
+use crate::fault::Fault;
+use crate::fencing::{DEVICE_TIME, Fencing, Request};
+use crate::quorum::Voting;
+use crate::recovery::{Partition, Rules, Until};
+use crate::services::{Services, hosts, key};
+use crate::words::{count, list, seconds};
+use crate::{Error, Name, Nodes, ms};
+
+/// Partitions are simulated for at most this many online nodes, which can split in 15 ways.
+const SMALL_CLUSTER: usize = 5;
+
+/// What the CIB does not contain.
+#[derive(Clone, Debug, Default)]
+pub struct Settings {
+    /// The time, for rules and failure timeouts.
+    pub now: Moment,
+    /// The cluster.conf; without it, the defaults of `crm cluster init` are assumed.
+    pub conf: Option<ClusterConf>,
+    /// The quorum device does not work at present.
+    pub is_witness_down: bool,
+    /// How long a fence device takes, instead of the defaults.
+    pub fence_time: Option<Duration>,
+}
+
+/// A cluster that has carried out all pending actions.
+pub struct Baseline {
+    pub(crate) cib: Element,
+    /// The histories, which are parsed once for all scenarios.
+    pub(crate) recorded: Recorded,
+    pub(crate) cluster: Cluster,
+    pub(crate) rules: Rules,
+    pub(crate) services: Services,
+    /// The online cluster nodes.
+    pub(crate) members: Nodes,
+    /// The active primitives, by key and node.
+    pub(crate) instances: BTreeMap<(String, String), RscIx>,
+    pub(crate) has_witness: bool,
+    assumptions: Vec<String>,
+    is_fence_time_assumed: bool,
+}
+
+fn members(cluster: &Cluster, online: bool) -> Nodes {
+    let all = cluster.nodes.iter().filter(|node| node.kind == NodeKind::Member);
+    all.filter(|node| node.online == online).map(|node| node.name.clone()).collect()
+}
+
+/// The interval of the most frequent monitor for the current role of a primitive.
+pub(crate) fn monitor_interval(resource: &Resource) -> Option<u32> {
+    let fits = |role| match role {
+        Some(Role::Promoted) => resource.role == Role::Promoted,
+        Some(Role::Stopped) => false,
+        _ => resource.role != Role::Promoted,
+    };
+    let monitors =
+        resource.ops.iter().filter(|op| op.name == Task::Monitor && op.enabled && fits(op.role));
+    monitors.map(|op| op.interval).filter(|interval| *interval > 0).min()
+}
+
+fn unscored(cluster: &Cluster) -> BTreeSet<Name> {
+    let is_scored = |resource: &Resource| {
+        let name = format!("master-{}", resource.xml_id);
+        cluster.nodes.iter().any(|node| node.attributes.keys().any(|own| own.starts_with(&name)))
+    };
+    let active = cluster
+        .resources
+        .iter()
+        .filter(|r| r.promotable && r.is_primitive() && !r.active_on.is_empty());
+    active.filter(|resource| !is_scored(resource)).map(|resource| key(resource).clone()).collect()
+}
+
+impl Baseline {
+    /// Reads a CIB. If it has no online node, as a saved configuration has not, all nodes are started.
+    ///
+    /// # Errors
+    /// The schema is unknown, or the CIB and cluster.conf do not belong together.
+    pub fn new(cib: &Element, settings: &Settings) -> Result<Baseline, Error> {
+        let mut cib = upgrade(cib)?;
+        let mut assumptions = Vec::new();
+        let mut recorded = Recorded::of(&cib);
+        let read = |cib: &Element, recorded: &Recorded| {
+            scheduler::status(&Input { recorded: Some(recorded), ..Input::new(cib, settings.now) })
+        };
+        let mut cluster = read(&cib, &recorded);
+        let is_stopped = members(&cluster, true).is_empty();
+        if is_stopped {
+            cib.set_attr("have-quorum", "1");
+            for node in members(&cluster, false) {
+                StatusEditor::new(&mut cib).node_up(&node, Missing::default(), false)?;
+            }
+            cluster = read(&cib, &recorded);
+            assumptions.push("No node is online in the CIB: all are assumed to be, with their resources started.".into());
+        }
+        let online = members(&cluster, true);
+        let voting = match &settings.conf {
+            Some(conf) => Voting::configured(conf, &online)?,
+            None => Voting::assumed(&cluster, &online),
+        };
+        if settings.conf.is_none() {
+            let votes = if voting.is_two_node() { "two_node" } else { "one vote per node" };
+            assumptions.push(format!(
+                "No cluster.conf: {votes}, no witness, default timeouts (see --conf)."
+            ));
+        }
+        let has_witness = voting.has_witness() && !settings.is_witness_down;
+        let rules = Rules {
+            now: settings.now,
+            fencing: Fencing::new(&cib, &cluster, &voting, &online, settings.fence_time.map(ms)),
+            voting,
+            durations: Durations::read(&cluster),
+            unscored: unscored(&cluster),
+        };
+        let has_quorum = cluster.options.have_quorum;
+        let mut all = Partition { members: online, has_quorum, has_witness, broken_devices: &[] };
+        let unsettled = cib.clone();
+        let pending = rules.recover(&mut cib, &recorded, &mut all, 0, Until::Idle)?;
+        if cib != unsettled {
+            recorded = Recorded::of(&cib);
+            cluster = read(&cib, &recorded);
+        }
+        if !is_stopped && !pending.events.is_empty() {
+            assumptions.push(
+                "The cluster has pending actions, which are assumed to succeed first.".into(),
+            );
+        }
+        let mut instances = BTreeMap::new();
+        for rsc in cluster
+            .all_resources()
+            .filter(|&rsc| cluster[rsc].is_primitive() && !cluster[rsc].orphan)
+        {
+            let place = |node: &Name| ((key(&cluster[rsc]).to_string(), node.to_string()), rsc);
+            instances.extend(hosts(&cluster, &cluster[rsc]).map(place));
+        }
+        Ok(Baseline {
+            services: Services::read(&cluster),
+            members: members(&cluster, true),
+            is_fence_time_assumed: settings.fence_time.is_none(),
+            cib,
+            recorded,
+            cluster,
+            rules,
+            instances,
+            has_witness,
+            assumptions,
+        })
+    }
+
+    pub(crate) fn offline(&self) -> Nodes {
+        members(&self.cluster, false)
+    }
+
+    /// The loss of each online node. A guest node fails with its container, which is a resource.
+    pub(crate) fn node_faults(&self) -> Vec<Fault> {
+        let cluster = &self.cluster;
+        let nodes = cluster
+            .node_order
+            .iter()
+            .filter(|&&node| cluster[node].online && !cluster.is_guest(node));
+        nodes.map(|&node| Fault::Node { node: cluster[node].name.to_string() }).collect()
+    }
+
+    fn devices(&self) -> BTreeSet<&str> {
+        let is_enabled =
+            |r: &&Resource| r.is_fence_device && !r.orphan && r.goal != Some(Role::Stopped);
+        let devices = self.cluster.resources.iter().filter(is_enabled);
+        devices.filter(|_| self.cluster.options.fencing).map(|device| &*device.xml_id).collect()
+    }
+
+    /// Every single failure; those of the infrastructure first.
+    pub fn faults(&self) -> Vec<Fault> {
+        let mut faults = self.node_faults();
+        faults.extend(self.partitions());
+        faults.extend(
+            self.devices().into_iter().map(|id| Fault::FenceDevice { resource: id.into() }),
+        );
+        faults.extend(self.has_witness.then_some(Fault::Witness));
+        faults.extend(self.cluster.options.have_quorum.then_some(Fault::Quorum));
+        let mut instances: Vec<_> = self.instances.iter().collect();
+        instances.retain(|(_, rsc)| {
+            !self.cluster[**rsc].is_fence_device && !self.cluster[**rsc].is_remote_connection
+        });
+        instances.sort_by_key(|(_, rsc)| **rsc);
+        faults.extend(instances.into_iter().map(|(place, _)| {
+            let (resource, node) = place.clone();
+            Fault::Resource { resource, node }
+        }));
+        faults
+    }
+
+    fn partitions(&self) -> Vec<Fault> {
+        let size = self.members.len();
+        if size > SMALL_CLUSTER {
+            return Vec::new();
+        }
+        // Of two halves, the one without the first node stands for the split.
+        let is_smaller = |mask: &usize| {
+            let doubled = 2 * mask.count_ones() as usize;
+            doubled < size || doubled == size && mask & 1 == 0
+        };
+        let mut sides: Vec<usize> = (1..1 << size).filter(is_smaller).collect();
+        sides.sort_by_key(|mask| mask.count_ones());
+        let partition = |mask: usize| {
+            let nodes = self.members.iter().enumerate().filter(|(at, _)| mask >> at & 1 == 1);
+            Fault::Partition { nodes: nodes.map(|(_, node)| node.to_string()).collect() }
+        };
+        sides.into_iter().map(partition).collect()
+    }
+
+    /// The online nodes that the others cannot fence without these devices.
+    fn unfenceable(&self, broken: &[&str]) -> Vec<&Name> {
+        let fails = |target: &&Name| {
+            let others = self.members.iter().filter(|node| node != target).cloned().collect();
+            let request = Request { target, members: &others, has_quorum: true, broken, delay: 0 };
+            self.rules.fencing.fence(&self.rules.voting, &request).is_err()
+        };
+        let is_needed = self.cluster.options.fencing && self.members.len() > 1;
+        self.members.iter().filter(|_| is_needed).filter(fails).collect()
+    }
+
+    /// Weaknesses that cost no service in a single failure.
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        let mut warnings = Vec::new();
+        if !self.services.down.is_empty() {
+            warnings.push(format!(
+                "Not running, and not assessed: {} (see 'crm why').",
+                list(&self.services.down)
+            ));
+        }
+        if !self.cluster.options.fencing && self.members.len() > 1 {
+            warnings
+                .push("Fencing is disabled: the resources of a hung node can run twice.".into());
+        }
+        if self.rules.voting.has_witness() && !self.has_witness {
+            warnings
+                .push("The witness does not work at present, so its vote is not counted.".into());
+        }
+        let never = self.unfenceable(&[]);
+        if !never.is_empty() {
+            warnings.push(format!("No working fencing for {}.", list(&never)));
+        }
+        let mut exposed: Vec<&Name> =
+            self.devices().iter().flat_map(|id| self.unfenceable(&[id])).collect();
+        exposed.retain(|node| !never.contains(node));
+        exposed.sort();
+        exposed.dedup();
+        if !exposed.is_empty() {
+            warnings.push(format!("No fallback if a fence device fails: {}.", list(exposed)));
+        }
+        warnings
+    }
+
+    pub(crate) fn assumptions(&self) -> Vec<String> {
+        let mut all = self.assumptions.clone();
+        if !self.devices().is_empty() {
+            if self.is_fence_time_assumed {
+                let time = seconds(DEVICE_TIME);
+                all.push(format!(
+                    "A fence device takes {time}, and sbd twice as long (see --fence-time)."
+                ));
+            }
+            let unverified: BTreeSet<&str> =
+                self.members.iter().flat_map(|node| self.rules.fencing.unverified(node)).collect();
+            if !unverified.is_empty() {
+                all.push(format!(
+                    "Devices without pcmk_host_list can fence every node: {}.",
+                    list(unverified)
+                ));
+            }
+        }
+        let primitives = self.instances.values().map(|&rsc| &self.cluster[rsc]);
+        let unrecorded: BTreeSet<&Name> = primitives
+            .filter(|r| !r.is_fence_device && !self.rules.durations.knows(r))
+            .map(|r| &r.xml_id)
+            .collect();
+        if !unrecorded.is_empty() {
+            let (resources, time) = (count(unrecorded.len(), "resource"), seconds(UNRECORDED));
+            all.push(format!(
+                "Operations take {time} where no duration is recorded ({resources})."
+            ));
+        }
+        all
+    }
+}

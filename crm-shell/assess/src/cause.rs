@@ -1,0 +1,229 @@
+//! Why the scheduler leaves a resource stopped or unpromoted: its explanations, followed to the root cause.
+
+use std::collections::BTreeSet;
+
+use crm_core::explain::{self, Obstacle, Origin, Reason};
+use crm_core::scheduler::Plan;
+use crm_core::scheduler::model::{Cause as Scored, NodeIx, Role, RscIx, View};
+
+use crate::report::Cause;
+use crate::words::list;
+
+/// The most reasons that are listed for one resource.
+const REASONS: usize = 3;
+
+/// Why none of these instances of a primitive runs, or is promoted.
+pub fn explain(plan: &Plan, mut instances: Vec<RscIx>, mut promoted: bool) -> Cause {
+    let mut seen = BTreeSet::new();
+    loop {
+        let placed: Vec<RscIx> =
+            instances.iter().copied().filter(|&rsc| plan[rsc].assigned.is_some()).collect();
+        if promoted
+            && !placed.is_empty()
+            && placed.iter().all(|&rsc| plan[rsc].next_role != Role::Promoted)
+        {
+            return unpromoted(plan, &placed);
+        }
+        let wanted = placed.iter().find(|&&rsc| !promoted || plan[rsc].next_role == Role::Promoted);
+        let Some(&rsc) = wanted.or(instances.first()) else { return Cause::default() };
+        seen.extend(instances);
+        match stopped_partner(plan, rsc)
+            .filter(|(next, _)| next.iter().all(|rsc| !seen.contains(rsc)))
+        {
+            Some(next) => (instances, promoted) = next,
+            None => return stopped(plan, rsc),
+        }
+    }
+}
+
+/// The first step that forbids a node.
+fn ban(plan: &Plan, rsc: RscIx, node: NodeIx) -> Option<Scored> {
+    let mut steps = plan[rsc].allowed.contributions().iter();
+    steps.find(|step| step.node == node && step.score.is_forbidden()).map(|step| step.cause)
+}
+
+fn is_up(plan: &Plan, node: NodeIx) -> bool {
+    plan[node].online && !plan[node].unclean
+}
+
+/// The instances of a colocated resource that keeps this one from running, and whether they lack a promotion.
+fn stopped_partner(plan: &Plan, rsc: RscIx) -> Option<(Vec<RscIx>, bool)> {
+    let mut nodes =
+        plan.node_order.iter().filter(|&&node| is_up(plan, node) && plan[rsc].assigned.is_none());
+    nodes.find_map(|&node| {
+        let Scored::Colocation(colocation, other) = ban(plan, rsc, node)? else { return None };
+        let top = plan.top_of(other);
+        let is_clone = plan[top].variant.is_many() && plan.top_of(rsc) != top;
+        let mut leaves = plan.leaves(if is_clone { top } else { other });
+        let needs_promotion = plan[colocation].primary_role == Some(Role::Promoted);
+        let works = |leaf: &RscIx| {
+            plan[*leaf].assigned.is_some()
+                && (!needs_promotion || plan[*leaf].next_role == Role::Promoted)
+        };
+        if is_clone && leaves.iter().any(works) {
+            return None;
+        }
+        leaves.retain(|leaf| !works(leaf));
+        (!leaves.is_empty()).then_some((leaves, needs_promotion))
+    })
+}
+
+/// The nearest reason and the root of a chain.
+fn summary(chain: &[Reason]) -> String {
+    match chain {
+        [] => String::new(),
+        [only] => only.text.clone(),
+        [first, .., last] => format!("{}, because {}", first.text, last.text),
+    }
+}
+
+fn stopped(plan: &Plan, rsc: RscIx) -> Cause {
+    let (report, name) = (explain::resource(plan, rsc), &plan[rsc].xml_id);
+    if !plan[rsc].managed
+        && !plan[rsc].blocked
+        && plan.options.have_fence_device | !plan.options.fencing
+    {
+        let reason =
+            "the cluster does not recover unmanaged resources (maintenance, or is-managed=false)";
+        return Cause::new(reason, "end the maintenance, or run 'crm resource manage'");
+    }
+    if report.obstacles.is_empty() {
+        let held = report.actions.iter().find(|action| action.held).map(|action| &action.because);
+        let chain = [Some(&report.held), held, Some(&report.because)]
+            .into_iter()
+            .flatten()
+            .find(|c| !c.is_empty());
+        let reason =
+            chain.map_or_else(|| format!("{name} is not recovered"), |chain| summary(chain));
+        return Cause::new(
+            reason,
+            report.remedy.unwrap_or_else(|| format!("check the constraints of {name}")),
+        );
+    }
+    let mut reasons = Reasons::default();
+    for obstacle in &report.obstacles {
+        let node = plan.node_named(&obstacle.node).filter(|&node| is_up(plan, node));
+        // The nodes of bundles run nothing else.
+        if let Some(node) =
+            node.filter(|&node| !plan[node].discover_never || plan.bundle_of(rsc).is_some())
+        {
+            let subject = if ban(plan, rsc, node) == Some(Scored::Capacity) { "it" } else { name };
+            let remedy = remedy(plan, rsc, node, obstacle);
+            reasons.add(
+                format!("{subject} cannot run"),
+                &obstacle.node,
+                summary(&obstacle.because),
+                remedy,
+            );
+        }
+    }
+    match reasons.groups.is_empty() {
+        true => Cause::new("no other node is online", "add a node, or bring one online"),
+        false => reasons.into_cause(),
+    }
+}
+
+/// The command that removes a constraint which `move`, `ban` or DRBD has left behind.
+fn leftover(plan: &Plan, origin: Option<&Origin>) -> Option<String> {
+    let Origin::Cib { id } = origin? else { return None };
+    let location = plan.locations.iter().find(|location| location.id == *id)?;
+    if id.starts_with("drbd-fence-by-handler") {
+        return Some("let DRBD resynchronize; its handler then removes the constraint".into());
+    }
+    id.starts_with("cli-").then(|| format!("crm resource clear {}", plan[location.rsc].xml_id))
+}
+
+fn remedy(plan: &Plan, rsc: RscIx, node: NodeIx, obstacle: &Obstacle) -> Option<String> {
+    let (name, host) = (&plan[rsc].xml_id, &plan[node].name);
+    let specific = match ban(plan, rsc, node) {
+        Some(Scored::FailureThreshold) if plan[rsc].failed || is_injected(plan, obstacle) => {
+            Some(format!("let {name} run on another node, or raise its migration-threshold"))
+        }
+        Some(Scored::FailureThreshold) => Some(format!("crm resource cleanup {name} {host}")),
+        Some(Scored::Capacity) => {
+            Some("add capacity, or reduce the utilization of resources".into())
+        }
+        Some(Scored::Location(_)) => leftover(plan, obstacle.because.first()?.origin.as_ref()),
+        _ if plan[node].standby && !plan[node].pending => Some(format!("crm node online {host}")),
+        _ if plan[node].maintenance => Some(format!("crm node ready {host}")),
+        _ => None,
+    };
+    specific.or_else(|| obstacle.remedy.clone())
+}
+
+/// Whether the failure behind an obstacle is the simulated one, which no cleanup can remove beforehand.
+fn is_injected(plan: &Plan, obstacle: &Obstacle) -> bool {
+    plan.failed_ops.iter().any(|failed| {
+        let (history, op) = (&plan[failed.history], &plan[failed.history].ops[failed.op]);
+        let is_meant = |reason: &Reason| matches!(&reason.origin, Some(Origin::Operation { id, .. }) if *id == op.id);
+        op.rare().exit_reason.as_deref() == Some(INJECTED)
+            && plan[history.node].name == obstacle.node
+            && obstacle.because.iter().any(is_meant)
+    })
+}
+
+/// The exit reason of simulated failures.
+pub const INJECTED: &str = "simulated failure";
+
+fn unpromoted(plan: &Plan, placed: &[RscIx]) -> Cause {
+    let mut reasons = Reasons::default();
+    for &leaf in placed {
+        let instance =
+            plan[leaf].parent.filter(|parent| plan.promotions.contains_key(parent)).unwrap_or(leaf);
+        let (name, Some(node)) = (&plan[leaf].xml_id, plan[leaf].assigned) else { continue };
+        let promotion = explain::resource(plan, instance).promotion;
+        let steps =
+            promotion.iter().flat_map(|promotion| promotion.own.iter().chain(&promotion.shared));
+        let Some(source) = steps.min_by_key(|step| step.score).map(|step| &step.source) else {
+            continue;
+        };
+        let remedy = leftover(plan, Some(&source.origin)).unwrap_or_else(|| match &source.origin {
+            Origin::Cib { id } => format!("change or remove '{id}'"),
+            _ => format!(
+                "check the replication of {name}: its agent allows promotion only with current data"
+            ),
+        });
+        reasons.add(
+            format!("{name} cannot be promoted"),
+            &plan[node].name,
+            source.text.clone(),
+            Some(remedy),
+        );
+    }
+    match placed.first().filter(|_| reasons.groups.is_empty()) {
+        Some(&rsc) => stopped(plan, rsc),
+        None => reasons.into_cause(),
+    }
+}
+
+/// Reasons, each with the nodes that it holds for.
+#[derive(Default)]
+struct Reasons {
+    groups: Vec<(String, Vec<String>, String)>,
+    remedies: Vec<String>,
+}
+
+impl Reasons {
+    fn add(&mut self, subject: String, node: &str, reason: String, remedy: Option<String>) {
+        match self.groups.iter_mut().find(|(_, _, own)| *own == reason) {
+            Some((_, nodes, _)) => nodes.push(node.into()),
+            None => self.groups.push((subject, vec![node.into()], reason)),
+        }
+        let is_new =
+            |remedy: &String| !self.remedies.contains(remedy) && self.remedies.len() < REASONS;
+        self.remedies.extend(remedy.filter(is_new));
+    }
+
+    fn into_cause(self) -> Cause {
+        let line = |(subject, nodes, reason): &(String, Vec<String>, String)| {
+            format!("{subject} on {}: {reason}", list(nodes))
+        };
+        let mut reasons: Vec<String> = self.groups.iter().take(REASONS).map(line).collect();
+        let others: Vec<&String> =
+            self.groups.iter().skip(REASONS).flat_map(|(_, nodes, _)| nodes).collect();
+        reasons.extend(
+            (!others.is_empty()).then(|| format!("other reasons apply to {}", list(others))),
+        );
+        Cause { reasons, remedies: self.remedies }
+    }
+}

@@ -1,0 +1,177 @@
+//! Whether a partition can fence a node, and how long that takes. The daemon's own rules choose the devices.
+
+use std::collections::BTreeMap;
+use std::sync::OnceLock;
+
+use crm_core::cib::Element;
+use crm_core::rules::Moment;
+use crm_core::scheduler::model::Cluster;
+use crm_lrm::stonith::{HostCheck, host_check, is_static_host, listed};
+use crm_messaging::group::NodeId;
+use crmd_core::controller::rules::{Device, fence_levels, watchdog_timeout};
+
+use crate::quorum::Voting;
+use crate::report::Cause;
+use crate::words::list;
+use crate::{Ms, Name, Nodes, ms};
+
+/// What a fence device is assumed to take. The cluster records when fencing ended, but not when it began.
+pub const DEVICE_TIME: Ms = 5_000;
+/// Twice the default watchdog timeout: sbd's `msgwait`, and the shortest wait for a watchdog.
+const RESET_TIME: Ms = 10_000;
+
+/// The devices of each attempt, in order.
+type Levels = Vec<Vec<Device>>;
+
+/// The fencing configuration of a cluster.
+pub struct Fencing {
+    cib: Element,
+    now: Moment,
+    action: Name,
+    members: BTreeMap<NodeId, String>,
+    /// By target, for the side that loses a fence race and for the side that wins it.
+    levels: BTreeMap<Name, [OnceLock<Levels>; 2]>,
+    device_time: Option<Ms>,
+    /// How long a lost node takes to be reset by its watchdog, if the cluster relies on that.
+    watchdog: Option<Ms>,
+    has_idle_watchdog: bool,
+    /// A node without quorum is reset by its watchdog.
+    pub resets_without_quorum: bool,
+}
+
+/// A partition that wants to fence a node.
+pub struct Request<'a> {
+    pub target: &'a str,
+    pub members: &'a Nodes,
+    pub has_quorum: bool,
+    pub broken: &'a [&'a str],
+    /// `priority-fencing-delay`, if it applies.
+    pub delay: Ms,
+}
+
+/// Fencing that succeeds. Times count from the request.
+pub struct Success {
+    /// When the working device is started.
+    pub begins: Ms,
+    pub ends: Ms,
+}
+
+fn is_sbd(kind: &str) -> bool {
+    matches!(kind, "external/sbd" | "fence_sbd")
+}
+
+/// Whether a device fences a host; none if only the device can answer that.
+fn covers(device: &Device, host: &str) -> Option<bool> {
+    match host_check(&device.params, None) {
+        HostCheck::StaticList => Some(is_static_host(&device.params, host)),
+        HostCheck::None => Some(true),
+        _ if is_sbd(&device.kind) => Some(true),
+        // The plug-ins of cluster-glue answer with one of their parameters.
+        HostCheck::DynamicList | HostCheck::Status => {
+            let name = if device.kind == "external/ipmi" { "hostname" } else { "hostlist" };
+            let hosts = listed(device.params.get(name)?);
+            Some(hosts.iter().any(|name| name.eq_ignore_ascii_case(host)))
+        }
+    }
+}
+
+impl Fencing {
+    pub fn new(
+        cib: &Element,
+        cluster: &Cluster,
+        voting: &Voting,
+        online: &Nodes,
+        device_time: Option<Ms>,
+    ) -> Fencing {
+        let configured = watchdog_timeout(cib).map(|time| ms(time).max(RESET_TIME));
+        let watchdog =
+            configured.filter(|_| !voting.is_two_node() && cluster.options.have_watchdog);
+        let has_sbd = cluster.resources.iter().any(|r| r.is_fence_device && is_sbd(&r.agent.kind));
+        let member = |name: &Name| Some((voting.id(name)?, name.to_string()));
+        Fencing {
+            cib: cib.clone(),
+            now: cluster.now,
+            action: cluster.options.fence_action.clone(),
+            members: online.iter().filter_map(member).collect(),
+            levels: cluster.nodes.iter().map(|n| (n.name.clone(), Default::default())).collect(),
+            device_time,
+            watchdog,
+            has_idle_watchdog: configured.is_some() && voting.is_two_node(),
+            resets_without_quorum: watchdog.is_some() || has_sbd,
+        }
+    }
+
+    fn levels(&self, target: &str, is_first: bool) -> &[Vec<Device>] {
+        let read =
+            || fence_levels(&self.cib, target, &self.action, &self.members, is_first, self.now);
+        self.levels.get(target).map_or(&[], |both| both[usize::from(is_first)].get_or_init(read))
+    }
+
+    /// The devices that are only assumed to fence this node.
+    pub fn unverified(&self, target: &str) -> Vec<&str> {
+        let devices = self.levels(target, true).iter().flatten();
+        devices.filter(|d| covers(d, target).is_none()).map(|d| d.id.as_str()).collect()
+    }
+
+    fn time_of(&self, device: &Device) -> Ms {
+        self.device_time.unwrap_or(if is_sbd(&device.kind) { RESET_TIME } else { DEVICE_TIME })
+    }
+
+    /// Tries the levels in order, and then the target's watchdog.
+    pub fn fence(&self, voting: &Voting, request: &Request<'_>) -> Result<Success, Cause> {
+        let Request { target, members, delay, .. } = *request;
+        let ids: Vec<NodeId> = members.iter().filter_map(|node| voting.id(node)).collect();
+        let has_lowest = voting.id(target).is_none_or(|target| ids.iter().any(|id| *id <= target));
+        let mut cause = Cause::default();
+        let mut elapsed = delay;
+        for level in self.levels(target, has_lowest && delay == 0) {
+            if level.iter().any(|device| covers(device, target) == Some(false)) {
+                continue;
+            }
+            let is_stranded =
+                |device: &&Device| !device.executors.iter().any(|id| ids.contains(id));
+            let is_broken = |device: &&Device| request.broken.contains(&device.id.as_str());
+            let first_delay = level.first().map_or(0, |device| ms(device.delay));
+            let time = level.iter().fold(0, |sum: Ms, device| {
+                sum.saturating_add(ms(device.delay)).saturating_add(self.time_of(device))
+            });
+            if let Some(Device { id, .. }) = level.iter().find(is_stranded) {
+                cause.reasons.push(format!(
+                    "{target} cannot be fenced: {id} may not run on {}",
+                    list(members)
+                ));
+                cause.remedies.push(format!("change the location constraints of {id}, so that a node other than {target} may run it"));
+            } else if let Some(Device { id, .. }) = level.iter().find(is_broken) {
+                elapsed = elapsed.saturating_add(time);
+                cause.reasons.push(format!("{target} cannot be fenced without {id}"));
+                cause.remedies.push(
+                    "add a second fence device or sbd as a fallback (fencing_topology)".into(),
+                );
+            } else {
+                let [begins, ends] = [first_delay, time].map(|time| elapsed.saturating_add(time));
+                return Ok(Success { begins, ends });
+            }
+        }
+        if let Some(wait) =
+            self.watchdog.filter(|_| request.has_quorum && voting.id(target).is_some())
+        {
+            return Ok(Success { begins: elapsed, ends: elapsed.saturating_add(wait) });
+        }
+        cause.remedies.dedup();
+        Err(match cause.reasons.is_empty() {
+            false => cause,
+            true if self.has_idle_watchdog => Cause::new(
+                format!(
+                    "{target} cannot be fenced: with two_node, watchdogs do not count as fencing"
+                ),
+                "add a witness (quorum device), an sbd disk or a fence device",
+            ),
+            true => Cause::new(
+                format!(
+                    "{target} cannot be fenced: no enabled fence device or fencing level covers it"
+                ),
+                format!("add a fence device for {target}, or add {target} to the host list of one"),
+            ),
+        })
+    }
+}

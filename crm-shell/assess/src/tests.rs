@@ -1,0 +1,367 @@
+//! The layouts that users run, each with the mistakes that are typical of it.
+
+use crm_core::cib::{Element, parse};
+use crm_messaging::config::ClusterConf;
+
+use crate::*;
+
+const WITNESS: &str = "device {\nmodel: net\nnet {\nhost: 192.0.2.9\ntls: off\n}\n}";
+const NO_FENCING: (&str, &str) = ("stonith-enabled", "false");
+
+fn pairs(tag: &str, id: &str, pairs: &[(&str, &str)]) -> String {
+    let pair = |(name, value): &(&str, &str)| {
+        format!("<nvpair id='{id}-{tag}-{name}' name='{name}' value='{value}'/>")
+    };
+    format!("<{tag} id='{id}-{tag}'>{}</{tag}>", pairs.iter().map(pair).collect::<String>())
+}
+
+fn primitive(id: &str, inside: &str) -> String {
+    format!(
+        "<primitive id='{id}' class='ocf' provider='crm' type='x'>{inside}<operations>\
+         <op id='{id}-m' name='monitor' interval='10s'/></operations></primitive>"
+    )
+}
+
+fn device(id: &str, params: &[(&str, &str)]) -> String {
+    format!(
+        "<primitive id='{id}' class='stonith' type='fence_x'>{}</primitive>",
+        pairs("instance_attributes", id, params)
+    )
+}
+
+fn ban(id: &str, rsc: &str, node: &str) -> String {
+    format!("<rsc_location id='{id}' rsc='{rsc}' node='{node}' score='-INFINITY'/>")
+}
+
+/// A configuration, whose resources the baseline starts.
+#[derive(Clone)]
+struct Layout {
+    nodes: usize,
+    quorum: &'static str,
+    properties: Vec<(&'static str, &'static str)>,
+    devices: String,
+    resources: String,
+    constraints: String,
+    topology: String,
+    node_content: String,
+}
+
+impl Layout {
+    /// The group `web` on n1, and a power switch with a delay.
+    fn web(nodes: usize) -> Layout {
+        Layout {
+            nodes,
+            quorum: "two_node: 1",
+            properties: Vec::new(),
+            devices: device("power", &[("pcmk_host_check", "none"), ("pcmk_delay_max", "10s")]),
+            resources: format!(
+                "<group id='web'>{}{}</group>",
+                primitive("vip", ""),
+                primitive("app", "")
+            ),
+            constraints: "<rsc_location id='home' rsc='web' node='n1' score='50'/>".into(),
+            topology: String::new(),
+            node_content: String::new(),
+        }
+    }
+
+    /// The same group on the primary of DRBD.
+    fn drbd() -> Layout {
+        let mut layout = Layout::web(2);
+        let monitor = "<op id='disk-p' name='monitor' interval='5s' role='Promoted'/></operations>";
+        let disk = primitive("disk", "").replace("</operations>", monitor);
+        let meta = pairs("meta_attributes", "disks", &[("promotable", "true"), ("notify", "true")]);
+        layout.resources += &format!("<clone id='disks'>{meta}{disk}</clone>");
+        layout.constraints += "<rsc_colocation id='with' rsc='web' with-rsc='disks' with-rsc-role='Promoted' \
+            score='INFINITY'/><rsc_order id='after' first='disks' first-action='promote' then='web' then-action='start'/>";
+        layout
+    }
+
+    fn settings(&self) -> Settings {
+        let node = |n| format!("node {{\nnodeid: {n}\nname: n{n}\nring0_addr: 192.0.2.{n}\n}}\n");
+        let nodes: String = (1..=self.nodes).map(node).collect();
+        let text = format!(
+            "totem {{\ncluster_name: c\n}}\nnodelist {{\n{nodes}}}\nquorum {{\n{}\n}}\n",
+            self.quorum
+        );
+        Settings {
+            conf: Some(ClusterConf::parse("cluster.conf", &text).unwrap()),
+            ..Settings::default()
+        }
+    }
+
+    /// The CIB with everything started.
+    fn cib(&self) -> Element {
+        let Layout { devices, resources, constraints, topology, .. } = self;
+        let node = |n| {
+            format!(
+                "<node id='{n}' uname='n{n}'>{}</node>",
+                self.node_content.replace('#', &format!("{n}"))
+            )
+        };
+        let nodes: String = (1..=self.nodes).map(node).collect();
+        let properties = pairs("cluster_property_set", "o", &self.properties);
+        let text = format!(
+            "<cib validate-with='pacemaker-3.9' crm_feature_set='3.16.2'>\
+             <configuration><crm_config>{properties}</crm_config><nodes>{nodes}</nodes>\
+             <resources>{devices}{resources}</resources><constraints>{constraints}</constraints>\
+             <fencing-topology>{topology}</fencing-topology></configuration><status/></cib>"
+        );
+        Baseline::new(&parse(&text).unwrap(), &self.settings()).unwrap().cib
+    }
+
+    fn assess(&self, cib: &Element, pairs: bool) -> Report {
+        let baseline = Baseline::new(cib, &self.settings()).unwrap();
+        assess(&baseline, &Scope { pairs, resources: Vec::new() }, &|_, _| true).unwrap()
+    }
+
+    fn report(&self) -> Report {
+        self.assess(&self.cib(), false)
+    }
+}
+
+/// Compares the findings, one line each, with patterns in which `*` stands for any text.
+#[track_caller]
+fn finds(report: &Report, wanted: &[&str]) {
+    let line = |f: &Finding| {
+        format!(
+            "{} | {} | {}",
+            headline(f),
+            f.cause.reasons.join("; "),
+            f.cause.remedies.join("; ")
+        )
+    };
+    let found: Vec<String> = report.findings.iter().map(line).collect();
+    let fits = |(line, pattern): (&String, &&str)| {
+        pattern
+            .split('*')
+            .try_fold(line.as_str(), |rest, part| Some(rest.split_once(part)?.1))
+            .is_some()
+    };
+    assert!(found.len() == wanted.len() && found.iter().zip(wanted).all(fits), "{found:#?}");
+    assert_eq!(report.resilient, wanted.is_empty());
+}
+
+fn impact<'a>(report: &'a Report, failure: &str, service: &str) -> &'a Impact {
+    let scenario = report.scenarios.iter().find(|scenario| scenario.failure == failure).unwrap();
+    scenario.impacts.iter().find(|impact| impact.service == service).unwrap()
+}
+
+/// Edits the text of a CIB.
+fn edited(cib: &Element, from: &str, to: &str) -> Element {
+    let text = cib.to_string();
+    assert!(text.contains(from), "no {from} in {text}");
+    parse(&text.replace(from, to)).unwrap()
+}
+
+#[test]
+fn the_outage_is_detection_fencing_and_the_recorded_operations() {
+    let layout = Layout::drbd();
+    let report =
+        layout.assess(&edited(&layout.cib(), "exec-time=\"0\"", "exec-time=\"2000\""), false);
+    finds(&report, &[]);
+    // n2 waits for pcmk_delay_max, fences, promotes, and starts two resources.
+    let web = impact(&report, "n1 fails", "web");
+    assert_eq!((web.verdict, &web.nodes[..]), (Verdict::Moved, &["n2".to_string()][..]));
+    assert_eq!(web.outage_ms, Some(600 + 10_000 + 5_000 + 3 * 2_000));
+    assert_eq!(impact(&report, "n2 fails", "disks").verdict, Verdict::Degraded);
+    // The monitor, two stops and two starts.
+    let web = impact(&report, "vip fails on n1", "web");
+    assert_eq!(
+        (web.outage_ms, &web.restarted[..]),
+        (Some(10_000 + 4 * 2_000), &["app".to_string()][..])
+    );
+    let web = impact(&report, "disk fails on n1", "web");
+    assert!(web.collateral && web.verdict == Verdict::Restarted, "{web:?}");
+    assert_eq!(impact(&report, "quorum is lost", "web").verdict, Verdict::Lost);
+}
+
+#[test]
+fn drbd_without_a_promotable_peer_is_the_root_cause_for_what_runs_on_it() {
+    let mut layout = Layout::drbd();
+    let mut cib = layout.cib();
+    let state = cib
+        .child_mut("status")
+        .unwrap()
+        .find_child_mut(|state| state.attr("uname") == Some("n2"))
+        .unwrap();
+    state.retain(|part| part.name() != "transient_attributes");
+    finds(
+        &layout.assess(&cib, false),
+        &[
+            "n1 fails: disks, web stay down | disk cannot be promoted on n2: no promotion score*replication",
+        ],
+    );
+    layout.constraints += "<rsc_location id='drbd-fence-by-handler-r0' rsc='disks'><rule id='drbd-fence-by-handler-rule' \
+        role='Promoted' score='-INFINITY'><expression id='e' attribute='#uname' operation='ne' value='n1'/></rule></rsc_location>";
+    finds(
+        &layout.report(),
+        &["n1 fails: disks, web stay down | *drbd-fence-by-handler* | let DRBD resynchronize"],
+    );
+}
+
+#[test]
+fn a_leftover_ban_and_a_fail_count_come_with_their_commands() {
+    let mut layout = Layout::web(2);
+    let count = "<transient_attributes id='2'><instance_attributes id='t'>\
+        <nvpair id='f' name='fail-count-app#start_0' value='INFINITY'/></instance_attributes></transient_attributes><lrm id=\"2\"";
+    let report = layout.assess(&edited(&layout.cib(), "<lrm id=\"2\"", count), false);
+    finds(
+        &report,
+        &[
+            "n1 fails: web stays down | app cannot run on n2: *migration-threshold* | crm resource cleanup app n2",
+        ],
+    );
+    layout.constraints += &ban("cli-ban-web-on-n2", "web", "n2");
+    finds(
+        &layout.report(),
+        &["n1 fails: web stays down | *cli-ban-web-on-n2* | crm resource clear web"],
+    );
+}
+
+#[test]
+fn a_fail_count_below_the_threshold_counts_towards_it() {
+    let mut layout = Layout::web(2);
+    layout.resources =
+        primitive("web", &pairs("meta_attributes", "web", &[("migration-threshold", "2")]));
+    assert_eq!(impact(&layout.report(), "web fails on n1", "web").verdict, Verdict::Restarted);
+    let count = "<transient_attributes id='1'><instance_attributes id='t'>\
+        <nvpair id='f' name='fail-count-web#monitor_10000' value='1'/></instance_attributes></transient_attributes><lrm id=\"1\"";
+    let report = layout.assess(&edited(&layout.cib(), "<lrm id=\"1\"", count), false);
+    assert_eq!(impact(&report, "web fails on n1", "web").verdict, Verdict::Moved);
+}
+
+#[test]
+fn capacity_runs_out() {
+    let mut layout = Layout::web(2);
+    layout.properties.push(("placement-strategy", "utilization"));
+    layout.node_content = pairs("utilization", "n#", &[("cpu", "1")]);
+    layout.resources =
+        ["web", "z"].map(|id| primitive(id, &pairs("utilization", id, &[("cpu", "1")]))).concat();
+    let report = layout.report();
+    assert!(
+        report.findings.iter().all(|finding| finding.cause.reasons[0].contains("capacity")),
+        "{report:#?}"
+    );
+    let failures: Vec<&String> =
+        report.findings.iter().flat_map(|finding| &finding.failures).collect();
+    assert!(
+        ["n1 fails", "n2 fails"].iter().all(|wanted| failures.iter().any(|found| found == wanted))
+    );
+}
+
+#[test]
+fn fencing_needs_a_device_that_a_survivor_may_run() {
+    let mut layout = Layout::web(3);
+    layout.devices = device("ipmi", &[("pcmk_host_list", "n2 n3")]);
+    finds(
+        &layout.report(),
+        &[
+            "n1 fails, or n1 is cut off: web stays down | n1 cannot be fenced: no enabled fence device",
+        ],
+    );
+    layout.devices += &device("own", &[("pcmk_host_list", "n1")]);
+    finds(&layout.report(), &[]);
+    layout.constraints += &(ban("a", "own", "n2") + &ban("b", "own", "n3"));
+    finds(
+        &layout.report(),
+        &[
+            "n1 fails, or n1 is cut off: web stays down | n1 cannot be fenced: own may not run on n2, n3",
+        ],
+    );
+    layout.properties = vec![("have-watchdog", "true"), ("stonith-watchdog-timeout", "30s")];
+    assert_eq!(impact(&layout.report(), "n1 fails", "web").outage_ms, Some(30_600));
+}
+
+#[test]
+fn a_second_fencing_level_removes_a_fatal_pair() {
+    let mut layout = Layout::web(3);
+    let is_fatal = |layout: &Layout| {
+        let report = layout.assess(&layout.cib(), true);
+        assert!(report.findings.iter().all(|finding| finding.depth == 2));
+        report
+            .scenarios
+            .iter()
+            .any(|scenario| scenario.failure == "n1 fails and fence device power fails")
+    };
+    assert!(is_fatal(&layout));
+    layout.devices += &device("pdu", &[]);
+    layout.topology = "<fencing-level id='l' target='n1' index='1' devices='power,pdu'/>".into();
+    assert!(is_fatal(&layout));
+    layout.topology += "<fencing-level id='m' target='n1' index='2' devices='pdu'/>";
+    assert!(!is_fatal(&layout));
+}
+
+#[test]
+fn two_nodes_need_a_tie_breaker() {
+    let mut layout = Layout::web(2);
+    layout.devices = device("power", &[]);
+    finds(
+        &layout.report(),
+        &["n2 is cut off: web may stay down | both sides fence each other* | set pcmk_delay_max"],
+    );
+    layout.quorum = WITNESS;
+    finds(&layout.report(), &[]);
+    layout.quorum = "";
+    finds(
+        &layout.report(),
+        &["n1 fails, or n2 fails, or 1 more: web stays down | no quorum: 1 of 2 votes remain"],
+    );
+    (layout.quorum, layout.properties) = ("two_node: 1", vec![NO_FENCING]);
+    finds(&layout.report(), &["n1 fails: web stays down | *crm node clearstate n1"]);
+    layout.properties.push(("no-quorum-policy", "ignore"));
+    finds(&layout.report(), &["n2 is cut off: web runs twice"]);
+    (layout.quorum, layout.properties) = (WITNESS, vec![NO_FENCING, ("quorum-lease", "20s")]);
+    assert_eq!(impact(&layout.report(), "n1 fails", "web").outage_ms, Some(1_500 + 20_000 + 500));
+}
+
+#[test]
+fn a_failure_that_no_monitor_sees_is_not_recovered() {
+    let mut layout = Layout::drbd();
+    layout.resources = layout.resources.replace("interval='5s'", "interval='5s' enabled='false'");
+    finds(
+        &layout.report(),
+        &["disk fails on n1: disks stays down | disk has no monitor for the promoted role"],
+    );
+    let mut layout = Layout::web(2);
+    layout.resources = primitive("web", "").replace("interval=", "on-fail='block' interval=");
+    finds(&layout.report(), &["web fails on n1: web stays down | *on-fail=block"]);
+}
+
+#[test]
+fn only_what_a_change_makes_worse_is_a_regression() {
+    let mut layout = Layout::web(2);
+    layout.resources += &primitive("pinned", "");
+    layout.constraints += &ban("old", "pinned", "n1");
+    let before = layout.cib();
+    let after = edited(&before, "</constraints>", &(ban("new", "web", "n1") + "</constraints>"));
+    let found = regressions(&before, &after, &layout.settings(), &|_, _| true).unwrap().unwrap();
+    assert_eq!(found.iter().map(headline).collect::<Vec<_>>(), ["n2 fails: web stays down"]);
+    assert!(
+        regressions(&after, &before, &layout.settings(), &|_, _| true).unwrap().unwrap().is_empty()
+    );
+    assert!(regressions(&before, &after, &layout.settings(), &|_, _| false).unwrap().is_none());
+}
+
+#[test]
+fn a_cancelled_assessment_is_not_resilient() {
+    let layout = Layout::web(3);
+    let baseline = Baseline::new(&layout.cib(), &layout.settings()).unwrap();
+    let report = assess(&baseline, &Scope::default(), &|_, _| false).unwrap();
+    assert!(
+        !report.resilient && render(&report, false).starts_with("Incomplete (1 service, 0 of ")
+    );
+}
+
+#[test]
+fn the_text_of_a_large_cluster_is_short() {
+    let mut layout = Layout::web(6);
+    for id in (0..20).map(|n| format!("r{n}")) {
+        layout.resources += &primitive(&id, "").replace("interval='10s'", "interval='0'");
+    }
+    let report = layout.report();
+    assert_eq!(report.findings.len(), 20);
+    let (short, all) = (render(&report, false), render(&report, true));
+    assert!(short.lines().count() < 65 && short.contains("15 more findings"), "{short}");
+    assert!(all.contains("r19 has no monitor") && !all.contains("--all"), "{all}");
+}

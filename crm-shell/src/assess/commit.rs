@@ -1,0 +1,63 @@
+//! The warning at an interactive commit: a service would no longer survive the loss of a node.
+
+use std::sync::mpsc;
+use std::time::{Duration, Instant};
+
+use crm_assess::{headline, regressions};
+use crm_language::message::Message;
+
+use crate::editor::open;
+use crate::session::{Outcome, Session};
+use crate::what_if::document;
+
+/// The longest that the check may delay a commit.
+pub const BUDGET: Duration = Duration::from_millis(500);
+/// The most warnings for one commit.
+const WARNINGS: usize = 3;
+
+/// Compares the uncommitted configuration with the one in force, and gives up after `budget`.
+///
+/// # Errors
+/// The CIB cannot be read.
+pub fn warn(session: &mut Session, budget: Duration) -> Outcome {
+    let deadline = Instant::now() + budget;
+    let editor = open(session)?;
+    // Without a status there is no cluster to make less resilient, only a file that is being written.
+    if editor.base.at(&["status", "node_state"]).is_none() {
+        return Ok(());
+    }
+    let before = document(&editor.base, editor.start.root())?;
+    let after = document(&editor.base, editor.now.root())?;
+    let settings = super::settings(session.access.as_mut(), &before);
+    // One run of the scheduler cannot be interrupted, so the commit does not wait for the thread to end.
+    let (sender, receiver) = mpsc::sync_channel(1);
+    let check = move || {
+        sender.send(regressions(&before, &after, &settings, &|_, _| Instant::now() < deadline))
+    };
+    let worker = std::thread::Builder::new().stack_size(crm_assess::STACK_BYTES).spawn(check);
+    let answer = worker.ok().and_then(|_| {
+        receiver.recv_timeout(deadline.saturating_duration_since(Instant::now())).ok()
+    });
+    match answer {
+        Some(Ok(Some(findings))) => {
+            for finding in findings.iter().take(WARNINGS) {
+                let (reasons, remedies) =
+                    (finding.cause.reasons.join("; "), finding.cause.remedies.join("; "));
+                let text =
+                    format!("new single point of failure: {} ({reasons})", headline(finding));
+                session.printer.say(&Message::warning(text).help(remedies));
+            }
+            if findings.len() > WARNINGS {
+                session.warn(format!(
+                    "{} more: run 'assess' after the commit",
+                    findings.len() - WARNINGS
+                ));
+            }
+        }
+        Some(Err(error)) => session.note(format!("failover was not checked: {error}")),
+        Some(Ok(None)) | None => {
+            session.note("failover was not checked in time: run 'crm assess' after the commit")
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,166 @@
+//! `crm assess`: the command line around `crm_assess`, and what it needs to know besides the CIB.
+
+pub mod commit;
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use crm_api::proto::FileQuery;
+use crm_assess::{Baseline, Scope, Settings};
+use crm_core::cib::Element;
+use crm_core::rules::Moment;
+use crm_language::message::Message;
+use crm_messaging::config::ClusterConf;
+use crm_tools::access::{Access, FileAccess};
+use crm_tools::sys::{Interrupts, interrupted};
+use indicatif::{ProgressBar, ProgressStyle};
+
+use crate::session::{Call, Failure, Outcome, Session};
+use crate::what_if::{commands::current, now};
+
+/// The text of `help assess`.
+pub const HELP: &str = "\
+Simulates the failure of each node, resource and fence device, of the witness and of quorum, and each partition of up
+to 5 nodes. Reports single points of failure with reason and remedy, and each service's destination and outage. The
+cluster is not changed. The exit status is 1 if a service does not survive. With resources, only their services count.
+--depth 2: also every pair of failures.
+--all: do not shorten long lists.
+--cib <file>: assess a CIB file instead of the cluster.
+--conf <file>: take votes, witness and timeouts from this cluster.conf or corosync.conf.
+--fence-time <time>: how long a fence device takes (default: 5s, and 10s for sbd).";
+
+/// A shorter assessment shows no progress bar.
+const QUIET: Duration = Duration::from_secs(1);
+
+impl From<crm_assess::Error> for Failure {
+    fn from(error: crm_assess::Error) -> Failure {
+        format!("assess: {error}").into()
+    }
+}
+
+#[derive(Default)]
+struct Options {
+    scope: Scope,
+    all: bool,
+    cib: Option<String>,
+    conf: Option<String>,
+    fence_time: Option<Duration>,
+}
+
+fn parse(call: &Call<'_>) -> Result<Options, Failure> {
+    let mut options = Options::default();
+    let mut words = call.arguments.iter().map(|word| word.text.as_str()).enumerate();
+    while let Some((at, word)) = words.next() {
+        let wrong = |text: String| Failure::from(Message::error(text).at(call.place(at)));
+        let (name, attached) =
+            word.split_once('=').map_or((word, None), |(name, value)| (name, Some(value)));
+        let mut value = |what: &str| {
+            let value = attached.or_else(|| words.next().map(|(_, word)| word));
+            value.ok_or_else(|| wrong(format!("{name} requires {what}")))
+        };
+        match name {
+            "--all" if attached.is_none() => options.all = true,
+            "--cib" => options.cib = Some(value("a file")?.into()),
+            "--conf" => options.conf = Some(value("a file")?.into()),
+            "--depth" => match value("1 or 2")? {
+                depth @ ("1" | "2") => options.scope.pairs = depth == "2",
+                other => return Err(wrong(format!("--depth is 1 or 2, not '{other}'"))),
+            },
+            "--fence-time" => {
+                let text = value("a time")?;
+                let time = crm_core::scalar::milliseconds(text).filter(|ms| *ms <= 3_600_000);
+                let invalid = || {
+                    wrong(format!("--fence-time is a time such as 8s, of at most 1h, not '{text}'"))
+                };
+                options.fence_time = Some(Duration::from_millis(time.ok_or_else(invalid)?));
+            }
+            _ if word.starts_with('-') => return Err(call.usage()),
+            _ => options.scope.resources.push(word.into()),
+        }
+    }
+    Ok(options)
+}
+
+/// This machine's cluster.conf, if it lists exactly the cluster nodes of the CIB.
+fn local_conf(cib: &Element) -> Option<ClusterConf> {
+    let conf = crate::conf_file::read_nodes().ok()?;
+    let nodes = cib.at(&["configuration", "nodes"])?.children_named("node");
+    let members =
+        nodes.filter(|node| matches!(node.attr("type"), None | Some("member" | "normal")));
+    let names: BTreeSet<&str> = members.filter_map(|node| node.attr("uname")).collect();
+    (names == conf.nodes.iter().map(|node| node.name.as_str()).collect()).then_some(conf)
+}
+
+/// The cluster.conf of a daemon, for users who cannot read the file.
+fn served_conf(access: &mut dyn Access, node: &str) -> Option<ClusterConf> {
+    let copies =
+        access.read_file(&FileQuery { nodes: vec![node.into()], ..FileQuery::default() }).ok()?;
+    copies.iter().find_map(|copy| ClusterConf::from_bytes(&copy.path, &copy.content).ok())
+}
+
+/// The quorum settings and the state of the witness, as far as they can be read. A report names what is assumed instead.
+pub fn settings(access: &mut dyn Access, cib: &Element) -> Settings {
+    let state = access.is_live().then(|| access.state(None).ok()).flatten();
+    Settings {
+        now: Moment { epoch: now(), offset: 0 },
+        conf: local_conf(cib).or_else(|| served_conf(access, &state.as_ref()?.local_node)),
+        is_witness_down: state
+            .and_then(|state| state.device)
+            .is_some_and(|device| device.in_trouble),
+        fence_time: None,
+    }
+}
+
+fn baseline(session: &mut Session, options: &Options) -> Result<Baseline, Failure> {
+    let mut file = options.cib.as_ref().map(|path| FileAccess::new(path.into()));
+    let (cib, access): (Element, &mut dyn Access) = match &mut file {
+        Some(file) => (file.cib()?, file),
+        None => (Element::clone(current(session)?), session.access.as_mut()),
+    };
+    if cib.child("configuration").is_none() {
+        return Err("assess: this is not a CIB: it has no configuration section".into());
+    }
+    let mut settings = Settings { fence_time: options.fence_time, ..settings(access, &cib) };
+    if let Some(path) = &options.conf {
+        let text = crm_tools::files::read_cluster_conf(Path::new(path))
+            .map_err(|error| format!("{path}: {error}"))?;
+        settings.conf = Some(ClusterConf::parse(path, &text).map_err(|error| error.to_string())?);
+    }
+    Ok(Baseline::new(&cib, &settings)?)
+}
+
+/// `assess`
+pub fn assess(session: &mut Session, call: &Call<'_>) -> Outcome {
+    let options = parse(call)?;
+    crate::editor::settle(session)?;
+    let begin = Instant::now();
+    let baseline = baseline(session, &options)?;
+    // Ctrl-C prints what is known so far. The prompt notes it by itself.
+    let _interrupts = (session.attended && !session.interactive).then(|| Interrupts::noted(false));
+    let is_watched = session.printer.terminal && session.printer.captured.is_none();
+    let bar = std::sync::OnceLock::new();
+    let progress = |done: usize, total: usize| {
+        if is_watched && begin.elapsed() >= QUIET {
+            bar.get_or_init(|| progress_bar(done, total)).set_position(done as u64);
+        }
+        !interrupted()
+    };
+    let report = crm_assess::assess(&baseline, &options.scope, &progress);
+    bar.get().into_iter().for_each(ProgressBar::finish_and_clear);
+    let report = report?;
+    if session.printer.json {
+        session.printer.print_json(&report)?;
+    } else {
+        session.page(&crm_assess::render(&report, options.all));
+    }
+    if report.resilient { Ok(()) } else { Err(Failure::Said) }
+}
+
+fn progress_bar(done: usize, total: usize) -> ProgressBar {
+    let style =
+        ProgressStyle::with_template("simulating failures {wide_bar} {pos}/{len}, {eta} left");
+    let bar = ProgressBar::new(total as u64).with_position(done as u64);
+    bar.reset_eta();
+    bar.with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()))
+}

@@ -97,7 +97,10 @@ fn stopped(plan: &Plan, rsc: RscIx) -> Cause {
             chain.map_or_else(|| format!("{name} is not recovered"), |chain| summary(chain));
         return Cause::new(
             reason,
-            report.remedy.unwrap_or_else(|| format!("check the constraints of {name}")),
+            report.remedy.unwrap_or_else(|| match plan[rsc].blocked {
+                true => format!("repair {name}, then run 'crm resource cleanup {name}'"),
+                false => format!("check the constraints of {name}"),
+            }),
         );
     }
     let mut reasons = Reasons::default();
@@ -107,14 +110,13 @@ fn stopped(plan: &Plan, rsc: RscIx) -> Cause {
         if let Some(node) =
             node.filter(|&node| !plan[node].discover_never || plan.bundle_of(rsc).is_some())
         {
-            let subject = if ban(plan, rsc, node) == Some(Scored::Capacity) { "it" } else { name };
+            // Without the name, all services that lack capacity share one finding.
+            let subject = match ban(plan, rsc, node) {
+                Some(Scored::Capacity) => "no room".into(),
+                _ => format!("{name} cannot run"),
+            };
             let remedy = remedy(plan, rsc, node, obstacle);
-            reasons.add(
-                format!("{subject} cannot run"),
-                &obstacle.node,
-                summary(&obstacle.because),
-                remedy,
-            );
+            reasons.add(subject, &obstacle.node, summary(&obstacle.because), remedy);
         }
     }
     match reasons.groups.is_empty() {
@@ -206,6 +208,7 @@ struct Reasons {
 impl Reasons {
     fn add(&mut self, subject: String, node: &str, reason: String, remedy: Option<String>) {
         match self.groups.iter_mut().find(|(_, _, own)| *own == reason) {
+            Some((_, nodes, _)) if nodes.iter().any(|own| own == node) => {}
             Some((_, nodes, _)) => nodes.push(node.into()),
             None => self.groups.push((subject, vec![node.into()], reason)),
         }

@@ -35,7 +35,7 @@ pub struct Fencing {
     /// How long a lost node takes to be reset by its watchdog, if the cluster relies on that.
     watchdog: Option<Ms>,
     has_idle_watchdog: bool,
-    /// A node without quorum is reset by its watchdog.
+    /// A node without quorum is reset by its watchdog. One that can read an sbd disk is not.
     pub resets_without_quorum: bool,
 }
 
@@ -97,7 +97,7 @@ impl Fencing {
             device_time,
             watchdog,
             has_idle_watchdog: configured.is_some() && voting.is_two_node(),
-            resets_without_quorum: watchdog.is_some() || has_sbd,
+            resets_without_quorum: watchdog.is_some() && !has_sbd,
         }
     }
 
@@ -124,6 +124,11 @@ impl Fencing {
         let has_lowest = voting.id(target).is_none_or(|target| ids.iter().any(|id| *id <= target));
         let mut cause = Cause::default();
         let mut elapsed = delay;
+        let others: Vec<&Name> = members.iter().filter(|node| ***node != *target).collect();
+        if others.is_empty() {
+            let reason = format!("{target} has to be fenced, and no other node is left to do that");
+            return Err(Cause::new(reason, "add a node, or bring one online"));
+        }
         for level in self.levels(target, has_lowest && delay == 0) {
             if level.iter().any(|device| covers(device, target) == Some(false)) {
                 continue;
@@ -138,7 +143,7 @@ impl Fencing {
             if let Some(Device { id, .. }) = level.iter().find(is_stranded) {
                 cause.reasons.push(format!(
                     "{target} cannot be fenced: {id} may not run on {}",
-                    list(members)
+                    list(&others)
                 ));
                 cause.remedies.push(format!("change the location constraints of {id}, so that a node other than {target} may run it"));
             } else if let Some(Device { id, .. }) = level.iter().find(is_broken) {

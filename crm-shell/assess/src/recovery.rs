@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use crm_core::Score;
 use crm_core::cib::Element;
 use crm_core::rules::Moment;
 use crm_core::scheduler::{self, Input, Plan, Recorded, Schedule};
@@ -18,6 +19,8 @@ use crate::{Error, Ms, Name, Nodes};
 
 /// A start, a promotion and what depends on it can each need a transition. Some configurations never settle.
 const TRANSITIONS: usize = 6;
+/// The promotion score of instances that have no peer with one: that of DRBD with current data.
+const FIRST_SCORE: i64 = 10_000;
 
 /// What no failure changes.
 pub struct Rules {
@@ -94,6 +97,7 @@ impl Rules {
                 self.now.epoch,
             )?;
             self.set_promotion_scores(cib, &plan, events)?;
+            self.record_unfencing(cib, &graph)?;
             let size = partition.members.len();
             partition.members.retain(|node| !recovery.fenced.contains_key(node));
             if partition.members.len() < size
@@ -208,7 +212,28 @@ impl Rules {
         }
     }
 
-    /// An agent sets its promotion score when it starts. New instances get the lowest one that allows a promotion.
+    /// As the coordinator does. Otherwise every transition would unfence the node again.
+    fn record_unfencing(&self, cib: &mut Element, graph: &Graph) -> Result<(), Error> {
+        let actions = graph.included().map(|(_, action)| action);
+        for action in
+            actions.filter(|a| a.operation == "stonith" && a.meta("stonith_action") == Some("on"))
+        {
+            let (Some(node), time) = (&action.node, self.now.epoch.max(1).to_string()) else {
+                continue;
+            };
+            for (name, value) in [
+                ("#node-unfenced", Some(time.as_str())),
+                ("#digests-all", action.meta("digests_all")),
+                ("#digests-secure", action.meta("digests_secure")),
+            ] {
+                let Some(value) = value else { continue };
+                set_attribute(&mut StatusEditor::new(cib), &node.name, name, |_| value.into())?;
+            }
+        }
+        Ok(())
+    }
+
+    /// An agent sets its promotion score when it starts. A new instance gets the lowest positive one of its peers.
     fn set_promotion_scores(
         &self,
         cib: &mut Element,
@@ -235,6 +260,12 @@ impl Rules {
         for Event { resource, node, .. } in events.iter().filter(is_new) {
             let name = format!("master-{}", resource.as_deref().unwrap_or_default());
             let Some(node) = plan.node_named(node) else { continue };
+            let scores =
+                plan.nodes.iter().filter_map(|peer| Some(plan.options.score(peer.attr(&name)?)));
+            let score = scores
+                .filter(|score| *score > Score::ZERO)
+                .min()
+                .unwrap_or(Score::new(FIRST_SCORE));
             // Agents in a bundle set the attribute on the guest node or on its host.
             let host = plan.guest_container(node).and_then(|container| plan[container].assigned);
             for node in
@@ -244,7 +275,7 @@ impl Rules {
                     &plan[node].name,
                     Missing::default(),
                     &name,
-                    "1",
+                    &score.to_string(),
                 )?;
             }
         }
@@ -274,4 +305,25 @@ fn subgraph(graph: &Graph, actions: &[ActionIx]) -> Graph {
         }
     }
     part
+}
+
+/// Changes a transient attribute, whatever its id is.
+pub fn set_attribute(
+    status: &mut StatusEditor<'_>,
+    node: &str,
+    name: &str,
+    value: impl FnOnce(&str) -> String,
+) -> Result<(), Error> {
+    let sets = status.node_state(node, Missing::default())?.child_mut("transient_attributes");
+    let mut sets = sets.into_iter().flat_map(Element::children_mut);
+    let pair = sets.find_map(|set| set.find_child_mut(|pair| pair.attr("name") == Some(name)));
+    drop(sets);
+    match pair {
+        Some(pair) => {
+            let new = value(pair.attr("value").unwrap_or_default());
+            pair.set_attr("value", new);
+        }
+        None => status.set_transient(node, Missing::default(), name, &value(""))?,
+    }
+    Ok(())
 }

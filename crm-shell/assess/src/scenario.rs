@@ -15,7 +15,7 @@ use crmd_core::controller::status::{property, relies_on_leases};
 use crate::baseline::{Baseline, monitor_interval};
 use crate::cause::{INJECTED, explain};
 use crate::fault::Fault;
-use crate::recovery::{Partition, Recovery, Until};
+use crate::recovery::{Partition, Recovery, Until, set_attribute};
 use crate::report::{Cause, Impact, Scenario, Verdict};
 use crate::services::{Event, Part, key};
 use crate::words::list;
@@ -312,6 +312,9 @@ impl Baseline {
             digest: None,
             time: self.rules.now.epoch,
         };
+        // An earlier failure would leave its digest in the entry.
+        let (history, _) = status.record_of(node, Missing::default(), subject)?;
+        history.retain(|op| !op.id().is_some_and(|id| id.ends_with("_last_failure_0")));
         status.record(node, Missing::default(), subject, &monitor)?;
         self.count_failure(status, failure.rsc, node, &format!("monitor_{interval}"), false)?;
         if failure.is_permanent {
@@ -389,10 +392,13 @@ impl Baseline {
         let resource = &self.cluster[failure.rsc];
         let name = &resource.xml_id;
         let Some(interval) = self.detection(failure) else {
-            let role = if resource.role == Role::Promoted { ":Promoted" } else { "" };
-            let what = if role.is_empty() { "" } else { " for the promoted role" };
+            // The monitors of two roles need different intervals.
+            let (what, arguments) = match resource.role {
+                Role::Promoted => (" for the promoted role", ":Promoted 9s"),
+                _ => ("", " 10s"),
+            };
             let reason = format!("{name} has no monitor{what}, so its failure is not detected");
-            return Some(Cause::new(reason, format!("crm configure monitor {name}{role} 11s")));
+            return Some(Cause::new(reason, format!("crm configure monitor {name}{arguments}")));
         };
         let policy = match op_config(&self.cluster, failure.rsc, &Task::Monitor, interval).on_fail {
             OnFail::Ignore => "ignore",
@@ -441,6 +447,10 @@ impl Baseline {
                     let members = sides.first().map_or(largest, |side| &side.partition.members);
                     self.rules.voting.shortfall(members, damage.has_witness, &self.offline())
                 }
+                false if !self.cluster.options.have_quorum => Cause::new(
+                    "the cluster has no quorum",
+                    "bring enough nodes online to regain it",
+                ),
                 false => {
                     Cause { reasons: vec!["no-quorum-policy applies".into()], remedies: Vec::new() }
                 }
@@ -470,25 +480,4 @@ fn stop_without_quorum(cib: &mut Element) {
     {
         set.retain(|pair| pair.attr("name") != Some("no-quorum-policy"));
     }
-}
-
-/// Changes a transient attribute, whatever its id is.
-fn set_attribute(
-    status: &mut StatusEditor<'_>,
-    node: &str,
-    name: &str,
-    value: impl FnOnce(&str) -> String,
-) -> Result<(), Error> {
-    let sets = status.node_state(node, Missing::default())?.child_mut("transient_attributes");
-    let mut sets = sets.into_iter().flat_map(Element::children_mut);
-    let pair = sets.find_map(|set| set.find_child_mut(|pair| pair.attr("name") == Some(name)));
-    drop(sets);
-    match pair {
-        Some(pair) => {
-            let new = value(pair.attr("value").unwrap_or_default());
-            pair.set_attr("value", new);
-        }
-        None => status.set_transient(node, Missing::default(), name, &value(""))?,
-    }
-    Ok(())
 }

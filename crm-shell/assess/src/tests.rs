@@ -232,6 +232,28 @@ fn a_fail_count_below_the_threshold_counts_towards_it() {
 }
 
 #[test]
+fn a_stack_on_drbd_follows_a_member_that_cannot_restart() {
+    let layout = Layout::drbd();
+    let baseline = Baseline::new(&layout.cib(), &layout.settings()).unwrap();
+    let scenario =
+        baseline.simulate(&[Fault::Restart { resource: "app".into(), node: "n1".into() }]).unwrap();
+    assert!(
+        scenario.impacts.len() == 2 && scenario.impacts.iter().all(|i| i.nodes == ["n2"]),
+        "{scenario:?}"
+    );
+}
+
+#[test]
+fn a_node_is_unfenced_only_once() {
+    let mut layout = Layout::web(3);
+    let provides = pairs("meta_attributes", "power", &[("provides", "unfencing")]);
+    layout.devices = layout.devices.replace("</primitive>", &(provides + "</primitive>"));
+    let report = layout.report();
+    assert!(impact(&report, "app fails on n1", "web").restarted.is_empty());
+    assert!(report.assumptions.iter().all(|text| !text.contains("pending")), "{report:?}");
+}
+
+#[test]
 fn capacity_runs_out() {
     let mut layout = Layout::web(2);
     layout.properties.push(("placement-strategy", "utilization"));

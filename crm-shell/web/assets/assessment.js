@@ -79,7 +79,7 @@ const impactView = ({ service, verdict, nodes, outage_ms, collateral, restarted 
     "",
     badge(...VERDICTS[verdict]),
     " ",
-    resourceLink(service),
+    h("b", {}, service),
     verdict === "moved" && ` to ${some(nodes)}`,
     outage_ms ? `, down for ${duration(outage_ms)}` : null,
     outage_ms !== null &&

@@ -1,6 +1,6 @@
 //! The lab itself: hosts, cables, power, and looking at them from outside.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
@@ -40,6 +40,11 @@ impl Network {
     fn bridge(&self) -> String {
         format!("br-{}", self.interface)
     }
+
+    /// The bridge of a partition. Partition 0 is the undivided network.
+    fn bridge_of(&self, partition: u8) -> String {
+        if partition == 0 { self.bridge() } else { format!("partition{partition}") }
+    }
 }
 
 /// What a host is made of.
@@ -61,12 +66,14 @@ struct Host {
     root: PathBuf,
     running: Option<Running>,
     cut: bool,
+    partition: u8,
     boots: u32,
 }
 
 struct Running {
     holder: Child,
     init: Pid,
+    paused: bool,
 }
 
 /// Hosts, networks and the power switch. Everything is gone when the process ends.
@@ -88,6 +95,8 @@ struct Machines {
     hosts: BTreeMap<String, Host>,
     networks: Vec<Network>,
     program: PathBuf,
+    /// The partitions whose bridges exist.
+    partitions: BTreeSet<u8>,
 }
 
 impl Lab {
@@ -110,7 +119,7 @@ impl Lab {
         let base = base_directory()?;
         mount(Some("crm-lab"), &base, Some("tmpfs"), MsFlags::empty(), None::<&str>)
             .doing(format!("mounting memory on {}", base.display()))?;
-        let program = base.join("crm");
+        let program = base.join(".crm");
         fs::copy(executable, &program).doing("copying the program")?;
         let mut netlink = Netlink::open()?;
         netlink.set_up("lo", true)?;
@@ -120,7 +129,12 @@ impl Lab {
             netlink.add_bridge(&network.bridge(), [0x02, 0, a, b, c, SWITCH_OCTET])?;
         }
         let power = Switchboard::new();
-        let machines = Machines { hosts: BTreeMap::new(), networks: networks.clone(), program };
+        let machines = Machines {
+            hosts: BTreeMap::new(),
+            networks: networks.clone(),
+            program,
+            partitions: BTreeSet::from([0]),
+        };
         let lab = Lab { base, networks, hosts: Arc::new(Mutex::new(machines)), power };
         netlink.add_address(
             &lab.networks[1].bridge(),
@@ -170,7 +184,7 @@ impl Lab {
             .collect();
         root::prepare(&root, &spec.name, &files)?;
         let name = spec.name.clone();
-        let host = Host { spec, root, running: None, cut: false, boots: 0 };
+        let host = Host { spec, root, running: None, cut: false, partition: 0, boots: 0 };
         self.locked().hosts.insert(name, host);
         Ok(())
     }
@@ -253,10 +267,92 @@ impl Lab {
     /// An unknown host, or what the kernel refused.
     pub fn set_cut(&self, name: &str, cut: bool) -> Result<()> {
         let mut machines = self.locked();
-        let port = machines.networks[0].port(name);
         let host = machines.host(name)?;
+        let port = self.networks[0].port(&host.spec);
         host.cut = cut;
         if host.running.is_some() { Netlink::open()?.set_up(&port, !cut) } else { Ok(()) }
+    }
+
+    /// Moves a host to a partition of the service network, where it reaches only the hosts of the same partition.
+    /// Its link stays up, and it stays there across reboots. All hosts begin in partition 0.
+    ///
+    /// # Errors
+    /// An unknown host, or what the kernel refused.
+    pub fn set_partition(&self, name: &str, partition: u8) -> Result<()> {
+        let mut machines = self.locked();
+        let (network, mut netlink) = (&self.networks[0], Netlink::open()?);
+        let bridge = network.bridge_of(partition);
+        if !machines.partitions.contains(&partition) {
+            netlink.add_bridge(&bridge, [0x02, 1, 0, 0, 0, partition])?;
+            machines.partitions.insert(partition);
+        }
+        let host = machines.host(name)?;
+        if host.running.is_some() && host.partition != partition {
+            netlink.set_bridge(&network.port(&host.spec), &bridge)?;
+        }
+        host.partition = partition;
+        Ok(())
+    }
+
+    /// The partition that a host is in.
+    pub fn partition(&self, name: &str) -> u8 {
+        self.locked().hosts.get(name).map_or(0, |host| host.partition)
+    }
+
+    /// Plugs a host's cable in, and moves it back to partition 0.
+    ///
+    /// # Errors
+    /// An unknown host, or what the kernel refused.
+    pub fn reconnect(&self, name: &str) -> Result<()> {
+        self.set_partition(name, 0).and_then(|()| self.set_cut(name, false))
+    }
+
+    /// Stops or continues all processes of a host. Its kernel keeps answering, and its clocks keep running.
+    ///
+    /// # Errors
+    /// The host is unknown or off.
+    pub fn set_paused(&self, name: &str, paused: bool) -> Result<()> {
+        // The lock keeps the host from being power-cycled meanwhile.
+        let mut machines = self.locked();
+        let init = machines.init(name)?;
+        // In the host's PID namespace, -1 means all of the host's processes and no others.
+        let script = format!("kill -s {} -- -1", if paused { "STOP" } else { "CONT" });
+        // It fails only if there is no process to signal.
+        enter(init, &["sh", "-c", &script])
+            .stdin(Stdio::null())
+            .output()
+            .doing(format!("signalling the processes of {name}"))?;
+        if let Some(running) = &mut machines.host(name)?.running {
+            running.paused = paused;
+        }
+        Ok(())
+    }
+
+    /// True while a host is paused.
+    pub fn is_paused(&self, name: &str) -> bool {
+        let machines = self.locked();
+        machines.hosts.get(name).and_then(|host| host.running.as_ref()).is_some_and(|r| r.paused)
+    }
+
+    /// The ID of a host's first process, in the lab's PID namespace.
+    ///
+    /// # Errors
+    /// The host is unknown or off.
+    pub fn first_process(&self, name: &str) -> Result<i32> {
+        self.locked().init(name).map(Pid::as_raw)
+    }
+
+    /// The directory that is a host's disk. It exists while the host is off, too.
+    ///
+    /// # Errors
+    /// An unknown host.
+    pub fn disk_root(&self, name: &str) -> Result<PathBuf> {
+        Ok(self.locked().host(name)?.root.clone())
+    }
+
+    /// The lab's copy of the executable. It can be hard-linked onto the disks.
+    pub fn program(&self) -> PathBuf {
+        self.locked().program.clone()
     }
 
     /// A command that runs on a host that is on.
@@ -264,10 +360,7 @@ impl Lab {
     /// # Errors
     /// The host is unknown or off.
     pub fn command(&self, name: &str, program: &[&str]) -> Result<Command> {
-        let init = self.locked().init(name)?;
-        let mut command = Command::new("/proc/self/exe");
-        command.args([STAGE, "enter", &init.to_string(), "--"]).args(program);
-        Ok(command)
+        Ok(enter(self.locked().init(name)?, program))
     }
 
     /// Addresses of a host, asked of the kernel; none if it is off.
@@ -356,6 +449,13 @@ impl Lab {
     }
 }
 
+/// A command that runs in the namespaces of the process `init`.
+fn enter(init: Pid, program: &[&str]) -> Command {
+    let mut command = Command::new("/proc/self/exe");
+    command.args([STAGE, "enter", &init.to_string(), "--"]).args(program);
+    command
+}
+
 /// An existing directory to mount the lab on, so that no file of the machine is made or removed.
 fn base_directory() -> Result<PathBuf> {
     let here = std::env::current_dir().unwrap_or_default();
@@ -370,10 +470,10 @@ fn base_directory() -> Result<PathBuf> {
 }
 
 impl Network {
-    fn port(&self, host: &str) -> String {
-        let mut port = format!("{}-{host}", self.interface);
-        port.truncate(15);
-        port
+    /// The name of a host's switch port. Interface names have at most 15 bytes.
+    fn port(&self, host: &HostSpec) -> String {
+        let port = format!("{}-{}", self.interface, host.name);
+        if port.len() <= 15 { port } else { format!("{}.{}", self.interface, host.octet) }
     }
 }
 
@@ -410,7 +510,7 @@ impl Machines {
             .stdout(Stdio::piped())
             .spawn()
             .doing(format!("starting {name}"))?;
-        let init = match bring_up(&mut holder, name, &networks, host.cut) {
+        let init = match bring_up(&mut holder, host, &networks) {
             Ok(init) => init,
             Err(e) => {
                 let _ = holder.kill();
@@ -418,7 +518,7 @@ impl Machines {
                 return Err(e);
             }
         };
-        host.running = Some(Running { holder, init });
+        host.running = Some(Running { holder, init, paused: false });
         Ok(())
     }
 
@@ -428,11 +528,13 @@ impl Machines {
         running.holder.wait().doing(format!("waiting for the end of {name}"))?;
         // The kernel would take the cables away too, but at its leisure.
         let mut netlink = Netlink::open()?;
-        self.networks.iter().try_for_each(|network| netlink.remove(&network.port(name)))
+        let spec = &self.hosts[name].spec;
+        self.networks.iter().try_for_each(|network| netlink.remove(&network.port(spec)))
     }
 }
 
-fn bring_up(holder: &mut Child, name: &str, networks: &[Network], cut: bool) -> Result<Pid> {
+fn bring_up(holder: &mut Child, host: &Host, networks: &[Network]) -> Result<Pid> {
+    let name = &host.spec.name;
     let broken = |line: &str| LabError::Host(format!("{name} did not start ({})", line.trim()));
     let (Some(mut orders), Some(answers)) = (holder.stdin.take(), holder.stdout.take()) else {
         return Err(broken("no pipes"));
@@ -450,9 +552,10 @@ fn bring_up(holder: &mut Child, name: &str, networks: &[Network], cut: bool) -> 
     let space = File::open(&path).doing(format!("opening {path}"))?;
     let mut netlink = Netlink::open()?;
     for (at, network) in networks.iter().enumerate() {
-        let port = network.port(name);
-        netlink.add_cable(&network.bridge(), &port, &network.interface, space.as_fd())?;
-        if at == 0 && cut {
+        let port = network.port(&host.spec);
+        let bridge = network.bridge_of(if at == 0 { host.partition } else { 0 });
+        netlink.add_cable(&bridge, &port, &network.interface, space.as_fd())?;
+        if at == 0 && host.cut {
             netlink.set_up(&port, false)?;
         }
     }

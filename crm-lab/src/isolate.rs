@@ -12,7 +12,8 @@ use nix::unistd::{Pid, getegid, geteuid};
 
 use crate::{Doing, LabError, Result};
 
-const INSIDE: &str = "CRM_LAB_INSIDE";
+/// The environment variable that marks the re-executed program.
+pub const INSIDE: &str = "CRM_LAB_INSIDE";
 
 /// On which side of the border the caller is after [`isolate`].
 pub enum Isolation {

@@ -1,4 +1,4 @@
-//! Hosts on one machine, for the demo and for the tests.
+//! Hosts on one machine, for `crm lab`, the demo and the tests.
 //!
 //! Every host has its own network, mount, pid, ipc and uts namespaces and a private root; hosts
 //! are joined by a virtual switch, are powered by a switch on a separate management network, and
@@ -9,6 +9,7 @@
 //! namespaces through system calls.
 
 mod client;
+pub mod cluster;
 mod host;
 mod isolate;
 mod netlink;
@@ -19,9 +20,10 @@ mod web;
 
 pub use client::{Client, Probe, Report};
 pub use host::{HostSpec, Lab, Network};
-pub use isolate::{Isolation, isolate};
+pub use isolate::{INSIDE, Isolation, isolate};
 pub use power::{PowerEvent, PowerMode};
-pub use stage::{STAGE, run_stage};
+pub use root::PROGRAM;
+pub use stage::{STAGE, run_from_outside, run_stage};
 
 /// Why something in the lab could not be done.
 #[derive(Debug, thiserror::Error)]

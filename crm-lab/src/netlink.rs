@@ -46,6 +46,13 @@ impl Netlink {
         self.set_up(port, true)
     }
 
+    /// Moves a port to another bridge.
+    pub(crate) fn set_bridge(&mut self, port: &str, bridge: &str) -> Result<()> {
+        let master = Writer::default().put(libc::IFLA_MASTER, self.index(bridge)?.to_ne_bytes());
+        let request = route::link(libc::RTM_SETLINK, self.index(port)?, master);
+        self.change(&request, &format!("moving {port} to {bridge}"))
+    }
+
     /// Takes a cable away, both ends at once; none may be there any more.
     pub(crate) fn remove(&mut self, port: &str) -> Result<()> {
         let Ok(index) = self.index(port) else { return Ok(()) };

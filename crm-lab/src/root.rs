@@ -22,7 +22,7 @@ const OWN_ETC: [&str; 8] =
 /// Parts of `/usr/lib` that a host does not take from the machine: it brings its own agents.
 const OWN_LIB: [&str; 2] = ["ocf", "stonith"];
 /// Where the program is found in every host.
-pub(crate) const PROGRAM: &str = "usr/local/sbin/crm";
+pub const PROGRAM: &str = "usr/local/sbin/crm";
 
 /// A file that a host has from the start.
 pub(crate) type Files = BTreeMap<PathBuf, (u32, Vec<u8>)>;
@@ -118,10 +118,18 @@ pub(crate) fn enter(root: &Path, program: &Path, boot_id: &str) -> Result<()> {
             read_only(&at)?;
         }
     }
-    bind(program, &root.join(PROGRAM))?;
+    // The file is an empty mount point, unless an executable has been installed on the disk.
+    if fs::metadata(root.join(PROGRAM)).is_ok_and(|file| file.len() == 0) {
+        bind(program, &root.join(PROGRAM))?;
+    }
     private_memory(&root.join("run"))?;
     fresh("tmpfs", &root.join("tmp"))?;
     fresh("proc", &root.join("proc"))?;
+    // A host that fences itself must not reset the machine.
+    let sysrq = root.join("proc/sysrq-trigger");
+    if sysrq.exists() {
+        bind(Path::new("/dev/full"), &sysrq)?;
+    }
     if fresh("sysfs", &root.join("sys")).is_err() {
         bind(Path::new("/sys"), &root.join("sys"))?;
     }

@@ -9,7 +9,7 @@ use std::process::{Command, ExitCode, ExitStatus, Stdio};
 use std::time::Duration;
 
 use nix::sched::{CloneFlags, setns, unshare};
-use nix::sys::signal::kill;
+use nix::sys::signal::{SigSet, Signal, kill};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::{Pid, chdir, sethostname, setsid};
 
@@ -27,7 +27,7 @@ pub fn run_stage(arguments: &[String]) -> ExitCode {
         ["init", name, root, program, boot_id, rest @ ..] => {
             init(name, Path::new(root), Path::new(program), boot_id, rest)
         }
-        ["enter", pid, "--", program @ ..] => enter(pid, program),
+        ["enter", pid, "--", program @ ..] => run_in(Path::new(&format!("/proc/{pid}")), program),
         ["web", directory, port] => match port.parse() {
             Ok(port) => web::serve(Path::new(directory), port).map(|()| ExitCode::SUCCESS),
             Err(_) => Err(LabError::Host(format!("'{port}' is not a port"))),
@@ -136,8 +136,24 @@ fn parse_interface(text: &str) -> Option<(&str, Ipv4Addr, u8)> {
     Some((name, address.parse().ok()?, prefix.parse().ok()?))
 }
 
-/// Runs a program in a running host and ends as it ends.
-fn enter(pid: &str, program: &[&str]) -> Result<ExitCode> {
+/// Runs a program on a host from outside the lab, with the caller's terminal, and returns its exit status.
+///
+/// `lab` is the ID of the lab's first process as the caller sees it, and `host` is the host's
+/// [first process](crate::Lab::first_process). The caller must have only one thread, and stays in the host.
+///
+/// # Errors
+/// The host is off, or the program cannot be started.
+pub fn run_from_outside(lab: i32, host: i32, program: &[&str]) -> Result<ExitCode> {
+    let users = format!("/proc/{lab}/ns/user");
+    if std::fs::read_link(&users).ok() != std::fs::read_link("/proc/self/ns/user").ok() {
+        let users = File::open(&users).doing(format!("opening {users}"))?;
+        setns(users, CloneFlags::CLONE_NEWUSER).doing("entering the lab")?;
+    }
+    run_in(Path::new(&format!("/proc/{lab}/root/proc/{host}")), program)
+}
+
+/// Runs a program in the namespaces of a process, given as its directory in `/proc`.
+fn run_in(process: &Path, program: &[&str]) -> Result<ExitCode> {
     let spaces = [
         ("ipc", CloneFlags::CLONE_NEWIPC),
         ("uts", CloneFlags::CLONE_NEWUTS),
@@ -146,8 +162,8 @@ fn enter(pid: &str, program: &[&str]) -> Result<ExitCode> {
         ("mnt", CloneFlags::CLONE_NEWNS),
     ];
     let open = |(name, flag): (&str, CloneFlags)| {
-        let path = format!("/proc/{pid}/ns/{name}");
-        File::open(&path).doing(format!("opening {path}")).map(|file| (file, flag))
+        let path = process.join("ns").join(name);
+        File::open(&path).doing(format!("opening {}", path.display())).map(|file| (file, flag))
     };
     let files = spaces.into_iter().map(open).collect::<Result<Vec<_>>>()?;
     for (file, flag) in files {
@@ -156,6 +172,9 @@ fn enter(pid: &str, program: &[&str]) -> Result<ExitCode> {
     chdir("/root").doing("changing to /root")?;
     let mut child =
         host_command(program).spawn().doing(format!("starting {}", program.join(" ")))?;
+    // The terminal sends these to the program too, which decides whether to exit.
+    let keys: SigSet = [Signal::SIGINT, Signal::SIGQUIT].into_iter().collect();
+    keys.thread_block().doing("blocking signals")?;
     child.wait().doing("waiting for a program").map(code)
 }
 

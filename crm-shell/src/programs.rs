@@ -19,6 +19,14 @@ const PROGRAMS: &[Program] = &[
         has_own_help: true,
     },
     Program {
+        name: "lab",
+        arguments: "COMMAND [ARGUMENT ...]",
+        about: "rehearse failures, changes and upgrades on a cluster on this machine",
+        details: "The nodes run in namespaces, without root. 'crm lab load FILE' runs a production configuration with\n\
+                  stand-in agents, and 'crm lab chaos' injects random faults.",
+        has_own_help: true,
+    },
+    Program {
         name: "web",
         arguments: "[OPTION ...] | login | token {create|list|revoke}",
         about: "serve the web console and the HTTP API",

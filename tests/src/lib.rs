@@ -3,7 +3,6 @@
 pub mod checker;
 pub mod conformance;
 pub mod fuzz;
-pub mod history;
 pub mod page;
 pub mod recorded;
 pub mod shell_suite;

@@ -1,7 +1,7 @@
 //! The commands that a page of the guide shows, and what it says they print.
 //!
-//! They are in blocks of the kind `console`. `node1# COMMAND` is run on that host; a line that ends in a backslash goes
-//! on, and `<<END` takes the lines up to `END` along. Lines below a command must appear in its output, in this order;
+//! They are in blocks of the kind `console`. `node1# COMMAND` is run on that host, and `$ COMMAND` on the reader's own
+//! machine. A line that ends in a backslash continues, and `<<END` takes the lines up to `END` along. Lines below a command must appear in its output, in this order;
 //! `...` stands for lines that do not matter, and for any text within a line.
 
 /// A command of a page, and what it must print.
@@ -26,7 +26,9 @@ pub fn commands(page: &str) -> Result<Vec<Command>, String> {
         let mut block = lines.by_ref().take_while(|l| *l != "```");
         let mut in_block = false;
         while let Some(line) = block.next() {
-            let Some((host, first)) = line.split_once("# ").filter(|(h, _)| is_host(h)) else {
+            let on_host = line.split_once("# ").filter(|(h, _)| is_host(h));
+            let Some((host, first)) = on_host.or(line.strip_prefix("$ ").map(|text| ("", text)))
+            else {
                 let last = all.last_mut().filter(|_| in_block);
                 last.ok_or_else(|| format!("no command before '{line}'"))?.output.push(line.into());
                 continue;

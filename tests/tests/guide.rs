@@ -64,6 +64,9 @@ const SCENES: &[Scene] = &[
 /// Pages that need kernels of their own: the suite `guest_cluster` carries out their commands.
 const ELSEWHERE: &[&str] = &["cluster-fs.md", "lvs.md", "mysql-drbd.md", "mysql-replication.md"];
 
+/// The suite `lab_tool` runs the commands of this page.
+const LAB_PAGE: &str = "lab.md";
+
 /// What every page begins with, as docs/guide/README.md says.
 const BEGIN: &str = "\
 primitive power stonith:external/switch params hostlist=\"node1 node2 node3\" op monitor interval=60s
@@ -97,7 +100,9 @@ fn all_are_here(_: &Stage) -> Result<(), Failed> {
     for entry in std::fs::read_dir(directory())? {
         let name = entry?.file_name().to_string_lossy().into_owned();
         let text = std::fs::read_to_string(directory().join(&name))?;
-        let known = SCENES.iter().any(|s| s.name == name) || ELSEWHERE.contains(&&*name);
+        let known = SCENES.iter().any(|s| s.name == name)
+            || ELSEWHERE.contains(&&*name)
+            || name == LAB_PAGE;
         if !commands(&text)?.is_empty() && !known {
             return Err(format!("no test carries out the commands of {name}").into());
         }

@@ -1,17 +1,18 @@
-//! Real daemons with a promotable stack go through random faults. What agents and clients saw is judged by the rules
-//! of [`crm_tests::history`].
+//! Real daemons with a promotable stack go through random faults, in layouts that `crm lab chaos` does not build. The
+//! faults, the clients and the invariants are those of [`crm_lab_tool::chaos`].
 //!
 //! An ordinary run plays a few rounds of fixed faults. `CRM_ROUNDS=N` plays N new ones, and `CRM_SEED=N` repeats them.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::process::ExitCode;
+use std::time::Duration;
 
-use crm_core::cib::{Element, parse};
 use crm_lab::{HostSpec, LabError};
+use crm_lab_tool::chaos::clients::Clients;
+use crm_lab_tool::chaos::faults::{Fault, Random, repair};
+use crm_lab_tool::chaos::history::{Life, at_most};
 use crm_messaging::config::ClusterConf;
-use crm_tests::history::{
-    Reading, acknowledged_is_kept, lives, never_twice, versions_never_go_back,
-};
 use crm_tests::stage::{self, Scene, Stage};
 use libtest_mimic::Failed;
 
@@ -110,18 +111,26 @@ fn with_own_clock() -> Option<String> {
     std::fs::exists(&library).ok()?.then(|| format!("LD_PRELOAD=/.machine{library} {settings}"))
 }
 
-/// What clients were told.
-#[derive(Default)]
-struct Told {
-    acknowledged: Vec<String>,
-    readings: Vec<Reading>,
+/// Parses what a ticker has written: lines with the name of its run and the time in seconds. A power loss may have
+/// truncated the last line.
+fn lives(host: &str, log: &str) -> Vec<Life> {
+    let mut lives: BTreeMap<&str, Life> = BTreeMap::new();
+    for line in log.split_inclusive('\n').filter_map(|line| line.strip_suffix('\n')) {
+        let Some((name, at)) = line.split_once(' ') else { continue };
+        let Some(at) = at.parse().ok().and_then(|at| Duration::try_from_secs_f64(at).ok()) else {
+            continue;
+        };
+        let life = lives.entry(name).or_insert(Life { host: host.into(), first: at, last: at });
+        (life.first, life.last) = (at.min(life.first), at.max(life.last));
+    }
+    lives.into_values().collect()
 }
 
 struct Play<'a> {
     stage: &'a Stage,
     hosts: &'static [&'static str],
-    random: RefCell<u64>,
-    told: RefCell<Told>,
+    random: RefCell<Random>,
+    clients: RefCell<Clients>,
 }
 
 fn number(name: &str) -> Option<u64> {
@@ -131,8 +140,8 @@ fn number(name: &str) -> Option<u64> {
 fn play(stage: &Stage, hosts: &'static [&'static str]) -> Result<(), Failed> {
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH)?;
     let seed = number("CRM_SEED").unwrap_or(number("CRM_ROUNDS").map_or(1, |_| now.as_secs()));
-    let random = RefCell::new(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
-    let play = Play { stage, hosts, random, told: RefCell::default() };
+    let random = RefCell::new(Random::new(seed));
+    let play = Play { stage, hosts, random, clients: RefCell::default() };
     if hosts == WITH_WITNESS {
         stage.lab.power_on(WITNESS)?;
     }
@@ -147,10 +156,11 @@ fn play(stage: &Stage, hosts: &'static [&'static str]) -> Result<(), Failed> {
     let rounds = number("CRM_ROUNDS").unwrap_or(ROUNDS);
     let mut done = Vec::new();
     for round in 1..=rounds {
-        done.push(play.trouble()?);
+        done.push(play.fault()?);
         for client in 0..2 {
-            play.commit(&format!("k{round}x{client}"));
-            hosts.iter().for_each(|host| play.look(host));
+            let mut clients = play.clients.borrow_mut();
+            clients.commit(&stage.lab, play.any_host(), &format!("k{round}x{client}"));
+            hosts.iter().for_each(|host| clients.read(&stage.lab, host));
         }
         if round % PEACE == 0 || round == rounds {
             let judged = play.heal().and_then(|members| {
@@ -166,113 +176,40 @@ fn play(stage: &Stage, hosts: &'static [&'static str]) -> Result<(), Failed> {
 
 impl Play<'_> {
     fn below(&self, bound: usize) -> usize {
-        let mut random = self.random.borrow_mut();
-        *random ^= *random << 13;
-        *random ^= *random >> 7;
-        *random ^= *random << 17;
-        usize::try_from(*random % bound as u64).unwrap_or(0)
+        self.random.borrow_mut().below(bound)
     }
 
     fn any_host(&self) -> &'static str {
         self.hosts[self.below(self.hosts.len())]
     }
 
-    /// One fault; what it was.
-    fn trouble(&self) -> Result<String, Failed> {
+    /// Injects one fault, and describes it. Some faults are replaced by those that are specific to a layout.
+    fn fault(&self) -> Result<String, Failed> {
         let host = self.any_host();
-        let signal = |signal: &str| {
-            // The guardian comes first.
-            let daemon = self.stage.processes(host, "crmd").last().copied();
-            let kill = |pid| self.stage.sh(host, &format!("kill -{signal} {pid}"));
-            // A host that is off has none.
-            drop(daemon.map(kill));
+        let what = match self.below(Fault::BASIC) {
+            8 | 9 if self.hosts == RESIZED => {
+                let enough = "[ $(grep -c nodeid: /etc/crm/cluster.conf) -gt 2 ]";
+                let remove = format!("{enough} && timeout 5 crm cluster remove {host}");
+                drop(self.stage.sh(self.any_host(), &remove));
+                "remove".into()
+            }
+            8 if self.hosts == WITH_WITNESS => {
+                self.stage.lab.power_off(WITNESS)?;
+                "crash the witness".into()
+            }
+            7 if with_own_clock().is_some() => {
+                let jump = ["+1h", "-1h", "+10y", "-10y", "-2", "+0"][self.below(6)];
+                let set = format!("echo {jump} > /srv/new && mv /srv/new /srv/clock");
+                drop(self.stage.sh(host, &set));
+                format!("set the clock to {jump}")
+            }
+            number => {
+                let fault = Fault::numbered(number, "ticker");
+                fault.inject(&self.stage.lab, host)?;
+                fault.to_string()
+            }
         };
-        let what =
-            match self.below(10) {
-                8 | 9 if self.hosts == RESIZED => {
-                    let other = self.any_host();
-                    let enough = "[ $(grep -c nodeid: /etc/crm/cluster.conf) -gt 2 ]";
-                    drop(
-                        self.stage
-                            .sh(other, &format!("{enough} && timeout 5 crm cluster remove {host}")),
-                    );
-                    "removal asked for"
-                }
-                8 if self.hosts == WITH_WITNESS => {
-                    self.stage.lab.power_off(WITNESS)?;
-                    "witness lost"
-                }
-                8 | 9 => {
-                    drop(self.stage.sh(host, "timeout 20 crm -F cluster restart"));
-                    "daemon restarted"
-                }
-                7 if with_own_clock().is_some() => {
-                    let jump = ["+1h", "-1h", "+10y", "-10y", "-2", "+0"][self.below(6)];
-                    drop(
-                        self.stage
-                            .sh(host, &format!("echo {jump} > /srv/new && mv /srv/new /srv/clock")),
-                    );
-                    "clock set"
-                }
-                0 => {
-                    signal("KILL");
-                    "daemon killed"
-                }
-                1 => {
-                    signal("STOP");
-                    "daemon stopped"
-                }
-                2 => {
-                    self.stage.lab.set_cut(host, true)?;
-                    "cut off"
-                }
-                3 => {
-                    self.stage.lab.power_off(host)?;
-                    "power lost"
-                }
-                4 => {
-                    let fill = "dd if=/dev/zero of=/var/lib/crm/fill bs=64k 2> /dev/null; true";
-                    drop(self.stage.sh(host, fill));
-                    "disk full"
-                }
-                5 => {
-                    drop(self.stage.sh(
-                        host,
-                        "crm crm_resource --move -r ticker; crm crm_resource -U -r ticker",
-                    ));
-                    "service moved"
-                }
-                _ => {
-                    for host in self.hosts {
-                        self.stage.lab.set_cut(host, false)?;
-                    }
-                    "cables plugged in"
-                }
-            };
         Ok(format!("{host}: {what}"))
-    }
-
-    /// A client on some host sets a property of this name.
-    fn commit(&self, name: &str) {
-        let host = self.any_host();
-        let command = format!("timeout 10 crm crm_attribute -n {name} -v 1");
-        if self.stage.sh(host, &command).is_ok() {
-            self.told.borrow_mut().acknowledged.push(name.to_string());
-        }
-    }
-
-    fn document(&self, host: &str) -> Option<Element> {
-        parse(&self.stage.sh(host, "timeout 10 crm cibadmin -Q").ok()?).ok()
-    }
-
-    /// A client on this host looks at the version.
-    fn look(&self, host: &str) {
-        // Who has no quorum says so, and may have no more than its disk took.
-        let is_current = |cib: &Element| cib.attr("have-quorum") == Some("1");
-        let Some(cib) = self.document(host).filter(is_current) else { return };
-        let part = |name| cib.attr(name).and_then(|v| v.parse().ok()).unwrap_or(0);
-        let version = ["admin_epoch", "epoch"].map(part);
-        self.told.borrow_mut().readings.push(Reading { host: host.to_string(), version });
     }
 
     /// The hosts in the newest node list that any of them has.
@@ -292,12 +229,7 @@ impl Play<'_> {
             self.stage.lab.power_on(WITNESS)?;
         }
         for host in self.hosts {
-            self.stage.lab.set_cut(host, false)?;
-            self.stage.lab.power_on(host)?;
-            for pid in self.stage.processes(host, "crmd") {
-                // It may have been fenced this moment.
-                drop(self.stage.sh(host, &format!("kill -CONT {pid}")));
-            }
+            repair(&self.stage.lab, host)?;
         }
         // Again and again: a host may be powered off by fencing or by its watchdog at any moment.
         let is_repaired = |host: &&str| {
@@ -353,19 +285,18 @@ impl Play<'_> {
         })?;
         joined.into_inner()?;
         // It has a new disk.
-        self.told.borrow_mut().readings.retain(|reading| reading.host != *host);
+        self.clients.borrow_mut().forget_host(host);
         Ok(())
     }
 
     fn judge(&self, members: &[&str]) -> Result<(), Failed> {
-        members.iter().for_each(|host| self.look(host));
         for service in ["ticker", "promotion"] {
             let signs = |host: &&str| {
                 let log = self.stage.lab.disk(host, &format!("/srv/{service}")).unwrap_or_default();
                 lives(host, &String::from_utf8_lossy(&log))
             };
             let all: Vec<_> = self.hosts.iter().flat_map(signs).collect();
-            never_twice(&all).map_err(|overlap| format!("{service}: {overlap}"))?;
+            at_most(1, &all).map_err(|overlap| format!("{service}: {overlap}"))?;
             let status = format!("TICKER={service} /etc/init.d/ticker status");
             let running: Vec<_> =
                 self.hosts.iter().filter(|host| self.stage.sh(host, &status).is_ok()).collect();
@@ -373,19 +304,6 @@ impl Play<'_> {
                 return Err(format!("in the end the {service} runs on {running:?}").into());
             }
         }
-        let told = self.told.borrow();
-        versions_never_go_back(&told.readings)?;
-        for host in members {
-            let cib =
-                self.document(host).ok_or_else(|| format!("{host} shows no configuration"))?;
-            let config = cib.at(&["configuration", "crm_config"]);
-            let pairs: Vec<&str> = config
-                .into_iter()
-                .flat_map(Element::descendants)
-                .filter_map(|pair| pair.attr("name"))
-                .collect();
-            acknowledged_is_kept(&told.acknowledged, |name| pairs.contains(&name))?;
-        }
-        Ok(())
+        Ok(self.clients.borrow_mut().check(&self.stage.lab, members)?)
     }
 }

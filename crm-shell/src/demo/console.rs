@@ -1,4 +1,4 @@
-//! What the demo offers to the web console: a daemon to talk to, fault injection, and the client's view.
+//! What the demo and `crm lab` offer to the web console: a daemon to talk to, fault injection, and the client's view.
 
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -6,8 +6,6 @@ use std::time::{Duration, Instant};
 
 use crm_lab::{Client, Lab};
 use serde::{Deserialize, Serialize};
-
-use super::stage::{NODES, Stage};
 
 /// The web console. It is a trait because its crate depends on this one.
 pub trait Console {
@@ -41,7 +39,7 @@ pub enum Fault {
 /// The physical state of a node.
 #[derive(Debug, Serialize)]
 pub struct Machine {
-    name: &'static str,
+    name: String,
     powered: bool,
     connected: bool,
 }
@@ -56,37 +54,41 @@ pub struct Span {
     page: Option<String>,
 }
 
-/// A handle on the demo's machines.
+/// A handle on the machines of the demo or of a lab.
 pub struct Controls {
     lab: Arc<Lab>,
-    client: Client,
+    client: Option<Client>,
     /// The node whose daemon the console uses.
-    serving: Mutex<&'static str>,
+    serving: Mutex<Option<String>>,
 }
 
 impl Controls {
-    pub(super) fn new(stage: &Stage) -> Controls {
-        let serving = Mutex::new(NODES[NODES.len() - 1]);
-        Controls { lab: stage.lab.clone(), client: stage.client.clone(), serving }
+    /// Controls for all hosts of `lab`, with the client that polls their service, if there is one.
+    pub fn new(lab: Arc<Lab>, client: Option<Client>) -> Controls {
+        Controls { lab, client, serving: Mutex::default() }
     }
 
-    /// The root directory of a running node. The same node is used until it is cut off or powered off.
+    /// The root directory of a running node. The same node is used until it is disconnected, paused or powered off.
     pub fn root(&self) -> Option<PathBuf> {
         let mut serving = self.serving.lock().unwrap_or_else(PoisonError::into_inner);
-        let candidates = || std::iter::once(*serving).chain(NODES.into_iter().rev());
-        let connected = candidates().find(|n| self.lab.is_on(n) && !self.lab.is_cut(n));
-        *serving = connected.or_else(|| candidates().find(|n| self.lab.is_on(n)))?;
-        self.lab.root(*serving)
+        let candidates = serving.take().into_iter().chain(self.lab.names().into_iter().rev());
+        let running = candidates.filter(|name| self.lab.is_on(name));
+        *serving = running.min_by_key(|name| (self.lab.is_paused(name), !self.is_connected(name)));
+        self.lab.root(serving.as_ref()?)
+    }
+
+    fn is_connected(&self, name: &str) -> bool {
+        !self.lab.is_cut(name) && self.lab.partition(name) == 0
     }
 
     /// The state of every machine.
     pub fn machines(&self) -> Vec<Machine> {
-        let machine = |name| Machine {
+        let machine = |name: String| Machine {
+            powered: self.lab.is_on(&name),
+            connected: self.is_connected(&name),
             name,
-            powered: self.lab.is_on(name),
-            connected: !self.lab.is_cut(name),
         };
-        NODES.into_iter().map(machine).collect()
+        self.lab.names().into_iter().map(machine).collect()
     }
 
     /// Injects or repairs a fault.
@@ -97,9 +99,9 @@ impl Controls {
         let lab = &self.lab;
         match fault {
             Fault::PullCable => lab.set_cut(node, true),
-            Fault::PlugCable => lab.set_cut(node, false),
+            Fault::PlugCable => lab.reconnect(node),
             Fault::Crash => lab.power_off(node),
-            Fault::PowerOn => lab.set_cut(node, false).and_then(|()| lab.power_on(node)),
+            Fault::PowerOn => lab.reconnect(node).and_then(|()| lab.power_on(node)),
         }
         .map_err(|error| error.to_string())
     }
@@ -108,7 +110,8 @@ impl Controls {
     pub fn client(&self, window: Duration) -> Vec<Span> {
         let now = Instant::now();
         let mut spans: Vec<Span> = Vec::new();
-        for probe in self.client.since(now.checked_sub(window).unwrap_or(now)).probes {
+        let start = now.checked_sub(window).unwrap_or(now);
+        for probe in self.client.iter().flat_map(|client| client.since(start).probes) {
             let page = probe.page.map(|page| page.trim().to_string());
             if spans.last().is_some_and(|last| last.page == page) {
                 continue;

@@ -86,7 +86,11 @@ fn complain(error: &LabError) -> ExitCode {
 fn inside(arguments: &Arguments, console: &mut dyn Console) -> Result<ExitCode, LabError> {
     let mut tell = Narrator::new(!arguments.batch && !arguments.console);
     let stage = Stage::set_up()?;
-    let serve = || console.serve(Controls::new(&stage)).map_err(LabError::Host);
+    let serve = || {
+        console
+            .serve(Controls::new(stage.lab.clone(), Some(stage.client.clone())))
+            .map_err(LabError::Host)
+    };
     let url = (!arguments.batch).then(serve).transpose()?;
     let announce = |tell: &mut Narrator| {
         if let Some(url) = &url {

@@ -7,7 +7,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use crm_core::cib::parse;
-use crm_lab::{Client, HostSpec, Lab, LabError, Network};
+use crm_lab::cluster::Layout;
+use crm_lab::{Client, Lab, LabError};
 
 use super::files;
 
@@ -15,8 +16,6 @@ use super::files;
 pub(super) const NODES: [&str; 3] = ["node1", "node2", "node3"];
 /// The address that the cluster provides.
 pub(super) const SERVICE: Ipv4Addr = Ipv4Addr::new(10, 91, 0, 100);
-const SERVICE_PREFIX: [u8; 3] = [10, 91, 0];
-const MANAGEMENT_PREFIX: [u8; 3] = [10, 92, 0];
 /// How often the watcher looks at every node.
 const LOOK: Duration = Duration::from_millis(10);
 /// How often the daemons are asked whether they have come to rest.
@@ -51,19 +50,8 @@ pub(super) struct Stage {
 impl Stage {
     /// Lays out the nodes (switched off), the client and the watcher.
     pub(super) fn set_up() -> Result<Stage, LabError> {
-        let network = |interface: &str, prefix| Network { interface: interface.into(), prefix };
-        let lab = Lab::new(network("eth0", SERVICE_PREFIX), network("mgmt0", MANAGEMENT_PREFIX))?;
-        let conf = files::cluster_conf(&NODES, SERVICE_PREFIX);
-        let key = random_key()
-            .map_err(|source| LabError::System { what: "making a key".into(), source })?;
-        for (number, name) in (1..).zip(NODES) {
-            lab.add(HostSpec {
-                name: name.into(),
-                octet: 10 + number,
-                files: files::of_node(name, &conf, &key, lab.power_switch()),
-                service: vec!["crm".into(), "crmd".into()],
-            })?;
-        }
+        let layout = Layout { name: "demo", nodes: &NODES, token: None };
+        let lab = layout.build(&["crm", "crmd"], files::of_node)?;
         let client = lab.client(250, (SERVICE, 80).into(), POLL)?;
         let lab = Arc::new(lab);
         let seen = Arc::new(Mutex::new(Sightings::default()));
@@ -266,11 +254,4 @@ fn look(lab: &Lab, node: &'static str, seen: &mut Sightings) {
         Err(_) if !lab.is_on(node) => {}
         Err(e) => seen.trouble = Some(e.to_string()),
     }
-}
-
-fn random_key() -> std::io::Result<Vec<u8>> {
-    use std::io::Read;
-    let mut key = vec![0; 256];
-    std::fs::File::open("/dev/urandom")?.read_exact(&mut key)?;
-    Ok(key)
 }

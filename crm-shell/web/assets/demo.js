@@ -1,4 +1,4 @@
-// Only in `crm demo`: buttons that break the machines, and what the client sees.
+// Only in `crm demo` and `crm lab`: buttons that break the machines, and what the client sees.
 
 import { get, post } from "./api.js";
 import { div, h, show, span } from "./dom.js";
@@ -37,7 +37,7 @@ export function machineControls(node) {
 }
 
 export function clientStrip() {
-  if (!demo) return null;
+  if (!demo?.client.length) return null;
   const { client, machines } = demo;
   const total = client.find((own, at) => at > 0 || own.page)?.age_ms ?? 0;
   const spans = client

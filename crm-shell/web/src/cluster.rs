@@ -84,7 +84,7 @@ impl Cluster {
         let installed = Installed::new(built_in);
         let Cluster::Demo(demo) = self else { return Box::new(installed) };
         Box::new(installed.with_paths(AgentPaths {
-            ocf: Vec::new(),
+            ocf: vec![on_node(demo, "usr/lib/ocf/resource.d")],
             lsb: on_node(demo, "etc/init.d"),
             heartbeat: on_node(demo, "etc/ha.d/resource.d"),
             stonith_external: on_node(demo, "usr/lib/stonith/plugins/external"),

@@ -39,7 +39,12 @@ impl Console for DemoConsole {
     }
 }
 
+/// The console for a cluster in namespaces; `built_in` are the agents in this executable.
+pub fn lab_console(built_in: Vec<BuiltIn>) -> impl Console {
+    DemoConsole { built_in, listener: None }
+}
+
 /// Runs `crm demo`; `built_in` are the agents in this executable.
 pub fn demo(arguments: &[String], built_in: Vec<BuiltIn>) -> ExitCode {
-    crm_shell::demo::run(arguments, &mut DemoConsole { built_in, listener: None })
+    crm_shell::demo::run(arguments, &mut lab_console(built_in))
 }

@@ -22,7 +22,7 @@ mod tests;
 mod watch;
 
 pub use cli::main;
-pub use demo::demo;
+pub use demo::{demo, lab_console};
 
 /// Locks a mutex. A request that panicked must not take the other requests with it.
 fn lock<T>(mutex: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {

@@ -1,0 +1,354 @@
+//! `crm lab chaos`: rounds of faults, with a repair and a check after every few.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use crm_core::cib::Element;
+
+use super::clients::{Clients, properties};
+use super::faults::{Fault, Random, repair};
+use super::footprint::Footprint;
+use super::history::at_most;
+use super::observer::Observer;
+use crate::cluster::{Cluster, Progress, SETTLE_LIMIT};
+use crate::node::{self, Role};
+use crate::production::value;
+use crate::protocol::{Chaos, Fencing};
+use crate::stand_ins::stand_ins;
+use crate::{Result, lock};
+
+/// The number of faults between two repairs.
+const ROUNDS_PER_CHECK: u64 = 4;
+/// A commit is checked for this many rounds and then deleted, so that the CIB does not grow.
+const COMMIT_ROUNDS: u64 = 2 * ROUNDS_PER_CHECK;
+/// What the clients' properties begin with; the round follows.
+const PROPERTY: &str = "lab-chaos-";
+const DEFAULT_TOKEN: u32 = 600;
+
+/// Runs chaos and reports on it. Returns whether all invariants held.
+pub fn run(cluster: &Cluster, options: &Chaos, say: Progress<'_>) -> Result<bool> {
+    cluster.check(&options.spare)?;
+    let targets: Vec<&str> =
+        cluster.nodes().filter(|name| options.spare.as_deref() != Some(name)).collect();
+    if targets.is_empty() {
+        return Err("--spare leaves no node to inject faults on".into());
+    }
+    cluster.set_fencing(Fencing::Works);
+    repair_all(cluster, say)?;
+    let cib = cluster.cib()?;
+    let baseline = active(cluster);
+    if baseline.is_empty() {
+        return Err("no stand-in resource is running, so there is nothing to check; \
+                    see 'crm lab status', or use --load"
+            .into());
+    }
+    let start = Instant::now();
+    let mut run = Run {
+        cluster,
+        options,
+        say,
+        start,
+        targets,
+        limits: limits(&cib),
+        baseline,
+        random: Random::new(options.seed),
+        clients: Clients::default(),
+        observer: Observer::start(cluster.lab.clone(), start),
+        moved: BTreeSet::new(),
+        failed: BTreeSet::new(),
+        round: 0,
+        injected: 0,
+        commits: 0,
+    };
+    let footprints: Vec<_> =
+        cluster.nodes().map(|name| Footprint::of(&cluster.lab, name)).collect();
+    say(format!("seed {}", options.seed))?;
+    let outcome = run.play();
+    if let Err(error) = run.report(&footprints, &outcome, &cib) {
+        // The command was interrupted. Leave the lab usable.
+        drop(run.restore(&|_| Ok(())));
+        drop(run.delete_commits(u64::MAX));
+        return Err(error);
+    }
+    Ok(outcome.is_ok())
+}
+
+struct Run<'a> {
+    cluster: &'a Cluster,
+    options: &'a Chaos,
+    say: Progress<'a>,
+    start: Instant,
+    /// The nodes that get faults.
+    targets: Vec<&'a str>,
+    /// How many instances may have a role at once.
+    limits: BTreeMap<Role, usize>,
+    /// How many instances had each role before the first fault.
+    baseline: BTreeMap<Role, usize>,
+    random: Random,
+    clients: Clients,
+    observer: Observer,
+    /// The resources that were moved, and those that were made to fail, since the last repair.
+    moved: BTreeSet<String>,
+    failed: BTreeSet<String>,
+    round: u64,
+    injected: u64,
+    commits: u64,
+}
+
+impl Run<'_> {
+    fn log(&self, text: &str) -> Result {
+        (self.say)(format!("{:7.1} s  {text}", self.start.elapsed().as_secs_f64()))
+    }
+
+    fn token(&self) -> Duration {
+        Duration::from_millis(self.cluster.setup.token.unwrap_or(DEFAULT_TOKEN).into())
+    }
+
+    fn play(&mut self) -> Result {
+        loop {
+            self.round += 1;
+            self.play_round()?;
+            self.check_overlaps()?;
+            let is_last = self.options.rounds.is_some_and(|rounds| self.round >= rounds)
+                || self
+                    .options
+                    .seconds
+                    .is_some_and(|limit| self.start.elapsed().as_secs() >= limit);
+            if is_last || self.round.is_multiple_of(ROUNDS_PER_CHECK) {
+                self.check()?;
+            }
+            if is_last {
+                return self.delete_commits(u64::MAX);
+            }
+        }
+    }
+
+    /// One fault, and the clients. No random choice depends on the cluster's state, so a seed repeats all of them.
+    fn play_round(&mut self) -> Result {
+        let (lab, nodes) = (&*self.cluster.lab, Vec::from_iter(self.cluster.nodes()));
+        let (host, other) = (self.random.pick(&self.targets), self.random.pick(&self.targets));
+        let roles = Vec::from_iter(self.baseline.keys());
+        let role = self.random.pick(&roles);
+        let single = roles.iter().filter(|role| !role.promoted && self.limits.contains_key(role));
+        let movable = Vec::from_iter(single.map(|role| &*role.resource));
+        let movable = movable.get(self.random.below(movable.len())).copied();
+        let fault = match self.random.below(Fault::BASIC + 4).checked_sub(4) {
+            Some(number) => Fault::numbered(number, movable.unwrap_or_default()),
+            None => self.random.pick(&[
+                Fault::Pause,
+                Fault::Partition(if nodes.len() > 2 { other } else { host }),
+                Fault::Fail(&role.resource),
+                Fault::Crash,
+            ]),
+        };
+        // From well below the failure detection time to beyond fencing.
+        let pause = self.token().mul_f64(self.random.pick(&[0.0, 0.5, 1.5, 4.0]));
+        let client = self.random.pick(&nodes);
+        let at = self.start.elapsed().as_secs_f64();
+        let is_injected = fault.inject(lab, host)?;
+        match fault {
+            Fault::Move(id) if !id.is_empty() => drop(self.moved.insert(id.to_owned())),
+            Fault::Fail(id) if is_injected => drop(self.failed.insert(id.to_owned())),
+            _ => {}
+        }
+        self.injected += u64::from(is_injected);
+        let what =
+            if fault == Fault::Partition(host) { "partition".into() } else { fault.to_string() };
+        let effect = if is_injected { "" } else { " (not possible now)" };
+        (self.say)(format!("{at:7.1} s  round {}: {host}: {what}{effect}", self.round))?;
+        let name = format!("{PROPERTY}{}", self.round);
+        self.commits += u64::from(self.clients.commit(lab, client, &name));
+        std::thread::sleep(pause);
+        nodes.iter().for_each(|name| self.clients.read(lab, name));
+        Ok(())
+    }
+
+    fn check_overlaps(&self) -> Result {
+        for (role, limit) in &self.limits {
+            at_most(*limit, &self.observer.lives(role))
+                .map_err(|overlap| format!("{} was {overlap}", describe(role)))?;
+        }
+        Ok(())
+    }
+
+    /// Repairs the nodes, and then does what an administrator would after a move or a resource failure.
+    fn restore(&mut self, say: Progress<'_>) -> Result {
+        let cluster = self.cluster;
+        repair_all(cluster, say)?;
+        let moved = std::mem::take(&mut self.moved).into_iter().map(|id| ("--clear", id));
+        let failed = std::mem::take(&mut self.failed).into_iter().map(|id| ("--refresh", id));
+        for (action, id) in moved.chain(failed) {
+            run_when_writable(cluster, &["crm", "crm_resource", action, "-r", &id], say)?;
+        }
+        Ok(())
+    }
+
+    /// Repairs everything, and checks all invariants.
+    fn check(&mut self) -> Result {
+        let (cluster, say) = (self.cluster, self.say);
+        self.restore(say)?;
+        let mut missing = Vec::new();
+        let recovered = cluster.wait_for("all resources to run again", SETTLE_LIMIT, say, || {
+            self.check_overlaps()?;
+            let is_settled = is_whole(cluster, say)?;
+            let now = active(cluster);
+            let short = self.baseline.iter().filter(|(role, count)| now.get(role) < Some(count));
+            missing = short.map(|(role, _)| describe(role)).collect();
+            Ok(is_settled && missing.is_empty())
+        });
+        self.check_overlaps()?;
+        recovered.map_err(|error| format!("not recovered: {}; {error}", missing.join(", ")))?;
+        self.clients.check(&cluster.lab, &Vec::from_iter(cluster.nodes()))?;
+        self.delete_commits(self.round.saturating_sub(COMMIT_ROUNDS))?;
+        let spared =
+            self.options.spare.as_ref().and_then(|name| {
+                Some(format!("; {name} uses {}", Footprint::of(&cluster.lab, name)?))
+            });
+        self.log(&format!("repaired, and all invariants hold{}", spared.unwrap_or_default()))
+    }
+
+    /// Deletes the clients' properties up to that of round `last`.
+    fn delete_commits(&mut self, last: u64) -> Result {
+        let round = |name: &str| name.strip_prefix(PROPERTY)?.parse::<u64>().ok();
+        for name in properties(&self.cluster.cib()?) {
+            if round(name).is_some_and(|round| round <= last) {
+                self.clients.forget_commit(name);
+                let command = ["crm", "crm_attribute", "-D", "-n", name];
+                run_when_writable(self.cluster, &command, &|_| Ok(()))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn report(&self, before: &[Option<Footprint>], outcome: &Result, cib: &Element) -> Result {
+        let (say, lab) = (self.say, &self.cluster.lab);
+        say("\ndaemons at the start and at the end:".into())?;
+        for (name, before) in self.cluster.nodes().zip(before) {
+            let change = before.as_ref().zip(Footprint::of(lab, name));
+            let change = change.map(|(before, after)| before.compare(&after));
+            say(format!("  {name}: {}", change.as_deref().unwrap_or("not running")))?;
+        }
+        let is_fencing = |event: &&crm_lab::PowerEvent| {
+            event.verb == "off" && event.done && event.asked >= self.start
+        };
+        let fencings = lab.power_log().iter().filter(is_fencing).count();
+        let stall = self.observer.longest_stall();
+        say(format!(
+            "{} s, {} rounds, {} faults, {fencings} fencing actions, {} acknowledged commits; \
+             longest stall of this machine: {} ms",
+            self.start.elapsed().as_secs(),
+            self.round,
+            self.injected,
+            self.commits,
+            stall.as_millis()
+        ))?;
+        if stall > self.token() / 2 {
+            say("WARNING: this machine is too busy for the failure detection timeout, so healthy nodes \
+                 may have been fenced; raise --token"
+                .into())?;
+        }
+        let Err(violation) = outcome else {
+            return say("PASSED: no invariant was violated".into());
+        };
+        say(format!("FAILED in round {}: {violation}", self.round))?;
+        let section = cib.at(&["configuration", "crm_config"]);
+        let fencing = section.and_then(|all| value(all, "cluster_property_set", "stonith-enabled"));
+        if fencing.and_then(crm_scalar::parse_bool) == Some(false) {
+            say(
+                "fencing is disabled, so nothing stops the resources of an unreachable node".into()
+            )?;
+        }
+        say(format!("to replay the same faults (their timing varies):\n  {}", self.replay()))
+    }
+
+    /// The command that repeats this run in a new lab.
+    fn replay(&self) -> String {
+        let setup = &self.cluster.setup;
+        let mut words = vec![
+            format!("--seed={}", self.options.seed),
+            format!("--rounds={}", self.round),
+            format!("--nodes={}", setup.nodes.join(",")),
+        ];
+        words.extend(setup.token.map(|ms| format!("--token={ms}")));
+        words
+            .extend(setup.executable.iter().map(|path| format!("--executable={}", path.display())));
+        words.extend(self.options.spare.iter().map(|name| format!("--spare={name}")));
+        words.extend(lock(&self.cluster.source).iter().flatten().cloned());
+        let words: Vec<String> = words.iter().map(|word| quoted(word)).collect();
+        format!("crm lab chaos --name=replay {}", words.join(" "))
+    }
+}
+
+/// A word as sh reads it.
+fn quoted(word: &str) -> String {
+    let is_plain = word.chars().all(|c| c.is_ascii_alphanumeric() || "-_=,.:/".contains(c));
+    if is_plain { word.to_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }
+}
+
+/// Undoes all faults, and waits until all nodes are members and idle.
+fn repair_all(cluster: &Cluster, say: Progress<'_>) -> Result {
+    for name in cluster.nodes() {
+        cluster.wait_for("a node to stay on", SETTLE_LIMIT, say, || repair(&cluster.lab, name))?;
+    }
+    cluster.wait_for("all nodes to rejoin", SETTLE_LIMIT, say, || is_whole(cluster, say))
+}
+
+/// Whether all nodes are members and idle. Boots those that have been fenced or whose daemon has exited.
+fn is_whole(cluster: &Cluster, say: Progress<'_>) -> Result<bool> {
+    let (lab, nodes) = (&*cluster.lab, Vec::from_iter(cluster.nodes()));
+    for name in &nodes {
+        let boot = lab.root(name);
+        if boot.is_some() && node::daemons(lab, name).is_empty() && lab.root(name) == boot {
+            let log = node::log(lab, name);
+            let line = log.lines().next_back().unwrap_or("nothing");
+            say(format!(
+                "starting the daemon of {name}, which has exited; it last logged: {line}"
+            ))?;
+            // If this fails, the next call tries again.
+            drop(node::run(lab, name, 20, &["crm", "cluster", "start"]));
+        }
+        lab.power_on(name)?;
+    }
+    Ok(nodes.iter().all(|name| node::is_settled(lab, name, &nodes)))
+}
+
+/// Runs a command that commits. A daemon takes a moment to notice that its disk has room again.
+fn run_when_writable(cluster: &Cluster, command: &[&str], say: Progress<'_>) -> Result {
+    let mut last = Ok(String::new());
+    let waited = cluster.wait_for("a commit to succeed", SETTLE_LIMIT, say, || {
+        last = cluster.run(command);
+        Ok(last.is_ok())
+    });
+    last.and(waited)
+}
+
+/// How many instances have each role now.
+fn active(cluster: &Cluster) -> BTreeMap<Role, usize> {
+    let mut counts = BTreeMap::new();
+    let roots = cluster.nodes().filter_map(|name| cluster.lab.root(name));
+    for (role, _) in roots.flat_map(|root| node::roles(&root)) {
+        *counts.entry(role).or_default() += 1;
+    }
+    counts
+}
+
+/// A primitive may run once; in a clone it may be promoted `promoted-max` times.
+fn limits(cib: &Element) -> BTreeMap<Role, usize> {
+    let clones =
+        Vec::from_iter(cib.descendants().filter(|e| matches!(e.name(), "clone" | "master")));
+    let defaults = cib.at(&["configuration", "rsc_defaults"]);
+    let limit = |id: &str| {
+        let clone = clones.iter().copied().find(|clone| clone.find_id(id).is_some());
+        let owners = clone.into_iter().flat_map(|clone| [Some(clone), defaults]).flatten();
+        let mut values = owners.flat_map(|owner| {
+            ["promoted-max", "master-max"].map(|name| value(owner, "meta_attributes", name))
+        });
+        let limit = values.find_map(|text| text?.parse().ok()).unwrap_or(1);
+        (Role { resource: id.to_owned(), promoted: clone.is_some() }, limit)
+    };
+    stand_ins(cib).into_iter().filter_map(Element::id).map(limit).collect()
+}
+
+fn describe(role: &Role) -> String {
+    format!("{}{}", role.resource, if role.promoted { " (promoted)" } else { "" })
+}

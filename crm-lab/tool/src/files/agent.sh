@@ -1,0 +1,67 @@
+#!/bin/sh
+# The lab's stand-in for a resource agent. It ignores its parameters, and keeps its state in /run/lab.
+
+if [ "$1" = meta-data ]; then
+    cat << 'END'
+@METADATA@
+END
+    exit 0
+fi
+
+resource=${OCF_RESOURCE_INSTANCE%:*}
+state=/run/lab/$resource
+[ "${OCF_RESKEY_CRM_meta_globally_unique:-}" = true ] && state=/run/lab/$OCF_RESOURCE_INSTANCE
+
+# The resource's profile has a line "ACTION SECONDS" for each duration, and the promotion scores.
+duration='' promoted_score=10 unpromoted_score=5
+if [ -e "/opt/lab/profiles/$resource" ]; then
+    while read -r key value; do
+        case $key in
+        "$1") duration=$value ;;
+        promoted-score) promoted_score=$value ;;
+        unpromoted-score) unpromoted_score=$value ;;
+        esac
+    done < "/opt/lab/profiles/$resource"
+fi
+
+work() { [ -z "$duration" ] || sleep "$duration"; }
+is_promotable() { [ "${OCF_RESKEY_CRM_meta_promoted_max:-${OCF_RESKEY_CRM_meta_master_max:-0}}" -gt 0 ]; }
+score() { ! is_promotable || crm_master -l reboot "$@" || true; }
+
+# A role is taken at the beginning of an action and given up at its end, so that overlaps are seen in full.
+case $1 in
+start | migrate_from)
+    : >> "$state.started"
+    work
+    score -v "$unpromoted_score"
+    ;;
+stop | migrate_to)
+    [ ! -e "$state.started" ] || work
+    rm -f "$state.promoted" "$state.started"
+    score -D
+    ;;
+promote)
+    [ -e "$state.started" ] || exit 7
+    : >> "$state.promoted"
+    work
+    score -v "$promoted_score"
+    ;;
+demote)
+    [ -e "$state.started" ] || exit 7
+    work
+    rm -f "$state.promoted"
+    score -v "$unpromoted_score"
+    ;;
+monitor)
+    [ -e "$state.started" ] || exit 7
+    work
+    if [ -e "$state.promoted" ]; then
+        score -v "$promoted_score"
+        exit 8
+    fi
+    score -v "$unpromoted_score"
+    ;;
+notify) work ;;
+validate-all) ;;
+*) exit 3 ;;
+esac

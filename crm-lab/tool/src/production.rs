@@ -1,0 +1,157 @@
+//! Reads a production configuration, and what its status section has recorded.
+
+use std::collections::BTreeMap;
+
+use crm_core::cib::{Element, needs_upgrade, parse, upgrade};
+use crm_language::agents::Installed;
+use crm_lrm::AgentPaths;
+use crm_shell::levels::configure::load::load_text;
+use crm_shell::session::{Options, Session};
+use crm_tools::access::FileAccess;
+
+use crate::Result;
+
+const EMPTY: &str = r#"<cib validate-with="pacemaker-3.9" admin_epoch="0" epoch="1" num_updates="0">
+<configuration><crm_config/><nodes/><resources/><constraints/></configuration><status/></cib>"#;
+
+/// A production CIB.
+pub struct Production {
+    pub cib: Element,
+}
+
+impl Production {
+    /// Reads CIB XML or crm syntax. `name` is the file's name, for messages.
+    pub fn parse(name: &str, text: &str) -> Result<Production> {
+        let is_xml = text.trim_start().starts_with('<');
+        let cib = if is_xml { from_xml(name, text)? } else { from_statements(name, text)? };
+        Ok(Production { cib })
+    }
+
+    /// Everything in a section of the configuration.
+    pub fn section<'a>(&'a self, name: &str) -> impl Iterator<Item = &'a Element> + use<'a> {
+        self.cib.at(&["configuration", name]).into_iter().flat_map(Element::descendants)
+    }
+
+    /// The nodes of the nodes section, by ascending ID.
+    pub fn declared_nodes(&self) -> Vec<String> {
+        let mut nodes: Vec<&Element> =
+            self.section("nodes").filter(|e| e.name() == "node").collect();
+        nodes.sort_by_key(|node| node.id().and_then(|id| id.parse::<u32>().ok()));
+        nodes.iter().filter_map(|node| node.attr("uname")).map(str::to_owned).collect()
+    }
+
+    /// The nodes that constraints and fence devices name.
+    pub fn mentioned_nodes(&self) -> Vec<String> {
+        let mut names: Vec<&str> = Vec::new();
+        for element in self.section("constraints").chain(self.section("resources")) {
+            let value = element.attr("value").unwrap_or_default();
+            match (element.name(), element.attr("name").or(element.attr("attribute"))) {
+                ("rsc_location", _) => names.extend(element.attr("node")),
+                ("expression", Some("#uname")) => names.push(value),
+                ("nvpair", Some("pcmk_host_list" | "hostlist")) => {
+                    names.extend(value.split([' ', ',', ';']));
+                }
+                ("nvpair", Some("pcmk_host_map")) => {
+                    let pairs = value.split([' ', ';']);
+                    names.extend(pairs.filter_map(|pair| Some(pair.split_once([':', '='])?.0)));
+                }
+                _ => {}
+            }
+        }
+        names.retain(|name| !name.is_empty());
+        names.sort_unstable();
+        names.dedup();
+        names.into_iter().map(str::to_owned).collect()
+    }
+
+    fn node_states(&self) -> impl Iterator<Item = &Element> {
+        self.cib.child("status").into_iter().flat_map(|status| status.children_named("node_state"))
+    }
+
+    /// The longest successful run of each action of each resource, in milliseconds.
+    pub fn durations(&self) -> BTreeMap<(String, String), u64> {
+        let mut longest = BTreeMap::new();
+        let histories = self.node_states().flat_map(Element::descendants);
+        for history in histories.filter(|element| element.name() == "lrm_resource") {
+            let id = history.id().unwrap_or_default();
+            let resource = id.rsplit_once(':').map_or(id, |(resource, _)| resource);
+            for run in history.children() {
+                let succeeded = matches!(run.attr("rc-code"), Some("0" | "8"))
+                    && run.attr("op-status").is_none_or(|status| status == "0");
+                let time = run.attr("exec-time").and_then(|ms| ms.parse::<u64>().ok());
+                if let (true, Some(action), Some(time @ 1..)) =
+                    (succeeded, run.attr("operation"), time)
+                {
+                    let known =
+                        longest.entry((resource.to_owned(), action.to_owned())).or_insert(0);
+                    *known = time.max(*known);
+                }
+            }
+        }
+        longest
+    }
+
+    /// The transient attributes: node, name and value.
+    pub fn transient_attributes(&self) -> Vec<(&str, &str, &str)> {
+        let mut all = Vec::new();
+        for state in self.node_states() {
+            let pairs = state.children_named("transient_attributes").flat_map(Element::descendants);
+            all.extend(pairs.filter_map(|pair| {
+                Some((state.attr("uname")?, pair.attr("name")?, pair.attr("value")?))
+            }));
+        }
+        all
+    }
+}
+
+/// The value of a pair in the sets of this kind that `owner` has.
+pub fn value<'a>(owner: &'a Element, kind: &str, name: &str) -> Option<&'a str> {
+    let mut pairs = owner.children().filter(|set| set.name() == kind).flat_map(Element::children);
+    pairs.find(|pair| pair.attr("name") == Some(name))?.attr("value")
+}
+
+fn from_xml(name: &str, text: &str) -> Result<Element> {
+    let root = parse(text).map_err(|e| {
+        format!("{name}:{}:{}: the XML cannot be parsed: {}", e.line, e.column, e.message)
+    })?;
+    let cib = match root.name() {
+        "cib" if root.child("configuration").is_some() => root,
+        "configuration" => Element::new("cib").with_child(root),
+        other => {
+            let found = format!("{name}: <{other}> is not a CIB with a configuration");
+            return Err(format!("{found}; save one with 'cibadmin --query'").into());
+        }
+    };
+    if needs_upgrade(&cib) {
+        return upgrade(&cib).map_err(|error| format!("{name}: {error}").into());
+    }
+    Ok(cib)
+}
+
+/// Loads the statements as `crm configure load` does, without running or requiring any agent of this machine.
+fn from_statements(name: &str, text: &str) -> Result<Element> {
+    let directory = tempfile::tempdir()?;
+    let file = directory.path().join("cib.xml");
+    std::fs::write(&file, EMPTY)?;
+    let nowhere = || directory.path().join("agents");
+    let agents = Installed::new(&[]).with_paths(AgentPaths {
+        ocf: Vec::new(),
+        lsb: nowhere(),
+        heartbeat: nowhere(),
+        stonith_external: nowhere(),
+        stonith_libraries: nowhere(),
+        fence: Vec::new(),
+        ..AgentPaths::default()
+    });
+    let access = Box::new(FileAccess::new(file));
+    let mut session = Session::new(access, Box::new(agents), Options::default());
+    if let Err(failure) = load_text(&mut session, name, text.to_owned(), false) {
+        session.report(failure, None);
+        return Err(format!("{name} was not loaded").into());
+    }
+    let mut cib = parse(EMPTY).map_err(|error| error.message)?;
+    if let Some(editor) = &session.editor {
+        *cib.child_or_insert("configuration") = editor.now.root().clone();
+    }
+    Ok(cib)
+}

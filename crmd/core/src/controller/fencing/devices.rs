@@ -11,7 +11,7 @@ use crm_core::devices::{self, Devices};
 use crm_core::rules::Moment;
 use crm_core::scalar::milliseconds;
 use crm_lrm::operation::AgentName;
-use crm_lrm::stonith::word;
+use crm_lrm::stonith::{HostCheck, host_check, is_static_host, word};
 use crm_messaging::group::NodeId;
 
 use crate::controller::context::Context;
@@ -221,10 +221,17 @@ fn executable(cib: &Element, device: devices::Device<'_>, wanted: &Wanted<'_>) -
     // Unfencing is not a race, so it needs no delay.
     let delay = match wanted.action {
         "on" => Duration::ZERO,
+        // The device will decline. Waiting for it first would cancel the head start that its delay gives its own node.
+        _ if is_for_other_nodes(&params, wanted.target) => Duration::ZERO,
         _ => delay(&params, wanted.target, wanted.is_first),
     };
     let (id, kind) = (device.id().to_string(), device.kind().to_string());
     Device { id, kind, params, elsewhere, unfences, executors, delay }
+}
+
+/// Whether a device has a static list of nodes that lacks `target`.
+fn is_for_other_nodes(params: &Params, target: &str) -> bool {
+    host_check(params, None) == HostCheck::StaticList && !is_static_host(params, target)
 }
 
 fn runs_on(cib: &Element, node: NodeId, id: &str) -> bool {

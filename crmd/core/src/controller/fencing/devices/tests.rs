@@ -43,6 +43,13 @@ fn every_device_is_an_attempt_and_runs_best_where_it_is_started() {
 }
 
 #[test]
+fn a_device_for_other_nodes_does_not_delay() {
+    let got = ask(&cib("", ""), "n1", "off");
+    let other = got.iter().find(|a| a[0].device.id == "b").unwrap();
+    assert_eq!(other[0].device.delay, Duration::ZERO);
+}
+
+#[test]
 fn a_ban_holds_and_a_node_does_not_fence_itself() {
     let ban = "<rsc_location id='l' rsc='c' node='n3' score='-INFINITY'/>";
     let nodes = "<nodes><node id='3' uname='n3'/></nodes><resources>";

@@ -20,7 +20,8 @@ type Outcome<T = ()> = Result<T, Failed>;
 type Test = fn(&User) -> Outcome;
 
 const TESTS: &[(&str, Test)] = &[
-    ("the_guide_page_is_true", guide),
+    ("the_guide_page_is_true", |user| guide(user, false)),
+    ("the_guide_pages_chaos_is_clean", |user| guide(user, true)),
     ("a_cib_keeps_its_placement_durations_and_alerts", production_cib),
     ("chaos_finds_a_split_brain_and_prints_how_to_replay_it", split_brain),
     ("mistakes_are_explained_and_leave_nothing_behind", mistakes),
@@ -111,14 +112,20 @@ impl Drop for User {
     }
 }
 
-fn guide(user: &User) -> Outcome {
+/// Runs either the page's chaos, which has its own lab, or all its other commands.
+fn guide(user: &User, chaos: bool) -> Outcome {
     let text = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/guide/lab.md"))?;
     // Both the token and the head start in the fencing race must suffice on a busy machine.
     let text =
         text.replace("--duration db:start=500ms", &format!("--duration db:start=500ms {TOKEN}"));
-    let text = text.replace("--seed 7", &format!("--seed 7 {TOKEN}"));
+    let text = text.replace("--seed 23", &format!("--seed 23 {TOKEN}"));
     let text = text.replace("pcmk_delay_base=3s", "pcmk_delay_base=6s");
-    for page::Command { text, output, .. } in page::commands(&text)? {
+    let mut commands = page::commands(&text)?;
+    commands.retain(|command| command.text.starts_with("crm lab chaos") == chaos);
+    if commands.is_empty() {
+        return Err("the page has no such commands".into());
+    }
+    for page::Command { text, output, .. } in commands {
         user.expect(0, &text, &Vec::from_iter(output.iter().map(String::as_str)))?;
     }
     user.check_clean()

@@ -4,10 +4,12 @@ use std::collections::BTreeMap;
 
 use crm_core::cib::{Element, needs_upgrade, parse, upgrade};
 use crm_language::agents::Installed;
+use crm_language::message::Source;
+use crm_language::quote_word;
 use crm_lrm::AgentPaths;
-use crm_shell::levels::configure::load::load_text;
 use crm_shell::session::{Options, Session};
 use crm_tools::access::FileAccess;
+use crm_tools::files::read_text;
 
 use crate::Result;
 
@@ -145,8 +147,15 @@ fn from_statements(name: &str, text: &str) -> Result<Element> {
     });
     let access = Box::new(FileAccess::new(file));
     let mut session = Session::new(access, Box::new(agents), Options::default());
-    if let Err(failure) = load_text(&mut session, name, text.to_owned(), false) {
-        session.report(failure, None);
+    // Messages should name the user's file, but a pipe can be read only once.
+    let mut source = std::path::PathBuf::from(name);
+    if name == "-" || !source.is_file() || read_text(name).ok().as_deref() != Some(text) {
+        source = directory.path().join("input");
+        std::fs::write(&source, text)?;
+    }
+    let text = format!("configure\nload update {}\n", quote_word(&source.to_string_lossy()));
+    session.run_text(Source { name: None, text });
+    if session.failed > 0 {
         return Err(format!("{name} was not loaded").into());
     }
     let mut cib = parse(EMPTY).map_err(|error| error.message)?;

@@ -437,6 +437,14 @@ mod tests {
     }
 
     #[test]
+    fn properties_of_old_releases_are_left_out() {
+        let (rehearsal, _) =
+            translated("property expected-quorum-votes=2 no-quorum-policy=ignore").unwrap();
+        assert!(!rehearsal.configuration.contains("expected-quorum-votes"));
+        assert!(rehearsal.configuration.contains("no-quorum-policy"));
+    }
+
+    #[test]
     fn connectivity_is_healthy() {
         let text = "primitive p ocf:pacemaker:ping params host_list='x y' multiplier=100";
         let (rehearsal, _) = translated(text).unwrap();

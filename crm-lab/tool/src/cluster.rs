@@ -96,7 +96,7 @@ impl Cluster {
     }
 
     fn has_daemon(&self, name: &str) -> bool {
-        !self.lab.is_paused(name) && !node::daemons(&self.lab, name).is_empty()
+        !self.lab.is_paused(name) && node::has_daemon(&self.lab, name)
     }
 
     /// The nodes with running daemons that `name` can reach, itself included.
@@ -272,7 +272,7 @@ impl Cluster {
                 name: name.to_owned(),
                 power: power.to_owned(),
                 partition: (!self.lab.is_cut(name)).then(|| self.lab.partition(name)),
-                daemon: !node::daemons(&self.lab, name).is_empty(),
+                daemon: node::has_daemon(&self.lab, name),
                 started: with_role(false),
                 promoted: with_role(true),
             }

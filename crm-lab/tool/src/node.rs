@@ -40,10 +40,28 @@ pub fn cib(lab: &Lab, node: &str, seconds: u32) -> Result<Element> {
     parse(&text).map_err(|error| format!("the CIB of {node} is not XML: {}", error.message).into())
 }
 
+/// Whether a command line is that of the daemon, its supervisor, or the script that starts them.
+fn is_daemon(line: &str) -> bool {
+    line.split([' ', '\0']).take(2).any(|word| word.ends_with("crmd") || word == BOOT)
+}
+
+/// Whether a node's daemon is running or starting.
+pub fn has_daemon(lab: &Lab, node: &str) -> bool {
+    let Some(root) = lab.root(node) else { return false };
+    let mut processes = std::fs::read_dir(root.join("proc")).into_iter().flatten().flatten();
+    processes.any(|process| {
+        let read = |name| std::fs::read_to_string(process.path().join(name));
+        match read("cmdline") {
+            // A process has no command line while it executes another program, as the boot script does.
+            Ok(line) if line.is_empty() => read("status").is_ok_and(|it| !it.contains("(zombie)")),
+            Ok(line) => is_daemon(&line),
+            Err(_) => false,
+        }
+    })
+}
+
 /// The supervisor and the daemon, in this order, by their process IDs on the node.
 pub fn daemons(lab: &Lab, node: &str) -> Vec<i32> {
-    let is_daemon =
-        |line: &str| line.split(' ').take(2).any(|word| word.ends_with("crmd") || word == BOOT);
     let processes = lab.processes(node).into_iter();
     let mut found: Vec<i32> =
         processes.filter(|(_, line)| is_daemon(line)).map(|(pid, _)| pid).collect();

@@ -298,7 +298,7 @@ fn is_whole(cluster: &Cluster, say: Progress<'_>) -> Result<bool> {
     let (lab, nodes) = (&*cluster.lab, Vec::from_iter(cluster.nodes()));
     for name in &nodes {
         let boot = lab.root(name);
-        if boot.is_some() && node::daemons(lab, name).is_empty() && lab.root(name) == boot {
+        if boot.is_some() && !node::has_daemon(lab, name) && lab.root(name) == boot {
             let log = node::log(lab, name);
             let line = log.lines().next_back().unwrap_or("nothing");
             say(format!(

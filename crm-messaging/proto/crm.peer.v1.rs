@@ -3,7 +3,7 @@
 pub struct Envelope {
     #[prost(
         oneof = "envelope::Body",
-        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 30, 120, 31, 32, 33, 110, 111"
+        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 30, 120, 31, 32, 33, 110, 111, 210"
     )]
     pub body: ::core::option::Option<envelope::Body>,
 }
@@ -71,6 +71,8 @@ pub mod envelope {
         LeaseTerms(super::LeaseTerms),
         #[prost(message, tag = "111")]
         Receipt(super::Receipt),
+        #[prost(message, tag = "210")]
+        Remote(super::RemoteChange),
     }
 }
 /// A ring, as the epoch of a coordinator.
@@ -510,6 +512,9 @@ pub struct Order {
     /// Since when the resource is kept for this node, which was stopped cleanly; seconds of the epoch.
     #[prost(int64, tag = "16")]
     pub shutdown_lock: i64,
+    /// The remote or guest node on which the operation runs. `node` then holds its connection.
+    #[prost(string, tag = "210")]
+    pub remote: ::prost::alloc::string::String,
 }
 /// How an operation on the sender ended.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -558,6 +563,108 @@ pub struct Result {
     pub secure_params: ::prost::alloc::string::String,
     #[prost(string, tag = "21")]
     pub secure_digest: ::prost::alloc::string::String,
+    /// The remote or guest node on which the operation ran, if not on the sender.
+    #[prost(string, tag = "210")]
+    pub remote: ::prost::alloc::string::String,
+}
+/// The state of a remote or guest node changes.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RemoteChange {
+    #[prost(string, tag = "1")]
+    pub node: ::prost::alloc::string::String,
+    #[prost(enumeration = "remote_change::Kind", tag = "2")]
+    pub kind: i32,
+    #[prost(message, optional, tag = "3")]
+    pub ring: ::core::option::Option<Ring>,
+    /// Wall clock in seconds.
+    #[prost(uint64, tag = "4")]
+    pub time_s: u64,
+    #[prost(string, tag = "5")]
+    pub reason: ::prost::alloc::string::String,
+    /// The resource that runs a guest node.
+    #[prost(string, tag = "6")]
+    pub container: ::prost::alloc::string::String,
+    /// How long the node's daemon has been running, if it reports that.
+    #[prost(uint64, optional, tag = "7")]
+    pub uptime_s: ::core::option::Option<u64>,
+    /// The value of stonith-watchdog-timeout that the node has accepted.
+    #[prost(string, tag = "8")]
+    pub watchdog: ::prost::alloc::string::String,
+}
+/// Nested message and enum types in `RemoteChange`.
+pub mod remote_change {
+    #[derive(
+        Clone,
+        Copy,
+        Debug,
+        PartialEq,
+        Eq,
+        Hash,
+        PartialOrd,
+        Ord,
+        ::prost::Enumeration
+    )]
+    #[repr(i32)]
+    pub enum Kind {
+        Unknown = 0,
+        /// The sender has connected, and knows nothing of what runs there.
+        Connected = 1,
+        /// The sender has taken over a live connection.
+        Moved = 2,
+        /// The sender has closed its connection on the coordinator's order.
+        Stopped = 3,
+        /// The sender has given up its connection, through no fault of the node.
+        Released = 4,
+        /// The sender's connection has failed.
+        Lost = 5,
+        /// The node is offline, and has answered the sender again.
+        Reachable = 6,
+        /// The node has accepted `watchdog`.
+        Watchdog = 7,
+        /// From the coordinator: the guest has been stopped, or its host fenced.
+        GuestFenced = 8,
+        /// From the coordinator: the node enters or leaves maintenance.
+        MaintenanceOn = 9,
+        MaintenanceOff = 10,
+    }
+    impl Kind {
+        /// String value of the enum field names used in the ProtoBuf definition.
+        ///
+        /// The values are not transformed in any way and thus are considered stable
+        /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+        pub fn as_str_name(&self) -> &'static str {
+            match self {
+                Self::Unknown => "KIND_UNKNOWN",
+                Self::Connected => "KIND_CONNECTED",
+                Self::Moved => "KIND_MOVED",
+                Self::Stopped => "KIND_STOPPED",
+                Self::Released => "KIND_RELEASED",
+                Self::Lost => "KIND_LOST",
+                Self::Reachable => "KIND_REACHABLE",
+                Self::Watchdog => "KIND_WATCHDOG",
+                Self::GuestFenced => "KIND_GUEST_FENCED",
+                Self::MaintenanceOn => "KIND_MAINTENANCE_ON",
+                Self::MaintenanceOff => "KIND_MAINTENANCE_OFF",
+            }
+        }
+        /// Creates an enum from field names used in the ProtoBuf definition.
+        pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+            match value {
+                "KIND_UNKNOWN" => Some(Self::Unknown),
+                "KIND_CONNECTED" => Some(Self::Connected),
+                "KIND_MOVED" => Some(Self::Moved),
+                "KIND_STOPPED" => Some(Self::Stopped),
+                "KIND_RELEASED" => Some(Self::Released),
+                "KIND_LOST" => Some(Self::Lost),
+                "KIND_REACHABLE" => Some(Self::Reachable),
+                "KIND_WATCHDOG" => Some(Self::Watchdog),
+                "KIND_GUEST_FENCED" => Some(Self::GuestFenced),
+                "KIND_MAINTENANCE_ON" => Some(Self::MaintenanceOn),
+                "KIND_MAINTENANCE_OFF" => Some(Self::MaintenanceOff),
+                _ => None,
+            }
+        }
+    }
 }
 /// Operation history and failures are forgotten.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

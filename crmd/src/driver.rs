@@ -29,6 +29,7 @@ use tokio::sync::mpsc;
 
 use crate::clock;
 use crate::executor::Executor;
+use crate::executor::remote::Remotes;
 use crate::running::Running;
 use crate::scores::ScoreFile;
 use alarm::Alarm;
@@ -66,6 +67,8 @@ pub struct Parts {
     pub executor: Box<dyn Executor>,
     /// The results of those operations.
     pub results: mpsc::Receiver<OperationResult>,
+    /// The links to remote and guest nodes.
+    pub remotes: Remotes,
     /// Runs fence agents.
     pub fencer: Fencer,
     /// Runs the scheduler.
@@ -126,7 +129,8 @@ impl Driver {
         let held = self.parts.clients.held_until(self.started.elapsed());
         let wake = self.controller.wake_at().into_iter().chain(held).min();
         self.alarm.set(wake.map(|at| self.started + at));
-        let Parts { group, results, disk, completions, clients, supervision, .. } = &mut self.parts;
+        let Parts { group, results, remotes, disk, completions, clients, supervision, .. } =
+            &mut self.parts;
         let (heartbeat, notices) = supervision.split();
         Ok(tokio::select! {
             biased;
@@ -136,6 +140,7 @@ impl Driver {
             Some(result) = results.recv() => Some(Input::Operation(Box::new(result))),
             Some(stored) = disk.next_report() => Some(Input::Stored(stored)),
             Some(completion) = completions.recv() => self.on_completion(completion),
+            Some(input) = remotes.recv() => Some(input),
             Some(request) = clients.recv(), if held.is_none() => {
                 self.parts.clients.accept(request, self.parts.group.engine(), self.started.elapsed())
             }
@@ -172,7 +177,7 @@ impl Driver {
 
     /// Adds already queued inputs of the same kind, so that their consequences are evaluated once.
     fn batch(&mut self, first: Input) -> Vec<Input> {
-        let Parts { group, clients, results, .. } = &mut self.parts;
+        let Parts { group, clients, results, remotes, .. } = &mut self.parts;
         let mut inputs = vec![first];
         while inputs.len() < MAX_BATCH {
             let next = match inputs.last() {
@@ -185,6 +190,7 @@ impl Driver {
                 Some(Input::Operation(_)) => {
                     results.try_recv().ok().map(|result| Input::Operation(Box::new(result)))
                 }
+                Some(Input::Remote { .. }) => remotes.try_recv(),
                 _ => None,
             };
             let Some(next) = next else { break };
@@ -270,6 +276,7 @@ impl Driver {
             }
             Effect::CancelAll { resource } => parts.executor.cancel_recurring(&resource),
             Effect::EndStarts => parts.executor.abort_starts(),
+            Effect::Remote { node, command } => parts.remotes.perform(node, command),
             Effect::Fence(task) => parts.fencer.start(task),
 
             Effect::Plan { generation, cib, now_s } => parts.planner.start(generation, cib, now_s),
@@ -335,6 +342,7 @@ impl Driver {
         self.flush();
         self.parts.supervision.announce_exit(back_within);
         self.parts.executor.shut_down();
+        self.parts.remotes.shut_down();
         self.parts.group.leave();
     }
 }

@@ -1,12 +1,13 @@
 //! The interface to the place where resource operations execute.
 //!
 //! The driver submits every operation through [`Executor`], and reads all results from one channel, whose sender each
-//! implementation receives when it is created. [`local`] runs agents on this machine. An implementation that serves
-//! several hosts can select one by the operation's `CRM_meta_on_node` parameter.
+//! implementation receives when it is created. [`local`] runs agents on this machine. Operations on remote
+//! and guest nodes need a connection whose state the controller follows, so [`remote`] has commands and events of its own.
 //!
 //! Fence agents and alert agents do not use this interface: they always run on the cluster member itself.
 
 pub mod local;
+pub mod remote;
 
 use std::time::Duration;
 

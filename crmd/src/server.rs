@@ -6,7 +6,6 @@
 mod attributes;
 mod authorize;
 mod history;
-#[allow(dead_code)] // until the executor for remote nodes attaches its connections
 mod proxy;
 mod requests;
 mod service;

@@ -360,7 +360,7 @@ async fn serve(
             "agents have no socket for their attributes and call attrd_updater: {error}"
         );
     }
-    server::start(&socket, ask, watchers.clone(), journal.archive(), node, open)
+    let proxy = server::start(&socket, ask, watchers.clone(), journal.archive(), node, open)
         .map_err(|e| format!("cannot serve on {}: {e}", socket.display()))?;
     say(&format!("crmd: {node} is ready"));
     notify::ready(node);
@@ -371,6 +371,11 @@ async fn serve(
         group: Group::new(connection),
         executor: Box::new(lrm.clone()),
         results,
+        remotes: crate::executor::remote::Remotes::new(
+            Arc::new(proxy),
+            Arc::new(crm_remote::credentials::Pacemaker),
+            lrm.clone(),
+        ),
         fencer: Fencer::new(lrm.clone(), background.clone()),
         planner: Planner::new(background.clone()),
         disk,

@@ -268,6 +268,12 @@ pub const PROPERTIES: &[Property] = &[
         "without fencing, how long a node that loses quorum has to stop its resources (500ms to 1h)",
     ),
     p(
+        "remote-failure-timeout",
+        Kind::Time,
+        "3s",
+        "how long a remote or guest node may be silent before it counts as failed",
+    ),
+    p(
         "remove-after-stop",
         Kind::Boolean,
         "false",

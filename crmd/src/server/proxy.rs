@@ -21,9 +21,10 @@ impl RemoteProxy {
     pub(super) fn new(service: Arc<Service>) -> RemoteProxy {
         RemoteProxy(service)
     }
+}
 
-    /// Serves the sessions of one connection until it ends.
-    pub fn attach(&self, node: &str, from: mpsc::Receiver<Element>, to: mpsc::Sender<Element>) {
+impl crm_remote::client::Proxy for RemoteProxy {
+    fn attach(&self, node: &str, from: mpsc::Receiver<Element>, to: mpsc::Sender<Element>) {
         let cluster = AsNode { service: Arc::clone(&self.0), node: RemoteNode(node.into()) };
         tokio::spawn(crm_proxy::serve(node.into(), Arc::new(cluster), from, to));
     }

@@ -17,6 +17,11 @@ pub fn node(cx: &Context, node: NodeId, desc: &str, out: &mut Outbox) {
     alert(cx, "node", &cx.name_of(node), &[("nodeid", &node.to_string()), ("desc", desc)], out);
 }
 
+/// The same for a remote or guest node, which has no number.
+pub fn remote_node(cx: &Context, name: &str, desc: &str, out: &mut Outbox) {
+    alert(cx, "node", name, &[("nodeid", "0"), ("desc", desc)], out);
+}
+
 /// A fencing job has ended.
 pub fn fencing(cx: &Context, fenced: &Fenced, out: &mut Outbox) {
     let outcome = match fenced.success {
@@ -41,8 +46,9 @@ pub fn fencing(cx: &Context, fenced: &Fenced, out: &mut Outbox) {
     alert(cx, "fencing", &fenced.target, &variables, out);
 }
 
-/// An operation on this node has ended. Probes with the expected result are not reported.
-pub fn resource(cx: &Context, result: &OpResult, out: &mut Outbox) {
+/// An operation on this node, or on a remote node that it holds, has ended. Probes with the expected result are not
+/// reported.
+pub fn resource(cx: &Context, node: &str, result: &OpResult, out: &mut Outbox) {
     let target = TransitionKey::parse(&result.key).map_or(0, |k| k.target_rc);
     let probe = result.operation == "monitor" && result.interval_ms == 0;
     if (probe && result.rc == target) || matches!(&*result.operation, "cancel" | "delete") {
@@ -59,7 +65,7 @@ pub fn resource(cx: &Context, result: &OpResult, out: &mut Outbox) {
         ("exec_time", result.exec_ms.to_string()),
     ];
     let variables: Vec<_> = variables.iter().map(|(name, value)| (*name, &**value)).collect();
-    alert(cx, "resource", &cx.local_name(), &variables, out);
+    alert(cx, "resource", node, &variables, out);
 }
 
 /// A transient attribute of a node has a new value.

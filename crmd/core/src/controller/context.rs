@@ -12,6 +12,7 @@ use crm_messaging::group::{NodeId, RingId, View};
 use crm_messaging::proto::peer::Ring;
 
 use super::authority::Authority;
+use super::cib::remote_state::{self, Host, RemoteState};
 use super::cib::replica::Replica;
 use super::cib::status::{self, Standing};
 use super::cib::{self, Cib};
@@ -87,6 +88,44 @@ impl Context {
     /// The node with this name or number.
     pub fn node_named(&self, name: &str) -> Option<NodeId> {
         self.roster.node_named(name)
+    }
+
+    /// The name of a member or a remote node.
+    pub fn name_of_host(&self, host: &Host) -> String {
+        match host {
+            Host::Member(node) => self.name_of(*node),
+            Host::Remote(name) => name.clone(),
+        }
+    }
+
+    /// The member with this name or number, or else the remote node that has a state under this name.
+    pub fn host_named(&self, name: &str) -> Option<Host> {
+        let remote = || {
+            remote_state::find(self.document(), name).filter(|_| self.supports_remote_nodes())?;
+            Some(Host::Remote(name.into()))
+        };
+        self.node_named(name).map(Host::Member).or_else(remote)
+    }
+
+    /// Whether the status or the configuration has a remote or guest node of this name that the members can run.
+    pub fn is_remote_node(&self, name: &str) -> bool {
+        self.supports_remote_nodes()
+            && self.node_named(name).is_none()
+            && crm_core::cib::remote::is_node(self.document(), name)
+    }
+
+    /// The member of the view through which orders reach a remote node.
+    pub fn holder_of(&self, state: RemoteState<'_>) -> Option<NodeId> {
+        self.node_named(state.holder()?).filter(|holder| self.is_member(*holder))
+    }
+
+    /// The same, by the node's name.
+    pub fn holder_of_node(&self, name: &str) -> Option<NodeId> {
+        self.holder_of(remote_state::find(self.document(), name)?)
+    }
+
+    pub fn supports_remote_nodes(&self) -> bool {
+        self.all_support(Capability::RemoteNodes)
     }
 
     pub fn view(&self) -> Option<&View> {

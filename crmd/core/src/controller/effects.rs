@@ -12,6 +12,7 @@ use crm_lrm::secrets::Secret;
 use crm_messaging::config::{ClusterConf, NodeConf};
 use crm_messaging::group::{ListId, NodeId, View};
 use crm_messaging::proto::peer::{Agent, Finding, Inquiry, Step};
+use crm_remote::link;
 
 use super::cib::replica::LogEntry;
 use crate::replication::{Era, Mark};
@@ -97,6 +98,15 @@ pub enum Input {
     Gap,
     /// An agent has finished.
     Operation(Box<OperationResult>),
+    /// Something has happened on the link to a remote node.
+    Remote {
+        /// The node.
+        node: String,
+        /// The number of the link, from its [`link::Target`].
+        link: u64,
+        /// What has happened.
+        event: link::Event,
+    },
     /// A local client has sent a request.
     Client {
         /// Identifies the request in the reply.
@@ -300,6 +310,13 @@ pub enum Effect {
     },
     /// Kill all running agents except those that stop a resource, because this node has lost quorum.
     EndStarts,
+    /// Open, use or close the link to a remote node.
+    Remote {
+        /// The node.
+        node: String,
+        /// What to do.
+        command: link::Command,
+    },
     /// Run a fencing device.
     Fence(FenceTask),
     /// Handle a node query on this machine: read or write a file, run a command, or reload cluster.conf.

@@ -13,6 +13,7 @@ use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::{Commit, Fenced, Hello, Order, Receipt, Result as OpResult, ask};
 
 use super::RequestId;
+use super::cib::remote_state::Host;
 use super::membership::Exchange;
 
 /// Something that concerns another component, grouped by the component that raises it.
@@ -47,10 +48,10 @@ pub enum Event {
     RemovedFromCluster,
 
     // Operations.
-    /// The coordinator has ordered an operation on this node.
+    /// The coordinator has ordered an operation on this node, or on a remote node that it holds.
     Ordered(Box<Order>),
     /// The history of a resource on a node was erased.
-    HistoryErased { node: NodeId, resource: String },
+    HistoryErased { node: Host, resource: String },
     /// A cleanup that a local client requested has been applied.
     CleanedUp { request: u64, cleaned: Vec<String> },
     /// A failure that a local client reported has been recorded, or refused for the given reason.
@@ -101,9 +102,13 @@ pub enum Change {
     /// The history of a resource has changed, but not by the result of an order.
     History { resource: String },
     /// The recurring operations of a resource on a node have ended without a result.
-    RecurringEnded { node: NodeId, resource: String, reason: String },
-    /// The order with this transition key was refused, because its node is restarting.
-    OrderRefused { key: String },
+    RecurringEnded { node: Host, resource: String, reason: String },
+    /// The order with this transition key was refused, because its node cannot be reached for now.
+    OrderRefused { key: String, reason: &'static str },
+    /// The link to a remote node has ended or been replaced, so its operations in progress get no result.
+    LinkEnded { node: String },
+    /// A remote node has been connected, and what runs there is unknown until it is probed.
+    Connected { node: String },
     /// The action with this transition key, which only changes the status, has been applied.
     StatusActionDone { key: String },
     /// The outcome of a fencing job has been recorded.

@@ -27,6 +27,7 @@ mod leases;
 mod lifecycle;
 mod operations;
 mod reconfiguration;
+mod remotes;
 mod requests;
 mod saved_status;
 mod secrets;
@@ -63,6 +64,7 @@ use crm_messaging::group::NodeId;
 use crm_messaging::quorum::QuorumConfig;
 
 pub use cib::{history, replica, status};
+pub use crm_remote::link as remote;
 pub use effects::{
     AlertNews, Durable, Effect, FenceTask, FenceVerdict, Input, LastRun, Listing, Now, Planned,
     Refusal, Reply, Request, RequestId, Saved, Series, Service, Watchdog,
@@ -95,6 +97,7 @@ pub struct Controller {
     lifecycle: lifecycle::Lifecycle,
     notices: report::Notices,
     reconfiguration: reconfiguration::Reconfiguration,
+    remotes: remotes::Remotes,
     requests: requests::Requests,
     saved_status: saved_status::SavedStatus,
     secrets: secrets::Secrets,
@@ -118,6 +121,7 @@ impl Controller {
             lifecycle: Default::default(),
             notices: Default::default(),
             reconfiguration: Default::default(),
+            remotes: Default::default(),
             requests: Default::default(),
             saved_status: Default::default(),
             secrets: Default::default(),
@@ -199,6 +203,7 @@ impl Controller {
             self.housekeeping.wake_at(cx, || self.is_idle()),
             self.leases.wake_at(),
             self.lifecycle.wake_at(cx),
+            self.remotes.wake_at(),
             self.requests.wake_at(cx, readers_wait),
             self.saved_status.wake_at(),
             self.tickets.wake_at(),

@@ -121,8 +121,12 @@ impl Controller {
         warnings.extend(cx.outdated_warning().or_else(|| cx.read_only_warning()));
         warnings.extend(cx.lacks_required_fencing().then(|| Trouble::NeedsFencing.text(&[])));
         warnings.extend(self.watchdogs.warnings(cx));
-        let remote = cx.document().child("configuration").map(remote_resources).unwrap_or_default();
-        warnings.extend(remote.iter().map(|id| Trouble::RemoteNode.text(&[id])));
+        if cx.is_in_sync() && !cx.supports_remote_nodes() {
+            let remote =
+                cx.document().child("configuration").map(remote_resources).unwrap_or_default();
+            warnings.extend(remote.iter().map(|id| Trouble::RemoteNode.text(&[id])));
+        }
+        warnings.extend(self.remotes.warnings(cx));
         warnings.extend(self.leases.warnings(cx));
         warnings.extend(node_warnings(cx));
         warnings.extend(self.coordination.hold_warning(cx));

@@ -6,6 +6,7 @@ use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Answer, Ask, AskState, Commit, Fenced, Stored, ask};
 
+use super::cib::remote_state::{self, Host};
 use super::coordinator::Round;
 use super::events::{Change, Event};
 use super::fencing::Recorded;
@@ -13,7 +14,7 @@ use super::requests::{self, Answered};
 use super::roster::removed;
 use super::{
     Controller, Effect, Input, LastRun, Listing, Refusal, Reply, Request, RequestId, fencing,
-    housekeeping, leases, operations, wire,
+    housekeeping, leases, operations, remotes, wire,
 };
 use crate::replication::Word;
 
@@ -33,6 +34,9 @@ impl Controller {
             Input::Gap => self.on_gap(),
             Input::Operation(result) => {
                 self.execution.on_result(cx, &result, self.leases.stop_policy(), out);
+            }
+            Input::Remote { node, link, event } => {
+                self.remotes.on_event(cx, &node, link, event, out)
             }
             Input::Client { id, request } => self.route_request(id, request),
             Input::Stored(result) => {
@@ -79,6 +83,10 @@ impl Controller {
         });
         self.step(|c| c.leases.enforce(&c.context, &c.lifecycle, &c.execution, &mut c.out));
         self.step(|c| c.saved_status.save(&c.context, &c.lifecycle, &mut c.out));
+        self.step(|c| {
+            let is_being_fenced = |node: &str| c.fencing.is_being_fenced(&c.context, node);
+            c.remotes.advance(&c.context, is_being_fenced, &mut c.out);
+        });
         self.step(|c| c.tickets.answer_clients(&c.context, &mut c.out));
         self.step(|c| {
             let (cib, env) = c.context.cib_mut();
@@ -179,14 +187,20 @@ impl Controller {
             Event::RemovedFromCluster => self.lifecycle.stop(cx, &self.execution, out),
             Event::Ordered(order) => {
                 // Messages still arrive until the ring has let this node go. The others then assume that nothing runs here.
-                if !self.lifecycle.has_left() {
-                    self.execution.execute(cx, *order, out);
+                let is_remote = !order.remote.is_empty()
+                    || (remote_state::is_connection(order.agent.as_ref())
+                        && cx.supports_remote_nodes());
+                match is_remote {
+                    _ if self.lifecycle.has_left() => {}
+                    true => self.remotes.execute(cx, *order, out),
+                    false => self.execution.execute(cx, *order, out),
                 }
             }
             Event::HistoryErased { node, resource } => {
-                if node == cx.local() {
+                if node == Host::Member(cx.local()) {
                     self.execution.cancel_recurring(&resource, out);
                 }
+                self.remotes.on_erased(cx, &node, &resource, out);
                 let reason = operations::CLEANED_UP.to_string();
                 out.changed(Change::RecurringEnded { node, resource: resource.clone(), reason });
                 out.changed(Change::History { resource });
@@ -308,17 +322,37 @@ impl Controller {
             }
             Body::Ticket(change) => self.tickets.on_change(&mut cx.status(), from, &change, out),
             Body::Secret(secret) => self.secrets.on_change(cx, from, &secret, out),
-            Body::Order(order) => operations::on_order(&mut cx.status(), from, order, out),
-            Body::Result(result) => operations::on_result(&mut cx.status(), from, result, out),
+            Body::Order(order) => {
+                self.remotes.on_order(cx, &order);
+                operations::on_order(&mut cx.status(), from, order, out);
+            }
+            Body::Result(result) => {
+                if remote_state::is_connection(result.agent.as_ref()) {
+                    self.remotes.invalidate();
+                }
+                operations::on_result(&mut cx.status(), from, result, out);
+            }
+            Body::Remote(change) => {
+                remotes::on_change(&mut cx.status(), from, &change, out);
+                self.remotes.on_recorded(from == cx.local(), &change);
+            }
             Body::Forget(forget) if forget.fencing => {
                 fencing::clean_up_history(&mut cx.status(), from, &forget, out)
             }
             Body::Forget(forget) => {
                 let released = leases::clean_up_holds(&mut cx.status(), &forget, out);
                 operations::on_cleanup(&mut cx.status(), from, &forget, released, out);
+                self.remotes.invalidate();
             }
             Body::Failure(failure) => operations::on_failure(&mut cx.status(), from, &failure, out),
-            Body::FenceOrder(order) => self.fencing.on_order(cx, from, order, out),
+            Body::FenceOrder(order) => {
+                if order.device == fencing::WATCHDOG
+                    && cx.is_from_coordinator(from, order.ring.as_ref())
+                {
+                    self.remotes.on_watchdog_order(cx, &order.target, out);
+                }
+                self.fencing.on_order(cx, from, order, out);
+            }
             Body::FenceOutcome(outcome) => {
                 if self.fencing.observe_outcome(cx, from, &outcome, out).is_orphaned {
                     self.repeat_requests();
@@ -396,6 +430,22 @@ impl Controller {
         match self.fencing.record(&mut cx.status(), fenced) {
             Recorded::Duplicate => return,
             Recorded::UnknownNode => {}
+            Recorded::Remote { is_off } => {
+                if is_off {
+                    remotes::on_fenced(
+                        &mut cx.status(),
+                        &fenced.target,
+                        fenced.time_ms / 1000,
+                        out,
+                    );
+                    self.remotes.invalidate();
+                    self.attributes.forget_node(&fenced.target);
+                }
+                self.attributes.apply_unfencing(&mut cx.status(), &fenced.attributes, out);
+                fencing::log_record(cx, &fenced.target, fenced, out);
+                self.requests.on_fenced(cx, fenced, out);
+                self.dispatch();
+            }
             Recorded::Node(target) => {
                 if let Some(word) = target.confirmed_down {
                     cx.cib.rule_out(cx.now.mono, target.node, word, out);

@@ -12,7 +12,7 @@ use crm_messaging::proto::peer::{HandOver, Hello};
 
 use super::membership::{self, Agreement, Exchange, Held, Introduction, Next};
 use super::roster::removed;
-use super::{Controller, Listing, cib, coordinator, lifecycle};
+use super::{Controller, Listing, cib, coordinator, lifecycle, remotes};
 use crate::replication::Word;
 
 impl Controller {
@@ -181,6 +181,8 @@ impl Controller {
         cib.begin_era(env, &view, agreement.is_adopted, &mut self.out);
 
         self.step_down();
+        self.step(|c| remotes::release_forgotten(&mut c.context.status(), &mut c.out));
+        self.remotes.invalidate();
         self.coordination.take_over_after_view(&self.context, agreement.is_cold_start);
         self.fencing.take_over(&self.context);
 

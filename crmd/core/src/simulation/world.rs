@@ -559,6 +559,7 @@ impl World {
             // Records for people: nothing that the cluster decides depends on them.
             Effect::KeepInput { .. } => self.seen.note("transitions"),
             Effect::Alert(_) => self.seen.note("alerts"),
+            Effect::Remote { node, .. } => panic!("no scenario has the remote node {node}"),
         }
     }
 

@@ -29,7 +29,7 @@ const DEPRECATED: [&str; 5] = [
     "stop-removed-resources",
 ];
 /// Names that we still read and Pacemaker 3 does not list.
-const UNLISTED: [&str; 11] = [
+const UNLISTED: [&str; 12] = [
     "crmd-finalization-timeout",
     "crmd-integration-timeout",
     "crmd-transition-delay",
@@ -39,6 +39,7 @@ const UNLISTED: [&str; 11] = [
     "last-lrm-refresh",
     "provides",
     "quorum-lease",
+    "remote-failure-timeout",
     "remove-after-stop",
     "restart-type",
 ];

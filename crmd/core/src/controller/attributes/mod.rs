@@ -3,7 +3,7 @@
 mod dampening;
 pub mod private;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crm_api::proto::{Attribute, AttributeQuery, AttributeUpdate};
@@ -14,6 +14,7 @@ use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{AttributeChange, Settle};
 use prost::Message as _;
 
+use super::cib::remote_state;
 use super::context::{Context, StatusWriter};
 use super::events::Change;
 use super::outbox::Outbox;
@@ -238,14 +239,16 @@ impl Attributes {
     /// The transient or permanent attributes that a client asks for.
     pub fn query(&self, cx: &Context, query: &AttributeQuery) -> Vec<Attribute> {
         let mut found = Vec::new();
-        for (&node, node_name) in cx.nodes() {
-            let id = node.to_string();
+        let members = cx.nodes().iter().map(|(node, name)| (node.to_string(), name.clone()));
+        let remote = remote_names(cx.document()).into_iter().map(|name| (name.into(), name.into()));
+        for (id, node_name) in members.chain(remote) {
+            let node_name = &node_name;
             if !(query.node.is_empty() || query.node == *node_name || query.node == id) {
                 continue;
             }
             let known: BTreeMap<&str, &str> = if query.transient {
                 let mut known =
-                    status::node_state(cx.document(), node).map(private::known).unwrap_or_default();
+                    status::node_state(cx.document(), &id).map(private::known).unwrap_or_default();
                 // Clients see the newest value, even while it is dampened.
                 known.extend(
                     self.dampening.waiting(node_name).map(|(n, v)| (n, v.unwrap_or_default())),
@@ -266,6 +269,15 @@ impl Attributes {
         }
         found
     }
+}
+
+/// The remote and guest nodes that can have attributes: those with a state, and those with an entry.
+fn remote_names(cib: &Element) -> BTreeSet<&str> {
+    let entries = status::node_entries(cib).filter(|entry| entry.attr("type") == Some("remote"));
+    entries
+        .filter_map(Element::id)
+        .chain(remote_state::all(cib).map(|state| state.name()))
+        .collect()
 }
 
 #[cfg(test)]

@@ -2,15 +2,17 @@
 
 use crm_core::cib::Element;
 use crm_core::cib::attributes::{AttributeChange, set_attribute};
-use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::{Forget, Order, Result as OpResult};
 
-use super::status::{node_state, node_state_mut};
+use super::status::{StateId, node_state, node_state_mut};
 
 /// The feature set by which operations are recorded: their digests follow from it.
 const FEATURE_SET: &str = "3.16.1";
 /// The exit code of an operation that has not ended.
 const RC_UNKNOWN: i32 = 193;
+
+/// The transition key of a result that belongs to no transition.
+pub const NO_TRANSITION: &str = "0:0:0:00000000-0000-0000-0000-000000000000";
 
 /// A parsed `action:transition:target-rc:coordinator`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -74,14 +76,14 @@ pub fn is_discovery(result: &OpResult) -> bool {
 }
 
 /// The list of resources in a node's history. It is created if it is missing.
-fn resources_mut<'a>(cib: &'a mut Element, node: NodeId, name: &str) -> &'a mut Element {
+fn resources_mut<'a>(cib: &'a mut Element, node: impl StateId, name: &str) -> &'a mut Element {
     let lrm = node_state_mut(cib, node, name).child_or_insert("lrm");
     lrm.set_attr("id", node.to_string());
     lrm.child_or_insert("lrm_resources")
 }
 
 /// All `lrm_resource` of a node.
-pub fn resources(cib: &Element, node: NodeId) -> impl Iterator<Item = &Element> {
+pub fn resources(cib: &Element, node: impl StateId) -> impl Iterator<Item = &Element> {
     node_state(cib, node)
         .and_then(|s| s.at(&["lrm", "lrm_resources"]))
         .into_iter()
@@ -90,12 +92,28 @@ pub fn resources(cib: &Element, node: NodeId) -> impl Iterator<Item = &Element> 
 
 /// Operations that have been ordered from a node and have not ended, each with its resource: entries
 /// with status −1.
-pub fn pending(cib: &Element, node: NodeId) -> impl Iterator<Item = (&str, &Element)> {
+pub fn pending(cib: &Element, node: impl StateId) -> impl Iterator<Item = (&str, &Element)> {
     resources(cib, node).flat_map(|r| {
         let pending = |op: &&Element| op.attr("op-status") == Some("-1");
         let ops = r.children_named("lrm_rsc_op").filter(pending);
         ops.map(|op| (r.id().unwrap_or_default(), op))
     })
+}
+
+/// Whether an entry is that of a non-recurring operation that has not ended.
+pub fn is_pending_once(op: &Element) -> bool {
+    op.attr("op-status") == Some("-1") && op.attr("interval") == Some("0")
+}
+
+/// The call ID of an entry; none while it is pending.
+pub fn call_id(op: &Element) -> Option<u64> {
+    op.attr("call-id")?.parse().ok()
+}
+
+/// A call ID that sorts after everything that is recorded for a resource, for a result that no executor has numbered.
+pub fn next_call_id(cib: &Element, node: impl StateId, resource: &str) -> u64 {
+    let records = resources(cib, node).filter(|r| r.id() == Some(resource));
+    records.flat_map(Element::children).filter_map(call_id).max().unwrap_or(0) + 1
 }
 
 /// Notes that an operation has been ordered (`record-pending`, which is on by default).
@@ -104,7 +122,7 @@ pub fn pending(cib: &Element, node: NodeId) -> impl Iterator<Item = (&str, &Elem
 /// and all members have to write the same.
 pub fn record_order(
     cib: &mut Element,
-    node: NodeId,
+    node: impl StateId,
     name: &str,
     order: &Order,
     keep_monitors: bool,
@@ -114,6 +132,12 @@ pub fn record_order(
     }
     let Some(agent) = &order.agent else { return };
     let resource = resource_mut(cib, node, name, &order.resource, agent);
+    // The scheduler needs it to stop a guest's connection whose configuration has been deleted.
+    if let Some(container) =
+        order.params.get("CRM_meta_container").filter(|_| agent.kind == "remote")
+    {
+        resource.set_attr("container", container);
+    }
     if order.shutdown_lock > 0 {
         resource.set_attr("shutdown-lock", order.shutdown_lock.to_string());
     } else {
@@ -159,7 +183,7 @@ pub fn record_order(
 }
 
 /// Records a result. Returns false, and records nothing, for a recurring operation that has been superseded.
-pub fn record_result(cib: &mut Element, node: NodeId, name: &str, result: &OpResult) -> bool {
+pub fn record_result(cib: &mut Element, node: impl StateId, name: &str, result: &OpResult) -> bool {
     if !is_recorded(&result.operation) {
         return true;
     }
@@ -216,7 +240,7 @@ pub fn record_result(cib: &mut Element, node: NodeId, name: &str, result: &OpRes
 }
 
 /// Whether the history has an entry that the order behind `result` made, and no stop has ended it since.
-fn is_current(cib: &Element, node: NodeId, result: &OpResult) -> bool {
+fn is_current(cib: &Element, node: impl StateId, result: &OpResult) -> bool {
     let Some(resource) = resources(cib, node).find(|r| r.id() == Some(&result.resource)) else {
         return false;
     };
@@ -241,15 +265,23 @@ fn is_last_failure(op: &Element) -> bool {
 }
 
 /// Erases the entry of a recurring operation that has been cancelled.
-pub fn forget_recurring(cib: &mut Element, node: NodeId, resource: &str, key: &str) {
+pub fn forget_recurring(cib: &mut Element, node: impl StateId, resource: &str, key: &str) {
     let Some(resources) = resources_if_any(cib, node) else { return };
     if let Some(r) = resources.find_child_mut(|r| r.id() == Some(resource)) {
         r.retain(|op| is_last_failure(op) || op.attr("operation_key") != Some(key));
     }
 }
 
+/// Erases the entries of all recurring operations of a resource on a node.
+pub fn forget_recurring_of(cib: &mut Element, node: impl StateId, resource: &str) {
+    let Some(resources) = resources_if_any(cib, node) else { return };
+    if let Some(r) = resources.find_child_mut(|r| r.id() == Some(resource)) {
+        r.retain(|op| !recurs(op));
+    }
+}
+
 /// Erases the entries of all recurring operations of a node.
-pub fn forget_all_recurring(cib: &mut Element, node: NodeId) {
+pub fn forget_all_recurring(cib: &mut Element, node: impl StateId) {
     let Some(resources) = resources_if_any(cib, node) else { return };
     for r in resources.children_mut() {
         r.retain(|op| !recurs(op));
@@ -257,14 +289,14 @@ pub fn forget_all_recurring(cib: &mut Element, node: NodeId) {
 }
 
 /// Erases the whole history of a resource on a node. Returns whether there was one.
-pub fn forget_resource(cib: &mut Element, node: NodeId, resource: &str) -> bool {
+pub fn forget_resource(cib: &mut Element, node: impl StateId, resource: &str) -> bool {
     let Some(resources) = resources_if_any(cib, node) else { return false };
     let had = resources.children().any(|r| r.id() == Some(resource));
     resources.retain(|r| r.id() != Some(resource));
     had
 }
 
-fn resources_if_any(cib: &mut Element, node: NodeId) -> Option<&mut Element> {
+fn resources_if_any(cib: &mut Element, node: impl StateId) -> Option<&mut Element> {
     let id = node.to_string();
     let state = cib
         .child_mut("status")?
@@ -275,7 +307,7 @@ fn resources_if_any(cib: &mut Element, node: NodeId) -> Option<&mut Element> {
 /// Erases the last failure of a resource, for one operation or all.
 pub fn forget_last_failure(
     cib: &mut Element,
-    node: NodeId,
+    node: impl StateId,
     resource: &str,
     operation: &str,
     interval: Option<u64>,
@@ -290,7 +322,7 @@ pub fn forget_last_failure(
 }
 
 /// Counts a failure in `fail-count-RSC#OP_INTERVAL` and `last-failure-RSC#OP_INTERVAL`.
-pub fn count_failure(cib: &mut Element, node: NodeId, result: &OpResult) {
+pub fn count_failure(cib: &mut Element, node: impl StateId, result: &OpResult) {
     if result.count.is_empty() {
         return;
     }
@@ -319,7 +351,12 @@ pub fn base(resource: &str) -> &str {
 }
 
 /// Erases the fail counts of a resource on a node. Returns whether there were any.
-pub fn forget_counts(cib: &mut Element, node: NodeId, forget: &Forget, resource: &str) -> bool {
+pub fn forget_counts(
+    cib: &mut Element,
+    node: impl StateId,
+    forget: &Forget,
+    resource: &str,
+) -> bool {
     let id = node.to_string();
     let Some(state) = cib
         .child_mut("status")
@@ -351,7 +388,7 @@ pub fn forget_counts(cib: &mut Element, node: NodeId, forget: &Forget, resource:
 }
 
 /// Whether the resource has a recorded failure or a fail count on the node.
-pub fn has_failure(cib: &Element, node: NodeId, resource: &Element) -> bool {
+pub fn has_failure(cib: &Element, node: impl StateId, resource: &Element) -> bool {
     let name = resource.id().map_or("", base);
     let counted = node_state(cib, node)
         .and_then(|s| s.child("transient_attributes"))
@@ -365,7 +402,7 @@ pub fn has_failure(cib: &Element, node: NodeId, resource: &Element) -> bool {
 
 fn resource_mut<'a>(
     cib: &'a mut Element,
-    node: NodeId,
+    node: impl StateId,
     name: &str,
     resource: &str,
     agent: &crm_messaging::proto::peer::Agent,
@@ -466,6 +503,7 @@ fn put(resource: &mut Element, e: &Entry<'_>) {
 mod tests {
     use super::*;
     use crm_core::cib::parse;
+    use crm_messaging::group::NodeId;
     use crm_messaging::proto::peer::Agent;
 
     const N: NodeId = NodeId(1);

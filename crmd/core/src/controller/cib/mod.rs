@@ -6,6 +6,7 @@
 mod disk;
 mod dropped;
 pub mod history;
+pub(crate) mod remote_state;
 pub mod replica;
 pub mod status;
 

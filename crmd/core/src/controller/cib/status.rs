@@ -28,14 +28,19 @@ pub enum Standing {
     Fenced,
 }
 
+/// The ID of a `node_state`: the number of a member, or the name of a remote node.
+pub trait StateId: std::fmt::Display + Copy {}
+
+impl<T: std::fmt::Display + Copy> StateId for T {}
+
 /// The `node_state` of a node.
-pub fn node_state(cib: &Element, id: NodeId) -> Option<&Element> {
+pub fn node_state(cib: &Element, id: impl StateId) -> Option<&Element> {
     let id = id.to_string();
     cib.child("status")?.children_named("node_state").find(|s| s.id() == Some(&id))
 }
 
 /// The same, for changing it. It is created if it is missing.
-pub fn node_state_mut<'a>(cib: &'a mut Element, id: NodeId, name: &str) -> &'a mut Element {
+pub fn node_state_mut<'a>(cib: &'a mut Element, id: impl StateId, name: &str) -> &'a mut Element {
     let id = id.to_string();
     let is = |s: &Element| s.name() == "node_state" && s.id() == Some(&id);
     let status = cib.child_or_insert("status");
@@ -55,7 +60,7 @@ pub fn is_in_ccm(cib: &Element, id: NodeId) -> bool {
 }
 
 /// Whether the status has operations of the node, so that it may run something.
-pub fn is_known_to_run(cib: &Element, id: NodeId) -> bool {
+pub fn is_known_to_run(cib: &Element, id: impl StateId) -> bool {
     node_state(cib, id).is_some_and(|state| state.child("lrm").is_some())
 }
 
@@ -211,12 +216,12 @@ const AWAY: &str = "away";
 const BOOT: &str = "boot";
 
 /// A transient attribute of a node.
-pub fn transient<'a>(cib: &'a Element, id: NodeId, name: &str) -> Option<&'a str> {
+pub fn transient<'a>(cib: &'a Element, id: impl StateId, name: &str) -> Option<&'a str> {
     value_of(node_state(cib, id)?.child("transient_attributes")?, name)
 }
 
 /// Whether the node has requested a clean stop.
-pub fn is_shutting_down(cib: &Element, id: NodeId) -> bool {
+pub fn is_shutting_down(cib: &Element, id: impl StateId) -> bool {
     transient(cib, id, "shutdown").is_some_and(|v| v != "0")
 }
 

@@ -11,7 +11,6 @@ use crm_core::cib::Patch;
 use crm_core::scalar::milliseconds;
 use crm_core::scheduler::{Input, schedule};
 use crm_core::transition::{Action, ActionKind, Ending, Executor, Graph};
-use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Result as OpResult, Step};
 
@@ -22,8 +21,10 @@ use super::input::{self, has_lost_node, is_left_alone, misses_a_member, pending}
 use super::overdue::{self, Overdue};
 use super::planner::{Planner, Urgency};
 use super::related::Related;
+use super::remote;
 use super::transitions::Transitions;
 use super::{Activity, Counters};
+use crate::controller::cib::remote_state::{self, Host};
 use crate::controller::commits::by_cluster;
 use crate::controller::context::Context;
 use crate::controller::events::{Change, Event};
@@ -46,8 +47,9 @@ pub(super) struct Coordinator {
     overdue: Overdue,
     /// The value of `have-watchdog` and the configuration for which the cluster facts were last checked.
     checked_facts: Option<(bool, Chain)>,
-    /// Members that had no history when this coordinator began, and until when stops wait for their probes.
-    newcomers: (BTreeSet<NodeId>, Duration),
+    /// Members that had no history when this coordinator began and remote nodes that have connected since, and until when
+    /// stops wait for their probes.
+    newcomers: (BTreeSet<Host>, Duration),
     /// The check for nodes to fence ahead of the plan has been made.
     has_fenced_ahead: bool,
     idle_waiters: Vec<Asker>,
@@ -72,7 +74,10 @@ impl Coordinator {
             .iter()
             .copied()
             .filter(|node| !status::is_known_to_run(cx.document(), *node));
-        Coordinator { newcomers: (unknown.collect(), cx.now.mono + PROBE_TIMEOUT), ..self }
+        Coordinator {
+            newcomers: (unknown.map(Host::Member).collect(), cx.now.mono + PROBE_TIMEOUT),
+            ..self
+        }
     }
 
     pub(super) fn transitions(&self) -> &Transitions {
@@ -162,15 +167,30 @@ impl Coordinator {
             Change::Result { result, failed } => self.on_result(cx, &result, failed),
             Change::History { resource } => self.planner.note_resource(&resource),
             Change::RecurringEnded { node, resource, reason } => {
-                if self.transitions.fail_recurring(&cx.name_of(node), &resource) {
+                if self.transitions.fail_recurring(&cx.name_of_host(&node), &resource) {
                     self.replan(cx, &reason);
                 }
             }
-            Change::OrderRefused { key } => {
+            Change::OrderRefused { key, reason } => {
                 self.transitions.finish(cx, &key, Ending::Failed);
-                self.replan(cx, "the daemon of a node is restarting");
+                self.replan(cx, reason);
                 // Nothing has run that takes time, so the next plan would follow at once.
                 self.check_for_loop(cx, hold, out);
+            }
+            Change::LinkEnded { node } => {
+                let reason = format!("the connection to {node} has changed");
+                match self.transitions.fail_operations_on(&node) {
+                    true => self.replan(cx, &reason),
+                    false => self.planner.request(cx, &reason, Urgency::Later),
+                }
+            }
+            Change::Connected { node } => {
+                let (newcomers, until) = &mut self.newcomers;
+                if cx.now.mono >= *until {
+                    newcomers.clear();
+                }
+                newcomers.insert(Host::Remote(node));
+                *until = cx.now.mono + PROBE_TIMEOUT;
             }
             Change::StatusActionDone { key } => {
                 self.transitions.finish(cx, &key, Ending::Done);
@@ -196,6 +216,10 @@ impl Coordinator {
     /// A result either completes an action of the current transition as expected, or requires a new plan.
     fn on_result(&mut self, cx: &Context, result: &OpResult, failed: bool) {
         self.planner.note_resource(&result.resource);
+        if result.operation == "stop" && remote_state::is_connection(result.agent.as_ref()) {
+            // Without fencing, only this frees the resources of a lost remote node.
+            self.planner.request(cx, "a connection has stopped", Urgency::Later);
+        }
         let reason = match history::is_discovery(result) {
             _ if !failed => format!("{} has a new result", result.operation_key),
             true => format!("{} was found running", result.resource),
@@ -257,9 +281,9 @@ impl Coordinator {
         out.warn(format!("timed out waiting for the result of {}", keys.join(", ")));
         self.replan(cx, "an action has timed out");
         for action in late {
-            let node = action.node.as_ref().and_then(|node| cx.node_named(&node.name));
+            let node = action.node.as_ref().and_then(|node| cx.host_named(&node.name));
             if let (Some(node), Some(resource)) = (node, &action.resource) {
-                overdue::give_up(cx, node, &resource.id, out);
+                overdue::give_up(cx, &node, &resource.id, out);
             }
         }
     }
@@ -419,6 +443,7 @@ impl Coordinator {
         );
         let is_reduced = self.withhold_busy(cx, &mut executor)
             | withhold_absent(cx, &mut executor)
+            | remote::unsupported(cx).map(|is_remote| executor.withhold(is_remote)).is_some()
             | self.withhold_stops(cx, &mut executor);
         // If nothing is left, the outstanding results lead to the next plan.
         if !is_reduced || executor.has_work() {
@@ -434,9 +459,9 @@ impl Coordinator {
         let stale = self.planner.stale();
         let mut busy: BTreeSet<String> = stale.resources.clone();
         let mut busy_nodes = BTreeSet::new();
-        for (member, resource, _) in pending(cx) {
+        for (node, resource, _) in pending(cx) {
             busy.insert(history::base(resource).to_string());
-            busy_nodes.insert(cx.name_of(member));
+            busy_nodes.insert(cx.name_of_host(&node));
         }
         busy.extend(self.transitions.tail_resources());
         if busy.is_empty() && stale.fenced.is_empty() {
@@ -449,6 +474,7 @@ impl Coordinator {
                 "stonith" => node.is_some_and(|node| stale.fenced.contains(node)),
                 // The node would leave with an operation whose outcome is unknown.
                 "do_shutdown" => node.is_some_and(|node| busy_nodes.contains(node)),
+                _ if remote::must_wait(cx, action, &busy, &busy_nodes) => true,
                 _ => action.resource.as_ref().is_some_and(|r| related.has(history::base(&r.id))),
             }
         });
@@ -459,14 +485,18 @@ impl Coordinator {
     /// that takes them for empty would move resources to them. Returns whether it omits any.
     fn withhold_stops(&mut self, cx: &Context, executor: &mut Executor) -> bool {
         let (newcomers, until) = &self.newcomers;
+        if cx.now.mono >= *until || !cx.has_quorum() {
+            return false;
+        }
         let is_planned = executor.graph().included().any(|(_, action)| {
-            let node = action.node.as_ref().and_then(|node| cx.node_named(&node.name));
-            action.key.ends_with("_monitor_0") && node.is_some_and(|node| newcomers.contains(&node))
+            let node = || action.node.as_ref().and_then(|node| cx.host_named(&node.name));
+            action.key.ends_with("_monitor_0")
+                && node().is_some_and(|node| newcomers.contains(&node))
         });
         let is_running = pending(cx).any(|(node, _, op)| {
             newcomers.contains(&node) && op.attr("operation") == Some("monitor")
         });
-        if cx.now.mono >= *until || !cx.has_quorum() || !(is_planned || is_running) {
+        if !(is_planned || is_running) {
             return false;
         }
         let is_stop = |action: &Action| {
@@ -486,13 +516,13 @@ impl Coordinator {
 /// Returns whether there is such a node.
 fn withhold_absent(cx: &Context, executor: &mut Executor) -> bool {
     let absent = cx.nodes().iter().filter(|(node, _)| is_left_alone(cx.document(), **node));
-    let absent: BTreeSet<&String> = absent.map(|(_, name)| name).collect();
+    let absent: BTreeSet<&str> = absent.map(|(_, name)| name.as_str()).collect();
     if absent.is_empty() {
         return false;
     }
     executor.withhold(|action| {
         action.kind == ActionKind::RscOp
-            && action.node.as_ref().is_some_and(|node| absent.contains(&node.name))
+            && remote::executor_of(action).is_some_and(|node| absent.contains(node))
     });
     true
 }

@@ -3,21 +3,30 @@
 use std::collections::BTreeMap;
 
 use crm_core::cib::Element;
-use crm_core::cib::remote::remove_remote_nodes;
 use crm_messaging::group::NodeId;
 
+use super::remote;
 use crate::controller::attributes::private;
+use crate::controller::cib::remote_state::{self, Host};
 use crate::controller::context::Context;
 use crate::controller::roster::removed;
 use crate::controller::status::{self, Standing, property, property_is_on};
 use crate::controller::{Settings, history, holds};
 
-/// The non-recurring operations whose result a member has yet to report: the member, the resource and the entry.
-pub(super) fn pending(cx: &Context) -> impl Iterator<Item = (NodeId, &str, &Element)> {
-    cx.members().iter().flat_map(|&member| {
-        let once = history::pending(cx.document(), member)
-            .filter(|(_, op)| op.attr("interval") == Some("0"));
-        once.map(move |(resource, op)| (member, resource, op))
+/// The non-recurring operations whose result a member has yet to report: the node, the resource and the entry.
+pub(super) fn pending(cx: &Context) -> impl Iterator<Item = (Host, &str, &Element)> {
+    let cib = cx.document();
+    let members = cx.members().iter();
+    let members =
+        members.filter_map(|&node| Some((Host::Member(node), status::node_state(cib, node)?)));
+    let remote = remote_state::all(cib)
+        .filter(|state| cx.supports_remote_nodes() && cx.holder_of(*state).is_some())
+        .map(|state| (Host::Remote(state.name().into()), state.0));
+    members.chain(remote).flat_map(|(host, state)| {
+        let resources = state.at(&["lrm", "lrm_resources"]).into_iter().flat_map(Element::children);
+        let ops = resources.flat_map(|r| r.children().map(|op| (r.id().unwrap_or_default(), op)));
+        let once = ops.filter(|(_, op)| history::is_pending_once(op));
+        once.map(move |(resource, op)| (host.clone(), resource, op))
     })
 }
 
@@ -41,6 +50,9 @@ pub(super) fn misses_a_member(cx: &Context) -> bool {
 /// The document that the scheduler gets.
 pub(super) fn scheduler_input(cx: &Context) -> Element {
     let mut input = planning_view(cx.document(), cx.has_quorum(), cx.nodes());
+    remote::adjust_input(cx, &mut input, |member| {
+        cx.node_named(member).is_some_and(|node| is_left_alone(cx.document(), node))
+    });
     removed::restore_entries(cx, &mut input);
     removed::mark_unlisted(cx, &mut input);
     if cx.is_outdated() {
@@ -78,7 +90,6 @@ fn override_property(input: &mut Element, set_id: &str, name: &str, value: &str)
 /// node whose daemon restarts, and an offline node on which resources are held. Their monitors cannot be cancelled.
 fn planning_view(cib: &Element, quorate: bool, nodes: &BTreeMap<NodeId, String>) -> Element {
     let mut view = private::published(cib);
-    remove_remote_nodes(&mut view);
     for (&node, name) in nodes {
         let held = holds::in_force(cib, node);
         if !held.is_empty() {

@@ -13,6 +13,7 @@ mod load;
 mod overdue;
 mod planner;
 mod related;
+mod remote;
 mod transitions;
 
 use std::collections::BTreeMap;

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use crm_core::cib::Element;
 use crm_core::scalar::milliseconds;
-use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Failure, Forget};
 
 use super::input::pending;
+use crate::controller::cib::remote_state::Host;
 use crate::controller::context::Context;
 use crate::controller::history;
 use crate::controller::outbox::Outbox;
@@ -49,7 +49,7 @@ impl Overdue {
             return;
         }
         self.check_at = now + CHECK_INTERVAL;
-        let inherited: Vec<(NodeId, &str, &str)> = pending(cx)
+        let inherited: Vec<(Host, &str, &str)> = pending(cx)
             .filter_map(|(node, resource, op)| Some((node, resource, op.attr("transition-key")?)))
             .filter(|(_, _, key)| !is_awaited(key))
             .collect();
@@ -60,7 +60,7 @@ impl Overdue {
         let timeout = longest_timeout(cx.document()) + cluster_delay(cx.document());
         for (node, resource, key) in inherited {
             if now >= *self.deadlines.entry(key.to_string()).or_insert(now + timeout) {
-                give_up(cx, node, resource, out);
+                give_up(cx, &node, resource, out);
             }
         }
     }
@@ -68,12 +68,12 @@ impl Overdue {
 
 /// Closes the record of an operation whose result has not arrived, so that the resource is probed (D3). If probes are
 /// disabled, the resource counts as failed instead, and is stopped before it is started anywhere.
-pub(super) fn give_up(cx: &Context, node: NodeId, resource: &str, out: &mut Outbox) {
+pub(super) fn give_up(cx: &Context, node: &Host, resource: &str, out: &mut Outbox) {
     let Some((_, op)) = history::pending(cx.document(), node).find(|(id, _)| *id == resource)
     else {
         return;
     };
-    let (node, operation) = (cx.name_of(node), op.attr("operation").unwrap_or("operation"));
+    let (node, operation) = (cx.name_of_host(node), op.attr("operation").unwrap_or("operation"));
     let reason =
         format!("{node} did not report the result of the {operation} of {resource} in time");
     out.warn(reason.clone());

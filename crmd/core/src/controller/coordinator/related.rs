@@ -59,6 +59,10 @@ fn ties(cib: &Element) -> Vec<Vec<&str>> {
         // A constraint on a template applies to all resources that use it.
         for made in top.descendants() {
             ties.extend(made.id().zip(made.attr("template")).map(|(id, from)| vec![id, from]));
+            // The connection of a guest node is named after the node.
+            let pairs = made.children_named("meta_attributes").flat_map(Element::children);
+            let guests = pairs.filter(|pair| pair.attr("name") == Some("remote-node"));
+            ties.extend(guests.filter_map(|pair| Some(vec![made.id()?, pair.attr("value")?])));
         }
     }
     for constraint in part("constraints").into_iter().flat_map(Element::children) {

@@ -9,6 +9,7 @@ use crm_core::transition::{ABORT_ALL, Action, ActionId, ActionIx, ActionKind, En
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Agent, Forget, Order};
 
+use super::remote;
 use crate::controller::context::Context;
 use crate::controller::fencing::same_purpose;
 use crate::controller::history::{self, TransitionKey};
@@ -196,7 +197,7 @@ impl Transitions {
         action: &Action,
         out: &mut Outbox,
     ) -> bool {
-        let is_absent = action.node.as_ref().is_some_and(|node| !cx.is_member_named(&node.name));
+        let is_absent = remote::executor_of(action).is_some_and(|node| !cx.is_member_named(node));
         let outcome = if is_absent && action.kind == ActionKind::RscOp {
             // The status is behind the membership. The timeout leads to a new plan.
             Err(ABSENT_TIMEOUT)
@@ -226,7 +227,10 @@ impl Transitions {
             coordinator: cx.settings().incarnation.clone(),
         };
         let message = match (action.kind, action.operation.as_str()) {
-            (ActionKind::Pseudo, _) => return true,
+            (ActionKind::Pseudo, _) => {
+                remote::announce(cx, action, out);
+                return true;
+            }
             (ActionKind::CrmEvent, "clear_failcount") => {
                 cleanup(action, &key, true).map(Body::Forget)
             }
@@ -300,6 +304,14 @@ impl Transitions {
         self.all_mut()
             .for_each(|transition| any |= transition.finish_all(is_selected, Ending::Failed));
         any
+    }
+
+    /// Fails all operations on a remote node, whose results will not come. Returns whether there were any.
+    pub(super) fn fail_operations_on(&mut self, node: &str) -> bool {
+        let is_selected = |action: &Action| {
+            action.kind == ActionKind::RscOp && action.node.as_ref().is_some_and(|n| n.name == node)
+        };
+        self.all_mut().fold(false, |any, t| t.finish_all(is_selected, Ending::Failed) | any)
     }
 
     /// Ends the fencing actions of the current transition for a target. Returns whether there were any.
@@ -382,7 +394,7 @@ fn cleanup(action: &Action, key: &TransitionKey, counts_only: bool) -> Option<Fo
 
 /// The order for an action; none if its node is unknown.
 fn order(cx: &Context, action: &Action, key: &TransitionKey, count: String) -> Option<Order> {
-    let node = cx.node_named(&action.node.as_ref()?.name)?;
+    let node = cx.node_named(remote::executor_of(action)?)?;
     let (resource, interval_ms) = (action.resource.as_ref(), action.interval_ms());
     let mut sent = Table::default();
     action.attributes.iter().for_each(|(n, v)| sent.set(n.as_str(), v.as_str()));
@@ -390,6 +402,7 @@ fn order(cx: &Context, action: &Action, key: &TransitionKey, count: String) -> O
     Some(Order {
         ring: cx.wire_ring(),
         node: node.0,
+        remote: remote::node_of(cx, action).unwrap_or_default().into(),
         key: key.to_string(),
         resource: resource.map(|r| r.id.clone()).unwrap_or_default(),
         long_id: resource.and_then(|r| r.long_id.clone()).unwrap_or_default(),

@@ -1,9 +1,8 @@
 //! Local execution: turns orders for this node into operations, tracks what runs here, and reports results.
 
-mod orders;
+pub(super) mod orders;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use crm_lrm::operation::{ExecutionStatus, ExitCode, Operation, OperationResult};
 use crm_messaging::proto::peer::envelope::Body;
@@ -14,11 +13,9 @@ use super::events::{Event, ResourceEvent};
 use super::outbox::Outbox;
 use super::{Effect, Service, history};
 use orders::{
-    aim_at, finds_running, is_probe, meta_number, operation_of, result_message, service_of,
+    ACTIVATING, aim_at, cancelled_operation, finds_running, is_probe, operation_of, result_message,
+    service_of,
 };
-
-/// Operations after which a resource may run with their parameters, whatever their result.
-const ACTIVATING: &[&str] = &["start", "reload", "reload-agent", "migrate_from"];
 
 /// How a loss of quorum changes the handling of results.
 #[derive(Clone, Copy, Debug)]
@@ -80,13 +77,7 @@ impl Execution {
         match order.operation.as_str() {
             "do_shutdown" => out.raise(Event::ShutdownOrdered),
             "cancel" => {
-                let action = order.params.get("CRM_meta_operation").cloned().unwrap_or_default();
-                let interval_ms = match order.interval_ms {
-                    0 => meta_number(&order, "CRM_meta_interval"),
-                    ms => ms,
-                };
-                let operation_key = history::operation_key(&order.resource, &action, interval_ms);
-                let interval = Duration::from_millis(interval_ms);
+                let (action, interval, operation_key) = cancelled_operation(&order);
                 out.push(Effect::Cancel { resource: order.resource.clone(), action, interval });
                 self.orders.retain(|_, other| other.operation_key != operation_key);
                 report_done(cx, Order { operation_key, ..order }, out);

@@ -8,10 +8,13 @@ use crm_lrm::Metadata;
 use crm_lrm::operation::{AgentName, ExecutionStatus, ExitCode, Operation, OperationResult};
 use crm_messaging::proto::peer::{Order, Result as OpResult};
 
-use crate::controller::Service;
+use crate::controller::{Service, history};
+
+/// Operations after which a resource may run with their parameters, whatever their result.
+pub const ACTIVATING: &[&str] = &["start", "reload", "reload-agent", "migrate_from"];
 
 /// The message that reports the result of an order.
-pub(super) fn result_message(order: &Order, result: &OperationResult, wall_ms: u64) -> OpResult {
+pub fn result_message(order: &Order, result: &OperationResult, wall_ms: u64) -> OpResult {
     let is_cancelled = result.status == ExecutionStatus::Cancelled;
     let (restart, secure) = recorded_parameters(order, result.metadata.as_deref());
     let ms = |d: Duration| u64::try_from(d.as_millis()).unwrap_or(u64::MAX);
@@ -19,6 +22,7 @@ pub(super) fn result_message(order: &Order, result: &OperationResult, wall_ms: u
     OpResult {
         key: order.key.clone(),
         resource: order.resource.clone(),
+        remote: order.remote.clone(),
         agent: order.agent.clone(),
         operation: order.operation.clone(),
         operation_key: order.operation_key.clone(),
@@ -50,18 +54,18 @@ fn is_meta(name: &str) -> bool {
     name.starts_with("CRM_meta_")
 }
 
-pub(super) fn is_probe(order: &Order) -> bool {
+pub fn is_probe(order: &Order) -> bool {
     order.operation == "monitor" && order.interval_ms == 0
 }
 
 /// Whether a monitor has found its resource running.
-pub(super) fn finds_running(result: &OperationResult) -> bool {
+pub fn finds_running(result: &OperationResult) -> bool {
     let seen = [ExitCode::OK, ExitCode::RUNNING_PROMOTED, ExitCode::FAILED_PROMOTED];
     result.status == ExecutionStatus::Done && seen.contains(&result.exit)
 }
 
 /// Replaces the configured parameters in an order by those that its resource runs with.
-pub(super) fn aim_at(order: &mut Order, known: &Service) {
+pub fn aim_at(order: &mut Order, known: &Service) {
     order.params.retain(|name, _| is_meta(name));
     order.params.extend(known.parameters.iter().map(|(n, v)| (n.clone(), v.clone())));
     if is_probe(order) {
@@ -71,7 +75,7 @@ pub(super) fn aim_at(order: &mut Order, known: &Service) {
 }
 
 /// What a resource runs with after an order.
-pub(super) fn service_of(order: &Order) -> Service {
+pub fn service_of(order: &Order) -> Service {
     let own = order.params.iter().filter(|(name, _)| !is_meta(name));
     let parameters = own.map(|(name, value)| (name.clone(), value.clone())).collect();
     let meta = order.params.iter().filter(|(name, _)| describes_clone(name));
@@ -87,7 +91,7 @@ fn describes_clone(name: &str) -> bool {
 }
 
 /// All parameters and meta attributes of an order.
-fn sent(order: &Order) -> Table {
+pub fn sent(order: &Order) -> Table {
     let mut sent = Table::default();
     order.params.iter().for_each(|(name, value)| sent.set(name.as_str(), value.as_str()));
     sent
@@ -107,11 +111,22 @@ fn recorded_parameters(
     (recorded.restart.unwrap_or_default(), recorded.secure.unwrap_or_default())
 }
 
-pub(super) fn meta_number(order: &Order, name: &str) -> u64 {
+/// The action, the interval and the history's key of the recurring operation that a `cancel` order means.
+pub fn cancelled_operation(order: &Order) -> (String, Duration, String) {
+    let action = order.params.get("CRM_meta_operation").cloned().unwrap_or_default();
+    let interval_ms = match order.interval_ms {
+        0 => meta_number(order, "CRM_meta_interval"),
+        ms => ms,
+    };
+    let key = history::operation_key(&order.resource, &action, interval_ms);
+    (action, Duration::from_millis(interval_ms), key)
+}
+
+fn meta_number(order: &Order, name: &str) -> u64 {
     order.params.get(name).and_then(|v| v.parse().ok()).unwrap_or(0)
 }
 
-pub(super) fn operation_of(order: &Order) -> Operation {
+pub fn operation_of(order: &Order) -> Operation {
     let agent = order.agent.clone().unwrap_or_default();
     Operation {
         resource: order.resource.clone(),

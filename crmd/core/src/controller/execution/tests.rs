@@ -1,3 +1,5 @@
+use std::time::Duration;
+
 use crm_lrm::operation::CallId;
 
 use super::*;

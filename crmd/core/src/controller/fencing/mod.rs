@@ -17,6 +17,7 @@ use crm_messaging::group::{NodeId, View};
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{AskFence, FenceOrder, FenceOutcome, Fenced, FencingUnderWay};
 
+use super::cib::remote_state;
 use super::context::{Context, StatusWriter};
 use super::events::{Change, Event};
 use super::membership::Capability;
@@ -215,10 +216,11 @@ impl Fencing {
             // The request was repeated before the answer arrived.
             return;
         }
-        let Some((target, name)) = find_node(cx, &ask.node) else {
-            return answer(asker, false, format!("there is no node '{}'", ask.node), out);
+        let (name, is_present) = match find_target(cx, ask) {
+            Ok(target) => target,
+            Err(why) => return answer(asker, false, why, out),
         };
-        if ask.confirm && cx.is_member(target) {
+        if ask.confirm && is_present {
             return answer(asker, false, format!("{name} is in the cluster: it is not off"), out);
         }
         if ask.confirm {
@@ -413,6 +415,23 @@ impl Fencing {
             action: action.clone(),
             success: *success,
         });
+    }
+}
+
+/// The name of the node that a client means, and whether it is in the cluster.
+fn find_target(cx: &Context, ask: &AskFence) -> Result<(String, bool), String> {
+    let name = &ask.node;
+    if let Some((node, name)) = find_node(cx, name) {
+        return Ok((name, cx.is_member(node)));
+    }
+    if !cx.is_remote_node(name) {
+        return Err(format!("there is no node '{name}'"));
+    }
+    match remote_state::find(cx.document(), name).and_then(|state| state.container()) {
+        Some(container) if !ask.confirm => Err(format!(
+            "{name} is a guest node, which no device fences: run 'crm resource restart {container}'"
+        )),
+        _ => Ok((name.clone(), cx.holder_of_node(name).is_some())),
     }
 }
 

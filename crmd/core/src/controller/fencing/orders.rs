@@ -143,7 +143,7 @@ impl Orders {
     }
 
     pub(super) fn is_being_fenced(&self, cx: &Context, node: &str) -> bool {
-        let Some((_, target)) = find_node(cx, node) else { return false };
+        let target = find_node(cx, node).map_or_else(|| node.to_string(), |(_, name)| name);
         let is_member = |name: &str| cx.members().iter().any(|member| cx.name_of(*member) == name);
         let will_be_recorded = |order: &Order| {
             order.has_succeeded || (!order.has_failed && is_member(&order.executor))
@@ -181,6 +181,9 @@ impl Orders {
             self.0.iter().find(|((_, id), order)| *id == job && order.device == WATCHDOG)?;
         if cx.is_two_node() {
             return Some("only two nodes are left, and each keeps quorum alone");
+        }
+        if cx.holder_of_node(&order.target).is_some() {
+            return Some("it is still connected, so its watchdog has not reset it");
         }
         match cx.is_member_named(&order.target) {
             // It may have regained quorum in time.

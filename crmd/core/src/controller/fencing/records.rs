@@ -8,6 +8,7 @@ use crm_messaging::proto::peer::{Fenced, Forget};
 use super::WATCHDOG;
 use super::orders::Orders;
 use crate::controller::alerts;
+use crate::controller::cib::remote_state;
 use crate::controller::context::{Context, StatusWriter};
 use crate::controller::events::Event;
 use crate::controller::membership::Capability;
@@ -28,6 +29,10 @@ pub enum Recorded {
     /// There is no node state to write, but the job has ended.
     UnknownNode,
     Node(Target),
+    /// It is about a remote node, whose state the caller writes if it is off.
+    Remote {
+        is_off: bool,
+    },
 }
 
 /// What a record means for its target.
@@ -69,6 +74,9 @@ pub(super) fn new_record(
 }
 
 pub(super) fn write(cx: &mut StatusWriter<'_>, orders: &Orders, fenced: &Fenced) -> Recorded {
+    if cx.is_remote_node(&fenced.target) {
+        return write_remote(cx, fenced);
+    }
     let Some((node, name)) = find_node(cx, &fenced.target) else { return Recorded::UnknownNode };
     if cx.all_support(Capability::Eras) && is_recorded(cx.document(), &fenced.order) {
         return Recorded::Duplicate;
@@ -102,6 +110,21 @@ pub(super) fn write(cx: &mut StatusWriter<'_>, orders: &Orders, fenced: &Fenced)
         is_dead: is_off && !fenced.returned && (!is_present || orders.is_same_incarnation(&name)),
         name,
     })
+}
+
+fn write_remote(cx: &mut StatusWriter<'_>, fenced: &Fenced) -> Recorded {
+    if is_recorded(cx.document(), &fenced.order) {
+        return Recorded::Duplicate;
+    }
+    cx.update(|cib| {
+        let state = remote_state::state_mut(cib, &fenced.target);
+        match fenced.success {
+            true => _ = state.remove_attr("fence-trouble"),
+            false => state.set_attr("fence-trouble", &fenced.message),
+        }
+        record_fencing(cib, fenced);
+    });
+    Recorded::Remote { is_off: fenced.success && fenced.action != "on" }
 }
 
 /// Whether a node may still be running after this device has reported it fenced. sbd and watchdogs rely on the node to

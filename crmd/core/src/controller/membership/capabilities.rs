@@ -10,8 +10,9 @@ use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::Hello;
 
 /// The feature level that this release announces in its `Hello`.
-pub(super) const LEVEL: u32 = RELEASE_02;
+pub(super) const LEVEL: u32 = REMOTE_NODES;
 const RELEASE_02: u32 = 1;
+const REMOTE_NODES: u32 = 2;
 
 /// Replicated behavior that some release lacks. Those from before feature levels are recognized by a field of `Hello`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,6 +25,8 @@ pub enum Capability {
     UniformStatus,
     /// Feature level 1: everything else that release 0.2 added.
     Release02,
+    /// Feature level 2: orders, results and states of remote and guest nodes.
+    RemoteNodes,
 }
 
 /// What one member has announced.
@@ -54,10 +57,13 @@ impl Capabilities {
             Capability::Eras => self.eras,
             Capability::MergedCommits => self.merged_commits,
             Capability::UniformStatus => self.uniform_status,
-            Capability::Release02 => {
-                self.present().map(|(_, peer)| peer.level).min() >= Some(RELEASE_02)
-            }
+            Capability::Release02 => self.lowest_level() >= Some(RELEASE_02),
+            Capability::RemoteNodes => self.lowest_level() >= Some(REMOTE_NODES),
         }
+    }
+
+    fn lowest_level(&self) -> Option<u32> {
+        self.present().map(|(_, peer)| peer.level).min()
     }
 
     /// The release that a member runs; empty if it has not synchronized.

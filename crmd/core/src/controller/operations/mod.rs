@@ -2,12 +2,15 @@
 //!
 //! Every member does this for every such message. The component has no state beside the status section.
 
+mod remote;
+
 use std::collections::BTreeMap;
 
 use crm_core::cib::Element;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::{Agent, Failure, Forget, Order, Result as OpResult};
 
+use super::cib::remote_state::{self, Host, Phase};
 use super::context::{Context, StatusWriter};
 use super::events::{Change, Event};
 use super::membership::Capability;
@@ -18,57 +21,115 @@ use super::{alerts, history};
 
 /// Why a cleanup aborts a transition.
 pub const CLEANED_UP: &str = "the history has been cleaned up";
-/// The transition key of a failure that belongs to no transition.
-const NO_TRANSITION: &str = "0:0:0:00000000-0000-0000-0000-000000000000";
+/// Pacemaker's `op-status` of an operation on a remote node whose connection has failed.
+const NOT_CONNECTED: i32 = 8;
 
-/// Records an order as pending, and passes it on if it is for this node.
+/// Records an order as pending, and passes it on if this node executes it.
 pub fn on_order(cx: &mut StatusWriter<'_>, from: NodeId, order: Order, out: &mut Outbox) {
     if !cx.is_from_coordinator(from, order.ring.as_ref()) {
         // D1: its sender has seen the same view, and has dropped its transition.
         return;
     }
-    let node = NodeId(order.node);
-    if cx.standing(node) == Some(Standing::Away) {
+    let (executor, node) = (NodeId(order.node), Host::of(NodeId(order.node), &order.remote));
+    if cx.standing(executor) == Some(Standing::Away) {
         // That daemon would exit before the agent has finished.
-        return out.changed(Change::OrderRefused { key: order.key });
+        let reason = "the daemon of a node is restarting";
+        return out.changed(Change::OrderRefused { key: order.key, reason });
+    }
+    let is_cut_off = !order.remote.is_empty() && cx.holder_of_node(&order.remote) != Some(executor);
+    if is_cut_off && remote_state::phase(cx.document(), &order.remote) != Phase::Lost {
+        let reason = "the connection to a remote node has moved or ended";
+        return out.changed(Change::OrderRefused { key: order.key, reason });
     }
     if history::is_recorded(&order.operation) && order.agent.is_some() {
-        let (name, keep_monitors) = (cx.name_of(node), cx.all_support(Capability::UniformStatus));
+        let name = cx.name_of_host(&node);
+        let keep_monitors = cx.all_support(Capability::UniformStatus);
         // No two orders have the same key, so this always changes the status.
-        cx.change(|cib| history::record_order(cib, node, &name, &order, keep_monitors));
+        cx.change(|cib| history::record_order(cib, &node, &name, &order, keep_monitors));
     }
     if history::ends_recurring(&order) {
         let reason = format!("{} cancels the recurring operations", order.operation_key);
         out.changed(Change::RecurringEnded { node, resource: order.resource.clone(), reason });
     }
-    if node == cx.local() {
+    if is_cut_off {
+        record(cx, executor, not_connected(order), out);
+    } else if executor == cx.local() {
         out.raise(Event::Ordered(Box::new(order)));
     }
 }
 
-/// Records a result, and the failure count with it.
+/// The result of an order for a lost remote node. From it the scheduler learns that the connection has failed, even if
+/// it is configured to ignore the connection's monitor.
+fn not_connected(order: Order) -> OpResult {
+    let Order { key, resource, remote, agent, operation, operation_key, digest, .. } = order;
+    OpResult {
+        exit_reason: format!("{remote} is not connected"),
+        interval_ms: order.interval_ms,
+        last_change: order.time_ms / 1000,
+        rc: 1,
+        status: NOT_CONNECTED,
+        key,
+        resource,
+        remote,
+        agent,
+        operation,
+        operation_key,
+        digest,
+        ..OpResult::default()
+    }
+}
+
+/// Records a result, and the failure count with it. That of a remote node counts only if it comes from its holder.
 pub fn on_result(cx: &mut StatusWriter<'_>, from: NodeId, result: OpResult, out: &mut Outbox) {
-    let name = cx.name_of(from);
+    if result.remote.is_empty()
+        || (cx.supports_remote_nodes() && cx.holder_of_node(&result.remote) == Some(from))
+    {
+        record(cx, from, result, out);
+    }
+}
+
+fn record(cx: &mut StatusWriter<'_>, from: NodeId, mut result: OpResult, out: &mut Outbox) {
+    let node = &Host::of(from, &result.remote);
+    let name = cx.name_of_host(node);
     let failed = history::is_failure(&result) && result.operation != "notify";
+    let is_connection =
+        remote_state::is_connection(result.agent.as_ref()) && cx.supports_remote_nodes();
+    if result.call_id == 0 && (is_connection || !result.remote.is_empty()) {
+        result.call_id = history::next_call_id(cx.document(), node, &result.resource);
+    }
+    // The scheduler fences the node behind a connection that has failed and is not stopped yet.
+    let spares_node = is_connection
+        && failed
+        && result.operation == "start"
+        && remote_state::is_accounted_for(cx.document(), &result.resource);
     let mut is_current = true;
     cx.update(|cib| match result.operation.as_str() {
-        "cancel" => history::forget_recurring(cib, from, &result.resource, &result.operation_key),
-        "delete" => _ = history::forget_resource(cib, from, &result.resource),
+        "cancel" => history::forget_recurring(cib, node, &result.resource, &result.operation_key),
+        "delete" => _ = history::forget_resource(cib, node, &result.resource),
         _ => {
-            is_current = history::record_result(cib, from, &name, &result);
+            is_current = history::record_result(cib, node, &name, &result);
             if is_current && failed && history::is_recorded(&result.operation) {
-                history::count_failure(cib, from, &result);
+                history::count_failure(cib, node, &result);
+            }
+            if spares_node {
+                remote_state::record_stop(cib, &result.resource, |n| n == name, result.last_change);
             }
         }
     });
     if is_current {
-        log_result(cx, from, &result, failed, out);
+        log_result(cx, &name, from == cx.local(), &result, failed, out);
         out.changed(Change::Result { result: Box::new(result), failed });
     }
 }
 
-fn log_result(cx: &Context, node: NodeId, result: &OpResult, failed: bool, out: &mut Outbox) {
-    let name = cx.name_of(node);
+fn log_result(
+    cx: &Context,
+    name: &str,
+    is_own: bool,
+    result: &OpResult,
+    failed: bool,
+    out: &mut Outbox,
+) {
     let mut text = format!(
         "{} {}{} on {name}: {} ({} ms)",
         result.operation,
@@ -82,13 +143,13 @@ fn log_result(cx: &Context, node: NodeId, result: &OpResult, failed: bool, out: 
     }
     out.log_outcome(
         "operation",
-        &name,
+        name,
         &result.resource,
         text,
         failed && !history::is_discovery(result),
     );
-    if node == cx.local() {
-        alerts::resource(cx, result, out);
+    if is_own {
+        alerts::resource(cx, name, result, out);
     }
 }
 
@@ -97,22 +158,27 @@ pub fn on_cleanup(
     cx: &mut StatusWriter<'_>,
     from: NodeId,
     forget: &Forget,
-    mut cleaned: Vec<(NodeId, String)>,
+    cleaned: Vec<(NodeId, String)>,
     out: &mut Outbox,
 ) {
-    let mut nodes = cleanable_nodes(cx);
+    let mut cleaned: Vec<(Host, String)> =
+        cleaned.into_iter().map(|(node, id)| (Host::Member(node), id)).collect();
+    let members = cleanable_nodes(cx).into_iter().map(|(node, name)| (Host::Member(node), name));
+    let mut nodes: BTreeMap<Host, String> = members.chain(remote::cleanable(cx, forget)).collect();
     nodes.retain(|_, name| forget.node.is_empty() || forget.node == *name);
     cx.update(|cib| {
-        for &node in nodes.keys() {
-            cleaned.extend(clean_up(cib, node, forget).into_iter().map(|id| (node, id)));
+        for node in nodes.keys() {
+            cleaned.extend(clean_up(cib, node, forget).into_iter().map(|id| (node.clone(), id)));
         }
     });
-    for (node, resource) in cleaned.iter().filter(|_| !forget.counts_only).cloned() {
+    let mut erased = if forget.counts_only { Vec::new() } else { cleaned.clone() };
+    remote::after_cleanup(cx, forget, &mut erased);
+    for (node, resource) in erased {
         out.raise(Event::HistoryErased { node, resource });
     }
     if from == cx.local() {
         let cleaned =
-            cleaned.iter().map(|(node, id)| format!("{id} on {}", cx.name_of(*node))).collect();
+            cleaned.iter().map(|(node, id)| format!("{id} on {}", cx.name_of_host(node))).collect();
         out.raise(Event::CleanedUp { request: forget.request, cleaned });
     }
     match forget.key.as_str() {
@@ -122,7 +188,7 @@ pub fn on_cleanup(
 }
 
 /// Applies a cleanup to one node. Returns the resources that it has affected.
-fn clean_up(cib: &mut Element, node: NodeId, forget: &Forget) -> Vec<String> {
+fn clean_up(cib: &mut Element, node: &Host, forget: &Forget) -> Vec<String> {
     let mut cleaned = Vec::new();
     for resource in history::resources(cib, node).cloned().collect::<Vec<_>>() {
         let Some(id) = resource.id().filter(|id| selects(&forget.resource, id)) else { continue };
@@ -168,15 +234,17 @@ fn cleanable_nodes(cx: &Context) -> BTreeMap<NodeId, String> {
 pub fn on_failure(cx: &mut StatusWriter<'_>, from: NodeId, failure: &Failure, out: &mut Outbox) {
     let resource = &failure.resource;
     let found = cx
-        .node_named(&failure.node)
-        .and_then(|node| Some((node, async_failure(cx.document(), node, failure)?)));
+        .host_named(&failure.node)
+        .and_then(|node| async_failure(cx.document(), &node, failure).map(|result| (node, result)));
     if let Some((node, result)) = &found {
-        let name = cx.name_of(*node);
+        let name = cx.name_of_host(node);
         cx.update(|cib| {
-            history::record_result(cib, *node, &name, result);
-            history::count_failure(cib, *node, result);
+            history::record_result(cib, node, &name, result);
+            history::count_failure(cib, node, result);
         });
-        log_result(cx, *node, result, true, out);
+        let is_own =
+            *node == Host::Member(cx.local()) || cx.holder_of_node(&name) == Some(cx.local());
+        log_result(cx, &name, is_own, result, true, out);
         out.changed(Change::History { resource: resource.clone() });
         out.replan(format!("{resource} has failed on {name}"));
     }
@@ -189,15 +257,11 @@ pub fn on_failure(cx: &mut StatusWriter<'_>, from: NodeId, failure: &Failure, ou
 }
 
 /// The result that stands for a reported failure; none if the resource has no history on the node.
-fn async_failure(cib: &Element, node: NodeId, failure: &Failure) -> Option<OpResult> {
-    let records = || history::resources(cib, node).filter(|r| r.id() == Some(&failure.resource));
-    let record = records().next()?;
+fn async_failure(cib: &Element, node: &Host, failure: &Failure) -> Option<OpResult> {
+    let record = history::resources(cib, node).find(|r| r.id() == Some(&failure.resource))?;
     let part = |name| record.attr(name).unwrap_or_default().to_string();
-    let calls = records()
-        .flat_map(Element::children)
-        .filter_map(|op| op.attr("call-id")?.parse::<u64>().ok());
     Some(OpResult {
-        key: NO_TRANSITION.into(),
+        key: history::NO_TRANSITION.into(),
         resource: failure.resource.clone(),
         agent: Some(Agent { class: part("class"), provider: part("provider"), kind: part("type") }),
         operation: "asyncmon".into(),
@@ -205,8 +269,7 @@ fn async_failure(cib: &Element, node: NodeId, failure: &Failure) -> Option<OpRes
         exit_reason: failure.reason.clone(),
         last_change: failure.time_s,
         count: "++".into(),
-        // It sorts after everything that is recorded for the resource.
-        call_id: calls.max().unwrap_or(0) + 1,
+        call_id: history::next_call_id(cib, node, &failure.resource),
         ..OpResult::default()
     })
 }
@@ -229,6 +292,7 @@ fn outcome_word(result: &OpResult) -> String {
         2 => "timed out".into(),
         3 => "not supported".into(),
         7 => "not installed".into(),
+        NOT_CONNECTED => "not connected".into(),
         0 | 4 => match result.rc {
             0 => "ok".into(),
             7 => "not running".into(),

@@ -107,7 +107,11 @@ impl Requests {
         out: &mut Outbox,
     ) {
         // The fencing history may have nodes that were removed since.
-        if !cleanup.fencing && !cleanup.node.is_empty() && cx.node_named(&cleanup.node).is_none() {
+        if !cleanup.fencing
+            && !cleanup.node.is_empty()
+            && cx.node_named(&cleanup.node).is_none()
+            && !cx.is_remote_node(&cleanup.node)
+        {
             return out.refuse(
                 client,
                 Refusal::NotFound,
@@ -200,7 +204,8 @@ impl Requests {
             let is_answered = fenced.success
                 && !ask.confirm
                 && same_purpose(&ask.action, &fenced.action)
-                && removed::find_node(cx, &ask.node) == target;
+                && removed::find_node(cx, &ask.node) == target
+                && (target.is_some() || ask.node == fenced.target);
             if is_answered {
                 out.reply(
                     *client,

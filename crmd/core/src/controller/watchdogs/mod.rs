@@ -19,6 +19,7 @@ use crm_messaging::proto::peer::{AttributeChange, FenceOutcome};
 
 use super::Watchdog;
 use super::attributes::private;
+use super::cib::remote_state;
 use super::context::Context;
 use super::fencing::WATCHDOG;
 use super::outbox::Outbox;
@@ -108,7 +109,14 @@ impl Watchdogs {
     pub fn reset_time(&self, cx: &Context, target: &str) -> Option<Duration> {
         // With `no-quorum-policy=ignore` a minority fences, too, but the majority keeps feeding its watchdogs.
         let configured = effective_timeout(cx).filter(|_| cx.has_quorum())?;
-        let node = cx.node_named(target)?;
+        let Some(node) = cx.node_named(target) else {
+            // The node has confirmed a watchdog of at most this time, and needs up to as long to miss its connection. A
+            // timeout that the cluster derives from the members says nothing about it.
+            let accepted =
+                remote_state::find(cx.document(), target)?.0.attr(remote_state::WATCHDOG)?;
+            let is_checked = timeout_for_remote(cx, target) == Some(accepted);
+            return (is_checked && !configured.is_zero()).then(|| 2 * configured);
+        };
         // A member has quorum, and keeps running unless its release understands the order.
         let resets = !cx.is_member(node) || published(cx, node, OBEYS).is_some();
         // Without a known timeout, no wait is long enough.
@@ -217,6 +225,18 @@ pub fn are_only_fencing(cx: &Context) -> bool {
         && Devices::new(cx.document(), cx.moment())
             .iter()
             .all(|device| device.kind().ends_with(WATCHDOG))
+}
+
+/// The value of `stonith-watchdog-timeout`, if it applies to a remote node. A `fence_watchdog` device with a host list
+/// limits it to those hosts.
+pub fn timeout_for_remote<'a>(cx: &'a Context, node: &str) -> Option<&'a str> {
+    effective_timeout(cx)?;
+    let devices = Devices::new(cx.document(), cx.moment());
+    let is_excluded = devices.iter().filter(|d| d.kind().ends_with(WATCHDOG)).any(|device| {
+        let params = device.params(None);
+        params.contains_key("pcmk_host_list") && !crm_lrm::stonith::is_static_host(&params, node)
+    });
+    cx.property("stonith-watchdog-timeout").map(str::trim).filter(|_| !is_excluded)
 }
 
 fn are_wanted(cx: &Context) -> bool {

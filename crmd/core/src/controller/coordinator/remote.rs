@@ -1,0 +1,181 @@
+//! What remote and guest nodes add to the scheduler's input, and to the execution of its plan.
+
+use std::collections::BTreeSet;
+
+use crm_core::cib::Element;
+use crm_core::cib::remote::remove_remote_nodes;
+use crm_core::scalar::is_true;
+use crm_core::transition::{Action, ActionKind};
+use crm_messaging::proto::peer::RemoteChange;
+use crm_messaging::proto::peer::envelope::Body;
+use crm_messaging::proto::peer::remote_change::Kind;
+
+use crate::controller::cib::remote_state::{self, Phase, RemoteState};
+use crate::controller::context::Context;
+use crate::controller::outbox::Outbox;
+use crate::controller::{history, status};
+
+/// Whether the plan has to do without remote nodes: a member is too old for them, and none has been used yet.
+fn are_hidden(cx: &Context) -> bool {
+    !cx.supports_remote_nodes()
+        && remote_state::all(cx.document()).all(|state| state.phase() == Phase::Unseen)
+}
+
+/// Adjusts the scheduler's input. `is_left_alone` selects the members that cannot take orders for now.
+pub(super) fn adjust_input(
+    cx: &Context,
+    input: &mut Element,
+    is_left_alone: impl Fn(&str) -> bool,
+) {
+    if are_hidden(cx) {
+        return remove_remote_nodes(input);
+    }
+    let cib = cx.document();
+    for state in remote_state::all(cib) {
+        let name = state.name();
+        if let Some(container) = state.container() {
+            migrate_connection(input, container);
+        }
+        if state.phase() == Phase::Unseen {
+            // A node that has a state counts as clean.
+            input.child_or_insert("status").retain(|other| other.id() != Some(name));
+            continue;
+        }
+        if state.holder().is_some_and(&is_left_alone) {
+            history::forget_all_recurring(input, name);
+        }
+        if cx.holder_of(state).is_none() {
+            assume_active(input, state);
+        }
+        if state.is_awaited() && remote_state::probe_parameters(cib, name).is_some() {
+            keep_stopped(input, name);
+        }
+    }
+}
+
+/// Makes `remote-allow-migrate` default to true for a guest that can migrate. Its connection would otherwise be stopped
+/// for the whole migration, and any plan made meanwhile would restart the guest for having active resources and no
+/// connection.
+fn migrate_connection(input: &mut Element, container: &str) {
+    const NAME: &str = "remote-allow-migrate";
+    let has = |owner: &Element, name: &str, is_wanted: fn(Option<&str>) -> bool| {
+        let mut pairs = owner.children_named("meta_attributes").flat_map(Element::children);
+        pairs.any(|pair| pair.attr("name") == Some(name) && is_wanted(pair.attr("value")))
+    };
+    let migrates = |owner: &Element| has(owner, "allow-migrate", is_true);
+    let by_default = input.at(&["configuration", "rsc_defaults"]).is_some_and(migrates);
+    let is_guest = |resource: &Element| {
+        resource.id() == Some(container)
+            && (by_default || migrates(resource))
+            && !has(resource, NAME, |_| true)
+    };
+    let Some(resources) = input.at_mut(&["configuration", "resources"]) else { return };
+    let guest = match resources.position(is_guest) {
+        Some(_) => resources.find_child_mut(is_guest),
+        None => resources
+            .find_child_mut(|group| group.name() == "group" && group.children().any(is_guest))
+            .and_then(|group| group.find_child_mut(is_guest)),
+    };
+    if let Some(guest) = guest {
+        add_meta(guest, NAME, "true");
+    }
+}
+
+fn add_meta(resource: &mut Element, name: &str, value: &str) {
+    let id = format!("{}-implied-{name}", resource.id().unwrap_or_default());
+    let pair = Element::new("nvpair").with("id", format!("{id}-value"));
+    let pair = pair.with("name", name).with("value", value);
+    resource.push(Element::new("meta_attributes").with("id", id).with_child(pair));
+}
+
+/// A pending stop or demotion has replaced the entry that showed its resource as active, and its result will not come.
+fn assume_active(input: &mut Element, state: RemoteState<'_>) {
+    let is_open = |op: &Element| {
+        history::is_pending_once(op)
+            && matches!(op.attr("operation"), Some("stop" | "demote" | "reload" | "reload-agent"))
+    };
+    if !state.0.descendants().any(is_open) {
+        return;
+    }
+    let state = status::node_state_mut(input, state.name(), state.name());
+    for resource in
+        state.at_mut(&["lrm", "lrm_resources"]).into_iter().flat_map(Element::children_mut)
+    {
+        let key = history::operation_key(resource.id().unwrap_or_default(), "start", 0);
+        if let Some(op) = resource.find_child_mut(is_open) {
+            op.set_attr("operation", "start");
+            op.set_attr("operation_key", key);
+        }
+    }
+}
+
+fn keep_stopped(input: &mut Element, connection: &str) {
+    let resources = input.at_mut(&["configuration", "resources"]);
+    let Some(primitive) =
+        resources.and_then(|all| all.find_child_mut(|r| r.id() == Some(connection)))
+    else {
+        return;
+    };
+    let sets = primitive.children_mut().filter(|set| set.name() == "meta_attributes");
+    sets.for_each(|set| set.retain(|pair| pair.attr("name") != Some("target-role")));
+    add_meta(primitive, "target-role", "Stopped");
+}
+
+/// The remote or guest node on which an action takes place.
+pub(super) fn node_of<'a>(cx: &Context, action: &'a Action) -> Option<&'a str> {
+    let node = action.node.as_ref()?;
+    (node.id == node.name && cx.node_named(&node.name).is_none()).then_some(&node.name)
+}
+
+/// The name of the member that executes an action.
+pub(super) fn executor_of(action: &Action) -> Option<&str> {
+    action.router.as_deref().or(action.node.as_ref().map(|node| node.name.as_str()))
+}
+
+fn is_on_connection(action: &Action) -> bool {
+    action.resource.as_ref().is_some_and(|resource| {
+        let (agent, provider) = (&resource.agent, resource.agent.provider.as_deref());
+        remote_state::names_connection(&agent.class, provider.unwrap_or_default(), &agent.kind)
+    })
+}
+
+/// Whether an action has to wait for an operation in progress: one on the connection that it would go through, or one
+/// on the node whose connection it would end.
+pub(super) fn must_wait(
+    cx: &Context,
+    action: &Action,
+    busy_resources: &BTreeSet<String>,
+    busy_nodes: &BTreeSet<String>,
+) -> bool {
+    let ends_link = matches!(action.operation.as_str(), "stop" | "migrate_to")
+        && is_on_connection(action)
+        && action.resource.as_ref().is_some_and(|resource| busy_nodes.contains(&resource.id));
+    action.kind == ActionKind::RscOp
+        && (ends_link || node_of(cx, action).is_some_and(|node| busy_resources.contains(node)))
+}
+
+/// Selects the actions that an older member would misread, if there is such a member and remote nodes are in use. Their
+/// resources then stay as they are.
+pub(super) fn unsupported(cx: &Context) -> Option<impl Fn(&Action) -> bool> {
+    let is_remote = |action: &Action| node_of(cx, action).is_some() || is_on_connection(action);
+    (!cx.supports_remote_nodes() && !are_hidden(cx)).then_some(is_remote)
+}
+
+/// Announces what a pseudo action means for remote nodes.
+pub(super) fn announce(cx: &Context, action: &Action, out: &mut Outbox) {
+    let is_fencing = action.operation == "stonith" && action.meta("stonith_action") != Some("on");
+    let fenced = node_of(cx, action).filter(|_| is_fencing).map(|guest| (guest, Kind::GuestFenced));
+    let maintenance = action.maintenance.iter().map(|(node, is_on)| {
+        (node.as_str(), if *is_on { Kind::MaintenanceOn } else { Kind::MaintenanceOff })
+    });
+    for (node, kind) in fenced.into_iter().chain(maintenance).filter(|_| cx.supports_remote_nodes())
+    {
+        out.send(Body::Remote(RemoteChange {
+            node: node.into(),
+            kind: kind.into(),
+            ring: cx.wire_ring(),
+            time_s: cx.now.wall_ms / 1000,
+            ..RemoteChange::default()
+        }));
+    }
+}

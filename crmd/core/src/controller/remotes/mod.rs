@@ -1,0 +1,413 @@
+//! Remote and guest nodes: the connections that this member holds, and the operations of their connection resources.
+//!
+//! The status names one holder per node (`records.rs`), and only that member's link carries orders (`link.rs`). A link
+//! that the status does not confirm is closed. When a link ends, its pending operations get no result: the node is
+//! either fenced or probed again. `docs/design/remote.md` has the design.
+
+mod link;
+mod probes;
+mod records;
+mod settings;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crm_lrm::operation::{ExecutionStatus, ExitCode};
+use crm_messaging::proto::peer::envelope::Body;
+use crm_messaging::proto::peer::remote_change::Kind;
+use crm_messaging::proto::peer::{
+    AttributeChange, Failure as Reported, Order, RemoteChange, Result as OpResult,
+};
+use crm_remote::link::{Command, Event, Failure};
+
+use super::cib::remote_state::{self, Host, Phase};
+use super::context::Context;
+use super::execution::orders::{cancelled_operation, service_of};
+use super::history::{self, TransitionKey};
+use super::outbox::Outbox;
+use super::replica::Chain;
+use super::status::Standing;
+use link::{Link, Stage, announce, command, done};
+pub use records::{on_change, on_fenced, release_forgotten};
+
+/// The links of this member.
+#[derive(Debug, Default)]
+pub struct Remotes {
+    /// By node.
+    links: BTreeMap<String, Link>,
+    probes: probes::Probes,
+    last_link: u64,
+    /// The configuration with which the links were last compared; none if the status has changed since.
+    compared: Option<Chain>,
+}
+
+impl Remotes {
+    pub fn wake_at(&self) -> Option<Duration> {
+        let migrations = self.links.values().filter_map(|link| link.migrates_until);
+        migrations.chain(self.probes.wake_at()).min()
+    }
+
+    pub fn warnings(&self, cx: &Context) -> Vec<String> {
+        let unfenced = remote_state::all(cx.document()).filter_map(|state| {
+            let error = state.0.attr("fence-trouble")?;
+            Some(crm_core::trouble::Kind::CannotBeFenced.text(&[state.name(), error]))
+        });
+        unfenced.chain(self.probes.warnings()).collect()
+    }
+
+    /// The status has changed in a way that may concern links or probes.
+    pub fn invalidate(&mut self) {
+        self.compared = None;
+    }
+
+    /// Executes an order for a connection, or for a resource on a remote node.
+    pub fn execute(&mut self, cx: &Context, order: Order, out: &mut Outbox) {
+        if order.remote.is_empty() {
+            return self.operate_connection(cx, order, out);
+        }
+        // Otherwise the end of the link, or a new connection, is about to be announced. Either voids the order.
+        if let Some(link) = self.links.get_mut(&order.remote)
+            && matches!(link.stage, Stage::Up)
+        {
+            link.execute(cx, order, out);
+        }
+    }
+
+    fn operate_connection(&mut self, cx: &Context, order: Order, out: &mut Outbox) {
+        let node = order.resource.clone();
+        let mut result = done(cx, &order);
+        let mut link = self.links.get_mut(&node).filter(|link| link.is_started());
+        if let Some(link) = link.as_mut().filter(|_| history::ends_recurring(&order)) {
+            link.monitor = None;
+        }
+        match (order.operation.as_str(), link) {
+            ("start" | "migrate_from", None) => return self.begin(cx, order, out),
+            ("monitor", None) => result.rc = ExitCode::NOT_RUNNING.0,
+            ("monitor", Some(link)) if order.interval_ms > 0 => link.monitor = Some(order),
+            ("migrate_to", Some(link)) => link.expects_takeover = true,
+            ("stop", _) => match self.close(&node, out) {
+                Some(link) if link.expects_takeover => {
+                    out.send(released(cx, &node, "no other member has taken it over"));
+                }
+                Some(_) => out.send(announce(cx, &node, Kind::Stopped, |_| {})),
+                None => {}
+            },
+            (operation @ ("cancel" | "delete"), link) => {
+                let key = cancelled_operation(&order).2;
+                if let Some(link) = link {
+                    link.monitor.take_if(|m| operation == "delete" || m.operation_key == key);
+                }
+                result.operation_key = key;
+            }
+            _ => {}
+        }
+        out.send(Body::Result(result));
+    }
+
+    /// Begins a start or a `migrate_from`.
+    fn begin(&mut self, cx: &Context, order: Order, out: &mut Outbox) {
+        let node = order.resource.clone();
+        let target = match cx.node_named(&node) {
+            Some(_) => Err(format!("{node} is the name of a cluster member")),
+            None => settings::target(&node, service_of(&order).parameters),
+        };
+        match target {
+            Ok(mut target) => {
+                let transition = TransitionKey::parse(&order.key).map_or(0, |key| key.transition);
+                target.term = (cx.ring().seq, transition);
+                target.timeout = Duration::from_millis(order.timeout_ms);
+                self.probes.stop(&node, out);
+                self.close(&node, out);
+                self.links.insert(node, Link::new(target, order));
+            }
+            Err(why) => {
+                let outcome = (ExecutionStatus::Done, ExitCode::NOT_CONFIGURED);
+                out.send(failed(cx, &order, outcome, why));
+            }
+        }
+    }
+
+    fn close(&mut self, node: &str, out: &mut Outbox) -> Option<Link> {
+        let link = self.links.remove(node)?;
+        command(node, Command::Disconnect, out);
+        Some(link)
+    }
+
+    /// Something has happened on a link or a probe.
+    pub fn on_event(&mut self, cx: &Context, node: &str, id: u64, event: Event, out: &mut Outbox) {
+        let Some(link) = self.links.get_mut(node).filter(|link| link.target.link == id) else {
+            return self.probes.on_event(cx, node, id, event, out);
+        };
+        let state = || remote_state::find(cx.document(), node);
+        let is_in_maintenance = || state().is_some_and(|state| state.is_in_maintenance());
+        match event {
+            Event::Result(result) => link.on_result(cx, *result, out),
+            Event::Connected { uptime } => on_connected(cx, link, uptime, out),
+            Event::Failed { kind, reason } => match &link.stage {
+                Stage::Connecting(order) => {
+                    let outcome = match kind {
+                        Failure::Unreachable => (ExecutionStatus::Timeout, ExitCode::ERROR),
+                        _ => (ExecutionStatus::Error, ExitCode::ERROR),
+                    };
+                    out.send(failed(cx, order, outcome, reason));
+                    self.close(node, out);
+                }
+                Stage::Reconnecting(first) => {
+                    let reason = first.clone();
+                    self.lose(cx, node, reason, out);
+                }
+                _ => {}
+            },
+            // The agent of an interrupted operation may still run, so no probe could be trusted.
+            Event::Lost { reason }
+                if link.container.is_none()
+                    && !link.is_busy()
+                    && !link.expects_takeover
+                    && !is_in_maintenance()
+                    && !remote_state::has_reconnect_interval(&link.target.params) =>
+            {
+                link.target.timeout = link.target.dead_after;
+                link.connect(Stage::Reconnecting(reason), &mut self.last_link, out);
+            }
+            Event::Lost { reason } => self.lose(cx, node, reason, out),
+            Event::Silent => {
+                let time = link.target.dead_after;
+                let reason = format!("it has not answered for {time:?} (remote-failure-timeout)");
+                self.lose(cx, node, reason, out);
+            }
+            Event::NewClient if link.expects_takeover => {}
+            Event::NewClient => self.release(cx, node, "another client has connected to it", out),
+            Event::ShutdownRequested => {
+                let accepted = !is_in_maintenance();
+                link.command(Command::AnswerShutdown { accepted }, out);
+                out.log("membership", node, "", format!("the daemon of {node} asks to stop"));
+                if accepted {
+                    out.send(Body::Attribute(AttributeChange {
+                        node: node.into(),
+                        name: "shutdown".into(),
+                        value: Some((cx.now.wall_ms / 1000).to_string()),
+                        ..AttributeChange::default()
+                    }));
+                }
+            }
+            Event::WatchdogChecked(value) => {
+                out.send(announce(cx, node, Kind::Watchdog, |change| change.watchdog = value));
+            }
+        }
+    }
+
+    /// Reports the failure of a connection, with or without a monitor. In maintenance it only counts as stopped.
+    fn lose(&mut self, cx: &Context, node: &str, reason: String, out: &mut Outbox) {
+        if remote_state::find(cx.document(), node).is_some_and(|s| s.is_in_maintenance()) {
+            return self.release(cx, node, &reason, out);
+        }
+        let Some(link) = self.close(node, out) else { return };
+        out.send(match &link.monitor {
+            Some(order) => {
+                failed(cx, order, (ExecutionStatus::Error, ExitCode::ERROR), reason.clone())
+            }
+            None => Body::Failure(Reported {
+                resource: node.into(),
+                node: cx.local_name(),
+                reason: reason.clone(),
+                time_s: cx.now.wall_ms / 1000,
+                ..Reported::default()
+            }),
+        });
+        out.send(announce(cx, node, Kind::Lost, |change| change.reason = reason));
+    }
+
+    /// Gives a connection up without blaming the node.
+    fn release(&mut self, cx: &Context, node: &str, reason: &str, out: &mut Outbox) {
+        let Some(link) = self.close(node, out) else { return };
+        match link.stage {
+            Stage::Deferred(order) | Stage::Connecting(order) => {
+                out.send(Body::Result(OpResult { operation: "stop".into(), ..done(cx, &order) }));
+            }
+            _ => out.send(released(cx, node, reason)),
+        }
+    }
+
+    /// A change of a node's state has been applied.
+    pub fn on_recorded(&mut self, is_own: bool, change: &RemoteChange) {
+        self.invalidate();
+        if is_own
+            && matches!(change.kind(), Kind::Connected | Kind::Moved)
+            && let Some(link) = self.links.get_mut(&change.node)
+            && matches!(link.stage, Stage::Announced)
+        {
+            link.stage = Stage::Up;
+        }
+    }
+
+    /// The history of a resource was erased, which ends its recurring operations.
+    pub fn on_erased(&mut self, cx: &Context, host: &Host, resource: &str, out: &mut Outbox) {
+        match host {
+            Host::Remote(node) => {
+                if let Some(link) =
+                    self.links.get_mut(node).filter(|l| matches!(l.stage, Stage::Up))
+                {
+                    link.cancel_recurring(resource, out);
+                }
+            }
+            Host::Member(member) if *member == cx.local() => {
+                self.links.get_mut(resource).into_iter().for_each(|link| link.monitor = None);
+            }
+            Host::Member(_) => {}
+        }
+    }
+
+    /// An order for any node has been delivered. A guest pauses while it is migrated, which is no failure.
+    pub fn on_order(&mut self, cx: &Context, order: &Order) {
+        if remote_state::is_connection(order.agent.as_ref()) {
+            self.invalidate();
+        } else if order.operation == "migrate_to" {
+            let until = cx.now.mono + Duration::from_millis(order.timeout_ms);
+            let guests = self.links.values_mut();
+            for link in guests.filter(|link| link.container.as_ref() == Some(&order.resource)) {
+                (link.migrates_until, self.compared) = (Some(until), None);
+            }
+        }
+    }
+
+    /// The cluster waits for a node's watchdog, which resets it only while it has no connection.
+    pub fn on_watchdog_order(&mut self, cx: &Context, node: &str, out: &mut Outbox) {
+        if self.links.get(node).is_some_and(Link::is_started) {
+            self.lose(cx, node, "it is to be reset by its watchdog".into(), out);
+        }
+    }
+
+    /// Brings the links in line with the status, and starts the connections and probes that are due.
+    pub fn advance(
+        &mut self,
+        cx: &Context,
+        is_being_fenced: impl Fn(&str) -> bool,
+        out: &mut Outbox,
+    ) {
+        for link in self.links.values_mut() {
+            if link.migrates_until.take_if(|until| cx.now.mono >= *until).is_some() {
+                self.compared = None;
+            }
+        }
+        if cx.is_in_sync() {
+            let chain = cx.replica().chain();
+            if self.compared.replace(chain) != Some(chain) {
+                self.follow_status(cx, out);
+            }
+            for (node, link) in &mut self.links {
+                // The record of that fencing would erase the history of whatever has been started since.
+                if let Stage::Deferred(order) = &link.stage
+                    && !is_being_fenced(node)
+                {
+                    let (stage, container) =
+                        (Stage::Connecting(order.clone()), link.container.as_deref());
+                    link.target.dead_after = settings::failure_timeout(cx, node, container);
+                    link.target.watchdog = settings::watchdog(cx, node, container);
+                    link.connect(stage, &mut self.last_link, out);
+                }
+            }
+        }
+        self.probes.start_due(cx, &mut self.last_link, out);
+    }
+
+    fn follow_status(&mut self, cx: &Context, out: &mut Outbox) {
+        let (local, may_hold) = (cx.local_name(), may_hold_connections(cx));
+        self.probes.follow_status(cx, cx.supports_remote_nodes() && cx.may_act(), out);
+        if !cx.supports_remote_nodes() {
+            // An older member would misread every message about them. They are released when it has left or is upgraded.
+            let nodes: Vec<String> = self.links.keys().cloned().collect();
+            return nodes.iter().for_each(|node| _ = self.close(node, out));
+        }
+        let states: BTreeMap<&str, _> =
+            remote_state::all(cx.document()).map(|state| (state.name(), state)).collect();
+        for (node, state) in &states {
+            // If the end of the link has been announced already, this is ignored.
+            if state.holder() == Some(&local) && !self.links.contains_key(*node) {
+                out.send(released(cx, node, "its holder has no link to it"));
+            }
+        }
+        for node in self.links.keys().cloned().collect::<Vec<_>>() {
+            let Some(link) = self.links.get_mut(&node) else { continue };
+            let state = states.get(node.as_str());
+            let is_confirmed = state.is_some_and(|state| state.holder() == Some(&local));
+            if !may_hold && link.container.is_none() {
+                self.release(cx, &node, &format!("{local} has no quorum"), out);
+            } else if matches!(link.stage, Stage::Up | Stage::Reconnecting(_)) && !is_confirmed {
+                // After a takeover the plan stops the connection here, and fencing has recorded that already.
+                let is_fenced = state.is_some_and(|state| state.phase() == Phase::Fenced);
+                if !link.expects_takeover && !is_fenced {
+                    out.send(superseded(cx, &node));
+                }
+                self.close(&node, out);
+            } else if matches!(link.stage, Stage::Up) {
+                follow_settings(cx, link, out);
+            }
+        }
+    }
+}
+
+/// Whether no other partition can be taking over this one's remote nodes. Guests stay with their hosts in any case.
+fn may_hold_connections(cx: &Context) -> bool {
+    let is_harmless = |node: &_| cx.is_member(*node) || cx.standing(*node) == Some(Standing::Left);
+    cx.may_act() || cx.ignores_quorum() || cx.nodes().keys().all(is_harmless)
+}
+
+fn on_connected(cx: &Context, link: &mut Link, uptime: Option<Duration>, out: &mut Outbox) {
+    let order = match std::mem::replace(&mut link.stage, Stage::Announced) {
+        Stage::Connecting(order) => Some(order),
+        _ => None,
+    };
+    let has_moved = order.as_ref().is_some_and(|order| order.operation == "migrate_from");
+    let kind = if has_moved { Kind::Moved } else { Kind::Connected };
+    out.send(announce(cx, &link.target.node, kind, |change| {
+        change.container = link.container.clone().unwrap_or_default();
+        change.watchdog = link.target.watchdog.clone().unwrap_or_default();
+        // A daemon that is back within moments has restarted without its host, whose attributes still hold.
+        change.uptime_s = uptime.filter(|_| order.is_some()).map(|uptime| uptime.as_secs());
+    }));
+    if let Some(order) = order {
+        out.send(Body::Result(done(cx, &order)));
+    }
+}
+
+/// Passes changed settings to a link that is up.
+fn follow_settings(cx: &Context, link: &mut Link, out: &mut Outbox) {
+    let (node, container) = (&link.target.node, link.container.as_deref());
+    let migration = link.migrates_until.map(|until| until.saturating_sub(cx.now.mono));
+    let dead_after =
+        settings::failure_timeout(cx, node, container).max(migration.unwrap_or_default());
+    let watchdog = settings::watchdog(cx, node, container);
+    if std::mem::replace(&mut link.target.dead_after, dead_after) != dead_after {
+        link.command(Command::DeadAfter(dead_after), out);
+    }
+    if let Some(value) = watchdog.filter(|value| link.target.watchdog.as_ref() != Some(value)) {
+        link.target.watchdog = Some(value.clone());
+        link.command(Command::CheckWatchdog(value), out);
+    }
+}
+
+fn released(cx: &Context, node: &str, reason: &str) -> Body {
+    announce(cx, node, Kind::Released, |change| change.reason = reason.into())
+}
+
+/// Has a connection probed on this member, whose history may still show it as running.
+fn superseded(cx: &Context, node: &str) -> Body {
+    Body::Forget(crm_messaging::proto::peer::Forget {
+        resource: node.into(),
+        node: cx.local_name(),
+        history_only: true,
+        ..Default::default()
+    })
+}
+
+fn failed(
+    cx: &Context,
+    order: &Order,
+    (status, exit): (ExecutionStatus, ExitCode),
+    exit_reason: String,
+) -> Body {
+    Body::Result(OpResult { status: status as i32, rc: exit.0, exit_reason, ..done(cx, order) })
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,243 @@
+//! What every member writes into the status when the state of a remote node changes.
+
+use crm_core::cib::Element;
+use crm_messaging::group::NodeId;
+use crm_messaging::proto::peer::remote_change::Kind;
+use crm_messaging::proto::peer::{Forget, RemoteChange};
+
+use crate::controller::cib::remote_state::{
+    self, AWAITED, CONNECTED_AT, CONTAINER, HOLDER, Host, MAINTENANCE, Phase, RemoteState,
+    WATCHDOG, set_phase, state_mut,
+};
+use crate::controller::context::StatusWriter;
+use crate::controller::events::Change;
+use crate::controller::outbox::Outbox;
+use crate::controller::{alerts, history, status};
+
+/// The inaccuracy that is tolerated between a daemon's uptime and the clocks of two members.
+const CLOCK_SLACK_S: u64 = 2;
+
+/// Applies a delivered change.
+pub fn on_change(cx: &mut StatusWriter<'_>, from: NodeId, change: &RemoteChange, out: &mut Outbox) {
+    let (name, sender) = (change.node.as_str(), cx.name_of(from));
+    if !cx.supports_remote_nodes() || cx.node_named(name).is_some() {
+        return;
+    }
+    let state = remote_state::find(cx.document(), name);
+    let is_up = state.is_some_and(|state| state.phase() == Phase::Up);
+    let is_holder = state.and_then(RemoteState::holder) == Some(&sender);
+    let is_coordinator = state.is_some() && cx.is_from_coordinator(from, change.ring.as_ref());
+    match change.kind() {
+        Kind::Moved if is_up => moved(cx, &sender, change, out),
+        Kind::Connected | Kind::Moved => connected(cx, &sender, change, out),
+        Kind::Stopped if is_holder => stopped(cx, name, out),
+        Kind::Released if is_holder => release(cx, name, &change.reason, change.time_s, out),
+        Kind::Lost if is_holder => lost(cx, name, &change.reason, out),
+        Kind::Reachable if may_reconnect(cx.document(), name) => reachable(cx, from, name, out),
+        Kind::Watchdog if is_holder => {
+            cx.update(|cib| state_mut(cib, name).set_attr(WATCHDOG, &change.watchdog));
+        }
+        Kind::GuestFenced if is_coordinator => on_fenced(cx, name, change.time_s, out),
+        kind @ (Kind::MaintenanceOn | Kind::MaintenanceOff) if is_coordinator => {
+            let value = if kind == Kind::MaintenanceOn { "1" } else { "0" };
+            cx.update(|cib| state_mut(cib, name).set_attr(MAINTENANCE, value));
+        }
+        _ => {}
+    }
+}
+
+/// Whether an offline node is connected again as soon as it answers. One that has to be fenced first is not.
+pub(super) fn may_reconnect(cib: &Element, name: &str) -> bool {
+    remote_state::is_accounted_for(cib, name)
+        || (remote_state::phase(cib, name) != Phase::Up
+            && !status::property_is_on(cib, "stonith-enabled", true))
+}
+
+fn set_up<'a>(cib: &'a mut Element, holder: &str, change: &RemoteChange) -> &'a mut Element {
+    let state = set_phase(cib, &change.node, Phase::Up);
+    state.set_attr(HOLDER, holder);
+    state.set_attr("node_fenced", "0");
+    state.set_attr(CONNECTED_AT, change.time_s.to_string());
+    state.set_attr(WATCHDOG, &change.watchdog);
+    match change.container.as_str() {
+        "" => _ = state.remove_attr(CONTAINER),
+        container => state.set_attr(CONTAINER, container),
+    }
+    state.remove_attr(AWAITED);
+    state.remove_attr("fence-trouble");
+    state
+}
+
+/// An earlier holder may have given orders of which this partition knows nothing, so everything is probed. Transient
+/// attributes stay unless the node has failed or its daemon has restarted.
+fn connected(cx: &mut StatusWriter<'_>, holder: &str, change: &RemoteChange, out: &mut Outbox) {
+    let name = change.node.as_str();
+    let before = remote_state::find(cx.document(), name).map(|state| state.0.clone());
+    let since = before.as_ref().and_then(|state| state.attr(CONNECTED_AT)?.parse::<u64>().ok());
+    let has_restarted = change.uptime_s.zip(since).is_some_and(|(uptime, since)| {
+        change.time_s.saturating_sub(uptime) > since.saturating_add(CLOCK_SLACK_S)
+    });
+    let phase = remote_state::phase(cx.document(), name);
+    let drops_attributes =
+        phase == Phase::Lost || (matches!(phase, Phase::Up | Phase::Released) && has_restarted);
+    let had_history = history::resources(cx.document(), name).next().is_some();
+    let is_leaving = status::is_shutting_down(cx.document(), name);
+    cx.update(|cib| {
+        let state = set_up(cib, holder, change);
+        erase_history(state);
+        state.retain(|part| !drops_attributes || part.name() != "transient_attributes");
+        if is_leaving {
+            status::set_transient(cib, name, "shutdown", None);
+        }
+    });
+    if phase != Phase::Up {
+        alerts::remote_node(cx, name, "member", out);
+    }
+    out.log("membership", name, "", format!("remote node {name} is connected through {holder}"));
+    out.changed(Change::LinkEnded { node: name.into() });
+    out.changed(Change::Connected { node: name.into() });
+    if had_history || drops_attributes || is_leaving {
+        out.replan(format!("{name} has been connected again"));
+    }
+}
+
+/// Erases the operation history, except for the resources that `shutdown-lock` keeps for the node.
+fn erase_history(state: &mut Element) {
+    if let Some(resources) = state.at_mut(&["lrm", "lrm_resources"]) {
+        resources.retain(|resource| resource.attr("shutdown-lock").is_some());
+        resources.children_mut().for_each(|resource| resource.retain(|_| false));
+    }
+}
+
+/// The new holder has cancelled the recurring operations, and will not learn the results of pending ones.
+fn moved(cx: &mut StatusWriter<'_>, holder: &str, change: &RemoteChange, out: &mut Outbox) {
+    let name = change.node.as_str();
+    let unknown: Vec<String> = history::pending(cx.document(), name)
+        .filter(|(_, op)| history::is_pending_once(op))
+        .map(|(resource, _)| resource.to_string())
+        .collect();
+    cx.update(|cib| {
+        set_up(cib, holder, change);
+        history::forget_all_recurring(cib, name);
+        unknown.iter().for_each(|resource| _ = history::forget_resource(cib, name, resource));
+    });
+    out.log("membership", name, "", format!("the connection to {name} has moved to {holder}"));
+    out.changed(Change::LinkEnded { node: name.into() });
+    if !unknown.is_empty() {
+        out.replan(format!("the connection to {name} has moved during an operation"));
+    }
+}
+
+fn stopped(cx: &mut StatusWriter<'_>, name: &str, out: &mut Outbox) {
+    let is_leaving = status::is_shutting_down(cx.document(), name);
+    let is_busy = history::pending(cx.document(), name).any(|(_, op)| history::is_pending_once(op));
+    cx.update(|cib| {
+        let state = set_phase(cib, name, if is_busy { Phase::Released } else { Phase::Stopped });
+        state.retain(|part| part.name() != "transient_attributes");
+        if is_leaving {
+            state.set_attr(AWAITED, "true");
+        }
+    });
+    alerts::remote_node(cx, name, "lost", out);
+    out.log("membership", name, "", format!("remote node {name} is disconnected"));
+    out.changed(Change::LinkEnded { node: name.into() });
+}
+
+/// The scheduler starts the connection again, and fences the node only if that fails. It would restart a guest that has
+/// active resources and no connection, so a guest's history is erased instead.
+fn release(cx: &mut StatusWriter<'_>, name: &str, reason: &str, time_s: u64, out: &mut Outbox) {
+    let Some(state) = remote_state::find(cx.document(), name) else { return };
+    let (holder, is_guest) = (state.holder().map(str::to_string), state.container().is_some());
+    let mut stopped_on = Vec::new();
+    cx.update(|cib| {
+        let state = set_phase(cib, name, Phase::Released);
+        if is_guest {
+            erase_history(state);
+        }
+        let is_holder = |member: &str| holder.as_deref() == Some(member);
+        stopped_on = remote_state::record_stop(cib, name, is_holder, time_s);
+    });
+    let text = format!("the connection to {name} was closed: {reason}");
+    out.log("membership", name, "", text.clone());
+    end_monitors(name, stopped_on, out);
+    out.changed(Change::LinkEnded { node: name.into() });
+    out.replan(text);
+}
+
+fn end_monitors(connection: &str, members: Vec<NodeId>, out: &mut Outbox) {
+    for member in members {
+        let reason = format!("the connection to {connection} has ended");
+        let (node, resource) = (Host::Member(member), connection.to_string());
+        out.changed(Change::RecurringEnded { node, resource, reason });
+    }
+}
+
+fn lost(cx: &mut StatusWriter<'_>, name: &str, reason: &str, out: &mut Outbox) {
+    cx.update(|cib| set_phase(cib, name, Phase::Lost).set_attr(AWAITED, "true"));
+    alerts::remote_node(cx, name, "lost", out);
+    let text = format!("remote node {name} is lost: {reason}");
+    out.log_failure("membership", name, "", text.clone());
+    out.changed(Change::LinkEnded { node: name.into() });
+    out.replan(text);
+}
+
+/// Lets the scheduler start the connection again, also on the member that has reached the node.
+fn reachable(cx: &mut StatusWriter<'_>, from: NodeId, name: &str, out: &mut Outbox) {
+    let has_state = remote_state::find(cx.document(), name).is_some();
+    let starts = Forget { operation: "start".into(), ..Forget::default() };
+    let is_changed = cx.update(|cib| {
+        if has_state {
+            state_mut(cib, name).remove_attr(AWAITED);
+        }
+        history::forget_counts(cib, from, &starts, name);
+        history::forget_last_failure(cib, from, name, "start", None);
+    });
+    if is_changed {
+        let text = format!("remote node {name} answers {} again", cx.name_of(from));
+        out.log("membership", name, "", text.clone());
+        out.replan(text);
+    }
+}
+
+/// A remote node has been fenced, or a guest stopped. Its connection has ended with it, whether or not the holder has
+/// noticed; the scheduler would otherwise fence it a second time.
+pub fn on_fenced(cx: &mut StatusWriter<'_>, name: &str, time_s: u64, out: &mut Outbox) {
+    let before = remote_state::find(cx.document(), name);
+    let is_guest = before.is_some_and(|state| state.container().is_some());
+    let was_seen = before.is_some_and(|state| state.0.attr(HOLDER).is_some());
+    let was_up = before.is_some_and(|state| state.phase() == Phase::Up);
+    let mut stopped_on = Vec::new();
+    cx.update(|cib| {
+        let state = set_phase(cib, name, Phase::Fenced);
+        state.retain(|part| !matches!(part.name(), "lrm" | "transient_attributes"));
+        if !is_guest {
+            state.set_attr("node_fenced", time_s.max(1).to_string());
+        }
+        // A node that no member has reached yet may be reachable from one that has not tried.
+        if was_seen {
+            state.set_attr(AWAITED, "true");
+        }
+        stopped_on = remote_state::record_stop(cib, name, |_| true, time_s);
+    });
+    if was_up {
+        alerts::remote_node(cx, name, "lost", out);
+    }
+    end_monitors(name, stopped_on, out);
+    out.changed(Change::LinkEnded { node: name.into() });
+}
+
+/// The members are in sync. A holder without a history of its connection has a new daemon, which has no link.
+pub fn release_forgotten(cx: &mut StatusWriter<'_>, out: &mut Outbox) {
+    let is_forgotten = |state: &RemoteState<'_>| {
+        state.holder().is_some_and(|holder| {
+            let mut known = remote_state::histories(cx.document(), state.name());
+            cx.is_member_named(holder) && !known.any(|(_, member, _)| member == holder)
+        })
+    };
+    let states = remote_state::all(cx.document()).filter(|_| cx.supports_remote_nodes());
+    let names: Vec<String> = states.filter(is_forgotten).map(|s| s.name().to_string()).collect();
+    for name in names {
+        // No stop is recorded without a history, so no time is needed.
+        release(cx, &name, "the daemon that held it has restarted", 0, out);
+    }
+}

@@ -1,0 +1,61 @@
+//! What the configuration says about a link.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crm_core::cib::Element;
+use crm_core::scalar::milliseconds;
+use crm_remote::link::{DEFAULT_PORT, Target};
+
+use crate::controller::cib::remote_state;
+use crate::controller::context::Context;
+use crate::controller::watchdogs;
+
+/// The cluster property and the meta attribute with the time after which a silent node counts as lost.
+const FAILURE_TIMEOUT: &str = "remote-failure-timeout";
+const DEFAULT_FAILURE_TIMEOUT: Duration = Duration::from_secs(3);
+const MIN_FAILURE_TIMEOUT: Duration = Duration::from_millis(300);
+const MAX_FAILURE_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
+/// The value of `stonith-watchdog-timeout` for a node that is not fenced by its watchdog.
+const NO_WATCHDOG: &str = "0";
+
+/// The address of a node, from the parameters of its connection.
+pub(super) fn target(node: &str, params: BTreeMap<String, String>) -> Result<Target, String> {
+    let given = |name: &str| params.get(name).map(|value| value.trim()).filter(|v| !v.is_empty());
+    let port = match given("port") {
+        None => DEFAULT_PORT,
+        Some(text) => text.parse().ok().filter(|port| *port > 0).ok_or_else(|| {
+            format!("the port of {node} must be a number from 1 to 65535, not '{text}'")
+        })?,
+    };
+    let server = given("addr").or_else(|| given("server")).unwrap_or(node).to_string();
+    Ok(Target { node: node.into(), server, port, params, ..Target::default() })
+}
+
+/// How long a node may be silent. A guest takes the meta attribute from the resource that runs it, or from its bundle.
+pub(super) fn failure_timeout(cx: &Context, node: &str, container: Option<&str>) -> Duration {
+    let id = Some(container.unwrap_or(node));
+    let bundle = node.rsplit_once('-').map(|(bundle, _)| bundle);
+    let defines = |resource: &&Element| match resource.name() {
+        "bundle" => container.is_some() && resource.id() == bundle,
+        _ => resource.id() == id,
+    };
+    let resources = cx.document().at(&["configuration", "resources"]);
+    let tops = || resources.into_iter().flat_map(Element::children);
+    let groups = tops().filter(|top| top.name() == "group");
+    let resource = tops().chain(groups.flat_map(Element::children));
+    let sets = resource.filter(defines).flat_map(|found| found.children_named("meta_attributes"));
+    let mut pairs = sets.flat_map(Element::children);
+    let own = pairs.find(|pair| pair.attr("name") == Some(FAILURE_TIMEOUT));
+    let text = own.and_then(|pair| pair.attr("value")).or_else(|| cx.property(FAILURE_TIMEOUT));
+    let configured = text.and_then(milliseconds).filter(|ms| *ms > 0).map(Duration::from_millis);
+    configured.unwrap_or(DEFAULT_FAILURE_TIMEOUT).clamp(MIN_FAILURE_TIMEOUT, MAX_FAILURE_TIMEOUT)
+}
+
+/// The value of `stonith-watchdog-timeout` that a node has to accept; none for a guest, which is fenced by a stop.
+pub(super) fn watchdog(cx: &Context, node: &str, container: Option<&str>) -> Option<String> {
+    let is_left_alone =
+        || remote_state::find(cx.document(), node).is_some_and(|state| state.is_in_maintenance());
+    let wanted = || watchdogs::timeout_for_remote(cx, node).filter(|_| !is_left_alone());
+    container.is_none().then(|| wanted().unwrap_or(NO_WATCHDOG).to_string())
+}

@@ -1,0 +1,190 @@
+mod cluster;
+
+use crm_api::proto::{AttributeUpdate, CleanupRequest, FenceRequest};
+
+use super::*;
+use crate::controller::testing::view;
+use crate::controller::{Request, status};
+use cluster::Cluster;
+
+const REMOTE: &str = "<primitive id='r1' class='ocf' provider='pacemaker' type='remote'/>";
+const WEB: &str = "<primitive id='web' class='ocf' provider='heartbeat' type='Dummy'><operations>\
+                   <op id='m' name='monitor' interval='10s'/></operations></primitive>";
+const GUEST: &str = "<primitive id='vm' class='ocf' provider='heartbeat' type='VirtualDomain'>\
+                     <meta_attributes id='vm-meta'><nvpair id='g' name='remote-node' value='g1'/>\
+                     <nvpair id='a' name='allow-migrate' value='true'/></meta_attributes></primitive>";
+const NOTHING: [&str; 0] = [];
+
+fn prefer(all: &[(&str, &str, i32)]) -> String {
+    let location = |(rsc, node, score): &(&str, &str, i32)| {
+        format!("<rsc_location id='{rsc}-{node}' rsc='{rsc}' node='{node}' score='{score}'/>")
+    };
+    all.iter().map(location).collect()
+}
+
+/// `holder` is the first choice for the connection and n2 the second; web prefers r1, and then n2.
+fn unsettled(holder: &str, properties: &str) -> Cluster {
+    let places = [("r1", holder, 100), ("r1", "n2", 50), ("web", "r1", 100), ("web", "n2", 50)];
+    Cluster::new(&format!("{REMOTE}{WEB}"), &prefer(&places), properties)
+}
+
+fn usual(holder: &str) -> Cluster {
+    let mut cluster = unsettled(holder, "");
+    assert_eq!(cluster.settle(), [&format!("{holder} connects r1"), "r1 start web"]);
+    cluster
+}
+
+fn guest() -> Cluster {
+    let places = [("vm", "n3", 100), ("vm", "n2", 50), ("web", "g1", 100)];
+    let mut cluster = Cluster::new(&format!("{GUEST}{WEB}"), &prefer(&places), "");
+    cluster.settle();
+    assert!(cluster.running.contains(&("g1".into(), "web".into())));
+    cluster
+}
+
+fn set(cluster: &mut Cluster, node: &str, name: &str, value: &str) {
+    cluster.request(Request::UpdateAttribute(AttributeUpdate {
+        node: node.into(),
+        name: name.into(),
+        value: Some(value.into()),
+        transient: true,
+        ..AttributeUpdate::default()
+    }));
+}
+
+#[test]
+fn a_service_that_runs_there_already_is_found_before_it_starts_elsewhere() {
+    let places = [("r1", "n1", 100), ("web", "n2", 100)];
+    let mut cluster = Cluster::new(&format!("{REMOTE}{WEB}"), &prefer(&places), "");
+    cluster.running.insert(("r1".into(), "web".into()));
+    assert_eq!(cluster.settle(), ["n1 connects r1", "r1 stop web", "n2 start web"]);
+}
+
+#[test]
+fn a_silent_node_is_fenced_once_and_returns_without_a_cleanup() {
+    let mut cluster = usual("n1");
+    cluster.failing.insert("r1".into(), Failure::Unreachable);
+    cluster.event(1, "r1", Event::Silent);
+    assert_eq!(cluster.settle(), ["fence r1", "n2 start web"]);
+    assert!(cluster.members[&1].state_reply().idle);
+    cluster.failing.clear();
+    assert_eq!(cluster.settle(), ["n1 connects r1", "n2 stop web", "r1 start web"]);
+}
+
+#[test]
+fn a_daemon_that_restarts_at_once_is_not_fenced_unless_it_was_running_an_agent() {
+    let mut cluster = usual("n1");
+    cluster.event(1, "r1", Event::Lost { reason: "closed".into() });
+    assert_eq!(cluster.settle(), ["n1 connects r1"]);
+    assert_eq!(cluster.monitors, ["web through n1", "web through n1"]);
+    cluster.hanging.insert("r1 stop web".into());
+    set(&mut cluster, "r1", "standby", "on");
+    assert_eq!(cluster.settle(), ["r1 stop web"]);
+    cluster.failing.insert("r1".into(), Failure::Unreachable);
+    cluster.event(1, "r1", Event::Lost { reason: "closed".into() });
+    assert_eq!(cluster.settle(), ["fence r1", "n2 start web"]);
+}
+
+#[test]
+fn a_wrong_key_gets_a_node_fenced_only_if_nothing_is_known_of_it() {
+    let mut unknown = unsettled("n1", "");
+    unknown.failing.insert("r1".into(), Failure::Credentials);
+    assert_eq!(unknown.settle().iter().filter(|line| *line == "fence r1").count(), 1);
+
+    let mut trusted = unsettled("n1", "<nvpair id='s' name='startup-fencing' value='false'/>");
+    trusted.failing.insert("r1".into(), Failure::Credentials);
+    assert!(!trusted.settle().contains(&"fence r1".to_string()));
+    trusted.failing.clear();
+    assert!([trusted.settle(), trusted.settle()].concat().contains(&"r1 start web".to_string()));
+
+    let mut cluster = usual("n1");
+    cluster.failing.insert("r1".into(), Failure::Credentials);
+    cluster.event(1, "r1", Event::ShutdownRequested);
+    assert_eq!(cluster.settle(), ["r1 stop web", "n2 start web"]);
+    let warnings = cluster.members[&1].state_reply().troubles;
+    assert!(warnings.iter().any(|text| text.contains("r1 stays offline")), "{warnings:?}");
+}
+
+#[test]
+fn a_moved_connection_keeps_services_attributes_and_monitors() {
+    let mut cluster = usual("n3");
+    set(&mut cluster, "r1", "mark", "1");
+    set(&mut cluster, "n3", "standby", "on");
+    assert_eq!(cluster.settle(), ["n2 connects r1"]);
+    assert_eq!(cluster.monitors.last().unwrap(), "web through n2");
+    assert_eq!(status::transient(cluster.cib(), "r1", "mark"), Some("1"));
+    assert_eq!(cluster.links.len(), 1);
+}
+
+#[test]
+fn so_does_one_whose_holder_dies_even_during_an_operation() {
+    let mut cluster = usual("n3");
+    cluster.hanging.insert("r1 stop web".into());
+    set(&mut cluster, "r1", "standby", "on");
+    assert_eq!(cluster.settle(), ["r1 stop web"]);
+    cluster.install(&view(2, 2));
+    assert_eq!(cluster.settle(), ["n2 connects r1", "fence n3", "r1 stop web", "n2 start web"]);
+}
+
+#[test]
+fn a_holder_without_quorum_lets_go_and_touches_nothing() {
+    let mut cluster = usual("n1");
+    cluster.install(&view(2, 1));
+    assert_eq!(cluster.settle(), NOTHING);
+    assert!(cluster.links.is_empty());
+}
+
+#[test]
+fn another_client_causes_a_new_connection_and_no_fencing() {
+    let mut cluster = usual("n1");
+    cluster.event(1, "r1", Event::NewClient);
+    assert_eq!(cluster.settle(), ["n1 connects r1"]);
+}
+
+#[test]
+fn a_client_can_fence_a_remote_node() {
+    let mut cluster = usual("n1");
+    cluster.failing.insert("r1".into(), Failure::Unreachable);
+    cluster.request(Request::Fence(FenceRequest { node: "r1".into(), ..FenceRequest::default() }));
+    assert_eq!(cluster.settle(), ["fence r1", "n2 start web"]);
+}
+
+#[test]
+fn a_new_daemon_on_the_holder_restarts_nothing() {
+    let mut cluster = usual("n3");
+    cluster.restart(3);
+    assert_eq!(cluster.settle(), ["n3 connects r1"]);
+    let mut cluster = guest();
+    cluster.restart(3);
+    assert_eq!(cluster.settle(), ["n3 connects g1"]);
+}
+
+#[test]
+fn a_cleanup_restarts_nothing() {
+    for (mut cluster, resource) in
+        [(usual("n1"), "r1"), (guest(), "vm"), (guest(), "g1"), (guest(), "")]
+    {
+        let resource = resource.to_string();
+        cluster.request(Request::Cleanup(CleanupRequest { resource, ..CleanupRequest::default() }));
+        assert_eq!(cluster.settle(), NOTHING);
+    }
+}
+
+#[test]
+fn a_guest_may_pause_while_it_migrates() {
+    let mut cluster = guest();
+    cluster.hanging.insert("n3 migrate_to vm".into());
+    set(&mut cluster, "n3", "standby", "on");
+    assert_eq!(cluster.settle(), ["n3 migrate_to vm"]);
+    set(&mut cluster, "n1", "reason-to-plan", "1");
+    assert_eq!(cluster.settle(), NOTHING);
+    assert_eq!(remote_state::phase(cluster.cib(), "g1"), Phase::Up);
+    assert!(cluster.links[&(3, "g1".into())].dead_after > Duration::from_secs(10));
+
+    let mut cluster = guest();
+    set(&mut cluster, "n3", "standby", "on");
+    let mut done = cluster.settle();
+    done.sort();
+    assert_eq!(done, ["n2 connects g1", "n2 migrate_from vm", "n3 migrate_to vm", "n3 stop vm"]);
+    assert_eq!(cluster.monitors.last().unwrap(), "web through n2");
+}

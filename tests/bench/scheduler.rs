@@ -1,7 +1,7 @@
 //! What a run of the scheduler costs: `CRM_BIN=target/release/crm cargo bench -p crm-core`.
 //!
 //! Runs our `crm_simulate` and Pacemaker's on the same inputs and prints processor time and peak
-//! memory of both, the ratio, and what was aimed at. Inputs come from the lab's generator and the
+//! memory of both, the ratio, and what was aimed at. Inputs come from `compare/cibs.py` and the
 //! regression suite beside the repository; what is not there is left out, and that is said.
 //! `CRM_BENCH_INPUTS` is a directory to keep generated inputs in. With `--long`, Pacemaker also
 //! runs what takes it minutes.
@@ -167,13 +167,13 @@ impl Bench {
         if Path::new(&path).exists() {
             return Some(path);
         }
-        let script = self.shared.join("lab/scale_cib.py");
+        let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/bench/compare/cibs.py");
         let mut make = Command::new("python3");
         make.arg(&script).args([nodes.to_string(), resources.to_string()]).arg(&path);
         if !history {
             make.arg("--no-history");
         }
-        let made = script.exists() && make.status().is_ok_and(|status| status.success());
+        let made = make.status().is_ok_and(|status| status.success());
         made.then_some(path)
     }
 
@@ -182,13 +182,13 @@ impl Bench {
         let sizes = [
             (5, 100, "-", false),
             (16, 500, "30 times", false),
-            (32, 1000, "100 times, 1/10 of the memory", false),
+            (32, 1000, "200 times, 1/10 of the memory", false),
             (64, 4000, "4 s, 450 MiB", true),
         ];
         let mut growth = [Vec::new(), Vec::new()];
         for (nodes, resources, aim, slow) in sizes {
             let Some(input) = self.input(nodes, resources, true) else {
-                println!("no generated clusters (scale_cib.py or python3 is missing): left out");
+                println!("no generated clusters (python3 is missing): left out");
                 return;
             };
             let times = if slow { 2 } else { 5 };

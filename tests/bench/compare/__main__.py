@@ -1,0 +1,124 @@
+"""Measures crm beside Pacemaker and keepalived, and updates docs/benchmarks.md and its chart.
+
+Run it as root. All hosts are namespaces, and nothing outside a directory in /var/tmp and the repository is changed.
+On Debian it needs:
+
+    apt-get install --no-install-recommends python3 iproute2 nginx keepalived \\
+        corosync pacemaker pacemaker-cli-utils crmsh resource-agents
+
+The exit status is 1 if a benchmark could not be completed. A missed goal is only reported."""
+import argparse
+import json
+import os
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+import time
+from pathlib import Path
+
+sys.dont_write_bytecode = True
+
+import report
+from lab import ENVIRONMENT, HERE, Failure, ip
+from rows import ROWS, Row, Run
+
+REPOSITORY = HERE.parents[2]
+PAGE = REPOSITORY / 'docs/benchmarks.md'
+CHART = REPOSITORY / 'docs/images/benchmarks.svg'
+RESULTS = HERE / 'results.json'
+
+
+def parse() -> argparse.Namespace:
+    listing = 'benchmarks:\n' + ''.join(f'  {row.name:14}{row.title}\n' for row in ROWS)
+    parser = argparse.ArgumentParser(prog='python3 tests/bench/compare', description=__doc__, epilog=listing,
+                                     formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument('crm', type=Path, help='a release build of crm')
+    parser.add_argument('rows', nargs='*', metavar='benchmark', help='default: all; the others keep their results')
+    parser.add_argument('--rounds', type=int, help='default: 1 to 7, depending on the benchmark')
+    parser.add_argument('--without', action='append', default=[], help='leave this out; may be repeated',
+                        choices=['pacemaker', 'keepalived', 'corosync-engine'])
+    parser.add_argument('--print', action='store_true', help='only print the tables, and change no file')
+    options = parser.parse_intermixed_args()
+    for name in set(options.rows) - {row.name for row in ROWS}:
+        parser.error(f'there is no benchmark "{name}"; --help lists them')
+    if options.rounds is not None and options.rounds < 1:
+        parser.error('--rounds must be at least 1')
+    if not options.crm.is_file() or not os.access(options.crm, os.X_OK):
+        parser.error(f'{options.crm} is not an executable; build it with "cargo build --release"')
+    if os.geteuid():
+        parser.error('creating the hosts needs root')
+    return options
+
+
+def versions(crm: Path) -> str:
+    found = []
+    for name, program, option in (('crm', str(crm), '--version'), ('Pacemaker', 'pacemakerd', '--version'),
+                                  ('Corosync', 'corosync', '-v'), ('keepalived', 'keepalived', '--version')):
+        if shutil.which(program, path=ENVIRONMENT['PATH']):
+            output = subprocess.run([program, option], env=ENVIRONMENT, check=False, capture_output=True, text=True)
+            version = re.search(r'\d+(\.\d+)+', output.stdout + output.stderr)
+            found.append(f'{name} {version[0] if version else "(unknown version)"}')
+    return ', '.join(found)
+
+
+def machine() -> str:
+    model = re.search(r'model name\s*: (.*)', Path('/proc/cpuinfo').read_text())
+    kernel = '.'.join(os.uname().release.split('.')[:2])
+    return f'{len(os.sched_getaffinity(0))} cores of {model[1] if model else os.uname().machine}, Linux {kernel}'
+
+
+def measure(row: Row, run: Run) -> report.Result:
+    print(f'{row.name}: {row.title}, in {row.unit}', file=sys.stderr)
+    before = os.getloadavg()[0]
+    samples = {name: [round(value, 4) for value in values] for name, values in row.measure(run).items()}
+    ours_first = dict(sorted(samples.items(), key=lambda item: not item[0].startswith('crm')))
+    return {'samples': ours_first, 'date': time.strftime('%Y-%m-%d', time.gmtime()), 'machine': machine(),
+            'versions': versions(run.crm), 'load': [round(before, 1), round(os.getloadavg()[0], 1)]}
+
+
+def save(new: report.Results) -> None:
+    results: report.Results = (json.loads(RESULTS.read_text()) if RESULTS.exists() else {}) | new
+    PAGE.write_text(report.page(PAGE.read_text(), results))
+    CHART.write_text(report.chart(results))
+    rows = ',\n'.join(f' "{row.name}": {json.dumps(result)}' for row, result in report.measured(results))
+    RESULTS.write_text(f'{{\n{rows}\n}}\n')
+
+
+def main() -> int:
+    options = parse()
+    if os.getpid() != 1:
+        # As the first process of new namespaces, this program takes all hosts with it, however it exits.
+        os.execvp('unshare', ['unshare', '--net', '--pid', '--kill-child', '--mount-proc', sys.executable, *sys.argv])
+    ip('link set lo up')
+    work = Path(tempfile.mkdtemp(prefix='crm-bench-', dir='/var/tmp'))
+    work.chmod(0o755)
+    results: report.Results = {}
+    failed = []
+    for row in ROWS:
+        if options.rows and row.name not in options.rows:
+            continue
+        run = Run(options.crm.resolve(), work, options.rounds or row.rounds, options.without)
+        try:
+            results[row.name] = measure(row, run)
+        except (Failure, OSError, subprocess.CalledProcessError) as error:
+            print(f'error: {row.name}: {error}', file=sys.stderr)
+            failed.append(row.name)
+        except KeyboardInterrupt:
+            shutil.rmtree(work)
+            return 130
+        else:
+            if not options.print:
+                save(results)
+    if results:
+        print(report.tables(results), end='')
+    if failed:
+        print(f'Not measured: {", ".join(failed)}. The logs of the hosts are in {work}.', file=sys.stderr)
+        return 1
+    shutil.rmtree(work)
+    return 0
+
+
+if __name__ == '__main__':
+    sys.exit(main())

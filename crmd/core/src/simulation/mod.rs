@@ -16,6 +16,7 @@ mod predictions;
 mod properties;
 mod recovery;
 mod releases;
+mod remote;
 mod removals;
 mod restarts;
 #[expect(dead_code, reason = "the ring's own tests use more of it")]

@@ -10,6 +10,7 @@ mod guardians;
 mod invariants;
 mod machines;
 mod node_lists;
+mod remotes;
 mod rings;
 mod safety;
 mod saved;
@@ -260,6 +261,7 @@ pub struct World {
     /// How often an operator has confirmed that a node is off.
     confirmations: u64,
     pub safety: safety::Safety,
+    pub remotes: remotes::Remotes,
     pub seen: Coverage,
     /// Everything is told.
     log: bool,
@@ -348,6 +350,7 @@ impl World {
             hanging_stop: None,
             confirmations: 0,
             safety: Default::default(),
+            remotes: Default::default(),
             seen: Coverage::default(),
             log: std::env::var_os("SIM_TRACE").is_some(),
             digest: Digest::from_env(seed),
@@ -559,7 +562,7 @@ impl World {
             // Records for people: nothing that the cluster decides depends on them.
             Effect::KeepInput { .. } => self.seen.note("transitions"),
             Effect::Alert(_) => self.seen.note("alerts"),
-            Effect::Remote { node, .. } => panic!("no scenario has the remote node {node}"),
+            Effect::Remote { node: name, command } => self.command_link(node, name, command),
         }
     }
 
@@ -674,6 +677,7 @@ impl World {
         let end = self.now + ms;
         // How often the parts beside the controllers look at what has happened.
         let slice = match (&self.witness, &self.wires) {
+            _ if !self.remotes.hosts.is_empty() => remotes::SLICE,
             (Some(_), _) => 20,
             (None, Some(_)) => 100,
             (None, None) => ms,
@@ -690,6 +694,7 @@ impl World {
             }
             self.run_witness();
             self.run_watchdogs();
+            self.run_remotes();
             self.follow_lists();
             if until == end {
                 break;

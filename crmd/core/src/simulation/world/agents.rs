@@ -113,6 +113,7 @@ impl World {
             "monitor" => 7,
             _ => 0,
         };
+        self.check_against_hosts(node, &op);
         self.report(node, op, call, rc);
     }
 

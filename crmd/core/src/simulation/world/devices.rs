@@ -10,6 +10,9 @@ impl World {
             let (job, device) = (task.job, task.device.clone());
             return self.feed(node, Input::FenceDone { job, device, verdict: FenceVerdict::Done });
         }
+        if self.fence_host(node, task) {
+            return;
+        }
         let target = (1..=self.count).map(NodeId).find(|n| World::name(*n) == task.target);
         let target = target.expect("a target is a node");
         self.fence_calls.push((task.device.clone(), task.action.clone(), target));

@@ -7,6 +7,7 @@ impl World {
     pub fn boot(&mut self, node: NodeId) {
         let Some((conf, next)) = self.read_conf(node) else { return };
         self.fenced.remove(&node);
+        self.remotes.forget_daemon(node);
         if self.runs_on(node).is_empty() {
             self.safety.was_idle(node, self.now);
         }

@@ -1,0 +1,401 @@
+//! Whole clusters with remote and guest nodes, as a family of seeds of its own.
+//!
+//! Hosts crash, freeze, lose their network and restart their daemon, while holders fail and lose quorum. The world checks
+//! R1 and R2 throughout. After the repair every node is connected and every service runs once; then single faults must
+//! have exactly their documented effect.
+
+mod scale;
+
+use std::cell::{Cell, RefCell};
+use std::fmt::Write as _;
+
+use crm_core::cib::attributes::{AttributeChange, set_attribute};
+use crm_core::cib::{Element, parse};
+
+use super::chaos::set_property;
+use super::coverage::Coverage;
+use super::many::many;
+use super::scenario::{Fencing, Quorum, Scenario};
+use super::*;
+
+/// The seeds of an ordinary test run.
+const SEEDS: std::ops::Range<u64> = 0..24;
+
+const REMOTES: [&str; 2] = ["r1", "r2"];
+const HOSTS: [&str; 3] = ["r1", "r2", "g1"];
+/// Each prefers the host at the same position, and may run anywhere.
+const SERVICES: [&str; 3] = ["s1", "s2", "s3"];
+const DUMMY: &str = "class='ocf' provider='heartbeat' type='Dummy'";
+const CONNECTION: &str = "class='ocf' provider='pacemaker' type='remote'";
+/// The default of `remote-failure-timeout`.
+const DETECTION: u64 = 3_000;
+
+/// Appends the elements in `text` to a section of the configuration.
+fn add(configuration: &mut Element, section: &str, text: &str) {
+    let new = parse(&format!("<all>{text}</all>")).unwrap();
+    let section = configuration.child_or_insert(section);
+    new.children().for_each(|element| section.push(element.clone()));
+}
+
+fn monitor(id: &str, seconds: u32) -> String {
+    format!("<op id='{id}-monitor' name='monitor' interval='{seconds}s'/>")
+}
+
+/// What a seed draws beside the members.
+#[derive(Debug)]
+struct Layout {
+    has_monitors: bool,
+    has_reconnect_interval: bool,
+    is_sticky: bool,
+}
+
+impl Layout {
+    fn configure(&self, configuration: &mut Element) {
+        let (mut resources, mut constraints) = (String::new(), String::new());
+        for name in REMOTES {
+            let interval = match self.has_reconnect_interval && name == "r2" {
+                true => {
+                    "<instance_attributes id='again'><nvpair id='again-i' name='reconnect_interval' value='5s'/>\
+                         </instance_attributes>"
+                }
+                false => "",
+            };
+            let monitor = if self.has_monitors { monitor(name, 30) } else { String::new() };
+            let start = format!("<op id='{name}-start' name='start' interval='0' timeout='5s'/>");
+            let operations = format!("<operations>{monitor}{start}</operations>");
+            write!(
+                resources,
+                "<primitive id='{name}' {CONNECTION}>{interval}{operations}</primitive>"
+            )
+            .unwrap();
+        }
+        for (id, host) in SERVICES.into_iter().zip(HOSTS) {
+            write!(
+                resources,
+                "<primitive id='{id}' {DUMMY}><operations>{}</operations></primitive>",
+                monitor(id, 2)
+            )
+            .unwrap();
+            write!(
+                constraints,
+                "<rsc_location id='{id}-home' rsc='{id}' node='{host}' score='100'/>"
+            )
+            .unwrap();
+        }
+        write!(
+            resources,
+            "<primitive id='vm' {DUMMY}><meta_attributes id='vm-m'><nvpair id='vm-n' name='remote-node' value='g1'/>\
+             <nvpair id='vm-t' name='remote-connect-timeout' value='5s'/></meta_attributes>\
+             <operations>{}</operations></primitive>\
+             <clone id='dbs'><meta_attributes id='dbs-m'><nvpair id='dbs-p' name='promotable' value='true'/>\
+             </meta_attributes><primitive id='db' class='ocf' provider='heartbeat' type='Stateful'/></clone>",
+            monitor("vm", 2)
+        )
+        .unwrap();
+        // The members' own checks cover the scenario's resources, and the hosts' checks cover the promotable clone.
+        for (id, operation) in [("a", "ne"), ("b", "ne"), ("g", "ne"), ("vm", "ne"), ("dbs", "eq")]
+        {
+            write!(
+                constraints,
+                "<rsc_location id='{id}-kind' rsc='{id}' resource-discovery='never'><rule id='{id}-kind-r' \
+                 score='-INFINITY'><expression id='{id}-kind-e' attribute='#kind' operation='{operation}' \
+                 value='cluster'/></rule></rsc_location>"
+            )
+            .unwrap();
+        }
+        constraints += "<rsc_location id='dbs-role' rsc='dbs'><rule id='dbs-role-r' role='Promoted' score='10'>\
+            <expression id='dbs-role-e' attribute='#uname' operation='defined'/></rule></rsc_location>";
+        add(configuration, "resources", &resources);
+        add(configuration, "constraints", &constraints);
+        if self.is_sticky {
+            let sticky = "<meta_attributes id='all'><nvpair id='all-s' name='resource-stickiness' value='50'/>";
+            add(configuration, "rsc_defaults", &format!("{sticky}</meta_attributes>"));
+        }
+    }
+}
+
+/// Something that happens to a member or a host: its name, its weight, and what it does.
+type Event = (&'static str, u64, fn(&mut World, NodeId, &'static str));
+
+fn cut_off(w: &mut World, host: &str, members: Vec<NodeId>) {
+    w.on_host(host, &format!("it is cut off from {members:?}"), |host, _| host.cut.extend(members));
+}
+
+fn holder(w: &World, host: &str, otherwise: NodeId) -> NodeId {
+    w.remotes.holders(host).first().copied().unwrap_or(otherwise)
+}
+
+const FAULTS: &[Event] = &[
+    ("host crashes", 5, |w, _, h| w.on_host(h, "it crashes", |host, _| host.crash())),
+    ("host reboots", 3, |w, _, h| {
+        let time = w.random(4_000);
+        w.on_host(h, "it reboots", |host, now| {
+            host.crash();
+            host.boots_at = Some(now + time);
+        });
+    }),
+    ("host freezes", 5, |w, _, h| {
+        let time = w.random(12_000);
+        w.on_host(h, &format!("it freezes for {time} ms"), |host, now| {
+            host.frozen_until = now + time
+        });
+    }),
+    ("host cut off from all", 3, |w, _, h| cut_off(w, h, w.listed())),
+    ("host cut off from its holder", 3, |w, n, h| cut_off(w, h, vec![holder(w, h, n)])),
+    ("host cut off from one member", 2, |w, n, h| cut_off(w, h, vec![n])),
+    ("remote daemon dies", 2, |w, _, h| {
+        w.on_host(h, "its daemon dies", |host, _| host.kill_daemon())
+    }),
+    ("remote daemon restarts", 4, |w, _, h| {
+        w.on_host(h, "its daemon restarts", |host, now| {
+            host.kill_daemon();
+            host.start(now);
+        });
+    }),
+    ("remote daemon stops", 3, |w, _, h| {
+        w.on_host(h, "its daemon stops", |host, _| host.is_leaving = true)
+    }),
+    ("wrong key", 1, |w, _, h| {
+        w.on_host(h, "its key is wrong", |host, _| host.has_wrong_key = true)
+    }),
+    ("remote service fails", 3, |w, _, h| {
+        w.on_host(h, "its services fail", |host, _| host.services.retain(|id, _| id == "db"))
+    }),
+    ("remote start is slow", 2, |w, _, h| {
+        w.on_host(h, "it is slow", |host, _| host.is_slow = true)
+    }),
+    ("remote stop fails", 1, |w, _, h| {
+        w.on_host(h, "its stops fail", |host, _| host.cannot_stop = true)
+    }),
+    ("guest's resource fails", 2, |w, _, _| w.break_resource("vm")),
+    ("host repaired", 12, |w, _, h| w.on_host(h, "it is repaired", |host, now| host.repair(now))),
+    ("holder crashes", 5, |w, n, h| w.crash(holder(w, h, n))),
+    ("holder loses quorum", 5, |w, n, h| w.split(&[holder(w, h, n)])),
+    ("holder loses its whole network", 3, |w, n, h| {
+        let node = holder(w, h, n);
+        w.split(&[node]);
+        REMOTES.into_iter().for_each(|host| cut_off(w, host, vec![node]));
+    }),
+    ("holder's daemon crashes", 3, |w, n, h| w.restart_daemon(holder(w, h, n))),
+    ("holder's daemon restarts", 2, |w, n, h| w.announce_restart(holder(w, h, n))),
+    ("holder stops", 3, |w, n, h| w.stop(holder(w, h, n))),
+    ("holder is paused", 3, |w, n, h| {
+        let time = 1 + w.random(8_000);
+        w.stop_process(holder(w, h, n), time);
+    }),
+    ("all members cut off", 1, |w, _, _| w.scatter()),
+    ("all members lose power", 1, |w, _, _| w.listed().into_iter().for_each(|node| w.crash(node))),
+    ("members repaired", 14, |w, _, _| {
+        w.start_all();
+        w.merge_all();
+    }),
+    ("fence device fails", 2, |w, _, _| w.fencing_works = !w.fencing_works),
+];
+
+/// Adds a preference of a resource for a node, or removes the one that it has.
+fn toggle_move(w: &mut World, member: NodeId, resource: &str, to: &str) {
+    let id = format!("cli-prefer-{resource}");
+    w.change(member, |configuration| {
+        let constraints = configuration.child_or_insert("constraints");
+        if constraints.find_id(&id).is_some() {
+            return constraints.retain(|constraint| constraint.id() != Some(&id));
+        }
+        let text = format!("<rsc_location id='{id}' rsc='{resource}' node='{to}' score='1000'/>");
+        add(configuration, "constraints", &text);
+    });
+}
+
+fn set_standby(configuration: &mut Element, node: &str, value: Option<&str>) {
+    let mut cib = Element::new("cib").with_child(configuration.clone());
+    set_attribute(
+        &mut cib,
+        &AttributeChange { node, name: "standby", value, ..AttributeChange::default() },
+    );
+    configuration.clone_from(cib.child("configuration").unwrap());
+}
+
+const WORK: &[Event] = &[
+    ("nothing", 8, |_, _, _| {}),
+    ("connection or guest moves", 5, |w, n, h| {
+        let to = format!("n{}", 1 + w.random(w.listed().len() as u64));
+        toggle_move(w, n, if h == "g1" { "vm" } else { h }, &to);
+    }),
+    ("service moves", 6, |w, n, h| {
+        let service = pick(w, &SERVICES);
+        toggle_move(w, n, service, h);
+    }),
+    ("remote standby", 3, |w, n, h| {
+        let value = (w.random(2) == 0).then_some("on");
+        w.change(n, |configuration| set_standby(configuration, h, value));
+    }),
+    ("maintenance mode", 2, |w, n, _| {
+        let value = (w.random(2) == 0).then_some("true");
+        w.change(n, |configuration| set_property(configuration, "maintenance-mode", value));
+    }),
+    ("cleanup", 3, |w, n, _| {
+        let failed_only = w.random(2) == 0;
+        w.clean_up(n, "", failed_only);
+    }),
+];
+
+fn pick<T: Copy>(w: &mut World, all: &[T]) -> T {
+    all[usize::try_from(w.random(all.len() as u64)).unwrap()]
+}
+
+fn draw(w: &mut World, kind: &str, events: &[Event], member: NodeId) {
+    let mut ticket = w.random(events.iter().map(|(_, weight, _)| weight).sum());
+    let is_drawn =
+        |(_, weight, _): &&Event| ticket.checked_sub(*weight).map(|rest| ticket = rest).is_none();
+    let (name, _, happen) = events.iter().find(is_drawn).unwrap();
+    let host = pick(w, &HOSTS);
+    w.trace(member, format_args!("{kind}: {name}, {host}"));
+    w.seen.note(format!("remote {kind}: {name}"));
+    happen(w, member, host);
+}
+
+/// Every host has one holder, every service runs on its own host, and one instance is promoted.
+fn is_complete(w: &World) -> bool {
+    let promoted = w.remotes.hosts.values().filter(|host| host.services.get("db") == Some(&true));
+    HOSTS.iter().all(|host| w.remotes.holders(host).len() == 1)
+        && SERVICES.into_iter().zip(HOSTS).all(|(service, host)| w.places(service) == [host])
+        && promoted.count() == 1
+}
+
+fn await_complete(w: &mut World, what: &str) {
+    w.run_while(60_000, |w| !is_complete(w));
+    w.rest();
+    let (holders, places) =
+        (HOSTS.map(|host| w.remotes.holders(host)), SERVICES.map(|id| w.places(id)));
+    assert!(is_complete(w), "{what}: holders {holders:?}, services {places:?}, {:?}", w.troubles());
+}
+
+/// Repairs everything, again if fencing that was under way has powered something off.
+fn repair(w: &mut World) {
+    for _ in 0..2 {
+        HOSTS
+            .into_iter()
+            .for_each(|name| w.on_host(name, "it is repaired", |host, now| host.repair(now)));
+        w.heal_and_rest();
+    }
+}
+
+fn recover(w: &mut World) {
+    repair(w);
+    let id = w.change(w.coordinator_id(), |configuration| {
+        set_property(configuration, "maintenance-mode", None);
+        HOSTS.into_iter().for_each(|host| set_standby(configuration, host, None));
+        let is_move =
+            |constraint: &Element| constraint.id().is_some_and(|id| id.starts_with("cli-"));
+        configuration.child_or_insert("constraints").retain(|constraint| !is_move(constraint));
+    });
+    repair(w);
+    assert!(w.acknowledged(id), "no commit after the repair: {:?}", w.troubles());
+    w.clean_up(w.coordinator_id(), "", true);
+    repair(w);
+    await_complete(w, "after the repair");
+    w.all_run_once(&["a", "b", "c", "d", "vm"]);
+    w.fencing_is_recorded_once();
+}
+
+/// Something happens, after which another link serves r1 without a fencing of the host or a restart of its service.
+fn check_undisturbed(w: &mut World, what: &str, fault: impl FnOnce(&mut World)) {
+    let before = (w.starts("s1"), w.remotes.fencings);
+    fault(w);
+    w.run_for(5_000);
+    await_complete(w, what);
+    assert_eq!((w.starts("s1"), w.remotes.fencings), before, "{what} has disturbed r1");
+    w.on_host("r1", "its service fails", |host, _| _ = host.services.remove("s1"));
+    await_complete(w, "s1 is no longer monitored");
+    w.seen.note(format!("remote checked: {what}"));
+}
+
+/// The service of a crashed host runs elsewhere soon after the detection, and the host rejoins without a cleanup.
+fn check_failover(w: &mut World) {
+    let fencings = w.remotes.fencings;
+    w.on_host("r1", "it crashes", |host, _| host.crash());
+    w.run_while(DETECTION + 1_500, |w| w.places("s1").is_empty());
+    assert_eq!(w.places("s1").len(), 1, "no failover from r1 in time: {:?}", w.troubles());
+    await_complete(w, "after the failover");
+    assert_eq!(w.remotes.fencings, fencings + 1, "r1 is fenced once");
+    w.seen.note("remote checked: failover time");
+}
+
+fn life(seed: u64) -> Coverage {
+    let (nodes, quorum) = match seed % 8 {
+        0..=2 => (2, Quorum::TwoNode),
+        3..=6 => (3, Quorum::Majority),
+        _ => (5, Quorum::Majority),
+    };
+    let policy = if seed % 5 == 4 { "freeze" } else { "stop" };
+    let mut w = Scenario { policy, ..Scenario::new(nodes, quorum, Fencing::Power) }.build(seed);
+    let [has_monitors, has_reconnect_interval, is_sticky] =
+        [2, 4, 2].map(|odds| w.random(odds) == 0);
+    let layout = Layout { has_monitors, has_reconnect_interval, is_sticky };
+    w.trace(NodeId(1), format_args!("{nodes} members, {policy}, {layout:?}"));
+    HOSTS.into_iter().for_each(|name| w.add_host(name, (name == "g1").then_some("vm")));
+    w.change(NodeId(1), |configuration| layout.configure(configuration));
+    await_complete(&mut w, "at the start");
+    for _ in 0..10 {
+        if let Some(member) = w.any_up() {
+            draw(&mut w, "work", WORK, member);
+            // Faults strike while orders are under way.
+            let pause = w.random(200);
+            w.run_for(pause);
+        }
+        let members = w.listed();
+        let member = pick(&mut w, &members);
+        draw(&mut w, "fault", FAULTS, member);
+        let pause = w.random(4_000);
+        w.run_for(pause);
+    }
+    recover(&mut w);
+    let holder = holder(&w, "r1", NodeId(1));
+    match w.random(5) {
+        0 => check_undisturbed(&mut w, "holder crashes", |w| w.crash(holder)),
+        1 => check_undisturbed(&mut w, "holder stops", |w| w.stop(holder)),
+        2 => check_undisturbed(&mut w, "remote daemon restarts", |w| {
+            w.on_host("r1", "its daemon restarts", |host, now| {
+                host.kill_daemon();
+                host.boots_at = Some(now + 500);
+            });
+        }),
+        _ => check_failover(&mut w),
+    }
+    w.seen
+}
+
+/// `SEED_FROM` and `SEED_TO` choose other seeds, `SIM_SECONDS` fresh ones; `SIM_TRACE` logs what happens.
+#[test]
+fn remote_nodes_survive_whatever_happens() {
+    let (total, seeds) = (RefCell::new(Coverage::default()), Cell::new(0));
+    many(SEEDS, |seed| {
+        let seen = life(seed);
+        total.borrow_mut().add(seen);
+        seeds.set(seeds.get() + 1);
+    });
+    let total = total.into_inner();
+    println!("{total}");
+    // Fewer seeds need not draw everything.
+    if seeds.get() >= 200 {
+        let checks = ["holder crashes", "holder stops", "remote daemon restarts", "failover time"];
+        let expected = (FAULTS.iter().map(|(name, ..)| format!("remote fault: {name}")))
+            .chain(WORK.iter().map(|(name, ..)| format!("remote work: {name}")))
+            .chain(checks.map(|name| format!("remote checked: {name}")));
+        let missing: Vec<String> = expected.filter(|what| total.count(what) == 0).collect();
+        assert!(missing.is_empty(), "never drawn: {missing:?}");
+    }
+}
+
+/// The check itself works: a device that reports success without acting leaves the service running twice.
+#[test]
+#[should_panic(expected = "R1: ")]
+fn a_host_that_survives_its_fencing_is_noticed() {
+    let mut w = Scenario::new(3, Quorum::Majority, Fencing::Power).build(1);
+    HOSTS.into_iter().for_each(|name| w.add_host(name, (name == "g1").then_some("vm")));
+    let layout = Layout { has_monitors: true, has_reconnect_interval: false, is_sticky: false };
+    w.change(NodeId(1), |configuration| layout.configure(configuration));
+    await_complete(&mut w, "at the start");
+    w.lies = true;
+    cut_off(&mut w, "r1", (1..=3).map(NodeId).collect());
+    w.run_for(2 * DETECTION);
+}

@@ -1,0 +1,123 @@
+//! Remote and guest hosts, and the members' links to them.
+//!
+//! A host behaves like `pacemaker-remoted`: it obeys every client, runs the operations of one resource in sequence,
+//! and leaves its services running when its daemon ends. R1 and R2 are checked against what the hosts really run.
+
+mod hosts;
+mod links;
+
+use super::*;
+pub use hosts::Host;
+use links::Link;
+
+/// The step in which hosts and links advance.
+pub const SLICE: Ms = 25;
+
+/// Everything outside the ring.
+#[derive(Default)]
+pub struct Remotes {
+    pub hosts: BTreeMap<String, Host>,
+    /// By member and node.
+    links: BTreeMap<(NodeId, String), Link>,
+    /// Links that a member has closed while its kernel still holds orders for the host.
+    closed: Vec<(NodeId, Link)>,
+    /// Events that a member's main loop has not taken yet.
+    inbox: BTreeMap<NodeId, VecDeque<Input>>,
+    /// Operations that hosts have run, other than recurring ones.
+    pub operations: u64,
+    /// How often a host has been fenced.
+    pub fencings: u64,
+}
+
+impl World {
+    fn trace_host(&self, name: &str, what: std::fmt::Arguments<'_>) {
+        if self.log {
+            println!("{:>7} {name} ({what})", self.now);
+        }
+    }
+
+    /// Adds a host that is running. A guest runs while the resource `container` does.
+    pub fn add_host(&mut self, name: &str, container: Option<&str>) {
+        self.remotes.hosts.insert(name.into(), Host::new(container));
+    }
+
+    /// Changes a host, for a fault or its repair.
+    pub fn on_host(&mut self, name: &str, what: &str, change: impl FnOnce(&mut Host, Ms)) {
+        self.trace_host(name, format_args!("{what}"));
+        change(self.remotes.hosts.get_mut(name).expect("the host exists"), self.now);
+    }
+
+    pub(super) fn run_remotes(&mut self) {
+        if !self.remotes.hosts.is_empty() {
+            self.follow_guests();
+            self.run_hosts();
+            self.run_links();
+        }
+    }
+
+    /// Powers guests on and off with their resources.
+    fn follow_guests(&mut self) {
+        for host in self.remotes.hosts.values_mut() {
+            let Some(container) = &host.container else { continue };
+            let place = self.active.iter().find(|(_, id)| id == container).map(|(node, _)| *node);
+            if std::mem::replace(&mut host.place, place) != place {
+                host.power_off();
+                host.boots_at = place.map(|_| self.now + 200);
+            }
+        }
+    }
+
+    /// An agent on a member has finished.
+    pub(super) fn check_against_hosts(&mut self, node: NodeId, op: &Operation) {
+        self.follow_guests();
+        if op.action == "start" && !op.params.contains_key("CRM_meta_clone") {
+            self.check_exclusive(&World::name(node), &op.resource, false);
+        }
+    }
+
+    /// R1 and R2: `resource` has been started or promoted on the node `on`.
+    fn check_exclusive(&self, on: &str, resource: &str, is_promotion: bool) {
+        let verb = if is_promotion { "is promoted" } else { "starts" };
+        let conflicts = |services: &BTreeMap<String, bool>| {
+            services.get(resource).is_some_and(|is_promoted| *is_promoted || !is_promotion)
+        };
+        for (name, host) in self.remotes.hosts.iter().filter(|(name, _)| *name != on) {
+            assert!(!conflicts(&host.services), "R1: {resource} {verb} on {on} and runs on {name}");
+            assert!(
+                !conflicts(&host.unconfirmed),
+                "R2: {resource} {verb} on {on} before {name} is fenced or probed"
+            );
+        }
+    }
+
+    /// Runs a fence device against a host. False if the target is a member.
+    pub(super) fn fence_host(&mut self, node: NodeId, task: &FenceTask) -> bool {
+        let Some(host) = self.remotes.hosts.get(&task.target) else { return false };
+        assert!(host.container.is_none(), "a device is asked to fence the guest {}", task.target);
+        let mut verdict = FenceVerdict::Failed("the device is broken".into());
+        if self.lies {
+            verdict = FenceVerdict::Done;
+        } else if self.fencing_works {
+            let boot_time = 1_000 + self.random(8_000);
+            self.on_host(&task.target, "it is fenced", |host, now| {
+                host.power_off();
+                host.unconfirmed.clear();
+                host.boots_at = Some(now + boot_time).filter(|_| task.action == "reboot");
+            });
+            self.fencings += 1;
+            self.remotes.fencings += 1;
+            self.seen.note("remote: host fenced");
+            verdict = FenceVerdict::Done;
+        }
+        self.feed(node, Input::FenceDone { job: task.job, device: task.device.clone(), verdict });
+        true
+    }
+
+    /// The members and hosts on which a resource runs.
+    pub fn places(&self, resource: &str) -> Vec<String> {
+        let hosts =
+            self.remotes.hosts.iter().filter(|(_, host)| host.services.contains_key(resource));
+        let members = self.runs_where(resource).into_iter().map(World::name);
+        members.chain(hosts.map(|(name, _)| name.clone())).collect()
+    }
+}

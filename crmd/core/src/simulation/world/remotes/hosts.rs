@@ -1,0 +1,215 @@
+//! A remote host: its power, its daemon and its agents.
+
+use crm_remote::link::{Command, Event};
+
+use super::*;
+
+/// The link that has ordered an operation: its member, and a number that is unique in the world.
+pub(super) type Client = (NodeId, u64);
+
+/// How long a start takes on a slow host.
+const SLOW_START: Ms = 4_000;
+
+struct Job {
+    op: Box<Operation>,
+    client: Client,
+    /// The daemon that has started the agent. The agent survives it.
+    daemon: u64,
+    due: Ms,
+    /// The last result of a recurring operation.
+    last: Option<i32>,
+}
+
+/// One remote host or guest.
+#[derive(Default)]
+pub struct Host {
+    /// The resource that runs a guest, and the member on which it runs.
+    pub container: Option<String>,
+    pub place: Option<NodeId>,
+    is_on: bool,
+    pub boots_at: Option<Ms>,
+    /// Counts the starts of the daemon.
+    pub(super) daemon: u64,
+    /// Since when the daemon runs, if it does.
+    pub(super) since: Option<Ms>,
+    /// The daemon has been told to stop, and waits for its clients to disconnect.
+    pub is_leaving: bool,
+    pub frozen_until: Ms,
+    /// The members that cannot reach it.
+    pub cut: BTreeSet<NodeId>,
+    pub has_wrong_key: bool,
+    pub is_slow: bool,
+    pub cannot_stop: bool,
+    /// What runs, and whether it is promoted.
+    pub services: BTreeMap<String, bool>,
+    /// What ran when the host crashed. The cluster cannot know that it has stopped.
+    pub(super) unconfirmed: BTreeMap<String, bool>,
+    jobs: Vec<Job>,
+}
+
+impl Host {
+    pub(super) fn new(container: Option<&str>) -> Host {
+        let boots_at = container.is_none().then_some(0);
+        Host { container: container.map(str::to_string), boots_at, ..Host::default() }
+    }
+
+    pub(super) fn is_responsive(&self, now: Ms) -> bool {
+        self.is_on && now >= self.frozen_until
+    }
+
+    pub(super) fn power_off(&mut self) {
+        self.kill_daemon();
+        self.services.clear();
+        self.jobs.clear();
+        (self.is_on, self.boots_at, self.frozen_until) = (false, None, 0);
+    }
+
+    pub fn crash(&mut self) {
+        if self.container.is_none() {
+            self.unconfirmed.extend(self.services.clone());
+        }
+        self.power_off();
+    }
+
+    /// Agents that are running complete, and queued operations are lost.
+    pub fn kill_daemon(&mut self) {
+        (self.since, self.is_leaving) = (None, false);
+        let mut busy = BTreeSet::new();
+        self.jobs.retain(|job| job.op.interval.is_zero() && busy.insert(job.op.resource.clone()));
+    }
+
+    /// Powers the host on and starts its daemon, unless they run.
+    pub fn start(&mut self, now: Ms) {
+        (self.is_on, self.boots_at) = (self.container.is_none() || self.place.is_some(), None);
+        if self.is_on && self.since.is_none() {
+            self.since = Some(now);
+            self.daemon += 1;
+        }
+    }
+
+    /// Ends every fault.
+    pub fn repair(&mut self, now: Ms) {
+        (self.frozen_until, self.has_wrong_key, self.is_slow, self.cannot_stop) =
+            (0, false, false, false);
+        self.cut.clear();
+        self.start(now);
+    }
+
+    pub(super) fn cancel(&mut self, is_meant: impl Fn(&Operation) -> bool) {
+        self.jobs.retain(|job| job.op.interval.is_zero() || !is_meant(&job.op));
+    }
+
+    /// Takes a command. `duration` is how long an agent will run.
+    pub(super) fn obey(&mut self, client: Client, command: Command, now: Ms, duration: Ms) {
+        match command {
+            Command::Execute(op) => {
+                let keeps_monitors = matches!(&*op.action, "monitor" | "notify");
+                self.cancel(|old| {
+                    let is_replaced = (&old.action, old.interval) == (&op.action, op.interval);
+                    old.resource == op.resource && (is_replaced || !keeps_monitors)
+                });
+                let earlier = self.jobs.iter().filter(|job| {
+                    job.op.resource == op.resource
+                        && job.op.interval.is_zero()
+                        && job.daemon == self.daemon
+                });
+                let duration =
+                    if self.is_slow && op.action == "start" { SLOW_START } else { duration };
+                let due = earlier.map(|job| job.due).fold(now, Ms::max) + duration;
+                self.jobs.push(Job { op, client, daemon: self.daemon, due, last: None });
+            }
+            Command::Cancel { resource, action, interval } => {
+                self.cancel(|op| {
+                    (&op.resource, &op.action, op.interval) == (&resource, &action, interval)
+                });
+            }
+            Command::CancelAll { resource } | Command::Forget { resource } => {
+                self.cancel(|op| op.resource == resource);
+            }
+            Command::AnswerShutdown { accepted: false } => self.kill_daemon(),
+            _ => {}
+        }
+    }
+
+    /// Runs an agent, and returns its exit status.
+    fn run_agent(&mut self, op: &Operation) -> i32 {
+        let role = self.services.get(&op.resource).copied();
+        match (op.action.as_str(), role) {
+            ("start", None) | ("demote", Some(_)) => {
+                _ = self.services.insert(op.resource.clone(), false)
+            }
+            ("promote", Some(_)) => _ = self.services.insert(op.resource.clone(), true),
+            ("stop", Some(_)) if self.cannot_stop => return 1,
+            ("stop", _) => _ = self.services.remove(&op.resource),
+            ("monitor", Some(true)) => return 8,
+            ("monitor" | "promote" | "demote", None) => return 7,
+            _ => {}
+        }
+        0
+    }
+
+    fn next_due(&mut self, now: Ms) -> Option<Job> {
+        let due = self.jobs.iter().enumerate().filter(|(_, job)| job.due <= now);
+        let (at, _) = due.min_by_key(|(_, job)| job.due).filter(|_| self.is_responsive(now))?;
+        Some(self.jobs.remove(at))
+    }
+}
+
+impl World {
+    pub(super) fn run_hosts(&mut self) {
+        let (now, mut due) = (self.now, Vec::new());
+        for (name, host) in &mut self.remotes.hosts {
+            if host.boots_at.is_some_and(|at| at <= now) {
+                host.start(now);
+            }
+            due.extend(std::iter::from_fn(|| host.next_due(now)).map(|job| (name.clone(), job)));
+        }
+        due.sort_by_key(|(_, job)| job.due);
+        due.into_iter().for_each(|(name, job)| self.finish_job(&name, job));
+    }
+
+    fn finish_job(&mut self, name: &str, mut job: Job) {
+        let host = self.remotes.hosts.get_mut(name).expect("the host exists");
+        let rc = host.run_agent(&job.op);
+        let is_heard = job.last.replace(rc) != Some(rc) && host.daemon == job.daemon;
+        let (op, client) = (job.op.clone(), job.client);
+        if op.interval.is_zero() {
+            self.remotes.operations += 1;
+            self.trace_host(
+                name,
+                format_args!("{} {} for {}: {rc}", op.action, op.resource, client.0),
+            );
+        } else {
+            job.due = self.now + guardians::ms(op.interval);
+            host.jobs.push(job);
+        }
+        let is_clone = op.params.contains_key("CRM_meta_clone");
+        if op.action == "promote" && rc == 0 {
+            self.check_exclusive(name, &op.resource, true);
+        } else if op.action == "start" && !is_clone {
+            *self.starts.entry(op.resource.clone()).or_default() += 1;
+            self.check_exclusive(name, &op.resource, false);
+            let members = self.runs_where(&op.resource);
+            assert!(
+                members.is_empty(),
+                "R1: {} starts on {name} and runs on {members:?}",
+                op.resource
+            );
+        }
+        if is_heard {
+            let result = OperationResult {
+                operation: *op,
+                call_id: CallId(self.remotes.operations),
+                status: ExecutionStatus::Done,
+                exit: ExitCode(rc),
+                exit_reason: String::new(),
+                stdout: Vec::new(),
+                stderr: Vec::new(),
+                queue_time: Duration::ZERO,
+                metadata: None,
+                exec_time: Duration::from_millis(3),
+            };
+            self.remotes.reply(name, client, Event::Result(Box::new(result)));
+        }
+    }
+}

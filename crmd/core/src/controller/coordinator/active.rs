@@ -11,6 +11,7 @@ use crm_core::cib::Patch;
 use crm_core::scalar::milliseconds;
 use crm_core::scheduler::{Input, schedule};
 use crm_core::transition::{Action, ActionKind, Ending, Executor, Graph};
+use crm_messaging::group::ListId;
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Result as OpResult, Step};
 
@@ -46,7 +47,7 @@ pub(super) struct Coordinator {
     transitions: Transitions,
     overdue: Overdue,
     /// The value of `have-watchdog` and the configuration for which the cluster facts were last checked.
-    checked_facts: Option<(bool, Chain)>,
+    checked_facts: Option<(bool, (Chain, ListId))>,
     /// Members that had no history when this coordinator began and remote nodes that have connected since, and until when
     /// stops wait for their probes.
     newcomers: (BTreeSet<Host>, Duration),
@@ -244,11 +245,12 @@ impl Coordinator {
         is_cold_start: bool,
         out: &mut Outbox,
     ) {
-        let chain = cx.replica().chain();
-        let is_current = |(watchdog, seen): (bool, Chain)| {
-            watchdog == have_watchdog && (seen == chain || !misses_a_member(cx))
+        // A new node can be a member before its node list is in effect, and gets its entry only then.
+        let basis = (cx.replica().chain(), cx.roster.in_effect());
+        let is_current = |(watchdog, seen): (bool, (Chain, ListId))| {
+            watchdog == have_watchdog && (seen == basis || !misses_a_member(cx))
         };
-        if self.checked_facts.replace((have_watchdog, chain)).is_some_and(is_current) {
+        if self.checked_facts.replace((have_watchdog, basis)).is_some_and(is_current) {
             return;
         }
         let mut new = cx.document().clone();

@@ -40,8 +40,8 @@ pub fn refuse(what: RingOnly) -> Outcome {
         RingOnly::NewNode => (
             "admits new nodes",
             format!(
-                "{edit}, then 'crm corosync reload'. Copy /etc/crm/cluster.conf and /etc/crm/authkey to the new node, \
-                 and start Corosync and the cluster there"
+                "{edit}. Give the new node /etc/crm/authkey and a cluster.conf that lists it, start Corosync and the \
+                 cluster there, then run 'crm corosync reload' here"
             ),
         ),
         RingOnly::NodeList => (

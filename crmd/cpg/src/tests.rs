@@ -272,6 +272,16 @@ fn with_watchdogs_a_view_waits_until_the_lost_node_has_reset() {
 }
 
 #[test]
+fn the_wait_for_a_watchdog_ends_when_its_node_returns() {
+    let mut cluster = Cluster::with(1, &list(3), |model| model.watchdog = Some(ms(60_000)));
+    cluster.model.corosync.pause(N3, ms(5000));
+    cluster.run(7000);
+    cluster.model.send(N1, &"back".into());
+    cluster.run(100);
+    assert_eq!(cluster.messages(N2), ["back"]);
+}
+
+#[test]
 fn a_daemon_with_another_key_is_no_member_and_a_rotation_excludes_nobody() {
     let mut cluster = Cluster::new(3);
     let views = cluster.model.adapter(N1).unwrap().stats(Duration::ZERO).views;

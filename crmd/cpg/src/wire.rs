@@ -47,7 +47,7 @@ pub struct Offer {
     /// The sender's newest node list.
     #[prost(message, required, tag = "4")]
     pub list: List,
-    /// The sender's last view has quorum.
+    /// The sender's last view has quorum, and is not withheld.
     #[prost(bool, tag = "5")]
     pub is_quorate: bool,
     /// The sender has had a view.

@@ -181,7 +181,7 @@ impl Adapter {
                 .collect(),
             accepts: accepts.iter().map(|node| node.0).collect(),
             list: self.votes.newest().id.into(),
-            is_quorate: self.view.quorate,
+            is_quorate: self.view.quorate && self.events.iter().all(|(at, _)| *at <= now),
             is_established: !self.view.members.is_empty(),
             lease_ms: to_ms(self.timing.lease()),
         };
@@ -306,7 +306,8 @@ impl Adapter {
         }
     }
 
-    /// Queues a view for the controller. A loss of quorum is never withheld.
+    /// Queues a view for the controller. A loss of quorum is never withheld. Earlier views wait no longer than this one,
+    /// because the controller cannot act on them any more.
     fn announce(&mut self, view: View, not_before: Duration) {
         self.stats.views += 1;
         self.view = LastView {
@@ -314,10 +315,8 @@ impl Adapter {
             quorate: view.quorate,
             ..LastView::default()
         };
-        let is_quorate = view.quorate;
+        let not_before = if view.quorate { not_before } else { Duration::ZERO };
+        self.events.iter_mut().for_each(|(at, _)| *at = not_before.min(*at));
         self.events.push_back((not_before, Event::View(view)));
-        if !is_quorate {
-            self.events.iter_mut().for_each(|(at, _)| *at = Duration::ZERO);
-        }
     }
 }

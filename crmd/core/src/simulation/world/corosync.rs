@@ -126,11 +126,17 @@ impl World {
         }
     }
 
-    /// Runs until no Corosync is paused or about to form a ring, and counts the weaknesses that have shown so far.
+    /// Whether the controllers' views are about to change: a Corosync is paused or forms a ring, or a view is withheld.
+    pub(super) fn is_corosync_busy(&self) -> bool {
+        let Some(Engine { model, .. }) = self.corosync.as_deref() else { return false };
+        let mut adapters = self.nodes.keys().filter_map(|node| model.adapter(*node));
+        !model.corosync.is_stable()
+            || adapters.any(|adapter| adapter.stats(model.now()).withheld_for.is_some())
+    }
+
+    /// Runs until that is over, and counts the weaknesses that have shown so far.
     pub fn await_corosync(&mut self) {
-        self.run_while(120_000, |w| {
-            w.corosync.as_ref().is_some_and(|engine| !engine.model.corosync.is_stable())
-        });
+        self.run_while(120_000, World::is_corosync_busy);
         for weakness in std::mem::take(&mut self.model().unwrap().corosync.weaknesses).into_keys() {
             self.seen.note(format!("corosync: {weakness}"));
         }

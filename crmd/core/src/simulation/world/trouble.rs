@@ -121,7 +121,8 @@ impl World {
         let listed: BTreeSet<NodeId> = self.listed().into_iter().collect();
         let sees_all =
             |n: &Node| n.inspect().view().is_some_and(|v| v.quorate && v.members == listed);
-        self.nodes.len() == listed.len() && self.nodes.values().all(sees_all) && self.lists_agree()
+        let is_settled = self.lists_agree() && !self.is_corosync_busy();
+        self.nodes.len() == listed.len() && self.nodes.values().all(sees_all) && is_settled
     }
 
     /// Repairs everything and waits, again if fencing that was still under way has taken nodes out meanwhile.

@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 use crm_assess::{headline, regressions};
 use crm_language::message::Message;
 
-use crate::editor::open;
 use crate::session::{Outcome, Session};
 use crate::what_if::document;
 
@@ -18,17 +17,17 @@ const WARNINGS: usize = 3;
 /// Compares the uncommitted configuration with the one in force, and gives up after `budget`.
 ///
 /// # Errors
-/// The CIB cannot be read.
+/// The schema of the CIB is unknown.
 pub fn warn(session: &mut Session, budget: Duration) -> Outcome {
     let deadline = Instant::now() + budget;
-    let editor = open(session)?;
+    let Some(editor) = &session.editor else { return Ok(()) };
     // Without a status there is no cluster to make less resilient, only a file that is being written.
     if editor.base.at(&["status", "node_state"]).is_none() {
         return Ok(());
     }
     let before = document(&editor.base, editor.start.root())?;
     let after = document(&editor.base, editor.now.root())?;
-    let settings = super::settings(session.access.as_mut(), &before);
+    let settings = super::environment::settings(session.access.as_mut(), &before);
     // One run of the scheduler cannot be interrupted, so the commit does not wait for the thread to end.
     let (sender, receiver) = mpsc::sync_channel(1);
     let check = move || {

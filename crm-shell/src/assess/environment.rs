@@ -1,0 +1,42 @@
+//! What an assessment needs to know besides the CIB.
+
+use std::collections::BTreeSet;
+
+use crm_api::proto::FileQuery;
+use crm_assess::Settings;
+use crm_core::cib::Element;
+use crm_core::rules::Moment;
+use crm_messaging::config::ClusterConf;
+use crm_tools::access::Access;
+
+use crate::what_if::now;
+
+/// This machine's cluster.conf, if it lists exactly the cluster nodes of the CIB.
+fn local_conf(cib: &Element) -> Option<ClusterConf> {
+    let conf = ClusterConf::load(&crm_tools::paths::cluster_conf()).ok()?;
+    let nodes = cib.at(&["configuration", "nodes"])?.children_named("node");
+    let members =
+        nodes.filter(|node| matches!(node.attr("type"), None | Some("member" | "normal")));
+    let names: BTreeSet<&str> = members.filter_map(|node| node.attr("uname")).collect();
+    (names == conf.nodes.iter().map(|node| node.name.as_str()).collect()).then_some(conf)
+}
+
+/// The cluster.conf of a daemon, for users who cannot read the file.
+fn served_conf(access: &mut dyn Access, node: &str) -> Option<ClusterConf> {
+    let copies =
+        access.read_file(&FileQuery { nodes: vec![node.into()], ..FileQuery::default() }).ok()?;
+    copies.iter().find_map(|copy| ClusterConf::from_bytes(&copy.path, &copy.content).ok())
+}
+
+/// The quorum settings and the state of the witness, as far as they can be read. A report names what is assumed instead.
+pub fn settings(access: &mut dyn Access, cib: &Element) -> Settings {
+    let state = access.is_live().then(|| access.state(None).ok()).flatten();
+    Settings {
+        now: Moment { epoch: now(), offset: 0 },
+        conf: local_conf(cib).or_else(|| served_conf(access, &state.as_ref()?.local_node)),
+        is_witness_down: state
+            .and_then(|state| state.device)
+            .is_some_and(|device| device.in_trouble),
+        fence_time: None,
+    }
+}

@@ -69,6 +69,12 @@ pub const RESOURCE: &[Property] = &[
         "allow live migration of the connection to the guest node",
     ),
     m("remote-connect-timeout", Kind::Time, "60s", "timeout for connecting to the guest node"),
+    m(
+        "remote-failure-timeout",
+        Kind::Time,
+        "",
+        "overrides the property for this remote or guest node",
+    ),
     m("remote-node", Kind::Text, "", "name of the guest node that the resource provides"),
     m("remote-port", Kind::Integer, "3121", "port of the guest node that the resource provides"),
     m(

@@ -538,7 +538,9 @@ fn check_document(before: &Element, cib: &Element) -> Result<(), CommitError> {
         if matches!(element.name(), "role" | "resource_ref" | "obj_ref") {
             continue;
         }
-        if let Some(other) = seen.insert(id, element.name()) {
+        // The entry of a remote node has the ID of its connection, and is unique among the nodes only.
+        let is_remote = element.name() == "node" && element.attr("type") == Some("remote");
+        if let Some(other) = seen.insert((id, is_remote), element.name()) {
             return Err(CommitError::Invalid(format!(
                 "the id '{id}' is used twice, by a <{other}> and by a <{}>: \
                  give one of them another name",

@@ -17,7 +17,7 @@ use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{self, Commit};
 
-use super::cib::Rejection;
+use super::cib::{Rejection, remote_state, status};
 use super::context::Context;
 use super::events::Event;
 use super::lifecycle::Lifecycle;
@@ -33,6 +33,12 @@ pub const COMMIT_TIMEOUT: Duration = Duration::from_secs(15);
 const MAX_TRIES: u32 = 16;
 /// The author of the cluster's own commits, as Pacemaker calls its user.
 const CLUSTER_USER: &str = "hacluster";
+
+/// A remote node whose entry has the ID of its connection. Releases without remote nodes reject that as a duplicate.
+fn entry_beside_connection(cib: &Element) -> Option<&str> {
+    let entries = status::node_entries(cib).filter(|entry| entry.attr("type") == Some("remote"));
+    entries.filter_map(Element::id).find(|id| remote_state::connection(cib, id).is_some())
+}
 
 /// The note of a commit that the cluster makes by itself.
 pub fn by_cluster(command: impl Into<String>) -> Commit {
@@ -221,6 +227,13 @@ impl Commits {
     fn propose(&mut self, cx: &Context, attempt: Attempt, proposal: Proposal, out: &mut Outbox) {
         let Proposal { new, note, even_if_empty, intent } = proposal;
         let (client, deadline) = (attempt.client, cx.now.mono + COMMIT_TIMEOUT);
+        if let Some(node) = entry_beside_connection(&new).filter(|_| !cx.supports_remote_nodes()) {
+            let why = format!(
+                "a member of the cluster has an older release, which does not accept the entry of the remote \
+                 node {node}: upgrade that member first"
+            );
+            return out.refuse(client, Refusal::Invalid, why);
+        }
         let is_pinned = matches!(intent, Intent::Pinned);
         let base = if is_pinned { cx.replica() } else { self.pipeline.tip(cx) };
         let patch = Patch::between(base.cib(), &new);

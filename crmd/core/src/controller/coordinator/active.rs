@@ -440,7 +440,7 @@ impl Coordinator {
         let fences = graph.included().any(|(_, action)| action.operation == "stonith");
         let detail = describe(&graph);
         let mut executor = Executor::new(
-            probe_before_promoting(probe_before_leaving(graph)),
+            probe_before_promoting(probe_before_leaving(remote::add_announcements(cx, graph))),
             limits(cx.document()),
         );
         let is_reduced = self.withhold_busy(cx, &mut executor)

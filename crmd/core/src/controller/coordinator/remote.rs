@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crm_core::cib::Element;
 use crm_core::cib::remote::remove_remote_nodes;
 use crm_core::scalar::is_true;
-use crm_core::transition::{Action, ActionKind};
+use crm_core::transition::{Action, ActionId, ActionKind, Graph, Presence};
 use crm_messaging::proto::peer::RemoteChange;
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::remote_change::Kind;
@@ -14,6 +14,9 @@ use crate::controller::cib::remote_state::{self, Phase, RemoteState};
 use crate::controller::context::Context;
 use crate::controller::outbox::Outbox;
 use crate::controller::{history, status};
+
+/// The operation of the actions that [`add_announcements`] adds.
+pub(super) const ANNOUNCE: &str = "announce";
 
 /// Whether the plan has to do without remote nodes: a member is too old for them, and none has been used yet.
 fn are_hidden(cx: &Context) -> bool {
@@ -161,10 +164,36 @@ pub(super) fn unsupported(cx: &Context) -> Option<impl Fn(&Action) -> bool> {
     (!cx.supports_remote_nodes() && !are_hidden(cx)).then_some(is_remote)
 }
 
-/// Announces what a pseudo action means for remote nodes.
+/// The pseudo actions that fence a guest or change the maintenance of remote nodes have to reach the status. Each gets an
+/// action that announces it before its dependents start, even in an aborted transition.
+pub(super) fn add_announcements(cx: &Context, mut graph: Graph) -> Graph {
+    let is_announced = |action: &Action| {
+        let fences = action.operation == "stonith" && action.meta("stonith_action") != Some("on");
+        action.kind == ActionKind::Pseudo
+            && (!action.maintenance.is_empty() || (fences && node_of(cx, action).is_some()))
+    };
+    let announced = graph.included().filter(|(_, action)| is_announced(action));
+    let announced: Vec<_> = announced.map(|(ix, action)| (ix, action.clone())).collect();
+    for (ix, pseudo) in announced {
+        let id = graph.actions().next_back().map_or(0, |(_, last)| last.id.0) + 1;
+        let dependents = graph.dependents(ix);
+        let announcement = graph.add(Action {
+            id: ActionId(id),
+            kind: ActionKind::CrmEvent,
+            operation: ANNOUNCE.into(),
+            attributes: [("CRM_meta_op_no_wait".into(), "true".into())].into(),
+            priority: i32::MAX,
+            ..pseudo
+        });
+        graph.order(ix, announcement, Presence::Trigger);
+        dependents.into_iter().for_each(|next| graph.order(announcement, next, Presence::Trigger));
+    }
+    graph
+}
+
+/// Executes such an action.
 pub(super) fn announce(cx: &Context, action: &Action, out: &mut Outbox) {
-    let is_fencing = action.operation == "stonith" && action.meta("stonith_action") != Some("on");
-    let fenced = node_of(cx, action).filter(|_| is_fencing).map(|guest| (guest, Kind::GuestFenced));
+    let fenced = node_of(cx, action).map(|guest| (guest, Kind::GuestFenced));
     let maintenance = action.maintenance.iter().map(|(node, is_on)| {
         (node.as_str(), if *is_on { Kind::MaintenanceOn } else { Kind::MaintenanceOff })
     });

@@ -227,7 +227,8 @@ impl Transitions {
             coordinator: cx.settings().incarnation.clone(),
         };
         let message = match (action.kind, action.operation.as_str()) {
-            (ActionKind::Pseudo, _) => {
+            (ActionKind::Pseudo, _) => return true,
+            (ActionKind::CrmEvent, remote::ANNOUNCE) => {
                 remote::announce(cx, action, out);
                 return true;
             }

@@ -188,3 +188,35 @@ fn a_guest_may_pause_while_it_migrates() {
     assert_eq!(done, ["n2 connects g1", "n2 migrate_from vm", "n3 migrate_to vm", "n3 stop vm"]);
     assert_eq!(cluster.monitors.last().unwrap(), "web through n2");
 }
+
+#[test]
+fn a_lost_guest_is_restarted_once() {
+    let mut cluster = guest();
+    cluster.running.remove(&("g1".into(), "web".into()));
+    cluster.hanging.insert("n3 start vm".into());
+    cluster.event(3, "g1", Event::Silent);
+    assert_eq!(cluster.settle(), ["n3 stop vm", "n3 start vm"]);
+    assert_eq!(remote_state::phase(cluster.cib(), "g1"), Phase::Fenced);
+}
+
+#[test]
+fn a_node_in_maintenance_may_lose_its_connection() {
+    let mut cluster = usual("n1");
+    set(&mut cluster, "r1", "maintenance", "true");
+    cluster.settle();
+    cluster.event(1, "r1", Event::Silent);
+    assert_eq!(cluster.settle(), ["n1 connects r1"]);
+}
+
+#[test]
+fn a_remote_node_has_permanent_attributes() {
+    let mut cluster = usual("n1");
+    let (node, name, value) = ("r1".into(), "standby".into(), Some("on".into()));
+    cluster.request(Request::UpdateAttribute(AttributeUpdate {
+        node,
+        name,
+        value,
+        ..Default::default()
+    }));
+    assert_eq!(cluster.settle(), ["r1 stop web", "n2 start web"]);
+}

@@ -7,10 +7,12 @@ use std::task::{Context, Poll};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{UnixListener, UnixStream};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio_stream::wrappers::UnixListenerStream;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio_stream::wrappers::{ReceiverStream, UnixListenerStream};
 use tokio_stream::{Stream, StreamExt as _};
-use tonic::transport::server::{Connected, UdsConnectInfo};
+use tonic::transport::server::Connected;
+
+use crate::gate::{Peer, RemoteHost};
 
 /// As many descriptors as this process asks for. More would slow down services that close every one there
 /// could be when they start.
@@ -19,6 +21,8 @@ const WANTED: u64 = 8192;
 const SHARE: u64 = 2;
 /// Connections of root beyond that: an administrator must always get through.
 const SPARE: usize = 64;
+/// The part of the descriptors that the commands of remote hosts may have. Each needs two.
+const REMOTE_SHARE: u64 = 4;
 
 /// Raises the limit of open files as far as it is useful and allowed, and returns it.
 pub fn raise_limit() -> u64 {
@@ -42,13 +46,27 @@ pub fn accept(
             Ok(stream) => stream,
             Err(error) => return Some(Err(error)),
         };
-        let is_root = stream.peer_cred().is_ok_and(|peer| peer.uid() == 0);
+        let uid = stream.peer_cred().ok().map(|peer| peer.uid());
+        let is_root = uid == Some(0);
         let permit = clients.clone().try_acquire_owned();
         let permit = permit.or_else(|full| match is_root {
             true => spare.clone().try_acquire_owned(),
             false => Err(full),
         });
-        Some(Ok(Connection { stream, _permit: permit.ok()? }))
+        Some(Ok(Connection { stream, peer: Peer::Local(uid), _permit: permit.ok()? }))
+    })
+}
+
+/// The connections of remote hosts. They have a limit of their own, so they cannot lock local users out.
+pub fn accept_remote(
+    tunneled: mpsc::Receiver<(UnixStream, RemoteHost)>,
+    files: u64,
+) -> impl Stream<Item = std::io::Result<Connection>> + Send {
+    let most = usize::try_from(files / REMOTE_SHARE / 2).unwrap_or(usize::MAX);
+    let clients = Arc::new(Semaphore::new(most.min(Semaphore::MAX_PERMITS)));
+    ReceiverStream::new(tunneled).filter_map(move |(stream, host)| {
+        let permit = clients.clone().try_acquire_owned().ok()?;
+        Some(Ok(Connection { stream, peer: Peer::Remote(host), _permit: permit }))
     })
 }
 
@@ -56,14 +74,15 @@ pub fn accept(
 #[derive(Debug)]
 pub struct Connection {
     stream: UnixStream,
+    peer: Peer,
     _permit: OwnedSemaphorePermit,
 }
 
 impl Connected for Connection {
-    type ConnectInfo = UdsConnectInfo;
+    type ConnectInfo = Peer;
 
-    fn connect_info(&self) -> UdsConnectInfo {
-        self.stream.connect_info()
+    fn connect_info(&self) -> Peer {
+        self.peer.clone()
     }
 }
 

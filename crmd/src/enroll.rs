@@ -148,7 +148,7 @@ impl Admission<'_> {
     }
 }
 
-/// The configuration with the node and its connection resource.
+/// The configuration with the connection resource of the node.
 fn with_node(cib: &Element, request: &enrollment::Request) -> Result<Element, String> {
     let enrollment::Request { name, server, port, fingerprint } = request;
     let is_name = |value: Option<&str>| value.is_some_and(|value| value.eq_ignore_ascii_case(name));
@@ -205,11 +205,6 @@ fn with_node(cib: &Element, request: &enrollment::Request) -> Result<Element, St
         )
         .with_child(Element::new("operations").with_child(monitor).with_child(start));
     configuration.child_or_insert("resources").push(connection);
-    let nodes = configuration.child_or_insert("nodes");
-    if !nodes.children().any(|node| is_entry(node, name)) {
-        nodes
-            .push(Element::new("node").with("id", name).with("uname", name).with("type", "remote"));
-    }
     Ok(configuration)
 }
 
@@ -237,7 +232,7 @@ mod tests {
             assert!(join(&cib, name).unwrap_err().contains("already has"), "{name}");
         }
         let joined = join(&cib, "r1").unwrap();
-        assert_eq!(joined.child("nodes").unwrap().children().count(), 2);
+        assert_eq!(joined.child("resources").unwrap().children().count(), 2);
         assert!(join(&Element::new("cib").with_child(joined), "r1").is_err());
     }
 }

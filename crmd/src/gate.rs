@@ -6,7 +6,10 @@
 //! only see the status, without resource parameters, and only if `status-for-everyone` is set.
 //!
 //! A request from a remote host counts as that of a member of `haclient` who has the name of the remote node and
-//! belongs to no other group. It is never exempt, whatever the node is called.
+//! belongs to no other group. It is never exempt, whatever the node is called. A host that has joined with a
+//! certificate has the rights in [`joined`] unless the lists name it.
+
+mod joined;
 
 use std::collections::BTreeMap;
 use std::ffi::CString;
@@ -17,7 +20,6 @@ use crm_core::acl::{self, Policy};
 use crm_core::cib::Element;
 use crm_core::scalar::is_true;
 use nix::unistd::{Gid, Group, Uid, User, getgrouplist};
-use tonic::transport::server::UdsConnectInfo;
 use tonic::{Request, Status};
 
 /// The group whose members may use the socket, by Pacemaker's name.
@@ -40,6 +42,8 @@ pub struct Caller {
     exempt: bool,
     /// A remote node, not a local user.
     remote: bool,
+    /// A remote node that has joined with a certificate.
+    joined: bool,
 }
 
 impl Caller {
@@ -59,6 +63,21 @@ impl Caller {
         Caller { name: name.into(), groups: vec![GROUP.into()], ..Caller::default() }
     }
 
+    /// Whether this is a remote node.
+    pub fn is_remote(&self) -> bool {
+        self.remote
+    }
+
+    /// Whether this is a remote node that has joined with a certificate.
+    pub fn is_joined(&self) -> bool {
+        self.joined
+    }
+
+    /// Whether this is a joined remote node that the access control lists do not name.
+    pub fn has_default_rights(&self, cib: &Element) -> bool {
+        self.joined && !joined::has_roles(cib, &self.name)
+    }
+
     fn is_in(&self, group: &str) -> bool {
         self.groups.iter().any(|g| g == group)
     }
@@ -67,6 +86,7 @@ impl Caller {
     pub fn policy(&self, cib: &Element) -> Option<Policy> {
         match self.exempt {
             true => None,
+            false if self.has_default_rights(cib) => Some(joined::default_policy(cib, &self.name)),
             false if self.remote => {
                 acl::are_enabled(cib).then(|| Policy::written(cib, &self.name, |_| false))
             }
@@ -81,7 +101,7 @@ impl Caller {
         let name_of = |gid: Gid| Group::from_gid(gid).ok().flatten().map(|group| group.name);
         let exempt = user.uid.is_root() || user.name == CLUSTER;
         let groups = groups.into_iter().filter_map(name_of).collect();
-        Caller { name: user.name, groups, exempt, remote: false }
+        Caller { name: user.name, groups, exempt, ..Caller::default() }
     }
 }
 
@@ -99,6 +119,24 @@ pub struct Gate {
 #[derive(Clone, Debug)]
 pub struct RemoteNode(pub String);
 
+/// A remote host whose commands reach the API through its connection.
+#[derive(Clone, Debug)]
+pub struct RemoteHost {
+    /// The name of its node.
+    pub node: String,
+    /// It has joined with a certificate, and does not use a shared key.
+    pub is_joined: bool,
+}
+
+/// The other end of a connection to the API.
+#[derive(Clone, Debug)]
+pub enum Peer {
+    /// A process on this machine, with its user if the kernel reports one.
+    Local(Option<u32>),
+    /// A command on a remote host.
+    Remote(RemoteHost),
+}
+
 /// What a request shows of who has sent it.
 #[derive(Clone, Debug)]
 pub struct Origin {
@@ -106,15 +144,25 @@ pub struct Origin {
     uid: Option<u32>,
     /// For whom the request says that it is, if it does: the name, if that is text.
     other: Option<Option<String>>,
-    remote: Option<RemoteNode>,
+    remote: Option<RemoteHost>,
 }
 
 impl Origin {
+    /// The remote node from which the request comes.
+    pub fn remote_node(&self) -> Option<String> {
+        self.remote.as_ref().map(|host| host.node.clone())
+    }
+
     /// That of a request.
     pub fn of<T>(request: &Request<T>) -> Origin {
-        let peer = request.extensions().get::<UdsConnectInfo>().and_then(|i| i.peer_cred);
+        let proxied = |RemoteNode(node)| RemoteHost { node, is_joined: false };
+        let (uid, remote) = match request.extensions().get().cloned() {
+            Some(Peer::Local(uid)) => (uid, None),
+            Some(Peer::Remote(host)) => (None, Some(host)),
+            None => (None, request.extensions().get().cloned().map(proxied)),
+        };
         let other = request.metadata().get(FOR).map(|name| name.to_str().ok().map(str::to_string));
-        Origin { uid: peer.map(|c| c.uid()), other, remote: request.extensions().get().cloned() }
+        Origin { uid, other, remote }
     }
 }
 
@@ -133,8 +181,8 @@ impl Gate {
     /// The socket does not say it, or he may not act for that one.
     pub async fn caller(&self, origin: Origin) -> Result<Caller, Status> {
         let Origin { uid, other, remote } = origin;
-        if let Some(RemoteNode(name)) = remote {
-            return Ok(Caller { name, remote: true, ..Caller::default() });
+        if let Some(RemoteHost { node: name, is_joined: joined }) = remote {
+            return Ok(Caller { name, remote: true, joined, ..Caller::default() });
         }
         let uid = uid.ok_or_else(|| {
             Status::permission_denied("the user of the connection cannot be determined")

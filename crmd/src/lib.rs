@@ -21,6 +21,7 @@ mod nodelist;
 mod notify;
 mod reload;
 mod remote;
+mod remote_hosts;
 mod running;
 mod scores;
 mod server;

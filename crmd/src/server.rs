@@ -21,10 +21,12 @@ use crm_core::cib::Element;
 use crm_core::redact;
 use tokio::net::UnixListener;
 use tokio::sync::mpsc;
+use tokio_stream::StreamExt as _;
 use tonic::Status;
 use tonic::transport::Server;
 
 use crate::journal::Archive;
+use crate::remote_hosts::ApiConnections;
 use crate::{connections, gate, modes};
 use history::History;
 pub use history::Watchers;
@@ -63,7 +65,8 @@ impl SocketMode {
 }
 
 /// Serves on `socket` until the daemon exits, replacing a stale socket file. With `open`, every user may connect.
-/// Returns the proxy through which remote hosts reach the same service.
+/// Returns the proxy through which remote hosts reach the same service with Pacemaker's commands, and the channel
+/// for the connections of ours.
 ///
 /// # Errors
 /// The socket cannot be created.
@@ -74,7 +77,7 @@ pub fn start(
     archive: Archive,
     node: &str,
     open: bool,
-) -> std::io::Result<RemoteProxy> {
+) -> std::io::Result<(RemoteProxy, ApiConnections)> {
     match std::fs::remove_file(socket) {
         Err(e) if e.kind() != std::io::ErrorKind::NotFound => return Err(e),
         _ => {}
@@ -87,18 +90,22 @@ pub fn start(
     let service = ClusterServer::from_arc(service)
         .max_decoding_message_size(MESSAGE_LIMIT)
         .max_encoding_message_size(512 << 20);
+    let files = connections::raise_limit();
+    let (tunnel, tunneled) = mpsc::channel(OPEN_REQUESTS);
+    let incoming =
+        connections::accept(listener, files).merge(connections::accept_remote(tunneled, files));
     let server = Server::builder()
         .concurrency_limit_per_connection(OPEN_REQUESTS)
         .http2_keepalive_interval(Some(Duration::from_secs(30)))
         .http2_keepalive_timeout(Some(Duration::from_secs(20)))
         .max_concurrent_streams(Some(256))
-        .serve_with_incoming(service, connections::accept(listener, connections::raise_limit()));
+        .serve_with_incoming(service, incoming);
     tokio::spawn(async move {
         if let Err(error) = server.await {
             tracing::error!("the local socket is closed: {error}");
         }
     });
-    Ok(proxy)
+    Ok((proxy, tunnel))
 }
 
 /// Runs CPU-intensive work on the thread pool.

@@ -31,6 +31,7 @@ use crate::journal::Journal;
 use crate::keys::Keys;
 use crate::logging::say;
 use crate::reload::InForce;
+use crate::remote_hosts::RemoteHosts;
 use crate::running::Running;
 use crate::scores::ScoreFile;
 use crate::{adopt, engine, gate, logging, modes, nodelist, notify, server};
@@ -360,8 +361,9 @@ async fn serve(
             "agents have no socket for their attributes and call attrd_updater: {error}"
         );
     }
-    let proxy = server::start(&socket, ask, watchers.clone(), journal.archive(), node, open)
+    let (proxy, api) = server::start(&socket, ask, watchers.clone(), journal.archive(), node, open)
         .map_err(|e| format!("cannot serve on {}: {e}", socket.display()))?;
+    let hosts = RemoteHosts::new(places.state.join("secrets"), api, Arc::new(proxy));
     say(&format!("crmd: {node} is ready"));
     notify::ready(node);
     tokio::spawn(guardian.beat(Arc::clone(&engine)));
@@ -371,11 +373,7 @@ async fn serve(
         group: Group::new(connection),
         executor: Box::new(lrm.clone()),
         results,
-        remotes: crate::executor::remote::Remotes::new(
-            Arc::new(proxy),
-            Arc::new(crm_remote::credentials::Pacemaker),
-            lrm.clone(),
-        ),
+        remotes: crate::executor::remote::Remotes::new(hosts.clone(), hosts, lrm.clone()),
         fencer: Fencer::new(lrm.clone(), background.clone()),
         planner: Planner::new(background.clone()),
         disk,

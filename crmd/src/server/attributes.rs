@@ -39,7 +39,14 @@ impl Attributes {
     ) -> Result<oneshot::Receiver<Reply>, Status> {
         let caller = self.access.member(origin).await?;
         let wanted = update.clone();
-        self.access.check(&caller, move |policy, cib| may_update(policy, cib, &wanted)).await?;
+        // Whatever its roles are, the agents of a joined host need their scores and dampened attributes.
+        let is_own = caller.is_joined() && update.node == caller.name;
+        let is_granted = is_own
+            && (update.transient
+                || caller.has_default_rights(&self.controller.current_cib().await?.cib));
+        if !is_granted {
+            self.access.check(&caller, move |policy, cib| may_update(policy, cib, &wanted)).await?;
+        }
         update.author = caller.name;
         sanitize(&mut update.command);
         self.controller.submit(Wanted::UpdateAttribute(update)).await

@@ -90,6 +90,24 @@ impl Access {
         Ok(caller)
     }
 
+    /// For requests that act on the members themselves. No access control list grants them to a remote node.
+    pub(super) async fn local_administrator(&self, origin: Origin) -> Result<Caller, Status> {
+        let caller = self.caller(origin.clone()).await?;
+        match caller.is_remote() {
+            true => Err(only_on_members(&caller)),
+            false => self.administrator(origin).await,
+        }
+    }
+
+    /// For fencing. Agents on hosts with the shared key may request it, as under Pacemaker.
+    pub(super) async fn fencer(&self, origin: Origin) -> Result<Caller, Status> {
+        let caller = self.caller(origin.clone()).await?;
+        match caller.is_joined() {
+            true => Err(only_on_members(&caller)),
+            false => self.administrator(origin).await,
+        }
+    }
+
     /// For requests whose reply may reveal any part of the CIB.
     pub(super) async fn reader(&self, origin: Origin) -> Result<(), Status> {
         let caller = self.member(origin).await?;
@@ -149,6 +167,13 @@ impl Access {
 
 pub(super) fn denied(denied: Denied) -> Status {
     Status::permission_denied(denied.to_string())
+}
+
+fn only_on_members(caller: &Caller) -> Status {
+    Status::permission_denied(format!(
+        "the remote node {} may not do that: run the command on a cluster member",
+        caller.name
+    ))
 }
 
 fn status_is_private(caller: &Caller) -> Status {

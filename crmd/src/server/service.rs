@@ -49,6 +49,11 @@ fn limit(timeout_ms: u64) -> Duration {
     }
 }
 
+/// To a command on a remote host, the local node is that host.
+fn seen_from(origin: &Origin, state: proto::StateReply) -> proto::StateReply {
+    proto::StateReply { local_node: origin.remote_node().unwrap_or(state.local_node), ..state }
+}
+
 fn wire_version(v: Version) -> proto::Version {
     proto::Version { admin_epoch: v.admin_epoch, epoch: v.epoch, num_updates: v.num_updates }
 }
@@ -164,7 +169,7 @@ impl Cluster for Service {
         &self,
         request: Request<proto::SecretUpdate>,
     ) -> Result<Response<proto::Empty>, Status> {
-        self.access.administrator(Origin::of(&request)).await?;
+        self.access.local_administrator(Origin::of(&request)).await?;
         self.controller.done(Wanted::UpdateSecret(request.into_inner())).await?;
         Ok(Response::new(proto::Empty {}))
     }
@@ -173,7 +178,13 @@ impl Cluster for Service {
         &self,
         request: Request<proto::AttributeQuery>,
     ) -> Result<Response<proto::AttributeReply>, Status> {
-        self.access.reader(Origin::of(&request)).await?;
+        let caller = self.access.caller(Origin::of(&request)).await?;
+        // Its default rights hide no attribute, and agents need those of other nodes.
+        if !(caller.is_joined()
+            && caller.has_default_rights(&self.controller.current_cib().await?.cib))
+        {
+            self.access.reader(Origin::of(&request)).await?;
+        }
         let wanted = Wanted::QueryAttributes(request.into_inner());
         match self.controller.ask(wanted, REQUEST_TIMEOUT).await? {
             Reply::Attributes(attributes) => {
@@ -215,7 +226,7 @@ impl Cluster for Service {
         &self,
         request: Request<proto::FenceRequest>,
     ) -> Result<Response<proto::FenceReply>, Status> {
-        self.access.administrator(Origin::of(&request)).await?;
+        self.access.fencer(Origin::of(&request)).await?;
         let mut request = request.into_inner();
         sanitize(&mut request.client);
         if !matches!(request.action.as_str(), "" | "on" | "off" | "reboot") {
@@ -236,9 +247,10 @@ impl Cluster for Service {
         &self,
         request: Request<proto::StateRequest>,
     ) -> Result<Response<proto::StateReply>, Status> {
-        self.access.status_reader(Origin::of(&request)).await?;
+        let origin = Origin::of(&request);
+        self.access.status_reader(origin.clone()).await?;
         match self.controller.ask(Wanted::State, limit(request.into_inner().timeout_ms)).await? {
-            Reply::State(state) => Ok(Response::new(*state)),
+            Reply::State(state) => Ok(Response::new(seen_from(&origin, *state))),
             other => Err(unexpected(&other)),
         }
     }
@@ -247,9 +259,10 @@ impl Cluster for Service {
         &self,
         request: Request<proto::StateRequest>,
     ) -> Result<Response<proto::StateReply>, Status> {
-        self.access.status_reader(Origin::of(&request)).await?;
+        let origin = Origin::of(&request);
+        self.access.status_reader(origin.clone()).await?;
         match self.controller.ask(Wanted::WaitIdle, limit(request.into_inner().timeout_ms)).await? {
-            Reply::State(state) => Ok(Response::new(*state)),
+            Reply::State(state) => Ok(Response::new(seen_from(&origin, *state))),
             other => Err(unexpected(&other)),
         }
     }
@@ -258,7 +271,7 @@ impl Cluster for Service {
         &self,
         request: Request<proto::FileQuery>,
     ) -> Result<Response<proto::FileReply>, Status> {
-        self.access.administrator(Origin::of(&request)).await?;
+        self.access.local_administrator(Origin::of(&request)).await?;
         match self.controller.ask(Wanted::ReadFile(request.into_inner()), REQUEST_TIMEOUT).await? {
             Reply::Files(copies) => Ok(Response::new(proto::FileReply { copies })),
             other => Err(unexpected(&other)),
@@ -269,7 +282,7 @@ impl Cluster for Service {
         &self,
         request: Request<proto::FileGift>,
     ) -> Result<Response<proto::FileReply>, Status> {
-        let caller = self.access.administrator(Origin::of(&request)).await?;
+        let caller = self.access.local_administrator(Origin::of(&request)).await?;
         match self
             .controller
             .ask(Wanted::GiveFile(request.into_inner(), caller.name), REQUEST_TIMEOUT)
@@ -284,7 +297,7 @@ impl Cluster for Service {
         &self,
         request: Request<proto::CommandRequest>,
     ) -> Result<Response<proto::FileReply>, Status> {
-        let caller = self.access.administrator(Origin::of(&request)).await?;
+        let caller = self.access.local_administrator(Origin::of(&request)).await?;
         let request = request.into_inner();
         let limit = Duration::from_millis(request.timeout_ms) + REQUEST_TIMEOUT;
         match self.controller.ask(Wanted::RunCommand(request, caller.name), limit).await? {
@@ -297,7 +310,7 @@ impl Cluster for Service {
         &self,
         request: Request<proto::ReloadRequest>,
     ) -> Result<Response<proto::ReloadReply>, Status> {
-        self.access.administrator(Origin::of(&request)).await?;
+        self.access.local_administrator(Origin::of(&request)).await?;
         match self.controller.ask(Wanted::Reload(request.into_inner()), REQUEST_TIMEOUT).await? {
             Reply::Reloaded(nodes) => Ok(Response::new(proto::ReloadReply { nodes })),
             other => Err(unexpected(&other)),
@@ -308,7 +321,7 @@ impl Cluster for Service {
         &self,
         request: Request<proto::NodesRequest>,
     ) -> Result<Response<proto::Empty>, Status> {
-        self.access.administrator(Origin::of(&request)).await?;
+        self.access.local_administrator(Origin::of(&request)).await?;
         self.controller.done(Wanted::ChangeNodes(request.into_inner().config)).await?;
         Ok(Response::new(proto::Empty {}))
     }
@@ -359,7 +372,7 @@ impl Cluster for Service {
         &self,
         request: Request<proto::ShutdownRequest>,
     ) -> Result<Response<proto::Empty>, Status> {
-        self.access.administrator(Origin::of(&request)).await?;
+        self.access.local_administrator(Origin::of(&request)).await?;
         match request.into_inner().back_within_ms {
             0 => self.controller.send(ToController::Stop).await?,
             ms => self.controller.restart(Duration::from_millis(ms)).await?,

@@ -238,7 +238,9 @@ fn change(
             format!("Deleted '{name}' option: id={old} name={parameter}")
         }
     };
-    run.say(&line);
+    if !run.quiet() {
+        run.say(&line);
+    }
     Ok(())
 }
 

@@ -46,6 +46,7 @@ const SCENES: &[Scene] = &[
     page("every_page_is_tested", all_are_here),
     page("first-cluster.md", first_cluster),
     page("nodes.md", |stage| play(stage, "nodes.md")),
+    page("remote-nodes.md", |stage| play(stage, "remote-nodes.md")),
     page("sizing.md", sizing),
     page("undo.md", |stage| play(stage, "undo.md")),
     page("services.md", |stage| play(stage, "services.md")),

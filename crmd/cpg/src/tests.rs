@@ -119,7 +119,7 @@ impl Cluster {
 fn random_run(seed: u64, flaw: Option<Flaw>) -> Model {
     let count = 2 + (seed % 4) as u32;
     let mut list = list(count);
-    list.options.device = (seed % 8 < 4 && count % 2 == 0).then(crate::model::device);
+    list.options.device = (seed % 8 < 4 && count.is_multiple_of(2)).then(crate::model::device);
     let mut cluster = Cluster::with(seed, &list, |model| model.flaw = flaw);
     for round in 0..20 {
         cluster.random_fault(&list);

@@ -120,8 +120,8 @@ impl Corosync {
     }
 
     pub fn start(&mut self, node: NodeId) {
-        if !self.nodes.contains_key(&node) {
-            self.nodes.insert(node, Node::default());
+        // Rings are numbered from 1.
+        if self.nodes.entry(node).or_default().ring == 0 {
             self.form(&[node].into());
         }
     }

@@ -26,7 +26,7 @@ fn draw(seed: u64) -> (Scenario, u64) {
         scenario.fencing != Fencing::Off && SUPPORTED.contains(&scenario.quorum)
     };
     let scenario = (0..).map(|attempt| Scenario::draw(seed << 8 | attempt)).find(fits).unwrap();
-    (scenario, if seed % 3 == 0 { 1000 } else { 3000 })
+    (scenario, if seed.is_multiple_of(3) { 1000 } else { 3000 })
 }
 
 fn start(scenario: Scenario, seed: u64, token: u64, flaw: Option<Flaw>) -> Run {

@@ -99,6 +99,9 @@ fn order_promotions(plan: &mut Plan, clone: RscIx, ordered: bool) {
 
 /// Puts the instances in the order of their numbers, for this and all later phases.
 pub(super) fn sort_instances(plan: &mut Plan, clone: RscIx) {
+    if std::mem::replace(&mut plan[clone].by_number, true) {
+        return;
+    }
     let mut children = std::mem::take(&mut plan[clone].children);
     children.sort_by_key(|&c| plan[c].instance);
     plan[clone].children = children;

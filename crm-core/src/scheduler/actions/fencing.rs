@@ -289,11 +289,12 @@ fn is_known_on(plan: &Plan, rsc: RscIx, node: NodeIx) -> bool {
 
 /// Fencing does the stops and demotes on its target.
 fn order_stops(plan: &mut Plan, rsc: RscIx, target: NodeIx, fence: ActionIx) {
-    let top = plan.top_of(rsc);
     let bundled = plan.bundle_of(rsc).is_some();
     let implied = requires_fencing(plan, rsc) || plan.is_guest(target);
-    let top_stop = first_of_task(plan, top, &Task::Stop, None);
-    for stop in adopt_on_node(plan, rsc, &Key::once(Task::Stop), target) {
+    let stops = adopt_on_node(plan, rsc, &Key::once(Task::Stop), target);
+    let top_stop =
+        stops.first().and_then(|_| first_of_task(plan, plan.top_of(rsc), &Task::Stop, None));
+    for stop in stops {
         plan[stop].marks.set(Marks::PSEUDO | Marks::RUNNABLE);
         if implied {
             plan[stop].marks.set(Marks::IMPLIED_BY_FENCING);

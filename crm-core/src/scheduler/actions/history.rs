@@ -7,7 +7,7 @@ use std::sync::Arc;
 use crate::scheduler::input::{digests, failcount};
 use crate::scheduler::model::{
     ById, CheckKind, DeferredCheck, Fact, HistoryIx, Marks, NodeIx, Note, OrderFlags, OrderRule,
-    OrderSide, Reason, Remark, RscIx, Task, Verdict, View,
+    OrderSide, Reason, Record, Remark, RscIx, Task, Verdict, View,
 };
 
 use super::Plan;
@@ -32,6 +32,7 @@ pub(super) fn check(plan: &mut Plan) {
         }
     }
     let mut active = vec![false; plan.resources.len()];
+    let mut matched = BTreeMap::new();
     for node in plan.node_order.clone() {
         if !(plan[node].maintenance || plan[node].available()) {
             continue;
@@ -42,11 +43,14 @@ pub(super) fn check(plan: &mut Plan) {
             if plan[history].ops.is_empty() {
                 continue;
             }
-            let Some(meant) = named.of(&plan[history].id) else { continue };
-            // Instances are many; only where they are active there is something to compare.
-            let idle = meant.alike && !agent_changed(plan, meant.all[0], history);
+            let found = matched.entry(identity(&plan[history])).or_insert_with(|| {
+                let meant = named.of(&plan[history].id)?;
+                // Instances are many; only where they are active there is something to compare.
+                Some((&meant.all[..], meant.alike && !agent_changed(plan, meant.all[0], history)))
+            });
+            let Some((meant, idle)) = *found else { continue };
             // The last one first, as Pacemaker lists them: the ids of actions follow from that.
-            for &rsc in meant.all.iter().rev() {
+            for &rsc in meant.iter().rev() {
                 if active[rsc.ix()] || !idle {
                     check_resource(plan, rsc, node, history, active[rsc.ix()]);
                 }
@@ -54,6 +58,13 @@ pub(super) fn check(plan: &mut Plan) {
         }
         here.iter().for_each(|rsc| active[rsc.ix()] = false);
     }
+}
+
+/// The addresses of a record's ID and agent. These strings are interned, so the records of one resource
+/// usually have the same addresses on all nodes, and the lookup for the first node serves the others.
+fn identity(record: &Record) -> [usize; 4] {
+    [Some(&record.id), record.class.as_ref(), record.provider.as_ref(), record.kind.as_ref()]
+        .map(|text| text.map_or(0, |text| text.as_ptr().addr()))
 }
 
 /// The primitives that an id in the history may mean.

@@ -33,6 +33,8 @@ pub struct Planned {
     pub priority: ScoreSum,
     /// Children, instances as they were placed or, where that counts, by number.
     pub children: Vec<RscIx>,
+    /// `children` are sorted by instance number.
+    pub(super) by_number: bool,
     /// The node. An instance may lose it again for want of a partner.
     pub assigned: Option<NodeIx>,
     /// A reload is scheduled and not cancelled.
@@ -56,6 +58,7 @@ impl Planned {
             partial_migration: before.partial_migration,
             priority: before.priority,
             children: before.children.clone(),
+            by_number: false,
             assigned: None,
             reload: false,
             stop_unexpected: false,
@@ -70,6 +73,7 @@ impl Planned {
         self.managed = self.placed.managed;
         self.priority = self.placed.priority;
         self.children = std::mem::take(&mut self.placed.children);
+        self.by_number = false;
         self.assigned = self.placed.assigned;
     }
 }

@@ -4,7 +4,7 @@ use crate::scalar::is_true;
 use crate::scheduler::input::fencing::mark_for_fencing;
 use crate::scheduler::model::{
     ActionIx, Discovery, Fact, Key, Marks, NodeIx, OrderFlags, OrderRule, OrderSide, Reason,
-    Remark, Role, RscIx, Task, Variant,
+    Remark, Role, RscIx, Task, Variant, View,
 };
 
 use super::Plan;
@@ -19,6 +19,7 @@ pub(super) fn create(plan: &mut Plan) {
     if !plan.options.startup_probes {
         return;
     }
+    let candidates = Candidates::new(plan);
     for node in plan.node_order.clone() {
         let state = &plan[node];
         if !state.online {
@@ -44,9 +45,53 @@ pub(super) fn create(plan: &mut Plan) {
             plan.run.journal.needed(again, Reason::Attribute(node, "probe_complete"));
             continue;
         }
-        for top in plan.top.clone() {
-            probe(plan, top, node);
+        for position in candidates.on(plan, node) {
+            probe(plan, plan.top[position], node);
         }
+    }
+}
+
+/// The top-level resources that may need a probe on each node, as positions in `Plan::top`. Without it,
+/// exclusive discovery would still cost nodes × resources.
+struct Candidates {
+    everywhere: Vec<usize>,
+    /// Fence devices and connections.
+    on_members: Vec<usize>,
+    /// By node: primitives and groups with exclusive discovery there.
+    exclusive: Vec<Vec<usize>>,
+}
+
+impl Candidates {
+    fn new(plan: &Plan) -> Candidates {
+        let (mut everywhere, mut on_members) = (Vec::new(), Vec::new());
+        let mut exclusive = vec![Vec::new(); plan.nodes.len()];
+        for (position, &top) in plan.top.iter().enumerate() {
+            let r = &plan[top];
+            if r.variant.is_many() {
+                everywhere.push(position);
+            } else if r.exclusive_discovery {
+                for leaf in plan.leaves(top) {
+                    let table = &plan[leaf].allowed;
+                    for (node, _) in table.matching(|e| e.discovery == Discovery::Exclusive) {
+                        exclusive[node.ix()].push(position);
+                    }
+                }
+            } else if r.is_fence_device || r.is_remote_connection {
+                on_members.push(position);
+            } else {
+                everywhere.push(position);
+            }
+        }
+        Candidates { everywhere, on_members, exclusive }
+    }
+
+    /// In ascending order, which determines the IDs of the probes.
+    fn on(&self, plan: &Plan, node: NodeIx) -> Vec<usize> {
+        let on_members = if plan[node].is_remote() { &[][..] } else { &self.on_members };
+        let mut all = [&self.everywhere[..], on_members, &self.exclusive[node.ix()]].concat();
+        all.sort();
+        all.dedup();
+        all
     }
 }
 

@@ -78,11 +78,6 @@ fn restrict_to_exclusive(configured: &mut Configured, rsc: RscIx) {
     for child in configured[rsc].children.clone() {
         restrict_to_exclusive(configured, child);
     }
-    let others: Vec<NodeIx> = {
-        let table = configured[rsc].allowed.iter();
-        table.filter(|(_, e)| e.discovery != Discovery::Exclusive).map(|(n, _)| n).collect()
-    };
-    for node in others {
-        configured[rsc].allowed.set(node, Score::MINUS_INFINITY, Cause::ExclusiveDiscovery);
-    }
+    let table = &mut configured[rsc].allowed;
+    table.ban_matching(|entry| entry.discovery != Discovery::Exclusive, Cause::ExclusiveDiscovery);
 }

@@ -67,10 +67,8 @@ fn apply_to_one(
     for &(node, score) in &location.nodes {
         let score = if zero { Score::ZERO } else { score };
         add_or_insert(configured, rsc, node, score, Cause::Location(ix));
-        if let Some(entry) = configured[rsc].allowed.get_mut(node)
-            && entry.discovery < location.discovery
-        {
-            entry.discovery = location.discovery;
+        if configured[rsc].allowed.get(node).is_some_and(|e| e.discovery < location.discovery) {
+            configured[rsc].allowed.update(node, |entry| entry.discovery = location.discovery);
             if location.discovery == Discovery::Exclusive {
                 configured[rsc].exclusive_discovery = true;
             }

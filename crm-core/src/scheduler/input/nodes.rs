@@ -55,6 +55,8 @@ pub fn add(cluster: &mut Cluster, mut node: Node) -> NodeIx {
     };
     let at = cluster.node_order.partition_point(before);
     cluster.node_order.insert(at, ix);
+    cluster.node_names.insert(&node.name, ix);
+    cluster.node_ids.insert(&node.id, ix);
     cluster.nodes.push(node);
     ix
 }

@@ -37,8 +37,7 @@ pub fn load<'a>(cluster: &mut Cluster, doc: &Document<'a>) -> Option<Vec<&'a Ele
 pub fn find_node(cluster: &Cluster, state: &Element) -> Option<NodeIx> {
     let id = state.id()?;
     let name = state.attr("uname").or(cluster.release.states_need_no_name().then_some(""))?;
-    let by_id = cluster.nodes.iter().position(|n| n.id.eq_ignore_ascii_case(id));
-    by_id.map(NodeIx::next).or_else(|| cluster.node_named(name))
+    cluster.node_ids.get(id).or_else(|| cluster.node_named(name))
 }
 
 fn unknown_node(cluster: &mut Cluster, state: &Element) {

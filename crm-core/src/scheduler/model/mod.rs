@@ -18,6 +18,8 @@ mod index;
 mod journal;
 mod message;
 mod node;
+mod node_index;
+mod node_runs;
 mod options;
 mod pairs;
 mod params;
@@ -55,6 +57,7 @@ pub(crate) use journal::NO_QUORUM;
 pub use journal::{Fact, Journal, NodeFact, OrderRule, Reason, Relation, Remark};
 pub use message::{Message, Note, Severity, Subject};
 pub use node::{Attributes, Node, NodeKind};
+pub(crate) use node_index::NodeIndex;
 pub use options::{HealthStrategy, Options, PlacementStrategy, QuorumPolicy};
 pub use pairs::{Block, Blocks, Table};
 pub(crate) use params::ruled;
@@ -118,6 +121,10 @@ pub struct Cluster {
     pub run: Run,
     /// Resource by internal id; only to look one up.
     pub(crate) by_id: ById<RscIx>,
+    /// Nodes by name.
+    pub(crate) node_names: NodeIndex,
+    /// Nodes by ID.
+    pub(crate) node_ids: NodeIndex,
 }
 
 impl Cluster {
@@ -137,8 +144,7 @@ impl Cluster {
 
     /// The node with this name, ignoring case.
     pub fn node_named(&self, name: &str) -> Option<NodeIx> {
-        let found = self.nodes.iter().position(|n| n.name.eq_ignore_ascii_case(name))?;
-        Some(NodeIx::next(found))
+        self.node_names.get(name)
     }
 
     /// The nodes of a table in the order of Pacemaker's hash buckets.

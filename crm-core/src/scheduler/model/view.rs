@@ -146,8 +146,16 @@ pub trait Scoring: View {
 
     /// [`add_score`](Scoring::add_score) on every node.
     fn add_score_everywhere(&mut self, rsc: RscIx, score: Score, cause: Cause) {
-        for node in 0..self.cluster().nodes.len() {
-            self.add_score(rsc, NodeIx::next(node), score, cause);
+        let nodes = 0..NodeIx::next(self.cluster().nodes.len()).0;
+        for each in self.descendants(rsc) {
+            if self.table(each).covers(nodes.clone()) {
+                self.table(each).add_to_all(score, cause);
+                continue;
+            }
+            for node in nodes.clone().map(NodeIx) {
+                let initial = (self.node(node).score, self.cluster().initial_discovery(node));
+                add(self.table(each), node, initial, score, cause);
+            }
         }
     }
 }

@@ -3,7 +3,9 @@
 use std::cmp::Ordering;
 
 use crate::Score;
-use crate::scheduler::model::{Cluster, NodeIx, PlacementStrategy, RscIx, ScoreTable, View};
+use crate::scheduler::model::{
+    Cluster, NodeIx, PlacementStrategy, RscIx, ScoreEntry, ScoreTable, View,
+};
 
 use super::sort::merge_sort;
 use super::utilization::compare_capacity;
@@ -30,13 +32,17 @@ impl Placing<'_> {
         nodes
     }
 
-    /// The first of [`sorted_nodes`](Self::sorted_nodes).
+    /// The first of [`sorted_nodes`](Self::sorted_nodes). May be `None` if that could not be assigned.
     fn best_node(&self, table: &ScoreTable, active: Option<NodeIx>) -> Option<(NodeIx, Score)> {
         if self.c.options.placement == PlacementStrategy::Balanced {
             return self.sorted_nodes(table, active).first().copied();
         }
-        let nodes = table.iter().map(|(node, entry)| (node, entry.score));
-        nodes.min_by(|&a, &b| self.compare_nodes(a, b, active))
+        let scored = |(node, entry): (NodeIx, &ScoreEntry)| (node, entry.score);
+        let order = |a: &(NodeIx, Score), b: &(NodeIx, Score)| self.compare_nodes(*a, *b, active);
+        let allowed = table.matching(|entry| !entry.score.is_forbidden()).map(scored);
+        let best = allowed.filter(|&(node, _)| self.c[node].available()).min_by(order);
+        // Unavailable nodes rank like banned ones, but a guest node can be assigned before it is up.
+        best.or_else(|| self.has_guests.then(|| table.iter().map(scored).min_by(order)).flatten())
     }
 
     /// Which of two nodes comes first, given the node where the resource is active (P-97).

@@ -1,5 +1,6 @@
 //! What an assigned primary does to the table or the priority of a dependent (P-79, P-86 to P-93).
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::Score;
@@ -241,8 +242,7 @@ impl Placing<'_> {
         }
         let there = theirs.map(|_| self.place_for(primary, theirs, &places));
         let mut table = self.c[dependent].allowed.clone();
-        let nodes: Vec<NodeIx> = table.iter().map(|(n, _)| n).collect();
-        for node in nodes {
+        table.add_each(|node, _| {
             let matches =
                 there.map(|there| self.place_for(dependent, Some(node), &places) == there);
             let change = match matches {
@@ -251,10 +251,8 @@ impl Placing<'_> {
                 Some(false) if score.is_infinite() => Some(Score::MINUS_INFINITY),
                 Some(_) => None,
             };
-            if let Some(change) = change {
-                table.add(node, change, Cause::Colocation(ix, primary));
-            }
-        }
+            Some((change?, Cause::Colocation(ix, primary)))
+        });
         let mandatory = score.is_infinite() || score.is_forbidden();
         if mandatory || self.any_usable(&table) {
             self.c[dependent].allowed = table;
@@ -361,8 +359,8 @@ impl Placing<'_> {
     /// Bans the dependent from all nodes but these; those it does not know are banned too
     /// (P-90, step 4).
     fn restrict_to(&mut self, dependent: RscIx, nodes: &[NodeIx], cause: Cause) {
-        let table = self.c[dependent].allowed.iter();
-        let others: Vec<NodeIx> = table.map(|(n, _)| n).filter(|n| !nodes.contains(n)).collect();
+        let table = self.c[dependent].allowed.changeable();
+        let others: Vec<NodeIx> = table.filter(|n| !nodes.contains(n)).collect();
         for node in others {
             self.c[dependent].allowed.set(node, Score::MINUS_INFINITY, cause);
         }
@@ -396,7 +394,7 @@ impl Placing<'_> {
             let places = self.places_of(ix, Place::Name);
             for &(there, _) in &chosen {
                 let there = self.place_for(clone, Some(there), &places);
-                let table: Vec<NodeIx> = self.c[dependent].allowed.iter().map(|(n, _)| n).collect();
+                let table: Vec<NodeIx> = self.c[dependent].allowed.changeable().collect();
                 for node in table {
                     if self.place_for(dependent, Some(node), &places) == there {
                         self.c[dependent].allowed.add(node, score, cause);
@@ -408,7 +406,7 @@ impl Placing<'_> {
         if self.c[ix].dependent_role == Some(Role::Promoted) && role == Some(Role::Promoted) {
             return;
         }
-        let table: Vec<NodeIx> = self.c[dependent].allowed.iter().map(|(n, _)| n).collect();
+        let table: Vec<NodeIx> = self.c[dependent].allowed.changeable().collect();
         for node in table {
             // Of several instances on a node the last one counts.
             match chosen.iter().rfind(|(n, _)| *n == node) {
@@ -498,16 +496,12 @@ impl Placing<'_> {
         if let Some(classes) = self.classes.get(attribute) {
             return classes.clone();
         }
-        // The first one is `NOWHERE`.
-        let mut values: Vec<Option<String>> = vec![None];
+        let mut values = BTreeMap::from([(None, NOWHERE)]);
         let mut classes = Vec::with_capacity(self.c.nodes.len());
         for node in &self.c.nodes {
             let value = node.attr(attribute).map(str::to_ascii_lowercase);
-            let class = values.iter().position(|v| *v == value).unwrap_or_else(|| {
-                values.push(value);
-                values.len() - 1
-            });
-            classes.push(u32::try_from(class).unwrap_or(u32::MAX));
+            let next = u32::try_from(values.len()).unwrap_or(u32::MAX);
+            classes.push(*values.entry(value).or_insert(next));
         }
         let classes: Arc<[u32]> = classes.into();
         self.classes.insert(attribute.clone(), classes.clone());

@@ -214,7 +214,7 @@ impl Placing<'_> {
             return false;
         }
         let owner = self.c[instance].parent.unwrap_or(instance);
-        self.count_on(owner, chosen);
+        self.c[owner].allowed.count_instance(chosen);
         true
     }
 
@@ -243,7 +243,7 @@ impl Placing<'_> {
             // The members of a group that found no node are not asked again.
             self.c[instance].decided = false;
             let Some(chosen) = chosen else { break };
-            self.count_on(owner, chosen);
+            self.c[owner].allowed.count_instance(chosen);
             for (rsc, _) in &before {
                 self.unassign(*rsc);
                 self.c[*rsc].decided = false;
@@ -251,16 +251,9 @@ impl Placing<'_> {
         }
         self.c[owner].allowed = unreserved;
         if stays {
-            self.count_on(owner, node);
+            self.c[owner].allowed.count_instance(node);
         }
         stays
-    }
-
-    /// Counts an instance that a collective has on a node.
-    fn count_on(&mut self, owner: RscIx, node: NodeIx) {
-        if let Some(entry) = self.c[owner].allowed.get_mut(node) {
-            entry.count = entry.count.saturating_add(1);
-        }
     }
 
     /// Gives an instance the colocations of its parent that bind single instances (P-112).
@@ -283,31 +276,26 @@ impl Placing<'_> {
         }
     }
 
-    /// Bans an instance from the nodes where no instance can be (P-113).
+    /// Bans an instance, and everything below it, from the nodes where no instance can be (P-113).
     fn ban_impossible_nodes(&mut self, instance: RscIx, per_node: u32) {
-        let parent = self.c[instance].parent.unwrap_or(instance);
-        for node in (0..self.c.nodes.len()).map(NodeIx::next) {
-            if self.c[instance].allowed.get(node).is_none() {
-                continue;
-            }
-            let cause = match self.c[parent].allowed.get(node) {
-                _ if !self.c[node].available() => Cause::NodeUnavailable,
-                _ if self.c[instance].orphan => Cause::Orphan,
-                None => Cause::ParentBanned,
-                Some(entry) if entry.score < Score::ZERO => Cause::ParentBanned,
-                Some(entry) if u32::from(entry.count) >= per_node => Cause::NodeFull,
-                Some(_) => continue,
-            };
-            self.ban_where_known(instance, node, cause);
-        }
-    }
-
-    /// Adds −INFINITY to a resource and everything below it that knows the node.
-    fn ban_where_known(&mut self, rsc: RscIx, node: NodeIx, cause: Cause) {
-        self.c[rsc].allowed.add(node, Score::MINUS_INFINITY, cause);
-        for at in 0..self.c[rsc].children.len() {
-            let child = self.c[rsc].children[at];
-            self.ban_where_known(child, node, cause);
+        let Some(parent) = self.c[instance].parent else { return };
+        let orphan = self.c[instance].orphan;
+        for rsc in self.c.descendants(instance) {
+            let mut table = std::mem::take(&mut self.c[rsc].allowed);
+            let (own, parents) = (&self.c[instance].allowed, &self.c[parent].allowed);
+            table.add_each(|node, _| {
+                let cause = match parents.get(node) {
+                    _ if rsc != instance && own.get(node).is_none() => return None,
+                    _ if !self.c[node].available() => Cause::NodeUnavailable,
+                    _ if orphan => Cause::Orphan,
+                    None => Cause::ParentBanned,
+                    Some(entry) if entry.score < Score::ZERO => Cause::ParentBanned,
+                    Some(entry) if u32::from(entry.count) >= per_node => Cause::NodeFull,
+                    Some(_) => return None,
+                };
+                Some((Score::MINUS_INFINITY, cause))
+            });
+            self.c[rsc].allowed = table;
         }
     }
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use crate::Score;
 use crate::scheduler::constraints::Side;
 use crate::scheduler::model::{
-    Cause, ColocationIx, NodeIx, RscIx, ScoreTable, Severity, Subject, Variant,
+    Cause, ColocationIx, NodeIx, RscIx, ScoreEntry, ScoreTable, Severity, Subject, Variant,
 };
 
 use super::Placing;
@@ -169,18 +169,17 @@ impl Placing<'_> {
         let best = shared.then(|| self.best_by_place(rsc, &theirs, &places));
         let clinging = self.clinging(how);
         let cause = Cause::Colocation(how.through, rsc);
-        let nodes: Vec<NodeIx> = work.iter().map(|(n, _)| n).collect();
-        for node in nodes {
+        work.add_each(|node, entry| {
             let score = match &best {
                 Some(best) => best.get(&self.place_for(how.target, Some(node), &places)).copied(),
                 None => theirs.score(node).filter(|_| self.c[node].available()),
             };
             let score = score.unwrap_or(Score::MINUS_INFINITY);
             if how.factor < 0.0 && score < Score::ZERO && clinging.is_none_or(|it| it >= -score) {
-                continue;
+                return None;
             }
-            add_one(work, node, score, how, cause);
-        }
+            Some((addition(entry, score, how)?, cause))
+        });
     }
 
     /// How much the resource that is to be elsewhere holds on to its node, if it may be pushed away:
@@ -188,8 +187,7 @@ impl Placing<'_> {
     fn clinging(&self, how: &Merge) -> Option<Score> {
         let colocation = &self.c[how.through];
         let (dependent, primary) = (colocation.dependent, colocation.primary);
-        let nodes = self.c[dependent].allowed.iter();
-        let allowed = nodes.filter(|(_, entry)| entry.score >= Score::ZERO);
+        let allowed = self.c[dependent].allowed.matching(|entry| entry.score >= Score::ZERO);
         let pushes = self.c.release.makes_room()
             && how.factor < 0.0
             && has_influence(self.c, how.through, primary)
@@ -233,7 +231,7 @@ impl Placing<'_> {
         places: &Places,
     ) -> BTreeMap<u32, Score> {
         let mut best = BTreeMap::new();
-        for (node, entry) in theirs.iter() {
+        for (node, entry) in theirs.matching(|entry| !entry.score.is_forbidden()) {
             if self.c[node].available() {
                 let score = best
                     .entry(self.place_for(rsc, Some(node), places))
@@ -269,27 +267,25 @@ fn scaled(factor: f32, score: Score) -> Score {
     }
 }
 
-fn add_one(work: &mut ScoreTable, node: NodeIx, theirs: Score, how: &Merge, cause: Cause) {
-    let Some(entry) = work.get_mut(node) else { return };
+/// What another resource's score adds to an entry. Instead of that, it may make the entry unusable.
+fn addition(entry: &mut ScoreEntry, theirs: Score, how: &Merge) -> Option<Score> {
     if entry.unusable {
-        return;
+        return None;
     }
     let delta = scaled(how.factor, theirs);
     let sum = delta + entry.score;
     if how.nonneg && sum < Score::ZERO && entry.score >= Score::ZERO {
         entry.unusable = entry.score > Score::ZERO;
-        return;
+        return None;
     }
-    work.add(node, delta, cause);
+    Some(delta)
 }
 
 /// Nodes that were wanted but are impossible for another count as slightly wanted (P-80 step 5).
 fn settle_impossible(work: &mut ScoreTable, cause: Cause) {
-    let marked: Vec<NodeIx> = work.iter().filter(|(_, e)| e.unusable).map(|(n, _)| n).collect();
+    let marked: Vec<NodeIx> = work.matching(|entry| entry.unusable).map(|(n, _)| n).collect();
     for node in marked {
-        if let Some(entry) = work.get_mut(node) {
-            entry.unusable = false;
-        }
+        work.update(node, |entry| entry.unusable = false);
         work.set(node, Score::new(1), cause);
     }
 }
@@ -324,9 +320,7 @@ mod tests {
         let (wanted, indifferent) = (NodeIx(0), NodeIx(1));
         table.insert(wanted, Score::new(10), Default::default(), Cause::NodeScore);
         table.insert(indifferent, Score::ZERO, Default::default(), Cause::NodeScore);
-        for node in [wanted, indifferent] {
-            add_one(&mut table, node, Score::MINUS_INFINITY, &how, cause);
-        }
+        table.add_each(|_, entry| Some((addition(entry, Score::MINUS_INFINITY, &how)?, cause)));
         settle_impossible(&mut table, Cause::ImpossiblePreference);
         assert_eq!(table.score(wanted), Some(Score::new(1)));
         assert_eq!(table.score(indifferent), Some(Score::ZERO));

@@ -418,7 +418,8 @@ impl<'a> Placing<'a> {
 
     /// True if the table has an available node with a score of at least 0.
     fn any_usable(&self, table: &ScoreTable) -> bool {
-        table.iter().any(|(n, e)| e.score >= Score::ZERO && !e.unusable && self.c[n].available())
+        let mut usable = table.matching(|entry| entry.score >= Score::ZERO && !entry.unusable);
+        usable.any(|(node, _)| self.c[node].available())
     }
 
     /// The nodes that a resource or its leaves are assigned to, each once.

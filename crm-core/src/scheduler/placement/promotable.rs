@@ -51,10 +51,8 @@ impl Placing<'_> {
             if self.is_promoted(clone, instance, promoted) {
                 promoted += 1;
                 self.promote(instance);
-                if let Some(node) = node
-                    && let Some(entry) = self.c[clone].allowed.get_mut(node)
-                {
-                    entry.count = entry.count.saturating_add(1);
+                if let Some(node) = node {
+                    self.c[clone].allowed.count_instance(node);
                 }
             } else {
                 self.leave_unpromoted(instance);

@@ -32,6 +32,8 @@ pub(super) struct Reader<'a> {
     stop_later: Vec<(RscIx, Reason)>,
     /// Node states in document order, with their node once it is known.
     states: Vec<(&'a Element, Option<NodeIx>)>,
+    /// How many nodes there were when the states were last matched with them.
+    nodes_seen: usize,
     /// Histories that were read before.
     recorded: Option<&'a Recorded>,
     recorder: Recorder,
@@ -87,6 +89,7 @@ pub fn load<'a>(cluster: &mut Cluster, doc: &Document<'a>, states: &[&'a Element
         places: BTreeMap::new(),
         stop_later: Vec::new(),
         states: states.iter().map(|s| (*s, None)).collect(),
+        nodes_seen: 0,
         recorded: doc.recorded,
         recorder: Recorder::default(),
     };
@@ -103,6 +106,9 @@ pub fn load<'a>(cluster: &mut Cluster, doc: &Document<'a>, states: &[&'a Element
 impl<'a> Reader<'a> {
     /// Parses the states of nodes that became known.
     fn look(&mut self, cluster: &mut Cluster) {
+        if std::mem::replace(&mut self.nodes_seen, cluster.nodes.len()) == cluster.nodes.len() {
+            return;
+        }
         for (at, (element, node)) in self.states.iter_mut().enumerate() {
             if node.is_some() {
                 continue;

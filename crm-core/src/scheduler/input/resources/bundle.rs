@@ -406,14 +406,12 @@ impl<'a> Reader<'_, 'a> {
             ),
         };
         self.cluster[node].discover_never = true;
+        self.initial = None;
         for top in self.cluster.top.clone() {
             for each in self.cluster.descendants(top) {
                 let table = &mut self.cluster[each].allowed;
-                if table.set(node, Score::MINUS_INFINITY, Cause::Container)
-                    && let Some(entry) = table.get_mut(node)
-                {
-                    entry.discovery = Discovery::Never;
-                }
+                table.set(node, Score::MINUS_INFINITY, Cause::Container);
+                table.update(node, |entry| entry.discovery = Discovery::Never);
             }
         }
         node

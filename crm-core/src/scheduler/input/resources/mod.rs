@@ -33,6 +33,8 @@ struct Reader<'d, 'a> {
     templates: BTreeMap<&'a str, &'a Element>,
     /// How many resources the instances beyond one a node may still be, in all clones together.
     spare: usize,
+    /// The cached [`initial_scores`]; reset when a bundle adds or changes a node.
+    initial: Option<ScoreTable>,
 }
 
 /// Reads the `resources` section, with the nodes that resources imply.
@@ -51,7 +53,8 @@ pub fn load(cluster: &mut Cluster, doc: &Document<'_>) {
     let implicit = remote::create_nodes(cluster, section);
     reserve(cluster, section);
     let templates = section.children_named("template").filter_map(|t| Some((t.id()?, t))).collect();
-    let mut reader = Reader { cluster, doc, templates, spare: collective::MOST_SPARE };
+    let mut reader =
+        Reader { cluster, doc, templates, spare: collective::MOST_SPARE, initial: None };
     for element in section.children().filter(|e| e.name() != "template") {
         if let Ok(rsc) = reader.element(element, None, None) {
             reader.cluster.top.push(rsc);
@@ -184,7 +187,8 @@ impl<'d, 'a> Reader<'d, 'a> {
 
     /// Every node known now is allowed, with its own score (I-77).
     fn default_nodes(&mut self, rsc: RscIx) {
-        default_nodes(self.cluster, rsc);
+        let initial = self.initial.get_or_insert_with(|| initial_scores(self.cluster));
+        allow(self.cluster, rsc, initial);
     }
 }
 
@@ -256,23 +260,30 @@ pub fn invent(
 /// In a symmetric cluster a resource may run on every node; in an asymmetric one only connections
 /// of guests may (I-77, P-18 to P-20).
 pub fn default_nodes(cluster: &mut Cluster, rsc: RscIx) {
+    allow(cluster, rsc, &initial_scores(cluster));
+}
+
+/// The nodes that [`default_nodes`] allows, with their own scores.
+fn initial_scores(cluster: &Cluster) -> ScoreTable {
+    let mut table = ScoreTable::default();
+    for node in (0..cluster.nodes.len()).map(NodeIx::next) {
+        if !(cluster.options.symmetric && cluster[node].discover_never) {
+            let discovery = cluster.initial_discovery(node);
+            table.insert(node, cluster[node].score, discovery, Cause::NodeScore);
+        }
+    }
+    table
+}
+
+fn allow(cluster: &mut Cluster, rsc: RscIx, initial: &ScoreTable) {
     let guest = cluster[rsc].is_remote_connection && cluster[rsc].meta.get("container").is_some();
     let symmetric = cluster.options.symmetric;
     if !symmetric && !guest {
         return;
     }
     for each in cluster.descendants(rsc) {
-        if symmetric && cluster[each].exclusive_discovery {
-            continue;
-        }
-        for i in 0..cluster.nodes.len() {
-            let node = NodeIx::next(i);
-            let never = symmetric && cluster[node].discover_never;
-            if never || cluster[each].allowed.get(node).is_some() {
-                continue;
-            }
-            let (score, discovery) = (cluster[node].score, cluster.initial_discovery(node));
-            cluster[each].allowed.insert(node, score, discovery, Cause::NodeScore);
+        if !(symmetric && cluster[each].exclusive_discovery) {
+            cluster[each].allowed.insert_missing(initial, Cause::NodeScore);
         }
     }
 }

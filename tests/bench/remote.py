@@ -267,7 +267,7 @@ def parse_options() -> argparse.Namespace:
                         help='remote nodes to try Pacemaker with, halved until it succeeds (as --nodes); 0 skips it')
     parser.add_argument('--probe-everywhere', action='store_true', help='probe every service on every node')
     parser.add_argument('--token', type=int, metavar='MS', help="the ring's token timeout (each product's default)")
-    parser.add_argument('--patience', type=float, default=300, metavar='SECONDS', help='limit of each wait (%(default)s)')
+    parser.add_argument('--patience', type=float, default=420, metavar='SECONDS', help='limit of each wait (%(default)s)')
     parser.add_argument('--keep', type=Path, metavar='DIR', help="keep the members' logs there")
     options = parser.parse_args()
     if not 2 <= options.nodes <= MAX_NODES or options.resources < options.nodes or (options.pacemaker or 0) > MAX_NODES:

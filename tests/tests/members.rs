@@ -1,5 +1,8 @@
 //! Nodes join, get other votes and leave while a service runs that must not notice.
 
+#[path = "members/remote.rs"]
+mod remote;
+
 use std::process::ExitCode;
 
 use crm_tests::stage::{self, Scene, Stage};
@@ -12,6 +15,7 @@ const fn scene(name: &'static str, play: fn(&Stage) -> Result<(), Failed>) -> Sc
 const SCENES: &[Scene] = &[
     scene("a_cluster_grows_and_shrinks_while_its_service_runs", grows),
     scene("machines_names_and_addresses_change_while_a_service_runs", changes),
+    scene("a_remote_node_joins_fails_and_is_revoked", remote::life_cycle),
 ];
 
 /// Keeps a record of its starts and stops on the disk.
@@ -24,7 +28,8 @@ esac
 ";
 
 fn main() -> ExitCode {
-    const HOSTS: [&[&str]; 6] = [&["a"], &["b"], &["c"], &["d"], &["e"], &["f"]];
+    const HOSTS: [&[&str]; 8] =
+        [&["a"], &["b"], &["c"], &["d"], &["e"], &["f"], remote::MEMBERS, &[remote::HOST]];
     stage::main(SCENES, || Stage::new(&HOSTS, &[("/etc/init.d/counted", 0o755, COUNTED)]))
 }
 

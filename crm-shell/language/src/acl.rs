@@ -203,11 +203,18 @@ fn old_rule(input: Input<'_>) -> Res<'_, Vec<Element>> {
     Ok((rest, vec![out]))
 }
 
-/// `acl_target <id> <role> ...`
+/// `acl_target <id> [name=<user>] <role> ...`. The name is for a user whose name is the ID of another object, as that of
+/// a remote node is.
 pub fn target<'a>(kind: Kind) -> impl FnMut(Input<'a>) -> Res<'a, Statement> {
     move |input| {
-        let (input, name) = id(input)?;
+        let (mut input, name) = id(input)?;
         let mut out = Element::new(kind.tag()).with("id", &name.text);
+        let user = input.peek().and_then(|w| w.text.strip_prefix("name=").map(str::to_string));
+        if let Some(user) = user.filter(|user| !user.is_empty()) {
+            out.set_attr("name", user);
+            input.classify(Class::Reference);
+            input = nom::Input::take_from(&input, 1);
+        }
         let role = word(Expect::AclRole, Class::Reference, |w| {
             (!w.text.is_empty() && !w.text.contains('=')).then_some(w)
         });

@@ -128,6 +128,9 @@ fn head(kind: Kind, e: &Element, style: &Style) -> Option<String> {
                 e.children().filter(|c| is_member(c)).filter_map(Element::id).collect();
             format!("{keyword} {id} {}", members.join(" ")).trim_end().to_string()
         }
+        Kind::AclTarget | Kind::AclGroup if e.attr("name").is_some() => {
+            format!("{keyword} {id} name={}", e.attr("name")?)
+        }
         Kind::Bundle | Kind::Role | Kind::AclTarget | Kind::AclGroup | Kind::User => {
             format!("{keyword} {id}")
         }

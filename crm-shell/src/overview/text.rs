@@ -32,7 +32,8 @@ pub fn text(overview: &Overview, look: Look) -> String {
     troubles(overview, look, &mut out);
     if !overview.plan.steps.is_empty() && overview.busy != Some(false) {
         section("Under way or due", look, &mut out);
-        for step in &overview.plan.steps {
+        let room = if remote::is_crowded(overview) { FEW } else { usize::MAX };
+        for step in overview.plan.steps.iter().take(room) {
             let mark = match step.state {
                 StepState::Running => ">",
                 StepState::Waiting => "-",
@@ -41,8 +42,9 @@ pub fn text(overview: &Overview, look: Look) -> String {
             let reason = step.reason.as_ref().map_or(String::new(), |r| format!("  ({r})"));
             out.push_str(&format!("  {}{mark} {}{reason}\n", "  ".repeat(step.depth), step.text));
         }
-        if overview.plan.more > 0 {
-            out.push_str(&format!("  ... and {} more\n", overview.plan.more));
+        let more = overview.plan.more + overview.plan.steps.len().saturating_sub(room);
+        if more > 0 {
+            out.push_str(&format!("  ... and {more} more\n"));
         }
     }
     nodes(overview, look, &mut out);

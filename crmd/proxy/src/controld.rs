@@ -27,7 +27,7 @@ pub(crate) async fn answer(
             sender = node;
             reply
         }
-        "reprobe" => {
+        "probe_again" => {
             let node = data.map(|data| text(data, "on_node")).unwrap_or_default();
             host.cluster.cleanup(CleanupRequest { node, ..CleanupRequest::default() }).await?;
             Element::new("reprobe")

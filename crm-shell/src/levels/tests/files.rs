@@ -110,6 +110,19 @@ fn a_remote_node_and_its_connection_may_have_one_name() {
 }
 
 #[test]
+fn a_remote_node_gets_its_roles_through_the_name_of_a_target() {
+    let mut shell = Shell::new();
+    shell.load(
+        "primitive r1 ocf:pacemaker:remote\nrole all read xpath:/cib\nacl_target r1-access name=r1 all\n",
+    );
+    assert!(
+        shell.stored().contains("<acl_target id=\"r1-access\" name=\"r1\""),
+        "{}",
+        shell.stored()
+    );
+}
+
+#[test]
 fn what_becomes_of_constraints_is_said() {
     let mut shell = Shell::new();
     shell.good(

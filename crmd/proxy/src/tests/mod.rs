@@ -321,3 +321,12 @@ async fn a_new_schema_is_presented_as_one_that_pacemaker_2_reads() {
         Some("pacemaker-3.9")
     );
 }
+
+#[tokio::test]
+async fn a_refresh_of_everything_is_a_cleanup() {
+    let mut remote = Remote::connect();
+    let ack = remote.ask("crmd", "<m crm_task='probe_again' reference='x'/>").await.unwrap();
+    let reply = remote.receive().await.unwrap();
+    assert_eq!((ack.name(), reply.attr("reference")), ("ack", Some("x")));
+    assert_eq!(*remote.cluster.cleanups.lock().unwrap(), [CleanupRequest::default()]);
+}

@@ -12,6 +12,7 @@ import json
 import os
 import re
 import shutil
+import signal
 import subprocess
 import sys
 import tempfile
@@ -91,6 +92,9 @@ def main() -> int:
     if os.getpid() != 1:
         # As the first process of new namespaces, this program takes all hosts with it, however it exits.
         os.execvp('unshare', ['unshare', '--net', '--pid', '--kill-child', '--mount-proc', sys.executable, *sys.argv])
+    # The first process of a PID namespace ignores signals for which it has no handler.
+    for stop in signal.SIGTERM, signal.SIGHUP:
+        signal.signal(stop, signal.default_int_handler)
     ip('link set lo up')
     work = Path(tempfile.mkdtemp(prefix='crm-bench-', dir='/var/tmp'))
     work.chmod(0o755)

@@ -165,8 +165,10 @@ class Host:
 
     def remove(self) -> None:
         self.power_off()
-        if self.holder:
-            self.holder.wait()
+        while self.holder and self.holder.poll() is None:
+            # An interrupted command leaves an orphan, and its host cannot exit until that is reaped.
+            with contextlib.suppress(ChildProcessError):
+                os.waitpid(-1, 0)
         if self.cgroup:
             for group, _, _ in os.walk(self.cgroup, topdown=False):
                 os.rmdir(group)

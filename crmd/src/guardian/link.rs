@@ -11,12 +11,12 @@ use std::io::{ErrorKind, Read as _, Write as _};
 use std::os::fd::AsFd as _;
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use crmd_core::controller::{Health, Watchdog};
 use crmd_core::watch::{Instruction, PULSES, Pulse};
 use tokio::io::{AsyncBufReadExt as _, BufReader, Lines};
+use tokio::sync::watch;
 use tokio::time::MissedTickBehavior;
 
 use crate::engine::Engine;
@@ -38,7 +38,7 @@ const LONGEST: usize = 1000;
 pub(crate) struct Guardian {
     socket: Arc<UnixStream>,
     /// The services are to be stopped should this daemon end: the guardian feels its pulse.
-    is_leased: Arc<AtomicBool>,
+    is_leased: Arc<watch::Sender<bool>>,
 }
 
 /// What the guardian says, as it comes.
@@ -59,9 +59,11 @@ impl Guardian {
     pub(crate) async fn beat(self, engine: Arc<dyn Engine>) {
         let mut beats = tokio::time::interval(PULSES);
         beats.set_missed_tick_behavior(MissedTickBehavior::Skip);
-        loop {
+        let mut is_leased = self.is_leased.subscribe();
+        // Without a lease the timer stays off: its wakeups would be a tenth of an idle node's CPU time.
+        while is_leased.wait_for(|leased| *leased).await.is_ok() {
             beats.tick().await;
-            if self.is_leased.load(Ordering::Relaxed) {
+            if *is_leased.borrow() {
                 self.say([
                     PULSE,
                     engine.is_quorate().into(),
@@ -79,7 +81,7 @@ impl Guardian {
 
     /// The daemon is there, and this is to become of its services should it end or hang.
     pub(crate) fn instruct(&self, Instruction { stop_after, lease }: Instruction) {
-        self.is_leased.store(stop_after.is_some(), Ordering::Relaxed);
+        self.is_leased.send_replace(stop_after.is_some());
         self.say([INSTRUCT, number(stop_after), number(lease)]);
     }
 

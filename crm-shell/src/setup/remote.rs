@@ -38,7 +38,7 @@ pub fn is_joined() -> bool {
     enrollment::conf_path().exists()
 }
 
-/// Refuses a machine that belongs to a cluster. With `-F`, a remote node may join again.
+/// Refuses a machine that is a remote node already. With `-F`, a joined one may join again.
 pub(super) fn check_may_join(session: &Session, name: &str) -> Outcome {
     enrollment::check_name(name)?;
     if is_joined() {
@@ -49,7 +49,6 @@ pub(super) fn check_may_join(session: &Session, name: &str) -> Outcome {
         let help = "after 'crm cluster remove' on a member, -F replaces its certificate";
         return session.options.force.then_some(()).ok_or(Message::error(text).help(help).into());
     }
-    super::init::belongs_to_none()?;
     match instance::running(&run_directory()) {
         Some(pid) => {
             Err(format!("a remote daemon is already running here (PID {pid}); stop it first")

@@ -156,7 +156,8 @@ fn token_by_ssh(member: &str, is_remote: bool) -> Result<Token, Failure> {
 pub fn join(session: &mut Session, call: &Call<'_>) -> Outcome {
     let Wanted { member, token, name, addresses, remote_port } = wanted(call)?;
     match remote_port {
-        Some(_) => remote::check_may_join(session, &name)?,
+        Some(_) if remote::is_joined() => remote::check_may_join(session, &name)?,
+        Some(_) => init::belongs_to_none().and_then(|()| remote::check_may_join(session, &name))?,
         None => on_corosync::refuse(RingOnly::NewNode).and_then(|()| init::belongs_to_none())?,
     }
     let old = paths::state().join("cib");

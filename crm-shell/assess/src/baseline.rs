@@ -8,13 +8,14 @@ use crm_core::rules::Moment;
 use crm_core::scheduler::model::{Cluster, NodeKind, Resource, Role, RscIx, Task};
 use crm_core::scheduler::{self, Input, Recorded};
 use crm_core::transition::{Missing, StatusEditor};
-use crm_messaging::config::ClusterConf;
+use crm_messaging::config::{ClusterConf, Severity};
 
+use crate::attributes::of_healthy_network;
 use crate::durations::{Durations, UNRECORDED};
 use crate::fault::Fault;
 use crate::fencing::{DEVICE_TIME, Fencing, Request};
 use crate::quorum::Voting;
-use crate::recovery::{Partition, Rules, Until};
+use crate::recovery::{Partition, Rules, Until, set_attribute};
 use crate::services::{Services, hosts, key};
 use crate::words::{count, list, seconds};
 use crate::{Error, Name, Nodes, ms};
@@ -48,6 +49,10 @@ pub struct Baseline {
     /// The active primitives, by key and node.
     pub(crate) instances: BTreeMap<(String, String), RscIx>,
     pub(crate) has_witness: bool,
+    /// The nodes that have failed, and whose resources are not recovered yet.
+    pub(crate) unclean: Nodes,
+    /// The errors in cluster.conf that disable a setting.
+    conf_errors: Vec<String>,
     assumptions: Vec<String>,
     is_fence_time_assumed: bool,
 }
@@ -97,11 +102,24 @@ impl Baseline {
         let is_stopped = members(&cluster, true).is_empty();
         if is_stopped {
             cib.set_attr("have-quorum", "1");
+            let attributes = of_healthy_network(&cluster);
             for node in members(&cluster, false) {
                 StatusEditor::new(&mut cib).node_up(&node, Missing::default(), false)?;
+                for (name, value) in &attributes {
+                    set_attribute(&mut StatusEditor::new(&mut cib), &node, name, |_| {
+                        value.to_string()
+                    })?;
+                }
             }
             cluster = read(&cib, &recorded);
-            assumptions.push("No node is online in the CIB: all are assumed to be, with their resources started.".into());
+            assumptions.push(
+                "No node is online in the CIB: all are assumed to be, and to start what they can."
+                    .into(),
+            );
+            if !attributes.is_empty() {
+                let values = list(attributes.iter().map(|(name, value)| format!("{name}={value}")));
+                assumptions.push(format!("Every node has full connectivity: {values}."));
+            }
         }
         let online = members(&cluster, true);
         let voting = match &settings.conf {
@@ -124,6 +142,25 @@ impl Baseline {
         };
         let has_quorum = cluster.options.have_quorum;
         let mut all = Partition { members: online, has_quorum, has_witness, broken_devices: &[] };
+        // After the loss of a node, the pending actions may be waiting for an administrator.
+        let has_lost_node = !is_stopped
+            && cluster
+                .nodes
+                .iter()
+                .any(|node| node.unclean || node.kind == NodeKind::Member && !node.online);
+        let actual = has_lost_node.then(|| Services::read(&cluster, None));
+        let mut unclean: Nodes = cluster
+            .nodes
+            .iter()
+            .filter(|node| has_lost_node && node.unclean)
+            .map(|node| node.name.clone())
+            .collect();
+        let unconfirmed: Nodes = cluster
+            .nodes
+            .iter()
+            .filter(|node| !node.online && node.expected_up)
+            .map(|node| node.name.clone())
+            .collect();
         let unsettled = cib.clone();
         let pending = rules.recover(&mut cib, &recorded, &mut all, 0, Until::Idle)?;
         if cib != unsettled {
@@ -131,6 +168,7 @@ impl Baseline {
             cluster = read(&cib, &recorded);
         }
         if !is_stopped && !pending.events.is_empty() {
+            unclean.extend(unconfirmed);
             assumptions.push(
                 "The cluster has pending actions, which are assumed to succeed first.".into(),
             );
@@ -143,8 +181,12 @@ impl Baseline {
             let place = |node: &Name| ((key(&cluster[rsc]).to_string(), node.to_string()), rsc);
             instances.extend(hosts(&cluster, &cluster[rsc]).map(place));
         }
+        let remarks = settings.conf.iter().flat_map(|conf| &conf.warnings);
+        let errors = remarks.filter(|remark| remark.severity == Severity::Error);
         Ok(Baseline {
-            services: Services::read(&cluster),
+            services: Services::read(&cluster, actual.as_ref()),
+            unclean,
+            conf_errors: errors.map(|error| error.message.clone()).collect(),
             members: members(&cluster, true),
             is_fence_time_assumed: settings.fence_time.is_none(),
             cib,
@@ -232,11 +274,16 @@ impl Baseline {
     /// Weaknesses that cost no service in a single failure.
     pub(crate) fn warnings(&self) -> Vec<String> {
         let mut warnings = Vec::new();
-        if !self.services.down.is_empty() {
+        for node in &self.unclean {
             warnings.push(format!(
-                "Not running, and not assessed: {} (see 'crm why').",
-                list(&self.services.down)
+                "{node} is unclean. If the cluster cannot fence it, power it off and run 'crm node clearstate {node}'."
             ));
+        }
+        for error in &self.conf_errors {
+            warnings.push(format!("A setting in cluster.conf has no effect: {error}."));
+        }
+        for (device, nodes) in &self.rules.fencing.failed {
+            warnings.push(format!("Fence device {device} has failed on {}.", list(nodes)));
         }
         if !self.cluster.options.fencing && self.members.len() > 1 {
             warnings

@@ -2,10 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use crm_core::Score;
 use crm_core::explain::{self, Obstacle, Origin, Reason};
 use crm_core::scheduler::Plan;
-use crm_core::scheduler::model::{Cause as Scored, NodeIx, Role, RscIx, View};
+use crm_core::scheduler::model::{Cause as Scored, Location, NodeIx, Role, RscIx, View};
 
+use crate::Name;
 use crate::report::Cause;
 use crate::words::list;
 
@@ -46,11 +48,53 @@ fn is_up(plan: &Plan, node: NodeIx) -> bool {
     plan[node].online && !plan[node].unclean
 }
 
+/// Whether an opt-in cluster has no location constraint for a resource on a node.
+fn lacks_location(plan: &Plan, rsc: RscIx, node: NodeIx) -> bool {
+    let top = plan.top_of(rsc);
+    let mut own = plan.locations.iter().filter(|l| !l.health && plan.top_of(l.rsc) == top);
+    !plan.options.symmetric
+        && plan.bundle_of(rsc).is_none()
+        && !own.any(|location| location.nodes.iter().any(|(at, _)| *at == node))
+}
+
+/// The location constraints that keep a resource off a node.
+fn bans(plan: &Plan, rsc: RscIx, node: NodeIx) -> impl Iterator<Item = &Name> {
+    let applies = move |l: &&Location| {
+        let is_own = l.rsc == rsc || plan.is_ancestor(l.rsc, rsc);
+        let forbids = l.nodes.iter().any(|(at, score)| *at == node && score.is_forbidden());
+        is_own && forbids && !l.health && l.role.is_none()
+    };
+    plan.locations.iter().filter(applies).map(|location| &location.id)
+}
+
+/// An unmanaged primitive that would have to stop first: on the same node, in the same service or a colocated one.
+fn unmanaged_dependent(plan: &Plan, rsc: RscIx) -> Option<&Name> {
+    let (mut tops, mut next) = (vec![plan.top_of(rsc)], 0);
+    while let Some(&top) = tops.get(next) {
+        next += 1;
+        for colocation in plan.colocations.iter().filter(|c| plan.top_of(c.primary) == top) {
+            let dependent = plan.top_of(colocation.dependent);
+            if colocation.score > Score::ZERO && !tops.contains(&dependent) {
+                tops.push(dependent);
+            }
+        }
+    }
+    let leaves = tops.into_iter().flat_map(|top| plan.leaves(top)).filter(|&leaf| leaf != rsc);
+    let is_beside = |node: &NodeIx| plan[rsc].active_on.contains(node);
+    leaves
+        .map(|leaf| &plan[leaf])
+        .find(|r| !r.managed && !r.failed && r.active_on.iter().any(is_beside))
+        .map(|r| &r.xml_id)
+}
+
 /// The instances of a colocated resource that keeps this one from running, and whether they lack a promotion.
 fn stopped_partner(plan: &Plan, rsc: RscIx) -> Option<(Vec<RscIx>, bool)> {
     let mut nodes =
         plan.node_order.iter().filter(|&&node| is_up(plan, node) && plan[rsc].assigned.is_none());
     nodes.find_map(|&node| {
+        if lacks_location(plan, rsc, node) {
+            return None;
+        }
         let Scored::Colocation(colocation, other) = ban(plan, rsc, node)? else { return None };
         let top = plan.top_of(other);
         let is_clone = plan[top].variant.is_many() && plan.top_of(rsc) != top;
@@ -73,6 +117,8 @@ fn summary(chain: &[Reason]) -> String {
     match chain {
         [] => String::new(),
         [only] => only.text.clone(),
+        // The threshold already implies a fail count.
+        [first, last] if last.text.ends_with("(fail-count)") => first.text.clone(),
         [first, .., last] => format!("{}, because {}", first.text, last.text),
     }
 }
@@ -88,6 +134,12 @@ fn stopped(plan: &Plan, rsc: RscIx) -> Cause {
         return Cause::new(reason, "end the maintenance, or run 'crm resource manage'");
     }
     if report.obstacles.is_empty() {
+        if let Some(other) = unmanaged_dependent(plan, rsc).filter(|_| plan[rsc].managed) {
+            return Cause::new(
+                format!("{other} is unmanaged and cannot be stopped"),
+                format!("crm resource manage {other}, or end its maintenance"),
+            );
+        }
         let held = report.actions.iter().find(|action| action.held).map(|action| &action.because);
         let chain = [Some(&report.held), held, Some(&report.because)]
             .into_iter()
@@ -115,8 +167,23 @@ fn stopped(plan: &Plan, rsc: RscIx) -> Cause {
                 Some(Scored::Capacity) => "no room".into(),
                 _ => format!("{name} cannot run"),
             };
-            let remedy = remedy(plan, rsc, node, obstacle);
-            reasons.add(subject, &obstacle.node, summary(&obstacle.because), remedy);
+            if lacks_location(plan, rsc, node) {
+                let reason = "no location constraint allows it there (symmetric-cluster=false)";
+                let remedy = format!(
+                    "add a location constraint for {} on {}",
+                    plan[plan.top_of(rsc)].xml_id,
+                    obstacle.node
+                );
+                reasons.add(subject, &obstacle.node, reason.into(), Some(remedy));
+                continue;
+            }
+            let mut reason = summary(&obstacle.because);
+            let all = bans(plan, rsc, node).map(|id| format!("'{id}'"));
+            let others: Vec<String> = all.filter(|id| !reason.contains(id)).collect();
+            if !others.is_empty() {
+                reason += &format!("; also location {}", list(others));
+            }
+            reasons.add(subject, &obstacle.node, reason, remedy(plan, rsc, node, obstacle));
         }
     }
     match reasons.groups.is_empty() {
@@ -173,6 +240,18 @@ fn unpromoted(plan: &Plan, placed: &[RscIx]) -> Cause {
         let instance =
             plan[leaf].parent.filter(|parent| plan.promotions.contains_key(parent)).unwrap_or(leaf);
         let (name, Some(node)) = (&plan[leaf].xml_id, plan[leaf].assigned) else { continue };
+        if plan[node].maintenance || !plan[leaf].managed {
+            let host = &plan[node].name;
+            let (reason, remedy) = match plan[node].maintenance {
+                true => ("the node is in maintenance", format!("crm node ready {host}")),
+                false => (
+                    "it is unmanaged",
+                    format!("crm resource manage {name}, or end its maintenance"),
+                ),
+            };
+            reasons.add(format!("{name} cannot be promoted"), host, reason.into(), Some(remedy));
+            continue;
+        }
         let promotion = explain::resource(plan, instance).promotion;
         let steps =
             promotion.iter().flat_map(|promotion| promotion.own.iter().chain(&promotion.shared));

@@ -5,11 +5,12 @@ use std::sync::OnceLock;
 
 use crm_core::cib::Element;
 use crm_core::rules::Moment;
-use crm_core::scheduler::model::Cluster;
+use crm_core::scheduler::model::{Cluster, Role};
 use crm_lrm::stonith::{HostCheck, host_check, is_static_host, listed};
 use crm_messaging::group::NodeId;
 use crmd_core::controller::rules::{Device, fence_levels, watchdog_timeout};
 
+use crate::devices::{failures, shortcoming};
 use crate::quorum::Voting;
 use crate::report::Cause;
 use crate::words::list;
@@ -23,6 +24,8 @@ const RESET_TIME: Ms = 10_000;
 /// The devices of each attempt, in order.
 type Levels = Vec<Vec<Device>>;
 
+type Params = BTreeMap<String, String>;
+
 /// The fencing configuration of a cluster.
 pub struct Fencing {
     cib: Element,
@@ -35,6 +38,10 @@ pub struct Fencing {
     /// How long a lost node takes to be reset by its watchdog, if the cluster relies on that.
     watchdog: Option<Ms>,
     has_idle_watchdog: bool,
+    /// By device, the nodes on which it has already failed.
+    pub failed: BTreeMap<String, Nodes>,
+    /// The agent and the parameters of each device that has target-role=Stopped.
+    disabled: BTreeMap<Name, (String, Params)>,
     /// A node without quorum is reset by its watchdog. One that can read an sbd disk is not.
     pub resets_without_quorum: bool,
 }
@@ -62,14 +69,18 @@ fn is_sbd(kind: &str) -> bool {
 
 /// Whether a device fences a host; none if only the device can answer that.
 fn covers(device: &Device, host: &str) -> Option<bool> {
-    match host_check(&device.params, None) {
-        HostCheck::StaticList => Some(is_static_host(&device.params, host)),
+    agent_covers(&device.kind, &device.params, host)
+}
+
+fn agent_covers(kind: &str, params: &Params, host: &str) -> Option<bool> {
+    match host_check(params, None) {
+        HostCheck::StaticList => Some(is_static_host(params, host)),
         HostCheck::None => Some(true),
-        _ if is_sbd(&device.kind) => Some(true),
+        _ if is_sbd(kind) => Some(true),
         // The plug-ins of cluster-glue answer with one of their parameters.
         HostCheck::DynamicList | HostCheck::Status => {
-            let name = if device.kind == "external/ipmi" { "hostname" } else { "hostlist" };
-            let hosts = listed(device.params.get(name)?);
+            let name = if kind == "external/ipmi" { "hostname" } else { "hostlist" };
+            let hosts = listed(params.get(name)?);
             Some(hosts.iter().any(|name| name.eq_ignore_ascii_case(host)))
         }
     }
@@ -88,7 +99,18 @@ impl Fencing {
             configured.filter(|_| !voting.is_two_node() && cluster.options.have_watchdog);
         let has_sbd = cluster.resources.iter().any(|r| r.is_fence_device && is_sbd(&r.agent.kind));
         let member = |name: &Name| Some((voting.id(name)?, name.to_string()));
+        let mut disabled = BTreeMap::new();
+        for rsc in cluster.all_resources() {
+            let device = &cluster[rsc];
+            if device.is_fence_device && !device.orphan && device.goal == Some(Role::Stopped) {
+                let params = cluster.params(rsc, None);
+                let params = params.iter().map(|(k, v)| (k.to_string(), v.to_string())).collect();
+                disabled.insert(device.xml_id.clone(), (device.agent.kind.to_string(), params));
+            }
+        }
         Fencing {
+            failed: failures(cluster),
+            disabled,
             cib: cib.clone(),
             now: cluster.now,
             action: cluster.options.fence_action.clone(),
@@ -111,6 +133,37 @@ impl Fencing {
     pub fn unverified(&self, target: &str) -> Vec<&str> {
         let devices = self.levels(target, true).iter().flatten();
         devices.filter(|d| covers(d, target).is_none()).map(|d| d.id.as_str()).collect()
+    }
+
+    /// Whether a device waits even on the side that should win a fence race.
+    pub fn has_base_delay(&self) -> bool {
+        let mut devices = self.members.values().flat_map(|node| self.levels(node, true)).flatten();
+        devices.any(|device| !device.delay.is_zero())
+    }
+
+    /// Why a device that some of these members may run is of no use against the target, and the remedy.
+    fn defect(
+        &self,
+        device: &Device,
+        ids: &[NodeId],
+        request: &Request<'_>,
+    ) -> Option<(String, String)> {
+        let (Device { id, kind, .. }, target) = (device, request.target);
+        if let Some(text) = shortcoming(kind, request.members.contains(target)) {
+            return Some((
+                format!("{target} cannot be fenced: {id} ({kind}) {text}"),
+                format!("add a device that can power {target} off (IPMI, a power switch), or sbd"),
+            ));
+        }
+        let failed = self.failed.get(id)?;
+        let executors = device.executors.iter().filter(|node| ids.contains(node));
+        let names: Vec<&String> = executors.filter_map(|node| self.members.get(node)).collect();
+        names.iter().all(|name| failed.contains(name.as_str())).then(|| {
+            (
+                format!("{target} cannot be fenced: {id} has failed on {}", list(&names)),
+                format!("repair {id}, then run 'crm resource cleanup {id}'"),
+            )
+        })
     }
 
     fn time_of(&self, device: &Device) -> Ms {
@@ -146,6 +199,12 @@ impl Fencing {
                     list(&others)
                 ));
                 cause.remedies.push(format!("change the location constraints of {id}, so that a node other than {target} may run it"));
+            } else if let Some((reason, remedy)) =
+                level.iter().find_map(|device| self.defect(device, &ids, request))
+            {
+                elapsed = elapsed.saturating_add(time);
+                cause.reasons.push(reason);
+                cause.remedies.push(remedy);
             } else if let Some(Device { id, .. }) = level.iter().find(is_broken) {
                 elapsed = elapsed.saturating_add(time);
                 cause.reasons.push(format!("{target} cannot be fenced without {id}"));
@@ -161,6 +220,16 @@ impl Fencing {
             self.watchdog.filter(|_| request.has_quorum && voting.id(target).is_some())
         {
             return Ok(Success { begins: elapsed, ends: elapsed.saturating_add(wait) });
+        }
+        for (id, (kind, params)) in &self.disabled {
+            if agent_covers(kind, params, target) != Some(false)
+                && shortcoming(kind, false).is_none()
+            {
+                cause
+                    .reasons
+                    .push(format!("{target} cannot be fenced: {id} is stopped (target-role)"));
+                cause.remedies.push(format!("crm resource start {id}"));
+            }
         }
         cause.remedies.dedup();
         Err(match cause.reasons.is_empty() {

@@ -4,8 +4,10 @@
 //! CIB, decides quorum and fencing for every partition, and runs the scheduler until nothing changes. The actions,
 //! timed with their recorded durations, give each service's outage. Nothing here does I/O or reads a clock.
 
+mod attributes;
 mod baseline;
 mod cause;
+mod devices;
 mod durations;
 mod fault;
 mod fencing;
@@ -50,6 +52,8 @@ pub enum Error {
     #[error("cluster.conf does not list node {0}, which is online in the CIB")]
     Unlisted(String),
     /// The scope names something that is no service.
-    #[error("{0} is not a configured service; 'crm status' lists the resources")]
+    #[error(
+        "{0} is not a configured service (fence devices and remote connections are not services); 'crm status' lists the resources"
+    )]
     UnknownService(String),
 }

@@ -118,7 +118,7 @@ pub struct ServiceSummary {
 /// An assessment.
 #[derive(Clone, Debug, Serialize)]
 pub struct Report {
-    /// All scenarios were simulated, and there is no finding.
+    /// All scenarios were simulated, there is no finding, and the services in the scope run: at least one.
     pub resilient: bool,
     /// The largest number of simultaneous failures.
     pub depth: usize,
@@ -136,4 +136,10 @@ pub struct Report {
     pub warnings: Vec<String>,
     /// What could not be read from the cluster.
     pub assumptions: Vec<String>,
+    /// The number of services in the scope that are wholly or partly down. A warning names them.
+    #[serde(skip)]
+    pub(crate) down: usize,
+    /// The nodes whose recovery is outstanding. Each has a warning.
+    #[serde(skip)]
+    pub(crate) unclean: Vec<String>,
 }

@@ -367,7 +367,16 @@ impl Baseline {
     }
 
     fn why_race(&self) -> Cause {
+        let cluster = &self.cluster;
+        let has_idle_delay = cluster.options.priority_fencing_delay > 0;
         let remedy = match self.rules.voting.is_two_node() {
+            true if self.rules.fencing.has_base_delay() => {
+                "remove pcmk_delay_base from the device for one node, or add a witness (quorum device)"
+            }
+            true if has_idle_delay => {
+                "priority-fencing-delay has no effect while both nodes have the same priority: set the meta \
+                 attribute priority on a resource, or pcmk_delay_max=10s on the fence devices"
+            }
             true => "set pcmk_delay_max=10s on the fence devices, or add a witness (quorum device)",
             false => "crm configure property no-quorum-policy=stop",
         };

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crm_core::scheduler::model::{Cluster, Resource, Role, RscIx, View};
 
 use crate::report::{Cause, Impact, Verdict};
+use crate::words::list;
 use crate::{Ms, Name};
 
 /// The name of a primitive that is the same in every run of the scheduler, which renumbers anonymous instances.
@@ -69,8 +70,8 @@ struct Guest {
 #[derive(Default)]
 pub struct Services {
     pub running: Vec<Service>,
-    /// Those that should run and do not.
-    pub down: Vec<Name>,
+    /// What should run and does not, in words, by service: all of it, some members, or a promoted instance.
+    pub down: BTreeMap<Name, String>,
     /// The service of every configured resource.
     pub owners: BTreeMap<Name, Name>,
     by_key: BTreeMap<Name, usize>,
@@ -103,7 +104,8 @@ pub fn hosts<'a>(cluster: &'a Cluster, resource: &'a Resource) -> impl Iterator<
 }
 
 impl Services {
-    pub fn read(cluster: &Cluster) -> Services {
+    /// With `actual`, the state before the pending actions, a service that depends on those counts as down.
+    pub fn read(cluster: &Cluster, actual: Option<&Services>) -> Services {
         let mut all = Services::default();
         for &top in cluster.top.iter().filter(|&&top| !cluster[top].orphan) {
             let primitives = primitives(cluster, top);
@@ -115,12 +117,18 @@ impl Services {
             all.owners.extend(members.map(|rsc| (cluster[rsc].xml_id.clone(), name.clone())));
             let service = Service::read(cluster, top, &primitives);
             let is_wanted = |leaf: &RscIx| cluster[*leaf].goal != Some(Role::Stopped);
-            if !service.parts.is_empty() {
+            let is_waiting = actual.is_some_and(|actual| {
+                let now = actual.running.iter().find(|own| own.name == *name);
+                now.is_none_or(|now| now.extent() < service.extent())
+            });
+            if !service.parts.is_empty() && !is_waiting {
+                let lacking = service.lacking(cluster, top, &primitives);
+                all.down.extend(lacking.map(|text| (name.clone(), text)));
                 let keys = service.parts.iter().flat_map(|part| &part.keys);
                 all.by_key.extend(keys.map(|key| (key.clone(), all.running.len())));
                 all.running.push(service);
             } else if primitives.iter().flatten().any(is_wanted) {
-                all.down.push(name.clone());
+                all.down.insert(name.clone(), name.to_string());
             }
         }
         for &node in &cluster.node_order {
@@ -205,6 +213,25 @@ impl Service {
             }
         }
         service
+    }
+
+    /// The number of its parts that run, and of those that are promoted.
+    fn extent(&self) -> (usize, usize) {
+        (self.parts.len(), self.parts.iter().filter(|part| part.is_promoted).count())
+    }
+
+    /// What it should have and has not. The members of a group after a disabled one are stopped on purpose.
+    fn lacking(&self, cluster: &Cluster, top: RscIx, primitives: &[Vec<RscIx>]) -> Option<String> {
+        let firsts = || primitives.iter().filter_map(|leaves| Some(&cluster[*leaves.first()?]));
+        let runs = |r: &&Resource| self.parts.iter().any(|part| part.keys.contains(key(r)));
+        let wanted = firsts().take_while(|r| r.goal != Some(Role::Stopped));
+        let stopped: Vec<&Name> = wanted.filter(|r| !runs(r)).map(|r| &r.xml_id).collect();
+        if !stopped.is_empty() {
+            return Some(format!("{} in {}", list(stopped), self.name));
+        }
+        let may_promote = cluster[top].clone_data().is_some_and(|clone| clone.promoted_max > 0)
+            && firsts().all(|r| r.promotable && r.goal.is_none());
+        (may_promote && self.extent().1 == 0).then(|| format!("the promoted role of {}", self.name))
     }
 
     /// Where it runs, or is promoted.

@@ -12,6 +12,7 @@ use crate::Error;
 use crate::baseline::{Baseline, Settings};
 use crate::fault::Fault;
 use crate::report::{Cause, Finding, Impact, Report, Scenario, ServiceSummary, Verdict};
+use crate::words::list;
 
 /// The most pairs of failures that a report describes.
 const PAIRS: usize = 2_000;
@@ -119,7 +120,19 @@ pub fn assess(baseline: &Baseline, scope: &Scope, progress: Progress<'_>) -> Res
     };
     let (mut scenarios, _) = runner.run(faults.iter(), usize::MAX, single)?;
     let services = summaries(baseline, &scenarios, is_chosen);
-    let mut warnings = baseline.warnings();
+    let mut down: BTreeMap<&str, &str> =
+        baseline.services.down.iter().map(|(service, text)| (&**service, text.as_str())).collect();
+    // A service that is stopped on purpose counts only if it was asked for.
+    for name in chosen.iter().filter(|name| services.iter().all(|own| own.service != **name)) {
+        down.insert(name, name);
+    }
+    let mut warnings = Vec::new();
+    if !down.is_empty() {
+        let names = list(down.values());
+        warnings.push(format!("Not running, and not assessed: {names} (see 'crm why')."));
+    }
+    down.retain(|service, _| is_chosen(service));
+    warnings.extend(baseline.warnings());
     if scope.pairs && scenarios.len() == faults.len() {
         let casualties: Vec<BTreeSet<&str>> = scenarios
             .iter()
@@ -147,8 +160,11 @@ pub fn assess(baseline: &Baseline, scope: &Scope, progress: Progress<'_>) -> Res
             .extend((dropped > 0).then(|| format!("{dropped} more fatal pairs are not listed.")));
     }
     let (findings, simulated) = (findings(&scenarios), runner.done.into_inner());
+    let is_running = down.is_empty() && !services.is_empty() && baseline.unclean.is_empty();
     Ok(Report {
-        resilient: findings.is_empty() && simulated == runner.total,
+        resilient: findings.is_empty() && simulated == runner.total && is_running,
+        down: down.len(),
+        unclean: baseline.unclean.iter().map(ToString::to_string).collect(),
         depth: 1 + usize::from(scope.pairs),
         total: runner.total,
         simulated,

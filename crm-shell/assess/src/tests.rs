@@ -327,7 +327,9 @@ fn two_nodes_need_a_tie_breaker() {
     layout.quorum = "";
     finds(
         &layout.report(),
-        &["n1 fails, or n2 fails, or 1 more: web stays down | no quorum: 1 of 2 votes remain"],
+        &[
+            "n1 fails, or n2 fails, or n2 is cut off: web stays down | no quorum: 1 of 2 votes remain",
+        ],
     );
     (layout.quorum, layout.properties) = ("two_node: 1", vec![NO_FENCING]);
     finds(&layout.report(), &["n1 fails: web stays down | *crm node clearstate n1"]);
@@ -386,4 +388,155 @@ fn the_text_of_a_large_cluster_is_short() {
     let (short, all) = (render(&report, false), render(&report, true));
     assert!(short.lines().count() < 65 && short.contains("15 more findings"), "{short}");
     assert!(all.contains("r19 has no monitor") && !all.contains("--all"), "{all}");
+}
+
+fn first_line(report: &Report) -> String {
+    render(report, false).lines().next().unwrap().into()
+}
+
+#[test]
+fn some_agents_cannot_fence_a_crashed_node() {
+    for kind in ["meatware", "ssh", "external/ssh", "fence_kdump", "suicide", "null"] {
+        let mut layout = Layout::web(3);
+        layout.devices = device("weak", &[]).replace("fence_x", kind);
+        finds(&layout.report(), &[&format!("n1 fails*n1 cannot be fenced: weak ({kind})")]);
+        layout.devices += &device("ipmi", &[]);
+        finds(&layout.report(), &[]);
+    }
+}
+
+#[test]
+fn a_device_that_has_failed_on_all_survivors_or_is_stopped_does_not_fence() {
+    let mut layout = Layout::web(3);
+    layout.constraints += "<rsc_location id='p' rsc='power' node='n1' score='50'/>";
+    let fail = |cib: &Element, n: u32| {
+        let count = format!(
+            "<transient_attributes id='{n}'><instance_attributes id='t{n}'><nvpair id='f{n}' \
+             name='fail-count-power#start_0' value='INFINITY'/></instance_attributes></transient_attributes><lrm id=\"{n}\""
+        );
+        edited(cib, &format!("<lrm id=\"{n}\""), &count)
+    };
+    let cib = fail(&layout.cib(), 2);
+    let report = layout.assess(&cib, false);
+    finds(&report, &[]);
+    assert!(report.warnings.contains(&"Fence device power has failed on n2.".into()));
+    finds(
+        &layout.assess(&fail(&cib, 3), false),
+        &["n1 fails*power has failed on n2, n3*cleanup power"],
+    );
+    let stopped = pairs("meta_attributes", "power", &[("target-role", "Stopped")]);
+    layout.devices = layout.devices.replace("</primitive>", &(stopped + "</primitive>"));
+    finds(&layout.report(), &["n1 fails*power is stopped* | crm resource start power"]);
+}
+
+#[test]
+fn what_does_not_run_is_not_resilient() {
+    let mut layout = Layout::web(2);
+    layout.resources += &primitive("db", "");
+    let nowhere = |rsc: &str| ban("a", rsc, "n1") + &ban("b", rsc, "n2");
+    for rsc in ["db", "app"] {
+        layout.constraints = nowhere(rsc);
+        let report = layout.report();
+        assert!(!report.resilient && first_line(&report).starts_with("Incomplete; 1 service down"));
+        assert!(report.warnings[0].contains(rsc), "{report:?}");
+    }
+    layout.constraints.clear();
+    let stopped = pairs("meta_attributes", "off", &[("target-role", "Stopped")]);
+    layout.resources += &primitive("off", &stopped);
+    let baseline = Baseline::new(&layout.cib(), &layout.settings()).unwrap();
+    for (names, resilient) in [(vec![], true), (vec!["web".into(), "off".into()], false)] {
+        let scope = Scope { pairs: false, resources: names };
+        assert_eq!(assess(&baseline, &scope, &|_, _| true).unwrap().resilient, resilient);
+    }
+    layout.resources.clear();
+    assert!(!layout.report().resilient);
+    let mut layout = Layout::drbd();
+    layout.constraints = nowhere("disks").replace("score=", "role='Promoted' score=");
+    let report = layout.report();
+    assert!(!report.resilient && report.warnings[0].contains("promoted role of disks"));
+}
+
+#[test]
+fn a_file_without_a_status_has_connectivity() {
+    let mut layout = Layout::web(2);
+    let params = pairs("instance_attributes", "p", &[("host_list", "a b"), ("multiplier", "100")]);
+    let ping = primitive("p", &params).replace("type='x'", "type='ping'");
+    layout.resources += &format!("<clone id='pings'>{ping}</clone>");
+    layout.constraints += "<rsc_location id='c' rsc='web'><rule id='r' score='-INFINITY' boolean-op='or'>\
+        <expression id='e' attribute='pingd' operation='not_defined'/>\
+        <expression id='f' attribute='pingd' operation='lt' type='number' value='200'/></rule></rsc_location>";
+    let report = layout.report();
+    finds(&report, &[]);
+    assert!(render(&report, true).contains("pings restarts an instance"));
+}
+
+#[test]
+fn a_service_that_waits_for_an_unclean_node_is_down() {
+    for properties in [vec![], vec![NO_FENCING]] {
+        let layout = Layout { properties, ..Layout::drbd() };
+        let mut cib = layout.cib();
+        let status = cib.child_mut("status").unwrap();
+        let state = status.find_child_mut(|state| state.attr("uname") == Some("n1")).unwrap();
+        for (name, value) in
+            [("in_ccm", "false"), ("crmd", "offline"), ("join", "down"), ("expected", "member")]
+        {
+            state.set_attr(name, value);
+        }
+        let report = layout.assess(&cib, false);
+        let line = first_line(&report);
+        assert!(line.contains("unclean: n1; 2 services down"), "{line}");
+        assert!(!report.resilient && report.services.is_empty());
+    }
+}
+
+#[test]
+fn maintenance_and_unmanaged_resources_are_named() {
+    let layout = Layout::drbd();
+    let has = |cib: &Element, failure: &str, service: &str, remedy: &str| {
+        let report = layout.assess(cib, false);
+        let cause = &impact(&report, failure, service).cause;
+        assert!(cause.remedies[0].starts_with(remedy), "{failure}: {cause:?}");
+    };
+    let mut cib = layout.cib();
+    let maintenance = pairs("instance_attributes", "n2", &[("maintenance", "true")]);
+    let nodes = cib.at_mut(&["configuration", "nodes"]).unwrap();
+    nodes.find_id_mut("2").unwrap().push(parse(&maintenance).unwrap());
+    has(&cib, "n1 fails", "disks", "crm node ready n2");
+    let mut cib = layout.cib();
+    let unmanaged = pairs("meta_attributes", "app", &[("is-managed", "false")]);
+    let resources = cib.at_mut(&["configuration", "resources"]).unwrap();
+    resources.find_id_mut("app").unwrap().push(parse(&unmanaged).unwrap());
+    has(&cib, "vip fails on n1", "web", "crm resource manage app");
+    has(&cib, "disk fails on n1", "disks", "crm resource manage app");
+}
+
+#[test]
+fn a_missing_location_and_every_ban_are_named() {
+    let mut layout = Layout::drbd();
+    layout.properties.push(("symmetric-cluster", "false"));
+    for (rsc, node) in [("disks", "n1"), ("disks", "n2"), ("power", "n1"), ("power", "n2")] {
+        layout.constraints += &ban(&format!("{rsc}-{node}"), rsc, node).replace("-INFINITY", "1");
+    }
+    finds(&layout.report(), &["n1 fails: web stays down | *symmetric-cluster=false* | *web on n2"]);
+    let mut layout = Layout::web(2);
+    layout.constraints += &(ban("b1", "web", "n2") + &ban("b2", "web", "n2"));
+    finds(&layout.report(), &["n1 fails: web stays down | *'b2'; also location 'b1'"]);
+}
+
+#[test]
+fn a_witness_that_is_ignored_is_a_warning() {
+    let layout = Layout { quorum: "device {\nmodel: net\n}", ..Layout::web(2) };
+    assert!(
+        layout.report().warnings.iter().any(|text| text.contains("cluster.conf has no effect"))
+    );
+}
+
+#[test]
+fn the_remedy_for_a_fence_race_fits_the_configured_delays() {
+    let mut layout = Layout::web(2);
+    layout.devices = device("power", &[("pcmk_delay_base", "10s"), ("pcmk_delay_max", "10s")]);
+    finds(&layout.report(), &["may stay down* | remove pcmk_delay_base"]);
+    layout.devices = device("power", &[]);
+    layout.properties.push(("priority-fencing-delay", "10s"));
+    finds(&layout.report(), &["may stay down* | priority-fencing-delay has no effect"]);
 }

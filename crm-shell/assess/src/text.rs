@@ -54,12 +54,19 @@ fn verdict(report: &Report) -> String {
     let mut result = match fatal(1) {
         0 if report.simulated < report.total => "Incomplete".to_string(),
         0 if report.services.is_empty() => "No service is running".to_string(),
+        0 if report.down > 0 || !report.unclean.is_empty() => "Incomplete".to_string(),
         0 => "No single point of failure".to_string(),
         1 => "1 single point of failure".to_string(),
         number => format!("{number} single points of failure"),
     };
     if fatal(2) > 0 {
         result += &format!("; {} of failures", count(fatal(2), "fatal pair"));
+    }
+    if !report.unclean.is_empty() {
+        result += &format!("; unclean: {}", list_of(&report.unclean, SHORT.names));
+    }
+    if report.down > 0 {
+        result += &format!("; {} down and not assessed", count(report.down, "service"));
     }
     let done = if report.simulated < report.total {
         format!("{} of ", report.simulated)
@@ -84,7 +91,10 @@ pub fn headline(finding: &Finding) -> String {
 }
 
 fn headline_within(finding: &Finding, limits: Limits) -> String {
-    let shown = finding.failures.len().min(limits.names - 1);
+    let shown = match finding.failures.len() {
+        all if all <= limits.names => all,
+        _ => limits.names - 1,
+    };
     let mut failures = finding.failures[..shown].join(", or ");
     if shown < finding.failures.len() {
         failures += &format!(", or {} more", finding.failures.len() - shown);
@@ -187,16 +197,23 @@ fn failures(report: &Report, limits: Limits) -> Vec<String> {
 
 /// The outage and the description of each kind of impact.
 fn effects(scenario: &Scenario, limits: Limits) -> Vec<[String; 2]> {
+    // A clone stays available while one of its instances restarts.
+    let is_partial = |impact: &Impact| {
+        impact.verdict == Verdict::Restarted && impact.outage_ms == Some(0) && !impact.collateral
+    };
     let is_alike = |a: &Impact, b: &Impact| {
         limits.rows < usize::MAX
             && a.verdict == b.verdict
+            && is_partial(a) == is_partial(b)
             && (a.collateral == b.collateral || !a.verdict.survives())
     };
     let effect = |impacts: &[Impact]| {
         let Impact { verdict, collateral, .. } = impacts[0];
         let services = list_of(impacts.iter().map(|impact| &impact.service), limits.names);
         let mut text = format!("{services} {}", verb(verdict, impacts.len()));
-        if verdict == Verdict::Moved {
+        if is_partial(&impacts[0]) {
+            text += " an instance";
+        } else if verdict == Verdict::Moved {
             let nodes: BTreeSet<&String> =
                 impacts.iter().flat_map(|impact| &impact.nodes).collect();
             text += &format!(" to {}", list_of(nodes, limits.names));

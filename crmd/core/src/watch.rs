@@ -154,6 +154,10 @@ impl Watch {
     /// The daemon watches over its services, and says what becomes of them should it end.
     pub fn instructed(&mut self, now: Duration, instruction: Instruction) {
         self.heard = Some(now);
+        if self.stop_after.is_none() {
+            // There are no pulses without a lease, so the silence until now means nothing.
+            (self.pulse, self.unaware, self.asked) = (self.pulse.map(|_| now), None, now);
+        }
         self.stop_after = instruction.stop_after;
         self.lease_end = instruction.lease.map(|left| now + left);
         self.release_at = None;
@@ -303,6 +307,18 @@ mod tests {
         assert_eq!(watch.due(MS(20_000)), Some(Act::Start));
         watch.instructed(MS(20_100), HALF);
         assert_eq!(watch.due(MS(20_600)), None);
+    }
+
+    #[test]
+    fn a_daemon_survives_that_fencing_is_disabled_a_second_time() {
+        let mut watch = started();
+        watch.instructed(MS(50), HALF);
+        watch.felt(MS(100), Pulse { quorate: true, patience: STILL });
+        watch.instructed(MS(150), Instruction::default());
+        assert_eq!(watch.due(MS(5_000)), None);
+        watch.instructed(MS(6_000), HALF);
+        let kill = (6_000..8_000).step_by(100).find(|at| watch.due(MS(*at)) == Some(Act::Kill));
+        assert_eq!(kill, Some(6_600), "only the silence since then counts");
     }
 
     #[test]

@@ -7,6 +7,7 @@ pub mod acl;
 pub mod alerts;
 pub mod cib;
 pub mod devices;
+pub mod edit;
 pub mod explain;
 mod interner;
 pub mod lease;

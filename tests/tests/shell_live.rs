@@ -128,6 +128,10 @@ fn main() -> ExitCode {
 }
 
 /// The host of one node, with a resource. Its disk has what earlier scenes left.
+fn check(holds: bool, output: &str) -> Result<(), Failed> {
+    if holds { Ok(()) } else { Err(Failed::from(output)) }
+}
+
 fn solo(stage: &Stage) -> Result<(), Failed> {
     stage.up(&["solo"])?;
     if stage.sh("solo", "crm configure show old").is_ok() {
@@ -456,7 +460,6 @@ fn pending(stage: &Stage) -> Result<(), Failed> {
 }
 
 fn nodes(stage: &Stage) -> Result<(), Failed> {
-    let check = |so: bool, said: &str| if so { Ok(()) } else { Err(Failed::from(said)) };
     stage.up(&["m1", "m2", "m3"])?;
     stage.configure("m1", "property stonith-enabled=false")?;
     let mut t = Terminal::start(stage.lab.command("m1", &["crm"])?)?;

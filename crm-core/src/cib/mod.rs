@@ -4,7 +4,6 @@
 //! to what changed. A snapshot for the scheduler or for the disk therefore costs one pointer.
 
 pub mod attributes;
-pub mod edit;
 mod element;
 pub mod fencing;
 mod lines;

@@ -1,7 +1,8 @@
 //! The protocol of `pacemaker-attrd`: transient node attributes and fail counts.
 
 use crm_api::proto::{Attribute, AttributeQuery, AttributeUpdate, CleanupRequest};
-use crm_core::cib::{Element, edit};
+use crm_core::cib::Element;
+use crm_core::edit;
 use crm_core::scalar::is_true;
 use regex::RegexBuilder;
 

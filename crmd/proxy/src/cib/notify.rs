@@ -1,6 +1,7 @@
 //! Notifications for clients that keep a copy of the CIB, such as `crm_mon` and sbd.
 
-use crm_core::cib::{Element, Patch, Version, edit, parse};
+use crm_core::cib::{Element, Patch, Version, parse};
+use crm_core::edit;
 
 /// The notification that turns `old` into `new`; none if they are equal. A client that cannot apply it queries the
 /// whole CIB again.

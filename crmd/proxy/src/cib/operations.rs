@@ -1,6 +1,7 @@
 //! What each CIB operation does to a document.
 
-use crm_core::cib::{Element, Patch, Version, edit};
+use crm_core::cib::{Element, Patch, Version};
+use crm_core::edit;
 use crm_core::xpath::{self, XPath};
 
 use crate::cluster::{Failure, number, payload, rc};

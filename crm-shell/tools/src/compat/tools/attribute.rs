@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use crm_api::proto::AttributeUpdate;
 use crm_core::cib::Element;
 use crm_core::cib::attributes::{PairName, node_id, set_pair};
-use crm_core::cib::edit::counted;
+use crm_core::edit::counted;
 use crm_lrm::BuiltIn;
 use regex::Regex;
 

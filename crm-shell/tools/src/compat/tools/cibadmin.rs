@@ -5,11 +5,11 @@ use std::io::{IsTerminal, Write as _};
 use std::process::ExitCode;
 
 use crm_core::acl::{self, Policy};
-use crm_core::cib::edit::{
-    self, SECTIONS, at_mut, empty_configuration, find_same, node_path, objects, remove_at,
-};
 use crm_core::cib::schema::Schema;
 use crm_core::cib::{Child, Element, PatchError, Version, parse, upgrade_to};
+use crm_core::edit::{
+    self, SECTIONS, at_mut, empty_configuration, find_same, node_path, objects, remove_at,
+};
 use crm_core::scheduler::model::{FEATURE_SET, Release};
 use crm_core::xpath::{self, XPath};
 use crm_lrm::BuiltIn;

@@ -6,8 +6,8 @@
 
 use std::fmt::Write as _;
 
-use crm_core::cib::edit::at_mut;
 use crm_core::cib::{Child, Element, Patch, PatchError, Version};
+use crm_core::edit::at_mut;
 use crm_core::scheduler::model::Release;
 use crm_core::xpath::XPath;
 

@@ -1,6 +1,6 @@
 //! The editing primitives behind Pacemaker's CIB operations, shared by `cibadmin` and the proxy for remote hosts.
 
-use super::{Child, Element};
+use crate::cib::{Child, Element};
 use crate::xpath;
 
 /// The sections of `configuration`.

@@ -15,6 +15,10 @@ use crate::{Doing, LabError, Result};
 /// The environment variable that marks the re-executed program.
 pub const INSIDE: &str = "CRM_LAB_INSIDE";
 
+/// The environment variable that keeps a lab from changing the machine's kernel, even if root starts it: root gets a
+/// user namespace too where the machine allows one, and the hosts see the global kernel settings read-only.
+pub const CONFINED: &str = "CRM_LAB_CONFINED";
+
 /// On which side of the border the caller is after [`isolate`].
 pub enum Isolation {
     /// Inside: the first process of the lab, root in its own namespaces.
@@ -39,16 +43,19 @@ pub fn isolate() -> Result<Isolation> {
     let signals: SigSet = blocked.into_iter().collect();
     signals.thread_block().doing("blocking signals")?;
     let (uid, gid) = (geteuid(), getegid());
-    let mut flags = CloneFlags::CLONE_NEWNS
+    let flags = CloneFlags::CLONE_NEWNS
         | CloneFlags::CLONE_NEWNET
         | CloneFlags::CLONE_NEWPID
         | CloneFlags::CLONE_NEWIPC
         | CloneFlags::CLONE_NEWUTS;
-    if !uid.is_root() {
-        flags |= CloneFlags::CLONE_NEWUSER;
+    let with_users = flags | CloneFlags::CLONE_NEWUSER;
+    let is_confined_root =
+        uid.is_root() && std::env::var_os(CONFINED).is_some() && unshare(with_users).is_ok();
+    if !is_confined_root {
+        let flags = if uid.is_root() { flags } else { with_users };
+        unshare(flags).map_err(|e| forbidden(e, uid.is_root()))?;
     }
-    unshare(flags).map_err(|e| forbidden(e, uid.is_root()))?;
-    if !uid.is_root() {
+    if is_confined_root || !uid.is_root() {
         let map = |file: &str, text: String| {
             std::fs::write(format!("/proc/self/{file}"), text).doing(format!("writing {file}"))
         };

@@ -20,7 +20,7 @@ mod web;
 
 pub use client::{Client, Probe, Report};
 pub use host::{HostSpec, Lab, Network};
-pub use isolate::{INSIDE, Isolation, isolate};
+pub use isolate::{CONFINED, INSIDE, Isolation, isolate};
 pub use power::{PowerEvent, PowerMode};
 pub use root::PROGRAM;
 pub use stage::{STAGE, run_from_outside, run_stage};

@@ -137,9 +137,27 @@ pub(crate) fn enter(root: &Path, program: &Path, boot_id: &str) -> Result<()> {
     let own_boot_id = root.join("run/boot_id");
     fs::write(&own_boot_id, format!("{boot_id}\n")).doing("writing the boot id")?;
     bind(&own_boot_id, &root.join("proc/sys/kernel/random/boot_id"))?;
+    if std::env::var_os(crate::CONFINED).is_some() {
+        protect_kernel(root)?;
+    }
     pivot_root(root, &root.join(".old")).doing("changing the root")?;
     chdir("/").doing("changing to the root")?;
     umount2("/.old", MntFlags::MNT_DETACH).doing("leaving the machine's root")
+}
+
+/// Makes the kernel's global settings read-only. A user namespace is not enough: most check only the real user ID.
+fn protect_kernel(root: &Path) -> Result<()> {
+    // These belong to the host's network namespace, and stay writable as a mount of their own.
+    let network = root.join("proc/sys/net");
+    bind(&network, &network)?;
+    for name in ["sys", "acpi", "bus", "driver", "fs", "irq", "scsi"] {
+        let at = root.join("proc").join(name);
+        if at.exists() {
+            bind(&at, &at)?;
+            read_only(&at)?;
+        }
+    }
+    read_only(&root.join("sys"))
 }
 
 fn devices(dev: &Path) -> Result<()> {

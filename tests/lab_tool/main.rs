@@ -24,6 +24,8 @@ const TESTS: &[(&str, Test)] = &[
     ("the_guide_pages_chaos_is_clean", |user| guide(user, true)),
     ("a_cib_keeps_its_placement_durations_and_alerts", production_cib),
     ("chaos_finds_a_split_brain_and_prints_how_to_replay_it", split_brain),
+    ("failures_are_awaited_and_changes_are_reported", failures_and_changes),
+    ("the_kernel_is_read_only_even_for_root", confinement),
     ("mistakes_are_explained_and_leave_nothing_behind", mistakes),
 ];
 /// Long enough for a busy machine.
@@ -46,7 +48,14 @@ fn main() -> ExitCode {
 }
 
 /// A directory with the executable, which is also the user's `TMPDIR`.
-struct User(tempfile::TempDir);
+struct User(tempfile::TempDir, Identity);
+
+#[derive(PartialEq)]
+enum Identity {
+    Unprivileged,
+    /// Whoever runs the tests, even root.
+    Caller,
+}
 
 impl User {
     fn new() -> Outcome<User> {
@@ -59,7 +68,7 @@ impl User {
         for (name, text) in [("mysql-drbd.crm", example), ("cib.xml", include_str!("cib.xml"))] {
             fs::write(home.path().join(name), text)?;
         }
-        Ok(User(home))
+        Ok(User(home, Identity::Unprivileged))
     }
 
     /// The exit status and the output of a script.
@@ -70,7 +79,7 @@ impl User {
         command.env("PATH", format!("{}:/usr/bin:/bin", home.display())).env_remove("CRM_LAB");
         let has_other_users =
             fs::read_to_string("/proc/self/uid_map")?.split_whitespace().nth(2) != Some("1");
-        if nix::unistd::geteuid().is_root() && has_other_users {
+        if nix::unistd::geteuid().is_root() && has_other_users && self.1 == Identity::Unprivileged {
             command.uid(NOBODY).gid(NOBODY);
         }
         let output = command.stdin(Stdio::null()).output()?;
@@ -206,6 +215,58 @@ fn split_brain(user: &User) -> Outcome {
     user.check_clean()
 }
 
+fn failures_and_changes(user: &User) -> Outcome {
+    let file = "primitive a Dummy params state=old op monitor interval=3s timeout=60s\n\
+                primitive b lsb:b\ngroup g a b\nproperty stonith-enabled=false\ncommit\n";
+    fs::write(user.0.path().join("a.crm"), file)?;
+    let load = format!("crm lab load a.crm --nodes 1 --duration a:start=1ms {TOKEN}");
+    // The signal is sent once the first fault has been reported.
+    let interrupt = "mkfifo out; sh -c 'echo $$; exec crm lab chaos --minutes 60 --seed 1' > out & \
+                     { read -r pid; while read -r line; do echo \"$line\"; \
+                     case $line in *'round 1:'*) kill -INT $pid;; esac; done; } < out; wait $!";
+    let steps: [(i32, &str, &[&str]); 10] = [
+        (0, &load, &["node1 ... a, b"]),
+        (1, "crm lab fail g", &["name one of: a, b"]),
+        (0, "crm lab fail a && crm lab wait 5m", &["will notice", "node1 ... a, b"]),
+        (0, "crm lab exec node1 crm configure property batch-limit=7", &[]),
+        (
+            0,
+            "sed s/old/new/ a.crm | crm lab load -",
+            &[
+                "in the lab to: batch-limit",
+                "a:start=1ms no longer applies",
+                "restarted a on node1",
+            ],
+        ),
+        (130, interrupt, &["interrupted; repairing the lab", "PASSED"]),
+        (0, "crm lab fail b && crm lab wait", &["it has no monitor"]),
+        (0, "crm lab fail a --action stop", &["the next stop of a on node1 will fail"]),
+        (
+            0,
+            "crm lab fail a && crm lab wait && crm lab exec node1 cibadmin -Q",
+            &["a_stop_0 ... rc-code=\"1\""],
+        ),
+        (0, "crm lab down", &[]),
+    ];
+    for (status, script, lines) in steps {
+        user.expect(status, script, lines)?;
+    }
+    user.check_clean()
+}
+
+fn confinement(_: &User) -> Outcome {
+    let mut user = User::new()?;
+    user.1 = Identity::Caller;
+    user.expect(0, &format!("crm lab up --nodes 1 {TOKEN}"), &[])?;
+    user.expect(0, "crm lab exec node1 cat /proc/mounts", &["/sys sysfs ro,"])?;
+    user.expect(1, "crm lab exec node1 test -w /proc/sys/kernel/panic", &[])?;
+    user.expect(0, "crm lab exec node1 test -w /proc/sys/net/ipv4/ip_forward", &[])?;
+    let users = "readlink /proc/self/ns/user";
+    user.expect(0, &format!("test $({users}) != $(crm lab exec node1 {users})"), &[])?;
+    user.expect(0, "crm lab down", &[])?;
+    user.check_clean()
+}
+
 fn mistakes(user: &User) -> Outcome {
     for (status, script, line) in [
         (1, "crm lab crash node1", "ERROR: the lab 'lab' is not running"),
@@ -219,9 +280,35 @@ fn mistakes(user: &User) -> Outcome {
         (
             1,
             &format!("sed 's/<op id/<op colour=\"red\" id/' cib.xml | crm lab load - {TOKEN}"),
+            "- was not loaded; correct the errors",
+        ),
+        (
+            1,
+            &format!(
+                "sed 's/<op id/<op colour=\"red\" id/' cib.xml | crm lab load - --force {TOKEN}"
+            ),
             "the cluster refused the configuration",
         ),
+        (
+            1,
+            "echo primitive a ocf:crm:IPaddr2 params ipp=1 | crm lab load -",
+            "\"ipp\" is not known",
+        ),
+        (1, "echo primitive a ocf:crm:IPadr2 | crm lab load -", "no such resource agent"),
+        (
+            1,
+            "echo property stonith-enabeld=false | crm lab load -",
+            "did you mean 'stonith-enabled'",
+        ),
+        (1, "echo 'colocation c inf: a nosuch' > c.crm; crm lab load c.crm", "c.crm:1"),
+        (1, "TMPDIR=absent crm lab up", "set TMPDIR"),
+        (1, "d=$(printf %0110d 0); mkdir $d; TMPDIR=$d crm lab up", "use a shorter TMPDIR"),
+        (0, "crm lab list", "no lab is running"),
         (0, &format!("crm lab up --nodes 1 {TOKEN}"), "node1 ... on ... connected"),
+        (0, "crm lab list", "lab: node1 (on)"),
+        (1, "crm lab --name other status", "(running: lab)"),
+        (0, "crm lab power-on node1", "already on: node1"),
+        (0, "crm lab fencing works", "the fence devices work"),
         (1, "crm lab up", "ERROR: the lab 'lab' is already running"),
         (1, "crm lab crash node1 node9", "the lab has no node node9"),
         (1, "crm lab partition node1", "name only the nodes of one side"),

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand, value_parser};
 
-use crate::protocol::Fencing;
+use crate::protocol::{Action, Fencing};
 use crate::stand_ins::{ACTIONS, Duration};
 
 /// The exit status where the machine forbids namespaces, as for `crm demo`.
@@ -31,10 +31,12 @@ pub enum Command {
         /// CIB XML or crm syntax; '-' is standard input
         file: String,
         #[command(flatten)]
-        timing: Timing,
+        options: Loading,
         #[command(flatten)]
         creation: Creation,
     },
+    /// List your running labs
+    List,
     /// Show the power, network and stand-ins of each node, and the cluster's status
     Status {
         /// Print the nodes as JSON
@@ -58,8 +60,8 @@ pub enum Command {
     Log { node: String },
     /// Wait until the cluster has reacted to all faults and is idle
     Wait {
-        /// Fail after this time
-        #[arg(default_value_t = crate::cluster::SETTLE_LIMIT)]
+        /// Fail after this time, as in 90, 90s or 5m
+        #[arg(value_name = "TIME", default_value_t = crate::cluster::SETTLE_LIMIT, value_parser = seconds)]
         seconds: u64,
     },
     /// Cut the power of nodes
@@ -74,14 +76,17 @@ pub enum Command {
     Partition(Nodes),
     /// Make the fence devices fail, hang or work
     Fencing { behavior: Fencing },
-    /// End all partitions, and repair the fence devices
+    /// End all partitions, repair the fence devices, and cancel pending action failures
     Heal,
     /// Make a stand-in resource fail
     Fail {
         /// The ID of a primitive
         resource: String,
-        /// [default: wherever it runs]
+        /// [default: wherever it runs; for start and promote, all nodes]
         node: Option<String>,
+        /// 'monitor' stops the stand-in now; any other action fails the next time that it runs
+        #[arg(long, default_value = "monitor")]
+        action: Action,
     },
     /// Install another crm executable and restart the daemons, one node at a time
     Upgrade {
@@ -127,7 +132,10 @@ pub enum NodeList {
 }
 
 #[derive(Args, Default)]
-pub struct Timing {
+pub struct Loading {
+    /// Load the configuration even if the checks find errors
+    #[arg(long)]
+    pub force: bool,
     /// How long an action takes, instead of its recorded duration, as in db:start=20s; may be repeated
     #[arg(long = "duration", value_name = "RESOURCE:ACTION=TIME", value_parser = duration)]
     pub durations: Vec<Duration>,
@@ -154,7 +162,7 @@ pub struct ChaosArguments {
     #[arg(long, value_name = "DIR")]
     pub logs: Option<PathBuf>,
     #[command(flatten)]
-    pub timing: Timing,
+    pub options: Loading,
     #[command(flatten)]
     pub creation: Creation,
 }
@@ -204,8 +212,15 @@ fn duration(text: &str) -> Result<Duration, String> {
     if !ACTIONS.contains(&action) {
         return Err(format!("the action must be one of {}", ACTIONS.join(", ")));
     }
+    Ok((resource.to_owned(), action.to_owned(), milliseconds(time)?))
+}
+
+fn milliseconds(time: &str) -> Result<u64, String> {
     let is_whole = !time.contains(['.', ',', '-']);
     let ms = crm_scalar::milliseconds(time).filter(|_| is_whole);
-    let ms = ms.ok_or_else(|| format!("'{time}' is not a time such as 20s or 1500ms"))?;
-    Ok((resource.to_owned(), action.to_owned(), ms))
+    ms.ok_or_else(|| format!("'{time}' is not a time such as 20s or 1500ms"))
+}
+
+fn seconds(time: &str) -> Result<u64, String> {
+    milliseconds(time).map(|ms| ms.div_ceil(1000))
 }

@@ -11,8 +11,9 @@ use crm_core::cib::Element;
 use crm_lab::cluster::Layout;
 use crm_lab::{Lab, PROGRAM, PowerMode};
 
-use crate::protocol::{Fencing, NodeStatus, Rehearsal, Setup, Status};
-use crate::{Result, lock, node};
+use crate::failures::Unnoticed;
+use crate::protocol::{Fencing, HeldRole, NodeStatus, Rehearsal, Setup, Status};
+use crate::{Result, changes, lock, node};
 
 /// The size of a node's state directory. It is a file system of its own, so that chaos can fill it.
 const STATE_DISK: u64 = 64 << 20;
@@ -33,6 +34,9 @@ pub struct Cluster {
     pub setup: Setup,
     /// The arguments that load the current configuration; none before the first load.
     pub source: Mutex<Option<Vec<String>>>,
+    /// The CIB just after the last load.
+    loaded: Mutex<Option<Element>>,
+    pub unnoticed: Mutex<Vec<Unnoticed>>,
     fencing: Mutex<Fencing>,
 }
 
@@ -59,8 +63,8 @@ impl Cluster {
             link_over(&lab.program(), &disk.join("opt/lab/crm"))?;
             link_over(&lab.program(), &disk.join(PROGRAM))?;
         }
-        let (source, fencing) = Default::default();
-        let cluster = Cluster { lab: Arc::new(lab), setup, source, fencing };
+        let (source, loaded, unnoticed, fencing) = Default::default();
+        let cluster = Cluster { lab: Arc::new(lab), setup, source, loaded, unnoticed, fencing };
         if let Some(executable) = executable {
             let bytes = executable.metadata()?.len();
             cluster.install(&cluster.setup.nodes, executable, bytes)?;
@@ -95,7 +99,7 @@ impl Cluster {
         Ok(())
     }
 
-    fn has_daemon(&self, name: &str) -> bool {
+    pub fn has_daemon(&self, name: &str) -> bool {
         !self.lab.is_paused(name) && node::has_daemon(&self.lab, name)
     }
 
@@ -117,7 +121,7 @@ impl Cluster {
                 self.lab.partition(name),
             )
         });
-        best.ok_or_else(|| "every node is powered off or paused; see 'crm lab status'".into())
+        best.ok_or_else(|| "every node is powered off or paused; use 'crm lab power-on NODE' or 'crm lab resume NODE'".into())
     }
 
     /// Runs a program on a node of the largest partition.
@@ -186,6 +190,7 @@ impl Cluster {
             })?;
         }
         let is_empty = !self.has_resources()?;
+        let before = self.cib()?;
         for name in self.nodes() {
             let disk = self.lab.disk_root(name)?;
             for (path, content) in &rehearsal.files {
@@ -210,8 +215,36 @@ impl Cluster {
             states.iter().for_each(|state| drop(fs::remove_file(state)));
             return Err(format!("the cluster refused the configuration: {error}").into());
         }
-        *lock(&self.source) = Some(rehearsal.source);
+        let earlier = lock(&self.source).replace(rehearsal.source.clone()).unwrap_or_default();
+        let after = self.cib()?;
+        let loaded = lock(&self.loaded).replace(after.clone());
+        if let Some(loaded) = &loaded {
+            let replaced = changes::edited(&before, &after);
+            let mut discarded = changes::edited(loaded, &before);
+            discarded.retain(|name| replaced.contains(name));
+            if !discarded.is_empty() {
+                let names = discarded.join(", ");
+                progress(format!(
+                    "WARNING: the file replaces changes made in the lab to: {names}"
+                ))?;
+            }
+        }
+        for argument in changes::dropped_durations(&earlier, &rehearsal.source) {
+            progress(format!("INFO: the earlier {argument} no longer applies"))?;
+        }
         Ok(())
+    }
+
+    pub fn roles(&self) -> Vec<HeldRole> {
+        let mut all = Vec::new();
+        for name in self.nodes() {
+            let roles = self.lab.root(name).map(|root| node::roles(&root)).unwrap_or_default();
+            all.extend(roles.into_iter().map(|(node::Role { resource, promoted }, serial)| {
+                HeldRole { resource, node: name.to_owned(), promoted, serial }
+            }));
+        }
+        all.sort();
+        all
     }
 
     /// Whether a resource other than a fence device is configured.

@@ -10,16 +10,19 @@ use crm_lab::LabError;
 use crm_shell::demo::Console;
 
 use crate::arguments::{
-    Arguments, CANNOT_RUN, ChaosArguments, Command, Creation, NodeList, Timing, check_nodes,
+    Arguments, CANNOT_RUN, ChaosArguments, Command, Creation, Loading, NodeList, check_nodes,
 };
 use crate::cluster::SETTLE_LIMIT;
 use crate::connection::{Connection, Started, print};
 use crate::production::Production;
-use crate::protocol::{Chaos, Fencing, NodeStatus, Request, Setup, Status};
-use crate::{Result, server, stand_ins};
+use crate::protocol::{Chaos, Fencing, HeldRole, NodeStatus, Request, Setup, Status};
+use crate::{Result, changes, server, stand_ins, verify};
 
 /// What chaos runs in a lab without resources.
 const EXAMPLE: &str = include_str!("../../../docs/examples/mysql-drbd.crm");
+
+/// The exit status after Ctrl-C.
+const INTERRUPTED: u8 = 130;
 
 /// Runs `crm lab`.
 pub fn main(arguments: &[String], console: &mut dyn Console) -> ExitCode {
@@ -52,10 +55,11 @@ fn run(lab: &Connection, command: Command) -> Result<ExitCode> {
         Command::Exec { node, program } => return enter(lab, Some(node), &program),
         Command::Chaos(arguments) => return chaos(lab, arguments),
         Command::Up(_) if lab.is_running() => return Err(lab.already_running()),
-        Command::Up(creation) => load(lab, Source::Nothing, &Timing::default(), &creation)?,
-        Command::Load { file, timing, creation } => {
-            load(lab, Source::File(&file), &timing, &creation)?;
+        Command::Up(creation) => load(lab, Source::Nothing, &Loading::default(), &creation)?,
+        Command::Load { file, options, creation } => {
+            load(lab, Source::File(&file), &options, &creation)?;
         }
+        Command::List => list(lab)?,
         Command::Status { json: true } => {
             print(&serde_json::to_string(&lab.ask::<Status>(&Request::Status)?)?);
         }
@@ -64,7 +68,12 @@ fn run(lab: &Connection, command: Command) -> Result<ExitCode> {
             let overview = lab.ask::<String>(&Request::Overview);
             print(&format!("\n{}", overview.unwrap_or_else(|error| error.to_string())));
         }
-        Command::Console => print(&lab.ask::<String>(&Request::Console)?),
+        Command::Console => {
+            print(&lab.ask::<String>(&Request::Console)?);
+            if lab.ask::<Status>(&Request::Status)?.nodes.iter().all(|node| node.power != "on") {
+                warn("every node is powered off or paused, so the console has no cluster to show");
+            }
+        }
         Command::Log { node } => print(lab.ask::<String>(&Request::Log(node))?.trim_end()),
         Command::Wait { seconds } => {
             lab.ask::<()>(&Request::Wait { seconds })?;
@@ -77,19 +86,39 @@ fn run(lab: &Connection, command: Command) -> Result<ExitCode> {
         Command::Partition(named) => lab.ask(&Request::Partition(named.nodes))?,
         Command::Fencing { behavior } => lab.ask(&Request::Fencing(behavior))?,
         Command::Heal => lab.ask(&Request::Heal)?,
-        Command::Fail { resource, node } => lab.ask(&Request::Fail { resource, node })?,
+        Command::Fail { resource, node, action } => {
+            lab.ask(&Request::Fail { resource, node, action })?
+        }
         Command::Upgrade { executable, nodes } => {
             let file = File::open(checked_executable(&executable)?)?;
             let bytes = file.metadata()?.len();
             lab.ask_with::<()>(&Request::Upgrade { nodes, bytes }, file)?;
         }
-        Command::Down => {
-            let state = if lab.stop()? { "has been removed" } else { "is not running" };
-            print(&format!("the lab '{}' {state}", lab.name));
-        }
+        Command::Down => match lab.stop()? {
+            true => print(&format!("the lab '{}' has been removed", lab.name)),
+            false => print(&lab.not_running()),
+        },
         Command::Serve { .. } => return Err("a lab cannot serve another".into()),
     }
     Ok(ExitCode::SUCCESS)
+}
+
+fn warn(text: &str) {
+    let _ = writeln!(std::io::stderr(), "WARNING: {text}");
+}
+
+fn list(lab: &Connection) -> Result {
+    let labs = lab.all();
+    if labs.is_empty() {
+        print("no lab is running");
+    }
+    for lab in labs {
+        let nodes = lab.ask::<Status>(&Request::Status)?.nodes;
+        let nodes =
+            Vec::from_iter(nodes.iter().map(|node| format!("{} ({})", node.name, node.power)));
+        print(&format!("{}: {}", lab.name, nodes.join(", ")));
+    }
+    Ok(())
 }
 
 fn enter(lab: &Connection, node: Option<String>, program: &[String]) -> Result<ExitCode> {
@@ -106,11 +135,20 @@ enum Source<'a> {
     File(&'a str),
 }
 
-fn load(lab: &Connection, source: Source<'_>, timing: &Timing, creation: &Creation) -> Result {
-    if let Some(started) = configure(lab, source, timing, creation)? {
+fn load(lab: &Connection, source: Source<'_>, options: &Loading, creation: &Creation) -> Result {
+    let before: Option<Vec<HeldRole>> =
+        lab.is_running().then(|| lab.ask(&Request::Roles)).transpose()?;
+    if let Some(started) = configure(lab, source, options, creation)? {
         started.keep()?;
     }
     lab.ask::<()>(&Request::Wait { seconds: SETTLE_LIMIT })?;
+    if let Some(before) = before {
+        let actions = changes::actions(&before, &lab.ask::<Vec<HeldRole>>(&Request::Roles)?);
+        if actions.is_empty() {
+            print("no resource was started, stopped, promoted or demoted");
+        }
+        actions.iter().for_each(|action| print(action));
+    }
     print_nodes(lab)
 }
 
@@ -118,7 +156,7 @@ fn load(lab: &Connection, source: Source<'_>, timing: &Timing, creation: &Creati
 fn configure(
     lab: &Connection,
     source: Source<'_>,
-    timing: &Timing,
+    options: &Loading,
     creation: &Creation,
 ) -> Result<Option<Started>> {
     let production = match source {
@@ -136,12 +174,20 @@ fn configure(
     } else {
         choose_nodes(&production, creation.nodes.as_ref())?
     };
-    let (mut rehearsal, notes) = stand_ins::translate(&production, &nodes, &timing.durations)?;
+    let (mut rehearsal, notes) = stand_ins::translate(&production, &nodes, &options.durations)?;
     if let Source::File(file) = source {
+        if !verify::verify(production, &nodes) {
+            if !options.force {
+                return Err(
+                    format!("{file} was not loaded; correct the errors, or use --force").into()
+                );
+            }
+            rehearsal.source.push("--force".into());
+        }
         let path = if file == "-" { file.into() } else { std::path::absolute(file)? };
         rehearsal.source.push(format!("--load={}", path.display()));
     }
-    let durations = timing.durations.iter();
+    let durations = options.durations.iter();
     rehearsal
         .source
         .extend(durations.map(|(id, action, ms)| format!("--duration={id}:{action}={ms}ms")));
@@ -151,9 +197,18 @@ fn configure(
         print(&format!("starting the lab '{}' with the nodes {}", lab.name, nodes.join(", ")));
         let (name, token, port) = (lab.name.clone(), creation.token, creation.port.unwrap_or(0));
         started = Some(lab.start(&Setup { name, nodes, token, executable, port })?);
+        if !lab.is_confined()? {
+            warn(
+                "this machine forbids user namespaces, so programs on the nodes have all of root's privileges",
+            );
+        }
     }
-    if !matches!(source, Source::Nothing) {
-        notes.iter().for_each(|note| print(&format!("INFO: {note}")));
+    for note in &notes {
+        match (source, note.strip_prefix(stand_ins::WARNING)) {
+            (Source::File(_), Some(warning)) => warn(warning),
+            (Source::File(_) | Source::Example, None) => print(&format!("INFO: {note}")),
+            _ => {}
+        }
     }
     lab.ask::<()>(&Request::Load(rehearsal))?;
     Ok(started)
@@ -225,37 +280,40 @@ fn print_nodes(lab: &Connection) -> Result {
         let roles = started.iter().map(role).collect::<Vec<_>>().join(", ");
         row([name, power, &network, if *daemon { "running" } else { "stopped" }, &roles]);
     }
-    match status.fencing {
-        Fencing::Works => {}
-        Fencing::Fails => print("the fence devices fail"),
-        Fencing::Hangs => print("the fence devices hang"),
+    if status.fencing != Fencing::Works {
+        print(status.fencing.describe());
     }
     Ok(())
 }
 
 fn chaos(lab: &Connection, arguments: ChaosArguments) -> Result<ExitCode> {
-    let ChaosArguments { minutes, rounds, seed, spare, load, logs, timing, creation } = arguments;
+    let ChaosArguments { minutes, rounds, seed, spare, load, logs, options, creation } = arguments;
     if let Some(logs) = &logs {
         std::fs::create_dir_all(logs)
             .map_err(|e| format!("cannot create {}: {e}", logs.display()))?;
     }
     let _temporary = match &load {
-        Some(file) => configure(lab, Source::File(file), &timing, &creation)?,
+        Some(file) => configure(lab, Source::File(file), &options, &creation)?,
         None if lab.is_running() && lab.ask(&Request::HasResources)? => {
             refuse_creation(lab, &creation)?;
-            if !timing.durations.is_empty() {
+            if !options.durations.is_empty() {
                 return Err("--duration needs --load in a lab that already has resources".into());
             }
             None
         }
-        None => configure(lab, Source::Example, &timing, &creation)?,
+        None => configure(lab, Source::Example, &options, &creation)?,
     };
     let seed = seed.unwrap_or(std::time::UNIX_EPOCH.elapsed()?.as_secs());
     let seconds = rounds.is_none().then(|| 60 * minutes.unwrap_or(5));
-    let is_clean: bool = lab.ask(&Request::Chaos(Chaos { seed, seconds, rounds, spare }))?;
+    let request = Request::Chaos(Chaos { seed, seconds, rounds, spare });
+    let status = match lab.ask_interruptibly(&request, "interrupted; repairing the lab")? {
+        (false, _) => ExitCode::FAILURE,
+        (true, true) => ExitCode::from(INTERRUPTED),
+        (true, false) => ExitCode::SUCCESS,
+    };
     let directory = match logs {
         Some(directory) => directory,
-        None if is_clean => return Ok(ExitCode::SUCCESS),
+        None if status != ExitCode::FAILURE => return Ok(status),
         None => tempfile::Builder::new().prefix("crm-chaos-").tempdir()?.keep(),
     };
     for node in lab.ask::<Status>(&Request::Status)?.nodes {
@@ -264,5 +322,5 @@ fn chaos(lab: &Connection, arguments: ChaosArguments) -> Result<ExitCode> {
         std::fs::write(&file, log).map_err(|e| format!("cannot write {}: {e}", file.display()))?;
     }
     print(&format!("the nodes' logs are in {}", directory.display()));
-    Ok(if is_clean { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    Ok(status)
 }

@@ -9,8 +9,10 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::sync::mpsc;
 use std::time::Duration;
 
+use crm_tools::sys::{Interrupts, interrupted};
 use nix::sys::socket::{getsockopt, sockopt};
 use serde::de::DeserializeOwned;
 
@@ -19,6 +21,9 @@ use crate::protocol::{self, Reply, Request, Setup};
 
 /// The line on its standard input that makes a server outlive the command that started it.
 pub const KEEP: &str = "keep";
+
+/// The longest path that a Unix socket can have.
+const MAX_SOCKET_PATH: usize = 107;
 
 /// The name and socket of a lab, which may or may not be running.
 pub struct Connection {
@@ -46,11 +51,47 @@ impl Drop for Started {
 impl Connection {
     pub fn new(name: &str) -> Result<Connection> {
         let user = nix::unistd::geteuid().as_raw();
-        let directory = std::path::absolute(std::env::temp_dir())?.join(format!("crm-lab-{user}"));
+        let temporary = std::env::temp_dir();
+        if !temporary.is_dir() {
+            return Err(
+                format!("'{}' is not a directory; set TMPDIR to one", temporary.display()).into()
+            );
+        }
+        let directory = std::path::absolute(temporary)?.join(format!("crm-lab-{user}"));
         if let Ok(found) = directory.symlink_metadata() {
             check_private(&directory, &found)?;
         }
-        Ok(Connection { name: name.to_owned(), socket: directory.join(format!("{name}.sock")) })
+        let socket = directory.join(format!("{name}.sock"));
+        if socket.as_os_str().len() > MAX_SOCKET_PATH {
+            let socket = socket.display();
+            return Err(format!("{socket} is too long for a socket; use a shorter TMPDIR").into());
+        }
+        Ok(Connection { name: name.to_owned(), socket })
+    }
+
+    /// The user's running labs, by name.
+    pub fn all(&self) -> Vec<Connection> {
+        let files = self.socket.parent().and_then(|directory| fs::read_dir(directory).ok());
+        let labs = files.into_iter().flatten().flatten().filter_map(|file| {
+            let name = file.file_name().to_str()?.strip_suffix(".sock")?.to_owned();
+            Some(Connection { name, socket: file.path() })
+        });
+        let mut labs: Vec<_> = labs.filter(Connection::is_running).collect();
+        labs.sort_by(|a, b| a.name.cmp(&b.name));
+        labs
+    }
+
+    /// Says that this lab is not running, and names those that are.
+    pub fn not_running(&self) -> String {
+        let others = Vec::from_iter(self.all().into_iter().map(|lab| lab.name)).join(", ");
+        let others = if others.is_empty() { others } else { format!(" (running: {others})") };
+        format!("the lab '{}' is not running{others}", self.name)
+    }
+
+    /// Whether the lab has a user namespace of its own.
+    pub fn is_confined(&self) -> Result<bool> {
+        let users = fs::read_link(format!("/proc/{}/ns/user", self.server()?)).ok();
+        Ok(users != fs::read_link("/proc/self/ns/user").ok())
     }
 
     pub fn is_running(&self) -> bool {
@@ -78,6 +119,7 @@ impl Connection {
             .arg(&self.socket)
             .arg(serde_json::to_string(setup)?)
             .env_remove(crm_lab::INSIDE)
+            .env(crm_lab::CONFINED, "1")
             .current_dir("/")
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
@@ -122,12 +164,11 @@ impl Connection {
     }
 
     fn connect(&self) -> Result<UnixStream> {
-        let name = &self.name;
         UnixStream::connect(&self.socket).map_err(|error| match error.kind() {
-            ErrorKind::NotFound | ErrorKind::ConnectionRefused => format!(
-                "the lab '{name}' is not running; start it with 'crm lab up' or 'crm lab load FILE'"
-            )
-            .into(),
+            ErrorKind::NotFound | ErrorKind::ConnectionRefused => {
+                format!("{}; start it with 'crm lab up' or 'crm lab load FILE'", self.not_running())
+                    .into()
+            }
             _ => format!("cannot connect to {}: {error}", self.socket.display()).into(),
         })
     }
@@ -154,13 +195,44 @@ impl Connection {
         if std::io::copy(&mut data, &mut stream).is_err() {
             drop(stream.shutdown(std::net::Shutdown::Write));
         }
-        let mut replies = BufReader::new(stream);
-        loop {
-            match protocol::receive(&mut replies)?.ok_or("the lab has exited")? {
-                Reply::Progress(line) => print(&line),
-                Reply::Done(value) => return Ok(serde_json::from_value(value)?),
-                Reply::Failed(message) => return Err(message.into()),
-            }
+        read_replies(&stream)
+    }
+
+    /// The same for a request that the server ends early, and cleanly, after Ctrl-C. Also returns whether that happened.
+    pub fn ask_interruptibly<T: DeserializeOwned>(
+        &self,
+        request: &Request,
+        notice: &str,
+    ) -> Result<(T, bool)> {
+        let stream = &self.connect()?;
+        let _interrupts = Interrupts::noted(true);
+        protocol::send(stream, request)?;
+        let (running, finished) = mpsc::channel::<()>();
+        std::thread::scope(|scope| {
+            scope.spawn(move || {
+                let tick = Duration::from_millis(50);
+                while finished.recv_timeout(tick) == Err(mpsc::RecvTimeoutError::Timeout) {
+                    if interrupted() {
+                        print(notice);
+                        return drop(stream.shutdown(std::net::Shutdown::Write));
+                    }
+                }
+            });
+            let result = read_replies(stream);
+            drop(running);
+            Ok((result?, interrupted()))
+        })
+    }
+}
+
+/// Prints a request's progress, and returns its result.
+fn read_replies<T: DeserializeOwned>(stream: &UnixStream) -> Result<T> {
+    let mut replies = BufReader::new(stream);
+    loop {
+        match protocol::receive(&mut replies)?.ok_or("the lab has exited")? {
+            Reply::Progress(line) => print(&line),
+            Reply::Done(value) => return Ok(serde_json::from_value(value)?),
+            Reply::Failed(message) => return Err(message.into()),
         }
     }
 }

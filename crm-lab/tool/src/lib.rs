@@ -4,15 +4,19 @@
 //! describes the structure.
 
 mod arguments;
+mod changes;
 pub mod chaos;
 mod cluster;
 mod commands;
 mod connection;
+mod failures;
 mod node;
 mod production;
 mod protocol;
+mod secrets;
 mod server;
 mod stand_ins;
+mod verify;
 
 pub use commands::main;
 

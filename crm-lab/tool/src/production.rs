@@ -7,6 +7,7 @@ use crm_language::agents::Installed;
 use crm_language::message::Source;
 use crm_language::quote_word;
 use crm_lrm::AgentPaths;
+use crm_shell::editor;
 use crm_shell::session::{Options, Session};
 use crm_tools::access::FileAccess;
 use crm_tools::files::read_text;
@@ -19,14 +20,31 @@ const EMPTY: &str = r#"<cib validate-with="pacemaker-3.9" admin_epoch="0" epoch=
 /// A production CIB.
 pub struct Production {
     pub cib: Element,
+    /// Has the configuration open, and knows where the file defines each object.
+    pub session: Session,
 }
 
 impl Production {
     /// Reads CIB XML or crm syntax. `name` is the file's name, for messages.
     pub fn parse(name: &str, text: &str) -> Result<Production> {
         let is_xml = text.trim_start().starts_with('<');
-        let cib = if is_xml { from_xml(name, text)? } else { from_statements(name, text)? };
-        Ok(Production { cib })
+        if !is_xml {
+            return from_statements(name, without_final_commit(text));
+        }
+        let cib = from_xml(name, text)?;
+        let mut document = parse(EMPTY).map_err(|error| error.message)?;
+        if let Some(schema) = cib.attr("validate-with") {
+            document.set_attr("validate-with", schema);
+        }
+        if let Some(configuration) = cib.child("configuration") {
+            *document.child_or_insert("configuration") = configuration.clone();
+        }
+        let session = open(name, &document.to_string(), &private_directory()?)?;
+        Ok(Production { cib, session })
+    }
+
+    pub fn has_fence_device(&self) -> bool {
+        self.section("resources").any(|element| element.attr("class") == Some("stonith"))
     }
 
     /// Everything in a section of the configuration.
@@ -130,13 +148,21 @@ fn from_xml(name: &str, text: &str) -> Result<Element> {
     Ok(cib)
 }
 
-/// Loads the statements as `crm configure load` does, without running or requiring any agent of this machine.
-fn from_statements(name: &str, text: &str) -> Result<Element> {
-    let directory = tempfile::tempdir()?;
-    let file = directory.path().join("cib.xml");
-    std::fs::write(&file, EMPTY)?;
-    let nowhere = || directory.path().join("agents");
-    let agents = Installed::new(&[]).with_paths(AgentPaths {
+/// A script for `crm configure` ends with commands that a file for `load` does not have.
+fn without_final_commit(text: &str) -> &str {
+    let mut kept = text;
+    while let Some((before, last)) = kept.trim_end().rsplit_once('\n')
+        && matches!(last.trim(), "verify" | "commit" | "end" | "quit" | "exit")
+    {
+        kept = before;
+    }
+    kept
+}
+
+/// Paths in which no agent of this machine is found.
+pub fn no_agents() -> AgentPaths {
+    let nowhere = || std::path::PathBuf::from("/dev/null");
+    AgentPaths {
         ocf: Vec::new(),
         lsb: nowhere(),
         heartbeat: nowhere(),
@@ -144,9 +170,33 @@ fn from_statements(name: &str, text: &str) -> Result<Element> {
         stonith_libraries: nowhere(),
         fence: Vec::new(),
         ..AgentPaths::default()
-    });
-    let access = Box::new(FileAccess::new(file));
-    let mut session = Session::new(access, Box::new(agents), Options::default());
+    }
+}
+
+/// A temporary directory for files that may contain secrets.
+fn private_directory() -> Result<tempfile::TempDir> {
+    let mode = std::os::unix::fs::PermissionsExt::from_mode(0o700);
+    let directory = tempfile::Builder::new().permissions(mode).tempdir();
+    Ok(directory.map_err(|e| format!("cannot create a temporary directory: {e}; set TMPDIR"))?)
+}
+
+/// A shell session that edits a copy of `cib`.
+fn open(name: &str, cib: &str, directory: &tempfile::TempDir) -> Result<Session> {
+    let file = directory.path().join("cib.xml");
+    std::fs::write(&file, cib)?;
+    let agents = Box::new(Installed::new(&[]).with_paths(no_agents()));
+    let mut session = Session::new(Box::new(FileAccess::new(file)), agents, Options::default());
+    if let Err(failure) = editor::open(&mut session).map(drop) {
+        session.report(failure, None);
+        return Err(format!("{name} was not loaded").into());
+    }
+    Ok(session)
+}
+
+/// Loads the statements as `crm configure load` does, without running or requiring any agent of this machine.
+fn from_statements(name: &str, text: &str) -> Result<Production> {
+    let directory = private_directory()?;
+    let mut session = open(name, EMPTY, &directory)?;
     // Messages should name the user's file, but a pipe can be read only once.
     let mut source = std::path::PathBuf::from(name);
     if name == "-" || !source.is_file() || read_text(name).ok().as_deref() != Some(text) {
@@ -162,5 +212,5 @@ fn from_statements(name: &str, text: &str) -> Result<Element> {
     if let Some(editor) = &session.editor {
         *cib.child_or_insert("configuration") = editor.now.root().clone();
     }
-    Ok(cib)
+    Ok(Production { cib, session })
 }

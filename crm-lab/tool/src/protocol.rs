@@ -52,6 +52,42 @@ pub enum Fencing {
     Hangs,
 }
 
+impl Fencing {
+    pub fn describe(self) -> &'static str {
+        match self {
+            Fencing::Works => "the fence devices work",
+            Fencing::Fails => "the fence devices fail",
+            Fencing::Hangs => "the fence devices hang",
+        }
+    }
+}
+
+/// An action of a stand-in that can be made to fail.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize, clap::ValueEnum)]
+pub enum Action {
+    Monitor,
+    Start,
+    Stop,
+    Promote,
+    Demote,
+}
+
+impl Action {
+    pub fn name(self) -> String {
+        format!("{self:?}").to_lowercase()
+    }
+}
+
+/// A role that a stand-in has on a node.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
+pub struct HeldRole {
+    pub resource: String,
+    pub node: String,
+    pub promoted: bool,
+    /// Differs each time the role is taken.
+    pub serial: u64,
+}
+
 /// The length and the faults of a chaos run.
 #[derive(Debug, Deserialize, Serialize)]
 pub struct Chaos {
@@ -70,6 +106,8 @@ pub enum Request {
     Overview,
     /// Answered with whether any resource other than a fence device is configured.
     HasResources,
+    /// Answered with every [`HeldRole`].
+    Roles,
     /// Answered with the ID of the first process of this node, or of any running node.
     Enter(Option<String>),
     /// Answered with the console's URL.
@@ -95,8 +133,9 @@ pub enum Request {
     Fail {
         resource: String,
         node: Option<String>,
+        action: Action,
     },
-    /// Answered with whether the run was clean.
+    /// Answered with whether the run was clean. The run ends early if the command closes its sending side.
     Chaos(Chaos),
     Down,
 }

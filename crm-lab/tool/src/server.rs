@@ -1,20 +1,23 @@
 //! The background process that owns a lab and serves requests on its socket.
 
-use std::io::{BufRead, BufReader};
+use std::io::BufReader;
+use std::os::fd::AsRawFd;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::Path;
 use std::process::ExitCode;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, mpsc};
 
 use crm_lab::Isolation;
 use crm_shell::demo::{Console, Controls};
+use nix::sys::socket::{MsgFlags, recv};
 use serde_json::{Value, json};
 
 use crate::chaos::{self, faults};
 use crate::cluster::{Cluster, Progress};
 use crate::connection::{self, KEEP};
 use crate::protocol::{self, Fencing, Reply, Request, Setup};
-use crate::{Result, node};
+use crate::{Result, failures, node};
 
 /// What only the main thread can do.
 enum Task {
@@ -27,6 +30,8 @@ struct Server {
     cluster: Cluster,
     /// Held by a request that changes the lab.
     busy: Mutex<()>,
+    /// Whether `busy` is held, for requests that must not take it.
+    is_changing: AtomicBool,
     tasks: mpsc::Sender<Task>,
 }
 
@@ -45,7 +50,8 @@ pub fn serve(socket: &Path, setup: Setup, console: &mut dyn Console) -> Result<E
     let (tasks, queue) = mpsc::channel();
     let cluster = Cluster::start(setup)?;
     let lab = cluster.lab.clone();
-    let server = Arc::new(Server { cluster, busy: Mutex::default(), tasks: tasks.clone() });
+    let (busy, is_changing) = Default::default();
+    let server = Arc::new(Server { cluster, busy, is_changing, tasks: tasks.clone() });
     std::thread::spawn(move || {
         if std::io::stdin().lines().next().is_none_or(|line| !line.is_ok_and(|line| line == KEEP)) {
             let _ = tasks.send(Task::Exit);
@@ -82,7 +88,7 @@ impl Server {
     fn handle(
         &self,
         request: Request,
-        input: &mut dyn BufRead,
+        input: &mut BufReader<&UnixStream>,
         say: Progress<'_>,
     ) -> Result<Value> {
         let cluster = &self.cluster;
@@ -90,6 +96,7 @@ impl Server {
             Request::Status => json!(cluster.status()),
             Request::Overview => json!(cluster.run(&["crm", "status"])?),
             Request::HasResources => json!(cluster.has_resources()?),
+            Request::Roles => json!(cluster.roles()),
             Request::Enter(name) => {
                 cluster.check(&name)?;
                 let name = name.as_deref().map_or_else(|| cluster.any_node(), Ok)?;
@@ -105,7 +112,13 @@ impl Server {
                 cluster.check([&name])?;
                 json!(node::log(&cluster.lab, &name))
             }
-            Request::Wait { seconds } => json!(cluster.wait(seconds, say)?),
+            Request::Wait { seconds } => {
+                json!(cluster.wait_for("the cluster to settle", seconds, say, || {
+                    Ok(!self.is_changing.load(Ordering::SeqCst)
+                        && failures::are_noticed(cluster)
+                        && cluster.is_settled())
+                })?)
+            }
             Request::Down => json!(self.tasks.send(Task::Exit)?),
             change => {
                 let _busy = match self.busy.try_lock() {
@@ -117,7 +130,10 @@ impl Server {
                             .into());
                     }
                 };
-                self.change(change, input, say)?
+                self.is_changing.store(true, Ordering::SeqCst);
+                let outcome = self.change(change, input, say);
+                self.is_changing.store(false, Ordering::SeqCst);
+                outcome?
             }
         })
     }
@@ -125,17 +141,25 @@ impl Server {
     fn change(
         &self,
         request: Request,
-        input: &mut dyn BufRead,
+        input: &mut BufReader<&UnixStream>,
         say: Progress<'_>,
     ) -> Result<Value> {
         let (cluster, lab) = (&self.cluster, &*self.cluster.lab);
         let each = |names: &[String], done: &str, act: &dyn Fn(&str) -> crm_lab::Result<()>| {
+            if names.is_empty() {
+                return Ok(());
+            }
             cluster.check(names)?;
             names.iter().try_for_each(|name| act(name))?;
             say(format!("{done}: {}", names.join(", ")))
         };
         match request {
-            Request::Chaos(options) => return Ok(json!(chaos::run(cluster, &options, say)?)),
+            Request::Chaos(options) => {
+                let socket = input.get_ref().as_raw_fd();
+                let flags = MsgFlags::MSG_PEEK | MsgFlags::MSG_DONTWAIT;
+                let is_interrupted = || recv(socket, &mut [0], flags) == Ok(0);
+                return Ok(json!(chaos::run(cluster, &options, say, &is_interrupted)?));
+            }
             Request::Load(rehearsal) => cluster.load(rehearsal, say)?,
             Request::Upgrade { nodes, bytes } => {
                 let nodes = if nodes.is_empty() { &cluster.setup.nodes } else { &nodes };
@@ -144,8 +168,20 @@ impl Server {
                 cluster.install(nodes, input, bytes)?;
                 cluster.restart(nodes, say)?;
             }
-            Request::Crash(names) => each(&names, "crashed", &|name| lab.power_off(name))?,
-            Request::PowerOn(names) => each(&names, "powered on", &|name| lab.power_on(name))?,
+            Request::Crash(names) => {
+                cluster.check(&names)?;
+                let (on, off): (Vec<_>, Vec<_>) =
+                    names.into_iter().partition(|name| lab.is_on(name));
+                each(&on, "crashed", &|name| lab.power_off(name))?;
+                each(&off, "already off", &|_| Ok(()))?;
+            }
+            Request::PowerOn(names) => {
+                cluster.check(&names)?;
+                let (on, off): (Vec<_>, Vec<_>) =
+                    names.into_iter().partition(|name| lab.is_on(name));
+                each(&off, "powered on", &|name| lab.power_on(name))?;
+                each(&on, "already on", &|_| Ok(()))?;
+            }
             Request::Pause(names) => {
                 cluster.check(&names)?;
                 names.iter().try_for_each(|name| cluster.check_running(name))?;
@@ -169,22 +205,15 @@ impl Server {
             Request::Heal => {
                 cluster.nodes().try_for_each(|name| lab.reconnect(name))?;
                 cluster.set_fencing(Fencing::Works);
+                failures::cancel(cluster);
                 say("all nodes are connected, and the fence devices work".into())?;
             }
-            Request::Fencing(fencing) => cluster.set_fencing(fencing),
-            Request::Fail { resource, node } => {
-                cluster.check(&node)?;
-                let chosen = cluster.nodes().filter(|n| node.as_ref().is_none_or(|node| node == n));
-                let failed: Vec<_> = chosen.filter(|n| faults::fail(lab, n, &resource)).collect();
-                if failed.is_empty() {
-                    let place = node.as_deref().unwrap_or("any node");
-                    return Err(format!(
-                        "no stand-in named {resource} runs on {place}; 'crm lab status' lists them"
-                    )
-                    .into());
-                }
-                let failed = failed.join(", ");
-                say(format!("{resource} has failed on {failed}; its next monitor will notice"))?;
+            Request::Fencing(fencing) => {
+                cluster.set_fencing(fencing);
+                say(fencing.describe().into())?;
+            }
+            Request::Fail { resource, node, action } => {
+                failures::fail(cluster, &resource, node.as_ref(), action, say)?;
             }
             other => return Err(format!("{other:?} does not change the lab").into()),
         }

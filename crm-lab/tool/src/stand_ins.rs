@@ -12,6 +12,7 @@ use crm_shell::places::Places;
 use crate::Result;
 use crate::production::{Production, value};
 use crate::protocol::Rehearsal;
+use crate::secrets::is_secret;
 
 /// What the providers and plug-ins of stand-ins begin with.
 pub const PREFIX: &str = "lab-";
@@ -22,12 +23,15 @@ const ALERT: &str = "/opt/lab/alert";
 pub const ACTIONS: [&str; 8] =
     ["start", "stop", "monitor", "promote", "demote", "notify", "migrate_to", "migrate_from"];
 /// Properties that describe the production daemons or their hardware.
-const DROPPED_PROPERTIES: [&str; 5] =
+pub const DROPPED_PROPERTIES: [&str; 5] =
     ["dc-version", "cluster-infrastructure", "cluster-name", "have-watchdog", WATCHDOG];
 const WATCHDOG: &str = "stonith-watchdog-timeout";
 /// Transient attributes that the cluster maintains itself.
 const OWN_ATTRIBUTES: [&str; 7] =
     ["master-", "fail-count-", "last-failure-", "shutdown", "terminate", "probe_complete", "#"];
+
+/// What a note begins with if production would behave worse than the lab.
+pub const WARNING: &str = "WARNING: ";
 
 /// How long an action of a resource takes: resource, action and milliseconds.
 pub type Duration = (String, String, u64);
@@ -99,7 +103,7 @@ impl Translation<'_> {
             let nodes = nodes.join(", ");
             return Err(format!(
                 "the configuration has the node {missing}, but the lab's nodes are {nodes}; \
-                 load it into a new lab, without --nodes"
+                 declared nodes cannot be renamed or left out, so use a new lab with the file's nodes"
             )
             .into());
         }
@@ -163,8 +167,7 @@ impl Translation<'_> {
         for set in properties.children_mut() {
             set.retain(|pair| !DROPPED_PROPERTIES.contains(&pair.attr("name").unwrap_or_default()));
         }
-        let has_device =
-            self.production.section("resources").any(|e| e.attr("class") == Some("stonith"));
+        let has_device = self.production.has_fence_device();
         let (note, delay) = match (enabled, has_device, watchdog) {
             (false, ..) | (true, true, None) => return,
             (true, true, Some(_)) => {
@@ -177,7 +180,10 @@ impl Translation<'_> {
             ),
             // The delay keeps two nodes from fencing each other.
             (true, false, None) => (
-                "the configuration has no fence device, so the lab adds lab-power".to_owned(),
+                format!(
+                    "{WARNING}fencing is enabled, but there is no fence device. The lab adds lab-power; \
+                     production cannot fence, and will not recover as the lab does"
+                ),
                 pair("pcmk_delay_max", "5s"),
             ),
         };
@@ -191,7 +197,10 @@ impl Translation<'_> {
     }
 
     fn replace_agents(&mut self) {
-        replace(&mut self.configuration);
+        for section in self.configuration.children_mut() {
+            let has_parameters = matches!(section.name(), "resources" | "alerts");
+            replace(section, has_parameters);
+        }
         let all = || self.configuration.descendants();
         let mut parameters: BTreeMap<(&str, &str), BTreeSet<&str>> = BTreeMap::new();
         for resource in all().filter(|e| matches!(e.name(), "primitive" | "template")) {
@@ -303,19 +312,28 @@ fn healthy_attribute(resource: &Element) -> Option<(String, String)> {
 }
 
 /// Renames the agents in and below `element`, and removes secrets. The parser limits the depth.
-fn replace(element: &mut Element) {
+fn replace(element: &mut Element, has_parameters: bool) {
     match element.name() {
         "primitive" | "template" | "rsc_expression" => rename_agent(element),
         "alert" => element.set_attr("path", ALERT),
-        "nvpair" => {
-            let is_secret = element.attr("name").is_some_and(is_secret_name);
-            if element.attr("value").is_some_and(|value| is_secret || value == "lrm://") {
-                element.set_attr("value", "stand-in");
+        "nvpair" | "recipient" => {
+            let name = element.attr("name").unwrap_or_default();
+            // Rules read node attributes and properties, so only their unambiguous names count.
+            let is_hidden = |value: &str| {
+                value == "lrm://"
+                    || is_secret_name(name)
+                    || has_parameters && is_secret(name, value)
+            };
+            if element.attr("value").is_some_and(is_hidden) {
+                // The recipients of an alert must differ.
+                let id = element.id().filter(|_| element.name() == "recipient");
+                let value = id.map_or("stand-in".to_owned(), |id| format!("stand-in-{id}"));
+                element.set_attr("value", value);
             }
         }
         _ => {}
     }
-    element.children_mut().for_each(replace);
+    element.children_mut().for_each(|child| replace(child, has_parameters));
 }
 
 /// `ocf:heartbeat:X` becomes `ocf:lab-heartbeat:X`, `systemd:X` becomes `ocf:lab-systemd:X`, and `stonith:X` becomes
@@ -389,7 +407,7 @@ mod tests {
             "rsc_template t ocf:linbit:drbd\nprimitive d @t params drbd_resource=r0\n\
              primitive ip IPaddr2 params ip=192.0.2.1\nprimitive unit systemd:getty@tty1\n\
              primitive f stonith:fence_ipmilan params password=hunter2 ip=lrm://\n\
-             alert mail /usr/bin/mail to root",
+             alert mail /usr/bin/mail attributes token=hunter2 to root",
         )
         .unwrap();
         let text = &rehearsal.configuration;

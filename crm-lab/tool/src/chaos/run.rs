@@ -15,7 +15,7 @@ use crate::node::{self, Role};
 use crate::production::value;
 use crate::protocol::{Chaos, Fencing};
 use crate::stand_ins::stand_ins;
-use crate::{Result, lock};
+use crate::{Result, failures, lock};
 
 /// The number of faults between two repairs.
 const ROUNDS_PER_CHECK: u64 = 4;
@@ -23,10 +23,17 @@ const ROUNDS_PER_CHECK: u64 = 4;
 const COMMIT_ROUNDS: u64 = 2 * ROUNDS_PER_CHECK;
 /// What the clients' properties begin with; the round follows.
 const PROPERTY: &str = "lab-chaos-";
+/// When this many faults in a row are impossible, the lab is repaired early.
+const ATTEMPTS: usize = 8;
 const DEFAULT_TOKEN: u32 = 600;
 
 /// Runs chaos and reports on it. Returns whether all invariants held.
-pub fn run(cluster: &Cluster, options: &Chaos, say: Progress<'_>) -> Result<bool> {
+pub fn run(
+    cluster: &Cluster,
+    options: &Chaos,
+    say: Progress<'_>,
+    is_interrupted: &dyn Fn() -> bool,
+) -> Result<bool> {
     cluster.check(&options.spare)?;
     let targets: Vec<&str> =
         cluster.nodes().filter(|name| options.spare.as_deref() != Some(name)).collect();
@@ -34,6 +41,7 @@ pub fn run(cluster: &Cluster, options: &Chaos, say: Progress<'_>) -> Result<bool
         return Err("--spare leaves no node to inject faults on".into());
     }
     cluster.set_fencing(Fencing::Works);
+    failures::cancel(cluster);
     repair_all(cluster, say)?;
     let cib = cluster.cib()?;
     let baseline = active(cluster);
@@ -57,15 +65,14 @@ pub fn run(cluster: &Cluster, options: &Chaos, say: Progress<'_>) -> Result<bool
         moved: BTreeSet::new(),
         failed: BTreeSet::new(),
         round: 0,
-        injected: 0,
         commits: 0,
     };
     let footprints: Vec<_> =
         cluster.nodes().map(|name| Footprint::of(&cluster.lab, name)).collect();
     say(format!("seed {}", options.seed))?;
-    let outcome = run.play();
+    let outcome = run.play(is_interrupted);
     if let Err(error) = run.report(&footprints, &outcome, &cib) {
-        // The command was interrupted. Leave the lab usable.
+        // The command was killed. Leave the lab usable.
         drop(run.restore(&|_| Ok(())));
         drop(run.delete_commits(u64::MAX));
         return Err(error);
@@ -91,7 +98,6 @@ struct Run<'a> {
     moved: BTreeSet<String>,
     failed: BTreeSet<String>,
     round: u64,
-    injected: u64,
     commits: u64,
 }
 
@@ -104,12 +110,19 @@ impl Run<'_> {
         Duration::from_millis(self.cluster.setup.token.unwrap_or(DEFAULT_TOKEN).into())
     }
 
-    fn play(&mut self) -> Result {
+    fn play(&mut self, is_interrupted: &dyn Fn() -> bool) -> Result {
         loop {
             self.round += 1;
-            self.play_round()?;
+            let mut attempts = 0;
+            while !self.play_round()? {
+                attempts += 1;
+                if attempts % ATTEMPTS == 0 {
+                    self.restore(self.say)?;
+                }
+            }
             self.check_overlaps()?;
-            let is_last = self.options.rounds.is_some_and(|rounds| self.round >= rounds)
+            let is_last = is_interrupted()
+                || self.options.rounds.is_some_and(|rounds| self.round >= rounds)
                 || self
                     .options
                     .seconds
@@ -123,8 +136,9 @@ impl Run<'_> {
         }
     }
 
-    /// One fault, and the clients. No random choice depends on the cluster's state, so a seed repeats all of them.
-    fn play_round(&mut self) -> Result {
+    /// One fault, and the clients. Returns false if the choice was no fault, or an impossible one. No random choice
+    /// depends on the cluster's state, so a seed repeats all of them.
+    fn play_round(&mut self) -> Result<bool> {
         let (lab, nodes) = (&*self.cluster.lab, Vec::from_iter(self.cluster.nodes()));
         let (host, other) = (self.random.pick(&self.targets), self.random.pick(&self.targets));
         let roles = Vec::from_iter(self.baseline.keys());
@@ -145,22 +159,35 @@ impl Run<'_> {
         let pause = self.token().mul_f64(self.random.pick(&[0.0, 0.5, 1.5, 4.0]));
         let client = self.random.pick(&nodes);
         let at = self.start.elapsed().as_secs_f64();
-        let is_injected = fault.inject(lab, host)?;
+        if fault == Fault::Reconnect {
+            if nodes.iter().any(|name| lab.is_cut(name) || lab.partition(name) != 0) {
+                fault.inject(lab, host)?;
+                self.log(&fault.to_string())?;
+            }
+            return Ok(false);
+        }
+        let has_effect = match fault {
+            Fault::PullCable | Fault::Partition(_) => lab.is_on(host) && !lab.is_cut(host),
+            Fault::Pause => !lab.is_paused(host),
+            _ => true,
+        };
+        let is_injected = has_effect && fault.inject(lab, host)?;
         match fault {
             Fault::Move(id) if !id.is_empty() => drop(self.moved.insert(id.to_owned())),
             Fault::Fail(id) if is_injected => drop(self.failed.insert(id.to_owned())),
             _ => {}
         }
-        self.injected += u64::from(is_injected);
         let what =
             if fault == Fault::Partition(host) { "partition".into() } else { fault.to_string() };
-        let effect = if is_injected { "" } else { " (not possible now)" };
-        (self.say)(format!("{at:7.1} s  round {}: {host}: {what}{effect}", self.round))?;
+        if !is_injected {
+            return self.log(&format!("skipped, not possible now: {host}: {what}")).map(|()| false);
+        }
+        (self.say)(format!("{at:7.1} s  round {}: {host}: {what}", self.round))?;
         let name = format!("{PROPERTY}{}", self.round);
         self.commits += u64::from(self.clients.commit(lab, client, &name));
         std::thread::sleep(pause);
         nodes.iter().for_each(|name| self.clients.read(lab, name));
-        Ok(())
+        Ok(true)
     }
 
     fn check_overlaps(&self) -> Result {
@@ -234,12 +261,11 @@ impl Run<'_> {
         let fencings = lab.power_log().iter().filter(is_fencing).count();
         let stall = self.observer.longest_stall();
         say(format!(
-            "{} s, {} rounds, {} faults, {fencings} fencing actions, {} acknowledged commits; \
-             longest stall of this machine: {} ms",
+            "{} s, {}, {}, {}; longest stall of this machine: {} ms",
             self.start.elapsed().as_secs(),
-            self.round,
-            self.injected,
-            self.commits,
+            counted(self.round, "fault"),
+            counted(fencings as u64, "fencing action"),
+            counted(self.commits, "acknowledged commit"),
             stall.as_millis()
         ))?;
         if stall > self.token() / 2 {
@@ -277,6 +303,10 @@ impl Run<'_> {
         let words: Vec<String> = words.iter().map(|word| quoted(word)).collect();
         format!("crm lab chaos --name=replay {}", words.join(" "))
     }
+}
+
+fn counted(count: u64, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
 /// A word as sh reads it.

@@ -28,6 +28,19 @@ work() { [ -z "$duration" ] || sleep "$duration"; }
 is_promotable() { [ "${OCF_RESKEY_CRM_meta_promoted_max:-${OCF_RESKEY_CRM_meta_master_max:-0}}" -gt 0 ]; }
 score() { ! is_promotable || crm_master -l reboot "$@" || true; }
 
+# 'crm lab fail' leaves a file to make an action fail once, or to learn when a failure has been noticed.
+fault=/run/lab-faults/$resource
+noticed() { [ ! -e "$fault.monitor" ] || rm -f "$fault.monitor"; }
+case $1 in start | stop | promote | demote)
+    noticed
+    if [ -e "$fault.$1" ]; then
+        rm -f "$fault.$1"
+        echo "ocf-exit-reason:failed by 'crm lab fail'" >&2
+        exit 1
+    fi
+    ;;
+esac
+
 # A role is taken at the beginning of an action and given up at its end, so that overlaps are seen in full.
 case $1 in
 start | migrate_from)
@@ -53,7 +66,10 @@ demote)
     score -v "$unpromoted_score"
     ;;
 monitor)
-    [ -e "$state.started" ] || exit 7
+    if [ ! -e "$state.started" ]; then
+        noticed
+        exit 7
+    fi
     work
     if [ -e "$state.promoted" ]; then
         score -v "$promoted_score"

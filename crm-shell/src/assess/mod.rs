@@ -84,6 +84,12 @@ fn parse(call: &Call<'_>) -> Result<Options, Failure> {
 fn baseline(session: &mut Session, options: &Options) -> Result<Baseline, Failure> {
     let mut file = options.cib.as_ref().map(|path| FileAccess::new(path.into()));
     let (cib, access): (Element, &mut dyn Access) = match &mut file {
+        Some(_) if options.cib.as_ref().is_some_and(|path| path.ends_with(".crm")) => {
+            let help = "convert it: cibadmin --empty > new.xml; CIB_file=new.xml crm configure load update FILE";
+            return Err(Message::error("assess: --cib takes XML, not crm syntax")
+                .help(help)
+                .into());
+        }
         Some(file) => (file.cib()?, file),
         None => (Element::clone(current(session)?), session.access.as_mut()),
     };
@@ -94,7 +100,9 @@ fn baseline(session: &mut Session, options: &Options) -> Result<Baseline, Failur
     if let Some(path) = &options.conf {
         let text = crm_tools::files::read_cluster_conf(Path::new(path))
             .map_err(|error| format!("{path}: {error}"))?;
-        settings.conf = Some(ClusterConf::parse(path, &text).map_err(|error| error.to_string())?);
+        let conf = ClusterConf::parse(path, &text)
+            .map_err(|error| error.to_string().trim_start_matches("error: ").to_string())?;
+        settings.conf = Some(conf);
     }
     Ok(Baseline::new(&cib, &settings)?)
 }

@@ -115,6 +115,7 @@ export function assessmentPage(root, signal) {
       report.findings.filter((finding) => finding.depth === depth),
     );
     const isComplete = report.simulated === report.total;
+    const hasOutage = !report.resilient && !report.findings.length;
     const notes = [...report.warnings, ...report.assumptions.map((text) => `Assumed: ${text}`)];
     update(
       root,
@@ -136,8 +137,8 @@ export function assessmentPage(root, signal) {
           !singles.length &&
           (report.services.length
             ? notice(
-                "ok",
-                "No single point of failure",
+                hasOutage ? "warn" : "ok",
+                hasOutage ? "Not everything is running: see the notes below" : "No single point of failure",
                 report.resilient && pairs && "Every service also survives every pair of failures.",
               )
             : notice("info", "No service is running")),

@@ -3,7 +3,18 @@
 import shutil
 from pathlib import Path
 
-from stage import DEVICE, NO_FENCING, SHARED, TWO_NODE, WATCHDOGS, Cluster, Failed, expect_commit, scene, serve
+from stage import (
+    DEVICE,
+    NO_FENCING,
+    SHARED,
+    TWO_NODE,
+    WATCHDOGS,
+    Cluster,
+    Failed,
+    expect_commit,
+    scene,
+    serve,
+)
 
 PACEMAKERS_CIB = '''<cib validate-with="pacemaker-3.0" admin_epoch="0" epoch="5" num_updates="0"><configuration>
 <crm_config/><nodes/><resources>

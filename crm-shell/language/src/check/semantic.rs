@@ -115,7 +115,9 @@ fn primitive(context: &mut Context<'_>, object: &Object<'_>) -> Vec<Finding> {
     let kind = resolved.attr("type").unwrap_or_default().to_string();
     let provider = resolved.attr("provider").map(str::to_string);
     let Some(metadata) = context.agents.metadata(&class, provider.as_deref(), &kind) else {
-        out.push(no_agent(context, object.id, &class, provider.as_deref(), &kind));
+        if !is_connection(&resolved) {
+            out.push(no_agent(context, object.id, &class, provider.as_deref(), &kind));
+        }
         return out;
     };
     parameters(object, &resolved, &class, &metadata, &mut out);
@@ -136,6 +138,12 @@ fn misspelled_op_attributes(object: &Object<'_>, out: &mut Vec<Finding>) {
             out.push(Finding::error(text).about_operation(at, key));
         }
     }
+}
+
+/// The daemon implements the connection to a remote node itself, so its agent need not be installed.
+fn is_connection(primitive: &Element) -> bool {
+    ["class", "provider", "type"].map(|name| primitive.attr(name))
+        == [Some("ocf"), Some("pacemaker"), Some("remote")]
 }
 
 fn no_agent(
@@ -207,7 +215,9 @@ fn parameters(
         }
     }
     for name in names {
-        if metadata.parameter(name).is_some() || is_common(class, name) {
+        // The metadata of a connection is Pacemaker's, which lacks what `cluster join --remote` writes.
+        let is_certificate = matches!(name, "fingerprint" | "identity") && is_connection(resolved);
+        if metadata.parameter(name).is_some() || is_common(class, name) || is_certificate {
             continue;
         }
         let near = nearest(name, metadata.parameters.iter().map(|p| p.name.as_str()));

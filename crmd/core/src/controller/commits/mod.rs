@@ -4,6 +4,7 @@
 
 mod dropped;
 mod pipeline;
+mod remote_nodes;
 mod size;
 
 use std::collections::BTreeMap;
@@ -167,6 +168,10 @@ impl Commits {
             Err(why) => return out.refuse(client, Refusal::Invalid, why),
         };
         if let Some(why) = too_new(cx.document(), &new) {
+            return out.refuse(client, Refusal::Invalid, why);
+        }
+        let members: Vec<String> = cx.nodes().keys().map(|node| cx.name_of(*node)).collect();
+        if let Some(why) = remote_nodes::obstacle(base.cib(), &new, &members) {
             return out.refuse(client, Refusal::Invalid, why);
         }
         if let Some(why) = deletion_obstacle(cx, &new) {

@@ -203,7 +203,7 @@ fn compare(seed: u64) -> BTreeSet<Verdict> {
 #[test]
 fn assess_predicts_where_every_service_ends_and_how_long_it_is_down() {
     let confirmed = std::cell::RefCell::new(BTreeSet::new());
-    many(0..90, |seed| {
+    many(0..150, |seed| {
         let verdicts = compare(seed);
         confirmed.borrow_mut().extend(verdicts);
     });

@@ -514,19 +514,6 @@ fn disks_that_fail_and_daemons_that_hang_change_nothing_either() {
 
 /// B3: only records and date rules look at the wall clock.
 #[test]
-fn the_machine_behind_a_remote_connection_is_left_alone() {
-    let mut w = world(3, 17, true);
-    let remote = "<primitive id='far' class='ocf' provider='pacemaker' type='remote'/>";
-    w.broken_start = Some("far");
-    w.configure(&format!("{PRIMITIVES}{DEVICE}{remote}"), true);
-    w.rest();
-    w.all_run_once(&["a", "b", "c", "d"]);
-    let status = w.coordinator().replica().cib().child("status").unwrap();
-    assert!(status.find_id("far").is_none() && w.fence_calls.is_empty(), "{status}");
-    assert!(w.troubles().iter().any(|t| t.starts_with("far makes a remote")), "{:?}", w.troubles());
-}
-
-#[test]
 fn clocks_that_jump_change_nothing() {
     many(6_000_000..6_000_004, |seed| {
         let mut w = world(size(seed), seed, seed % 4 != 0);

@@ -316,6 +316,14 @@ fn bring(session: &mut Session, mut document: Element, from: &Path) -> Outcome {
             all.map_or(0, |all| all.descendants().filter(|e| e.name() == "primitive").count())
         };
         if resources(&base) > 0 {
+            let path = ["configuration", "resources"];
+            if base.at(&path) != document.at(&path) {
+                session.note(format!(
+                    "{} is not loaded, and has other resource definitions than the cluster: compare it with \
+                     'crm configure show xml' before you end maintenance mode",
+                    from.display()
+                ));
+            }
             session.note("the cluster has its configuration already");
             return Ok(());
         }

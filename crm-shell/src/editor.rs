@@ -591,8 +591,9 @@ pub fn say_trial(session: &mut Session, trial: Duration) {
 /// # Errors
 /// The configuration cannot be read.
 pub fn agreed(session: &mut Session) -> Result<bool, Failure> {
+    let warnings = crate::assess::commit::check(session, crate::assess::commit::BUDGET)?;
     let disturbs = announce(session)?;
-    crate::assess::commit::warn(session, crate::assess::commit::BUDGET)?;
+    warnings.iter().for_each(|warning| session.printer.say(warning));
     Ok(!disturbs || session.ask("This affects running resources. Commit"))
 }
 

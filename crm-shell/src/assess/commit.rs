@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use crm_assess::{headline, regressions};
 use crm_language::message::Message;
 
-use crate::session::{Outcome, Session};
+use crate::session::{Failure, Session};
 use crate::what_if::document;
 
 /// The longest that the check may delay a commit.
@@ -14,20 +14,21 @@ pub const BUDGET: Duration = Duration::from_millis(500);
 /// The most warnings for one commit.
 const WARNINGS: usize = 3;
 
-/// Compares the uncommitted configuration with the one in force, and gives up after `budget`.
+/// Compares the uncommitted configuration with the one in force, and gives up after `budget`. Returns the
+/// messages for the user. The daemon is not asked, because one that hangs would exceed the budget.
 ///
 /// # Errors
 /// The schema of the CIB is unknown.
-pub fn warn(session: &mut Session, budget: Duration) -> Outcome {
+pub fn check(session: &Session, budget: Duration) -> Result<Vec<Message>, Failure> {
     let deadline = Instant::now() + budget;
-    let Some(editor) = &session.editor else { return Ok(()) };
+    let Some(editor) = &session.editor else { return Ok(Vec::new()) };
     // Without a status there is no cluster to make less resilient, only a file that is being written.
     if editor.base.at(&["status", "node_state"]).is_none() {
-        return Ok(());
+        return Ok(Vec::new());
     }
     let before = document(&editor.base, editor.start.root())?;
     let after = document(&editor.base, editor.now.root())?;
-    let settings = super::environment::settings(session.access.as_mut(), &before);
+    let settings = super::environment::local_settings(&before);
     // One run of the scheduler cannot be interrupted, so the commit does not wait for the thread to end.
     let (sender, receiver) = mpsc::sync_channel(1);
     let check = move || {
@@ -37,6 +38,7 @@ pub fn warn(session: &mut Session, budget: Duration) -> Outcome {
     let answer = worker.ok().and_then(|_| {
         receiver.recv_timeout(deadline.saturating_duration_since(Instant::now())).ok()
     });
+    let mut messages = Vec::new();
     match answer {
         Some(Ok(Some(findings))) => {
             for finding in findings.iter().take(WARNINGS) {
@@ -44,19 +46,20 @@ pub fn warn(session: &mut Session, budget: Duration) -> Outcome {
                     (finding.cause.reasons.join("; "), finding.cause.remedies.join("; "));
                 let text =
                     format!("new single point of failure: {} ({reasons})", headline(finding));
-                session.printer.say(&Message::warning(text).help(remedies));
+                messages.push(Message::warning(text).help(remedies));
             }
             if findings.len() > WARNINGS {
-                session.warn(format!(
-                    "{} more: run 'assess' after the commit",
-                    findings.len() - WARNINGS
-                ));
+                let more = findings.len() - WARNINGS;
+                messages
+                    .push(Message::warning(format!("{more} more: run 'assess' after the commit")));
             }
         }
-        Some(Err(error)) => session.note(format!("failover was not checked: {error}")),
-        Some(Ok(None)) | None => {
-            session.note("failover was not checked in time: run 'crm assess' after the commit")
+        Some(Err(error)) => {
+            messages.push(Message::info(format!("failover was not checked: {error}")))
         }
+        Some(Ok(None)) | None => messages.push(Message::info(
+            "failover was not checked in time: run 'crm assess' after the commit",
+        )),
     }
-    Ok(())
+    Ok(messages)
 }

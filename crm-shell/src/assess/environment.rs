@@ -28,6 +28,15 @@ fn served_conf(access: &mut dyn Access, node: &str) -> Option<ClusterConf> {
     copies.iter().find_map(|copy| ClusterConf::from_bytes(&copy.path, &copy.content).ok())
 }
 
+/// The settings that can be read without the daemon.
+pub fn local_settings(cib: &Element) -> Settings {
+    Settings {
+        now: Moment { epoch: now(), offset: 0 },
+        conf: local_conf(cib),
+        ..Settings::default()
+    }
+}
+
 /// The quorum settings and the state of the witness, as far as they can be read. A report names what is assumed instead.
 pub fn settings(access: &mut dyn Access, cib: &Element) -> Settings {
     let state = access.is_live().then(|| access.state(None).ok()).flatten();

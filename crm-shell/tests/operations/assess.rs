@@ -66,7 +66,8 @@ fn a_commit_warns_of_a_new_single_point_of_failure_or_says_that_it_has_not_check
     for (budget, text) in
         [(Duration::from_secs(600), warning), (Duration::ZERO, "not checked in time")]
     {
-        assert!(commit::warn(&mut session, budget).is_ok());
+        let Ok(messages) = commit::check(&session, budget) else { panic!("the check has failed") };
+        messages.iter().for_each(|message| session.printer.say(message));
         let output = session.printer.captured.replace(String::new()).unwrap_or_default();
         assert!(output.contains(text), "{output}");
     }

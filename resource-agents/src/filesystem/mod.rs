@@ -375,6 +375,10 @@ fn needs_program(target: &Target<'_>) -> bool {
         || find_program(&format!("mount.{}", target.fstype)).is_some()
 }
 
+/// What `EBADR` means for GFS2: DLM refuses a lock table that names another cluster.
+const OTHER_CLUSTER: &str = "; the file system was made for another cluster name. 'tunegfs2 -l DEVICE' shows its lock \
+                             table, and 'tunegfs2 -o locktable=CLUSTER:NAME DEVICE' corrects it";
+
 fn mount_by_program(context: &Context, target: &Target<'_>) -> Result<(), Failure> {
     let Some(program) = find_program("mount") else {
         let reason = format!("mounting {} needs the mount program", target.fstype);
@@ -392,7 +396,9 @@ fn mount_by_program(context: &Context, target: &Target<'_>) -> Result<(), Failur
         return Ok(());
     }
     let said = String::from_utf8_lossy(&output.stderr);
-    let reason = format!("mounting {} failed: {}", target.name(), said.trim());
+    let is_refused = target.fstype == "gfs2" && said.contains("Invalid request descriptor");
+    let hint = if is_refused { OTHER_CLUSTER } else { "" };
+    let reason = format!("mounting {} failed: {}{hint}", target.name(), said.trim());
     Err(Failure::new(Code::Error, reason))
 }
 
@@ -425,6 +431,7 @@ fn mount_by_call(target: &Target<'_>) -> Result<(), Failure> {
         let hint = match errno {
             Errno::ENODEV => format!("; the kernel does not know the type \"{}\"", target.fstype),
             Errno::EINVAL => "; wrong type, bad option or damaged file system".to_owned(),
+            Errno::EBADR if target.fstype == "gfs2" => OTHER_CLUSTER.to_owned(),
             Errno::EBUSY => "; the device is mounted elsewhere or in use".to_owned(),
             _ => String::new(),
         };

@@ -102,8 +102,11 @@ fn check(parameter: &Parameter, value: &str) -> Result<(), String> {
     if good {
         return Ok(());
     }
-    let kind = word(&parameter.kind);
-    Err(format!("{}: '{value}' is no {kind} ({})", parameter.name, parameter.about))
+    let kind = match &parameter.kind {
+        Kind::Path => "an absolute path".into(),
+        other => word(other),
+    };
+    Err(format!("{}: expected {kind}, found '{value}' ({})", parameter.name, parameter.about))
 }
 
 /// A line with its blanks filled in; none if it is left out.

@@ -1,5 +1,7 @@
 //! Wizards: common configurations from a few values.
 
+mod shared_device;
+
 use std::collections::BTreeMap;
 use std::io::{BufRead as _, Write as _};
 
@@ -214,6 +216,7 @@ fn verify(session: &mut Session, call: &Call<'_>) -> Outcome {
     let mut values = values(call, 1)?;
     ask_missing(session, &wizard, &mut values);
     let made = expand(&wizard, &values)?;
+    shared_device::check(session, &wizard.name, &values)?;
     let before = open(session)?.now.clone();
     let tried = try_out(session, &wizard.name, &made);
     open(session)?.now = before;
@@ -230,6 +233,7 @@ fn run(session: &mut Session, call: &Call<'_>) -> Outcome {
     let mut values = values(call, 1)?;
     ask_missing(session, &wizard, &mut values);
     let made = expand(&wizard, &values)?;
+    shared_device::check(session, &wizard.name, &values)?;
     put_in_force(session, &wizard.name, &made)?;
     session.printer.print(&made.after);
     Ok(())
@@ -277,6 +281,7 @@ fn json_command(session: &mut Session, call: &Call<'_>) -> Outcome {
             return Err(Failure::Said);
         }
     };
+    shared_device::check(session, &wizard.name, &values)?;
     if word(0) == "run" {
         put_in_force(session, &wizard.name, &made)?;
     } else {

@@ -79,6 +79,9 @@ kinds! {
     /// The Corosync engine has no leases that could replace fencing.
     NeedsFencing: "resources are not managed: on the Corosync engine the cluster needs a fence device or a watchdog, \
                    and stonith-enabled is false", DEFINE_DEVICE;
+    /// An offline node is a member of Corosync's ring, so it is powered on.
+    OnlyCorosync: "{} is offline: Corosync runs there, but the daemon does not",
+        Some("run 'crm cluster start' on NODE, or 'crm cluster import --keep-corosync' if it still uses Pacemaker");
     /// No device has done it.
     CannotBeFenced: "{} cannot be fenced: {}",
         Some("repair the device, or power the node off yourself and confirm that: 'crm node clearstate NODE'");

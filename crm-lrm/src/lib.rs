@@ -12,6 +12,7 @@ pub mod fencing;
 mod leftover;
 mod lrm;
 pub mod metadata;
+pub mod neighbors;
 pub mod operation;
 pub mod output;
 pub mod process;

@@ -5,6 +5,7 @@ use std::process::{Command as Process, Stdio};
 use std::time::{Duration, Instant};
 
 use crm_language::message::Message;
+use crm_lrm::neighbors;
 use crm_tools::access::{AccessError, socket_path};
 
 use crate::progress::Progress;
@@ -80,6 +81,10 @@ pub fn start_here(session: &mut Session) -> Outcome {
     if session.access.is_live() && session.access.state(None).is_ok() {
         session.note("the cluster runs here already");
         return Ok(());
+    }
+    if neighbors::conflicts_with_pacemaker(&crm_tools::paths::cluster_conf()) {
+        let text = format!("not started: {}", neighbors::PACEMAKER_RUNS);
+        return Err(Message::error(text).help(neighbors::PACEMAKER_HELP).into());
     }
     if std::path::Path::new("/run/systemd/system").is_dir() && has_unit() {
         return service("start");

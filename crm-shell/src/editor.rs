@@ -11,8 +11,10 @@ use crm_core::rules::Moment;
 use crm_language::check::{self, About, Finding};
 use crm_language::configuration::{Configuration, Consequence, merge};
 use crm_language::message::{Message, Place, Severity, Source};
+use crm_language::vocabulary::boolean;
 use crm_language::{Notes, Reference, SchemaVersion, Statement, Word, World, legacy, parse};
 use crm_tools::access::AccessError;
+use crm_tools::problems::manages_nothing;
 use crm_tools::render::status::duration;
 
 use crate::conflict;
@@ -395,6 +397,9 @@ pub fn flush(session: &mut Session) -> Outcome {
     if schema || pending.root() != editor.start.root() {
         // If this fails, what was typed is still in `now`: the user may look, and try again.
         write(session, &pending)?;
+        if pending.property("stonith-enabled").and_then(boolean) == Some(false) {
+            warn_if_unmanaged(session);
+        }
     }
     let Some(editor) = &session.editor else { return Ok(()) };
     let open_changes = editor.now.root() != pending.root();
@@ -407,6 +412,16 @@ pub fn flush(session: &mut Session) -> Outcome {
         open(session)?.now = now;
     }
     Ok(())
+}
+
+/// Warns after a change that the cluster does not act on, because fencing is disabled on the Corosync engine.
+pub fn warn_if_unmanaged(session: &mut Session) {
+    if session.access.is_live() && session.access.state(None).is_ok_and(|s| manages_nothing(&s)) {
+        session.warn(
+            "the change is stored, but no resource is started, stopped or moved: on the Corosync engine resources are \
+             not managed until stonith-enabled is true",
+        );
+    }
 }
 
 /// How often a commit is put on top of what others committed meanwhile.

@@ -2,6 +2,7 @@
 
 use crm_language::configuration::EditError;
 use crm_language::message::Message;
+use crm_messaging::config::{ClusterConf, EngineKind};
 use crm_tools::access::AccessError;
 
 /// Why a command failed.
@@ -33,8 +34,22 @@ impl From<&str> for Failure {
 
 impl From<AccessError> for Failure {
     fn from(error: AccessError) -> Failure {
+        if matches!(error, AccessError::NoDaemon { .. }) && lacks_corosync() {
+            return Message::error(
+                "the cluster is not running on this node, and neither is Corosync, its engine",
+            )
+            .help("run 'systemctl start corosync', then 'crm cluster start'")
+            .into();
+        }
         Message::error(error.to_string()).into()
     }
+}
+
+/// Whether cluster.conf selects Corosync, and that does not run.
+fn lacks_corosync() -> bool {
+    let conf = ClusterConf::load(&crm_tools::paths::cluster_conf());
+    conf.is_ok_and(|conf| conf.engine == EngineKind::Corosync)
+        && crm_lrm::neighbors::find("corosync").is_none()
 }
 
 impl From<EditError> for Failure {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crm_lrm::alerts::Alerts;
-use crm_lrm::{BuiltIn, Lrm, LrmConfig};
+use crm_lrm::{BuiltIn, Lrm, LrmConfig, neighbors};
 use crm_messaging::config::{
     AuthKey, ClusterConf, EngineKind, LoggingConf, Severity, find_local, local_addresses,
 };
@@ -35,6 +35,10 @@ use crate::remote_hosts::RemoteHosts;
 use crate::running::Running;
 use crate::scores::ScoreFile;
 use crate::{adopt, engine, gate, logging, modes, nodelist, notify, server};
+
+/// The exit status beside a running Pacemaker. The unit does not retry after it, or the daemon would start unnoticed as
+/// soon as Pacemaker stops.
+const EXIT_CONFLICT: u8 = 78;
 
 /// Results and requests that may wait for the controller.
 const QUEUE: usize = 1024;
@@ -80,6 +84,11 @@ pub fn run(arguments: &[String], carried: Carried) -> ExitCode {
         [] => {
             modes::restrict_umask();
             let places = Places::from_environment();
+            // Before the supervisor exists, which would stop the resources of a daemon that fails to start.
+            if neighbors::conflicts_with_pacemaker(&places.config) {
+                say(&format!("crmd: {}; {}", neighbors::PACEMAKER_RUNS, neighbors::PACEMAKER_HELP));
+                return ExitCode::from(EXIT_CONFLICT);
+            }
             take_over(&places);
             let node = node_name(&places).unwrap_or_default();
             return guardian::run(&places.run, &node);

@@ -37,7 +37,7 @@ groups:
           description: "Data may diverge. Run 'crm cluster health'."
 
       - alert: CrmRecoveryBlocked
-        expr: max by (job, code, severity, subject) (crm_problem{code=~"no-quorum|fencing-failed|fencing-unconfirmed"})
+        expr: max by (job, code, severity, subject) (crm_problem{code=~"no-quorum|fencing-failed|fencing-unconfirmed|resources-not-managed"})
         for: 1m
         annotations:
           summary: "{{ $labels.job }} cannot recover resources ({{ $labels.code }})"

@@ -47,7 +47,7 @@ def corosync_is_killed(c: Cluster) -> None:
     c.form(2, TWO_NODE)
     serve(c, DEVICE)
     c.keep_powered('n2')
-    c.given_done('n1', 'kill -KILL $(cat /run/corosync.pid)')
+    c.given_done('n1', 'crm cluster crash_test --kill-corosync --force')
     c.expect_running('db', 'n2')
     expect_commit(c, 'n2', 'n1 is fenced')
 
@@ -60,8 +60,16 @@ def nothing_is_managed_without_fencing(c: Cluster) -> None:
     c.configure(NO_FENCING)
     expect_text(c, 'n2', 'crm status', 'resources are not managed', True)
     expect_text(c, 'n2', 'crm cluster health --fail-on warning', 'resources are not managed', False)
-    c.given_done('n2', 'crm_resource -r db --meta -p target-role -v Stopped')
+    expect_text(c, 'n2', 'crm resource stop db', 'no resource is started, stopped or moved', True)
+    expect_text(c, 'n2', 'crm configure lint', 'no resource is managed', True)
     c.watch(3)
+    c.given_done('n2', 'crm resource start db')
+    c.keep_powered('n1', 'n2')
+    expect_text(c, 'n1', 'crm cluster stop', 'left running on n1: db', True)
+    c.expect(lambda: 'db may still be running on the offline node n1' in c.run('n2', 'crm status', quiet=True).output,
+             'db is not reported on n1')
+    expect_text(c, 'n2', 'crm -F node clearstate n1', 'is not off', False)
+    c.given_done('n2', 'crm configure property stonith-enabled=true && crm cluster wait')
 
 
 @scene()
@@ -74,6 +82,8 @@ def commands_of_the_ring_are_refused_and_the_key_rotates(c: Cluster) -> None:
     for command in ('cluster token', 'cluster join n2', 'cluster rename other', 'cluster address n2 10.77.0.99',
                     'corosync add-node 10.77.0.99', 'corosync link remove 0', 'corosync set totem.token 5000'):
         expect_text(c, 'n1', f'crm {command}', 'corosync-cfgtool -R', False)
+    expect_text(c, 'n1', 'crm corosync set system.engine ring', 'cannot change while the cluster runs', False)
+    expect_text(c, 'n1', 'crm corosync get totem.max_messages', 'corosync-cmapctl', False)
     expect_text(c, 'n1', 'crm corosync status qdevice', 'corosync-qdevice-tool', False)
     expect_text(c, 'n1', 'crm cluster export', "Corosync's files are unchanged", True)
     if c.given_done('n1', 'cat /etc/crm/cluster.conf /etc/corosync/corosync.conf', quiet=True) != before:
@@ -125,6 +135,7 @@ def import_replaces_only_pacemaker(c: Cluster) -> None:
     c.keep_powered('n2')
     c.forbid('db', 'stop-begins', 'db was stopped on {host}')
     expect_text(c, 'n1', 'crm cluster import --keep-corosync', 'manages the services', False)
+    expect_text(c, 'n1', 'crm crmd', 'Pacemaker runs on this node', False)
     c.given_done('n1', f'{SHARED}/crm_attribute --name maintenance-mode --update true')
     c.watch(3)
     pids = [c.given_done(host, 'cat /run/corosync.pid', quiet=True) for host in c.nodes]

@@ -11,6 +11,7 @@ mod merge;
 mod objects;
 mod parse;
 mod patch;
+pub mod planning;
 pub mod remote;
 pub mod requests;
 pub mod restart;

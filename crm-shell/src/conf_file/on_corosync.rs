@@ -1,6 +1,9 @@
 //! What differs in the shell when Corosync is the engine: Corosync owns the addresses, links, timeouts and quorum device.
 
+use crm_language::configuration::Configuration;
+use crm_language::lint::Finding;
 use crm_language::message::Message;
+use crm_language::vocabulary::boolean;
 use crm_messaging::config::{ClusterConf, EngineKind, with_nodes};
 use crm_tools::cluster_conf::entries;
 
@@ -73,6 +76,39 @@ pub fn refuse_setting(path: &str) -> Outcome {
         Some("totem") => refuse(RingOnly::Totem),
         Some("nodelist") => refuse(RingOnly::NodeList),
         _ => Ok(()),
+    }
+}
+
+/// The values that corosync.conf has for a key that belongs to Corosync; none for other keys, and on the own ring.
+///
+/// # Errors
+/// The file cannot be read, or does not set the key.
+pub fn setting(path: &str) -> Result<Option<Vec<String>>, Failure> {
+    let section = path.split('.').next();
+    if !matches!(section, Some("totem" | "nodelist")) || !is_selected() {
+        return Ok(None);
+    }
+    let all = entries(&crm_tools::files::read_text(COROSYNC_CONF)?);
+    let values: Vec<String> = all.into_iter().filter(|e| e.path == path).map(|e| e.value).collect();
+    if values.is_empty() {
+        let prefix = if section == Some("totem") { "runtime.config.totem" } else { "nodelist" };
+        return Err(Message::error(format!("{path} is not set in {COROSYNC_CONF}"))
+            .help(format!(
+                "'corosync-cmapctl {prefix}' shows the values in use, including defaults"
+            ))
+            .into());
+    }
+    Ok(Some(values))
+}
+
+/// Corrects the findings that assume leases, which this engine does not have.
+pub fn adjust_lint(configuration: &Configuration, findings: &mut Vec<Finding>) {
+    if configuration.property("stonith-enabled").and_then(boolean) != Some(false) {
+        return;
+    }
+    findings.retain(|finding| finding.rule != "short-lease");
+    for finding in findings.iter_mut().filter(|finding| finding.rule == "no-fencing") {
+        finding.text = "fencing is disabled: on the Corosync engine no resource is managed".into();
     }
 }
 

@@ -5,12 +5,14 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use crm_api::proto::{AttributeUpdate, StateReply};
-use crm_core::cib::Element;
+use crm_core::cib::planning::override_property;
+use crm_core::scheduler::model::Cluster;
 use crm_language::message::Message;
 use crm_messaging::config::{ClusterConf, NodeConf, find_local, local_addresses};
 use crm_messaging::engine::Nodes;
 use crm_messaging::tasks::STOP_DAEMON;
 use crm_tools::access::AccessError;
+use crm_tools::problems::manages_nothing;
 use crm_tools::sys::{Hangups, Interrupts};
 
 use super::{advise, command_request, wait_for, wait_until_idle};
@@ -109,7 +111,7 @@ fn stop_resources(session: &mut Session, nodes: &[String]) -> Outcome {
     session.note(format!("stopping the resources on {}", nodes.join(", ")));
     standby_together(session, nodes)?;
     wait_until_idle(session, "the resources to stop", &[], STOP_TIMEOUT)?;
-    let (stuck, unmanaged) = still_running(&session.access.cib()?)?;
+    let (stuck, unmanaged) = still_running(&as_planned(session)?);
     if !stuck.is_empty() {
         return Err(format!("could not stop {}", stuck.join(", ")).into());
     }
@@ -122,9 +124,27 @@ fn stop_resources(session: &mut Session, nodes: &[String]) -> Outcome {
     Ok(())
 }
 
+/// The state of the cluster as the coordinator sees it.
+fn as_planned(session: &mut Session) -> Result<Cluster, Failure> {
+    let mut cib = session.access.cib()?;
+    if manages_nothing(&session.access.state(None)?) {
+        override_property(&mut cib, "unfenced", "maintenance-mode", "true");
+    }
+    as_it_is(&cib)
+}
+
+/// The services that a stop of this node's daemon leaves running. A user who may not read the status gets none.
+pub fn left_running(session: &mut Session, state: &StateReply) -> Vec<String> {
+    let Ok(cluster) = as_planned(session) else { return Vec::new() };
+    let Some(local) = cluster.node_named(&state.local_node) else { return Vec::new() };
+    let services = cluster.resources.iter().filter(|r| r.is_primitive() && !r.is_fence_device);
+    let left = services
+        .filter(|r| r.active_on.contains(&local) && (!r.managed || cluster[local].maintenance));
+    left.map(|resource| resource.xml_id.to_string()).collect()
+}
+
 /// What runs although it should have stopped, and what the cluster leaves alone on purpose.
-fn still_running(cib: &Element) -> Result<(Vec<String>, Vec<String>), Failure> {
-    let cluster = as_it_is(cib)?;
+fn still_running(cluster: &Cluster) -> (Vec<String>, Vec<String>) {
     let (mut stuck, mut unmanaged) = (Vec::new(), Vec::new());
     for resource in cluster.resources.iter().filter(|resource| resource.is_primitive()) {
         for node in resource.active_on.iter().map(|node| &cluster[*node]) {
@@ -133,7 +153,7 @@ fn still_running(cib: &Element) -> Result<(Vec<String>, Vec<String>), Failure> {
             list.push(format!("{} on {}", resource.id, node.name));
         }
     }
-    Ok((stuck, unmanaged))
+    (stuck, unmanaged)
 }
 
 /// Asks all daemons in one message, so that none is left behind without quorum.

@@ -80,7 +80,10 @@ fn headline(overview: &Overview, look: Look) -> String {
         format!("Cluster {}", overview.cluster)
     };
     let online = overview.nodes.iter().filter(|n| n.available).count();
-    let nodes = format!("{online} of {} nodes available", overview.nodes.len());
+    let nodes = match overview.nodes.len() {
+        0 => "no nodes in the configuration yet".to_string(),
+        total => format!("{online} of {total} nodes available"),
+    };
     let quorum = match overview.quorate {
         Some(true) => ", with quorum",
         Some(false) => ", WITHOUT quorum",

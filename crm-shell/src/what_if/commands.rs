@@ -6,6 +6,7 @@ use crm_language::message::Message;
 use crm_tools::problems::Daemon;
 
 use crate::command::Call;
+use crate::conf_file::on_corosync;
 use crate::editor::{self, open};
 use crate::failure::{Failure, Outcome};
 use crate::places::Places;
@@ -218,7 +219,11 @@ pub fn preview(session: &mut Session) -> Outcome {
 pub fn lint(session: &mut Session, _call: &Call<'_>) -> Outcome {
     open(session)?;
     let Session { editor: Some(editor), agents, .. } = session else { return Ok(()) };
-    let findings = crm_language::lint::check(&editor.now, agents.as_mut());
+    let mut findings = crm_language::lint::check(&editor.now, agents.as_mut());
+    let configuration = editor.now.clone();
+    if session.access.is_live() && on_corosync::is_selected() {
+        on_corosync::adjust_lint(&configuration, &mut findings);
+    }
     if session.printer.json {
         let all: Vec<serde_json::Value> = findings
             .iter()

@@ -4,6 +4,7 @@
 
 mod assess;
 mod cluster;
+mod corosync;
 mod health;
 mod notation;
 #[path = "../../../tests/surface/snapshot.rs"]

@@ -6,7 +6,7 @@
 mod client;
 mod status;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, mpsc};
@@ -42,6 +42,8 @@ struct State {
     /// When the timer thread wakes up next.
     alarm: Option<Duration>,
     corosync: Settings,
+    /// The nodes in Corosync's ring, with or without a daemon.
+    ring: BTreeSet<NodeId>,
     disk_error: Option<String>,
 }
 
@@ -178,6 +180,7 @@ pub fn start(config: &EngineConfig, incarnation: u64) -> Result<Connection, Stri
         sinks: Some(Sinks { events, numbers }),
         alarm: None,
         corosync: client.settings.clone(),
+        ring: BTreeSet::new(),
         disk_error: None,
     };
     let wake_client = EventFd::from_flags(EfdFlags::EFD_CLOEXEC | EfdFlags::EFD_NONBLOCK);

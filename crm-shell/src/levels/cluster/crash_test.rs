@@ -13,6 +13,7 @@ use crm_tools::access::socket_path;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
+use crate::conf_file::on_corosync;
 use crate::levels::cluster::fence_test;
 use crate::progress::Progress;
 use crate::session::{Call, Failure, Outcome, Session};
@@ -32,7 +33,6 @@ pub fn crash_test(session: &mut Session, call: &Call<'_>) -> Outcome {
     let mut words = call.arguments.iter();
     while let Some(word) = words.next() {
         match word.text.as_str() {
-            // One daemon does the work of all of them here.
             "--kill-crmd"
             | "--kill-pacemakerd"
             | "--kill-corosync"
@@ -61,6 +61,8 @@ pub fn crash_test(session: &mut Session, call: &Call<'_>) -> Outcome {
             fence_test::for_real(session, &[node], &state.local_node)
         }
         (Some("--split-brain-iptables"), _) => cut_off(session),
+        (Some("--kill-corosync"), _) if on_corosync::is_selected() => kill_corosync(session, times),
+        // The daemon does the work of all the others.
         (Some(_), _) => kill_daemon(session, times),
     }
 }
@@ -127,6 +129,26 @@ fn kill_daemon(session: &mut Session, times: usize) -> Outcome {
         return Ok(());
     }
     Err(format!("services were disturbed: {}", changes.join("; ")).into())
+}
+
+/// Kills the engine as a crash would. Nothing restarts it.
+fn kill_corosync(session: &mut Session, times: usize) -> Outcome {
+    if times > 1 {
+        return Err(
+            "crash_test: --kill-loop does not apply to Corosync, which is not restarted".into()
+        );
+    }
+    let node = session.access.state(None)?.local_node;
+    let pid = crm_lrm::neighbors::find("corosync").ok_or("Corosync's process is not found")?;
+    if !session.ask(&format!("Kill Corosync on {node} now. The other nodes will fence {node}")) {
+        return Err("crash_test: not done without a confirmation (-y, or --force)".into());
+    }
+    kill(Pid::from_raw(pid), Signal::SIGKILL)
+        .map_err(|e| Failure::from(format!("Corosync ({pid}) cannot be killed: {e}")))?;
+    session.printer.print(&format!(
+        "Corosync on {node} was killed, so {node} leaves the cluster; run 'crm status' on another node to follow its fencing"
+    ));
+    Ok(())
 }
 
 /// Waits for another daemon than the one that was there; how it is called.
@@ -225,6 +247,9 @@ fn cut_off(session: &mut Session) -> Outcome {
     drop(line);
     let ms = begun.elapsed().as_millis();
     let outcome = match alone.quorate {
+        true if conf.quorum.two_node => {
+            "has quorum, as has the other node: the first to fence the other takes over its services"
+        }
         true => "has quorum: it fences the others, and then takes over their services",
         false => "has no quorum: it stops its services, and the others fence it",
     };

@@ -11,16 +11,18 @@ use std::time::{Duration, Instant};
 use crm_api::proto::{SecretUpdate, StateReply};
 use crm_core::cib::attributes::{PairName, set_pair};
 use crm_core::cib::{self, Element, needs_upgrade, upgrade};
+use crm_core::trouble::Kind as Trouble;
 use crm_language::configuration::Configuration;
 use crm_language::legacy;
 use crm_language::message::Message;
+use crm_lrm::neighbors;
 use crm_messaging::config::{ClusterConf, Severity};
 use crm_tools::access::AccessError;
 use crm_tools::{files, paths};
 use nix::unistd::{Group, User, chown};
 
 use crate::conf_file::{of_new_cluster, on_corosync};
-use crate::levels::cluster::export;
+use crate::levels::cluster::{differences, export};
 use crate::progress::Progress;
 use crate::session::{Call, Failure, Outcome, Session};
 use crate::setup::init;
@@ -40,6 +42,7 @@ const OWNER: (&str, &str) = ("hacluster", "haclient");
 const DAEMONS: [&str; 2] = ["pacemakerd", "corosync"];
 const UNITS: [&str; 2] = ["pacemaker.service", "corosync.service"];
 const KEEP_COROSYNC: &str = "--keep-corosync";
+const REPLACE: &str = "--replace";
 /// How long nodes that run may take to meet.
 const MEET_WITHIN: Duration = Duration::from_secs(10);
 /// How often the configuration is read again if somebody else commits meanwhile.
@@ -71,13 +74,17 @@ fn failed(path: &Path) -> impl Fn(std::io::Error) -> Failure + '_ {
     move |error| format!("{}: {error}", path.display()).into()
 }
 
-/// `cluster import [--keep-corosync] [<directory>]`
+/// `cluster import [--keep-corosync] [--replace] [<directory>]`
 pub fn import(session: &mut Session, call: &Call<'_>) -> Outcome {
-    let (keeps_corosync, directory) = match (call.get(0), call.get(1)) {
-        (Some(KEEP_COROSYNC), directory) | (directory, Some(KEEP_COROSYNC)) => (true, directory),
-        (directory, None) => (false, directory),
-        _ => return Err(call.usage()),
-    };
+    let (mut keeps_corosync, mut replaces, mut directory) = (false, false, None);
+    for word in call.arguments {
+        match word.text.as_str() {
+            KEEP_COROSYNC => keeps_corosync = true,
+            REPLACE => replaces = true,
+            other if directory.is_none() && !other.starts_with("--") => directory = Some(other),
+            _ => return Err(call.usage()),
+        }
+    }
     let mut theirs = Files::of(directory);
     // rpm gives it this name when the package of Corosync goes.
     let left = theirs.conf.with_extension("conf.rpmsave");
@@ -103,22 +110,34 @@ pub fn import(session: &mut Session, call: &Call<'_>) -> Outcome {
             }
         }
         document.iter().for_each(|document| check_remote_nodes(session, document));
+    }
+    // After a return to Pacemaker the files are here, and yet Pacemaker has to be stopped again.
+    if !is_here || session.access.state(None).is_err() {
+        if let Ok(document) = &document {
+            check_stored(session, document, &theirs.cib)?;
+        }
         if keeps_corosync {
             check_corosync(session, document.as_ref().ok())?;
         }
         end_theirs(session, document.as_ref().ok(), if keeps_corosync { 1 } else { 2 })?;
+    }
+    if !is_here {
         take_key(session, &theirs.key)?;
         init::make(&paths::cluster_conf(), 0o644, text.as_bytes())?;
     }
     daemon::start_here(session)?;
     daemon::start_at_boot(session);
-    if !session.access.state(None)?.quorate {
+    if !may_commit(&session.access.state(None)?) {
         let seconds = MEET_WITHIN.as_secs();
         session
             .note(format!("waiting up to {seconds} s for nodes where the import has already run"));
     }
-    let state = quorum(session)?;
-    if !state.quorate {
+    let mut state = meet(session)?;
+    if may_commit(&state) {
+        daemon::wait_idle(session)?;
+        state = session.access.state(None)?;
+    }
+    if !may_commit(&state) {
         session.note(format!(
             "{} is a node of the cluster {}. Run this on the other nodes, too: the last one of a majority brings \
              the configuration",
@@ -126,8 +145,48 @@ pub fn import(session: &mut Session, call: &Call<'_>) -> Outcome {
         ));
         return Ok(());
     }
-    daemon::wait_idle(session)?;
-    bring(session, document?, &theirs.cib)
+    bring(session, document?, &theirs.cib, replaces)
+}
+
+/// Whether enough nodes have met. One node of two may have quorum, and still has to wait for the other.
+fn may_commit(state: &StateReply) -> bool {
+    let waits = |text: &String| {
+        matches!(
+            Trouble::of(text),
+            Some(Trouble::MayHaveCommits | Trouble::LostCopy | Trouble::StartedAlone)
+        )
+    };
+    let is_in_sync =
+        state.members.iter().any(|m| m.name == state.local_node && m.online && !m.pending);
+    state.quorate && is_in_sync && !state.troubles.iter().any(waits)
+}
+
+/// Refuses to start a daemon that would at once act on a configuration from before Pacemaker's.
+fn check_stored(session: &Session, document: &Element, from: &Path) -> Outcome {
+    let snapshot = paths::state().join("cib/cib.xml");
+    let Ok(stored) = read_cib(&snapshot) else { return Ok(()) };
+    if is_in_maintenance(&stored)
+        || primitives(&stored) == 0
+        || differences::modified(from) < differences::modified(&snapshot)
+    {
+        return Ok(());
+    }
+    let Some(lines) = differences::between(&stored, document, &session.options.hidden()) else {
+        return Ok(());
+    };
+    let state = paths::state();
+    Err(Message::error(format!(
+        "nothing was changed: this node has an earlier configuration (-) that differs from {} (+) and is not in \
+         maintenance mode, so the daemon would act on it:\n{lines}",
+        from.display()
+    ))
+    .help(format!("move {} away on all nodes, and import again", state.display()))
+    .into())
+}
+
+fn primitives(cib: &Element) -> usize {
+    let all = cib.at(&["configuration", "resources"]);
+    all.map_or(0, |all| all.descendants().filter(|e| e.name() == "primitive").count())
 }
 
 /// Remote hosts keep their daemon and their key. Every member needs that key, or its certificate.
@@ -177,14 +236,7 @@ fn is_in_maintenance(document: &Element) -> bool {
 
 /// Which of these programs run on this machine.
 fn running(names: &[&'static str]) -> Vec<&'static str> {
-    let all = std::fs::read_dir("/proc").into_iter().flatten().flatten();
-    let own = std::env::current_exe().ok();
-    let found: Vec<String> = all
-        // Our own commands have such names, too.
-        .filter(|process| std::fs::read_link(process.path().join("exe")).ok() != own)
-        .filter_map(|process| std::fs::read_to_string(process.path().join("comm")).ok())
-        .collect();
-    names.iter().copied().filter(|name| found.iter().any(|comm| comm.trim() == *name)).collect()
+    names.iter().copied().filter(|name| neighbors::find(name).is_some()).collect()
 }
 
 /// Refuses to replace Pacemaker alone where that cannot work, and warns of what needs attention afterwards.
@@ -270,20 +322,20 @@ fn take_key(session: &mut Session, theirs: &Path) -> Outcome {
 }
 
 /// Waits until the nodes that run have met.
-fn quorum(session: &mut Session) -> Result<StateReply, Failure> {
+fn meet(session: &mut Session) -> Result<StateReply, Failure> {
     let _line = Progress::begin(&session.printer, "waiting for the other nodes");
     let end = Instant::now() + MEET_WITHIN;
     loop {
         let state = session.access.state(None)?;
-        if state.quorate || Instant::now() >= end || crm_tools::sys::interrupted() {
+        if may_commit(&state) || Instant::now() >= end || crm_tools::sys::interrupted() {
             return Ok(state);
         }
         std::thread::sleep(Duration::from_millis(100));
     }
 }
 
-/// Gives the cluster this configuration, in maintenance mode, unless it has one.
-fn bring(session: &mut Session, mut document: Element, from: &Path) -> Outcome {
+/// Gives the cluster this configuration, in maintenance mode. One that it has already is replaced only on request.
+fn bring(session: &mut Session, mut document: Element, from: &Path, replaces: bool) -> Outcome {
     let pairs =
         document.at(&["configuration", "crm_config"]).into_iter().flat_map(Element::children);
     for pair in pairs.flat_map(Element::children) {
@@ -311,21 +363,8 @@ fn bring(session: &mut Session, mut document: Element, from: &Path) -> Outcome {
     set_pair(properties, &maintenance, Some("true"));
     for _ in 0..ATTEMPTS {
         let base = session.access.cib()?;
-        let resources = |cib: &Element| {
-            let all = cib.at(&["configuration", "resources"]);
-            all.map_or(0, |all| all.descendants().filter(|e| e.name() == "primitive").count())
-        };
-        if resources(&base) > 0 {
-            let path = ["configuration", "resources"];
-            if base.at(&path) != document.at(&path) {
-                session.note(format!(
-                    "{} is not loaded, and has other resource definitions than the cluster: compare it with \
-                     'crm configure show xml' before you end maintenance mode",
-                    from.display()
-                ));
-            }
-            session.note("the cluster has its configuration already");
-            return Ok(());
+        if primitives(&base) > 0 && !replaces {
+            return differences::report(session, &base, &document, from);
         }
         match session.access.replace(&base, &document, "crm cluster import") {
             Err(AccessError::Stale(_)) => {}
@@ -336,7 +375,7 @@ fn bring(session: &mut Session, mut document: Element, from: &Path) -> Outcome {
                     "{} resources are taken over from {}, in maintenance mode: nothing is started or \
                      stopped. When all nodes are here and 'crm status' shows what runs, 'crm maintenance \
                      off' ends that",
-                    resources(&document),
+                    primitives(&document),
                     from.display()
                 ));
                 return Ok(());

@@ -2,6 +2,7 @@
 
 pub mod compare;
 pub mod crash_test;
+mod differences;
 mod export;
 pub mod fence_test;
 pub mod geo;
@@ -215,13 +216,13 @@ pub const COMMANDS: &[Command] = &[
     .help(HERE),
     Command::new(
         "import",
-        "import [--keep-corosync] [<directory>]",
+        "import [--keep-corosync] [--replace] [<directory>]",
         "migrate this node's Pacemaker and Corosync cluster; resources keep running",
-        (0, Some(2)),
+        (0, Some(3)),
         &[Argument::File],
         Action::Run(migrate::import),
     )
-    .help("Run it on every node. It takes corosync.conf and the key from /etc/corosync, and the configuration from\n/var/lib/pacemaker/cib/cib.xml, or all three from a directory. The cluster begins in maintenance mode.\nWith --keep-corosync only Pacemaker is replaced: Corosync keeps running, and becomes the engine of the cluster."),
+    .help("Run it on every node. It takes corosync.conf and the key from /etc/corosync, and the configuration from\n/var/lib/pacemaker/cib/cib.xml, or all three from a directory. The cluster begins in maintenance mode.\nWith --keep-corosync only Pacemaker is replaced: Corosync keeps running, and becomes the engine of the cluster.\nIf the cluster already has a different configuration, the differences are shown; --replace loads the CIB in its place."),
     Command::new(
         "export",
         "export [<directory>]",
@@ -283,7 +284,7 @@ pub const COMMANDS: &[Command] = &[
     )
     .aliases(&["crash-test"])
     .help("Each test asks for confirmation. --kill-crmd kills the daemon, which must come back without a service being\n\
-           touched; --kill-pacemakerd, --kill-corosync and --kill-sbd mean the same, as one daemon does the work of all.\n\
+           touched; --kill-pacemakerd and --kill-sbd mean the same. So does --kill-corosync, except on the Corosync engine, where it kills Corosync.\n\
            With --kill-loop it is killed after every restart, until this node is fenced.\n\
            --split-brain-iptables drops the packets of the ring on this node: one side is fenced. 'crm demo' shows all this on a\n\
            cluster of its own."),
@@ -448,8 +449,16 @@ fn stop(session: &mut Session, call: &Call<'_>) -> Outcome {
         session
             .warn("without this node the remaining nodes have no quorum, and stop their resources");
     }
+    let left = power::left_running(session, &before);
     session.access.shutdown(None)?;
     if has_ended(session, &before.incarnation, STOP_WITHIN) {
+        if !left.is_empty() {
+            session.warn(format!(
+                "not managed by the cluster, and left running on {}: {}",
+                before.local_node,
+                left.join(", ")
+            ));
+        }
         return Ok(());
     }
     let text = "the cluster has not stopped here yet: resources are still being moved away";
@@ -472,7 +481,8 @@ fn takes_the_quorum(session: &mut Session, state: &StateReply) -> Result<bool, F
     let configuration = Configuration::new(&cib);
     // In maintenance mode nothing is stopped, whoever has the quorum.
     Ok(configuration.property("no-quorum-policy") != Some("ignore")
-        && configuration.property("maintenance-mode") != Some("true"))
+        && configuration.property("maintenance-mode") != Some("true")
+        && !crm_tools::problems::manages_nothing(state))
 }
 
 fn restart(session: &mut Session, call: &Call<'_>) -> Outcome {

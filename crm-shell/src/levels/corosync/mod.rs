@@ -144,8 +144,8 @@ fn show(session: &mut Session, _call: &Call<'_>) -> Outcome {
 fn get(session: &mut Session, call: &Call<'_>) -> Outcome {
     let path = &call.arguments[0].text;
     let all = entries(&read_config()?);
-    let values: Vec<String> =
-        all.into_iter().filter(|e| e.path == *path).map(|e| e.value).collect();
+    let own = || all.into_iter().filter(|e| e.path == *path).map(|e| e.value).collect();
+    let values: Vec<String> = on_corosync::setting(path)?.unwrap_or_else(own);
     if values.is_empty() {
         return Err(Message::error(format!("{path} not found in cluster.conf"))
             .at(call.place(0))
@@ -198,8 +198,23 @@ fn set(session: &mut Session, call: &Call<'_>) -> Outcome {
             .into());
         }
     }
-    let after = if path.starts_with("nodelist.") { AFTER_NODES } else { AFTER };
+    let mut after = if path.starts_with("nodelist.") { AFTER_NODES } else { AFTER };
     let changed = lines.join("\n") + "\n";
+    let engine = |text: &str| ClusterConf::parse("cluster.conf", text).ok().map(|conf| conf.engine);
+    if engine(&text).zip(engine(&changed)).is_some_and(|(old, new)| old != new) {
+        if !session.options.force && session.access.is_live() && session.access.state(None).is_ok()
+        {
+            return Err(Message::error(
+                "not written: the engine cannot change while the cluster runs",
+            )
+            .help(
+                "run 'crm cluster stop --all', then repeat this on every node; -F writes it anyway",
+            )
+            .into());
+        }
+        after = "daemons with different engines cannot form a cluster: stop all of them, and set this on every node \
+                 before you start one";
+    }
     if let Some(unknown) = unknown_setting(&changed, path) {
         // A misspelled restriction would leave the node open.
         if path.starts_with("security.") && !session.options.force {

@@ -7,6 +7,7 @@ use crm_core::scalar::is_true;
 use crm_language::message::Message;
 use crm_language::{Style, pair};
 use crm_tools::access::AccessError;
+use crm_tools::problems::runs_only_corosync;
 use serde_json::{Map, Value, json};
 
 use crate::change::change;
@@ -329,6 +330,10 @@ fn on_nodes(
     } else {
         nodes.iter().try_for_each(|node| update(session, node, name, value, transient))?;
     }
+    // `online` first removes the transient value, and then sets the permanent one.
+    if value.is_some() {
+        editor::warn_if_unmanaged(session);
+    }
     if session.options.wait {
         crate::daemon::wait_idle(session)?;
     }
@@ -390,6 +395,15 @@ fn fence(session: &mut Session, call: &Call<'_>) -> Outcome {
 fn clearstate(session: &mut Session, call: &Call<'_>) -> Outcome {
     editor::settle(session)?;
     let node = call.arguments[0].text.clone();
+    if session.access.is_live()
+        && session.access.state(None).is_ok_and(|state| runs_only_corosync(&state, &node))
+    {
+        let text = format!("clearstate: {node} is not off: it is a member of Corosync's ring");
+        let help = format!(
+            "run 'crm cluster start' on {node}, or power it off and wait until Corosync has noticed"
+        );
+        return Err(Message::error(text).help(help).into());
+    }
     check_node(session, &node, "clearstate")?;
     let question =
         format!("Are you sure that {node} is powered off? Its resources may be started elsewhere");

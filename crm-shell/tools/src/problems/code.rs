@@ -71,6 +71,8 @@ codes! {
         "Recovery waits until an administrator confirms that the node is powered off.";
     ConfigurationForked "configuration-forked" Critical Node
         "The node has configuration changes that the cluster does not share, and is excluded.";
+    ResourcesNotManaged "resources-not-managed" Critical Cluster
+        "Fencing is disabled on the Corosync engine, so no resource is started, stopped, monitored or recovered.";
     ResourceStopped "resource-stopped" Critical Resource
         "The resource should run, runs nowhere, and cannot be started.";
     ResourceUnclean "resource-unclean" Critical Resource

@@ -37,6 +37,27 @@ impl Daemon {
         troubles.any(|text| Kind::of(text) == Some(Kind::RemoteNode))
     }
 
+    /// Whether the cluster plans as in maintenance mode, because its engine needs fencing.
+    pub(super) fn manages_nothing(&self) -> bool {
+        self.state().is_some_and(manages_nothing)
+    }
+
+    /// The problem of an offline node on which Corosync runs.
+    pub(super) fn only_corosync(&self, node: &str) -> Option<Problem> {
+        let state = self.state().filter(|state| runs_only_corosync(state, node))?;
+        Some(reported(state, &Kind::OnlyCorosync.text(&[node])))
+    }
+
+    /// The offline nodes on which unmanaged resources may still run, each with the list of those.
+    pub(super) fn holds(&self) -> impl Iterator<Item = (&str, &str)> {
+        let troubles = self.state().into_iter().flat_map(|state| &state.troubles);
+        troubles.filter(|text| Kind::of(text) == Some(Kind::HeldUnmanaged)).filter_map(|text| {
+            let (resources, rest) =
+                text.split_once(" may still be running on the offline node ")?;
+            Some((rest.split(' ').next()?, resources))
+        })
+    }
+
     /// The nodes that the daemon uses, and those that were added to cluster.conf since it read the file.
     pub(super) fn node_names(&self) -> Vec<String> {
         let members = self.state().into_iter().flat_map(|state| &state.members);
@@ -59,7 +80,9 @@ impl Daemon {
                 return vec![Problem::new(Code::StateUnavailable, "", text, help)];
             }
         };
-        let mut all: Vec<Problem> = state.troubles.iter().map(|t| reported(state, t)).collect();
+        // The check of the nodes reports that one, unless it has something more urgent.
+        let troubles = state.troubles.iter().filter(|t| Kind::of(t) != Some(Kind::OnlyCorosync));
+        let mut all: Vec<Problem> = troubles.map(|text| reported(state, text)).collect();
         for job in &state.fencing {
             if !all.iter().any(|problem| problem.is_about(Scope::Node, &job.target)) {
                 let text = format!("{} is being fenced ({})", job.target, job.action);
@@ -78,6 +101,16 @@ impl Daemon {
 
 const WATCH: &str = "'crm status --watch' shows the progress";
 
+/// Whether no resource is managed, because fencing is disabled on the Corosync engine.
+pub fn manages_nothing(state: &StateReply) -> bool {
+    state.troubles.iter().any(|text| Kind::of(text) == Some(Kind::NeedsFencing))
+}
+
+/// Whether a node is offline although it is a member of Corosync's ring, and thus powered on.
+pub fn runs_only_corosync(state: &StateReply, node: &str) -> bool {
+    state.troubles.contains(&Kind::OnlyCorosync.text(&[node]))
+}
+
 /// Daemons of all releases send their problems as text; this restores the type.
 fn reported(state: &StateReply, text: &str) -> Problem {
     let kind = Kind::of(text);
@@ -89,6 +122,14 @@ fn reported(state: &StateReply, text: &str) -> Problem {
         (Scope::Resource, _) => words().next().unwrap_or_default(),
         _ => node.unwrap_or(&state.local_node),
     };
+    // The second sentence of these suggests confirming that the node is off.
+    if matches!(kind, Some(Kind::MayHaveCommits | Kind::LostCopy | Kind::StartedAlone))
+        && let Some(powered) = words().find(|word| runs_only_corosync(state, word))
+        && let Some((first, _)) = text.split_once(". ")
+    {
+        let help = Kind::OnlyCorosync.remedy().unwrap_or_default().replace("NODE", powered);
+        return Problem::new(code, subject, first, help);
+    }
     let help = match (kind.and_then(Kind::remedy), code) {
         (Some(remedy), _) => remedy.replace("NODE", subject),
         (None, Code::FencingUnconfirmed) => {
@@ -109,13 +150,13 @@ fn code_of(kind: Kind) -> Code {
         Kind::QuorumDevice => Code::QuorumDevice,
         Kind::Forked | Kind::ForkedHere => Code::ConfigurationForked,
         Kind::Hangs | Kind::WaitingForDaemon | Kind::TooSlow => Code::NodeUnresponsive,
-        Kind::WaitingForNodes => Code::NodeOffline,
+        Kind::WaitingForNodes | Kind::OnlyCorosync => Code::NodeOffline,
         Kind::Restarts => Code::NodeJoining,
         Kind::OwnDisk | Kind::Disk | Kind::SilentDisk => Code::DiskFailed,
         Kind::MayHaveCommits | Kind::LostCopy | Kind::LostCopies => Code::ConfigurationReadOnly,
         Kind::NotStopped => Code::ResourceMultipleActive,
         Kind::NothingPrevents | Kind::FencingOff | Kind::FencingOffAlone => Code::FencingDisabled,
-        Kind::NeedsFencing => Code::NoFenceDevice,
+        Kind::NeedsFencing => Code::ResourcesNotManaged,
         Kind::CannotBeFenced | Kind::NotFenced => Code::FencingFailed,
         Kind::Unconfirmed | Kind::StartedAlone | Kind::HeldUnmanaged | Kind::HeldByFailedStop => {
             Code::FencingUnconfirmed

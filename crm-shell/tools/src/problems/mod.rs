@@ -14,17 +14,21 @@ pub mod unfinished;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use crm_core::cib::attributes::{AttributeChange, set_attribute};
+use crm_core::cib::planning::{forget_devices_of_stopped_nodes, override_property};
 use crm_core::cib::remote::remove_remote_nodes;
 use crm_core::cib::{Element, upgrade};
 use crm_core::rules::Moment;
 use crm_core::scheduler::model::Cluster;
 use crm_core::scheduler::{self, Input, Schedule};
+use crm_language::configuration::Configuration;
+use crm_language::vocabulary::boolean;
 use serde::Serialize;
 
 use crate::access::{Access, AccessError};
 
 pub use code::{Code, Scope, Severity};
-pub use daemon::Daemon;
+pub use daemon::{Daemon, manages_nothing, runs_only_corosync};
 pub use remote::Attachment;
 
 /// Something that is not as it should be.
@@ -80,6 +84,8 @@ pub struct Assessment {
     pub quorate: Option<bool>,
     /// The problems, the worst first.
     pub problems: Vec<Problem>,
+    /// See [`manages_nothing`]. `cluster` and `schedule` then have maintenance mode and fencing on.
+    manages_nothing: bool,
 }
 
 impl Assessment {
@@ -89,24 +95,34 @@ impl Assessment {
         if daemon.is_some_and(Daemon::ignores_remote_nodes) {
             remove_remote_nodes(&mut cib);
         }
+        let manages_nothing = daemon.is_some_and(Daemon::manages_nothing);
+        let planned = daemon.map_or_else(|| cib.clone(), |daemon| as_planned(&cib, daemon));
         let moment = Moment { epoch: now, offset: 0 };
-        let input = Input { record: true, show_scores: false, ..Input::new(&cib, moment) };
+        let input = Input { record: true, show_scores: false, ..Input::new(&planned, moment) };
         let cluster = Arc::new(scheduler::status(&input));
         let schedule = scheduler::decide(Arc::clone(&cluster), &input);
         let quorate = match daemon.and_then(Daemon::state) {
             Some(state) => Some(state.quorate),
             None => cib.attr("have-quorum").map(|quorum| matches!(quorum, "1" | "true")),
         };
-        let mut it = Assessment { cib, cluster, schedule, quorate, problems: Vec::new() };
+        let mut it =
+            Assessment { cib, cluster, schedule, quorate, problems: Vec::new(), manages_nothing };
         let mut all = daemon.map(Daemon::problems).unwrap_or_default();
         it.settings(&mut all);
         all.extend(unfinished::check(&it.cib));
         nodes::check(&it, daemon, now, &mut all);
-        fencing::check(&it, moment, &mut all);
-        resources::check(&it, &mut all);
+        if !manages_nothing && !it.awaits_configuration(&all) {
+            fencing::check(&it, moment, &mut all);
+        }
+        resources::check(&it, daemon, &mut all);
         all.sort_by_key(|problem| std::cmp::Reverse(problem.severity));
         it.problems = all;
         it
+    }
+
+    /// Whether this node has no configuration, and cannot be given one before others have joined, as during an import.
+    fn awaits_configuration(&self, all: &[Problem]) -> bool {
+        self.cluster.nodes.is_empty() && all.iter().any(|p| p.code == Code::ConfigurationReadOnly)
     }
 
     /// Cluster-wide conditions that keep resources from being managed.
@@ -115,7 +131,7 @@ impl Assessment {
             let help = "run 'crm cluster start' on the nodes that are offline";
             all.push(Problem::new(Code::NoQuorum, "", "no quorum: too few nodes are online", help));
         }
-        if self.cluster.options.maintenance {
+        if self.cluster.options.maintenance && !self.manages_nothing {
             let text = "maintenance mode is on: resources are not monitored or recovered";
             all.push(Problem::new(Code::Maintenance, "", text, "'crm maintenance off' ends it"));
         }
@@ -125,6 +141,32 @@ impl Assessment {
             all.push(Problem::new(Code::AllResourcesStopped, "", text, help));
         }
     }
+}
+
+/// The document with the adjustments that the coordinator makes before it plans.
+fn as_planned(cib: &Element, daemon: &Daemon) -> Element {
+    let mut planned = cib.clone();
+    forget_devices_of_stopped_nodes(&mut planned);
+    if daemon.manages_nothing() {
+        override_property(&mut planned, "unfenced", "maintenance-mode", "true");
+        // Without fencing the scheduler takes the resources of an offline node for stopped.
+        for name in ["stonith-enabled", "fencing-enabled"] {
+            override_property(&mut planned, name, name, "true");
+        }
+    }
+    for (node, _) in daemon.holds() {
+        let configuration = Configuration::new(cib);
+        let property = |name| configuration.property(name).and_then(boolean);
+        // The scheduler would fence it for the resources that it has left running.
+        if property("stonith-enabled") != Some(false) && property("maintenance-mode") != Some(true)
+        {
+            let (name, value) = ("maintenance", Some("true"));
+            let change =
+                AttributeChange { node, name, value, delta: None, transient: false, set: "" };
+            set_attribute(&mut planned, &change);
+        }
+    }
+    planned
 }
 
 /// Checks that a CIB from a running cluster has its status section. Access control lists may hide it, and every

@@ -38,7 +38,6 @@ impl Assessment {
 pub(super) fn check(it: &Assessment, daemon: Option<&Daemon>, now: i64, all: &mut Vec<Problem>) {
     let cluster = &*it.cluster;
     let listed = daemon.map(Daemon::node_names).unwrap_or_default();
-    let conf = daemon.map_or("", |daemon| &daemon.conf);
     let is_explained = |all: &[Problem], name: &str| {
         all.iter().any(|p| MEMBERSHIP.contains(&p.code) && p.subject.as_deref() == Some(name))
     };
@@ -54,7 +53,7 @@ pub(super) fn check(it: &Assessment, daemon: Option<&Daemon>, now: i64, all: &mu
             all.push(Problem::new(Code::NodeNotListed, name, text, help));
         }
         if !is_explained(all, name) && (node.unclean || !is_unlisted) {
-            all.extend(membership(it, ix, conf));
+            all.extend(membership(it, ix, daemon));
         }
         if matches!(node.attr(CLOCK_HEALTH), Some("red" | "yellow")) {
             all.push(clock(name, format!("the clock of {name} differs from the other clocks")));
@@ -65,7 +64,7 @@ pub(super) fn check(it: &Assessment, daemon: Option<&Daemon>, now: i64, all: &mu
         let members = daemon.and_then(Daemon::state).into_iter().flat_map(|s| &s.members);
         let is_online = members.into_iter().any(|m| m.name == *name && m.online);
         if !is_online && !is_explained(all, name) {
-            all.push(offline(name, conf));
+            all.push(offline(it, name, daemon));
         }
     }
     // A file may have been recorded at any time.
@@ -77,11 +76,11 @@ pub(super) fn check(it: &Assessment, daemon: Option<&Daemon>, now: i64, all: &mu
     }
 }
 
-fn membership(it: &Assessment, ix: NodeIx, conf: &str) -> Option<Problem> {
+fn membership(it: &Assessment, ix: NodeIx, daemon: Option<&Daemon>) -> Option<Problem> {
     let node = &it.cluster[ix];
     let name = &*node.name;
     let (code, text) = if let Some(why) = it.why_unclean(ix) {
-        let next = match it.cluster.options.fencing {
+        let next = match it.cluster.options.fencing && !it.manages_nothing {
             true => "it must be fenced",
             false => "fencing is off, so it stays unclean until it rejoins",
         };
@@ -93,12 +92,30 @@ fn membership(it: &Assessment, ix: NodeIx, conf: &str) -> Option<Problem> {
     } else if node.is_remote() {
         return super::remote::offline(&it.cluster, ix);
     } else {
-        return Some(offline(name, conf));
+        return Some(offline(it, name, daemon));
     };
     Some(Problem::new(code, name, text, format!("'crm why {name}' has the details")))
 }
 
-fn offline(name: &str, conf: &str) -> Problem {
+/// Whether the last thing known of an offline node is that it was fenced, or confirmed to be off.
+fn was_fenced(it: &Assessment, name: &str) -> bool {
+    let mut states =
+        it.cib.child("status").into_iter().flat_map(|s| s.children_named("node_state"));
+    states.any(|s| s.attr("uname") == Some(name) && s.attr("crm-debug-origin") == Some("fenced"))
+}
+
+fn offline(it: &Assessment, name: &str, daemon: Option<&Daemon>) -> Problem {
+    if let Some(problem) = daemon.and_then(|daemon| daemon.only_corosync(name)) {
+        return problem;
+    }
+    if was_fenced(it, name) {
+        let text = format!("{name} is offline: it was fenced, and has not rejoined");
+        let help = format!(
+            "'crm history events' shows why; power {name} on, and run 'crm cluster start' there unless it starts at boot"
+        );
+        return Problem::new(Code::NodeOffline, name, text, help);
+    }
+    let conf = daemon.map_or("", |daemon| &daemon.conf);
     let address = address_of(conf, name).map_or(String::new(), |at| format!(" at {at}"));
     let text = format!("{name} is offline: its daemon is stopped or unreachable{address}");
     let help = format!(

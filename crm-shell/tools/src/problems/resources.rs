@@ -8,7 +8,7 @@ use crm_core::scheduler::model::{Cause, NodeIx, Role, RscIx, Task, View as _};
 use crm_core::transition::OpKey;
 
 use super::remote::awaits_guest;
-use super::{Assessment, Code, Problem};
+use super::{Assessment, Code, Daemon, Problem};
 use crate::render::names::node_list;
 use crate::render::report::{Style, write_text};
 use crate::render::status::{View, configured_role, failure_items, failures_element, printable_id};
@@ -24,7 +24,9 @@ struct Service<'a> {
     leaves: Vec<RscIx>,
 }
 
-pub(super) fn check(it: &Assessment, all: &mut Vec<Problem>) {
+pub(super) fn check(it: &Assessment, daemon: Option<&Daemon>, all: &mut Vec<Problem>) {
+    let holds = daemon.into_iter().flat_map(Daemon::holds);
+    let held: BTreeSet<&str> = holds.flat_map(|(_, resources)| resources.split(", ")).collect();
     let cluster = &*it.cluster;
     let probes = probes(it);
     for &top in &cluster.top {
@@ -38,7 +40,12 @@ pub(super) fn check(it: &Assessment, all: &mut Vec<Problem>) {
             }
         }
         let before = all.len();
-        all.extend(services.iter().filter_map(|service| service.problem(&probes)));
+        for service in &services {
+            // The daemon has reported where it may still run.
+            let is_known =
+                |p: &Problem| p.code == Code::ResourceUnmanaged && held.contains(service.name);
+            all.extend(service.problem(&probes).filter(|problem| !is_known(problem)));
+        }
         // A clone that runs nowhere has been reported already.
         if all[before..].iter().all(|problem| problem.code == Code::CloneDegraded) {
             all.extend(promotion(it, top));
@@ -123,7 +130,15 @@ impl Service<'_> {
             return self.degraded(&wanted);
         }
         if wanted.is_empty() {
-            let text = format!("{name} does not run, and is not started while it is unmanaged");
+            let active =
+                self.leaves.iter().flat_map(|&leaf| cluster[leaf].active_on.iter().copied());
+            let absent = names(it, active.filter(|&n| !cluster[n].online || cluster[n].unclean));
+            let text = match absent.is_empty() {
+                true => format!("{name} does not run, and is not started while it is unmanaged"),
+                false => format!(
+                    "{name} may still be running on {absent}, and is not recovered while it is unmanaged"
+                ),
+            };
             let is_missed = self.leaves.iter().any(|&leaf| is_enabled(it, leaf));
             return is_missed.then(|| self.explained(Code::ResourceUnmanaged, text));
         }

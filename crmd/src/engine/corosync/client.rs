@@ -4,8 +4,8 @@ use std::os::fd::AsFd as _;
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
-use crm_cpg::Process;
 use crm_cpg::library::{Connection, Error, STACK_SIZE, Settings};
+use crm_cpg::{Notice, Process};
 use crm_messaging::group::NodeId;
 
 use super::Shared;
@@ -96,6 +96,11 @@ fn exchange(connection: &Connection, shared: &Shared) -> Result<(), Error> {
         }
         let notices = connection
             .receive(shared.wake_client.as_fd(), if is_busy { RETRY } else { SETTINGS_INTERVAL })?;
+        for notice in &notices {
+            if let Notice::Ring { nodes, .. } = notice {
+                shared.lock().ring.clone_from(nodes);
+            }
+        }
         if !notices.is_empty() {
             shared.update(|adapter, now| {
                 notices.into_iter().for_each(|notice| adapter.handle(now, notice))

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use crm_api::proto::{Refused, RingState, StateReply};
+use crm_core::trouble::Kind;
 use crm_cpg::library::Settings;
+use crm_messaging::group::NodeId;
 use crm_messaging::quorum::NodeList;
 
 use super::State;
@@ -42,6 +44,9 @@ pub(super) fn add(reply: &mut StateReply, state: &State, now: Duration) {
     warnings.extend(state.disk_error.iter().map(|error| {
         format!("{node} cannot store its ring number in {error}; it leaves the cluster when the reserved numbers run out")
     }));
+    let offline = reply.members.iter().filter(|member| !member.online && member.name != *node);
+    let powered = offline.filter(|member| state.ring.contains(&NodeId(member.id)));
+    warnings.extend(powered.map(|member| Kind::OnlyCorosync.text(&[&member.name])));
     reply.troubles.extend(warnings);
 }
 

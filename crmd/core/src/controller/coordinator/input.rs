@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crm_core::cib::Element;
+use crm_core::cib::planning::{forget_devices_of_stopped_nodes, override_property};
 use crm_messaging::group::NodeId;
 
 use super::remote;
@@ -70,19 +71,6 @@ fn freeze(input: &mut Element) {
     override_property(input, "outdated", "no-quorum-policy", "freeze");
 }
 
-/// Replaces every value of a property by one in a new set.
-fn override_property(input: &mut Element, set_id: &str, name: &str, value: &str) {
-    let config = input.child_or_insert("configuration").child_or_insert("crm_config");
-    config.children_mut().for_each(|set| set.retain(|pair| pair.attr("name") != Some(name)));
-    let pair = Element::new("nvpair")
-        .with("id", format!("{set_id}-policy"))
-        .with("name", name)
-        .with("value", value);
-    let mut set = Element::new("cluster_property_set").with("id", set_id);
-    set.push(pair);
-    config.push(set);
-}
-
 /// The document with the adjustments for leases, restarts and holds.
 ///
 /// Without fencing, a partition without quorum stops its resources under every policy but `ignore`. On the other side,
@@ -90,6 +78,7 @@ fn override_property(input: &mut Element, set_id: &str, name: &str, value: &str)
 /// node whose daemon restarts, and an offline node on which resources are held. Their monitors cannot be cancelled.
 fn planning_view(cib: &Element, quorate: bool, nodes: &BTreeMap<NodeId, String>) -> Element {
     let mut view = private::published(cib);
+    forget_devices_of_stopped_nodes(&mut view);
     for (&node, name) in nodes {
         let held = holds::in_force(cib, node);
         if !held.is_empty() {

@@ -170,6 +170,7 @@ impl Terms {
         }
         let cluster = scheduler::check(&scheduler::Input::new(&document, cx.moment()));
         let in_maintenance = cluster.options.maintenance
+            || cx.lacks_required_fencing()
             || cluster.node_named(name).is_some_and(|node| cluster[node].maintenance);
         let primitives = |managed: bool| {
             let all = cluster.resources.iter().filter(|r| r.is_primitive());

@@ -488,6 +488,21 @@ mod tests {
     use super::*;
 
     #[test]
+    fn the_first_of_two_nodes_waits_although_it_has_quorum() {
+        let local =
+            crm_api::proto::Member { name: "n1".into(), online: true, ..Default::default() };
+        let mut state = StateReply {
+            local_node: "n1".into(),
+            quorate: true,
+            members: vec![local],
+            ..StateReply::default()
+        };
+        assert!(may_commit(&state));
+        state.troubles.push(Trouble::MayHaveCommits.text(&["n2", "'crm node clearstate n2'"]));
+        assert!(!may_commit(&state));
+    }
+
+    #[test]
     fn maintenance_is_a_property_that_is_true() {
         let document = |value: &str| {
             let text = format!(

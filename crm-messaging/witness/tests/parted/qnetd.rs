@@ -38,6 +38,8 @@ pub struct Qnetd {
     connections: BTreeMap<ClientId, NodeId>,
     last: u64,
     wire: BTreeMap<(Duration, u64), Packet>,
+    /// Packets of nodes that are cut off. TCP delivers them late, and never skips one.
+    stalled: Vec<(NodeId, Packet)>,
     sent: u64,
     /// Nodes that do not reach the server.
     pub cut: BTreeSet<NodeId>,
@@ -56,6 +58,7 @@ impl Qnetd {
             connections: BTreeMap::new(),
             last: 0,
             wire: BTreeMap::new(),
+            stalled: Vec::new(),
             sent: 0,
             cut: BTreeSet::new(),
             delay: Duration::from_millis(2),
@@ -84,6 +87,15 @@ impl Qnetd {
     pub fn step(&mut self, world: &mut World) {
         self.now = world.now;
         self.sides.retain(|id, _| world.is_up(*id));
+        for (node, packet) in std::mem::take(&mut self.stalled) {
+            let is_open = |id: &ClientId| {
+                self.sides.get(&node).is_some_and(|side| side.connection == Some(*id))
+            };
+            let (Packet::Up(_, id, _) | Packet::Down(_, id, _) | Packet::Reset(_, id)) = &packet;
+            if is_open(id) {
+                self.carry(node, packet);
+            }
+        }
         self.arrive();
         for id in world.ids() {
             if world.runs(id) {
@@ -114,7 +126,9 @@ impl Qnetd {
     }
 
     fn carry(&mut self, node: NodeId, packet: Packet) {
-        if !self.cut.contains(&node) {
+        if self.cut.contains(&node) {
+            self.stalled.push((node, packet));
+        } else {
             self.sent += 1;
             self.wire.insert((self.now + self.delay, self.sent), packet);
         }

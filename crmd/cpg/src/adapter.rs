@@ -257,8 +257,10 @@ impl Adapter {
                     self.grants.revoke(process.node);
                 }
                 self.restart_round();
+                self.await_restarts(now, ended.iter().map(|process| process.node));
             }
             Notice::Ring { id, nodes } => {
+                self.candidacy.restarts = None;
                 self.ring = Some(Ring { id, nodes, since: now });
                 self.restart_round();
             }
@@ -268,6 +270,7 @@ impl Adapter {
     /// Does what is due, and returns what the driver has to do.
     pub fn poll(&mut self, now: Duration) -> Vec<Output> {
         self.check_lease(now);
+        self.check_restarts(now);
         if self.life != Life::Stopped {
             if self.can_send() {
                 self.take_part_in_round(now);
@@ -291,6 +294,7 @@ impl Adapter {
         let heartbeat = self.can_send().then_some(self.sending.next_heartbeat);
         let times = [
             heartbeat,
+            self.candidacy.restarts.as_ref().map(|(until, _)| *until),
             self.lease.as_ref().map(Lease::expires),
             self.events.front().map(|(at, _)| *at),
         ];

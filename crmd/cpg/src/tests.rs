@@ -191,7 +191,7 @@ fn a_remedy_that_is_switched_off_breaks_a_guarantee() {
 fn large_messages_survive_losses_and_reach_a_node_that_joins_meanwhile() {
     let mut cluster = Cluster::new(3);
     cluster.model.kill(N3);
-    cluster.run(100);
+    cluster.run(1100);
     cluster.model.corosync.loss = 10;
     let large: Bytes = (0..3u32 << 20).map(|i| (i % 251) as u8).collect();
     cluster.model.send(N1, &large);
@@ -226,9 +226,22 @@ fn only_a_leave_that_was_announced_in_the_view_is_clean() {
     assert_eq!(cluster.messages(N1), ["last words"]);
     assert!(!cluster.events[&N1].iter().any(|(_, event)| matches!(event, Event::Gap)));
     cluster.model.kill(N2);
-    cluster.run(100);
+    cluster.run(1100);
     assert_eq!(cluster.last_view(N1).1.departed, [(N2, Departure::Lost)]);
     assert_eq!(cluster.state(N1), (1, false), "Corosync still has three nodes");
+}
+
+#[test]
+fn a_daemon_that_is_restarted_after_a_crash_is_missing_from_no_view() {
+    let mut cluster = Cluster::new(3);
+    cluster.events.clear();
+    cluster.model.kill(N3);
+    cluster.run(500);
+    cluster.model.start(N3, list(3));
+    cluster.run(100);
+    assert_eq!(cluster.last_view(N1).1.joined, [N3].into());
+    let lacks_a_node = |event: &Event| matches!(event, Event::View(view) if view.members.len() < 3);
+    assert!(!cluster.events[&N1].iter().any(|(_, event)| lacks_a_node(event)));
 }
 
 #[test]

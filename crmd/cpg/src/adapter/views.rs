@@ -14,6 +14,9 @@ use crate::order::Order;
 use crate::round::{Proposal, Round};
 use crate::wire::{Body, Enter, Offer, from_ms, to_ms};
 
+/// How long a new view waits for a supervisor to restart a crashed daemon. The lease has room for at most `token`.
+const RESTART_TIMEOUT: Duration = Duration::from_secs(2);
+
 /// Ring numbers. None is used twice, and none before the disk has a higher one.
 pub(super) struct Numbers {
     next: u64,
@@ -57,6 +60,8 @@ pub(super) struct Candidacy {
     entered: Option<(u64, bool)>,
     /// A ring number that is kept for a view of this node alone while the disk is behind.
     spare: Option<u64>,
+    /// Until when no offer is made, and the members whose daemons are expected back by then.
+    pub(super) restarts: Option<(Duration, BTreeSet<NodeId>)>,
 }
 
 impl Candidacy {
@@ -82,6 +87,21 @@ impl Adapter {
     pub(super) fn restart_round(&mut self) {
         self.close_view();
         self.round = Round::new();
+    }
+
+    /// The daemons of these nodes have exited. Corosync reports that at once, so a view would get a node fenced whose
+    /// supervisor is about to restart it.
+    pub(super) fn await_restarts(&mut self, now: Duration, ended: impl Iterator<Item = NodeId>) {
+        for node in ended.filter(|n| self.view.members.contains(n) && !self.view.left.contains(n)) {
+            let until = now + RESTART_TIMEOUT.min(self.timing.token);
+            self.candidacy.restarts.get_or_insert((until, BTreeSet::new())).1.insert(node);
+        }
+    }
+
+    pub(super) fn check_restarts(&mut self, now: Duration) {
+        self.candidacy.restarts.take_if(|(until, nodes)| {
+            now >= *until || nodes.iter().all(|node| self.peers.has_process_on(*node))
+        });
     }
 
     fn close_view(&mut self) {
@@ -144,7 +164,7 @@ impl Adapter {
     /// Sends the offer or confirmation that is due, one at a time.
     pub(super) fn take_part_in_round(&mut self, now: Duration) {
         let verdict = self.current_verdict();
-        if self.candidacy.outstanding.is_some() {
+        if self.candidacy.outstanding.is_some() || self.candidacy.restarts.is_some() {
             return;
         }
         let entered = self.candidacy.entered;

@@ -278,6 +278,7 @@ impl Driver {
             Effect::EndStarts => parts.executor.abort_starts(),
             Effect::Remote { node, command } => parts.remotes.perform(node, command),
             Effect::Fence(task) => parts.fencer.start(task),
+            Effect::CancelFence(job) => parts.fencer.cancel(job),
 
             Effect::Plan { generation, cib, now_s } => parts.planner.start(generation, cib, now_s),
             Effect::KeepInput { generation, series, number } => {

@@ -3,6 +3,7 @@
 use crm_lrm::operation::AgentName;
 use crm_lrm::{FenceAction, FenceDevice, Lrm};
 use crmd_core::controller::{FenceTask, FenceVerdict, Input, watchdog_wait};
+use tokio::sync::oneshot;
 
 use super::background::Background;
 
@@ -10,17 +11,22 @@ use super::background::Background;
 pub struct Fencer {
     lrm: Lrm,
     background: Background,
+    /// The jobs whose device may still be in its delay.
+    cancelable: Vec<(u64, oneshot::Sender<()>)>,
 }
 
 impl Fencer {
     /// Runs the agents through `lrm`.
     pub fn new(lrm: Lrm, background: Background) -> Fencer {
-        Fencer { lrm, background }
+        Fencer { lrm, background, cancelable: Vec::new() }
     }
 
     /// Runs one device, or waits for the target's watchdog. The result arrives as [`Input::FenceDone`].
-    pub(super) fn start(&self, task: FenceTask) {
+    pub(super) fn start(&mut self, task: FenceTask) {
         let lrm = self.lrm.clone();
+        let (cancel, canceled) = oneshot::channel();
+        self.cancelable.retain(|(_, cancel)| !cancel.is_closed());
+        self.cancelable.push((task.job, cancel));
         self.background.spawn(async move {
             let (job, device) = (task.job, task.device.clone());
             let verdict = match watchdog_wait(&task) {
@@ -28,14 +34,22 @@ impl Fencer {
                     tokio::time::sleep(wait).await;
                     FenceVerdict::Done
                 }
-                None => run_device(&lrm, task).await,
+                None => run_device(&lrm, task, canceled).await,
             };
             Input::FenceDone { job, device, verdict }
         });
     }
+
+    /// Ends a job's task unless its device has begun to fence.
+    pub(super) fn cancel(&mut self, job: u64) {
+        for (_, cancel) in self.cancelable.extract_if(.., |(id, _)| *id == job) {
+            // The receiver is gone once the delay is over.
+            let _ = cancel.send(());
+        }
+    }
 }
 
-async fn run_device(lrm: &Lrm, task: FenceTask) -> FenceVerdict {
+async fn run_device(lrm: &Lrm, task: FenceTask, canceled: oneshot::Receiver<()>) -> FenceVerdict {
     let device = FenceDevice {
         id: task.device,
         agent: AgentName { class: "stonith".into(), provider: None, kind: task.kind },
@@ -46,7 +60,6 @@ async fn run_device(lrm: &Lrm, task: FenceTask) -> FenceVerdict {
         "off" => FenceAction::Off,
         _ => FenceAction::Reboot,
     };
-    tokio::time::sleep(task.delay).await;
     if action == FenceAction::On && !lrm.knows(&device, action).await {
         return FenceVerdict::Failed(format!("{} cannot power nodes on", device.agent));
     }
@@ -62,6 +75,12 @@ async fn run_device(lrm: &Lrm, task: FenceTask) -> FenceVerdict {
                 return FenceVerdict::Failed(format!("it does not list its hosts: {reason}"));
             }
         }
+    }
+    // After the checks: a device that declines must not delay the next one, which would undo the other side's head start.
+    tokio::select! {
+        biased;
+        Ok(()) = canceled => return FenceVerdict::Canceled,
+        () = tokio::time::sleep(task.delay) => {}
     }
     let result = lrm.fence(&device, action, &task.target, task.timeout).await;
     if result.confirmed() {

@@ -222,6 +222,8 @@ pub enum FenceVerdict {
     Failed(String),
     /// It does not know the target.
     NotMine,
+    /// [`Effect::CancelFence`] came in time, and the device has done nothing.
+    Canceled,
 }
 
 /// A device to be run on this node.
@@ -319,6 +321,8 @@ pub enum Effect {
     },
     /// Run a fencing device.
     Fence(FenceTask),
+    /// End the task of this job with [`FenceVerdict::Canceled`] if its delay is not over. Otherwise do nothing.
+    CancelFence(u64),
     /// Handle a node query on this machine: read or write a file, run a command, or reload cluster.conf.
     LookUp {
         /// The member that asks.

@@ -147,7 +147,10 @@ impl Controller {
             self.step(|c| c.fencing.fence_for_plan(&c.context, &c.watchdogs, &action, &mut c.out));
         }
         self.step(|c| c.coordination.end_transitions(&c.context, &mut c.out));
-        self.step(|c| c.coordination.start_planning(&c.context, must_stop, &mut c.out));
+        self.step(|c| {
+            let to_evacuate = c.fencing.rejoined_targets(&c.context);
+            c.coordination.start_planning(&c.context, must_stop, &to_evacuate, &mut c.out);
+        });
         if self.coordination.has_idle_waiters() && self.is_idle() {
             for (to, request) in self.coordination.take_idle_waiters() {
                 self.send_state(to, request);

@@ -40,7 +40,7 @@ impl Controller {
                 cx.cib.rule_out(cx.now.mono, *node, Word::Ended, out);
             }
         }
-        self.fencing.begin_view(cx, &view);
+        self.fencing.begin_view(cx, &view, out);
         self.watchdogs.note_timeouts(cx);
         if !view.quorate {
             // The lease does not wait for synchronization, because a member may hang.

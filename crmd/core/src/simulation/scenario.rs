@@ -74,6 +74,9 @@ pub const SLOW_STOP: u64 = 3_000;
 /// The lease of a cluster without fencing that has such a stop.
 const LONG_LEASE: u64 = 2 * SLOW_STOP + 1_000;
 
+/// Long enough for many partitions to heal.
+const FENCE_DELAY: u64 = 2_500;
+
 const CLONE: &str =
     "<clone id='all'><primitive id='p' class='ocf' provider='heartbeat' type='Dummy'/></clone>";
 const DISK: &str = "<clone id='disks'><meta_attributes id='disks-m'>\
@@ -100,6 +103,8 @@ pub struct Scenario {
     pub ticket: bool,
     /// A stop of `d` takes seconds.
     pub slow_stop: bool,
+    /// The power switch has `pcmk_delay_base`.
+    pub fence_delay: bool,
 }
 
 impl Scenario {
@@ -115,6 +120,7 @@ impl Scenario {
             clone: false,
             ticket: false,
             slow_stop: false,
+            fence_delay: false,
         }
     }
 
@@ -141,6 +147,7 @@ impl Scenario {
             clone: index(4) == 0,
             ticket: index(3) == 0,
             slow_stop: index(4) == 0,
+            fence_delay: index(3) == 0,
         }
     }
 
@@ -157,6 +164,7 @@ impl Scenario {
             (self.clone, "clone"),
             (self.ticket, "ticket"),
             (self.slow_stop, "slow stop"),
+            (self.fence_delay() > 0, "fence device with a delay"),
         ];
         facts.extend(
             flags.iter().filter(|(is, _)| *is).map(|(_, name)| format!("resources: {name}")),
@@ -167,6 +175,10 @@ impl Scenario {
     /// The lease without fencing, in milliseconds.
     pub fn lease(&self) -> u64 {
         if self.slow_stop { LONG_LEASE } else { 500 }
+    }
+
+    fn fence_delay(&self) -> u64 {
+        if self.fence_delay && self.fencing == Fencing::Power { FENCE_DELAY } else { 0 }
     }
 
     fn quorum_section(&self) -> String {
@@ -232,6 +244,15 @@ impl Scenario {
             *configuration.child_or_insert(name) =
                 parse(&format!("<{name}>{}</{name}>", parts.concat())).unwrap();
         }
+        if self.fence_delay() > 0 {
+            let delay = format!(
+                "<instance_attributes id='fence-delay'>\
+                 <nvpair id='fence-delay-base' name='pcmk_delay_base' value='{FENCE_DELAY}ms'/></instance_attributes>"
+            );
+            let resources = configuration.child_or_insert("resources");
+            let device = resources.find_child_mut(|resource| resource.id() == Some("fence"));
+            device.unwrap().push(parse(&delay).unwrap());
+        }
         let mut properties = vec![
             ("stonith-enabled", (self.fencing != Fencing::Off).to_string()),
             ("no-quorum-policy", self.policy.to_string()),
@@ -258,7 +279,7 @@ impl Scenario {
             _ => 1_200,
         };
         let exclusion = match self.fencing {
-            Fencing::Power | Fencing::Fabric => 400,
+            Fencing::Power | Fencing::Fabric => self.fence_delay() + 400,
             Fencing::Sbd => MSGWAIT + 400,
             Fencing::Watchdog => 2 * WATCHDOG,
             Fencing::Off => self.lease() + 500,

@@ -120,21 +120,55 @@ fn the_node_with_the_priority_survives_although_both_delays_are_equal() {
     }
 }
 
-/// SBD confirms only after `msgwait`, by when a fast machine is back and runs resources again.
+/// A pair whose second node has crashed, while the first waits out its delay.
+fn pair_in_delay() -> World {
+    let scenario = Scenario::new(2, Quorum::TwoNode, Fencing::Power);
+    let mut w = Scenario { fence_delay: true, ..scenario }.build(1);
+    w.crash(N2);
+    w.run_for(1_500);
+    assert_eq!((w.fence_delays.len(), w.fence_calls.len()), (1, 0));
+    w
+}
+
+#[test]
+fn a_node_that_rejoins_during_the_delay_is_not_fenced() {
+    let mut w = pair_in_delay();
+    w.boot(N2);
+    w.run_for(LONG);
+    assert_eq!((w.fence_calls.len(), w.count_up(), w.troubles()), (0, 2, vec![]));
+    w.all_run_once(&["a", "b", "c", "d"]);
+}
+
+#[test]
+fn a_client_gets_its_fencing_although_the_node_rejoins_during_the_delay() {
+    let mut w = pair_in_delay();
+    let request = w.request_fencing(N1, N2, "reboot");
+    w.boot(N2);
+    w.run_for(LONG);
+    assert_eq!((w.fence_calls.len(), w.acknowledged(request)), (1, true));
+}
+
+/// SBD confirms only after `msgwait`, by when a fast machine is back.
+#[test]
+fn a_node_that_has_rejoined_gets_resources_only_when_its_fencing_has_ended() {
+    let mut w = pair(Quorum::TwoNode, Fencing::Sbd, N2).w;
+    w.crash(N2);
+    w.run_for(1_500);
+    w.boot(N2);
+    w.run_for(1_500);
+    assert_eq!((w.runs_where("a"), w.count_up()), (vec![N1], 2));
+    w.run_for(LONG);
+    assert_eq!((w.runs_where("a"), w.fence_calls.len()), (vec![N2], 1));
+}
+
 #[test]
 fn a_confirmation_does_not_cover_a_stop_that_fails_after_the_reboot() {
     let mut w = pair(Quorum::TwoNode, Fencing::Sbd, N2).w;
     w.crash(N2);
     w.run_for(1_500);
     w.boot(N2);
-    w.run_for(1_500);
-    assert_eq!((w.runs_where("a"), w.fence_calls.len()), (vec![N2], 1));
+    w.start_outside_cluster(N2, "a");
     w.broken_stop = Some("a");
-    w.change(N1, |configuration| {
-        configuration.child_or_insert("constraints").retain(|c| c.id() != Some("home"));
-        let ban = "<rsc_location id='ban' rsc='a' node='n2' score='-INFINITY'/>";
-        configuration.child_or_insert("constraints").push(crm_core::cib::parse(ban).unwrap());
-    });
     w.run_for(LONG);
     assert_eq!((w.runs_where("a"), w.fence_calls.len()), (vec![N1], 2));
 }

@@ -229,6 +229,8 @@ fn expected() -> Vec<String> {
         clone: true,
         ticket: true,
         slow_stop: true,
+        fence_delay: true,
+        fencing: Fencing::Power,
         ..Scenario::draw(0)
     };
     let scenarios = (1..=9).map(|nodes| Scenario { nodes, ..all });
@@ -242,6 +244,7 @@ fn expected() -> Vec<String> {
         "checked: maintenance",
         "checked: failover time",
         "self-fencing",
+        "fencing canceled",
     ];
     scenarios
         .flat_map(|scenario| scenario.facts())

@@ -65,9 +65,11 @@ enum Later {
     Ended(Box<Operation>, u64),
     Recur(Box<Operation>, u64),
     Plan(u64, Box<Element>, u64),
-    Fenced(FenceTask),
+    /// A device finishes. Its delay ends at the given time.
+    Fenced(FenceTask, Ms),
     Found(Box<Finding>),
     Confirmed(u64, String),
+    FenceCanceled(u64, String),
     /// The sender of a message on the sbd disk has waited long enough.
     Delivered(u64, String),
     /// The disk gets to this.
@@ -465,8 +467,10 @@ impl World {
                 let device = 50 + self.random(300);
                 let delay = watchdog_wait(&task).map_or(device, guardians::ms);
                 self.fence_delays.push(task.delay);
-                self.schedule_at(node, delay + guardians::ms(task.delay), Later::Fenced(task));
+                let wait = guardians::ms(task.delay);
+                self.schedule_at(node, wait + delay, Later::Fenced(task, self.now + wait));
             }
+            Effect::CancelFence(job) => self.cancel_fence(node, job),
             Effect::LookUp { to, inquiry } => {
                 if self.mute == Some(node) {
                     return;
@@ -581,7 +585,10 @@ impl World {
                 }
                 self.feed(node, Input::Planned(Planned { generation, graph: Ok(graph) }));
             }
-            Later::Fenced(task) => self.fence(node, &task),
+            Later::Fenced(task, _) => self.fence(node, &task),
+            Later::FenceCanceled(job, device) => {
+                self.feed(node, Input::FenceDone { job, device, verdict: FenceVerdict::Canceled });
+            }
             Later::Found(finding) => self.feed(node, Input::Found(finding)),
             Later::Confirmed(job, device) => {
                 let verdict = match self.denies {

@@ -379,6 +379,7 @@ impl Coordinator {
         cx: &Context,
         hold: &Hold,
         must_stop: bool,
+        to_evacuate: &[&str],
         counters: &mut Counters,
         out: &mut Outbox,
     ) {
@@ -386,11 +387,11 @@ impl Coordinator {
             || self.transitions.has_current() || hold.is_active(cx) || misses_a_member(cx);
         if self.planner.start(cx, is_blocked, must_stop, counters.plan + 1) {
             counters.plan += 1;
-            out.push(Effect::Plan {
-                generation: counters.plan,
-                cib: input::scheduler_input(cx),
-                now_s: cx.now.wall_ms / 1000,
-            });
+            let mut cib = input::scheduler_input(cx);
+            for node in to_evacuate {
+                status::set_transient(&mut cib, node, "standby", Some("true"));
+            }
+            out.push(Effect::Plan { generation: counters.plan, cib, now_s: cx.now.wall_ms / 1000 });
         }
     }
 

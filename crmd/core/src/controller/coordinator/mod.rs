@@ -271,10 +271,17 @@ impl Coordination {
         }
     }
 
-    /// Runs the scheduler if a plan is due. A partition that `must_stop` its resources does not wait for anything.
-    pub fn start_planning(&mut self, cx: &Context, must_stop: bool, out: &mut Outbox) {
+    /// Runs the scheduler if a plan is due. A partition that `must_stop` its resources does not wait for anything. The
+    /// members `to_evacuate` are planned as if in standby.
+    pub fn start_planning(
+        &mut self,
+        cx: &Context,
+        must_stop: bool,
+        to_evacuate: &[&str],
+        out: &mut Outbox,
+    ) {
         if let Some(dc) = &mut self.active {
-            dc.start_planning(cx, &self.hold, must_stop, &mut self.counters, out);
+            dc.start_planning(cx, &self.hold, must_stop, to_evacuate, &mut self.counters, out);
         }
     }
 

@@ -11,7 +11,7 @@ fn coordinating(cx: &Context) -> Coordination {
 
 /// The generation of the plan that starts now, if any.
 fn plan(coordination: &mut Coordination, cx: &Context) -> Option<u64> {
-    match output(|out| coordination.start_planning(cx, false, out)).effects[..] {
+    match output(|out| coordination.start_planning(cx, false, &[], out)).effects[..] {
         [Effect::Plan { generation, .. }] => Some(generation),
         _ => None,
     }

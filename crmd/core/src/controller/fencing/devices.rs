@@ -179,7 +179,7 @@ fn attempted_devices(cib: &Element, wanted: &Wanted<'_>) -> Vec<Vec<Device>> {
         let names = |d: &Device| {
             ["pcmk_host_list", "pcmk_host_map"].iter().any(|name| d.params.contains_key(*name))
         };
-        devices.sort_by_key(|d| !names(d));
+        devices.sort_by_key(|d| (is_for_other_nodes(&d.params, wanted.target), !names(d)));
         return devices.into_iter().map(|d| vec![d]).collect();
     }
     let find = |id: &String| devices.iter().find(|d| d.id == *id).cloned();
@@ -221,7 +221,7 @@ fn executable(cib: &Element, device: devices::Device<'_>, wanted: &Wanted<'_>) -
     // Unfencing is not a race, so it needs no delay.
     let delay = match wanted.action {
         "on" => Duration::ZERO,
-        // The device will decline. Waiting for it first would cancel the head start that its delay gives its own node.
+        // The device will decline, and an earlier release would wait for its delay first.
         _ if is_for_other_nodes(&params, wanted.target) => Duration::ZERO,
         _ => delay(&params, wanted.target, wanted.is_first),
     };
@@ -230,7 +230,7 @@ fn executable(cib: &Element, device: devices::Device<'_>, wanted: &Wanted<'_>) -
 }
 
 /// Whether a device has a static list of nodes that lacks `target`.
-fn is_for_other_nodes(params: &Params, target: &str) -> bool {
+pub(super) fn is_for_other_nodes(params: &Params, target: &str) -> bool {
     host_check(params, None) == HostCheck::StaticList && !is_static_host(params, target)
 }
 

@@ -15,7 +15,7 @@ use crm_messaging::proto::peer::{Agent, FenceOrder, FenceOutcome, Fenced, Fencin
 use super::devices::{Step, Wanted, attempts};
 use super::orders::Orders;
 use super::records::new_record;
-use super::same_purpose;
+use super::{CANCELED, SCHEDULER, same_purpose};
 use crate::controller::context::Context;
 use crate::controller::events::{Change, Event};
 use crate::controller::membership::Capability;
@@ -110,10 +110,7 @@ impl Job {
 
     /// A new job for the same need of the plan.
     pub(super) fn renewed(&self, id: u64) -> Job {
-        Job {
-            is_planned: true,
-            ..Job::new(id, &self.target, &self.action, "scheduler", self.delay)
-        }
+        Job { is_planned: true, ..Job::new(id, &self.target, &self.action, SCHEDULER, self.delay) }
     }
 
     pub(super) fn serves(&self, target: &str, action: &str) -> bool {
@@ -132,6 +129,11 @@ impl Job {
 
     pub(super) fn has_started(&self) -> bool {
         matches!(self.state, State::Running(_) | State::Ended)
+    }
+
+    /// Whether a device may be taking the target down right now.
+    pub(super) fn is_fencing(&self) -> bool {
+        self.has_started() && self.action != "on" && !self.is_powering_on()
     }
 
     pub(super) fn wake_at(&self) -> Option<Duration> {
@@ -356,6 +358,13 @@ impl Runner<'_> {
         }
     }
 
+    /// Begins a new round. The last order is forgotten at once, or a plan that is made before the next one is delivered
+    /// would take the job for outdated, and have the target fenced once more.
+    fn start_over(&mut self, id: u64) {
+        self.orders.remove_own(self.cx, id);
+        self.move_to(id, Cursor::default());
+    }
+
     pub(super) fn on_outcome(&mut self, from: NodeId, outcome: &FenceOutcome) {
         let id = outcome.job;
         let Some(job) = find(self.jobs, id) else { return };
@@ -365,7 +374,13 @@ impl Runner<'_> {
             return;
         };
         if outcome.success && self.orders.is_lost_again(self.cx, id) {
-            return self.move_to(id, Cursor::default());
+            return self.start_over(id);
+        }
+        // DRBD and the lock manager need the node fenced even if it is back. A node that is lost again needs it, too.
+        if outcome.message == CANCELED
+            && !(job.askers.is_empty() && self.orders.has_rejoined(self.cx, id))
+        {
+            return self.start_over(id);
         }
         // An unfencing device that does not know the target has nothing to do.
         let is_unconcerned = outcome.not_mine && job.action == "on" && step.device.unfences;
@@ -422,7 +437,7 @@ impl Runner<'_> {
         let Some(job) = find(self.jobs, id) else { return };
         if let Some(step) = job.step().filter(|step| step.optional) {
             if self.orders.is_lost_again(self.cx, id) {
-                return self.move_to(id, Cursor::default());
+                return self.start_over(id);
             }
             let text = format!("{} is off, but could not be powered on again: {error}", job.target);
             self.out.log("fencing", &job.target, &step.device.id, text);
@@ -446,7 +461,7 @@ impl Runner<'_> {
         let Some(at) = self.jobs.iter().position(|job| job.id == id) else { return };
         let Job { target, action, askers, .. } = self.jobs.remove(at);
         self.orders.remove_own(self.cx, id);
-        let reason = format!("{error}; {target} has come back meanwhile and is not fenced again");
+        let reason = format!("{error}; {target} has rejoined and is not fenced again");
         self.out.log_failure("fencing", &target, "", reason.clone());
         askers.into_iter().for_each(|asker| answer(asker, false, reason.clone(), self.out));
         self.out.changed(Change::FencingAbandoned { target, action, reason });

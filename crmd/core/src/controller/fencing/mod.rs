@@ -38,6 +38,10 @@ const RECORD_TIMEOUT: Duration = Duration::from_secs(2);
 const GRACE: Duration = Duration::from_secs(2);
 /// How many answered requests are remembered. They matter only for a moment.
 const MAX_ANSWERED: usize = 64;
+/// The client of a job that a plan has started.
+const SCHEDULER: &str = "scheduler";
+/// The message in the outcome of a canceled order.
+const CANCELED: &str = "canceled during its delay";
 
 /// Whether two fencing actions serve the same request: `off` and `reboot` do, and neither serves one for `on`.
 pub fn same_purpose(one: &str, other: &str) -> bool {
@@ -120,10 +124,20 @@ impl Fencing {
         self.orders.targets_this_node(cx)
     }
 
+    /// The members that have rejoined while a device is fencing them. They may lose power at any moment. The end of the
+    /// job leads to a new plan.
+    pub fn rejoined_targets(&self, cx: &Context) -> Vec<&str> {
+        let has_rejoined = |job: &&Job| job.is_fencing() && self.orders.has_rejoined(cx, job.id);
+        self.jobs.iter().filter(has_rejoined).map(|job| job.target.as_str()).collect()
+    }
+
     // View changes.
 
     /// `view` is about to be installed.
-    pub fn begin_view(&mut self, cx: &Context, view: &View) {
+    pub fn begin_view(&mut self, cx: &Context, view: &View, out: &mut Outbox) {
+        for job in self.orders.cancelable(cx, &view.joined) {
+            out.push(Effect::CancelFence(job));
+        }
         self.orders.note_joined(cx, &view.joined);
         // A daemon that has restarted numbers its requests from the beginning.
         self.answered.retain(|(asker, _)| !view.joined.contains(asker));
@@ -179,7 +193,7 @@ impl Fencing {
         };
         out.log("fencing", target, "", text);
         let has_returned = what != "on" && self.orders.has_returned(target);
-        let job = self.job_for(target, what, "scheduler", Some(Duration::from_millis(delay)));
+        let job = self.job_for(target, what, SCHEDULER, Some(Duration::from_millis(delay)));
         job.is_planned = true;
         job.is_outdated |= has_returned && job.has_started();
         if let (Some((until, absent)), Some(node)) = (&self.grace, cx.node_named(target))
@@ -299,7 +313,10 @@ impl Fencing {
         self.orders.add(cx, from, &order);
         let executor = cx.name_of(NodeId(order.executor));
         let text = format!("{executor} asks {} to {} {}", order.device, order.action, order.target);
-        out.log("fencing", &order.target, &order.device, text);
+        // A device for other nodes declines at once. Naming it would look like a wiring error.
+        if !devices::is_for_other_nodes(&order.params, &order.target) {
+            out.log("fencing", &order.target, &order.device, text);
+        }
         let is_own = cx.node_named(&order.target) == Some(cx.local());
         if is_own && order.device == WATCHDOG {
             out.raise(Event::SelfFencingOrdered { job: order.job });
@@ -332,8 +349,11 @@ impl Fencing {
         let doubt = self.orders.doubt_watchdog(cx, job).filter(|_| device == WATCHDOG);
         let verdict = doubt.map_or(verdict, |why| FenceVerdict::Failed(why.into()));
         let (success, not_mine) = (verdict == FenceVerdict::Done, verdict == FenceVerdict::NotMine);
-        let message =
-            if let FenceVerdict::Failed(reason) = verdict { reason } else { String::new() };
+        let message = match verdict {
+            FenceVerdict::Failed(reason) => reason,
+            FenceVerdict::Canceled => CANCELED.into(),
+            FenceVerdict::Done | FenceVerdict::NotMine => String::new(),
+        };
         out.send(Body::FenceOutcome(FenceOutcome { job, device, success, not_mine, message }));
     }
 

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::{FenceOrder, FenceOutcome};
 
-use super::{WATCHDOG, same_purpose};
+use super::{SCHEDULER, WATCHDOG, same_purpose};
 use crate::controller::context::Context;
 use crate::controller::roster::removed::find_node;
 
@@ -84,6 +84,19 @@ impl Orders {
             }
         }
         is_orphaned
+    }
+
+    /// The jobs for which this member runs a device only because one of these nodes was lost.
+    pub(super) fn cancelable(&self, cx: &Context, joined: &BTreeSet<NodeId>) -> Vec<u64> {
+        let is_cancelable = |order: &Order| {
+            order.client == SCHEDULER
+                && order.action != "on"
+                && order.device != WATCHDOG
+                && !order.was_member
+                && order.executor == cx.local_name()
+                && cx.node_named(&order.target).is_some_and(|node| joined.contains(&node))
+        };
+        self.0.iter().filter(|(_, order)| is_cancelable(order)).map(|((_, job), _)| *job).collect()
     }
 
     pub(super) fn note_joined(&mut self, cx: &Context, joined: &BTreeSet<NodeId>) {

@@ -56,8 +56,9 @@ fn a_failed_device_is_tried_from_the_next_member_and_only_success_fences() {
 #[test]
 fn a_success_from_before_the_targets_return_does_not_count() {
     let (cx, mut fencing, order) = ordered();
-    fencing.begin_view(&cx, &View { joined: [N3].into(), ..view(3, 3) });
+    fencing.begin_view(&cx, &View { joined: [N3].into(), ..view(3, 3) }, &mut Outbox::default());
     assert!(matches!(finish(&cx, &mut fencing, &order, true)[..], [Body::FenceOrder(_)]));
+    assert!(!fencing.orders.has_returned("n3"), "the new order covers the second loss");
 }
 
 #[test]

@@ -63,6 +63,11 @@ impl World {
         self.schedule_at(node, 1, Later::Recur(op, call));
     }
 
+    /// The init system has started it at boot.
+    pub fn start_outside_cluster(&mut self, node: NodeId, resource: &str) {
+        self.active.insert((node, resource.to_string()));
+    }
+
     pub(super) fn ended(&mut self, node: NodeId, op: Box<Operation>, call: u64) {
         let place = (node, op.resource.clone());
         let rc = match op.action.as_str() {

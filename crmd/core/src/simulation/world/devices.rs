@@ -80,6 +80,17 @@ impl World {
         self.feed(node, Input::FenceDone { job, device, verdict });
     }
 
+    pub(super) fn cancel_fence(&mut self, node: NodeId, job: u64) {
+        let now = self.now;
+        let Some(later) = self.nodes.get_mut(&node).map(|n| &mut n.later) else { return };
+        let is_waiting = |_: &_, what: &mut Later| matches!(what, Later::Fenced(task, starts) if task.job == job && now < *starts);
+        let canceled = later.extract_if(.., is_waiting).next();
+        if let Some((_, Later::Fenced(task, _))) = canceled {
+            self.seen.note("fencing canceled");
+            self.schedule_at(node, 1, Later::FenceCanceled(job, task.device));
+        }
+    }
+
     /// The device's word has been heard; what follows from it is sent into the next ring.
     pub(super) fn reboot_unnoticed(&mut self, node: NodeId, task: &FenceTask, target: NodeId) {
         self.lose_power(target);

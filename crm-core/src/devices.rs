@@ -111,6 +111,11 @@ fn without_histories(cib: &Element) -> Element {
     cib
 }
 
+/// Whether a type of fence agent leaves a message on an sbd disk.
+pub fn is_sbd(kind: &str) -> bool {
+    kind.ends_with("sbd")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

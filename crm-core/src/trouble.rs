@@ -112,6 +112,12 @@ kinds! {
     /// Another node could not.
     NoWatchdog: "{} has no working watchdog, so a lost node cannot be assumed to have reset itself; 'crm status' on \
                  {} shows the reason", None;
+    /// A fence message on an sbd disk would not reach a node.
+    IgnoresSbd: "{} does not watch its SBD slot, so {} cannot fence it",
+        Some("on NODE, check SBD_DEVICE and the watchdog with 'crm sbd status', then run 'crm cluster restart'");
+    /// Two nodes could both have quorum in a partition.
+    MixedQuorum: "{} runs with other quorum settings ({}) than {} ({}): both sides of a partition could have quorum",
+        Some("make the section quorum of cluster.conf equal on all nodes, and run 'crm cluster restart' on each");
     /// Each of two nodes has quorum alone.
     IdleWatchdogs: "stonith-watchdog-timeout has no effect with two_node: both nodes have quorum alone, and neither \
                     would be reset. A third vote changes that", None;

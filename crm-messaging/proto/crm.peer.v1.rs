@@ -181,6 +181,9 @@ pub struct Hello {
     /// The sender's node list, if it has replaced an earlier one and is in effect.
     #[prost(message, optional, tag = "160")]
     pub effective_list: ::core::option::Option<NodeList>,
+    /// What gives the sender quorum in one half of the cluster. Empty from older releases.
+    #[prost(string, tag = "161")]
+    pub tie_breaker: ::prost::alloc::string::String,
 }
 /// What a machine says to a member over TCP, sealed by a secret that both have.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -4,6 +4,7 @@ use std::os::unix::process::CommandExt as _;
 use std::process::{Command as Process, Stdio};
 use std::time::{Duration, Instant};
 
+use crm_api::proto::StateReply;
 use crm_language::message::Message;
 use crm_lrm::neighbors;
 use crm_tools::access::{AccessError, socket_path};
@@ -13,6 +14,9 @@ use crate::session::{Failure, Outcome, Session};
 
 /// How long a change may take to be carried out.
 const WAIT: Duration = Duration::from_secs(120);
+
+/// How long a supervisor may take to restart a daemon that has crashed.
+const SUCCESSOR_WITHIN: Duration = Duration::from_secs(10);
 
 /// Waits until the cluster is idle.
 ///
@@ -167,6 +171,51 @@ pub fn has_ended(session: &mut Session, incarnation: &str, limit: Duration) -> b
         std::thread::sleep(Duration::from_millis(100));
     }
     true
+}
+
+/// Stops the daemon of this node, and waits for that. A daemon that crashes meanwhile is restarted by its supervisor, and
+/// knows nothing of the request.
+///
+/// # Errors
+/// It has not stopped within `limit`, or has exited without handing over its resources.
+pub fn stop(session: &mut Session, before: &StateReply, limit: Duration) -> Outcome {
+    let end = Instant::now() + limit;
+    let mut incarnation = before.incarnation.clone();
+    loop {
+        session.access.shutdown(None)?;
+        if !has_ended(session, &incarnation, end.saturating_duration_since(Instant::now())) {
+            let text = "the cluster has not stopped here yet: resources are still being moved away";
+            return Err(Message::error(text)
+                .help("the cluster is still working on it; 'crm status' shows the progress")
+                .into());
+        }
+        // That release leaves no sign of a clean stop.
+        if before.daemon_version.is_empty() || before.daemon_version.starts_with("0.1.") {
+            return Ok(());
+        }
+        let Some(next) = successor(session)? else { return Ok(()) };
+        session.warn("the daemon has crashed during the stop and was restarted: stopping it again");
+        incarnation = next;
+    }
+}
+
+/// The incarnation of the daemon that replaces one that has crashed; none if it has left the cluster cleanly.
+fn successor(session: &mut Session) -> Result<Option<String>, Failure> {
+    let end = Instant::now() + SUCCESSOR_WITHIN;
+    while socket_path().with_file_name(crm_api::MEMBER_FILE).exists() {
+        if let Ok(state) = session.access.state(None) {
+            return Ok(Some(state.incarnation));
+        }
+        if Instant::now() >= end {
+            let text =
+                "the daemon has exited without a clean stop: resources may still run on this node";
+            return Err(Message::error(text)
+                .help("see 'crm corosync log' for the reason, then 'crm cluster start' and stop it again")
+                .into());
+        }
+        std::thread::sleep(Duration::from_millis(100));
+    }
+    Ok(None)
 }
 
 /// How long the others wait for a daemon that is restarted before they take its node for lost.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crm_core::devices::is_sbd;
 use crm_lrm::fencing::Surveys;
 use crm_lrm::{FenceDevice, Lrm, Survey};
 
@@ -11,12 +12,13 @@ use crm_lrm::{FenceDevice, Lrm, Survey};
 const LIMIT: Duration = Duration::from_secs(20);
 
 /// Asks all devices at a time. Nothing is switched. `levels` has the fencing levels of every node, `watchdog` says
-/// that nodes end by their own.
+/// that nodes end by their own. The nodes `ignoring_sbd` do not watch their slot.
 pub(crate) async fn ask(
     lrm: &Lrm,
     devices: Vec<FenceDevice>,
     levels: BTreeMap<String, Vec<Vec<String>>>,
     watchdog: bool,
+    ignoring_sbd: Vec<String>,
 ) -> Vec<u8> {
     let nodes: Arc<Vec<String>> = Arc::new(levels.keys().cloned().collect());
     let asked: Vec<_> = devices
@@ -35,9 +37,15 @@ pub(crate) async fn ask(
             })
         })
         .collect();
-    let mut devices = Vec::new();
+    let mut devices: Vec<Survey> = Vec::new();
     for one in asked {
         devices.extend(one.await);
+    }
+    for survey in devices.iter_mut().filter(|survey| is_sbd(&survey.agent)) {
+        let ignoring = survey.hosts.extract_if(.., |host| ignoring_sbd.contains(host));
+        survey
+            .doubts
+            .extend(ignoring.map(|host| format!("{host}: it does not watch its SBD slot")));
     }
     serde_json::to_vec(&Surveys { devices, levels, watchdog }).unwrap_or_default()
 }

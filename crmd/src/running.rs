@@ -16,8 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::guardian::uptime;
 
-/// In the runtime directory while this node is an active member: the kernel's boot id.
-const QUORUM: &str = "quorate";
+const QUORUM: &str = crm_api::MEMBER_FILE;
 /// Follows the boot id there during an announced restart.
 const RESTARTING: &str = " restarting";
 /// In the runtime directory: when a daemon last entered a view with quorum.

@@ -3,6 +3,10 @@
 pub mod client;
 mod state;
 
+/// A file beside the socket, with the kernel's boot ID. It exists from when the node becomes an active member until it
+/// leaves cleanly. Release 0.1 never removes it.
+pub const MEMBER_FILE: &str = "quorate";
+
 /// Messages and the service, generated from `proto/crm.proto` by `crm-proto`.
 #[allow(missing_docs, clippy::all, unused_qualifications)]
 pub mod proto {

@@ -55,8 +55,10 @@ impl NodeQueries {
                 let (lrm, devices) = (self.lrm.clone(), controller.devices_here());
                 let (levels, watchdog) =
                     (controller.fencing_levels(), controller.relies_on_watchdogs());
+                let ignoring_sbd = controller.nodes_ignoring_sbd();
                 self.background.spawn(async move {
-                    reply.content = fence_test::ask(&lrm, devices, levels, watchdog).await.into();
+                    reply.content =
+                        fence_test::ask(&lrm, devices, levels, watchdog, ignoring_sbd).await.into();
                     found(reply)
                 });
             }

@@ -46,6 +46,8 @@ pub(super) struct Life {
     armed: Option<(Watchdog, Permission)>,
     /// Why the watchdog cannot be armed. It is not tried again.
     refused: Option<String>,
+    /// This node has given up its slots, because it could not obey a message.
+    has_released_slots: bool,
     is_wanted: bool,
     /// The daemon's last report permitted feeding.
     has_quorum: bool,
@@ -72,6 +74,7 @@ impl Life {
             troubles: BTreeMap::new(),
             armed: None,
             refused: None,
+            has_released_slots: false,
             is_wanted: false,
             has_quorum: false,
             is_starving: false,
@@ -211,6 +214,7 @@ impl Life {
             Err((reason, is_busy)) => {
                 say(&format!("crmd: this node cannot fence itself: {reason}"));
                 self.refused = Some(reason);
+                self.has_released_slots = !is_busy;
                 (SlotUse::Release, is_busy)
             }
         };
@@ -250,6 +254,7 @@ impl Life {
         let state = controller::Watchdog {
             armed: self.timeout().filter(|_| !by_disks),
             trouble: troubles.chain(shared).collect::<Vec<_>>().join("; "),
+            ignores_sbd: !by_disks || self.has_released_slots,
         };
         let is_news = state != self.told || (is_new && state != controller::Watchdog::default());
         self.told = state.clone();
@@ -366,7 +371,8 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let (mut life, mut reader) = machine(directory.path());
         life.heard(MS(0), Health { guarded: false, ..WELL });
-        assert_eq!((life.interval(), life.look(MS(0)), life.news(true)), (None, false, None));
+        assert_eq!((life.interval(), life.look(MS(0))), (None, false));
+        assert!(life.news(true).is_some_and(|news| news.armed.is_none() && news.ignores_sbd));
         assert_eq!(told(&mut reader), "");
         life.heard(MS(1000), WELL);
         life.look(MS(2000));

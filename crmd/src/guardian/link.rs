@@ -147,16 +147,17 @@ pub(super) fn hear(mut socket: &UnixStream) -> Option<Said> {
 pub(super) fn report(mut socket: &UnixStream, watchdog: &Watchdog) {
     let seconds = watchdog.armed.map_or(0, |timeout| timeout.as_secs());
     let trouble: String = watchdog.trouble.chars().take(LONGEST).collect();
-    let line = format!("{seconds}\t{}\n", trouble.replace('\n', " "));
+    let line = format!("{seconds}\t{}\t{}\n", watchdog.ignores_sbd, trouble.replace('\n', " "));
     // A daemon that does not listen will hang for other reasons, too.
     let _ = socket.write(line.as_bytes());
 }
 
 /// Reads such a line.
 pub(crate) fn reported(line: &str) -> Option<Watchdog> {
-    let (seconds, trouble) = line.split_once('\t')?;
+    let (seconds, rest) = line.split_once('\t')?;
+    let (ignores_sbd, trouble) = rest.split_once('\t')?;
     let armed = Some(Duration::from_secs(seconds.parse().ok()?)).filter(|t| !t.is_zero());
-    Some(Watchdog { armed, trouble: trouble.to_string() })
+    Some(Watchdog { armed, trouble: trouble.to_string(), ignores_sbd: ignores_sbd.parse().ok()? })
 }
 
 #[cfg(test)]
@@ -197,9 +198,11 @@ mod tests {
             let text = std::str::from_utf8(&bytes[..length]).unwrap();
             reported(text.strip_suffix('\n').unwrap()).unwrap()
         };
-        let armed = Watchdog { armed: Some(Duration::from_secs(5)), trouble: String::new() };
+        let armed = Watchdog { armed: Some(Duration::from_secs(5)), ..Watchdog::default() };
         assert_eq!(told(&armed, &mut other), armed);
-        let broken = Watchdog { armed: None, trouble: "it is\nnot there".into() };
+        let broken =
+            Watchdog { armed: None, trouble: "it is\nnot there".into(), ignores_sbd: true };
+        assert!(told(&broken, &mut other).ignores_sbd);
         assert_eq!(told(&broken, &mut other).trouble, "it is not there");
         assert_eq!(reported("soon"), None);
     }

@@ -22,6 +22,20 @@ pub fn three_nodes(stage: &Stage) -> Result<(), Failed> {
     all_operations(stage, &["b1", "b2", "b3"])
 }
 
+pub fn crash_during_stop(stage: &Stage) -> Result<(), Failed> {
+    stage.up(&["s1"])?;
+    stage.configure("s1", "primitive p ocf:test:Recorded\nproperty stonith-enabled=false")?;
+    assert_eq!(actions(stage, &["s1"])?, ["start p s1"]);
+    let script = r#"touch /srv/hold-stop-p /srv/record
+        crm cluster stop &
+        until grep -q 'stop p' /srv/record; do sleep 0.05; done
+        for process in /proc/[0-9]*; do
+            if [ "$(tr '\0' ' ' < $process/cmdline | cut -d ' ' -f 2)" = guarded ]; then daemon=${process#/proc/}; fi
+        done
+        kill -KILL "$daemon" && rm /srv/hold-stop-p && wait $! && [ ! -e /run/state-p ] && ! crm cluster wait 1"#;
+    prints(stage, "s1", &format!("set +e\n{script}"), "stopping it again")
+}
+
 fn all_operations(stage: &Stage, hosts: &[&str]) -> Result<(), Failed> {
     stage.up(hosts)?;
     let (first, second, list) = (hosts[0], hosts[1], hosts.join(" "));

@@ -18,6 +18,7 @@ const SCENES: &[Scene] = &[
     scene("mistakes_are_refused_and_change_nothing", resources::mistakes),
     scene("two_nodes_are_stopped_renamed_rekeyed_and_patched", cluster::two_nodes),
     scene("three_nodes_are_stopped_renamed_rekeyed_and_patched", cluster::three_nodes),
+    scene("a_stop_is_completed_after_a_crash_of_the_daemon", cluster::crash_during_stop),
     scene("link_numbers_with_gaps_and_loopback_names", cluster::addresses),
 ];
 
@@ -53,8 +54,15 @@ exit "$(cat "/srv/status-$1")"
 const REBOOT: &str = "#!/bin/sh\ntouch /srv/reboot\n";
 
 fn main() -> ExitCode {
-    const HOSTS: [&[&str]; 6] =
-        [&["k1", "k2"], &["r1"], &["v1", "v2"], &["a1", "a2"], &["b1", "b2", "b3"], &["g1", "g2"]];
+    const HOSTS: [&[&str]; 7] = [
+        &["k1", "k2"],
+        &["r1"],
+        &["v1", "v2"],
+        &["a1", "a2"],
+        &["b1", "b2", "b3"],
+        &["g1", "g2"],
+        &["s1"],
+    ];
     const FILES: [(&str, u32, &str); 5] = [
         // As under a service manager: a daemon that was stopped stays stopped.
         ("/srv/boot", 0o755, "#!/bin/sh\nrm -f /srv/reboot\ncrm crmd\n"),

@@ -65,7 +65,7 @@ impl Qnetd {
         }
     }
 
-    /// Gives a node that has just started its client.
+    /// Gives a node that has just started its client, if it is configured for a witness.
     pub fn equip(&mut self, world: &World, id: NodeId) {
         self.now = world.now;
         let settings = Settings {
@@ -79,7 +79,9 @@ impl Qnetd {
             brisk: Duration::from_secs(1),
             checks: false,
         };
-        let client = Client::new(settings, world.ring(id).partition().unwrap(), self.instant());
+        self.sides.remove(&id);
+        let Some(partition) = world.ring(id).partition() else { return };
+        let client = Client::new(settings, partition, self.instant());
         self.sides.insert(id, Side { client, connection: None, again: self.now, claim: None });
     }
 

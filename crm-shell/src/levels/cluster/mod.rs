@@ -450,21 +450,15 @@ fn stop(session: &mut Session, call: &Call<'_>) -> Outcome {
             .warn("without this node the remaining nodes have no quorum, and stop their resources");
     }
     let left = power::left_running(session, &before);
-    session.access.shutdown(None)?;
-    if has_ended(session, &before.incarnation, STOP_WITHIN) {
-        if !left.is_empty() {
-            session.warn(format!(
-                "not managed by the cluster, and left running on {}: {}",
-                before.local_node,
-                left.join(", ")
-            ));
-        }
-        return Ok(());
+    crate::daemon::stop(session, &before, STOP_WITHIN)?;
+    if !left.is_empty() {
+        session.warn(format!(
+            "not managed by the cluster, and left running on {}: {}",
+            before.local_node,
+            left.join(", ")
+        ));
     }
-    let text = "the cluster has not stopped here yet: resources are still being moved away";
-    Err(Message::error(text)
-        .help("the cluster is still working on it; 'crm status' shows the progress")
-        .into())
+    Ok(())
 }
 
 /// Whether the members that stay when this one goes lose the quorum, and mind.

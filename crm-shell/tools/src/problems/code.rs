@@ -98,7 +98,7 @@ codes! {
     NoFenceDevice "no-fence-device" Warning Cluster
         "Fencing is enabled without a device, so no resource can start.";
     NodeNotFenceable "node-not-fenceable" Warning Node
-        "No fence device lists the node.";
+        "No fence device lists the node, or the node does not watch its SBD slot.";
     NodeUnclean "node-unclean" Warning Node
         "The node has failed; it is being fenced, or its lease has not expired yet.";
     NodeOffline "node-offline" Warning Node

@@ -158,6 +158,7 @@ fn code_of(kind: Kind) -> Code {
         Kind::NothingPrevents | Kind::FencingOff | Kind::FencingOffAlone => Code::FencingDisabled,
         Kind::NeedsFencing => Code::ResourcesNotManaged,
         Kind::CannotBeFenced | Kind::NotFenced => Code::FencingFailed,
+        Kind::IgnoresSbd => Code::NodeNotFenceable,
         Kind::Unconfirmed | Kind::StartedAlone | Kind::HeldUnmanaged | Kind::HeldByFailedStop => {
             Code::FencingUnconfirmed
         }

@@ -80,6 +80,8 @@ pub struct Watchdog {
     pub armed: Option<Duration>,
     /// Why this node cannot fence itself; empty if it can.
     pub trouble: String,
+    /// A fence message on an sbd disk would not reset this node.
+    pub ignores_sbd: bool,
 }
 
 /// Something that has happened outside the controller.
@@ -469,6 +471,6 @@ pub enum LastRun {
     Left,
     /// It announced a restart. Its resources keep running, and the other nodes may commit meanwhile.
     Restarting,
-    /// It died as an active member. The other nodes cannot continue without fencing this one.
+    /// It died as an active member, or restarted while it was alone. The other nodes cannot continue without fencing this one.
     Active,
 }

@@ -251,6 +251,12 @@ impl Controller {
         watchdogs::are_relied_on(&self.context)
     }
 
+    /// The nodes that no sbd device can fence, because they do not watch their slot.
+    pub fn nodes_ignoring_sbd(&self) -> Vec<String> {
+        let nodes = self.context.nodes().values();
+        nodes.filter(|name| self.watchdogs.ignores_sbd(&self.context, name)).cloned().collect()
+    }
+
     /// The time within which this daemon has announced to be back, if it is restarting.
     pub fn back_within(&self) -> Option<Duration> {
         self.lifecycle.restart_timeout()

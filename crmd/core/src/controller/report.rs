@@ -120,6 +120,7 @@ impl Controller {
         warnings.extend(self.commits.warning(cx));
         warnings.extend(cx.outdated_warning().or_else(|| cx.read_only_warning()));
         warnings.extend(cx.lacks_required_fencing().then(|| Trouble::NeedsFencing.text(&[])));
+        warnings.extend(cx.mixed_quorum_warning());
         warnings.extend(self.watchdogs.warnings(cx));
         if cx.is_in_sync() && !cx.supports_remote_nodes() {
             let remote =

@@ -45,7 +45,7 @@ impl Controller {
             }
             Input::Planned(planned) => self.coordination.on_planned(cx, planned, out),
             Input::FenceDone { job, device, verdict } => {
-                self.fencing.on_device_result(cx, job, device, verdict, out);
+                self.fencing.on_device_result(cx, &self.watchdogs, job, device, verdict, out);
             }
             Input::Found(finding) => out.send(Body::Finding(*finding)),
             Input::Watchdog(watchdog) => self.watchdogs.on_report(cx, watchdog, out),
@@ -555,7 +555,8 @@ impl Controller {
         if self.lifecycle.leave() {
             self.instruct_supervisor();
             let is_restarting = self.lifecycle.restart_timeout().is_some();
-            self.context.authority.note_leaving(is_restarting, &mut self.out);
+            let is_alone = self.context.members().len() == 1;
+            self.context.authority.note_leaving(is_restarting, is_alone, &mut self.out);
             self.out.push(Effect::Leave);
         }
     }

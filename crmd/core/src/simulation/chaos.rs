@@ -111,6 +111,19 @@ pub const WORK: &[Event] = &[
         let value = r.w.random(1000).to_string();
         r.w.set_transient(n, "load", &value);
     }),
+    (
+        "connectivity changes",
+        8,
+        |r, _| r.scenario.gated,
+        |r, _| {
+            let value = r.w.random(2).to_string();
+            for node in r.w.listed() {
+                if r.w.is_up(node) {
+                    r.w.set_own_transient(node, "reachable", &value);
+                }
+            }
+        },
+    ),
     ("move", 3, always, |r, n| {
         let to = r.any_name();
         r.w.change(n, |configuration| prefer(configuration, &to));

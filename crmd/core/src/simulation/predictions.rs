@@ -7,7 +7,7 @@ use crm_core::cib::{Element, parse};
 
 use super::many::many;
 use super::ring::world::Rng;
-use super::scenario::{Fencing, Scenario};
+use super::scenario::Scenario;
 use super::*;
 
 /// Longer than any recovery.
@@ -69,9 +69,6 @@ fn cluster(seed: u64, random: &mut Rng) -> World {
         ));
         if let Some(device) = resources.find_id_mut("fence") {
             device.push(set("instance_attributes", "pcmk_delay_max", delay));
-            if scenario.fencing == Fencing::Sbd {
-                device.set_attr("type", "external/sbd");
-            }
         }
     });
     w.rest();

@@ -86,6 +86,10 @@ const ON_DISK: &str = "<rsc_location id='promotable' rsc='disks'><rule id='promo
     <expression id='promotable-e' attribute='#uname' operation='defined'/></rule></rsc_location>\
     <rsc_colocation id='g-with-disk' rsc='g' with-rsc='disks' with-rsc-role='Promoted' score='INFINITY'/>\
     <rsc_order id='disk-before-g' first='disks' first-action='promote' then='g' then-action='start'/>";
+const SBD_DEVICE: &str = "<primitive id='fence' class='stonith' type='external/sbd'/>";
+const GATED: &str = "<primitive id='e' class='ocf' provider='heartbeat' type='Dummy'/>";
+const GATE: &str = "<rsc_location id='gate' rsc='e'><rule id='gate-r' score='-INFINITY'>\
+    <expression id='gate-e' attribute='reachable' operation='ne' value='1'/></rule></rsc_location>";
 const WITH_TICKET: &str = "<primitive id='t' class='ocf' provider='heartbeat' type='Dummy'/>";
 const TICKET: &str = "<rsc_ticket id='t-needs-site' rsc='t' ticket='site' loss-policy='stop'/>";
 
@@ -103,6 +107,8 @@ pub struct Scenario {
     pub ticket: bool,
     /// A stop of `d` takes seconds.
     pub slow_stop: bool,
+    /// A resource that runs only where an attribute permits it.
+    pub gated: bool,
     /// The power switch has `pcmk_delay_base`.
     pub fence_delay: bool,
 }
@@ -121,6 +127,7 @@ impl Scenario {
             ticket: false,
             slow_stop: false,
             fence_delay: false,
+            gated: false,
         }
     }
 
@@ -148,6 +155,7 @@ impl Scenario {
             ticket: index(3) == 0,
             slow_stop: index(4) == 0,
             fence_delay: index(3) == 0,
+            gated: index(3) == 0,
         }
     }
 
@@ -164,6 +172,7 @@ impl Scenario {
             (self.clone, "clone"),
             (self.ticket, "ticket"),
             (self.slow_stop, "slow stop"),
+            (self.gated, "location rule"),
             (self.fence_delay() > 0, "fence device with a delay"),
         ];
         facts.extend(
@@ -234,12 +243,14 @@ impl Scenario {
         let part = |is: bool, text: &'static str| if is { text } else { "" };
         let resources = [
             PRIMITIVES,
-            part(has_device, DEVICE),
+            part(has_device, if self.fencing == Fencing::Sbd { SBD_DEVICE } else { DEVICE }),
             part(self.clone, CLONE),
             part(self.promotable, DISK),
             part(self.ticket, WITH_TICKET),
+            part(self.gated, GATED),
         ];
-        let constraints = [part(self.promotable, ON_DISK), part(self.ticket, TICKET)];
+        let constraints =
+            [part(self.promotable, ON_DISK), part(self.ticket, TICKET), part(self.gated, GATE)];
         for (name, parts) in [("resources", &resources[..]), ("constraints", &constraints[..])] {
             *configuration.child_or_insert(name) =
                 parse(&format!("<{name}>{}</{name}>", parts.concat())).unwrap();

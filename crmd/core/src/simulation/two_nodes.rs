@@ -205,12 +205,6 @@ fn sbd_does_not_release_what_a_stopped_node_still_runs() {
     let maintenance = |w: &mut World, value| {
         w.change(others[0], |configuration| set_property(configuration, "maintenance-mode", value));
     };
-    w.change(others[0], |configuration| {
-        let resources = configuration.child_or_insert("resources");
-        let device = resources.find_child_mut(|resource| resource.id() == Some("fence")).unwrap();
-        device.set_attr("type", "external/sbd");
-    });
-    w.rest();
     maintenance(&mut w, Some("true"));
     w.rest();
     w.stop(active);
@@ -258,6 +252,78 @@ fn without_fencing_a_daemon_that_crashes_in_a_partition_starts_nothing_of_the_ot
     w.restart_alone(N2);
     w.run_for(LONG);
     assert_eq!((w.runs_where("a"), w.runs_on(N2)), (vec![N1], own));
+}
+
+#[test]
+fn without_fencing_a_resource_that_is_stopped_in_a_partition_starts_on_neither_node() {
+    let mut w =
+        Scenario { gated: true, ..Scenario::new(2, Quorum::TwoNode, Fencing::Off) }.build(1);
+    w.split(&[N2]);
+    w.run_for(5_000);
+    [N1, N2].into_iter().for_each(|node| w.set_own_transient(node, "reachable", "1"));
+    let starts = w.starts("a");
+    w.break_resource("a");
+    w.run_for(LONG);
+    assert_eq!((w.running("e"), w.running("a"), w.starts("a")), (0, 1, starts + 1));
+    w.crash(N2);
+    w.confirm_off(N2);
+    w.run_for(5_000);
+    assert_eq!(w.runs_where("e"), [N1]);
+}
+
+#[test]
+fn a_witness_that_only_one_node_uses_does_not_make_leases_count() {
+    let mut w = pair(Quorum::Ffsplit, Fencing::Off, N2).w;
+    w.edit_conf(N2, world::cluster_conf(&[1, 1], "two_node: 1"));
+    w.announce_restart(N2);
+    w.run_for(3_000);
+    w.boot(N2);
+    w.run_for(15_000);
+    let is_mixed = |trouble: &String| trouble.contains("other quorum settings");
+    assert!([N1, N2].iter().all(|node| w.troubles_of(*node).iter().any(is_mixed)));
+    w.split(&[N2]);
+    w.run_for(LONG);
+    assert_eq!(w.runs_where("a"), [N2]);
+}
+
+#[test]
+fn sbd_does_not_confirm_a_node_that_does_not_watch_its_slot() {
+    let scenario = Scenario::new(3, Quorum::Majority, Fencing::Sbd);
+    let mut w = scenario.build_with(1, |w| _ = w.self_fencing.unconfigured.insert(N2));
+    let is_reported = |trouble: &String| trouble.starts_with("n2 does not watch its SBD slot");
+    assert!(w.troubles_of(N1).iter().any(is_reported), "{:?}", w.troubles_of(N1));
+    let resource = w.runs_on(N2).into_iter().find(|id| id != "fence").unwrap();
+    w.stop_process(N2, LONG);
+    // Longer than `msgwait`, and before the supervisor replaces the daemon.
+    w.run_for(15_000);
+    assert!(w.troubles_of(N1).iter().any(|trouble| trouble.starts_with("n2 is being fenced")));
+    assert_eq!(w.fence_calls.len(), 2);
+    assert_eq!(w.runs_where(&resource), [N2]);
+}
+
+#[test]
+fn a_node_that_loses_quorum_during_the_delay_does_not_fence() {
+    let scenario = Scenario::new(3, Quorum::Majority, Fencing::Power);
+    let mut w = Scenario { fence_delay: true, ..scenario }.build(1);
+    w.split(&[N2]);
+    w.run_for(1_200);
+    assert_eq!(w.fence_delays.len(), 1);
+    w.scatter();
+    w.run_for(LONG);
+    assert_eq!((w.fence_calls.len(), w.count_up()), (0, 3));
+}
+
+#[test]
+fn the_survivor_with_a_witness_still_acts_after_a_restart() {
+    let mut w = pair(Quorum::Ffsplit, Fencing::Off, N2).w;
+    w.run_for(10_000);
+    w.crash(N2);
+    w.run_for(10_000);
+    w.announce_restart(N1);
+    w.run_while(5_000, |w| w.is_up(N1));
+    w.boot(N1);
+    w.run_for(LONG);
+    assert_eq!(w.runs_where("a"), [N1], "{:?}", w.troubles_of(N1));
 }
 
 #[test]

@@ -230,6 +230,7 @@ fn expected() -> Vec<String> {
         ticket: true,
         slow_stop: true,
         fence_delay: true,
+        gated: true,
         fencing: Fencing::Power,
         ..Scenario::draw(0)
     };

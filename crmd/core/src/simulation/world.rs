@@ -504,8 +504,15 @@ impl World {
             Effect::Leave => {
                 // D6: nothing runs on a node that leaves, unless it has said that it comes back.
                 // A device that is also started on a node in maintenance is left alone; no process runs for it.
+                // Nor is a service stopped that also runs on a node whose daemon restarts, where it is unmanaged. Only
+                // `no-quorum-policy=ignore` lets it run twice.
+                let is_unmanaged = |r: &str| {
+                    !["p", "disk"].contains(&r)
+                        && self.runs_where(r).iter().any(|n| !self.is_up(*n))
+                };
                 let stays = |(n, r): &&(NodeId, String)| {
                     *n == node
+                        && !is_unmanaged(r)
                         && (r != "fence" || (self.running(r) == 1 && !self.safety.checks_stack))
                 };
                 let mine: Vec<_> = self.active.iter().filter(stays).collect();

@@ -68,9 +68,13 @@ impl Authority {
         self.record(LastRun::Active, out);
     }
 
-    /// This daemon leaves the ring.
-    pub fn note_leaving(&mut self, is_restarting: bool, out: &mut Outbox) {
+    /// This daemon leaves the ring. If it `is_alone` there, no other node learns of a restart, so that changes no more
+    /// than a crash does.
+    pub fn note_leaving(&mut self, is_restarting: bool, is_alone: bool, out: &mut Outbox) {
         let resumes = is_restarting && self.recorded != LastRun::Left;
+        if resumes && is_alone {
+            return;
+        }
         self.record(if resumes { LastRun::Restarting } else { LastRun::Left }, out);
     }
 
@@ -174,9 +178,42 @@ impl Context {
         self.settings().conf.engine == EngineKind::Corosync && !self.is_fencing_enabled()
     }
 
-    /// Whether not even time shows it, because each of two nodes keeps quorum alone.
+    /// Whether not even time shows it, because each of two nodes may keep quorum alone.
     pub fn needs_confirmation(&self) -> bool {
-        self.is_two_node() && self.relies_on_leases()
+        let is_mixed_pair = self.nodes().len() == 2 && self.other_tie_breakers().next().is_some();
+        (self.is_two_node() || is_mixed_pair) && self.relies_on_leases()
+    }
+
+    /// Whether a lost node may be alive with a quorum of its own, and start whatever is stopped here.
+    pub fn awaits_confirmation(&self) -> bool {
+        self.needs_confirmation()
+            && self.nodes().keys().any(|node| self.standing(*node) == Some(Standing::Leased))
+    }
+
+    /// What gives this daemon quorum in one half of the cluster. `two_node` is not named: it follows the node list.
+    pub fn tie_breaker(&self) -> &'static str {
+        let options = &self.settings().conf.quorum_options;
+        match (&options.device, &options.tie_breaker) {
+            (Some(_), _) => "quorum device",
+            (None, Some(_)) => "auto_tie_breaker",
+            (None, None) => "no tie-breaker",
+        }
+    }
+
+    /// The nodes that were started with another tie-breaker, as while a witness is added node by node.
+    fn other_tie_breakers(&self) -> impl Iterator<Item = (NodeId, &str)> {
+        let all = self.membership.capabilities().tie_breakers();
+        all.filter(|(_, theirs)| *theirs != self.tie_breaker())
+    }
+
+    /// The warning about those nodes.
+    pub fn mixed_quorum_warning(&self) -> Option<String> {
+        let (node, theirs) = self.other_tie_breakers().next()?;
+        // Every member must word it alike, or the status shows it twice.
+        let mut sides = [(self.name_of(node), theirs), (self.local_name(), self.tie_breaker())];
+        sides.sort();
+        let [(first, one), (second, other)] = &sides;
+        Some(Trouble::MixedQuorum.text(&[first, one, second, other]))
     }
 
     /// Whether another partition may fence this node although it has quorum.

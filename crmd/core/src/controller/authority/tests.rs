@@ -13,8 +13,8 @@ fn only_a_majority_acts_and_commits() {
 #[test]
 fn a_daemon_that_was_never_active_does_not_resume_after_a_restart() {
     let mut authority = Authority::default();
-    assert!(output(|out| authority.note_leaving(true, out)).is_empty());
+    assert!(output(|out| authority.note_leaving(true, false, out)).is_empty());
     authority.note_active(&mut Outbox::default());
-    let left = output(|out| authority.note_leaving(true, out));
+    let left = output(|out| authority.note_leaving(true, false, out));
     assert!(matches!(left.effects[..], [Effect::RecordRun(LastRun::Restarting)]));
 }

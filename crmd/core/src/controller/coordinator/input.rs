@@ -56,7 +56,7 @@ pub(super) fn scheduler_input(cx: &Context) -> Element {
     });
     removed::restore_entries(cx, &mut input);
     removed::mark_unlisted(cx, &mut input);
-    if cx.is_outdated() {
+    if cx.is_outdated() || cx.awaits_confirmation() {
         freeze(&mut input);
     }
     if cx.lacks_required_fencing() {

@@ -230,7 +230,7 @@ fn executable(cib: &Element, device: devices::Device<'_>, wanted: &Wanted<'_>) -
 }
 
 /// Whether a device has a static list of nodes that lacks `target`.
-pub(super) fn is_for_other_nodes(params: &Params, target: &str) -> bool {
+pub fn is_for_other_nodes(params: &Params, target: &str) -> bool {
     host_check(params, None) == HostCheck::StaticList && !is_static_host(params, target)
 }
 

@@ -136,6 +136,12 @@ impl Job {
         self.has_started() && self.action != "on" && !self.is_powering_on()
     }
 
+    /// A partition without quorum fences no node outside it.
+    fn is_permitted(&self, cx: &Context) -> bool {
+        let is_outside = cx.node_named(&self.target).is_some_and(|node| !cx.is_member(node));
+        cx.has_quorum() || cx.ignores_quorum() || !is_outside || self.action == "on"
+    }
+
     pub(super) fn wake_at(&self) -> Option<Duration> {
         match self.state {
             State::Waiting(at) | State::Running(at) => Some(at),
@@ -378,6 +384,7 @@ impl Runner<'_> {
         }
         // DRBD and the lock manager need the node fenced even if it is back. A node that is lost again needs it, too.
         if outcome.message == CANCELED
+            && job.is_permitted(self.cx)
             && !(job.askers.is_empty() && self.orders.has_rejoined(self.cx, id))
         {
             return self.start_over(id);
@@ -444,7 +451,11 @@ impl Runner<'_> {
             return self.step_done(id);
         }
         if self.orders.has_rejoined(self.cx, id) {
-            return self.abandon(id, &error);
+            let reason = format!("{error}; {} has rejoined and is not fenced again", job.target);
+            return self.abandon(id, reason);
+        }
+        if !job.is_permitted(self.cx) {
+            return self.abandon(id, format!("{error}; this partition has lost quorum"));
         }
         job.errors.push(error);
         let executors = job.step().map_or(0, |step| step.device.executors.len());
@@ -456,12 +467,11 @@ impl Runner<'_> {
         self.move_to(id, next);
     }
 
-    /// Drops a job whose device has failed and whose target is back. The next plan decides whether it is still needed.
-    fn abandon(&mut self, id: u64, error: &str) {
+    /// Drops a job whose device has failed. The next plan decides whether it is still needed.
+    fn abandon(&mut self, id: u64, reason: String) {
         let Some(at) = self.jobs.iter().position(|job| job.id == id) else { return };
         let Job { target, action, askers, .. } = self.jobs.remove(at);
         self.orders.remove_own(self.cx, id);
-        let reason = format!("{error}; {target} has rejoined and is not fenced again");
         self.out.log_failure("fencing", &target, "", reason.clone());
         askers.into_iter().for_each(|asker| answer(asker, false, reason.clone(), self.out));
         self.out.changed(Change::FencingAbandoned { target, action, reason });

@@ -135,7 +135,7 @@ impl Fencing {
 
     /// `view` is about to be installed.
     pub fn begin_view(&mut self, cx: &Context, view: &View, out: &mut Outbox) {
-        for job in self.orders.cancelable(cx, &view.joined) {
+        for job in self.orders.cancelable(cx, view) {
             out.push(Effect::CancelFence(job));
         }
         self.orders.note_joined(cx, &view.joined);
@@ -341,12 +341,16 @@ impl Fencing {
     pub fn on_device_result(
         &self,
         cx: &Context,
+        watchdogs: &Watchdogs,
         job: u64,
         device: String,
         verdict: FenceVerdict,
         out: &mut Outbox,
     ) {
         let doubt = self.orders.doubt_watchdog(cx, job).filter(|_| device == WATCHDOG);
+        let is_unread = verdict == FenceVerdict::Done
+            && self.orders.sbd_target(job).is_some_and(|node| watchdogs.ignores_sbd(cx, node));
+        let doubt = doubt.or(is_unread.then_some("the target does not watch its SBD slot"));
         let verdict = doubt.map_or(verdict, |why| FenceVerdict::Failed(why.into()));
         let (success, not_mine) = (verdict == FenceVerdict::Done, verdict == FenceVerdict::NotMine);
         let message = match verdict {

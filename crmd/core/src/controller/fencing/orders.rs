@@ -3,7 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crm_messaging::group::NodeId;
+use crm_core::devices::is_sbd;
+use crm_messaging::group::{NodeId, View};
 use crm_messaging::proto::peer::{FenceOrder, FenceOutcome};
 
 use super::{SCHEDULER, WATCHDOG, same_purpose};
@@ -20,6 +21,8 @@ pub(super) struct Order {
     pub(super) device: String,
     pub(super) executor: String,
     pub(super) client: String,
+    /// The device leaves a message on an sbd disk.
+    is_sbd: bool,
     /// No further device has to succeed.
     is_last: bool,
     has_succeeded: bool,
@@ -52,6 +55,7 @@ impl Orders {
             device: order.device.clone(),
             executor: cx.name_of(NodeId(order.executor)),
             client: order.client.clone(),
+            is_sbd: order.agent.as_ref().is_some_and(|agent| is_sbd(&agent.kind)),
             is_last: order.last,
             has_succeeded: false,
             has_failed: false,
@@ -86,15 +90,19 @@ impl Orders {
         is_orphaned
     }
 
-    /// The jobs for which this member runs a device only because one of these nodes was lost.
-    pub(super) fn cancelable(&self, cx: &Context, joined: &BTreeSet<NodeId>) -> Vec<u64> {
+    /// The jobs whose device this member should no longer run in a new view: the lost target is back, or it is outside
+    /// and may now be the one with quorum.
+    pub(super) fn cancelable(&self, cx: &Context, view: &View) -> Vec<u64> {
         let is_cancelable = |order: &Order| {
-            order.client == SCHEDULER
+            let Some(target) = cx.node_named(&order.target) else { return false };
+            let is_back =
+                order.client == SCHEDULER && !order.was_member && view.joined.contains(&target);
+            let is_forbidden =
+                !view.quorate && !cx.ignores_quorum() && !view.members.contains(&target);
+            (is_back || is_forbidden)
                 && order.action != "on"
                 && order.device != WATCHDOG
-                && !order.was_member
                 && order.executor == cx.local_name()
-                && cx.node_named(&order.target).is_some_and(|node| joined.contains(&node))
         };
         self.0.iter().filter(|(_, order)| is_cancelable(order)).map(|((_, job), _)| *job).collect()
     }
@@ -186,6 +194,12 @@ impl Orders {
     pub(super) fn has_rejoined(&self, cx: &Context, job: u64) -> bool {
         self.own(cx, job)
             .is_some_and(|order| order.has_returned && cx.is_member_named(&order.target))
+    }
+
+    /// The node that a job fences through an sbd disk.
+    pub(super) fn sbd_target(&self, job: u64) -> Option<&str> {
+        let mut orders = self.0.iter().filter(|((_, id), _)| *id == job).map(|(_, order)| order);
+        orders.find(|order| order.is_sbd && order.action != "on").map(|order| order.target.as_str())
     }
 
     /// Why a node may not have been reset although its watchdog was waited for; none if it has been.

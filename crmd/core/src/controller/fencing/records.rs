@@ -1,7 +1,7 @@
 //! The record of a fencing (`Fenced`), and what every member writes into the status for it.
 
 use crm_core::cib::{Element, fencing};
-use crm_core::devices::Devices;
+use crm_core::devices::{Devices, is_sbd};
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::{Fenced, Forget};
 
@@ -130,7 +130,7 @@ fn write_remote(cx: &mut StatusWriter<'_>, fenced: &Fenced) -> Recorded {
 /// Whether a node may still be running after this device has reported it fenced. sbd and watchdogs rely on the node to
 /// reset itself, and a daemon that stops cleanly disarms the watchdog.
 fn may_outlive_fencing(cx: &Context, node: NodeId, device: &str) -> bool {
-    let is_self_fencing = |kind: &str| kind.ends_with("sbd") || kind.ends_with(WATCHDOG);
+    let is_self_fencing = |kind: &str| is_sbd(kind) || kind.ends_with(WATCHDOG);
     !status::is_expected(cx.document(), node)
         && (device == WATCHDOG
             || Devices::new(cx.document(), cx.moment())

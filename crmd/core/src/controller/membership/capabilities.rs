@@ -36,6 +36,7 @@ struct Peer {
     level: u32,
     has_eras: bool,
     merges_commits: bool,
+    tie_breaker: String,
     /// It has been in every view since its `Hello`.
     is_present: bool,
 }
@@ -76,6 +77,12 @@ impl Capabilities {
         self.peers.get(&node).is_some_and(|peer| peer.has_eras)
     }
 
+    /// The tie-breaker that each node has announced, including nodes that have departed since.
+    pub fn tie_breakers(&self) -> impl Iterator<Item = (NodeId, &str)> {
+        let all = self.peers.iter().map(|(node, peer)| (*node, peer.tie_breaker.as_str()));
+        all.filter(|(_, tie_breaker)| !tie_breaker.is_empty())
+    }
+
     /// The members that cannot receive a state in parts.
     pub(super) fn without_parts(&self) -> BTreeSet<NodeId> {
         self.present().filter(|(_, peer)| peer.level < RELEASE_02).map(|(node, _)| *node).collect()
@@ -97,6 +104,7 @@ impl Capabilities {
             level: hello.feature_level,
             has_eras: hello.copy.is_some(),
             merges_commits: hello.merges,
+            tie_breaker: hello.tie_breaker.clone(),
             is_present: true,
         };
         self.peers = hellos.iter().map(|(&node, hello)| (node, peer(hello))).collect();

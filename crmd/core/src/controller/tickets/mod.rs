@@ -64,6 +64,10 @@ impl Tickets {
         if self.pending.len() >= MAX_PENDING {
             return out.refuse(client, Refusal::NotNow, "too many requests are waiting");
         }
+        if !cx.roster.newest().contains(cx.local()) {
+            let text = "this node has been removed from the cluster: change the ticket on a member";
+            return out.refuse(client, Refusal::NotNow, text);
+        }
         let request = out.next_request();
         let message = Message {
             request,

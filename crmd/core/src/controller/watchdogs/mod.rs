@@ -10,7 +10,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crm_core::devices::Devices;
+use crm_core::cib::Version;
+use crm_core::devices::{Devices, is_sbd};
 use crm_core::scalar::milliseconds;
 use crm_core::trouble::Kind as Trouble;
 use crm_messaging::group::{NodeId, RingId};
@@ -22,13 +23,16 @@ use super::attributes::private;
 use super::cib::remote_state;
 use super::context::Context;
 use super::fencing::WATCHDOG;
+use super::fencing::devices::is_for_other_nodes;
 use super::outbox::Outbox;
-use super::status::{self, property_is_on};
+use super::status::{self, Standing, property_is_on};
 
 /// The attribute with the timeout of a node's watchdog in seconds; 0 if it has none that works.
 const ARMED: &str = "#watchdog";
 /// The attribute of a node that lets its watchdog reset it when it is ordered to.
 const OBEYS: &str = "#watchdog-obeys";
+/// The attribute of a node that a fence message on an sbd disk would not reset.
+const IGNORES_SBD: &str = "#sbd-ignored";
 /// How long a node that has joined may take to publish its watchdog before it counts as having none.
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -71,6 +75,12 @@ pub struct Watchdogs {
     longest: Duration,
     /// This node lets its watchdog reset it.
     is_self_fencing: bool,
+    /// Whether the configuration of this version has an sbd device.
+    has_sbd_device: Option<(Version, bool)>,
+    /// Like `publishing`, for [`IGNORES_SBD`].
+    publishing_sbd: Option<(RingId, bool)>,
+    /// Nodes that ignored their sbd slot when they were last members.
+    ignoring_sbd: BTreeSet<NodeId>,
 }
 
 impl Watchdogs {
@@ -97,8 +107,18 @@ impl Watchdogs {
         self.own = watchdog;
     }
 
-    /// Remembers the published timeouts. A node's attributes end with its membership, and the next coordinator needs them.
+    /// Whether a fence message on an sbd disk is known not to reset a node.
+    pub fn ignores_sbd(&self, cx: &Context, name: &str) -> bool {
+        cx.node_named(name).is_some_and(|node| match cx.standing(node) {
+            Some(Standing::Member) => published(cx, node, IGNORES_SBD) == Some("1"),
+            _ => self.ignoring_sbd.contains(&node),
+        })
+    }
+
+    /// Remembers what nodes have published. Their attributes end with their membership, and the next coordinator needs them.
     pub fn note_timeouts(&mut self, cx: &Context) {
+        let ignoring = cx.nodes().iter().filter(|(_, name)| self.ignores_sbd(cx, name));
+        self.ignoring_sbd = ignoring.map(|(node, _)| *node).collect();
         let seconds = cx.nodes().keys().filter_map(|&node| published_timeout(cx, node)).max();
         let own = self.own.armed.unwrap_or_default();
         self.longest = self.longest.max(Duration::from_secs(seconds.unwrap_or_default())).max(own);
@@ -141,12 +161,11 @@ impl Watchdogs {
 
     /// Publishes the state of this node's watchdog, if the status does not have it.
     pub fn publish(&mut self, cx: &Context, out: &mut Outbox) {
-        let is_reported = self.own.armed.is_some() || !self.own.trouble.is_empty();
-        if !is_reported
-            || !cx.is_in_sync()
-            || !cx.has_quorum()
-            || !status::has_entry(cx.document(), cx.local())
-        {
+        if !cx.is_in_sync() || !cx.has_quorum() || !status::has_entry(cx.document(), cx.local()) {
+            return;
+        }
+        self.publish_sbd(cx, out);
+        if self.own.armed.is_none() && self.own.trouble.is_empty() {
             return;
         }
         let timeout = self.own.armed.map_or(0, |timeout| timeout.as_secs()).to_string();
@@ -158,13 +177,25 @@ impl Watchdogs {
         }
         self.publishing = publishing;
         for (name, value) in missing {
-            out.send(Body::Attribute(AttributeChange {
-                node: cx.local_name(),
-                name: name.into(),
-                value: Some(value.into()),
-                private: true,
-                ..AttributeChange::default()
-            }));
+            send_attribute(cx, name, value, out);
+        }
+    }
+
+    /// A slot outlasts the settings of its node, so a device cannot tell whether anything reads it.
+    fn publish_sbd(&mut self, cx: &Context, out: &mut Outbox) {
+        let version = cx.replica().version().configuration();
+        if self.has_sbd_device.is_none_or(|(known, _)| known != version) {
+            let devices = Devices::new(cx.document(), cx.moment());
+            self.has_sbd_device = Some((version, devices.iter().any(|d| is_sbd(d.kind()))));
+        }
+        if self.has_sbd_device != Some((version, true)) {
+            return;
+        }
+        let ignores = self.own.ignores_sbd;
+        let is_published = ignores == (published(cx, cx.local(), IGNORES_SBD) == Some("1"));
+        let publishing = (!is_published).then(|| (cx.ring(), ignores));
+        if std::mem::replace(&mut self.publishing_sbd, publishing) != publishing && !is_published {
+            send_attribute(cx, IGNORES_SBD, if ignores { "1" } else { "0" }, out);
         }
     }
 
@@ -198,6 +229,13 @@ impl Watchdogs {
         }
         if cx.is_two_node() && configured_timeout(cx.document()).is_some() {
             warnings.push(Trouble::IdleWatchdogs.text(&[]));
+        }
+        for name in cx.nodes().values().filter(|name| self.ignores_sbd(cx, name)) {
+            let devices = Devices::new(cx.document(), cx.moment());
+            let device = devices.iter().find(|device| {
+                is_sbd(device.kind()) && !is_for_other_nodes(&device.params(None), name)
+            });
+            warnings.extend(device.map(|device| Trouble::IgnoresSbd.text(&[name, device.id()])));
         }
         if are_wanted(cx) {
             let is_broken = |(node, _): &(&NodeId, &String)| {
@@ -260,6 +298,16 @@ pub fn configured_timeout(cib: &crm_core::cib::Element) -> Option<Duration> {
         return Some(Duration::ZERO);
     }
     milliseconds(text).map(Duration::from_millis).filter(|time| !time.is_zero())
+}
+
+fn send_attribute(cx: &Context, name: &str, value: &str, out: &mut Outbox) {
+    out.send(Body::Attribute(AttributeChange {
+        node: cx.local_name(),
+        name: name.into(),
+        value: Some(value.into()),
+        private: true,
+        ..AttributeChange::default()
+    }));
 }
 
 fn published<'a>(cx: &'a Context, node: NodeId, name: &str) -> Option<&'a str> {

@@ -6,7 +6,7 @@ const WANTED: &[(&str, &str)] = &[("stonith-watchdog-timeout", "8s")];
 #[test]
 fn a_lost_node_counts_as_reset_only_if_all_are_armed_and_after_twice_the_longest_timeout() {
     let (mut cx, mut watchdogs) = (context_after_loss(2, WANTED), Watchdogs::default());
-    let armed = Watchdog { armed: Some(Duration::from_secs(5)), trouble: String::new() };
+    let armed = Watchdog { armed: Some(Duration::from_secs(5)), ..Watchdog::default() };
     watchdogs.on_report(&cx, armed, &mut Outbox::default());
     watchdogs.note_timeouts(&cx);
     assert_eq!(watchdogs.reset_time(&cx, "n3"), None);

@@ -90,7 +90,7 @@ impl World {
     /// The guardian of every node has armed its watchdog.
     pub fn arm_watchdogs(&mut self, timeout: Duration) {
         for node in self.nodes.keys().copied().collect::<Vec<_>>() {
-            let watchdog = Watchdog { armed: Some(timeout), trouble: String::new() };
+            let watchdog = Watchdog { armed: Some(timeout), ..Watchdog::default() };
             self.feed(node, Input::Watchdog(watchdog));
         }
     }

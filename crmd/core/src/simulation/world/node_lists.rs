@@ -58,6 +58,11 @@ impl World {
         self.witness = witness::Witness::of(conf);
     }
 
+    /// Gives one node another cluster.conf, which its next daemon reads.
+    pub fn edit_conf(&mut self, node: NodeId, conf: ClusterConf) {
+        self.files.get_mut(&node).unwrap().conf = conf;
+    }
+
     /// The newest cluster.conf that counts on any machine.
     pub fn conf(&self) -> &ClusterConf {
         self.files.values().map(|files| &files.conf).max_by_key(|conf| conf.list).unwrap()

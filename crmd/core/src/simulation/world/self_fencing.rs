@@ -21,6 +21,8 @@ pub struct SelfFencing {
     pub watchdogs: bool,
     /// They share an sbd disk.
     pub sbd: bool,
+    /// Machines that have a slot, but no sbd settings.
+    pub unconfigured: BTreeSet<NodeId>,
     /// Machines that cannot reach it.
     pub no_disk: BTreeSet<NodeId>,
     /// Slots with a reset message.
@@ -104,6 +106,13 @@ impl World {
             self.self_fencing.feeders.remove(&node);
             return true;
         }
+        if self.self_fencing.unconfigured.contains(&node) {
+            if health.is_some() && self.self_fencing.told.insert(node) {
+                let watchdog = Watchdog { ignores_sbd: true, ..Watchdog::default() };
+                self.feed(node, Input::Watchdog(watchdog));
+            }
+            return true;
+        }
         let fencing = &mut self.self_fencing;
         let reads = fencing.sbd && !fencing.no_disk.contains(&node);
         let needed = health.is_some_and(|health| health.needs_watchdog(fencing.sbd));
@@ -140,7 +149,7 @@ impl World {
         if health.is_some() && !fencing.sbd && fencing.told.insert(node) {
             self.feed(
                 node,
-                Input::Watchdog(Watchdog { armed: Some(timeout), trouble: String::new() }),
+                Input::Watchdog(Watchdog { armed: Some(timeout), ..Watchdog::default() }),
             );
         }
         self.guardian(node).hurry(Some(timeout));

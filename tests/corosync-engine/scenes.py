@@ -53,6 +53,17 @@ def corosync_is_killed(c: Cluster) -> None:
 
 
 @scene()
+def the_daemon_crashes_and_is_restarted(c: Cluster) -> None:
+    c.form(2, TWO_NODE)
+    serve(c, DEVICE)
+    c.keep_powered('n1', 'n2')
+    c.keep_running('db', 'only the daemon has crashed')
+    c.given_done('n1', 'crm -y cluster crash_test --kill-crmd --force')
+    c.watch(5)
+    c.expect_online('n1', 'n2')
+
+
+@scene()
 def nothing_is_managed_without_fencing(c: Cluster) -> None:
     c.form(2, TWO_NODE)
     serve(c, DEVICE)

@@ -18,6 +18,9 @@ use crate::session::{Failure, Outcome, Session};
 /// It cannot be read.
 pub fn read_config() -> Result<String, Failure> {
     let path = paths::cluster_conf();
+    if paths::is_remote_node() && !path.exists() {
+        return Err("a remote node has no cluster.conf: run this command on a member".into());
+    }
     crm_tools::files::read_cluster_conf(&path)
         .map_err(|e| format!("could not open {}: {e}", path.display()).into())
 }

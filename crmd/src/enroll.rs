@@ -6,6 +6,7 @@ use std::time::Duration;
 use crm_api::proto::commit_request::Change;
 use crm_api::proto::{CommitRequest, SecretUpdate, Version};
 use crm_core::cib::Element;
+use crm_core::cib::remote::awaited::connection;
 use crm_lrm::secrets::REFERENCE;
 use crm_messaging::door::{Door, DoorError};
 use crm_remoted::enrollment::{self, DEFAULT_PORT, FINGERPRINT, IDENTITY, check_name};
@@ -162,9 +163,11 @@ fn with_node(cib: &Element, request: &enrollment::Request) -> Result<Element, St
         _ => is_name(element.id()),
     };
     if configuration.descendants().any(is_taken) {
+        let removal = connection(cib, name)
+            .map(|_| format!(", or remove that remote node first with 'crm cluster remove {name}'"))
+            .unwrap_or_default();
         return Err(format!(
-            "the cluster already has a node or resource named {name}: specify another name with name=, or remove that \
-             node first with 'crm cluster remove {name}'"
+            "the cluster already has a node or resource named {name}: specify another name with name={removal}"
         ));
     }
     let port = (*port != u32::from(DEFAULT_PORT)).then(|| port.to_string());
@@ -231,6 +234,7 @@ mod tests {
         for name in ["n1", "N1", "vm", "g1", "R1"] {
             assert!(join(&cib, name).unwrap_err().contains("already has"), "{name}");
         }
+        assert!(!join(&cib, "n1").unwrap_err().contains("remove"));
         let joined = join(&cib, "r1").unwrap();
         assert_eq!(joined.child("resources").unwrap().children().count(), 2);
         assert!(join(&Element::new("cib").with_child(joined), "r1").is_err());

@@ -1,14 +1,24 @@
 //! Remote and guest nodes: hosts outside the ring, which a member controls over a connection.
 
+pub mod awaited;
+
 use super::Element;
 use crate::scalar::is_true;
 
 /// The meta attribute that makes a virtual machine a guest node.
 const GUEST: &str = "remote-node";
 
-fn names_connection(agent: &Element) -> bool {
-    let is = |name, value: &str| agent.attr(name).is_some_and(|v| v.eq_ignore_ascii_case(value));
-    is("type", "remote") && is("class", "ocf") && is("provider", "pacemaker")
+/// Whether an agent is `ocf:pacemaker:remote`, which stands for a connection and is never run.
+pub fn is_connection_agent(class: &str, provider: &str, kind: &str) -> bool {
+    kind.eq_ignore_ascii_case("remote")
+        && class.eq_ignore_ascii_case("ocf")
+        && provider.eq_ignore_ascii_case("pacemaker")
+}
+
+/// Whether a primitive, a template or a resource's history names that agent.
+pub fn names_connection(agent: &Element) -> bool {
+    let part = |name| agent.attr(name).unwrap_or_default();
+    is_connection_agent(part("class"), part("provider"), part("type"))
 }
 
 /// Whether a resource is nothing without a remote node: a connection, or a bundle with a resource inside.
@@ -126,6 +136,14 @@ pub fn add_entry(configuration: &mut Element, name: &str) {
         entries
             .push(Element::new("node").with("type", "remote").with("id", name).with("uname", name));
     }
+}
+
+/// Adds a meta attribute to a resource in the scheduler's input.
+pub fn imply_meta(resource: &mut Element, name: &str, value: &str) {
+    let id = format!("{}-implied-{name}", resource.id().unwrap_or_default());
+    let pair = Element::new("nvpair").with("id", format!("{id}-value"));
+    let pair = pair.with("name", name).with("value", value);
+    resource.push(Element::new("meta_attributes").with("id", id).with_child(pair));
 }
 
 fn remove_from(parent: &mut Element, resources: &Element) {

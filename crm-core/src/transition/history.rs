@@ -4,6 +4,7 @@
 //! behind what would then stand in the CIB (O-30 to O-37, O-56).
 
 use crate::cib::Element;
+use crate::cib::remote::names_connection;
 use crate::scheduler::model::Release;
 
 use super::graph::AgentRef;
@@ -168,8 +169,7 @@ impl<'a> StatusEditor<'a> {
             pair.and_then(|pair| pair.attr("value")).map(String::from)
         };
         for primitive in section(["configuration", "resources"], "primitive") {
-            let agent = ["class", "provider", "type"].map(|part| primitive.attr(part));
-            if agent == [Some("ocf"), Some("pacemaker"), Some("remote")] && is_it(primitive.id()) {
+            if names_connection(primitive) && is_it(primitive.id()) {
                 return primitive.id().map(String::from);
             }
             if let Some(guest) = guest_of(primitive) {

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crm_core::cib::Element;
+use crm_core::cib::remote::names_connection;
 use crm_core::redact::is_secret_name;
 use crm_shell::places::Places;
 
@@ -70,9 +71,7 @@ fn refuse_unsupported(production: &Production) -> Result {
     for element in production.section("resources") {
         let kind = if element.name() == "bundle" {
             "a bundle"
-        } else if (element.attr("provider"), element.attr("type"))
-            == (Some("pacemaker"), Some("remote"))
-        {
+        } else if names_connection(element) {
             "a remote node"
         } else if value(element, "meta_attributes", "remote-node").is_some() {
             "a guest node"

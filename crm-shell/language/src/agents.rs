@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
+use crm_core::cib::remote::is_connection_agent;
 use crm_lrm::agents::{Agent, Interface};
 use crm_lrm::calls::Surroundings;
 use crm_lrm::metadata::{self, MetadataError};
@@ -186,6 +187,9 @@ impl Installed {
     }
 
     fn load(&self, name: &AgentName) -> Result<Metadata, String> {
+        if let Some(document) = built_in_document(name) {
+            return Metadata::parse(document);
+        }
         let agent = self.catalog.resolve(name).map_err(|error| error.to_string())?;
         let ask = |word: &str| self.ask(&agent, name, &[word], "");
         match agent.interface {
@@ -210,6 +214,9 @@ impl Installed {
 
     /// The document in which an agent describes itself, if it has one.
     pub fn description(&self, name: &AgentName) -> Option<String> {
+        if let Some(document) = built_in_document(name) {
+            return Some(document.into());
+        }
         let agent = self.catalog.resolve(name).ok()?;
         if agent.interface == Interface::StonithExternal {
             let info = |what| self.ask(&agent, name, &[what], "");
@@ -259,6 +266,12 @@ impl Installed {
     }
 }
 
+/// The daemon implements the connection to a remote node itself, so an installed agent of that name does not describe it.
+fn built_in_document(name: &AgentName) -> Option<&'static str> {
+    is_connection_agent(&name.class, name.provider.as_deref()?, &name.kind)
+        .then_some(include_str!("remote-connection.xml"))
+}
+
 /// Lets agents run in a runtime of their own; the shell has none.
 ///
 /// # Errors
@@ -302,6 +315,9 @@ impl Agents for Installed {
 
     fn list(&mut self, class: &str, provider: Option<&str>) -> Vec<String> {
         let mut all = self.catalog.types(class, provider);
+        if (class, provider) == ("ocf", Some("pacemaker")) {
+            all.insert("remote".into());
+        }
         if matches!(class, "systemd" | "service") {
             let entries = UNITS.iter().flat_map(|d| std::fs::read_dir(d).into_iter().flatten());
             let names = entries.flatten().filter_map(|e| e.file_name().into_string().ok());
@@ -420,6 +436,17 @@ pub mod fake {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_remote_connection_is_described_whatever_is_installed() {
+        let paths = AgentPaths { ocf: Vec::new(), ..AgentPaths::default() };
+        for mut agents in [Installed::new(&[]), Installed::new(&[]).with_paths(paths)] {
+            let found = agents.metadata("ocf", Some("pacemaker"), "remote").unwrap();
+            assert!(found.problems.is_empty(), "{:?}", found.problems);
+            assert!(found.parameter("fingerprint").is_some() && found.parameter("addr").is_some());
+            assert!(agents.list("ocf", Some("pacemaker")).contains(&"remote".to_string()));
+        }
+    }
 
     #[test]
     fn descriptions_are_read() {

@@ -271,7 +271,7 @@ pub const PROPERTIES: &[Property] = &[
         "remote-failure-timeout",
         Kind::Time,
         "3s",
-        "how long a remote or guest node may be silent before it counts as failed",
+        "how long a remote or guest node may be silent before it counts as failed (300ms to 24h)",
     ),
     p(
         "remove-after-stop",

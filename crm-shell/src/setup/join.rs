@@ -240,9 +240,7 @@ pub fn remove(session: &mut Session, call: &Call<'_>) -> Outcome {
     let conf = conf_file::read_nodes()?;
     let kept: Vec<NodeConf> = conf.nodes.iter().filter(|n| n.name != *name).cloned().collect();
     if kept.len() == conf.nodes.len() {
-        return Err(Message::error(format!("node {name} not found in cluster.conf"))
-            .at(call.place(0))
-            .into());
+        return Err(remote::unknown_node(session, &conf, name).at(call.place(0)).into());
     }
     let state = session.access.state(None)?;
     if state.local_node == *name {

@@ -9,13 +9,17 @@ use std::time::{Duration, Instant};
 
 use crm_api::proto::{CleanupRequest, SecretUpdate};
 use crm_core::cib::Element;
+use crm_core::cib::remote::{self, names_connection};
 use crm_core::scalar::is_true;
 use crm_language::message::Message;
+use crm_language::vocabulary::nearest;
+use crm_messaging::config::ClusterConf;
 use crm_messaging::door::{Door, DoorError};
 use crm_remoted::enrollment::{self, Enrollment, FINGERPRINT, IDENTITY, Reply, Request};
 use crm_remoted::instance;
 use crm_remoted::pinned::{Identity, parse_fingerprint};
 use crm_tools::access::socket_path;
+use crm_tools::problems::{self, Code};
 use crm_tools::{files, paths};
 use nix::sys::signal::{Signal, kill};
 use prost::Message as _;
@@ -35,7 +39,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 
 /// Whether this machine has joined a cluster as a remote node.
 pub fn is_joined() -> bool {
-    enrollment::conf_path().exists()
+    paths::is_remote_node()
 }
 
 /// Refuses a machine that is a remote node already. With `-F`, a joined one may join again.
@@ -108,6 +112,12 @@ pub(super) fn join(
     })? {
         let text = format!("{name} is configured, but no member has connected yet");
         return Err(Message::error(text).help(format!("run 'crm why {name}' on a member")).into());
+    }
+    // The node has joined even if its problems cannot be listed.
+    for problem in problems::ask(&mut *session.access).unwrap_or_default() {
+        if problem.code == Code::NodeNotFenceable && problem.subject.as_ref() == Some(name) {
+            session.warn(format!("{}; {}", problem.text, problem.help));
+        }
     }
     Ok(())
 }
@@ -224,10 +234,24 @@ fn wait(
 
 /// The connection resource of a remote node.
 pub(super) fn connection<'a>(cib: &'a Element, name: &str) -> Option<&'a Element> {
-    cib.at(&["configuration", "resources"])?.descendants().find(|resource| {
-        let agent = ["class", "provider", "type"].map(|part| resource.attr(part));
-        resource.id() == Some(name) && agent == [Some("ocf"), Some("pacemaker"), Some("remote")]
-    })
+    cib.at(&["configuration", "resources"])?
+        .descendants()
+        .find(|resource| resource.id() == Some(name) && names_connection(resource))
+}
+
+/// The error for a name that is neither a member's nor a remote node's.
+pub(super) fn unknown_node(session: &mut Session, conf: &ClusterConf, name: &str) -> Message {
+    let cib = session.access.cib().ok();
+    let configuration = cib.as_ref().and_then(|cib| cib.child("configuration"));
+    let mut remote = configuration.map(remote::nodes).unwrap_or_default();
+    remote.retain(|node| node.kind == remote::Kind::Remote);
+    let among = if remote.is_empty() { "" } else { " or among the remote nodes" };
+    let error = Message::error(format!("node {name} not found in cluster.conf{among}"));
+    let members = conf.nodes.iter().map(|node| node.name.as_str());
+    match nearest(name, members.chain(remote.iter().map(|node| node.name.as_str()))) {
+        Some(near) => error.help(format!("did you mean '{near}'?")),
+        None => error,
+    }
 }
 
 /// `cluster remove` of a remote node. With `-F` its resources are not stopped first.

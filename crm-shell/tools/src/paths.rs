@@ -7,6 +7,11 @@ pub fn cluster_conf() -> PathBuf {
     std::env::var_os("CRM_CONFIG").map_or_else(|| "/etc/crm/cluster.conf".into(), PathBuf::from)
 }
 
+/// Whether this machine has joined a cluster as a remote node.
+pub fn is_remote_node() -> bool {
+    cluster_conf().with_file_name("remote.conf").exists()
+}
+
 /// Where the key is that the nodes share.
 pub fn authkey() -> PathBuf {
     std::env::var_os("CRM_AUTHKEY").map_or_else(|| "/etc/crm/authkey".into(), PathBuf::from)

@@ -53,6 +53,11 @@ pub fn life_cycle(stage: &Stage) -> Result<(), Failed> {
     stage.lab.set_cut(HOST, false)?;
     runs_on(stage, "s", HOST)?;
 
+    // A failure from which the node has recovered does not make it look offline in maintenance.
+    let status = stage.sh("m1", "crm maintenance on && crm status; crm maintenance off")?;
+    assert!(status.contains("maintenance") && !status.contains("r1 is offline"), "{status}");
+    runs_on(stage, "s", HOST)?;
+
     is_revoked(stage)
 }
 
@@ -85,6 +90,10 @@ fn has_few_rights(stage: &Stage) -> Result<(), Failed> {
     let cib = stage.sh(HOST, "crm cibadmin --query")?;
     assert!(cib.contains("counted") && !cib.contains("hush"), "{cib}");
     let stop = "crm resource stop s";
+    for command in [stop, "crm cluster token"] {
+        has(&stage.sh(HOST, &format!("! {command} 2>&1"))?, "command on a member")?;
+    }
+    has(&stage.sh("m1", "! crm cluster remove r11 2>&1")?, "did you mean 'r1'?")?;
     let orders =
         ["crm cluster run true", "crm -F node fence m2", "crm cluster diff /etc/hosts m1 m2"];
     for command in [stop, "crm attrd_updater -N m1 -n link -U down"].iter().chain(&orders) {
@@ -112,6 +121,7 @@ fn is_revoked(stage: &Stage) -> Result<(), Failed> {
     has(&stage.sh("m2", "crm cluster remove r1 2>&1")?, "its certificate is revoked")?;
     runs_on(stage, "s", "m1")?;
     stage.sh(HOST, "! test -e /run/counted && ! crm cibadmin --query")?;
+    has(&stage.sh(HOST, "! crm status 2>&1")?, "no member is connected")?;
     assert!(!stage.sh("m1", "crm crm_mon -1")?.contains(HOST));
     stage.until("no member can connect to the host any more", || members_with_key() == 0)?;
 

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use crm_core::cib::Element;
+use crm_core::cib::remote::names_connection;
 use crm_core::rules::flaws;
 use crm_core::scalar::milliseconds;
 
@@ -115,7 +116,7 @@ fn primitive(context: &mut Context<'_>, object: &Object<'_>) -> Vec<Finding> {
     let kind = resolved.attr("type").unwrap_or_default().to_string();
     let provider = resolved.attr("provider").map(str::to_string);
     let Some(metadata) = context.agents.metadata(&class, provider.as_deref(), &kind) else {
-        if !is_connection(&resolved) {
+        if !names_connection(&resolved) {
             out.push(no_agent(context, object.id, &class, provider.as_deref(), &kind));
         }
         return out;
@@ -138,12 +139,6 @@ fn misspelled_op_attributes(object: &Object<'_>, out: &mut Vec<Finding>) {
             out.push(Finding::error(text).about_operation(at, key));
         }
     }
-}
-
-/// The daemon implements the connection to a remote node itself, so its agent need not be installed.
-fn is_connection(primitive: &Element) -> bool {
-    ["class", "provider", "type"].map(|name| primitive.attr(name))
-        == [Some("ocf"), Some("pacemaker"), Some("remote")]
 }
 
 fn no_agent(
@@ -215,9 +210,7 @@ fn parameters(
         }
     }
     for name in names {
-        // The metadata of a connection is Pacemaker's, which lacks what `cluster join --remote` writes.
-        let is_certificate = matches!(name, "fingerprint" | "identity") && is_connection(resolved);
-        if metadata.parameter(name).is_some() || is_common(class, name) || is_certificate {
+        if metadata.parameter(name).is_some() || is_common(class, name) {
             continue;
         }
         let near = nearest(name, metadata.parameters.iter().map(|p| p.name.as_str()));

@@ -14,6 +14,7 @@ mod tests;
 
 use std::sync::Arc;
 
+use crm_core::cib::remote::names_connection;
 use crm_core::cib::{Child, Element, UpgradeError, upgrade_fully};
 use crm_core::rules::Moment;
 use crm_core::scheduler::model::names_of;
@@ -196,10 +197,7 @@ impl Configuration {
     pub fn remote_connections<'n>(&self, names: impl IntoIterator<Item = &'n str>) -> Vec<&'n str> {
         let is_remote = |name: &&str| {
             let found = self.find_resource(name).filter(|o| o.kind == Kind::Primitive);
-            found.and_then(|o| self.resolved(o.element)).is_some_and(|e| {
-                ["class", "provider", "type"].map(|n| e.attr(n))
-                    == [Some("ocf"), Some("pacemaker"), Some("remote")]
-            })
+            found.and_then(|o| self.resolved(o.element)).is_some_and(|e| names_connection(&e))
         };
         names.into_iter().filter(is_remote).collect()
     }

@@ -17,11 +17,23 @@ pub use file::FileAccess;
 pub(crate) use file::is_in_group;
 pub use live::LiveAccess;
 
+/// On a remote node the socket exists only while a member is connected.
+fn no_daemon(socket: &std::path::Path, reason: &str) -> String {
+    let cause = format!("{}: {reason}", socket.display());
+    if crate::paths::is_remote_node() {
+        return format!(
+            "no member is connected to this remote node ({cause}); 'crm cluster start' starts its daemon, and \
+             'crm status' on a member shows why it is offline"
+        );
+    }
+    format!("the cluster is not running on this node ({cause}); start it with 'crm cluster start'")
+}
+
 /// Why a request was not carried out. Unless a variant says otherwise, nothing was changed.
 #[derive(Debug, thiserror::Error)]
 pub enum AccessError {
     /// There is no daemon to talk to.
-    #[error("the cluster is not running on this node ({}: {reason}); start it with 'crm cluster start'", socket.display())]
+    #[error("{}", no_daemon(socket, reason))]
     NoDaemon {
         /// The socket that was tried.
         socket: PathBuf,

@@ -16,7 +16,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use crm_core::cib::attributes::{AttributeChange, set_attribute};
 use crm_core::cib::planning::{forget_devices_of_stopped_nodes, override_property};
-use crm_core::cib::remote::remove_remote_nodes;
+use crm_core::cib::remote::{awaited, remove_remote_nodes};
 use crm_core::cib::{Element, upgrade};
 use crm_core::rules::Moment;
 use crm_core::scheduler::model::Cluster;
@@ -100,7 +100,17 @@ impl Assessment {
         let moment = Moment { epoch: now, offset: 0 };
         let input = Input { record: true, show_scores: false, ..Input::new(&planned, moment) };
         let cluster = Arc::new(scheduler::status(&input));
-        let schedule = scheduler::decide(Arc::clone(&cluster), &input);
+        // Like the daemon's plan, this one does not count on remote nodes that have yet to answer.
+        let mut reduced = planned.clone();
+        let schedule = if awaited::keep_stopped(&mut reduced) {
+            scheduler::schedule(&Input {
+                record: true,
+                show_scores: false,
+                ..Input::new(&reduced, moment)
+            })
+        } else {
+            scheduler::decide(Arc::clone(&cluster), &input)
+        };
         let quorate = match daemon.and_then(Daemon::state) {
             Some(state) => Some(state.quorate),
             None => cib.attr("have-quorum").map(|quorum| matches!(quorum, "1" | "true")),
@@ -145,7 +155,7 @@ impl Assessment {
 
 /// The document with the adjustments that the coordinator makes before it plans.
 fn as_planned(cib: &Element, daemon: &Daemon) -> Element {
-    let mut planned = cib.clone();
+    let mut reduced = planned.clone();
     forget_devices_of_stopped_nodes(&mut planned);
     if daemon.manages_nothing() {
         override_property(&mut planned, "unfenced", "maintenance-mode", "true");

@@ -78,6 +78,15 @@ pub(super) fn awaits_guest(cluster: &Cluster, rsc: RscIx) -> bool {
     container.is_some_and(|container| cluster[container].active_on.is_empty())
 }
 
+/// Whether a resource is the connection to a remote node that is offline. The node's own problem covers that.
+pub(super) fn connects_offline_node(cluster: &Cluster, rsc: RscIx) -> bool {
+    cluster.node_named(&cluster[rsc].id).is_some_and(|node| {
+        cluster[node].connection == Some(rsc)
+            && cluster.guest_container(node).is_none()
+            && !cluster[node].online
+    })
+}
+
 /// The problem of a node that is offline, unless its connection is disabled or its guest does not run.
 pub(super) fn offline(cluster: &Cluster, node: NodeIx) -> Option<Problem> {
     let is_expected = |rsc: RscIx| {
@@ -87,6 +96,7 @@ pub(super) fn offline(cluster: &Cluster, node: NodeIx) -> Option<Problem> {
         return None;
     }
     let name = &*cluster[node].name;
+    let fenced = if cluster[node].remote_was_fenced { "; it has been fenced" } else { "" };
     let (text, help) = match Attachment::of(cluster, node)?.failure {
         Some(reason) => (
             format!("{name} is offline: {reason}"),
@@ -99,5 +109,37 @@ pub(super) fn offline(cluster: &Cluster, node: NodeIx) -> Option<Problem> {
             format!("'crm why {name}' has the details"),
         ),
     };
-    Some(Problem::new(Code::NodeOffline, name, text, help))
+    Some(Problem::new(Code::NodeOffline, name, text + fenced, help))
+}
+
+#[cfg(test)]
+mod tests {
+    use crm_core::cib::parse;
+
+    use super::super::Assessment;
+
+    #[test]
+    fn a_fenced_node_is_reported_once_and_no_start_is_promised_on_it() {
+        let cib = parse(
+            "<cib validate-with='pacemaker-3.9' have-quorum='1' dc-uuid='1'><configuration><crm_config/>\
+             <nodes><node id='1' uname='n1'/></nodes><resources>\
+             <primitive id='r1' class='ocf' provider='pacemaker' type='remote'/>\
+             <primitive id='web' class='ocf' provider='heartbeat' type='Dummy'/>\
+             <primitive id='power' class='stonith' type='fence_x'/></resources><constraints>\
+             <rsc_location id='l' rsc='web' node='r1' score='1' resource-discovery='exclusive'/>\
+             </constraints></configuration><status>\
+             <node_state id='1' uname='n1' in_ccm='true' crmd='online' join='member' expected='member'/>\
+             <node_state id='r1' uname='r1' remote_node='true' in_ccm='false' node_fenced='9' awaited='true'/>\
+             </status></cib>",
+        )
+        .unwrap();
+        let problems = Assessment::new(&cib, None, 10).problems;
+        let about = |name: &str| -> Vec<&str> {
+            let own = problems.iter().filter(|problem| problem.subject.as_deref() == Some(name));
+            own.map(|problem| &*problem.text).collect()
+        };
+        let offline = "r1 is offline: its remote connection is not running; it has been fenced";
+        assert_eq!(about("r1"), [offline]);
+        assert!(about("web")[0].starts_with("web does not run"), "{problems:?}");
+    }
 }

@@ -7,7 +7,7 @@ use crm_core::scalar::is_true;
 use crm_core::scheduler::model::{Cause, NodeIx, Role, RscIx, Task, View as _};
 use crm_core::transition::OpKey;
 
-use super::remote::awaits_guest;
+use super::remote::{awaits_guest, connects_offline_node};
 use super::{Assessment, Code, Daemon, Problem};
 use crate::render::names::node_list;
 use crate::render::report::{Style, write_text};
@@ -141,6 +141,9 @@ impl Service<'_> {
             };
             let is_missed = self.leaves.iter().any(|&leaf| is_enabled(it, leaf));
             return is_missed.then(|| self.explained(Code::ResourceUnmanaged, text));
+        }
+        if connects_offline_node(cluster, wanted[0]) {
+            return None;
         }
         let problem = self.down(&wanted, probes.get(name));
         // The daemon also uses a device that is not started.

@@ -260,7 +260,8 @@ fn is_pending(resource: &Element, id: &str) -> bool {
     resource.children().any(|op| op.id() == Some(id) && op.attr("op-status") == Some("-1"))
 }
 
-fn is_last_failure(op: &Element) -> bool {
+/// Whether this entry keeps the most recent failure of its resource.
+pub fn is_last_failure(op: &Element) -> bool {
     op.id().is_some_and(|id| id.ends_with("_last_failure_0"))
 }
 

@@ -1,9 +1,12 @@
 //! The `node_state` of remote and guest nodes. Its ID is the node's name, which is also the ID of its connection.
 
-use std::collections::BTreeMap;
 use std::fmt;
 
 use crm_core::cib::Element;
+pub use crm_core::cib::remote::awaited::{
+    AWAITED, connection, has_reconnect_interval, probe_parameters,
+};
+use crm_core::cib::remote::is_connection_agent;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::{Agent, Result as OpResult};
 
@@ -19,8 +22,6 @@ const PHASE: &str = "connection_state";
 pub const CONNECTED_AT: &str = "connected_at";
 /// The resource that runs a guest.
 pub const CONTAINER: &str = "container";
-/// The node is known to be unreachable, so its connection is not started until it answers a probe.
-pub const AWAITED: &str = "awaited";
 /// The value of `stonith-watchdog-timeout` that the node has accepted.
 pub const WATCHDOG: &str = "watchdog_timeout";
 
@@ -152,43 +153,7 @@ pub fn is_accounted_for(cib: &Element, name: &str) -> bool {
 
 /// Whether an agent is `ocf:pacemaker:remote`, which stands for a connection and is never run.
 pub fn is_connection(agent: Option<&Agent>) -> bool {
-    agent.is_some_and(|agent| names_connection(&agent.class, &agent.provider, &agent.kind))
-}
-
-/// The same, for the parts of its name.
-pub fn names_connection(class: &str, provider: &str, kind: &str) -> bool {
-    kind.eq_ignore_ascii_case("remote")
-        && class.eq_ignore_ascii_case("ocf")
-        && provider.eq_ignore_ascii_case("pacemaker")
-}
-
-/// The `<primitive>` of a remote node's connection.
-pub fn connection<'a>(cib: &'a Element, name: &str) -> Option<&'a Element> {
-    let mut primitives = cib.at(&["configuration", "resources"])?.children_named("primitive");
-    let found = primitives.find(|primitive| primitive.id() == Some(name))?;
-    let part = |name| found.attr(name).unwrap_or_default();
-    names_connection(part("class"), part("provider"), part("type")).then_some(found)
-}
-
-/// The parameters with which members probe an offline node. There are none, and the scheduler alone decides when to
-/// try again, if the connection has a `reconnect_interval` or its parameters depend on rules or references.
-pub fn probe_parameters(cib: &Element, name: &str) -> Option<BTreeMap<String, String>> {
-    let mut parameters = BTreeMap::new();
-    for set in connection(cib, name)?.children_named("instance_attributes") {
-        if set.attr("id-ref").is_some() || set.attr("score").is_some() {
-            return None;
-        }
-        for pair in set.children() {
-            let (name, value) = (pair.attr("name")?, pair.attr("value")?);
-            parameters.entry(name.to_string()).or_insert_with(|| value.to_string());
-        }
-    }
-    (!has_reconnect_interval(&parameters)).then_some(parameters)
-}
-
-pub fn has_reconnect_interval(parameters: &BTreeMap<String, String>) -> bool {
-    let interval = parameters.get("reconnect_interval");
-    interval.is_some_and(|text| crm_core::scalar::milliseconds(text) != Some(0))
+    agent.is_some_and(|agent| is_connection_agent(&agent.class, &agent.provider, &agent.kind))
 }
 
 /// The members that have a history of a connection, with their names and that history.

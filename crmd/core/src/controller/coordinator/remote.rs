@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crm_core::cib::Element;
-use crm_core::cib::remote::remove_remote_nodes;
+use crm_core::cib::remote::{awaited, imply_meta, is_connection_agent, remove_remote_nodes};
 use crm_core::scalar::is_true;
 use crm_core::transition::{Action, ActionId, ActionKind, Graph, Presence};
 use crm_messaging::proto::peer::RemoteChange;
@@ -50,10 +50,8 @@ pub(super) fn adjust_input(
         if cx.holder_of(state).is_none() {
             assume_active(input, state);
         }
-        if state.is_awaited() && remote_state::probe_parameters(cib, name).is_some() {
-            keep_stopped(input, name);
-        }
     }
+    awaited::keep_stopped(input);
 }
 
 /// Makes `remote-allow-migrate` default to true for a guest that can migrate. Its connection would otherwise be stopped
@@ -80,15 +78,8 @@ fn migrate_connection(input: &mut Element, container: &str) {
             .and_then(|group| group.find_child_mut(is_guest)),
     };
     if let Some(guest) = guest {
-        add_meta(guest, NAME, "true");
+        imply_meta(guest, NAME, "true");
     }
-}
-
-fn add_meta(resource: &mut Element, name: &str, value: &str) {
-    let id = format!("{}-implied-{name}", resource.id().unwrap_or_default());
-    let pair = Element::new("nvpair").with("id", format!("{id}-value"));
-    let pair = pair.with("name", name).with("value", value);
-    resource.push(Element::new("meta_attributes").with("id", id).with_child(pair));
 }
 
 /// A pending stop or demotion has replaced the entry that showed its resource as active, and its result will not come.
@@ -112,18 +103,6 @@ fn assume_active(input: &mut Element, state: RemoteState<'_>) {
     }
 }
 
-fn keep_stopped(input: &mut Element, connection: &str) {
-    let resources = input.at_mut(&["configuration", "resources"]);
-    let Some(primitive) =
-        resources.and_then(|all| all.find_child_mut(|r| r.id() == Some(connection)))
-    else {
-        return;
-    };
-    let sets = primitive.children_mut().filter(|set| set.name() == "meta_attributes");
-    sets.for_each(|set| set.retain(|pair| pair.attr("name") != Some("target-role")));
-    add_meta(primitive, "target-role", "Stopped");
-}
-
 /// The remote or guest node on which an action takes place.
 pub(super) fn node_of<'a>(cx: &Context, action: &'a Action) -> Option<&'a str> {
     let node = action.node.as_ref()?;
@@ -138,7 +117,7 @@ pub(super) fn executor_of(action: &Action) -> Option<&str> {
 fn is_on_connection(action: &Action) -> bool {
     action.resource.as_ref().is_some_and(|resource| {
         let (agent, provider) = (&resource.agent, resource.agent.provider.as_deref());
-        remote_state::names_connection(&agent.class, provider.unwrap_or_default(), &agent.kind)
+        is_connection_agent(&agent.class, provider.unwrap_or_default(), &agent.kind)
     })
 }
 

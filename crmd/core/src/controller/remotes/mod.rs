@@ -9,6 +9,7 @@ mod probes;
 mod records;
 mod settings;
 
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -29,6 +30,7 @@ use super::replica::Chain;
 use super::status::Standing;
 use link::{Link, Stage, announce, command, done};
 pub use records::{on_change, on_fenced, release_forgotten};
+use settings::FailureTimeouts;
 
 /// The links of this member.
 #[derive(Debug, Default)]
@@ -301,7 +303,7 @@ impl Remotes {
                 {
                     let (stage, container) =
                         (Stage::Connecting(order.clone()), link.container.as_deref());
-                    link.target.dead_after = settings::failure_timeout(cx, node, container);
+                    link.target.dead_after = FailureTimeouts::new(cx).of(node, container);
                     link.target.watchdog = settings::watchdog(cx, node, container);
                     link.connect(stage, &mut self.last_link, out);
                 }
@@ -326,6 +328,7 @@ impl Remotes {
                 out.send(released(cx, node, "its holder has no link to it"));
             }
         }
+        let timeouts = LazyCell::new(|| FailureTimeouts::new(cx));
         for node in self.links.keys().cloned().collect::<Vec<_>>() {
             let Some(link) = self.links.get_mut(&node) else { continue };
             let state = states.get(node.as_str());
@@ -340,7 +343,7 @@ impl Remotes {
                 }
                 self.close(&node, out);
             } else if matches!(link.stage, Stage::Up) {
-                follow_settings(cx, link, out);
+                follow_settings(cx, &timeouts, link, out);
             }
         }
     }
@@ -371,11 +374,15 @@ fn on_connected(cx: &Context, link: &mut Link, uptime: Option<Duration>, out: &m
 }
 
 /// Passes changed settings to a link that is up.
-fn follow_settings(cx: &Context, link: &mut Link, out: &mut Outbox) {
+fn follow_settings(
+    cx: &Context,
+    timeouts: &FailureTimeouts<'_>,
+    link: &mut Link,
+    out: &mut Outbox,
+) {
     let (node, container) = (&link.target.node, link.container.as_deref());
     let migration = link.migrates_until.map(|until| until.saturating_sub(cx.now.mono));
-    let dead_after =
-        settings::failure_timeout(cx, node, container).max(migration.unwrap_or_default());
+    let dead_after = timeouts.of(node, container).max(migration.unwrap_or_default());
     let watchdog = settings::watchdog(cx, node, container);
     if std::mem::replace(&mut link.target.dead_after, dead_after) != dead_after {
         link.command(Command::DeadAfter(dead_after), out);

@@ -23,6 +23,8 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The pause after a probe that has ended without the node becoming connected. It doubles up to the maximum.
 const PAUSE: Duration = Duration::from_millis(500);
 const MAX_PAUSE: Duration = Duration::from_secs(30);
+/// The maximum after a rejection, which costs only a handshake, whereas an answer leads to a transition.
+const MAX_PAUSE_REJECTED: Duration = Duration::from_secs(4);
 
 #[derive(Debug, Default)]
 struct Probe {
@@ -49,7 +51,9 @@ impl Probes {
     pub(super) fn warnings(&self) -> impl Iterator<Item = String> + '_ {
         self.0.iter().filter(|(_, probe)| probe.target.is_some()).filter_map(|(node, probe)| {
             let why = probe.rejection.as_ref()?;
-            Some(format!("remote node {node} stays offline until its key is corrected: {why}"))
+            Some(format!(
+                "remote node {node} stays offline until its key or certificate is corrected: {why}"
+            ))
         })
     }
 
@@ -125,7 +129,8 @@ impl Probes {
             }
             _ => probe.rounds = 0,
         }
-        probe.not_before = cx.now.mono + (PAUSE * (1 << probe.rounds.min(8))).min(MAX_PAUSE);
+        let longest = if probe.rejection.is_some() { MAX_PAUSE_REJECTED } else { MAX_PAUSE };
+        probe.not_before = cx.now.mono + (PAUSE * (1 << probe.rounds.min(8))).min(longest);
         probe.rounds = probe.rounds.saturating_add(1);
     }
 }

@@ -89,6 +89,9 @@ fn connected(cx: &mut StatusWriter<'_>, holder: &str, change: &RemoteChange, out
         if is_leaving {
             status::set_transient(cib, name, "shutdown", None);
         }
+        if change.container.is_empty() {
+            forget_losses(cib, name);
+        }
     });
     if phase != Phase::Up {
         alerts::remote_node(cx, name, "member", out);
@@ -98,6 +101,19 @@ fn connected(cx: &mut StatusWriter<'_>, holder: &str, change: &RemoteChange, out
     out.changed(Change::Connected { node: name.into() });
     if had_history || drops_attributes || is_leaving {
         out.replan(format!("{name} has been connected again"));
+    }
+}
+
+/// Erases the failed monitors of a connection that works again; their fail counts stay. Like Pacemaker's, the scheduler
+/// reads any such entry of an unmanaged connection as a present failure, so the node would be offline in maintenance.
+fn forget_losses(cib: &mut Element, connection: &str) {
+    let is_loss = |op: &Element| {
+        history::is_last_failure(op) && matches!(op.attr("operation"), Some("monitor" | "asyncmon"))
+    };
+    let histories = remote_state::histories(cib, connection);
+    let failed = histories.filter(|(_, _, history)| history.children().any(is_loss));
+    for member in failed.map(|(member, ..)| member).collect::<Vec<_>>() {
+        history::forget_last_failure(cib, member, connection, "", None);
     }
 }
 

@@ -32,24 +32,37 @@ pub(super) fn target(node: &str, params: BTreeMap<String, String>) -> Result<Tar
     Ok(Target { node: node.into(), server, port, params, ..Target::default() })
 }
 
-/// How long a node may be silent. A guest takes the meta attribute from the resource that runs it, or from its bundle.
-pub(super) fn failure_timeout(cx: &Context, node: &str, container: Option<&str>) -> Duration {
-    let id = Some(container.unwrap_or(node));
-    let bundle = node.rsplit_once('-').map(|(bundle, _)| bundle);
-    let defines = |resource: &&Element| match resource.name() {
-        "bundle" => container.is_some() && resource.id() == bundle,
-        _ => resource.id() == id,
-    };
-    let resources = cx.document().at(&["configuration", "resources"]);
-    let tops = || resources.into_iter().flat_map(Element::children);
-    let groups = tops().filter(|top| top.name() == "group");
-    let resource = tops().chain(groups.flat_map(Element::children));
-    let sets = resource.filter(defines).flat_map(|found| found.children_named("meta_attributes"));
-    let mut pairs = sets.flat_map(Element::children);
-    let own = pairs.find(|pair| pair.attr("name") == Some(FAILURE_TIMEOUT));
-    let text = own.and_then(|pair| pair.attr("value")).or_else(|| cx.property(FAILURE_TIMEOUT));
-    let configured = text.and_then(milliseconds).filter(|ms| *ms > 0).map(Duration::from_millis);
-    configured.unwrap_or(DEFAULT_FAILURE_TIMEOUT).clamp(MIN_FAILURE_TIMEOUT, MAX_FAILURE_TIMEOUT)
+/// How long nodes may be silent. One pass over the resources serves all links.
+pub(super) struct FailureTimeouts<'a> {
+    property: Option<&'a str>,
+    /// The meta attributes, by whether their resource is a bundle, and its ID.
+    own: BTreeMap<(bool, &'a str), &'a str>,
+}
+
+impl<'a> FailureTimeouts<'a> {
+    pub(super) fn new(cx: &'a Context) -> FailureTimeouts<'a> {
+        let resources = cx.document().at(&["configuration", "resources"]);
+        let tops = || resources.into_iter().flat_map(Element::children);
+        let groups = tops().filter(|top| top.name() == "group");
+        let own = tops().chain(groups.flat_map(Element::children)).filter_map(|resource| {
+            let mut pairs = resource.children_named("meta_attributes").flat_map(Element::children);
+            let pair = pairs.find(|pair| pair.attr("name") == Some(FAILURE_TIMEOUT))?;
+            Some(((resource.name() == "bundle", resource.id()?), pair.attr("value")?))
+        });
+        FailureTimeouts { property: cx.property(FAILURE_TIMEOUT), own: own.collect() }
+    }
+
+    /// A guest takes the meta attribute from the resource that runs it, or from its bundle.
+    pub(super) fn of(&self, node: &str, container: Option<&str>) -> Duration {
+        let bundle = container.and(node.rsplit_once('-')).map(|(bundle, _)| (true, bundle));
+        let mut owners = [(false, container.unwrap_or(node))].into_iter().chain(bundle);
+        let text = owners.find_map(|owner| self.own.get(&owner).copied()).or(self.property);
+        let configured =
+            text.and_then(milliseconds).filter(|ms| *ms > 0).map(Duration::from_millis);
+        configured
+            .unwrap_or(DEFAULT_FAILURE_TIMEOUT)
+            .clamp(MIN_FAILURE_TIMEOUT, MAX_FAILURE_TIMEOUT)
+    }
 }
 
 /// The value of `stonith-watchdog-timeout` that a node has to accept; none for a guest, which is fenced by a stop.

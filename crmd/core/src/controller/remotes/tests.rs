@@ -72,6 +72,54 @@ fn a_silent_node_is_fenced_once_and_returns_without_a_cleanup() {
 }
 
 #[test]
+fn a_node_that_has_recovered_stays_online_in_maintenance() {
+    use crm_core::scheduler::{self, Input};
+    let monitored = REMOTE.replace(
+        "/>",
+        "><operations><op id='rm' name='monitor' interval='30s'/></operations></primitive>",
+    );
+    for connection in [REMOTE, &monitored] {
+        let places = prefer(&[("r1", "n1", 100), ("web", "r1", 100)]);
+        let mut cluster = Cluster::new(&format!("{connection}{WEB}"), &places, "");
+        cluster.settle();
+        cluster.event(1, "r1", Event::Silent);
+        assert!([cluster.settle(), cluster.settle()].concat().contains(&"r1 start web".into()));
+        let mut cib = cluster.cib().clone();
+        assert!(cib.to_string().contains("fail-count-r1"));
+        let pair = "<nvpair id='mm' name='maintenance-mode' value='true'/>";
+        cib.find_id_mut("options").unwrap().push(crm_core::cib::parse(pair).unwrap());
+        let now = crm_core::rules::Moment { epoch: 2000, offset: 0 };
+        let seen = scheduler::status(&Input::new(&cib, now));
+        let node = &seen[seen.node_named("r1").unwrap()];
+        assert!(node.online && !node.shutdown && node.running.len() == 1, "{cib}");
+    }
+}
+
+#[test]
+fn a_corrected_key_is_noticed_within_seconds_however_long_it_was_wrong() {
+    let mut cluster = usual("n1");
+    cluster.failing.insert("r1".into(), Failure::Credentials);
+    cluster.event(1, "r1", Event::ShutdownRequested);
+    (0..8).for_each(|_| _ = cluster.settle());
+    cluster.failing.clear();
+    assert_eq!(cluster.settle(), ["n1 connects r1", "n2 stop web", "r1 start web"]);
+}
+
+#[test]
+fn a_resource_overrides_the_failure_timeout() {
+    let pair =
+        |id, value| format!("<nvpair id='{id}' name='remote-failure-timeout' value='{value}'/>");
+    let own =
+        format!("><meta_attributes id='own'>{}</meta_attributes></primitive>", pair("o", "9s"));
+    let resources = format!("{}{}", REMOTE.replace("/>", &own), REMOTE.replace("r1", "r2"));
+    let places = prefer(&[("r1", "n1", 100), ("r2", "n1", 100)]);
+    let mut cluster = Cluster::new(&resources, &places, &pair("p", "10ms"));
+    cluster.settle();
+    let timeouts = cluster.links.values().map(|target| target.dead_after.as_millis());
+    assert_eq!(timeouts.collect::<Vec<_>>(), [9000, 300]);
+}
+
+#[test]
 fn a_daemon_that_restarts_at_once_is_not_fenced_unless_it_was_running_an_agent() {
     let mut cluster = usual("n1");
     cluster.event(1, "r1", Event::Lost { reason: "closed".into() });

@@ -1,5 +1,7 @@
 //! The task of one link: it connects, and then drives a [`Session`] until either side ends it.
 
+use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -94,7 +96,7 @@ impl Client {
     /// Waits until the host completes a TLS handshake, without signing on.
     pub async fn probe(&self, target: &Target) -> Event {
         match retry(target, || self.open(target)).await {
-            Ok(mut stream) => {
+            Ok((mut stream, _)) => {
                 let _ = timeout(MAX_RETRY, stream.shutdown()).await;
                 Event::Connected { uptime: None }
             }
@@ -102,7 +104,7 @@ impl Client {
         }
     }
 
-    async fn open(&self, target: &Target) -> Result<Stream, Problem> {
+    async fn open(&self, target: &Target) -> Result<(Stream, SocketAddr), Problem> {
         let unreachable = |why: &dyn std::fmt::Display| (Failure::Unreachable, why.to_string());
         let tcp = timeout(TCP_TIMEOUT, TcpStream::connect((target.server.as_str(), target.port)))
             .await
@@ -111,13 +113,14 @@ impl Client {
                 std::io::ErrorKind::ConnectionRefused => unreachable(&"no daemon listens there"),
                 _ => unreachable(&error),
             })?;
+        let peer = tcp.peer_addr().map_err(|error| unreachable(&error))?;
         let (source, wanted) = (Arc::clone(&self.credentials), target.clone());
         let credentials = tokio::task::spawn_blocking(move || source.credentials(&wanted))
             .await
             .unwrap_or_else(|error| Err(error.to_string()))
             .map_err(|why| (Failure::Credentials, why))?;
         match timeout(STEP_TIMEOUT, tls::connect(tcp, &credentials)).await {
-            Ok(Ok(stream)) => Ok(stream),
+            Ok(Ok(stream)) => Ok((stream, peer)),
             Ok(Err(HandshakeError::Io(error))) => Err(unreachable(&error)),
             Ok(Err(error)) => Err((Failure::Credentials, error.to_string())),
             Err(_) => Err(unreachable(&"the TLS handshake timed out")),
@@ -126,7 +129,8 @@ impl Client {
 
     /// Returns the connection, and its outputs up to [`Event::Connected`], which comes first.
     async fn sign_on(&self, target: &Target) -> Result<(Connection, Vec<Output>), Problem> {
-        let mut connection = Connection::new(self.open(target).await?, target);
+        let (stream, peer) = self.open(target).await?;
+        let mut connection = Connection::new(stream, peer, target);
         let deadline = Instant::now() + STEP_TIMEOUT;
         let mut early = Vec::new();
         loop {
@@ -182,9 +186,27 @@ async fn retry<T, F: Future<Output = Result<T, Problem>>>(
     Err((last.0, format!("cannot connect to {} port {}: {}", target.server, target.port, last.1)))
 }
 
+/// Completes when a port that could not be reached at first accepts a connection. It never does for a port that accepts
+/// one at once: the network works then, and it is the daemon that does not answer.
+async fn outage_ends(peer: SocketAddr, interval: Duration) {
+    let is_reachable = || async move {
+        let next = Instant::now() + interval;
+        let is_accepted = matches!(timeout_at(next, TcpStream::connect(peer)).await, Ok(Ok(_)));
+        if !is_accepted {
+            sleep_until(next).await;
+        }
+        is_accepted
+    };
+    if is_reachable().await {
+        return std::future::pending().await;
+    }
+    while !is_reachable().await {}
+}
+
 /// A session on a stream. Another task writes, so that a host that does not read cannot block the detection of that.
 struct Connection {
     session: Session,
+    peer: SocketAddr,
     reader: ReadHalf<Stream>,
     buffer: Box<[u8]>,
     decoder: Decoder,
@@ -195,7 +217,7 @@ struct Connection {
 }
 
 impl Connection {
-    fn new(stream: Stream, target: &Target) -> Connection {
+    fn new(stream: Stream, peer: SocketAddr, target: &Target) -> Connection {
         let (reader, mut writer) = tokio::io::split(stream);
         let (unsent, messages) = mpsc::unbounded_channel();
         let (_is_open, closed) = tokio::sync::oneshot::channel();
@@ -209,7 +231,15 @@ impl Connection {
             let _ = timeout(MAX_RETRY, writer.shutdown()).await;
         });
         let (session, buffer) = (Session::new(target), vec![0; 16 << 10].into());
-        Connection { session, reader, buffer, decoder: Decoder::new(MAX_FRAME), unsent, _is_open }
+        Connection {
+            session,
+            peer,
+            reader,
+            buffer,
+            decoder: Decoder::new(MAX_FRAME),
+            unsent,
+            _is_open,
+        }
     }
 
     /// Queues the session's messages, up to its next output of another kind.
@@ -233,7 +263,9 @@ impl Connection {
                 return Err(match error.kind() {
                     std::io::ErrorKind::UnexpectedEof => closed(),
                     // In TLS 1.3 a server rejects a certificate after the client's handshake has ended.
-                    std::io::ErrorKind::InvalidData => (Failure::Credentials, error.to_string()),
+                    std::io::ErrorKind::InvalidData => {
+                        (Failure::Credentials, tls::rejection(&error))
+                    }
                     _ => (Failure::Unreachable, error.to_string()),
                 });
             }
@@ -261,6 +293,7 @@ impl Connection {
         client.proxy.attach(&target.node, from_remote, to_remote);
         let mut early = early.into_iter();
         let mut next_tick = Instant::now() + self.session.tick_interval();
+        let mut outage = pin!(outage_ends(self.peer, self.session.tick_interval() / 2));
         let mut end = None;
         loop {
             while let Some(output) = early.next().or_else(|| self.next_output()) {
@@ -281,7 +314,11 @@ impl Connection {
                 }
                 // Before the timer, so that an answer that has arrived during a stall counts.
                 received = self.receive() => end = received.err().map(|(_, reason)| Event::Lost { reason }),
+                () = &mut outage, if self.session.is_overdue() => self.session.on_outage_over(),
                 () = sleep_until(next_tick) => {
+                    if !self.session.is_overdue() {
+                        outage.set(outage_ends(self.peer, self.session.tick_interval() / 2));
+                    }
                     next_tick = Instant::now() + self.session.tick_interval();
                     end = (!self.session.tick()).then_some(Event::Silent);
                 }

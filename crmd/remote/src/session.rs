@@ -14,10 +14,10 @@ use crm_lrm::operation::{
 use crate::link::{Command, Event, Target};
 use crate::message::{self, Kind, number};
 
-/// The host counts as dead after more than this many silent ticks.
+/// The host counts as dead when a ping has been unanswered for this many ticks.
 const TICKS: u32 = 6;
-/// A host that has been silent for this many ticks is pinged.
-const PING_AFTER: u32 = 2;
+/// After this many, the answer is overdue.
+const OVERDUE_TICKS: u32 = 2;
 /// A ping asks for the agent of this resource, which is registered for the purpose. The protocol's own poke is also
 /// copied to every other client, and would fill the socket of a former holder that has died.
 const PING_RESOURCE: &str = "crm-ping";
@@ -66,6 +66,8 @@ pub struct Session {
     uptime: Option<Duration>,
     dead_after: Duration,
     silent_ticks: u32,
+    /// The unanswered ping has been given more time.
+    is_extended: bool,
 }
 
 impl Session {
@@ -81,6 +83,7 @@ impl Session {
             uptime: None,
             dead_after: target.dead_after,
             silent_ticks: 0,
+            is_extended: false,
         };
         session.send(message::sign_on(&target.node, target.term), Awaited::SignOn);
         session
@@ -106,12 +109,12 @@ impl Session {
         (self.dead_after / TICKS).max(Duration::from_millis(10))
     }
 
-    /// Pings a silent host. Returns false if it counts as dead.
+    /// Pings the host, unless a ping is still unanswered. Returns false if the host counts as dead.
     ///
     /// Ticks are counted in place of time, so that a stall of this machine counts as one tick however long it lasts.
     pub fn tick(&mut self) -> bool {
         self.silent_ticks += 1;
-        if self.silent_ticks == PING_AFTER {
+        if self.silent_ticks == 1 {
             self.send(message::info(PING_RESOURCE), Awaited::Nothing);
         }
         self.silent_ticks <= TICKS
@@ -119,7 +122,20 @@ impl Session {
 
     /// Bytes have arrived, which may be part of a long frame.
     pub fn heard(&mut self) {
-        self.silent_ticks = 0;
+        (self.silent_ticks, self.is_extended) = (0, false);
+    }
+
+    /// Whether the answer to a ping is overdue, and its time has not been extended yet.
+    pub fn is_overdue(&self) -> bool {
+        self.silent_ticks > OVERDUE_TICKS && !self.is_extended
+    }
+
+    /// The network was down and is back. An overdue ping gets its time anew, because TCP may wait as long as the outage
+    /// has lasted before it retransmits.
+    pub fn on_outage_over(&mut self) {
+        if self.is_overdue() {
+            (self.silent_ticks, self.is_extended) = (1, true);
+        }
     }
 
     /// Sends a message of the proxy.

@@ -9,8 +9,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
+use rustls::{AlertDescription, CertificateError, ClientConfig, Error};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
@@ -62,12 +62,37 @@ pub async fn connect(tcp: TcpStream, credentials: &Credentials) -> Result<Stream
             match TlsConnector::from(Arc::clone(config)).connect(name, socket).await {
                 Ok(stream) => Ok(Box::new(stream)),
                 Err(error) if error.kind() == io::ErrorKind::InvalidData => {
-                    Err(HandshakeError::Rejected(error.to_string()))
+                    Err(HandshakeError::Rejected(rejection(&error)))
                 }
                 Err(error) => Err(error.into()),
             }
         }
     }
+}
+
+/// Describes a client's error of the kind `InvalidData`. The verifier of a joined host's certificate, and that host's
+/// own verifier, report a wrong fingerprint as a failure of the application's verification.
+pub fn rejection(error: &io::Error) -> String {
+    match error.get_ref().and_then(|inner| inner.downcast_ref()) {
+        Some(Error::InvalidCertificate(CertificateError::ApplicationVerificationFailure)) => {
+            "the host's certificate is not the one that it joined with".into()
+        }
+        Some(Error::AlertReceived(AlertDescription::AccessDenied)) => {
+            "the host does not accept this cluster's certificate".into()
+        }
+        _ => error.to_string(),
+    }
+}
+
+/// Makes a connection send at once, and repeat a lost message at short intervals. With the usual doubling intervals, it
+/// would stay silent for up to twice as long as the network was down.
+///
+/// # Errors
+/// The connection has failed.
+pub fn minimize_delays(tcp: &TcpStream) -> io::Result<()> {
+    // A sandbox may lack this option, which only delays the recovery from an outage.
+    let _ = socket2::SockRef::from(tcp).set_tcp_thin_linear_timeouts(true);
+    tcp.set_nodelay(true)
 }
 
 /// Performs the server's handshake with a pre-shared key.
@@ -97,7 +122,7 @@ struct Socket(TcpStream);
 
 impl Socket {
     fn new(tcp: TcpStream) -> io::Result<Socket> {
-        tcp.set_nodelay(true)?;
+        minimize_delays(&tcp)?;
         Ok(Socket(tcp))
     }
 }

@@ -97,7 +97,7 @@ async fn handshake(
     if !matches!(stream.peek(&mut [0]).await, Ok(1)) {
         return Ok(None);
     }
-    stream.set_nodelay(true).map_err(|error| error.to_string())?;
+    tls::minimize_delays(&stream).map_err(|error| error.to_string())?;
     let stream: Stream = match authentication {
         Authentication::SharedKey(path) => {
             let key = crate::settings::read_key(&path)?;

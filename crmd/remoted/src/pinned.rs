@@ -129,7 +129,7 @@ impl Pinned {
     fn check(&self, certificate: &[u8]) -> Result<(), Error> {
         match fingerprint(certificate) == self.fingerprint {
             true => Ok(()),
-            false => Err(CertificateError::UnknownIssuer.into()),
+            false => Err(CertificateError::ApplicationVerificationFailure.into()),
         }
     }
 }
@@ -217,6 +217,21 @@ mod tests {
         assert!(handshake(client(&cluster), server(&host)).await);
         assert!(!handshake(client(&other), server(&host)).await, "a host commands another");
         assert!(!handshake(client(&cluster), server(&other)).await, "a host poses as another");
+    }
+
+    #[tokio::test]
+    async fn a_member_is_told_that_the_host_has_another_certificate() {
+        let [cluster, host, other] =
+            ["cluster", "r1", "r2"].map(|n| Identity::generate(n).unwrap());
+        let client = client_config(&cluster.pem, &host.fingerprint).unwrap();
+        let server = server_config(other.pem.as_bytes(), &cluster.fingerprint).unwrap();
+        let (near, far) = tokio::io::duplex(1 << 16);
+        let name = ServerName::try_from("host").unwrap();
+        let connect = tokio_rustls::TlsConnector::from(client).connect(name, near);
+        let (refused, _) =
+            tokio::join!(connect, tokio_rustls::TlsAcceptor::from(server).accept(far));
+        let reason = crm_remote::tls::rejection(&refused.unwrap_err());
+        assert_eq!(reason, "the host's certificate is not the one that it joined with");
     }
 
     #[test]

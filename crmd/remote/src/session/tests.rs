@@ -91,14 +91,34 @@ fn refusals_are_reported() {
 }
 
 #[test]
-fn a_silent_host_is_pinged_and_then_counts_as_dead() {
+fn a_host_has_the_whole_timeout_to_answer_a_ping() {
     let mut session = connected();
     for _ in 0..10 {
-        assert!(session.tick() && session.tick());
+        assert!(session.tick());
         assert_eq!(drain(&mut session).0, ["rsc_info crm-ping"]);
         session.heard();
     }
-    assert_eq!((0..20).take_while(|_| session.tick()).count(), TICKS as usize);
+    session.command(Command::DeadAfter(Duration::from_secs(3)));
+    assert!(session.tick());
+    let mut waited = session.tick_interval();
+    while session.tick() {
+        waited += session.tick_interval();
+    }
+    assert_eq!((waited.as_millis(), drain(&mut session).0.len()), (3000, 1));
+}
+
+#[test]
+fn the_end_of_an_outage_extends_that_time_once() {
+    let mut session = connected();
+    for _ in 0..2 {
+        assert!((0..TICKS).all(|_| session.tick()) && session.is_overdue());
+        let ticks = (0..20).take_while(|_| {
+            session.on_outage_over();
+            session.tick()
+        });
+        assert_eq!(ticks.count(), TICKS as usize - 1);
+        session.heard();
+    }
 }
 
 #[test]

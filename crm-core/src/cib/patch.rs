@@ -195,9 +195,22 @@ impl Patch {
         // Where a path fits several elements, or an attribute comes back in another place, the way back is
         // looked for anew.
         let leads_back = self.changes.iter().all(Change::only_sets_values)
-            || back.apply(&out).is_ok_and(|before| before == *document);
+            || back.deleting_forward().apply(&out).is_ok_and(|before| before == *document);
         let back = if leads_back { back } else { Patch::between(&out, document) };
         Ok((out, back))
+    }
+
+    /// An equivalent of a reverse patch that is quicker to apply. A reverse patch deletes new siblings from the last to
+    /// the first, so the search for each would pass all the others.
+    fn deleting_forward(&self) -> Patch {
+        fn parent(change: &Change) -> Option<&[Step]> {
+            let Change::Delete { path } = change else { return None };
+            path.0.split_last().filter(|(last, _)| last.id.is_some()).map(|(_, parent)| parent)
+        }
+        let mut changes = self.changes.clone();
+        let runs = changes.chunk_by_mut(|a, b| parent(a).is_some() && parent(a) == parent(b));
+        runs.for_each(<[Change]>::reverse);
+        Patch { changes }
     }
 
     /// The paths that are touched, for people and for access checks.

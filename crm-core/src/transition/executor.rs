@@ -39,6 +39,8 @@ pub struct Executor {
     waiting: BTreeMap<ActionIx, usize>,
     /// Ready to start, best first: higher priority, then order of emission.
     ready: BTreeSet<(std::cmp::Reverse<i32>, usize, ActionIx)>,
+    /// The pseudo actions among them, which need no room.
+    ready_pseudo: BTreeSet<ActionIx>,
     rank: BTreeMap<ActionIx, usize>,
     in_flight: BTreeSet<ActionIx>,
     withheld: BTreeSet<ActionIx>,
@@ -76,6 +78,7 @@ impl Executor {
         let mut executor = Executor {
             waiting: rank.keys().map(|&ix| (ix, graph.inputs(ix).len())).collect(),
             ready: BTreeSet::new(),
+            ready_pseudo: BTreeSet::new(),
             in_flight: BTreeSet::new(),
             withheld: BTreeSet::new(),
             done: 0,
@@ -107,8 +110,12 @@ impl Executor {
     pub fn start_ready(&mut self) -> Vec<ActionIx> {
         let mut started = Vec::new();
         let mut held = Vec::new();
-        while let Some(entry) = self.ready.pop_first() {
+        // Going through all that wait for room, after each result, would take quadratic time.
+        while (self.in_flight.len() < self.limits.all || !self.ready_pseudo.is_empty())
+            && let Some(entry) = self.ready.pop_first()
+        {
             let ix = entry.2;
+            self.ready_pseudo.remove(&ix);
             let Some(action) = self.graph.get(ix) else { continue };
             let pseudo = action.kind == ActionKind::Pseudo;
             let stopped = self.abort.as_ref().is_some_and(|a| action.priority < a.priority);
@@ -185,6 +192,7 @@ impl Executor {
         let unwanted = self.graph.included().filter(|(_, a)| unwanted(a)).map(|(ix, _)| ix);
         self.withheld.extend(unwanted);
         self.ready.retain(|(_, _, ix)| !self.withheld.contains(ix));
+        self.ready_pseudo.retain(|ix| !self.withheld.contains(ix));
     }
 
     /// Whether anything but pseudo actions will start if all that starts succeeds.
@@ -250,6 +258,9 @@ impl Executor {
         }
         if let (Some(action), Some(&rank)) = (included, self.rank.get(&ix)) {
             self.ready.insert((std::cmp::Reverse(action.priority), rank, ix));
+            if action.kind == ActionKind::Pseudo {
+                self.ready_pseudo.insert(ix);
+            }
         }
     }
 }
@@ -291,6 +302,22 @@ mod tests {
 
     fn ids(e: &Executor, started: &[ActionIx]) -> Vec<u32> {
         started.iter().map(|&ix| e.graph().get(ix).unwrap().id.0).collect()
+    }
+
+    #[test]
+    fn a_pseudo_action_completes_behind_actions_that_wait_for_room() {
+        let mut e = executor(11, &[(10, 11)], |a| match a.id.0 {
+            10 => a.kind = ActionKind::Pseudo,
+            11 => a.priority = 1,
+            _ => {}
+        });
+        let first = e.start_ready();
+        assert_eq!(ids(&e, &first), [1, 2, 3, 4, 5, 6, 7, 8]);
+        for (done, next) in [(first[0], 11), (first[1], 9)] {
+            e.finish(done, Ending::Done);
+            let started = e.start_ready();
+            assert_eq!(ids(&e, &started), [next]);
+        }
     }
 
     #[test]

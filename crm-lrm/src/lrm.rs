@@ -528,6 +528,12 @@ async fn perform(
             false => run(shared, agent.interface, operation, &program, abort).await,
         }
     };
+    // Other agents log for themselves, and a recurring operation would repeat its warnings.
+    if agent.built_in && operation.interval.is_zero() {
+        for warning in crate::output::warnings(&end.stderr) {
+            tracing::warn!("{} {}: {warning}", operation.action, operation.resource);
+        }
+    }
     if device && operation.action == "start" && end.exit == ExitCode::OK {
         shared.state().devices.insert(operation.resource.clone());
     }

@@ -63,6 +63,15 @@ pub fn last_error(stderr: &[u8]) -> String {
     line_after(&String::from_utf8_lossy(stderr), "ERROR: ")
 }
 
+/// The first warnings that a built-in agent wrote to standard error, in the form of [`exit_reason`].
+pub fn warnings(stderr: &[u8]) -> Vec<String> {
+    const PREFIX: &str = "WARNING: ";
+    const MOST: usize = 16;
+    let text = String::from_utf8_lossy(stderr);
+    let lines = text.lines().filter(|line| line.starts_with(PREFIX));
+    lines.take(MOST).map(|line| line_after(line, PREFIX)).collect()
+}
+
 fn line_after(text: &str, prefix: &str) -> String {
     let Some((_, reason)) = text.rsplit_once(prefix) else { return String::new() };
     let line = reason.lines().next().unwrap_or_default().trim();

@@ -12,6 +12,7 @@ pub mod kernel;
 pub mod probe;
 mod replace;
 pub mod run;
+mod sys;
 pub mod table;
 
 pub use replace::replace_file;

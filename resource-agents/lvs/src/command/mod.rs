@@ -170,10 +170,19 @@ fn restore(file: &Path) -> Result<String, String> {
 
 fn reload() -> Result<String, String> {
     let names = control::names(Path::new(PLACE));
-    for name in &names {
-        if let Some(answer) = control::ask(Path::new(PLACE), name, &Request::Read) {
-            answer?;
-        }
+    let ask = |name: &String| {
+        Some(match control::ask(Path::new(PLACE), name, &Request::Read)? {
+            Ok(Answer::Refused(why)) => Some(format!("{name}: {why}")),
+            Ok(_) => None,
+            Err(error) => {
+                Some(format!("{error}; it may still be resolving host names, see its log"))
+            }
+        })
+    };
+    let results: Vec<Option<String>> = names.iter().filter_map(ask).collect();
+    if results.is_empty() {
+        return Err(out::NOBODY.to_owned());
     }
-    if names.is_empty() { Err(out::NOBODY.to_owned()) } else { Ok(String::new()) }
+    let errors: Vec<String> = results.into_iter().flatten().collect();
+    if errors.is_empty() { Ok(String::new()) } else { Err(errors.join("\n")) }
 }

@@ -6,6 +6,7 @@ use crate::config::{Check, Config, Question, RealServer, VirtualService};
 use crate::probe::dialogue::{Step, Transport};
 use crate::probe::dns::RECORDS;
 use crate::probe::http::Http;
+use crate::probe::udp::Udp;
 use crate::probe::{Pattern, Probe, Sql};
 use crate::table::{Forwarding, TunnelKind, flag_words};
 
@@ -156,8 +157,14 @@ fn question(question: &Question) -> String {
                 Step::Find(pattern) => Some(pattern),
                 _ => None,
             });
+            // What other protocols send may be a password.
+            let greeting = dialogue.steps.iter().find_map(|step| match step {
+                Step::Say(text) if dialogue.protocol == "SMTP" => Some(text.trim_ascii()),
+                _ => None,
+            });
             list([
                 Some(format!("{} dialogue over {transport}", dialogue.protocol)),
+                greeting.map(|text| String::from_utf8_lossy(text).into_owned()),
                 expecting(pattern),
             ])
         }
@@ -176,10 +183,7 @@ fn question(question: &Question) -> String {
         Probe::Mysql(query) => sql("MySQL", query),
         Probe::Postgres(query) => sql("PostgreSQL", query),
         Probe::Radius(radius) => format!("RADIUS login as {}", radius.user),
-        Probe::Udp(udp) => {
-            let reply = if udp.reply.is_some() { "get a reply" } else { "cause no ICMP error" };
-            format!("UDP datagram of {} bytes, must {reply}", udp.payload.len())
-        }
+        Probe::Udp(datagram) => udp(datagram),
     };
     let from = route.source.map_or(String::new(), |ip| format!(" from {ip}"));
     list([
@@ -188,6 +192,26 @@ fn question(question: &Question) -> String {
         route.interface.as_ref().map(|name| format!("through {name}")),
         (route.mark != 0).then(|| format!("mark {}", route.mark)),
     ])
+}
+
+fn udp(udp: &Udp) -> String {
+    let digits = |(byte, mask): (u8, u8)| {
+        [4, 0].map(|shift| {
+            let digit = char::from_digit(u32::from((byte >> shift) & 0xf), 16);
+            digit.filter(|_| (mask >> shift) & 0xf != 0).unwrap_or('x')
+        })
+    };
+    let payload: String = udp.payload.iter().flat_map(|byte| digits((*byte, 0xff))).collect();
+    let reply = udp.reply.as_ref().map_or("cause no ICMP error".to_owned(), |reply| {
+        let start: String = reply.iter().copied().flat_map(digits).collect();
+        let begins = if start.is_empty() { "" } else { " that begins with " };
+        format!(
+            "get a reply of {} to {} bytes{begins}{start}",
+            udp.length.start(),
+            udp.length.end()
+        )
+    });
+    format!("UDP datagram of {} bytes ({payload}), must {reply}", udp.payload.len())
 }
 
 fn http(page: &Http) -> String {

@@ -6,7 +6,7 @@ use super::Question;
 use super::block::Lookup;
 use crate::probe::dialogue::{Dialogue, Transport};
 use crate::probe::dns::Dns;
-use crate::probe::http::{Http, Url};
+use crate::probe::http::{Http, Url, request_target};
 use crate::probe::ldap::Ldap;
 use crate::probe::program::Program;
 use crate::probe::radius::Radius;
@@ -222,7 +222,7 @@ fn negotiate(
             Probe::Http(Http {
                 tls: service == "https",
                 head: say.text("httpmethod").eq_ignore_ascii_case("head"),
-                path,
+                path: request_target(&path),
                 host: (!host.is_empty()).then(|| host.to_owned()),
                 // A server that sends its clients elsewhere serves.
                 status: vec![200..=399],

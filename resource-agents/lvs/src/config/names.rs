@@ -64,6 +64,22 @@ impl Names {
         self.host(text, if text.contains(':') { Family::V6 } else { Family::V4 })
     }
 
+    /// The same without the octal, hexadecimal and short forms of IPv4 that the resolver accepts: it takes
+    /// 10.0.2.010 for 10.0.2.8, and 10.0.2 for 10.0.0.2.
+    pub fn strict_host(&self, text: &str) -> Result<IpAddr, String> {
+        let is_number = |part: &str| match part.strip_prefix("0x").or(part.strip_prefix("0X")) {
+            Some(digits) => digits.bytes().all(|digit| digit.is_ascii_hexdigit()),
+            None => part.bytes().all(|digit| digit.is_ascii_digit()),
+        };
+        let bare = text.trim_matches(['[', ']']);
+        if bare.split('.').all(is_number) && bare.parse::<IpAddr>().is_err() {
+            return Err(format!(
+                "\"{text}\" is not an IPv4 address: write four numbers from 0 to 255 without leading zeros"
+            ));
+        }
+        self.any_host(text)
+    }
+
     /// An address of this family; IPv6 may be in brackets.
     pub fn host(&self, text: &str, family: Family) -> Result<IpAddr, String> {
         let bare = text.trim_start_matches('[').trim_end_matches(']');

@@ -157,7 +157,7 @@ impl<'a> Expander<'a> {
     ) -> Result<(), Note> {
         let origin = &source.origin;
         let (before, checks) = (self.include_checks, checks | self.include_checks);
-        let paths = include::matches(directory(origin), pattern, checks);
+        let paths = include::matches(directory(origin), pattern, source.legacy_encoding, checks);
         let paths = paths.map_err(|text| origin.note(text))?;
         if paths.is_empty() {
             self.warnings.push(origin.note(format!("no file matches \"{pattern}\"")));

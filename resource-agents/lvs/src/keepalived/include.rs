@@ -1,5 +1,7 @@
 //! Which files an `include` names, and which of its failures are errors.
 
+use std::ffi::OsString;
+use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 use std::path::{Path, PathBuf};
 
 /// The limit for the alternatives of a pattern with braces.
@@ -50,21 +52,29 @@ pub fn with_settings(before: u8, arguments: &str) -> Result<u8, String> {
     })
 }
 
-/// The paths that match a pattern, in order.
+/// The paths that match a pattern, in order. With `legacy_encoding`, each of its characters stands for one byte.
 ///
 /// # Errors
 /// A directory cannot be read, or `checks` require a match that is missing.
-pub fn matches(directory: &Path, pattern: &str, checks: u8) -> Result<Vec<PathBuf>, String> {
-    let base = PathBuf::from(glob::Pattern::escape(&directory.to_string_lossy()));
-    let options = glob::MatchOptions { require_literal_leading_dot: true, ..Default::default() };
+pub fn matches(
+    directory: &Path,
+    pattern: &str,
+    legacy_encoding: bool,
+    checks: u8,
+) -> Result<Vec<PathBuf>, String> {
+    let escaped = directory
+        .as_os_str()
+        .as_bytes()
+        .iter()
+        .flat_map(|byte| b"\\*?[".contains(byte).then_some(b'\\').into_iter().chain([*byte]));
+    let base = PathBuf::from(OsString::from_vec(escaped.collect()));
     let alternatives = without_braces(pattern)?;
     let mut found = Vec::new();
     for alternative in &alternatives {
-        // In glob(3), `**` is no more than `*`.
-        let whole = base.join(alternative.replace("**", "*"));
-        let paths = glob::glob_with(&whole.to_string_lossy(), options)
-            .map_err(|error| format!("\"{pattern}\" is not a valid pattern: {}", error.msg))?;
-        let paths: Vec<_> = paths.collect::<Result<_, _>>().map_err(|error| error.to_string())?;
+        let bytes: Option<Vec<u8>> = alternative.chars().map(|c| c.try_into().ok()).collect();
+        let bytes = bytes.filter(|_| legacy_encoding).unwrap_or_else(|| alternative.clone().into());
+        let paths = crate::sys::glob(base.join(OsString::from_vec(bytes)).as_os_str().as_bytes())
+            .map_err(|error| format!("cannot search for \"{alternative}\": {error}"))?;
         if paths.is_empty() {
             // A file in a directory that may not be searched is not a missing file.
             let plain = directory.join(alternative);
@@ -84,16 +94,36 @@ pub fn matches(directory: &Path, pattern: &str, checks: u8) -> Result<Vec<PathBu
     Ok(found)
 }
 
+/// The offsets of the first pair of braces to close, and of the commas between them. Escaped ones do not count.
+fn innermost_braces(pattern: &str) -> Option<Vec<usize>> {
+    let (mut marks, mut bytes) = (Vec::new(), pattern.bytes().enumerate());
+    while let Some((at, byte)) = bytes.next() {
+        match byte {
+            b'\\' => _ = bytes.next(),
+            b'{' => marks = vec![at],
+            b',' | b'}' if !marks.is_empty() => {
+                marks.push(at);
+                if byte == b'}' {
+                    return Some(marks);
+                }
+            }
+            _ => {}
+        }
+    }
+    None
+}
+
 /// Expands `a{b,c}` to `ab` and `ac`.
 fn without_braces(pattern: &str) -> Result<Vec<String>, String> {
     let (mut pending, mut done) = (vec![pattern.to_owned()], Vec::new());
     while let Some(pattern) = pending.pop() {
-        let innermost = pattern.split_once('}').and_then(|(before, after)| {
-            before.rsplit_once('{').map(|(before, inner)| (before, inner, after))
-        });
-        match innermost {
-            Some((before, inner, after)) => {
-                pending.extend(inner.rsplit(',').map(|choice| format!("{before}{choice}{after}")));
+        match innermost_braces(&pattern) {
+            Some(marks) => {
+                let (before, after) =
+                    (&pattern[..marks[0]], &pattern[marks[marks.len() - 1] + 1..]);
+                let choices = marks.windows(2).rev().map(|pair| &pattern[pair[0] + 1..pair[1]]);
+                let choices = choices.take(MAX_ALTERNATIVES + 1);
+                pending.extend(choices.map(|choice| format!("{before}{choice}{after}")));
             }
             None => done.push(pattern),
         }

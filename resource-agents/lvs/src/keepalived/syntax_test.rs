@@ -100,6 +100,41 @@ fn includes_are_relative_and_keep_their_origin() {
     }
 }
 
+/// The expected files are those that keepalived 2.2.7 reads.
+#[test]
+fn include_patterns_are_those_of_glob() {
+    use std::os::unix::ffi::OsStrExt as _;
+    let directory = tempfile::tempdir().unwrap();
+    let path = |name: &[u8]| directory.path().join(std::ffi::OsStr::from_bytes(name));
+    for (name, text) in [
+        (&b"1.cf"[..], "one"),
+        (b"2.cf", "two"),
+        (b"c d.conf", "space"),
+        (b"{a,b}", "braces"),
+        (b"r\xe9sum\xe9.txt", "latin"),
+    ] {
+        std::fs::write(path(name), text).unwrap();
+    }
+    for (pattern, wanted) in [
+        (&b"*.cf"[..], "one;two"),
+        (b"[^1].cf", "two"),
+        (b"[\\!1].cf", "two"),
+        (b"[!1].cf", ""),
+        (b"[[:digit:]].cf", "one;two"),
+        (b"{2,{1,3}}.cf", "two;one"),
+        (b"c\\ d.conf", "space"),
+        (b"\\{a,b\\}", "braces"),
+        (b"*.txt", "latin"),
+        (b"r\xe9sum\xe9.txt", "latin"),
+        (b"none/*.cf", ""),
+    ] {
+        let text = Text::decode([b"include ", pattern].concat()).unwrap();
+        let tree = parse(&text, Some(&path(b"main")), "n1").unwrap();
+        assert_eq!(flat(&tree.nodes), wanted, "{}", text.as_str());
+        assert_eq!(tree.warnings.len(), usize::from(wanted.is_empty()), "{}", text.as_str());
+    }
+}
+
 #[test]
 fn undefined_parameters_and_no_break_spaces_are_named() {
     for (text, wanted) in [("a ${P}", "${P} is not defined"), ("a\u{a0}1", "no-break space")] {

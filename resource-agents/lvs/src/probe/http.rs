@@ -93,6 +93,16 @@ impl<'a> Url<'a> {
     }
 }
 
+/// A URL as a client sends it: without its fragment, and with the bytes outside of ASCII percent-encoded.
+pub fn request_target(url: &str) -> String {
+    let bytes = url.bytes().take_while(|byte| *byte != b'#');
+    let encoded = |byte: u8| match byte.is_ascii() {
+        true => char::from(byte).to_string(),
+        false => format!("%{byte:02X}"),
+    };
+    bytes.map(encoded).collect()
+}
+
 impl Http {
     /// Requests the page and judges the response.
     pub async fn ask(&self, route: &Route) -> Outcome {
@@ -269,7 +279,8 @@ impl Head {
         let first = lines.next().unwrap_or_default();
         let line = first.split_once(' ').filter(|(version, _)| version.starts_with("HTTP/"));
         let line = line.map(|(_, line)| line.trim().to_owned()).unwrap_or_default();
-        let status = line.get(..3).and_then(|code| code.parse().ok());
+        let code = line.split_ascii_whitespace().next().filter(|code| code.len() == 3);
+        let status = code.and_then(|code| code.parse().ok()).filter(|code| *code >= 100);
         let status = status.ok_or_else(|| "the answer is not HTTP".to_owned())?;
         let mut head = Self {
             status,
@@ -334,7 +345,9 @@ mod tests {
         let moved = "HTTP/1.1 302 Found\r\nLocation: /login\r\n\r\n";
         let anywhere = Http { status: vec![200..=399], ..wanted("healthy") };
         assert!(ask(&anywhere, moved).await.unwrap_err().contains("redirects to /login"));
-        for nonsense in ["SSH-2.0-OpenSSH\r\n", "HTTP/1.1 huh\r\n\r\n", ""] {
+        for nonsense in
+            ["SSH-2.0-OpenSSH\r\n", "HTTP/1.1 huh\r\n\r\n", "HTTP/1.1 2000 OK\r\n\r\n", ""]
+        {
             assert!(ask(&Http::default(), nonsense).await.is_err(), "{nonsense}");
         }
     }
@@ -349,6 +362,13 @@ mod tests {
         assert_eq!(ask(&negated, page).await.unwrap_err(), "\"MAINTENANCE\" is in the page");
         assert_eq!(ask(&Http { offsets: 4..=99, ..negated.clone() }, page).await, Ok(()));
         assert_eq!(ask(&Http { offsets: 0..=2, ..negated }, page).await, Ok(()));
+    }
+
+    #[test]
+    fn a_request_has_no_fragment_and_only_ascii() {
+        let page = Http { path: request_target("/a b/é?%41#end"), ..Http::default() };
+        let request = page.request(([127, 0, 0, 1], 80).into());
+        assert!(request.starts_with("GET /a%20b/%C3%A9?%41 HTTP"), "{request}");
     }
 
     #[test]

@@ -120,6 +120,10 @@ impl ServerCertVerifier for AnyCertificate {
             SignatureScheme::RSA_PKCS1_SHA384,
             SignatureScheme::RSA_PKCS1_SHA512,
             SignatureScheme::RSA_PKCS1_SHA1,
+            // rsa_pss_pss_sha256, 384 and 512, for RSA-PSS keys. rustls accepts them only in TLS 1.3.
+            SignatureScheme::Unknown(0x0809),
+            SignatureScheme::Unknown(0x080a),
+            SignatureScheme::Unknown(0x080b),
         ]
     }
 }

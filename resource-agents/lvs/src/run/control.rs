@@ -35,7 +35,7 @@ pub enum Request {
     Role(Role),
     /// To take out these servers and no others.
     Out(Vec<String>),
-    /// To read its configuration again.
+    /// To read its configuration again. The answer has the result.
     Read,
     /// To go by another configuration. If that is wrong the old one stays in force.
     Source(Source),

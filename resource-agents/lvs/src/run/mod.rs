@@ -59,6 +59,13 @@ pub enum Source {
 impl Source {
     /// Reads it. With the configuration comes what has no effect.
     pub fn read(&self) -> Result<(Config, Vec<Note>), String> {
+        // A director must report every reload that fails.
+        std::panic::catch_unwind(|| self.parse()).unwrap_or_else(|_| {
+            Err("an internal error occurred while reading the configuration".to_owned())
+        })
+    }
+
+    fn parse(&self) -> Result<(Config, Vec<Note>), String> {
         let names = Names::of_this_host();
         match self {
             Self::File(path) => read_file(path, &names),
@@ -98,7 +105,8 @@ pub struct Settings {
 /// Something from outside the loop.
 enum Message {
     Asked(Request, oneshot::Sender<Answer>),
-    Read(Result<(Config, Vec<Note>), String>),
+    /// The configuration, and the client that waits for the result.
+    Read(Result<(Config, Vec<Note>), String>, Option<oneshot::Sender<Answer>>),
     Looked(Outside),
 }
 
@@ -212,7 +220,7 @@ impl<B: Balancer> Running<B> {
                         self.read_kernel();
                     }
                 }
-                _ = again.recv() => self.read_again(),
+                _ = again.recv() => self.read_again(None),
                 _ = end.recv() => break,
             }
         }
@@ -309,15 +317,23 @@ impl<B: Balancer> Running<B> {
 
     fn take(&mut self, message: Message) {
         match message {
-            Message::Asked(request, answer) => {
-                let said = self.answer(request);
-                // Who asked may have gone.
-                let _ = answer.send(said);
-            }
-            Message::Read(Ok((config, notes))) => self.renew(config, &notes),
-            Message::Read(Err(error)) => {
-                self.log.write(&format!("the old configuration stays in force: {error}"));
-                self.problem = Some(error);
+            Message::Asked(request, client) => self.answer(request, client),
+            Message::Read(result, client) => {
+                let answer = match result {
+                    Ok((config, notes)) => {
+                        self.renew(config, &notes);
+                        Answer::Done
+                    }
+                    Err(error) => {
+                        let text = format!("the old configuration stays in force: {error}");
+                        self.log.write(&text);
+                        self.problem = Some(error);
+                        Answer::Refused(text)
+                    }
+                };
+                if let Some(client) = client {
+                    let _ = client.send(answer);
+                }
             }
             Message::Looked(found) => {
                 if found.out != self.out[1] {
@@ -327,15 +343,15 @@ impl<B: Balancer> Running<B> {
                 if found.stamp != self.stamp {
                     self.stamp = found.stamp;
                     if self.director.config().reload {
-                        self.read_again();
+                        self.read_again(None);
                     }
                 }
             }
         }
     }
 
-    fn answer(&mut self, request: Request) -> Answer {
-        match request {
+    fn answer(&mut self, request: Request, client: oneshot::Sender<Answer>) {
+        let answer = match request {
             Request::Report => Answer::Report(Report {
                 name: self.name.clone(),
                 role: self.role,
@@ -360,22 +376,23 @@ impl<B: Balancer> Running<B> {
                 }
                 Err(error) => Answer::Refused(error),
             },
-            Request::Read => {
-                self.read_again();
-                Answer::Done
-            }
+            Request::Read => return self.read_again(Some(client)),
             Request::Source(source) => {
                 self.source = source;
-                self.read_again();
+                self.read_again(None);
                 Answer::Done
             }
-        }
+        };
+        // The client may have gone.
+        let _ = client.send(answer);
     }
 
     /// Reads the configuration anew, where names may take their time.
-    fn read_again(&mut self) {
+    fn read_again(&mut self, client: Option<oneshot::Sender<Answer>>) {
         let (source, tell) = (self.source.clone(), self.tell.clone());
-        tokio::task::spawn_blocking(move || tell.blocking_send(Message::Read(source.read())));
+        tokio::task::spawn_blocking(move || {
+            let _ = tell.blocking_send(Message::Read(source.read(), client));
+        });
     }
 
     /// Goes on with another configuration. What serves goes on serving.

@@ -123,17 +123,13 @@ async fn a_director_at_work() {
 
     // A file that is wrong changes nothing; the next one does.
     std::fs::write(place.path().join("lvs.cf"), "colour=red\n").unwrap();
-    ask(Request::Read).await;
-    let noticed = async {
-        while !matches!(ask(Request::Report).await, Answer::Report(report) if report.problem.is_some())
-        {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(60), noticed).await.unwrap();
+    assert!(matches!(ask(Request::Read).await, Answer::Refused(why) if why.contains("colour")));
+    assert!(
+        matches!(ask(Request::Report).await, Answer::Report(report) if report.problem.is_some())
+    );
     kernel.becomes(&out).await;
     std::fs::write(place.path().join("lvs.cf"), "virtual=10.0.0.2:80\n").unwrap();
-    ask(Request::Read).await;
+    assert_eq!(ask(Request::Read).await, Answer::Done);
     kernel.becomes("-A -t 10.0.0.2:80 -s wrr\n").await;
     assert_eq!(ask(Request::Role(Role::Backup)).await, Answer::Done);
     kernel.becomes("").await;

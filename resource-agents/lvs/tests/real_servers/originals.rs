@@ -7,6 +7,7 @@ use std::time::Instant;
 
 use crm_lvs::config::{self, Check, names::Names};
 use crm_lvs::director::Director;
+use crm_lvs::probe::http::Http;
 use crm_lvs::table;
 
 use crate::server::{ORIGINALS, Server, TIMEOUT, block_on, certificates, find, free_port};
@@ -25,6 +26,9 @@ pub fn compare(configuration: &str, recorded: &str, additional: &str) {
     nginx.args(["-p", ".", "-c", "nginx.conf", "-e", "stderr", "-g", "daemon off;"]);
     let mut nginx = Server::start(&mut nginx, directory.path());
     nginx.wait_for_port(([127, 0, 0, 27], https).into());
+    // The recordings have no server with an RSA-PSS key.
+    let route = std::net::SocketAddr::from(([127, 0, 0, 28], https)).into();
+    assert_eq!(block_on(Http { tls: true, ..Http::default() }.ask(&route)), Ok(()));
 
     let names = Names::given("", |_| Vec::new()).on_host("n1");
     let (config, _) = config::read_file(&originals.join(configuration), &names).unwrap();

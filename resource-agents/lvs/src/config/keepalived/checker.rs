@@ -1,6 +1,7 @@
 //! The checkers of a real server: `TCP_CHECK`, `HTTP_GET` and the others.
 
 use std::net::SocketAddr;
+use std::num::NonZeroU32;
 use std::time::Duration;
 
 use super::section::Section;
@@ -42,7 +43,9 @@ impl<'a> Inherited<'a> {
         Self {
             timeout: section.time("connect_timeout", 0.001).or(self.timeout),
             virtualhost: section.text("virtualhost").or(self.virtualhost),
-            ..self.with_timing(section, &["retry"])
+            // Only a checker may have `retry 0`.
+            retries: section.number(&["retry"]).map(NonZeroU32::get).or(self.retries),
+            ..self.with_timing(section, &[])
         }
     }
 

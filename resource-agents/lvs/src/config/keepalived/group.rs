@@ -38,7 +38,7 @@ pub fn listeners(words: &[String], names: &Names) -> Result<Vec<Listener>, Strin
         Some(first) => range(first, address).ok_or_else(|| {
             format!("\"{address}\" is not a range of up to {MAX_RANGE} addresses")
         })?,
-        None => vec![names.any_host(address)?],
+        None => vec![names.strict_host(address)?],
     };
     Ok(ips.into_iter().map(|ip| Listener::Address(SocketAddr::new(ip, port))).collect())
 }

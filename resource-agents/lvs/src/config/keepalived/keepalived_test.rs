@@ -121,6 +121,36 @@ fn smtp_hosts_and_udp_payloads() {
 }
 
 #[test]
+fn the_details_of_smtp_and_udp_checks_are_printed() {
+    let real = "SMTP_CHECK { helo_name lb.example }\n\
+                UDP_CHECK {\npayload 0a0b\nrequire_reply 01XX\nmin_reply_length 2\nmax_reply_length 9\n}";
+    let text = plan(&read(&service("", real)).unwrap().0);
+    for wanted in [
+        "HELO lb.example",
+        "2 bytes (0a0b), must get a reply of 2 to 9 bytes that begins with 01xx",
+    ] {
+        assert!(text.contains(wanted), "{text}");
+    }
+}
+
+#[test]
+fn an_address_is_never_reinterpreted() {
+    let names = Names::given("", |_| vec![[10, 0, 2, 8].into()]);
+    for address in ["10.0.2.010", "10.0.2", "0xa.0.2.8", "167772680", "[10.0.2]"] {
+        for text in [
+            format!("virtual_server {address} 80 {{ }}"),
+            service(&format!("real_server {address} 80 {{ }}"), ""),
+            service(&format!("sorry_server {address} 80"), ""),
+            service("", &format!("TCP_CHECK {{ connect_ip {address} }}")),
+        ] {
+            let error = read_text(&text, &names).map(drop).unwrap_err().to_string();
+            assert!(error.contains("is not an IPv4 address"), "{text}: {error}");
+        }
+    }
+    assert!(read_text(&service("real_server 1.example 80 { }", ""), &names).is_ok());
+}
+
+#[test]
 fn nothing_is_dropped_silently() {
     for (options, real, wanted) in [
         ("", "wieght 5", "line 5: wieght has no effect: it is not a keyword of real_server"),
@@ -132,6 +162,8 @@ fn nothing_is_dropped_silently() {
         ("", "weight 1\nweight 2", "line 5: weight has no effect: line 6 overrides it"),
         ("", "MISC_CHECK { misc_path /no/such }", "line 5: misc_path names /no/such"),
         ("", "HTTP_GET { url { path /\nregex \\d } }", "line 6: regex is read as \"d\""),
+        ("retry 0", "", "line 3: retry has no effect: \"0\" is not a number in the"),
+        ("", "retry 0", "line 5: retry has no effect: \"0\" is not a number in the"),
         ("delay_loop x", "", "line 3: delay_loop has no effect: \"x\" is not a time"),
     ] {
         let (_, notes) = read(&service(options, real)).unwrap();

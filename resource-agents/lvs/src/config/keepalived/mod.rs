@@ -221,7 +221,7 @@ impl<'a> Reader<'a> {
     }
 
     fn ip(&self, node: &Node) -> Result<IpAddr, Note> {
-        self.names.any_host(node.word(1)).map_err(|text| node.origin.note(text))
+        self.names.strict_host(node.word(1)).map_err(|text| node.origin.note(text))
     }
 
     /// A real server with the ports as they are written.

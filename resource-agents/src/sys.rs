@@ -4,6 +4,7 @@
 use std::ffi::CString;
 use std::io;
 use std::mem::size_of;
+use std::os::fd::AsRawFd as _;
 
 use nix::libc;
 use socket2::{Domain, Protocol, SockAddr, Socket, Type};
@@ -43,6 +44,24 @@ pub fn listen_arp(index: u32) -> io::Result<Socket> {
     let socket = Socket::new(Domain::PACKET, Type::DGRAM, Some(Protocol::from(0)))?;
     socket.bind(&arp_address(index)?)?;
     Ok(socket)
+}
+
+/// The number that identifies this thread's network namespace until the next boot.
+pub fn network_cookie() -> io::Result<u64> {
+    let socket = Socket::new(Domain::UNIX, Type::DGRAM, None)?;
+    let (mut cookie, mut length) = (0_u64, size_of::<u64>() as libc::socklen_t);
+    let (level, option) = (libc::SOL_SOCKET, libc::SO_NETNS_COOKIE);
+    // SAFETY: the kernel writes at most `length` bytes, which is the size of `cookie`.
+    let code = unsafe {
+        libc::getsockopt(
+            socket.as_raw_fd(),
+            level,
+            option,
+            (&raw mut cookie).cast(),
+            &raw mut length,
+        )
+    };
+    if code == 0 { Ok(cookie) } else { Err(io::Error::last_os_error()) }
 }
 
 /// Whether a POSIX extended regular expression, case ignored, matches a line of a text, as

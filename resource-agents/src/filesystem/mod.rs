@@ -18,10 +18,12 @@ use crate::launch::Launch;
 use crate::state::StateFile;
 
 mod mounts;
+mod origin;
 mod stop;
 mod users;
 
 use mounts::{Mount, Options};
+use origin::Origin;
 
 /// The declaration.
 pub const AGENT: Agent = Agent {
@@ -44,7 +46,7 @@ pub const AGENT: Agent = Agent {
             required: true,
             unique: true,
             short: "Mount point",
-            long: "Created if it does not exist.",
+            long: "Created if it does not exist. If a symbolic link in the path changes while the file system is mounted, the monitor fails, and the stop unmounts the original mount point.",
             ..Parameter::OPTIONAL
         },
         Parameter {
@@ -115,6 +117,7 @@ pub const AGENT: Agent = Agent {
 };
 
 /// What the parameters say.
+#[derive(Clone)]
 struct Target<'a> {
     device: Cow<'a, str>,
     directory: PathBuf,
@@ -153,6 +156,25 @@ impl<'a> Target<'a> {
         }
         let device = tagged(context.text("device").unwrap_or_default());
         Ok(Self { device, directory, fstype, options })
+    }
+
+    /// The same at the recorded mount point, if `directory` no longer leads there.
+    fn former(&self, context: &Context) -> Result<Option<Self>, Failure> {
+        let origin = Origin::read(context)?.filter(|origin| origin.directory != self.directory);
+        Ok(origin.map(|origin| Self { directory: origin.directory, ..self.clone() }))
+    }
+
+    /// Fails if the file system is mounted where `directory` no longer leads.
+    fn require_same_place(&self, context: &Context) -> Result<(), Failure> {
+        let Some(former) = self.former(context)? else { return Ok(()) };
+        let Some(mount) = former.mounted()? else { return Ok(()) };
+        let reason = format!(
+            "{} is mounted on {}, but {} no longer leads there: a symbolic link has changed",
+            self.device,
+            mount.point.display(),
+            context.text("directory").unwrap_or_default()
+        );
+        Err(Failure::new(Code::Error, reason))
     }
 
     /// The `mount` or `fsck` that a start is running.
@@ -291,8 +313,10 @@ fn is_cluster_type(fstype: &str) -> bool {
 }
 
 fn start(context: &Context, target: &Target<'_>) -> Outcome {
+    target.require_same_place(context)?;
     if let Some(mount) = target.mounted()? {
         if target.is_ours(&mount) {
+            let _ = adopt(context, target);
             return Ok(Code::Ok);
         }
         let reason = format!(
@@ -305,10 +329,24 @@ fn start(context: &Context, target: &Target<'_>) -> Outcome {
     validate(context, target)?;
     let made = fs::create_dir_all(&target.directory);
     made.map_err(|error| failure(&format!("making {}", target.directory.display()), &error))?;
+    // Only a directory that exists has a real path.
+    let target = &Target::read(context)?;
+    if let Err(failure) = Origin::record(context, target) {
+        crate::warn(&failure.reason);
+    }
     check_before(context, target)?;
     if needs_program(target) { mount_by_program(context, target) } else { mount_by_call(target) }?;
     stop::record(context, target)?;
     Ok(Code::Ok)
+}
+
+/// Records a file system that was mounted by hand or by an older release.
+fn adopt(context: &Context, target: &Target<'_>) -> Result<(), Failure> {
+    if Origin::read(context)?.is_some_and(|origin| origin.directory == target.directory) {
+        return Ok(());
+    }
+    Origin::record(context, target)?;
+    stop::record(context, target)
 }
 
 /// Types that are made right when they are mounted, or elsewhere.
@@ -441,6 +479,7 @@ fn mount_by_call(target: &Target<'_>) -> Result<(), Failure> {
 }
 
 fn monitor(context: &Context, target: &Target<'_>) -> Outcome {
+    target.require_same_place(context)?;
     let Some(mount) = target.mounted()? else { return Ok(Code::NotRunning) };
     if !target.is_ours(&mount) {
         if context.is_probe() {
@@ -454,6 +493,8 @@ fn monitor(context: &Context, target: &Target<'_>) -> Outcome {
         );
         return Err(Failure::new(Code::Error, reason));
     }
+    // A full /run does not make the file system unhealthy.
+    let _ = adopt(context, target);
     match context.variable("OCF_CHECK_LEVEL").unwrap_or("0") {
         "0" => Ok(Code::Ok),
         "10" => read_some(target),

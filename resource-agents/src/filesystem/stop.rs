@@ -12,6 +12,7 @@ use nix::mount::{MntFlags, umount2};
 use nix::sys::signal::Signal;
 
 use super::mounts::{self, Mount};
+use super::origin::Origin;
 use super::{Target, by_tag, failure, users};
 use crate::declare::{Code, Context, Failure, Outcome};
 use crate::process;
@@ -27,13 +28,14 @@ struct Tree {
 
 impl Tree {
     /// The tree that a resource has mounted, if it is on a block device.
-    fn mounted(target: &Target<'_>) -> Result<Option<Self>, Failure> {
+    fn mounted(context: &Context, target: &Target<'_>) -> Result<Option<Self>, Failure> {
         let Some(mount) = target.mounted()?.filter(|_| !target.is_bind()) else { return Ok(None) };
         // Without udev, only the table of mounts knows the device of a label.
         let name = if target.is_local() { &*target.device } else { &mount.source };
         let device = by_tag(&target.device).unwrap_or_else(|| PathBuf::from(name));
-        let is_block = mounts::same_device(&device, &mount);
-        Ok(is_block.then_some(Self { device, root: mount.root }))
+        let recorded = Origin::read(context)?.map(|origin| origin.device);
+        let device = [device].into_iter().chain(recorded).find(|d| mounts::same_device(d, &mount));
+        Ok(device.map(|device| Self { device, root: mount.root }))
     }
 
     /// The tree that the last start mounted. Somebody may have unmounted it since, but not its bind mounts.
@@ -63,29 +65,46 @@ fn list() -> Result<Vec<Mount>, Failure> {
 
 /// Records what a start has mounted.
 pub fn record(context: &Context, target: &Target<'_>) -> Result<(), Failure> {
-    let Some(tree) = Tree::mounted(target)? else { return Ok(()) };
+    let Some(tree) = Tree::mounted(context, target)? else { return Ok(()) };
     target.note(context).write(&tree.root.to_string_lossy())
 }
 
 /// The action.
 pub fn stop(context: &Context, target: &Target<'_>) -> Outcome {
+    let deadlines = Deadlines::new(context);
+    match target.former(context)? {
+        Some(former) => {
+            let was_mounted = former.mounted()?.is_some();
+            release(context, &former, &deadlines)?;
+            // What the link leads to now may belong to somebody else.
+            if !was_mounted && target.mounted()?.is_some_and(|mount| target.is_ours(&mount)) {
+                release(context, target, &deadlines)?;
+            }
+        }
+        None => release(context, target, &deadlines)?,
+    }
+    Origin::forget(context)?;
+    Ok(Code::Ok)
+}
+
+/// Removes the mounts at one directory, and the bind mounts of its device.
+fn release(context: &Context, target: &Target<'_>, deadlines: &Deadlines) -> Result<(), Failure> {
     let force = match context.text("force_unmount").unwrap_or("true") {
         "false" | "no" | "0" => None,
         "safe" => Some(users::Depth::OpenFiles),
         _ => Some(users::Depth::Everything),
     };
-    let deadlines = Deadlines::new(context);
     // The helper of a start that was killed could still mount the file system.
     let launch = target.launch(context);
     process::terminate("mount or fsck", || launch.processes(), deadlines.kind, deadlines.limit)?;
     launch.forget()?;
-    let tree = Tree::mounted(target)?.or(Tree::recorded(context, target)?);
+    let tree = Tree::mounted(context, target)?.or(Tree::recorded(context, target)?);
     while let Some(mount) = next(target, tree.as_ref())? {
         if deadlines.started.elapsed() >= deadlines.limit {
             let reason = format!("{} is still mounted", mount.point.display());
             return Err(Failure::new(Code::Error, reason));
         }
-        unmount(&mount, force, &deadlines)?;
+        unmount(&mount, force, deadlines)?;
     }
     while tree.as_ref().map_or(Ok(false), Tree::is_held_elsewhere)? {
         if deadlines.started.elapsed() >= deadlines.limit {
@@ -98,8 +117,7 @@ pub fn stop(context: &Context, target: &Target<'_>) -> Outcome {
         }
         sleep(RETRY);
     }
-    target.note(context).remove()?;
-    Ok(Code::Ok)
+    target.note(context).remove()
 }
 
 /// The next mount to remove: the newest one at or below the directory or a bind mount of the tree.

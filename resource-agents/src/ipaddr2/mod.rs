@@ -6,7 +6,6 @@
 
 use std::net::IpAddr;
 use std::os::unix::process::CommandExt;
-use std::path::Path;
 use std::process::{Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -14,6 +13,7 @@ use std::time::{Duration, Instant};
 use crate::declare::{Action, Agent, Code, Context, Failure, Kind, Outcome, Parameter};
 
 pub mod announce;
+mod namespace;
 pub mod netlink;
 pub mod network;
 pub mod restore;
@@ -48,7 +48,7 @@ pub const AGENT: Agent = Agent {
         Parameter {
             name: "nic",
             short: "Network interface",
-            long: "The interface that gets the address. Default: the one whose network holds it.",
+            long: "The interface that gets the address. Default: the one whose network holds it. A stop leaves the address on any other interface.",
             ..Parameter::OPTIONAL
         },
         Parameter {
@@ -216,7 +216,7 @@ pub const AGENT: Agent = Agent {
         Parameter {
             name: "network_namespace",
             short: "Network namespace",
-            long: "The name of an existing namespace (\"ip netns\") in which to add the address.",
+            long: "The name of an existing namespace (\"ip netns\") in which to add the address. If the name is deleted, a stop still removes the address, provided that a process runs in that namespace.",
             ..Parameter::OPTIONAL
         },
     ],
@@ -226,22 +226,20 @@ pub const AGENT: Agent = Agent {
 
 fn run(context: &Context, action: &str) -> Outcome {
     let wanted = Wanted::read(context)?;
-    if let Some(name) = context.text("network_namespace")
-        && let Err(failure) = enter(name)
-    {
-        return match action {
-            // Where the namespace is not, neither is the address.
-            "stop" => Ok(Code::Ok),
-            "monitor" => Ok(Code::NotRunning),
-            _ => Err(failure),
-        };
+    let work = || perform(context, &wanted, action);
+    match context.text("network_namespace") {
+        Some(name) => namespace::run(context, &wanted, name, action, work),
+        None => work(),
     }
+}
+
+fn perform(context: &Context, wanted: &Wanted, action: &str) -> Outcome {
     match action {
-        "start" => start(context, &wanted).and_then(|code| keep(context, &wanted, code)),
-        "stop" => restore::release(context, wanted.ip).and_then(|()| stop(context, &wanted)),
-        "monitor" => monitor(context, &wanted).and_then(|code| keep(context, &wanted, code)),
-        "serve" => restore::watch(context, &wanted),
-        "announce" => announce_repeatedly(context, &wanted),
+        "start" => start(context, wanted).and_then(|code| keep(context, wanted, code)),
+        "stop" => restore::release(context, wanted.ip).and_then(|()| stop(context, wanted)),
+        "monitor" => monitor(context, wanted).and_then(|code| keep(context, wanted, code)),
+        "serve" => restore::watch(context, wanted),
+        "announce" => announce_repeatedly(context, wanted),
         // The parameters were read above; what is left is whether they fit this host.
         _ => wanted.plan(&mut open()?).map(|_| Code::Ok),
     }
@@ -279,19 +277,6 @@ fn continue_in_background(context: &Context, action: &str) -> std::io::Result<()
         .process_group(0)
         .spawn()
         .map(drop)
-}
-
-/// Goes on in a network namespace that has a name.
-fn enter(name: &str) -> Result<(), Failure> {
-    let wrong =
-        |why: String| Failure::new(Code::Args, format!("the network namespace \"{name}\": {why}"));
-    if name.contains('/') {
-        return Err(wrong("this is not a valid name".to_owned()));
-    }
-    let file = std::fs::File::open(Path::new("/run/netns").join(name))
-        .map_err(|error| wrong(error.to_string()))?;
-    nix::sched::setns(file, nix::sched::CloneFlags::CLONE_NEWNET)
-        .map_err(|error| wrong(error.to_string()))
 }
 
 fn open() -> Result<Netlink, Failure> {

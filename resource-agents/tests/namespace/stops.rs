@@ -1,6 +1,7 @@
 //! A stop that returns 0 has left nothing behind, whatever happened before it.
 
 use std::fs;
+use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Instant;
@@ -20,6 +21,9 @@ pub const CASES: &[Case] = &[
     ("killed_start_of_a_block_device", killed_block_device),
     ("block_device_loses_its_bind_mounts", bind_mounts),
     ("block_device_in_another_namespace_fails_the_stop", other_namespace),
+    ("a_changed_link_does_not_hide_a_mount", changed_link),
+    ("block_device_is_unmounted_after_its_links_are_removed", removed_links),
+    ("ipaddr2_leaves_a_namespace_that_lost_its_name", unnamed_namespace),
     ("ipaddr2_is_found_while_other_addresses_change", changing_addresses),
 ];
 
@@ -207,6 +211,83 @@ fn bind_mounts() {
         call.must("stop", 0);
         assert_eq!(mounts(), [""; 0]);
         assert!(!user.wait().unwrap().success());
+    }
+}
+
+fn changed_link() {
+    let place = tempfile::tempdir().unwrap();
+    let path = |name: &str| place.path().join(name);
+    let call = Call::ours("Filesystem").param("device", "tmpfs").param("fstype", "tmpfs");
+    let call = call.param("directory", path("current/data").to_str().unwrap());
+    fs::create_dir(path("old")).unwrap();
+    // Somebody else's mount, to which the link will lead.
+    fs::create_dir_all(path("new/data")).unwrap();
+    bind(&path("other"), &path("new/data"));
+    let before = mounts();
+    for is_mounted_by_hand in [false, true] {
+        symlink("old", path("current")).unwrap();
+        if is_mounted_by_hand {
+            let (tmpfs, flags) = (Some("tmpfs"), MsFlags::empty());
+            mount(tmpfs, &path("old/data"), tmpfs, flags, None::<&str>).unwrap();
+        }
+        call.must(if is_mounted_by_hand { "monitor" } else { "start" }, 0);
+        fs::remove_file(path("current")).unwrap();
+        symlink("new", path("current")).unwrap();
+        for action in ["monitor", "start"] {
+            assert!(call.must(action, 1).stderr.contains("a symbolic link has changed"));
+        }
+        call.must("stop", 0);
+        assert_eq!(mounts(), before);
+        fs::remove_file(path("current")).unwrap();
+    }
+}
+
+fn removed_links() {
+    let place = tempfile::tempdir().unwrap();
+    let path = |name: &str| place.path().join(name);
+    let call = block_device(place.path()).param("device", path("disk").to_str().unwrap());
+    fs::create_dir(path("real")).unwrap();
+    for (target, link) in [("real", "data"), ("image", "disk")] {
+        symlink(target, path(link)).unwrap();
+    }
+    call.must("start", 0);
+    bind(&path("real/sub"), &path("export"));
+    for link in ["data", "disk"] {
+        fs::remove_file(path(link)).unwrap();
+    }
+    call.must("stop", 0);
+    assert_eq!(mounts(), [""; 0]);
+    call.must("monitor", 7);
+}
+
+/// The case itself is the process that keeps the namespace alive; the agent starts in another one.
+fn unnamed_namespace() {
+    let (none, name) = (None::<&str>, "/run/netns/blue");
+    mount(Some("tmpfs"), "/run", Some("tmpfs"), MsFlags::empty(), none).unwrap();
+    fs::create_dir("/run/netns").unwrap();
+    let give_name = || {
+        fs::write(name, "").unwrap();
+        mount(Some("/proc/thread-self/ns/net"), name, none, MsFlags::MS_BIND, none).unwrap();
+    };
+    let delete_name = || umount(name).map(|()| fs::remove_file(name).unwrap()).unwrap();
+    cable("v0", "v1");
+    let call = address("198.18.0.1").param("network_namespace", "blue");
+    for is_name_reused in [false, true] {
+        give_name();
+        call.must("start", 0);
+        assert_eq!(addresses().len(), 1);
+        delete_name();
+        let elsewhere = || {
+            nix::sched::unshare(nix::sched::CloneFlags::CLONE_NEWNET).unwrap();
+            if is_name_reused {
+                give_name();
+            }
+            assert!(call.must("monitor", 1).stderr.contains("was named \"blue\""));
+            call.must("stop", 0);
+            call.must("monitor", 7);
+        };
+        std::thread::scope(|scope| scope.spawn(elsewhere).join()).unwrap();
+        assert_eq!(addresses(), [""; 0]);
     }
 }
 

@@ -56,6 +56,8 @@ pub type Outcome = Result<Code, Failure>;
 pub enum Kind {
     /// Anything.
     Text,
+    /// Anything. Unlike in other values, spaces at its ends count.
+    Password,
     /// A whole number in these bounds.
     Integer(i64, i64),
     /// `true`, `yes`, `on`, `1`, `y` or the opposite of one.
@@ -170,7 +172,7 @@ impl Context {
         let mut values = BTreeMap::new();
         for parameter in agent.parameters {
             let given = environment.get(&format!("OCF_RESKEY_{}", parameter.name));
-            let given = given.map(|text| text.trim()).filter(|text| !text.is_empty());
+            let given = given.map(|text| parameter.kind.trim(text)).filter(|text| !text.is_empty());
             let value = match given.or(parameter.default) {
                 Some(text) => text,
                 None if parameter.required => {
@@ -270,10 +272,14 @@ impl Context {
 }
 
 impl Kind {
+    fn trim(self, text: &str) -> &str {
+        if self == Self::Password { text.trim_end_matches(['\r', '\n']) } else { text.trim() }
+    }
+
     /// Checks a value; the error says what it must be.
     pub fn check(self, text: &str) -> Result<(), String> {
         let fits = match self {
-            Self::Text => true,
+            Self::Text | Self::Password => true,
             Self::Integer(low, high) => {
                 text.parse::<i64>().is_ok_and(|number| (low..=high).contains(&number))
             }
@@ -286,7 +292,7 @@ impl Kind {
 
     fn wanted(self) -> String {
         match self {
-            Self::Text => "a text".to_owned(),
+            Self::Text | Self::Password => "a text".to_owned(),
             Self::Integer(low, i64::MAX) => format!("a whole number from {low}"),
             Self::Integer(low, high) => format!("a whole number from {low} to {high}"),
             Self::Boolean => "true or false".to_owned(),
@@ -297,7 +303,7 @@ impl Kind {
 
     fn name(self) -> &'static str {
         match self {
-            Self::Text => "string",
+            Self::Text | Self::Password => "string",
             Self::Integer(..) => "integer",
             Self::Boolean => "boolean",
             Self::Time => "time",

@@ -130,7 +130,10 @@ pub const AGENT: Agent = Agent {
             "User for checks",
             "For databases, mailboxes and other services that require a login.",
         ),
-        text("passwd", "That user's password", "Can be stored as a cluster secret."),
+        Parameter {
+            kind: Kind::Password,
+            ..text("passwd", "That user's password", "Can be stored as a cluster secret.")
+        },
         text("database", "Database for checks", "For mysql and pgsql."),
         time("checktimeout", "Response timeout", "Default: 5 s."),
         time("checkinterval", "Time between checks", "Default: 5 s."),

@@ -31,10 +31,11 @@ else
     printf '%s\n' gtid_mode=ON enforce_gtid_consistency=ON innodb_redo_log_capacity=8M
 fi >> /srv/db/my.cnf
 
-# Replication begins with a wrong password.
+# Replication begins with a wrong password. The right one has a quote, a non-ASCII letter and a trailing space.
 cat > /srv/db/accounts.sql << 'END'
+SET NAMES utf8mb4;
 SET sql_log_bin=0;
-CREATE USER IF NOT EXISTS repl@localhost IDENTIFIED BY 'sec''ret', repl@'%' IDENTIFIED BY 'wrong', app@'%';
+CREATE USER IF NOT EXISTS repl@localhost IDENTIFIED BY 'séc''ret ', repl@'%' IDENTIFIED BY 'wrong', app@'%';
 GRANT ALL ON *.* TO repl@localhost, repl@'%';
 GRANT INSERT ON *.* TO app@'%';
 END
@@ -44,7 +45,7 @@ chown -R nobody /srv/db
 printf '[client]\nuser=root\npassword=other\n' > /srv/client.cnf
 cat > /usr/local/sbin/sql << END
 #!/bin/sh
-exec $1/bin/mysql --no-defaults -uroot -S /run/db/socket -N "\$@"
+exec $1/bin/mysql --no-defaults --default-character-set=utf8mb4 -uroot -S /run/db/socket -N "\$@"
 END
 chmod 755 /usr/local/sbin/sql
 

@@ -20,9 +20,10 @@ const SCENES: &[(&str, Scene)] = &[
     ("start and stop", single_server),
     ("a start that times out or is killed", interrupted_starts),
     ("errors omit the password", secret_stays_secret),
+    ("a replicated server never starts writable", read_only_start),
     ("a wrong password", wrong_password),
     ("a lagging replica", lagging_replica),
-    ("a switchover under writes", switchover),
+    ("a switchover under writes and a table lock", switchover),
     ("a blocked port, then the return of a diverged primary", blocked_and_diverged),
     ("semi-synchronous replication is suspended and resumed", semi_sync_without_replica),
     ("loss of the primary under writes", loss_under_writes),
@@ -228,6 +229,23 @@ fn secret_stays_secret(pair: &Pair) -> Done {
     pair.by_hand("node1", script).map(drop)
 }
 
+fn read_only_start(pair: &Pair) -> Done {
+    let script = r#"export OCF_RESKEY_CRM_meta_promotable=true
+        if ! /srv/server -V | grep -q MariaDB; then
+            agent start
+            sql -e 'set persist read_only=OFF, sync_binlog=0, max_connections=77; set persist_only skip_slave_start=OFF'
+            agent stop; agent start
+            values=$(sql -e 'select @@read_only + 0, @@sync_binlog, @@skip_slave_start + 0, @@max_connections')
+            ends 0 test "$(echo $values)" = '1 1 1 77'
+            grep 'removed .*read_only=OFF' /srv/db/log
+            agent stop
+        fi
+        OCF_RESKEY_additional_parameters=--read-only=0 ends 1 agent start 2> /srv/errors
+        grep 'started writable' /srv/errors
+        agent stop"#;
+    pair.by_hand("node1", script).map(drop)
+}
+
 fn wrong_password(pair: &Pair) -> Done {
     NODES
         .iter()
@@ -235,7 +253,7 @@ fn wrong_password(pair: &Pair) -> Done {
     pair.cluster.crm(&format!(
         "configure\nproperty stonith-action=off\nop_defaults timeout=300s\n\
          primitive power stonith:external/switch params hostlist='node1 node2'\n\
-         primitive db ocf:crm:mysql params {} replication_user=repl replication_passwd=\"sec'ret\" \
+         primitive db ocf:crm:mysql params {} replication_user=repl replication_passwd=\"séc'ret \" \
          max_slave_lag=600 semi_sync_timeout=2s \
          op monitor interval=1s role=Promoted op monitor interval=2s role=Unpromoted\n\
          clone db-clone db meta promotable=true notify=true\n\
@@ -250,7 +268,7 @@ fn wrong_password(pair: &Pair) -> Done {
     pair.is_not_promoted("node2")?;
     pair.cluster.hosts.power("node1", true)?;
     pair.until_primary("node1")?;
-    pair.sh("node1", r#"sql -e "alter user repl@'%' identified by 'sec''ret'""#)?;
+    pair.sh("node1", r#"sql -e "alter user repl@'%' identified by 'séc''ret '""#)?;
     pair.until_healthy("node2", true)?;
     pair.until_query("node2", "select count(*), @@read_only + 0 from shop.t", "0\t1")
 }
@@ -278,8 +296,12 @@ fn lagging_replica(pair: &Pair) -> Done {
 
 fn switchover(pair: &Pair) -> Done {
     pair.start_writer("node1", "moved")?;
+    let lock = "sql -e 'lock tables shop.t write; select sleep(100000)'";
+    pair.sh("node1", &format!("{lock} < /dev/null > /dev/null 2>&1 &"))?;
+    pair.until("node1", "sql -e 'show processlist' | grep -q 'sleep(100000)'")?;
     pair.sh("node2", "crm_standby -N node1 -v on")?;
     pair.until_primary("node2")?;
+    pair.sh("node1", "grep -q 'demote db.*read_only is blocked' /var/log/crm.log")?;
     pair.has_every_row("node2", "moved")?;
     pair.sh("node2", "sql -e 'insert into shop.t values (2)'; crm_standby -N node1 -v off")?;
     pair.until_query("node1", "select count(*), @@read_only + 0 from shop.t", "2\t1")?;
@@ -299,6 +321,17 @@ fn blocked_and_diverged(pair: &Pair) -> Done {
     pair.until_reported("node2", "has diverged")?;
     pair.until_healthy("node2", false)?;
     pair.until_query("node2", "select sum(n), @@read_only + 0 from shop.t", "6\t1")?;
+    if !pair.sh("node2", "/srv/server -V")?.contains("MariaDB") {
+        // An empty transaction on the primary stands for the one that it lacks.
+        let executed = pair.sh("node2", "sql -r -e 'select @@gtid_executed'")?;
+        let repair = format!(
+            "gtid=$(sql -e \"select gtid_subtract('{}', @@gtid_executed)\")
+             sql -e \"set gtid_next='$gtid'; begin; commit\"",
+            executed.trim()
+        );
+        pair.sh("node1", &repair)?;
+        pair.until_query("node2", "select sum(n) from shop.t", "15")?;
+    }
     // An empty server rebuilds itself from the primary's binary log.
     pair.sh("node1", "crm_standby -N node2 -v on")?;
     pair.until_idle("node1")?;

@@ -71,6 +71,15 @@ impl Error {
 impl Client<'_> {
     /// Runs statements, of which at most one returns rows.
     pub fn rows(&self, statements: &str) -> Result<Vec<Row>, Error> {
+        self.run(statements, &[])
+    }
+
+    /// Runs statements, and continues after one that fails.
+    pub fn run_each(&self, statements: &str) -> Result<(), Error> {
+        self.run(statements, &["--force"]).map(drop)
+    }
+
+    fn run(&self, statements: &str, options: &[&str]) -> Result<Vec<Row>, Error> {
         let mut command = Command::new(&self.program);
         for name in SECRETS {
             command.env_remove(name);
@@ -81,6 +90,8 @@ impl Client<'_> {
             command.env("MYSQL_PWD", self.password);
         }
         command.args(["--batch", "--column-names", "--binary-mode", "--connect-timeout=10"]);
+        // The default follows the locale, and in the C locale the server would take UTF-8 for Latin-1.
+        command.arg("--default-character-set=utf8mb4").args(options);
         command.args(["--protocol=socket", "--user", self.user, "--socket"]).arg(self.socket);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let failed = |error| Error {

@@ -1,11 +1,16 @@
 //! The SQL of replication. The dialect follows from the variables and the syntax that the server supports.
 
+use std::time::Duration;
+
 use super::client::{Client, Row, quoted};
 use super::gtid::Position;
+use super::read_only;
 use crate::declare::{Code, Context, Failure};
 
 /// Seconds between two connection attempts of a replica.
 const CONNECT_RETRY: u32 = 2;
+/// How long clients may delay a demotion.
+const LOCK_GRACE: Duration = Duration::from_secs(5);
 
 /// A session with the local server.
 pub struct Database<'a> {
@@ -85,9 +90,14 @@ impl<'a> Database<'a> {
         self.variables.get(name).map(|id| id.to_ascii_lowercase()).unwrap_or_default()
     }
 
-    /// Sets `read_only`, which waits for running commits.
-    pub fn set_read_only(&self, on: bool) -> Result<(), Failure> {
-        self.client.rows(&format!("SET GLOBAL read_only={}", u8::from(on)))?;
+    /// Sets `read_only`, and disconnects the clients if they block that.
+    pub fn refuse_writes(&self, context: &Context) -> Result<(), Failure> {
+        Ok(read_only::enforce(&self.client, LOCK_GRACE.min(context.timeout() / 4))?)
+    }
+
+    /// Clears `read_only`.
+    pub fn accept_writes(&self) -> Result<(), Failure> {
+        self.client.rows("SET GLOBAL read_only=0")?;
         Ok(())
     }
 
@@ -167,7 +177,9 @@ impl<'a> Database<'a> {
                 change("MASTER", "MASTER"),
             ]
         };
-        let with_escapes = |wording: &String| format!("SET SESSION sql_mode='';\n{wording}");
+        // The server's configuration may override the client's character set.
+        let with_escapes =
+            |wording: &String| format!("SET NAMES utf8mb4; SET SESSION sql_mode='';\n{wording}");
         self.client.first_supported(&wordings.iter().map(with_escapes).collect::<Vec<_>>())?;
         self.replica_statement("START REPLICA").map(drop)
     }

@@ -8,7 +8,9 @@ mod database;
 mod eligibility;
 mod gtid;
 mod handshake;
+mod persisted;
 mod primary;
+mod read_only;
 mod replication;
 mod semi_sync;
 mod server;
@@ -18,6 +20,10 @@ use server::Server;
 
 const fn text(name: &'static str, short: &'static str, long: &'static str) -> Parameter {
     Parameter { name, short, long, ..Parameter::OPTIONAL }
+}
+
+const fn password(name: &'static str, short: &'static str) -> Parameter {
+    Parameter { kind: Kind::Password, ..text(name, short, "Can be stored as a cluster secret.") }
 }
 
 const fn with(
@@ -98,7 +104,7 @@ pub const AGENT: Agent = Agent {
             "Database user for monitors",
             "For check level 10 it must be allowed to read test_table.",
         ),
-        text("test_passwd", "Password of test_user", "Can be stored as a cluster secret."),
+        password("test_passwd", "Password of test_user"),
         switch(
             "enable_creation",
             "Initialize the data directory",
@@ -115,11 +121,7 @@ pub const AGENT: Agent = Agent {
             "Database user for replication",
             "On every node it must be allowed to replicate, to control replication and to set global variables.",
         ),
-        text(
-            "replication_passwd",
-            "Password of replication_user",
-            "Can be stored as a cluster secret.",
-        ),
+        password("replication_passwd", "Password of replication_user"),
         Parameter {
             kind: Kind::Integer(1, 65_535),
             ..with(
@@ -220,8 +222,12 @@ fn start(context: &Context, server: &Server<'_>) -> Result<(), Failure> {
     if !context.is_promotable() {
         return server.start(&[]);
     }
+    let was_running = server.process().is_some();
     server.start(REPLICATED)?;
     let replication = Replication::new(context, server)?;
+    if !was_running {
+        replication.require_read_only()?;
+    }
     let stays = |node: &&str| !context.nodes("demote").any(|demoted| demoted == *node);
     match context.other_nodes("master").find(stays) {
         Some(primary) => replication.follow(primary),
@@ -271,6 +277,7 @@ fn monitor(context: &Context, server: &Server<'_>) -> Outcome {
         let degraded = |reason| Err(Failure::new(Code::DegradedPromoted, reason));
         return problem.map_or(Ok(Code::RunningPromoted), degraded);
     }
+    replication.reattach()?;
     let verdict = replication.check_replica()?;
     set_readable(context, verdict.problem.is_none());
     let evict = verdict.is_outdated && context.is_true("evict_outdated_slaves");

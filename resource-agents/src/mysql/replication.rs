@@ -34,6 +34,8 @@ pub struct Replication<'a> {
     history: StateFile,
     /// Holds the position that a primary had at its previous check for a replica.
     checkpoint: StateFile,
+    /// Exists while this server does not replicate because it had diverged.
+    detached: StateFile,
 }
 
 impl<'a> Replication<'a> {
@@ -45,12 +47,24 @@ impl<'a> Replication<'a> {
             node: context.node(),
             history: server.note("history"),
             checkpoint: server.note("checkpoint"),
+            detached: server.note("detached"),
         })
     }
 
     /// Whether the server accepted writes when the action began.
     pub fn is_primary(&self) -> bool {
         !self.database.was_read_only()
+    }
+
+    /// Fails for a server that has just started and accepts writes.
+    pub fn require_read_only(&self) -> Result<(), Failure> {
+        if !self.is_primary() {
+            return Ok(());
+        }
+        self.database.refuse_writes(self.context)?;
+        let reason = "the server started writable before its promotion; remove read_only from \
+                      additional_parameters and from the server's init file";
+        Err(Failure::new(Code::Error, reason))
     }
 
     /// The name of one of this resource's attributes.
@@ -126,7 +140,11 @@ impl<'a> Replication<'a> {
     }
 
     /// Gathers facts until they satisfy `done` or the time is over.
-    fn wait(&self, limit: Duration, done: impl Fn(&Facts) -> bool) -> Result<Facts, Failure> {
+    fn wait(
+        &self,
+        limit: Duration,
+        mut done: impl FnMut(&Facts) -> bool,
+    ) -> Result<Facts, Failure> {
         let begin = Instant::now();
         loop {
             let facts = self.facts(None)?;
@@ -248,7 +266,7 @@ impl<'a> Replication<'a> {
 
     /// Replicates from the instance on another node, unless that would be wrong.
     pub fn follow(&self, source: &str) -> Result<(), Failure> {
-        self.database.set_read_only(true)?;
+        self.database.refuse_writes(self.context)?;
         let facts = self.facts(Some(source))?;
         // The notification also follows a promotion that failed.
         let is_promoted = facts.primary.as_ref().is_some_and(|p| p.node == source && p.is_active());
@@ -257,6 +275,7 @@ impl<'a> Replication<'a> {
         }
         self.history.remove()?;
         if facts.divergence().is_some() {
+            self.detached.write("")?;
             self.database.reset_replica()?;
             return self.check_replica().map(drop);
         }
@@ -265,12 +284,35 @@ impl<'a> Replication<'a> {
             semi_sync.acknowledge()?;
         }
         self.database.replicate_from(self.context, source)?;
+        self.detached.remove()?;
         let facts = self.wait(self.catch_up_time(), |facts| {
             let has_failed = facts.replica.as_ref().is_none_or(|r| !r.receiver_error.is_empty());
             let is_complete = facts.others.get(source).is_none_or(|p| facts.available().holds(p));
             has_failed || facts.is_connected() && is_complete
         })?;
         self.publish(&facts, false).map(drop)
+    }
+
+    /// Resumes replication on a server that had diverged, once the primary has all of its transactions.
+    pub fn reattach(&self) -> Result<(), Failure> {
+        if self.detached.read()?.is_none() {
+            return Ok(());
+        }
+        let attach = |facts: Facts| {
+            if facts.replica.is_some() {
+                return self.detached.remove();
+            }
+            let is_online = |p: &&Primary| p.is_active() && facts.others.contains_key(&p.node);
+            let primary = facts.primary.as_ref().filter(is_online);
+            primary
+                .filter(|_| facts.divergence().is_none())
+                .map_or(Ok(()), |p| self.follow(&p.node))
+        };
+        match self.facts(None).and_then(attach) {
+            // The check that follows reports that the cluster does not answer.
+            Err(Failure { code: Code::Degraded, .. }) => Ok(()),
+            result => result,
+        }
     }
 
     /// After a promotion or a start elsewhere: resumes semi-synchronous replication as soon as a replica is ready.
@@ -289,7 +331,16 @@ impl<'a> Replication<'a> {
 
     /// After a demotion: receives the last transactions before the old primary is stopped.
     pub fn drain(&self) -> Result<(), Failure> {
+        let mut progress = (None, Instant::now());
         let facts = self.wait(self.context.timeout() / 2, |facts| {
+            // A connection whose packets are dropped still looks open.
+            let state = facts.replica.as_ref().map(|r| (r.offset.clone(), facts.executed.clone()));
+            if progress.0 != state || facts.has_backlog() {
+                progress = (state, Instant::now());
+            }
+            if progress.1.elapsed() >= CATCH_UP {
+                return true;
+            }
             let is_complete = |primary: &Primary| facts.available().holds(&primary.position);
             let is_applying = facts.replica.as_ref().is_some_and(|replica| replica.applying);
             !facts.is_connected() || !is_applying || facts.primary.as_ref().is_none_or(is_complete)
@@ -329,7 +380,8 @@ impl<'a> Replication<'a> {
         self.database.reset_replica()?;
         self.history.remove()?;
         self.checkpoint.write(&facts.executed.to_string())?;
-        self.database.set_read_only(false)?;
+        self.detached.remove()?;
+        self.database.accept_writes()?;
         self.publish_primary().map(drop)
     }
 
@@ -340,7 +392,7 @@ impl<'a> Replication<'a> {
             // Releases commits that wait in vain; they would block `read_only`.
             self.check_primary()?;
         }
-        self.database.set_read_only(true)?;
+        self.database.refuse_writes(self.context)?;
         semi_sync.as_ref().map_or(Ok(()), SemiSync::suspend)?;
         let recorded = self.recorded_primary().and_then(|primary| {
             let is_own =

@@ -1,7 +1,7 @@
 //! The server process: its files, start and stop.
 
 use std::fs;
-use std::io::{Read as _, Seek as _, SeekFrom};
+use std::io::{Read as _, Seek as _, SeekFrom, Write as _};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -12,6 +12,7 @@ use nix::unistd::{Gid, Group, Uid, User, chown};
 
 use super::client::{Client, SECRETS};
 use super::handshake::Greeted;
+use super::persisted;
 use crate::declare::{Code, Context, Failure};
 use crate::launch::Launch;
 use crate::process;
@@ -27,7 +28,7 @@ const PLACES: [&str; 5] =
 /// Bytes at the end of the error log that are searched for the cause of a failed start.
 const TAIL: u64 = 16 << 10;
 /// The names of the notes that are valid for one run of the server.
-const NOTES: [&str; 3] = ["history", "checkpoint", "no-login"];
+const NOTES: [&str; 4] = ["history", "detached", "checkpoint", "no-login"];
 
 /// A server and its files.
 pub struct Server<'a> {
@@ -242,9 +243,26 @@ impl<'a> Server<'a> {
         self.program().is_ok_and(|program| program.to_string_lossy().ends_with("safe"))
     }
 
+    /// Removes the persisted variables that would override the options of a replicated server.
+    fn reset_persisted(&self) -> Result<(), Failure> {
+        let removed = persisted::reset_conflicts(&self.data)?.join(", ");
+        if !removed.is_empty() {
+            let text =
+                format!("removed {removed} from mysqld-auto.cnf: the cluster sets these variables");
+            crate::warn(&text);
+            let log =
+                fs::File::options().append(true).open(self.context.text("log").unwrap_or_default());
+            let _ = log.and_then(|mut log| writeln!(log, "[Warning] ocf:crm:mysql {text}"));
+        }
+        Ok(())
+    }
+
     fn spawn(&self, options: &[&str]) -> Result<Child, Failure> {
         self.forget_notes()?;
         self.prepare()?;
+        if self.context.is_promotable() {
+            self.reset_persisted()?;
+        }
         let additional = self.context.text("additional_parameters").unwrap_or_default();
         let mut command = self.command(&self.program()?);
         command.args([self.option("pid-file", "pid"), self.option("socket", "socket")]);

@@ -136,7 +136,10 @@ pub const AGENT: Agent = Agent {
                 "Whole seconds in version 2. After a start or a FAULT, a node listens for two intervals before it bids.",
             ),
         ),
-        text("password", "Password of version 2", "Up to 8 characters, sent in clear text."),
+        Parameter {
+            kind: Kind::Password,
+            ..text("password", "Password of version 2", "Up to 8 characters, sent in clear text.")
+        },
         text(
             "peers",
             "Where advertisements are sent",

@@ -1,0 +1,102 @@
+//! MySQL's `SET PERSIST` file. Its values override the command line, and so could make a replica start writable.
+
+use std::fs::{self, File};
+use std::io::{self, Read as _, Write as _};
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, fchown};
+use std::path::Path;
+
+use serde_json::{Map, Value};
+
+use crate::declare::{Code, Failure};
+
+/// The file, and the copy that the server prefers if a crash has left it.
+const FILES: [&str; 2] = ["mysqld-auto.cnf", "mysqld-auto.cnf.backup"];
+/// The variables that the agent sets to 1 for a replicated server.
+const REQUIRED: [&str; 5] = [
+    "read_only",
+    "skip_replica_start",
+    "skip_slave_start",
+    "sync_binlog",
+    "innodb_flush_log_at_trx_commit",
+];
+/// The limit for the file, in bytes.
+const LIMIT: u64 = 16 << 20;
+
+/// Does what `RESET PERSIST` does for each variable that contradicts the agent's options, and returns them as
+/// `NAME=VALUE`. The server must be stopped.
+pub fn reset_conflicts(data: &Path) -> Result<Vec<String>, Failure> {
+    let mut removed = Vec::new();
+    for path in FILES.map(|name| data.join(name)) {
+        removed.extend(reset_in(&path).map_err(|error| {
+            let path = path.display();
+            Failure::new(Code::Error, format!("cannot check the variables in {path}: {error}"))
+        })?);
+    }
+    Ok(removed)
+}
+
+fn reset_in(path: &Path) -> io::Result<Vec<String>> {
+    let file = match File::open(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+        file => file?,
+    };
+    let (metadata, mut bytes) = (file.metadata()?, Vec::new());
+    file.take(LIMIT).read_to_end(&mut bytes)?;
+    // The server itself reports a damaged file.
+    let Ok(mut sections) = serde_json::from_slice(&bytes) else { return Ok(Vec::new()) };
+    let removed = remove_conflicts(&mut sections);
+    if removed.is_empty() {
+        return Ok(removed);
+    }
+    // The directory belongs to the server's user, so no link in it may be followed for writing.
+    let temporary = path.with_extension("crm-new");
+    let _ = fs::remove_file(&temporary);
+    let mut new = File::options().write(true).create_new(true).mode(0o600).open(&temporary)?;
+    new.write_all(&serde_json::to_vec(&sections)?)?;
+    fchown(&new, Some(metadata.uid()), Some(metadata.gid()))?;
+    new.set_permissions(metadata.permissions())?;
+    new.sync_all()?;
+    fs::rename(&temporary, path)?;
+    Ok(removed)
+}
+
+/// The sections and their nesting depend on the server's version. The JSON parser limits the depth.
+fn remove_conflicts(section: &mut Map<String, Value>) -> Vec<String> {
+    let mut removed = Vec::new();
+    section.retain(|name, entry| {
+        let Some(entry) = entry.as_object_mut() else { return true };
+        let Some(value) = entry.get("Value").and_then(Value::as_str) else {
+            removed.extend(remove_conflicts(entry));
+            return true;
+        };
+        let conflicts = REQUIRED.contains(&name.as_str()) && !matches!(value, "ON" | "1");
+        if conflicts {
+            removed.push(format!("{name}={value}"));
+        }
+        !conflicts
+    });
+    removed
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_conflicting_variables_are_removed() {
+        let data = tempfile::tempdir().unwrap();
+        assert_eq!(reset_conflicts(data.path()), Ok(vec![]));
+        let text = |dynamic: &str, fixed: &str| {
+            format!(
+                r#"{{"Version":1,"mysql_server":{{"max_connections":{{"Value":"77"}},"mysql_server_static_options":{{{fixed}}},{dynamic}"sync_binlog":{{"Value":"1"}}}}}}"#
+            )
+        };
+        let before = text(r#""read_only":{"Value":"OFF"},"#, r#""skip_slave_start":{"Value":"0"}"#);
+        for path in FILES.map(|name| data.path().join(name)) {
+            fs::write(&path, &before).unwrap();
+            let removed = reset_conflicts(data.path()).unwrap();
+            assert_eq!(removed, ["skip_slave_start=0", "read_only=OFF"]);
+            assert_eq!(fs::read_to_string(&path).unwrap(), text("", ""));
+        }
+    }
+}

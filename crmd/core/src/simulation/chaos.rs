@@ -16,6 +16,8 @@ pub struct Run {
     /// Either of the last two requests for the ticket may prevail: the first was unanswered when the second was made,
     /// or they were made in different partitions with unsynchronized clocks.
     pub tickets_overlap: bool,
+    /// The node that got the last request for the ticket, if it had no quorum.
+    pub ticket_alone_at: Option<NodeId>,
 }
 
 /// Something that can happen to a node: its name, its weight, when it applies, and what it does.
@@ -153,6 +155,7 @@ pub const WORK: &[Event] = &[
             // The wall clock orders changes that were made without knowledge of each other.
             let is_unordered = r.w.clocks_jump && !r.w.is_quorate(n);
             r.tickets_overlap = is_unanswered || is_unordered;
+            r.ticket_alone_at = Some(n).filter(|n| !r.w.is_quorate(*n));
             r.ticket = Some((r.w.set_ticket(n, "site", grants), grants));
         },
     ),
@@ -197,6 +200,7 @@ impl Run {
             commits: Vec::new(),
             ticket: None,
             tickets_overlap: false,
+            ticket_alone_at: None,
         }
     }
 

@@ -79,8 +79,8 @@ impl Run {
         };
         let lost: Vec<_> = self.commits.iter().filter(is_lost).collect();
         assert!(lost.is_empty(), "C1: acknowledged and lost: {lost:?}");
-        // A node that ignores quorum accepts a revocation alone, and may have been removed without knowing it.
-        let may_be_lost = self.scenario.policy == "ignore" && self.scenario.spares > 0;
+        // A node accepts a revocation without quorum, and may have been removed without knowing it.
+        let may_be_lost = self.ticket_alone_at.is_some_and(|node| !w.listed().contains(&node));
         if let Some((id, false)) = self.ticket.filter(|_| !self.tickets_overlap && !may_be_lost) {
             assert!(!w.acknowledged(id) || w.running("t") == 0, "C1: the ticket was revoked");
         }

@@ -36,7 +36,14 @@ fn start(scenario: Scenario, seed: u64, token: u64, flaw: Option<Flaw>) -> Run {
         w.start_all();
         w.run_for(token);
     });
-    Run { w, scenario, commits: Vec::new(), ticket: None, tickets_overlap: false }
+    Run {
+        w,
+        scenario,
+        commits: Vec::new(),
+        ticket: None,
+        tickets_overlap: false,
+        ticket_alone_at: None,
+    }
 }
 
 impl Run {

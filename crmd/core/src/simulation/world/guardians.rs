@@ -139,7 +139,13 @@ impl World {
                 Some(Act::Start) if self.guardians.cannot_start.contains(&node) => {
                     self.daemon_ended(node, End::Died(137));
                 }
-                Some(Act::Start) => self.start_again(node),
+                Some(Act::Start) => {
+                    self.start_again(node);
+                    if !self.is_up(node) {
+                        // The node has been removed.
+                        self.daemon_ended(node, End::Exited(1));
+                    }
+                }
                 Some(Act::Kill) => {
                     self.frozen.remove(&node);
                     self.stopped.remove(&node);

@@ -137,6 +137,13 @@ impl World {
         if is_removed && status::standing(self.cib_of(node), other).is_none() {
             return self.seen.note("documented overlap with a removed node after a restart");
         }
+        // While a minority still fences the other side, a node that was down can join that side.
+        let is_taken_for_down =
+            status::standing(self.cib_of(node), other) == Some(status::Standing::Left);
+        let is_minority = self.policy(node) == "ignore" && !self.is_quorate(node);
+        if self.safety.checks_stack && is_minority && is_taken_for_down && self.listed().len() > 2 {
+            return self.seen.note("documented overlap with a minority that ignores quorum");
+        }
         if self.safety.checks_stack && !self.has_fencing(node) {
             // The administrator's override: both sides run everything.
             let is_override = self.policy(node) == "ignore" || self.conf().starts_alone;

@@ -20,6 +20,7 @@ use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
 
 use crm_api::proto::{Event, EventQuery, InputInfo};
 use crm_core::cib::Element;
@@ -30,6 +31,8 @@ use backlog::Backlog;
 
 /// Jobs that may wait for the disk.
 const QUEUE: usize = 4096;
+/// How often, at most, free memory is returned to the kernel.
+const TRIM_INTERVAL: Duration = Duration::from_secs(30);
 /// Events that are kept in memory.
 const RECENT: usize = 1000;
 /// Events that one answer has at most.
@@ -248,6 +251,7 @@ impl Writer {
     }
 
     fn run(mut self, jobs: &Receiver<Job>, backlog: &Backlog) {
+        let mut trimmed_at = Instant::now();
         while let Ok(first) = jobs.recv() {
             // Lines that have come together are written together.
             let more = jobs.try_iter().take(QUEUE);
@@ -266,6 +270,11 @@ impl Writer {
                     tracing::warn!("the history in {}: {error}", self.directory.display());
                 }
                 Err(_) => {}
+            }
+            // This thread runs whenever the cluster has been busy, and nothing urgent waits for it.
+            if trimmed_at.elapsed() >= TRIM_INTERVAL {
+                crate::sys::release_free_memory();
+                trimmed_at = Instant::now();
             }
             std::thread::sleep(GATHER);
         }

@@ -33,6 +33,8 @@ pub struct Parameter {
     pub private: bool,
     /// Should not be used any longer.
     pub deprecated: bool,
+    /// Its former name, which the agent still accepts.
+    pub obsoletes: Option<String>,
     /// `string`, `integer`, `boolean`, `time`, `select`, ...
     pub kind: String,
     /// What holds if it is not given.
@@ -171,6 +173,12 @@ pub fn parse(raw: &str) -> Metadata {
     if !parser.path.is_empty() {
         metadata.problems.push(format!("`{}` is not closed", parser.path.join("/")));
     }
+    // Fence agents mark both names of a renamed parameter as required, and take either.
+    let old_names: Vec<String> =
+        metadata.parameters.iter().filter_map(|parameter| parameter.obsoletes.clone()).collect();
+    for parameter in &mut metadata.parameters {
+        parameter.required &= !old_names.contains(&parameter.name);
+    }
     metadata
 }
 
@@ -202,6 +210,7 @@ impl Parser {
                     reloadable: yes("reloadable"),
                     private: yes("private"),
                     deprecated: yes("deprecated"),
+                    obsoletes: get("obsoletes"),
                     kind: "string".to_owned(),
                     ..Parameter::default()
                 });

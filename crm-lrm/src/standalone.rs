@@ -133,7 +133,8 @@ impl Trial<'_> {
             }
         }
         for parameter in metadata.parameters.iter().filter(|parameter| parameter.required) {
-            if !self.params.contains_key(&parameter.name) {
+            let mut names = std::iter::once(&parameter.name).chain(&parameter.obsoletes);
+            if !names.any(|name| self.params.contains_key(name)) {
                 let what = format!("parameter {}", parameter.name);
                 self.note(&what, "given: it is required", "missing".to_owned(), false);
             }

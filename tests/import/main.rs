@@ -145,11 +145,14 @@ impl Simulation {
                 "<{root}><configuration>{sections}</configuration><status>{status}</status></cib>"
             ),
         )?;
-        // The files name init scripts and fence agents that this machine need not have.
+        // The files name init scripts and fence agents that this machine need not have. One that it has finds a misspelled
+        // parameter in `rhcs/nfs-uneven-votes`.
         let loaded = text(&own.crm(&["-F", "configure", "load", "update", "configuration.crm"])?)
             + &text(&own.crm(&["verify"])?);
-        let is_tolerated =
-            |line: &&str| line.contains("no such resource agent") && !line.contains("ocf:crm:");
+        let is_tolerated = |line: &&str| {
+            let is_misspelled = set.ends_with("nfs-uneven-votes") && line.contains("fence-wti:");
+            is_misspelled || (line.contains("no such resource agent") && !line.contains("ocf:crm:"))
+        };
         let errors: Vec<_> = loaded
             .lines()
             .filter(|line| line.starts_with("ERROR"))

@@ -30,6 +30,16 @@ pub struct Parameter {
     pub short: String,
     /// More about it.
     pub long: String,
+    /// Its former name, which the agent still accepts.
+    #[serde(skip)]
+    pub obsoletes: Option<String>,
+}
+
+impl Parameter {
+    /// Whether it is required, and given under neither of its names.
+    pub fn is_missing(&self, is_given: impl Fn(&str) -> bool) -> bool {
+        self.required && !is_given(&self.name) && !self.obsoletes.as_deref().is_some_and(&is_given)
+    }
 }
 
 /// An operation that an agent supports, with the advice it gives.
@@ -80,6 +90,7 @@ impl Metadata {
             default: p.default,
             short: p.short,
             long: p.long,
+            obsoletes: p.obsoletes,
         });
         let operations = read.actions.into_iter().map(|a| {
             let get = |name: &str| a.attributes.get(name).cloned();
@@ -436,6 +447,23 @@ pub mod fake {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_renamed_parameter_is_required_under_only_one_of_its_names() {
+        let metadata = Metadata::parse(
+            "<resource-agent name='fence_x'><parameters><parameter name='ip' required='1' obsoletes='ipaddr'/>\
+             <parameter name='ipaddr' required='1' deprecated='1'/></parameters></resource-agent>",
+        )
+        .unwrap();
+        let missing = |given: &str| -> Vec<&str> {
+            let missing = metadata.parameters.iter().filter(|p| p.is_missing(|name| name == given));
+            missing.map(|p| p.name.as_str()).collect()
+        };
+        assert_eq!(
+            [missing("ip"), missing("ipaddr"), missing("port")],
+            [vec![], vec![], vec!["ip"]]
+        );
+    }
 
     #[test]
     fn a_remote_connection_is_described_whatever_is_installed() {

@@ -195,10 +195,10 @@ fn parameters(
         .collect();
     let refers = sets().any(|s| s.attr("id-ref").is_some());
     if object.kind == Kind::Primitive && !refers {
-        for p in metadata.parameters.iter().filter(|p| p.required) {
+        for p in metadata.parameters.iter().filter(|p| p.is_missing(|name| names.contains(&name))) {
             let supplied =
                 class == "stonith" && matches!(p.name.as_str(), "action" | "port" | "plug");
-            if !supplied && !names.contains(&p.name.as_str()) {
+            if !supplied {
                 let text = format!("{}: required parameter \"{}\" not defined", object.id, p.name);
                 let help = if p.short.is_empty() {
                     format!("add {}=<{}>", p.name, p.kind)

@@ -377,7 +377,7 @@ pub fn validate_element(session: &mut Session, name: &str, element: &Element) ->
     // Many agents look at what they know, and at nothing else.
     let unknown = params.keys().filter(|n| metadata.parameter(n).is_none() && !is_common(class, n));
     let missing =
-        metadata.parameters.iter().filter(|p| p.required && !params.contains_key(&p.name));
+        metadata.parameters.iter().filter(|p| p.is_missing(|name| params.contains_key(name)));
     let doubts = unknown
         .map(|n| format!("{name}: parameter \"{n}\" is not known"))
         .chain(missing.map(|p| format!("{name}: required parameter \"{}\" not defined", p.name)));

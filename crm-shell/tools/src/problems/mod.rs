@@ -155,7 +155,7 @@ impl Assessment {
 
 /// The document with the adjustments that the coordinator makes before it plans.
 fn as_planned(cib: &Element, daemon: &Daemon) -> Element {
-    let mut reduced = planned.clone();
+    let mut planned = cib.clone();
     forget_devices_of_stopped_nodes(&mut planned);
     if daemon.manages_nothing() {
         override_property(&mut planned, "unfenced", "maintenance-mode", "true");

@@ -145,6 +145,13 @@ impl Fencing {
             let is_absent = |node: &&NodeId| !cx.is_member(**node) && !view.members.contains(node);
             self.grace =
                 Some((cx.now.mono + GRACE, cx.nodes().keys().filter(is_absent).copied().collect()));
+        } else if view.quorate
+            && !view.joined.is_empty()
+            && !cx.roster.is_majority(view.members.difference(&view.joined))
+        {
+            // The previous ring has lost its majority. A survivor that was slower to admit the newcomers follows at once.
+            let absent = cx.nodes().keys().filter(|node| !view.members.contains(node));
+            self.grace = Some((cx.now.mono + GRACE, absent.copied().collect()));
         } else if let Some((_, absent)) = &mut self.grace {
             // A node that has returned and departs again is lost like any other.
             absent.retain(|node| !view.members.contains(node));

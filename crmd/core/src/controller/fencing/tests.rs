@@ -62,6 +62,19 @@ fn a_success_from_before_the_targets_return_does_not_count() {
 }
 
 #[test]
+fn lost_nodes_may_return_unfenced_only_if_the_quorum_depends_on_newcomers() {
+    let cx = context_after_loss(2, &[]);
+    let spared = |members: [NodeId; 2], joined: &[NodeId]| {
+        let (members, joined) = (members.into(), joined.iter().copied().collect());
+        let mut fencing = Fencing::new("test");
+        fencing.begin_view(&cx, &View { members, joined, ..view(3, 2) }, &mut Outbox::default());
+        fencing.grace.map(|(_, nodes)| nodes)
+    };
+    assert_eq!(spared([N1, N3], &[N3]), Some([N2].into()));
+    assert_eq!(spared([N1, N2], &[]), None);
+}
+
+#[test]
 fn a_successor_records_the_order_of_its_predecessor() {
     let (cx, _, order) = ordered();
     let mut successor = Fencing::new("other");

@@ -257,10 +257,11 @@ fn expected() -> Vec<String> {
 }
 
 /// A probe that ends after the order to start, a late stop after a node has rejoined (two seeds), a restarted node
-/// that ignores quorum, and a clean stop as maintenance mode ends.
+/// that ignores quorum, a clean stop as maintenance mode ends, a restart during a removal, and a restart without the entry
+/// of another node.
 #[test]
 fn rare_races_stay_fixed() {
-    for seed in [11348, 11863, 13661, 13507, 14954] {
+    for seed in [11348, 11863, 13661, 13507, 14954, 42276, 43272] {
         life(seed, None);
     }
 }

@@ -198,7 +198,9 @@ impl Lifecycle {
         let is_delivered = ring == cx.ring() || cx.membership.is_self_excluded();
         let is_with_others = cx.has_quorum() && cx.members().len() >= cx.nodes().len().min(2);
         let is_stored = is_with_others && self.not_stored_by(cx).next().is_none();
-        if is_delivered && !execution.is_busy() && (is_stored || cx.now.mono >= wait_until) {
+        // A node list that takes effect without this node could leave it waiting for a node that has been removed.
+        let is_ready = is_stored && cx.roster.is_stable();
+        if is_delivered && !execution.is_busy() && (is_ready || cx.now.mono >= wait_until) {
             out.raise(Event::ReadyToLeave);
         }
     }

@@ -96,8 +96,12 @@ pub fn deletion_obstacle(cx: &Context, new: &Element) -> Option<String> {
 
 /// Gives the scheduler's input an entry for each node that may run resources, if the configuration has lost it.
 pub fn restore_entries(cx: &Context, input: &mut Element) {
+    // Nothing is known of a node without a state, and a partition that may not commit cannot restore its entry.
+    let is_unknown = |node| {
+        cx.standing(node).is_none() && !cx.may_commit() && status::has_resources(cx.document())
+    };
     for (&node, name) in cx.nodes() {
-        if !has_entry(input, node) && may_run_resources(cx.document(), node) {
+        if !has_entry(input, node) && (may_run_resources(cx.document(), node) || is_unknown(node)) {
             let entry = Element::new("node").with("id", node.to_string()).with("uname", name);
             input.child_or_insert("configuration").child_or_insert("nodes").push(entry);
         }

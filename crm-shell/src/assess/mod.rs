@@ -22,7 +22,8 @@ pub use environment::settings;
 pub const HELP: &str = "\
 Simulates the failure of each node, resource and fence device, of the witness and of quorum, and each partition of up
 to 5 nodes. Reports single points of failure with reason and remedy, and each service's destination and outage. The
-cluster is not changed. The exit status is 1 if a service does not survive. With resources, only their services count.
+cluster is not changed. The exit status is 1 if a service would not survive, is down or none runs, or if a node is
+unclean. With resources, only their services count.
 --depth 2: also every pair of failures.
 --all: do not shorten long lists.
 --cib <file>: assess a CIB file instead of the cluster.

@@ -163,7 +163,8 @@ impl Driver {
             self.perform(effect);
         }
         self.flush();
-        self.parts.supervision.set_health(self.controller.health());
+        let is_view_withheld = self.parts.group.engine().withholds_view();
+        self.parts.supervision.set_health(self.controller.health_with(is_view_withheld));
         if let Some(reason) = self.fatal.take() {
             return Err(End::Failed(reason));
         }

@@ -49,6 +49,11 @@ pub trait Engine: Send + Sync {
     /// Whether the newest view has quorum, even if that view has not been read from the [`EventStream`] yet.
     fn is_quorate(&self) -> bool;
 
+    /// Whether a view has been formed, and is held back until the watchdogs of absent nodes have expired.
+    fn withholds_view(&self) -> bool {
+        false
+    }
+
     /// How long a member may be silent before it is declared failed.
     fn failure_timeout(&self) -> Duration;
 

@@ -215,6 +215,11 @@ impl Adapter {
         self.view.quorate
     }
 
+    /// Whether the last [`Adapter::poll`] has held back a view.
+    pub fn withholds_view(&self) -> bool {
+        self.events.front().is_some_and(|(not_before, _)| !not_before.is_zero())
+    }
+
     /// Corosync's timeouts.
     pub fn timing(&self) -> Timing {
         self.timing

@@ -241,6 +241,10 @@ impl Engine for Shared {
         self.update(|adapter, _| adapter.is_quorate())
     }
 
+    fn withholds_view(&self) -> bool {
+        self.lock().adapter.withholds_view()
+    }
+
     fn failure_timeout(&self) -> Duration {
         self.lock().adapter.timing().token
     }

@@ -175,6 +175,10 @@ impl Engine for Layer {
         self.inner.is_quorate()
     }
 
+    fn withholds_view(&self) -> bool {
+        self.inner.withholds_view()
+    }
+
     fn failure_timeout(&self) -> Duration {
         self.inner.failure_timeout()
     }

@@ -246,6 +246,14 @@ impl Controller {
         self.watchdogs.health(&self.context, self.fencing.targets_this_node(&self.context))
     }
 
+    /// The same while the engine may be holding back a view. One of two nodes has then lost its peer, which may be
+    /// fencing it.
+    pub fn health_with(&self, is_view_withheld: bool) -> Health {
+        let health = self.health();
+        let contested = health.contested || (is_view_withheld && self.context.is_two_node());
+        Health { contested, ..health }
+    }
+
     /// Whether a node that no device can fence is reset by its own watchdog.
     pub fn relies_on_watchdogs(&self) -> bool {
         watchdogs::are_relied_on(&self.context)

@@ -116,6 +116,13 @@ fn life(seed: u64, flaw: Option<Flaw>) -> Coverage {
 
 /// `SEED_FROM` and `SEED_TO` choose other seeds, `SIM_SECONDS` fresh ones; `SIM_TRACE` logs what happens.
 #[test]
+fn one_of_two_nodes_without_its_sbd_disk_resets_itself_while_its_view_is_withheld() {
+    for seed in [50465, 53360] {
+        life(seed, None);
+    }
+}
+
+#[test]
 fn clusters_on_corosync_survive_random_faults() {
     let (total, seeds) = (RefCell::new(Coverage::default()), std::cell::Cell::new(0));
     many(SEEDS, |seed| {

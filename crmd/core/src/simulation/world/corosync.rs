@@ -47,6 +47,11 @@ impl World {
         self.corosync.as_mut().map(|engine| &mut engine.model)
     }
 
+    pub(super) fn withholds_view(&self, node: NodeId) -> bool {
+        let adapter = self.corosync.as_ref().and_then(|corosync| corosync.model.adapter(node));
+        adapter.is_some_and(Adapter::withholds_view)
+    }
+
     /// Calls the adapter of a node. False if this engine is not selected.
     pub(super) fn with_adapter(&mut self, node: NodeId, call: impl FnOnce(&mut Adapter)) -> bool {
         self.model().map(|model| model.with(node, call)).is_some()

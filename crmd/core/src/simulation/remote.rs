@@ -364,6 +364,11 @@ fn life(seed: u64) -> Coverage {
     w.seen
 }
 
+#[test]
+fn a_host_that_reboots_while_its_connection_moves_is_probed() {
+    life(50000);
+}
+
 /// `SEED_FROM` and `SEED_TO` choose other seeds, `SIM_SECONDS` fresh ones; `SIM_TRACE` logs what happens.
 #[test]
 fn remote_nodes_survive_whatever_happens() {

@@ -28,7 +28,10 @@ pub fn on_change(cx: &mut StatusWriter<'_>, from: NodeId, change: &RemoteChange,
     let is_holder = state.and_then(RemoteState::holder) == Some(&sender);
     let is_coordinator = state.is_some() && cx.is_from_coordinator(from, change.ring.as_ref());
     match change.kind() {
-        Kind::Moved if is_up => moved(cx, &sender, change, out),
+        // A host that has rebooted during the move is probed. Clocks that differ cause no more than that.
+        Kind::Moved if is_up && !has_restarted(cx.document(), change, 0) => {
+            moved(cx, &sender, change, out)
+        }
         Kind::Connected | Kind::Moved => connected(cx, &sender, change, out),
         Kind::Stopped if is_holder => stopped(cx, name, out),
         Kind::Released if is_holder => release(cx, name, &change.reason, change.time_s, out),
@@ -68,15 +71,20 @@ fn set_up<'a>(cib: &'a mut Element, holder: &str, change: &RemoteChange) -> &'a 
     state
 }
 
+/// Whether the daemon of a node has started more than `slack_s` after the previous connection was made.
+fn has_restarted(cib: &Element, change: &RemoteChange, slack_s: u64) -> bool {
+    let state = remote_state::find(cib, &change.node);
+    let since = state.and_then(|state| state.0.attr(CONNECTED_AT)?.parse::<u64>().ok());
+    change.uptime_s.zip(since).is_some_and(|(uptime, since)| {
+        change.time_s.saturating_sub(uptime) > since.saturating_add(slack_s)
+    })
+}
+
 /// An earlier holder may have given orders of which this partition knows nothing, so everything is probed. Transient
 /// attributes stay unless the node has failed or its daemon has restarted.
 fn connected(cx: &mut StatusWriter<'_>, holder: &str, change: &RemoteChange, out: &mut Outbox) {
     let name = change.node.as_str();
-    let before = remote_state::find(cx.document(), name).map(|state| state.0.clone());
-    let since = before.as_ref().and_then(|state| state.attr(CONNECTED_AT)?.parse::<u64>().ok());
-    let has_restarted = change.uptime_s.zip(since).is_some_and(|(uptime, since)| {
-        change.time_s.saturating_sub(uptime) > since.saturating_add(CLOCK_SLACK_S)
-    });
+    let has_restarted = has_restarted(cx.document(), change, CLOCK_SLACK_S);
     let phase = remote_state::phase(cx.document(), name);
     let drops_attributes =
         phase == Phase::Lost || (matches!(phase, Phase::Up | Phase::Released) && has_restarted);

@@ -469,7 +469,7 @@ pub enum LastRun {
     /// There was none, or it left the cluster: the other nodes may have continued without this one.
     #[default]
     Left,
-    /// It announced a restart. Its resources keep running, and the other nodes may commit meanwhile.
+    /// It announced a restart, or its disk had failed. Its resources keep running, and it may lack commits.
     Restarting,
     /// It died as an active member, or restarted while it was alone. The other nodes cannot continue without fencing this one.
     Active,

@@ -74,7 +74,8 @@ impl Controller {
         self.step(|c| c.attributes.send_batch(&mut c.out));
         self.step(|c| {
             if c.context.is_in_sync() && !c.lifecycle.has_ended() && c.context.may_act() {
-                c.context.authority.note_active(&mut c.out);
+                let has_failed_disk = c.context.cib.disk_error().is_some();
+                c.context.authority.note_active(has_failed_disk, &mut c.out);
             }
         });
         self.step(|c| {

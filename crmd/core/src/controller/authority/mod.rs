@@ -62,10 +62,11 @@ impl Authority {
         self.record(LastRun::Left, out);
     }
 
-    /// This node is a synchronized member of a partition that may act.
-    pub fn note_active(&mut self, out: &mut Outbox) {
+    /// This node is a synchronized member of a partition that may act. If its disk has failed, the next daemon may find
+    /// an older configuration there, and must meet a peer first.
+    pub fn note_active(&mut self, has_failed_disk: bool, out: &mut Outbox) {
         self.is_current = true;
-        self.record(LastRun::Active, out);
+        self.record(if has_failed_disk { LastRun::Restarting } else { LastRun::Active }, out);
     }
 
     /// This daemon leaves the ring. If it `is_alone` there, no other node learns of a restart, so that changes no more

@@ -14,7 +14,7 @@ fn only_a_majority_acts_and_commits() {
 fn a_daemon_that_was_never_active_does_not_resume_after_a_restart() {
     let mut authority = Authority::default();
     assert!(output(|out| authority.note_leaving(true, false, out)).is_empty());
-    authority.note_active(&mut Outbox::default());
+    authority.note_active(false, &mut Outbox::default());
     let left = output(|out| authority.note_leaving(true, false, out));
     assert!(matches!(left.effects[..], [Effect::RecordRun(LastRun::Restarting)]));
 }

@@ -123,6 +123,11 @@ fn one_of_two_nodes_without_its_sbd_disk_resets_itself_while_its_view_is_withhel
 }
 
 #[test]
+fn a_lone_node_whose_disk_lacks_commits_does_not_act_after_a_restart() {
+    life(54806, None);
+}
+
+#[test]
 fn clusters_on_corosync_survive_random_faults() {
     let (total, seeds) = (RefCell::new(Coverage::default()), std::cell::Cell::new(0));
     many(SEEDS, |seed| {

@@ -95,7 +95,7 @@ impl Client {
 
     /// Waits until the host completes a TLS handshake, without signing on.
     pub async fn probe(&self, target: &Target) -> Event {
-        match retry(target, || self.open(target)).await {
+        match retry(target, || self.open(target, false)).await {
             Ok((mut stream, _)) => {
                 let _ = timeout(MAX_RETRY, stream.shutdown()).await;
                 Event::Connected { uptime: None }
@@ -104,7 +104,11 @@ impl Client {
         }
     }
 
-    async fn open(&self, target: &Target) -> Result<(Stream, SocketAddr), Problem> {
+    async fn open(
+        &self,
+        target: &Target,
+        carries_orders: bool,
+    ) -> Result<(Stream, SocketAddr), Problem> {
         let unreachable = |why: &dyn std::fmt::Display| (Failure::Unreachable, why.to_string());
         let tcp = timeout(TCP_TIMEOUT, TcpStream::connect((target.server.as_str(), target.port)))
             .await
@@ -114,6 +118,12 @@ impl Client {
                 _ => unreachable(&error),
             })?;
         let peer = tcp.peer_addr().map_err(|error| unreachable(&error))?;
+        if carries_orders {
+            // The kernel would keep sending orders after the link has ended, even after this process has. They could
+            // arrive when another member has taken over.
+            let socket = socket2::SockRef::from(&tcp);
+            socket.set_linger(Some(Duration::ZERO)).map_err(|error| unreachable(&error))?;
+        }
         let (source, wanted) = (Arc::clone(&self.credentials), target.clone());
         let credentials = tokio::task::spawn_blocking(move || source.credentials(&wanted))
             .await
@@ -129,7 +139,7 @@ impl Client {
 
     /// Returns the connection, and its outputs up to [`Event::Connected`], which comes first.
     async fn sign_on(&self, target: &Target) -> Result<(Connection, Vec<Output>), Problem> {
-        let (stream, peer) = self.open(target).await?;
+        let (stream, peer) = self.open(target, true).await?;
         let mut connection = Connection::new(stream, peer, target);
         let deadline = Instant::now() + STEP_TIMEOUT;
         let mut early = Vec::new();

@@ -33,6 +33,9 @@ const BY_DISKS: &str = "with SBD_DEVICE this node keeps running as long as it ca
                         stonith-watchdog-timeout; fence it through the disks (stonith:external/sbd), and set that \
                         to 0";
 
+const STARVING: &str = "crmd: the watchdog is no longer fed: the daemon reports no quorum, or does not respond. \
+                        Unless that changes, this machine is reset within the watchdog's timeout";
+
 /// All that the guardian has to do with watchdogs and disks.
 pub(super) struct Life {
     settings: Settings,
@@ -53,6 +56,8 @@ pub(super) struct Life {
     has_quorum: bool,
     /// Neither quorum nor the disks permit feeding: the others may already count on a reset.
     is_starving: bool,
+    /// The last verdict, so that a change is logged.
+    is_fed: bool,
     told: controller::Watchdog,
 }
 
@@ -78,6 +83,7 @@ impl Life {
             is_wanted: false,
             has_quorum: false,
             is_starving: false,
+            is_fed: true,
             told: controller::Watchdog::default(),
         }
     }
@@ -149,6 +155,13 @@ impl Life {
         let disks = self.settings.devices.len();
         let has_lost_disks = disks > 0 && !is_majority(disks - self.troubles.len(), disks);
         self.is_starving = verdict == Verdict::Starve || (has_lost_disks && !self.has_quorum);
+        let is_fed = verdict == Verdict::Feed;
+        if std::mem::replace(&mut self.is_fed, is_fed) != is_fed && verdict != Verdict::End {
+            say(match is_fed {
+                true => "crmd: the watchdog is fed again",
+                false => STARVING,
+            });
+        }
         match verdict {
             Verdict::Feed => {
                 if let Err(error) = dog.feed() {

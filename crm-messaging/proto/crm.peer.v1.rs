@@ -229,6 +229,9 @@ pub struct NodeList {
     pub cluster_name: ::prost::alloc::string::String,
     #[prost(string, tag = "5")]
     pub founded_as: ::prost::alloc::string::String,
+    /// The sender's ring has put the list into effect.
+    #[prost(bool, tag = "6")]
+    pub in_effect: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListedNode {

@@ -15,6 +15,11 @@ pub fn override_property(input: &mut Element, set_id: &str, name: &str, value: &
     config.push(set);
 }
 
+/// Makes every resource unmanaged, for an engine on which that is the only safe state without fencing.
+pub fn manage_nothing(input: &mut Element) {
+    override_property(input, "unfenced", "maintenance-mode", "true");
+}
+
 /// Erases the history of fence devices on nodes that have left cleanly.
 ///
 /// A device is started only within a daemon, so it ends with the daemon even if it was unmanaged. Its history would get

@@ -1,6 +1,7 @@
 //! Remote and guest nodes: hosts outside the ring, which a member controls over a connection.
 
 pub mod awaited;
+pub mod phase;
 
 use super::Element;
 use crate::scalar::is_true;

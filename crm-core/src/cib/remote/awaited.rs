@@ -36,12 +36,16 @@ pub fn has_reconnect_interval(parameters: &BTreeMap<String, String>) -> bool {
     parameters.get("reconnect_interval").is_some_and(|text| milliseconds(text) != Some(0))
 }
 
+/// The awaited nodes that the members probe.
+pub fn names(cib: &Element) -> impl Iterator<Item = &str> {
+    let states = cib.child("status").into_iter().flat_map(Element::children);
+    let awaited = states.filter(|state| state.attr(AWAITED).is_some()).filter_map(Element::id);
+    awaited.filter(|name| probe_parameters(cib, name).is_some())
+}
+
 /// Disables the connections of awaited nodes in the scheduler's input. Returns whether there are any.
 pub fn keep_stopped(input: &mut Element) -> bool {
-    let states = input.child("status").into_iter().flat_map(Element::children);
-    let awaited = states.filter(|state| state.attr(AWAITED).is_some()).filter_map(Element::id);
-    let names: Vec<String> =
-        awaited.filter(|name| probe_parameters(input, name).is_some()).map(String::from).collect();
+    let names: Vec<String> = names(input).map(String::from).collect();
     for name in &names {
         let resources = input.at_mut(&["configuration", "resources"]);
         if let Some(found) = resources.and_then(|all| all.find_child_mut(|r| r.id() == Some(name)))

@@ -3,8 +3,8 @@
 use crate::scalar::is_true;
 use crate::scheduler::input::fencing::mark_for_fencing;
 use crate::scheduler::model::{
-    ActionIx, Discovery, Fact, Key, Marks, NodeIx, OrderFlags, OrderRule, OrderSide, Reason,
-    Remark, Role, RscIx, Task, Variant, View,
+    ActionIx, Discovery, Fact, Key, Marks, NodeIx, OrderFlags, OrderRule, OrderSide, QuorumPolicy,
+    Reason, Remark, Role, RscIx, Task, Variant, View,
 };
 
 use super::Plan;
@@ -26,10 +26,13 @@ pub(super) fn create(plan: &mut Plan) {
             let connection = state.connection.filter(|_| plan.is_plain_remote(node));
             if let Some(connection) = connection
                 && connection_state(plan, node) == Connection::Failed
+                && state.remote_accounted_for != Some(true)
             {
                 let reason = Reason::Resource(connection, Fact::Failed);
                 let text = "the connection is unrecoverable";
                 mark_for_fencing(plan, node, reason, text, false);
+            } else {
+                fence_unprobed(plan, &candidates, node);
             }
             continue;
         }
@@ -48,6 +51,40 @@ pub(super) fn create(plan: &mut Plan) {
         for position in candidates.on(plan, node) {
             probe(plan, plan.top[position], node);
         }
+    }
+}
+
+/// Has a remote or guest node fenced that will not be connected, and may run a resource that was not probed there.
+/// Pacemaker takes such a resource for stopped as soon as the failed connection has been stopped or cleaned up.
+fn fence_unprobed(plan: &mut Plan, candidates: &Candidates, node: NodeIx) {
+    let (state, options) = (&plan[node], &plan.options);
+    let may_start = options.have_quorum || options.quorum_policy == QuorumPolicy::Ignore;
+    let may_run = state.remote_accounted_for == Some(false)
+        && plan.guest_container(node).is_none_or(|k| plan[k].role != Role::Stopped);
+    let is_managed = state.connection.is_some_and(|c| plan[c].managed);
+    if !(may_run && is_managed && may_start && options.fencing && state.discovery_enabled) {
+        return;
+    }
+    let mut tops = candidates.on(plan, node).into_iter().map(|position| plan.top[position]);
+    if let Some(top) = tops.find(|&top| is_unprobed(plan, top, node)) {
+        let text = "it is not connected, and may run resources that were not probed there";
+        mark_for_fencing(plan, node, Reason::Unknown(top, node), text, false);
+    }
+}
+
+/// Whether some part of a resource would be probed on a node.
+fn is_unprobed(plan: &Plan, rsc: RscIx, node: NodeIx) -> bool {
+    let r = &plan[rsc];
+    let any = |parts: &[RscIx]| parts.iter().any(|&part| is_unprobed(plan, part, node));
+    match &r.variant {
+        _ if excluded(plan, rsc, node) => false,
+        Variant::Primitive => is_wanted(plan, rsc, plan.top_of(rsc), node),
+        Variant::Clone(_) if !r.unique => !is_known(plan, rsc, node) && any(&r.children),
+        Variant::Clone(_) | Variant::Group(_) => any(&r.children),
+        Variant::Bundle(_) => r.bundle_data().iter().flat_map(|b| &b.replicas).any(|replica| {
+            let child = replica.child.filter(|_| replica.node == Some(node));
+            any(child.as_slice()) || any(replica.ip.as_slice()) || any(&[replica.container])
+        }),
     }
 }
 
@@ -262,11 +299,18 @@ fn is_wanted(plan: &Plan, rsc: RscIx, top: RscIx, node: NodeIx) -> bool {
 ///
 fn guest_is_down(plan: &mut Plan, top: RscIx, node: NodeIx) -> bool {
     let Some(container) = plan.guest_container(node) else { return false };
+    let may_run = plan[node].remote_accounted_for == Some(false);
+    let activate_after = |plan: &mut Plan, task: Task| {
+        let first = (container, task);
+        order_tasks(plan, OrderRule::Probe, first.clone(), (top, Task::Start), OrderFlags::ORDER);
+        if may_run {
+            order_tasks(plan, OrderRule::Probe, first, (top, Task::Promote), OrderFlags::ORDER);
+        }
+    };
     let k = &plan[container];
     if k.role == Role::Stopped {
-        if k.assigned.is_some_and(|n| !k.known_on.contains(&n)) {
-            let (first, then) = ((container, Task::Monitor), (top, Task::Start));
-            order_tasks(plan, OrderRule::Probe, first, then, OrderFlags::ORDER);
+        if may_run || k.assigned.is_some_and(|n| !k.known_on.contains(&n)) {
+            activate_after(plan, Task::Monitor);
         }
         return true;
     }
@@ -274,8 +318,7 @@ fn guest_is_down(plan: &mut Plan, top: RscIx, node: NodeIx) -> bool {
     let guest = &plan[node];
     let stops = guest.remote_requires_reset || guest.unclean || k.failed;
     if stops || k.next_role == Role::Stopped || moves {
-        let (first, then) = ((container, Task::Stop), (top, Task::Start));
-        order_tasks(plan, OrderRule::Probe, first, then, OrderFlags::ORDER);
+        activate_after(plan, Task::Stop);
         return true;
     }
     false

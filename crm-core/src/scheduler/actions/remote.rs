@@ -87,6 +87,11 @@ pub(super) fn order_actions(plan: &mut Plan) {
 
 /// A resource that moves to a remote node stays until the connection is up.
 fn keep_until_connected(plan: &mut Plan, rsc: RscIx, node: NodeIx, connection: RscIx) {
+    // Pacemaker also waits for a connection that only moves. If two resources swap nodes meanwhile, that is a cycle.
+    let is_own_status = plan[node].remote_accounted_for.is_some();
+    if is_own_status && connection_state(plan, node) == Connection::Alive {
+        return;
+    }
     for i in (0..plan[rsc].actions.len()).rev() {
         let stop = plan[rsc].actions[i];
         let elsewhere = plan[stop].node != Some(node);
@@ -149,7 +154,8 @@ fn order_on_remote(plan: &mut Plan, ix: ActionIx, node: NodeIx, connection: RscI
             after_start(plan, connection, ix, OrderFlags::THEN_REQ);
         }
         task => {
-            if task == Task::Monitor && state == Connection::Failed {
+            let is_down = plan[node].remote_accounted_for == Some(true);
+            if task == Task::Monitor && state == Connection::Failed && !is_down {
                 let text = "resources are in unknown state and connection is unrecoverable";
                 mark_for_fencing(plan, node, failed, text, false);
             }

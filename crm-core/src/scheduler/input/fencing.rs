@@ -49,7 +49,8 @@ fn can_fence_within(view: &impl View, node: NodeIx, depth: usize) -> bool {
 /// ever fence that node, and the transition would have no end.
 fn may_be_elsewhere(view: &impl View, node: NodeIx) -> bool {
     let cluster = view.cluster();
-    if !cluster.release.remotes_may_be_elsewhere()
+    let is_own_status = cluster[node].remote_accounted_for.is_some();
+    if !(is_own_status || cluster.release.remotes_may_be_elsewhere())
         || !cluster[node].is_remote()
         || cluster.options.fence_remote_without_quorum
     {

@@ -2,6 +2,7 @@
 
 use crate::Score;
 use crate::cib::Element;
+use crate::cib::remote::phase::Phase;
 use crate::scalar::{is_true, parse_bool, parse_count, parse_int};
 use crate::scheduler::model::{
     Cluster, Fact, NO_QUORUM, NodeFact, NodeIx, NodeKind, QuorumPolicy, Reason, Role, RscIx,
@@ -53,6 +54,7 @@ fn first_pass<'a>(cluster: &mut Cluster, doc: &Document<'a>, node: NodeIx, state
     cluster[node].has_state = true;
     if cluster[node].is_remote() {
         cluster[node].remote_was_fenced = parse_count(state.attr("node_fenced"), 0) > 0;
+        cluster[node].remote_accounted_for = Phase::of(state).is_accounted_for();
         return;
     }
     cluster[node].unclean = false;

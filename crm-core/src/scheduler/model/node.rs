@@ -60,6 +60,9 @@ pub struct Node {
     pub discovery_enabled: bool,
     /// Remote node: its state says it was fenced.
     pub remote_was_fenced: bool,
+    /// Remote or guest node: whether nothing can be running there that its history lacks. Pacemaker's status does not
+    /// say.
+    pub remote_accounted_for: Option<bool>,
     /// Remote or guest node: must be reset.
     pub remote_requires_reset: bool,
     /// Remote node: `node_in_maintenance` of its state.
@@ -103,6 +106,7 @@ impl Node {
             discover_never: false,
             discovery_enabled: true,
             remote_was_fenced: false,
+            remote_accounted_for: None,
             remote_requires_reset: false,
             remote_maintenance: false,
             history_read: false,

@@ -10,6 +10,7 @@ use super::cib::remote_state::{self, Host};
 use super::coordinator::Round;
 use super::events::{Change, Event};
 use super::fencing::Recorded;
+use super::membership::Capability;
 use super::requests::{self, Answered};
 use super::roster::removed;
 use super::{
@@ -87,6 +88,9 @@ impl Controller {
         self.step(|c| {
             let is_being_fenced = |node: &str| c.fencing.is_being_fenced(&c.context, node);
             c.remotes.advance(&c.context, is_being_fenced, &mut c.out);
+            if c.context.is_in_sync() {
+                c.requests.repeat_rest(is_being_fenced, &mut c.out);
+            }
         });
         self.step(|c| c.tickets.answer_clients(&c.context, &mut c.out));
         self.step(|c| {
@@ -358,9 +362,7 @@ impl Controller {
                 self.fencing.on_order(cx, from, order, out);
             }
             Body::FenceOutcome(outcome) => {
-                if self.fencing.observe_outcome(cx, from, &outcome, out).is_orphaned {
-                    self.repeat_requests();
-                }
+                self.fencing.observe_outcome(cx, from, &outcome, out);
                 self.fencing.continue_job(
                     &self.context,
                     &self.watchdogs,
@@ -385,6 +387,7 @@ impl Controller {
             Body::Finding(reply) => self.requests.on_node_reply(cx, from, reply, out),
             Body::Step(step) => self.coordination.on_step(cx, from, step, out),
             Body::Load(load) => self.coordination.on_load(from, &load),
+            Body::Nodes(list) if list.in_effect => self.on_list_announced(Listing::from(&list)),
             Body::Nodes(list) => self.adopt_node_list(Listing::from(&list)),
             Body::HandOver(order) => self.on_hand_over(from, &order),
             // The membership component has consumed these.
@@ -442,7 +445,7 @@ impl Controller {
                         fenced.time_ms / 1000,
                         out,
                     );
-                    self.remotes.invalidate();
+                    self.remotes.on_node_off(cx, &fenced.target, out);
                     self.attributes.forget_node(&fenced.target);
                 }
                 self.attributes.apply_unfencing(&mut cx.status(), &fenced.attributes, out);
@@ -527,20 +530,38 @@ impl Controller {
     pub(super) fn adopt_effective_list(&mut self, list: Listing) {
         match list.id.cmp(&self.context.roster.newest().id) {
             Ordering::Less => return,
-            Ordering::Equal => _ = self.context.cib.settle_votes(),
+            Ordering::Equal => self.context.cib.settle_votes(),
             Ordering::Greater => {
                 self.adopt_node_list(list);
                 self.context.cib.adopt_votes(self.context.roster.newest());
             }
         }
+        if self.context.roster.agree() {
+            self.out.replan("the node list has changed");
+        }
         self.reconfiguration.pass_without_waiting(&self.context, &mut self.out);
     }
 
-    fn on_node_list_in_effect(&mut self) {
+    /// A member has announced that a list is in effect.
+    fn on_list_announced(&mut self, list: Listing) {
+        if list.id < self.context.roster.newest().id {
+            return;
+        }
+        self.adopt_effective_list(list);
         let cx = &mut self.context;
-        let votes = cx.cib.settle_votes();
+        let votes = cx.cib.total_votes();
         cx.membership.set_expected_votes(votes + cx.roster.device_votes(votes));
-        self.reconfiguration.on_in_effect(cx, &mut self.out);
+        if cx.all_support(Capability::Release02) {
+            cx.cib.retry_era(cx.now.mono, &mut self.out);
+        }
+    }
+
+    fn on_node_list_in_effect(&mut self) {
+        // An older member does not wait for an announcement.
+        if !self.context.all_support(Capability::Release02) {
+            self.on_list_announced(self.context.roster.newest().clone());
+        }
+        self.reconfiguration.on_in_effect(&self.context, &mut self.out);
     }
 
     fn instruct_supervisor(&mut self) {

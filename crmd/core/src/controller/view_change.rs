@@ -154,7 +154,7 @@ impl Controller {
         cib::log_dropped_commits(cx, &before, out);
         self.commits.note_dropped(cx, &before);
         cx.authority.note_synchronized(&exchange.hellos);
-        let kept = removed::still_active(cx);
+        let kept = removed::still_active(cx, &exchange.hellos);
         cx.roster.keep_without_vote(kept);
         let agreement = cx.membership.finish_exchange(exchange, is_receiver);
         cx.cib.finish_exchange(exchange, &cx.membership);

@@ -188,8 +188,7 @@ pub struct Member {
     given_up: BTreeSet<NodeId>,
     view: Option<Electorate>,
     open: Option<Open>,
-    /// Why the last attempt to open an era failed. A new node list can remove the obstacle, but members learn of that
-    /// at different points in the order of messages, so it opens no era.
+    /// Why the last attempt to open an era failed.
     refusal: Option<Closed>,
 }
 
@@ -298,7 +297,9 @@ impl Member {
         self.begin(mark)
     }
 
-    fn begin(&mut self, mark: &Mark) -> Option<Mark> {
+    /// Opens an era unless one is open or there is an obstacle, and returns its mark. All members must call it at the
+    /// same position in the order of messages.
+    pub fn begin(&mut self, mark: &Mark) -> Option<Mark> {
         let view = self.view.clone()?;
         self.refusal = self.obstacle(&view).filter(|_| self.open.is_none());
         if self.open.is_some() || self.refusal.is_some() {
@@ -358,8 +359,10 @@ impl Member {
 
     /// Messages are missing in the order from here on, until the next view: others may have had them.
     pub fn gap(&mut self) {
-        if let Some(open) = &mut self.open {
-            open.ended = true;
+        match (&mut self.open, &mut self.view) {
+            (Some(open), _) => open.ended = true,
+            (None, Some(view)) => view.quorate = false,
+            (None, None) => {}
         }
     }
 

@@ -153,7 +153,7 @@ pub const WORK: &[Event] = &[
             let grants = r.ticket.is_none_or(|(_, granted)| !granted);
             let is_unanswered = r.ticket.is_some_and(|(id, _)| !r.w.answers.contains_key(&id));
             // The wall clock orders changes that were made without knowledge of each other.
-            let is_unordered = r.w.clocks_jump && !r.w.is_quorate(n);
+            let is_unordered = r.w.clocks_jump && (!r.w.is_quorate(n) || r.w.may_have_rival(n));
             r.tickets_overlap = is_unanswered || is_unordered;
             r.ticket_alone_at = Some(n).filter(|n| !r.w.is_quorate(*n));
             r.ticket = Some((r.w.set_ticket(n, "site", grants), grants));

@@ -39,11 +39,14 @@ pub fn many(default: std::ops::Range<u64>, run: impl Fn(u64)) {
     for seed in seeds.take_while(|_| time.is_none_or(|time| begin.elapsed() < time)) {
         count += 1;
         if let Err(text) = quietly(seed, &run) {
-            let line: String = text.lines().next().unwrap_or_default().chars().take(400).collect();
+            let line: String = text.lines().next().unwrap_or_default().chars().take(1000).collect();
             let place = PLACE.lock().unwrap_or_else(|e| e.into_inner()).clone();
             let again = format!("SIM_TRACE=1 SEED_FROM={seed} SEED_TO={}", seed + 1);
             println!("seed {seed}: {line} ({place}); {again} replays it");
             bad.push(seed);
+        }
+        if count % 500 == 0 {
+            println!("{count} seeds in {} s", begin.elapsed().as_secs());
         }
     }
     let _ = std::panic::take_hook();

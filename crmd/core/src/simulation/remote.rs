@@ -4,6 +4,7 @@
 //! R1 and R2 throughout. After the repair every node is connected and every service runs once; then single faults must
 //! have exactly their documented effect.
 
+mod administration;
 mod scale;
 
 use std::cell::{Cell, RefCell};
@@ -280,6 +281,7 @@ fn repair(w: &mut World) {
 }
 
 fn recover(w: &mut World) {
+    w.remotes.hosts.values_mut().for_each(|host| host.is_restarted = true);
     repair(w);
     let id = w.change(w.coordinator_id(), |configuration| {
         set_property(configuration, "maintenance-mode", None);
@@ -369,6 +371,24 @@ fn a_host_that_reboots_while_its_connection_moves_is_probed() {
     life(50000);
 }
 
+/// The history is erased by a cleanup, by a new connection, and by the release of a guest.
+#[test]
+fn a_node_that_is_lost_before_it_is_probed_is_fenced() {
+    for seed in [50488, 50491, 50681, 50892, 50830] {
+        life(seed);
+    }
+}
+
+#[test]
+fn a_partition_without_quorum_fences_no_remote_node() {
+    life(50382);
+}
+
+#[test]
+fn a_guest_that_only_another_partition_has_stopped_is_connected_again() {
+    life(60680);
+}
+
 /// `SEED_FROM` and `SEED_TO` choose other seeds, `SIM_SECONDS` fresh ones; `SIM_TRACE` logs what happens.
 #[test]
 fn remote_nodes_survive_whatever_happens() {
@@ -391,15 +411,21 @@ fn remote_nodes_survive_whatever_happens() {
     }
 }
 
-/// The check itself works: a device that reports success without acting leaves the service running twice.
-#[test]
-#[should_panic(expected = "R1: ")]
-fn a_host_that_survives_its_fencing_is_noticed() {
+/// Three members, with every service on its own host.
+fn healthy_cluster() -> World {
     let mut w = Scenario::new(3, Quorum::Majority, Fencing::Power).build(1);
     HOSTS.into_iter().for_each(|name| w.add_host(name, (name == "g1").then_some("vm")));
     let layout = Layout { has_monitors: true, has_reconnect_interval: false, is_sticky: false };
     w.change(NodeId(1), |configuration| layout.configure(configuration));
     await_complete(&mut w, "at the start");
+    w
+}
+
+/// The check itself works: a device that reports success without acting leaves the service running twice.
+#[test]
+#[should_panic(expected = "R1: ")]
+fn a_host_that_survives_its_fencing_is_noticed() {
+    let mut w = healthy_cluster();
     w.lies = true;
     cut_off(&mut w, "r1", (1..=3).map(NodeId).collect());
     w.run_for(2 * DETECTION);

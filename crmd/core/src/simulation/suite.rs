@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use crm_messaging::group::NodeId;
 
+use super::scenario::{Fencing, Quorum, Scenario};
 use super::world::World;
 use super::{DEVICE, PRIMITIVES, calls, world};
 
@@ -38,6 +39,18 @@ fn who_wants_the_same_shares_one_fencing() {
     (0..5).for_each(|_| w.ask_fencing(NodeId(3)));
     w.rest();
     assert_eq!((calls(&w), w.fencings), (vec!["fence off".to_string()], 1));
+}
+
+#[test]
+fn of_two_members_that_want_each_other_fenced_one_survives() {
+    for seed in 0..8 {
+        let mut w = Scenario::new(2, Quorum::TwoNode, Fencing::Power).build(seed);
+        let requests =
+            [(1, 2), (2, 1)].map(|(by, of)| w.request_fencing(NodeId(by), NodeId(of), "reboot"));
+        w.run_for(3_000);
+        assert_eq!((w.count_up(), w.fence_calls.len()), (1, 1), "seed {seed}");
+        assert_eq!(requests.map(|id| w.answers.get(&id).copied()).iter().flatten().count(), 2);
+    }
 }
 
 #[test]

@@ -20,6 +20,9 @@ const SERVICES: [&str; 4] = ["a", "b", "c", "d"];
 /// The seeds of an ordinary test run. They draw every configuration and every fault.
 const SEEDS: std::ops::Range<u64> = 9_000_000..9_000_160;
 
+/// The default of `sync_timeout`.
+const DEVICE_WAIT: u64 = 30_000;
+
 /// Watchdogs alone do not count as fencing with `two_node`, and nothing is started.
 fn has_usable_fencing(scenario: Scenario, w: &World) -> bool {
     scenario.fencing != Fencing::Watchdog || !w.conf().quorum.two_node
@@ -47,6 +50,13 @@ impl Run {
         }
         let id = self.commit(node);
         self.w.run_for(3_000);
+        if !is_plain && !self.w.answers.contains_key(&id) {
+            // A ring that needs the quorum device stands still until that has decided or has timed out.
+            self.w.run_while(DEVICE_WAIT, |w| !w.answers.contains_key(&id));
+            if !self.w.is_up(node) || !self.w.is_quorate(node) {
+                return;
+            }
+        }
         if self.w.healthy_majority().is_some() && self.w.is_up(node) {
             let states = self.w.states();
             assert!(
@@ -262,6 +272,20 @@ fn expected() -> Vec<String> {
 #[test]
 fn rare_races_stay_fixed() {
     for seed in [11348, 11863, 13661, 13507, 14954, 42276, 43272] {
+        life(seed, None);
+    }
+}
+
+#[test]
+fn members_count_by_a_new_node_list_from_the_same_message_on() {
+    for seed in [101856, 106392] {
+        life(seed, None);
+    }
+}
+
+#[test]
+fn a_fencing_request_does_not_outlast_the_order_that_it_waits_for() {
+    for seed in [101027, 110475] {
         life(seed, None);
     }
 }

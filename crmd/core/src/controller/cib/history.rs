@@ -409,11 +409,11 @@ fn resource_mut<'a>(
     agent: &crm_messaging::proto::peer::Agent,
 ) -> &'a mut Element {
     let resources = resources_mut(cib, node, name);
-    if resources.position(|r| r.id() == Some(resource)).is_none() {
+    let at = resources.position(|r| r.id() == Some(resource)).unwrap_or_else(|| {
         resources.push(Element::new("lrm_resource").with("id", resource));
-    }
-    let found = resources.position(|r| r.id() == Some(resource));
-    let r = match found.and_then(|at| resources.nodes_mut().get_mut(at)) {
+        resources.nodes().len() - 1
+    });
+    let r = match resources.nodes_mut().get_mut(at) {
         Some(crm_core::cib::Child::Element(e)) => std::sync::Arc::make_mut(e),
         _ => unreachable!("position() finds elements only"),
     };

@@ -258,6 +258,14 @@ impl Cib {
         }
     }
 
+    /// Opens an era if the previous node list was the obstacle.
+    pub fn retry_era(&mut self, now: Duration, out: &mut Outbox) {
+        if let Some(mark) = self.protocol.begin(&self.replica.mark()) {
+            self.replica.set_mark(mark);
+            self.write_mark(now, out);
+        }
+    }
+
     /// Commits need a majority of this list too from now on.
     pub fn add_votes(&mut self, list: &Listing) {
         self.protocol.add_votes(list.nodes.iter().map(|node| (node.id, node.votes)).collect());
@@ -268,10 +276,9 @@ impl Cib {
         self.protocol.adopt_votes(list.nodes.iter().map(|node| (node.id, node.votes)).collect());
     }
 
-    /// Only the newest list counts from now on. Returns its votes.
-    pub fn settle_votes(&mut self) -> u32 {
+    /// Only the newest list counts from now on.
+    pub fn settle_votes(&mut self) {
         self.protocol.settle_votes();
-        self.protocol.votes()
     }
 
     // Commits.

@@ -7,6 +7,7 @@ pub use crm_core::cib::remote::awaited::{
     AWAITED, connection, has_reconnect_interval, probe_parameters,
 };
 use crm_core::cib::remote::is_connection_agent;
+pub use crm_core::cib::remote::phase::Phase;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::{Agent, Result as OpResult};
 
@@ -17,7 +18,6 @@ use super::status::{node_state, node_state_mut, property_is_on};
 pub const HOLDER: &str = "connection_host";
 pub const MAINTENANCE: &str = "node_in_maintenance";
 // Attributes that Pacemaker does not have.
-const PHASE: &str = "connection_state";
 /// When the node's daemon was last connected to, in seconds of the epoch.
 pub const CONNECTED_AT: &str = "connected_at";
 /// The resource that runs a guest.
@@ -49,31 +49,6 @@ impl fmt::Display for Host {
     }
 }
 
-/// What is known of a remote node's connection.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Phase {
-    /// It has never been connected. Its state exists only for a fencing error, and the scheduler does not see it.
-    Unseen,
-    /// Its holder has a connection, or had one when it was last a member.
-    Up,
-    /// Its holder has given the connection up. Its resources keep running.
-    Released,
-    /// The connection has failed.
-    Lost,
-    /// The connection was stopped by a plan.
-    Stopped,
-    /// It has been fenced or, as a guest, stopped.
-    Fenced,
-}
-
-const PHASES: [(Phase, &str); 5] = [
-    (Phase::Up, "up"),
-    (Phase::Released, "released"),
-    (Phase::Lost, "lost"),
-    (Phase::Stopped, "stopped"),
-    (Phase::Fenced, "fenced"),
-];
-
 /// The state of one remote or guest node.
 #[derive(Clone, Copy, Debug)]
 pub struct RemoteState<'a>(pub &'a Element);
@@ -84,13 +59,12 @@ impl<'a> RemoteState<'a> {
     }
 
     pub fn phase(self) -> Phase {
-        let found = PHASES.iter().find(|(_, word)| self.0.attr(PHASE) == Some(word));
-        found.map_or(Phase::Unseen, |(phase, _)| *phase)
+        Phase::of(self.0)
     }
 
     /// The name of the member that holds the connection, while it is up.
     pub fn holder(self) -> Option<&'a str> {
-        self.0.attr(HOLDER).filter(|_| self.0.attr(PHASE) == Some("up"))
+        self.0.attr(HOLDER).filter(|_| self.phase() == Phase::Up)
     }
 
     /// The resource that runs it, if it is a guest.
@@ -136,19 +110,14 @@ pub fn state_mut<'a>(cib: &'a mut Element, name: &str) -> &'a mut Element {
 pub fn set_phase<'a>(cib: &'a mut Element, name: &str, phase: Phase) -> &'a mut Element {
     let state = state_mut(cib, name);
     state.set_attr("in_ccm", if phase == Phase::Up { "true" } else { "false" });
-    if let Some((_, word)) = PHASES.iter().find(|(known, _)| *known == phase) {
-        state.set_attr(PHASE, word);
-    }
+    phase.write(state);
     state
 }
 
 /// Whether the node's history has everything that may run there, so that a failure to connect is no reason to fence it.
 pub fn is_accounted_for(cib: &Element, name: &str) -> bool {
-    match phase(cib, name) {
-        Phase::Stopped | Phase::Fenced => true,
-        Phase::Unseen => !property_is_on(cib, "startup-fencing", true),
-        Phase::Up | Phase::Released | Phase::Lost => false,
-    }
+    let is_trusted = || !property_is_on(cib, "startup-fencing", true);
+    phase(cib, name).is_accounted_for().unwrap_or_else(is_trusted)
 }
 
 /// Whether an agent is `ocf:pacemaker:remote`, which stands for a connection and is never run.
@@ -169,6 +138,32 @@ pub fn histories<'a>(
     })
 }
 
+/// The newest entry of a history, unless it shows a stopped resource or an operation is pending.
+fn newest_unless_stopped(recorded: &Element) -> Option<&Element> {
+    let newest = recorded.children().max_by_key(|op| history::call_id(op))?;
+    let outcome = ["operation", "interval", "rc-code"].map(|name| newest.attr(name));
+    // A probe of an agent that is not installed, or rejects its parameters, counts as "not running".
+    let is_stopped = matches!(
+        outcome.map(Option::unwrap_or_default),
+        ["stop", _, "0"] | ["monitor", "0", "2" | "5" | "7"]
+    );
+    (!is_stopped && !recorded.children().any(history::is_pending_once)).then_some(newest)
+}
+
+/// Whether the history of a node shows a resource that is active, or on which an operation is pending.
+pub fn has_active_resources(cib: &Element, name: &str) -> bool {
+    history::resources(cib, name).any(|recorded| {
+        newest_unless_stopped(recorded).is_some()
+            || recorded.children().any(history::is_pending_once)
+    })
+}
+
+/// Whether the history of a member shows a connection as running.
+pub fn is_started_on(cib: &Element, connection: &str, member: NodeId) -> bool {
+    histories(cib, connection)
+        .any(|(on, _, recorded)| on == member && newest_unless_stopped(recorded).is_some())
+}
+
 /// Records that a connection is stopped on the selected members, unless an operation on it is pending there. Returns
 /// the members on which it was not stopped before.
 pub fn record_stop(
@@ -179,17 +174,7 @@ pub fn record_stop(
 ) -> Vec<NodeId> {
     let mut stops = Vec::new();
     for (member, name, recorded) in histories(cib, connection).filter(|(_, n, _)| is_selected(n)) {
-        let Some(newest) = recorded.children().max_by_key(|op| history::call_id(op)) else {
-            continue;
-        };
-        let outcome = ["operation", "interval", "rc-code"].map(|name| newest.attr(name));
-        let is_stopped = matches!(
-            outcome.map(Option::unwrap_or_default),
-            ["stop", _, "0"] | ["monitor", "0", "7"]
-        );
-        if is_stopped || recorded.children().any(history::is_pending_once) {
-            continue;
-        }
+        let Some(newest) = newest_unless_stopped(recorded) else { continue };
         let part = |name| recorded.attr(name).unwrap_or_default().to_string();
         let agent = Agent { class: part("class"), provider: part("provider"), kind: part("type") };
         let stop = OpResult {

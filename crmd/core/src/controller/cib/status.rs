@@ -1,10 +1,11 @@
 //! `node_state`: what the cluster knows about the membership of a node, as Pacemaker 2.1 writes it.
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crm_core::cib::Element;
 use crm_core::cib::attributes::{AttributeChange, set_attribute, value_of};
+use crm_core::cib::{Child, Element};
 use crm_core::scalar::{milliseconds, parse_bool};
 use crm_core::scheduler::model::names_of;
 use crm_messaging::group::NodeId;
@@ -33,23 +34,44 @@ pub trait StateId: std::fmt::Display + Copy {}
 
 impl<T: std::fmt::Display + Copy> StateId for T {}
 
+/// The position of a `node_state` in the status.
+///
+/// One message needs the state of its node many times, and there may be a thousand. The search therefore begins where
+/// the last long one has ended. IDs are unique, so that does not affect the result.
+fn position(status: &Element, id: &str) -> Option<usize> {
+    /// The states of members come first, and are found soon in any case.
+    const NEAR: usize = 16;
+    thread_local!(static LAST: Cell<usize> = const { Cell::new(0) });
+    let is = |child: &Child| matches!(child, Child::Element(state) if state.id() == Some(id) && state.name() == "node_state");
+    let last = LAST.get();
+    if last >= NEAR && status.nodes().get(last).is_some_and(is) {
+        return Some(last);
+    }
+    let at = status.nodes().iter().position(is)?;
+    if at >= NEAR {
+        LAST.set(at);
+    }
+    Some(at)
+}
+
 /// The `node_state` of a node.
 pub fn node_state(cib: &Element, id: impl StateId) -> Option<&Element> {
-    let id = id.to_string();
-    cib.child("status")?.children_named("node_state").find(|s| s.id() == Some(&id))
+    let status = cib.child("status")?;
+    match &status.nodes()[position(status, &id.to_string())?] {
+        Child::Element(state) => Some(state),
+        _ => None,
+    }
 }
 
 /// The same, for changing it. It is created if it is missing.
 pub fn node_state_mut<'a>(cib: &'a mut Element, id: impl StateId, name: &str) -> &'a mut Element {
-    let id = id.to_string();
-    let is = |s: &Element| s.name() == "node_state" && s.id() == Some(&id);
-    let status = cib.child_or_insert("status");
-    if status.position(is).is_none() {
+    let (id, status) = (id.to_string(), cib.child_or_insert("status"));
+    let at = position(status, &id).unwrap_or_else(|| {
         status.push(Element::new("node_state").with("id", &id).with("uname", name));
-    }
-    // The element was just created if it was missing.
-    match status.position(is).and_then(|at| status.nodes_mut().get_mut(at)) {
-        Some(crm_core::cib::Child::Element(e)) => std::sync::Arc::make_mut(e),
+        status.nodes().len() - 1
+    });
+    match &mut status.nodes_mut()[at] {
+        Child::Element(state) => std::sync::Arc::make_mut(state),
         _ => unreachable!("position() finds elements only"),
     }
 }

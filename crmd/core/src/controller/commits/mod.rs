@@ -174,7 +174,8 @@ impl Commits {
         if let Some(why) = remote_nodes::obstacle(base.cib(), &new, &members) {
             return out.refuse(client, Refusal::Invalid, why);
         }
-        if let Some(why) = deletion_obstacle(cx, &new) {
+        let obstacle = deletion_obstacle(cx, &new);
+        if let Some(why) = obstacle.or_else(|| remote_nodes::deletion_obstacle(cx, &new)) {
             return out.refuse(client, Refusal::NotNow, why);
         }
         let settles = request.settles.map(|v| peer::Link {

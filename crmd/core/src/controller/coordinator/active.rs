@@ -246,7 +246,7 @@ impl Coordinator {
         out: &mut Outbox,
     ) {
         // A new node can be a member before its node list is in effect, and gets its entry only then.
-        let basis = (cx.replica().chain(), cx.roster.in_effect());
+        let basis = (cx.replica().chain(), cx.roster.agreed());
         let is_current = |(watchdog, seen): (bool, (Chain, ListId))| {
             watchdog == have_watchdog && (seen == basis || !misses_a_member(cx))
         };
@@ -505,6 +505,8 @@ impl Coordinator {
         let is_stop = |action: &Action| {
             matches!(action.operation.as_str(), "stop" | "demote" | "migrate_to")
                 && action.kind == ActionKind::RscOp
+                // The probes may be waiting for a connection to move.
+                && !remote::is_on_connection(action)
         };
         if !executor.graph().included().any(|(_, action)| is_stop(action)) {
             return false;

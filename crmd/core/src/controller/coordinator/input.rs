@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crm_core::cib::Element;
-use crm_core::cib::planning::{forget_devices_of_stopped_nodes, override_property};
+use crm_core::cib::planning::{forget_devices_of_stopped_nodes, manage_nothing, override_property};
 use crm_messaging::group::NodeId;
 
 use super::remote;
@@ -60,7 +60,7 @@ pub(super) fn scheduler_input(cx: &Context) -> Element {
         freeze(&mut input);
     }
     if cx.lacks_required_fencing() {
-        override_property(&mut input, "unfenced", "maintenance-mode", "true");
+        manage_nothing(&mut input);
     }
     input
 }

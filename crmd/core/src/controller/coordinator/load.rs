@@ -46,9 +46,9 @@ impl Loads {
 }
 
 /// One operation per core from the threshold on, half as many from 1.5 times the threshold, and one at a time from
-/// twice the threshold; 0 means no limit.
+/// twice the threshold; 0 means no limit. As in Pacemaker, a threshold of 0 turns that off.
 fn limit(percent: u32, threshold: u32, cores: u32) -> u32 {
-    match u64::from(percent) * 100 / u64::from(threshold.max(1)) {
+    match (u64::from(percent) * 100).checked_div(threshold.into()).unwrap_or(0) {
         0..100 => 0,
         100..150 => cores.max(1),
         150..200 => (cores / 2).max(1),
@@ -64,6 +64,6 @@ mod tests {
     fn a_busy_machine_gets_less() {
         let at = |percent| limit(percent, 80, 8);
         assert_eq!([0, 79, 80, 119, 120, 159, 160, 900].map(at), [0, 0, 8, 8, 4, 4, 1, 1]);
-        assert_eq!((limit(50, 0, 0), limit(130, 80, 1)), (1, 1));
+        assert_eq!((limit(50, 0, 2), limit(90, 80, 0), limit(130, 80, 1)), (0, 1, 1));
     }
 }

@@ -114,7 +114,7 @@ pub(super) fn executor_of(action: &Action) -> Option<&str> {
     action.router.as_deref().or(action.node.as_ref().map(|node| node.name.as_str()))
 }
 
-fn is_on_connection(action: &Action) -> bool {
+pub(super) fn is_on_connection(action: &Action) -> bool {
     action.resource.as_ref().is_some_and(|resource| {
         let (agent, provider) = (&resource.agent, resource.agent.provider.as_deref());
         is_connection_agent(&agent.class, provider.unwrap_or_default(), &agent.kind)

@@ -15,12 +15,12 @@ use crm_messaging::proto::peer::{Agent, FenceOrder, FenceOutcome, Fenced, Fencin
 use super::devices::{Step, Wanted, attempts};
 use super::orders::Orders;
 use super::records::new_record;
-use super::{CANCELED, SCHEDULER, same_purpose};
+use super::{Answered, CANCELED, SCHEDULER, same_purpose};
 use crate::controller::context::Context;
 use crate::controller::events::{Change, Event};
 use crate::controller::membership::Capability;
 use crate::controller::outbox::Outbox;
-use crate::controller::requests::{Asker, answer};
+use crate::controller::requests::Asker;
 use crate::controller::watchdogs::Watchdogs;
 
 /// The default of `stonith-timeout`.
@@ -138,7 +138,10 @@ impl Job {
 
     /// A partition without quorum fences no node outside it.
     fn is_permitted(&self, cx: &Context) -> bool {
-        let is_outside = cx.node_named(&self.target).is_some_and(|node| !cx.is_member(node));
+        let is_outside = match cx.node_named(&self.target) {
+            Some(node) => !cx.is_member(node),
+            None => cx.holder_of_node(&self.target).is_none(),
+        };
         cx.has_quorum() || cx.ignores_quorum() || !is_outside || self.action == "on"
     }
 
@@ -309,6 +312,7 @@ fn find(jobs: &mut [Job], id: u64) -> Option<&mut Job> {
 pub(super) struct Runner<'a> {
     pub(super) jobs: &'a mut Vec<Job>,
     pub(super) orders: &'a mut Orders,
+    pub(super) answered: &'a mut Answered,
     pub(super) cx: &'a Context,
     pub(super) watchdogs: &'a Watchdogs,
     pub(super) out: &'a mut Outbox,
@@ -473,7 +477,7 @@ impl Runner<'_> {
         let Job { target, action, askers, .. } = self.jobs.remove(at);
         self.orders.remove_own(self.cx, id);
         self.out.log_failure("fencing", &target, "", reason.clone());
-        askers.into_iter().for_each(|asker| answer(asker, false, reason.clone(), self.out));
+        self.answered.answer(askers, false, &reason, self.out);
         self.out.changed(Change::FencingAbandoned { target, action, reason });
     }
 }

@@ -48,11 +48,18 @@ pub fn same_purpose(one: &str, other: &str) -> bool {
     (one == "on") == (other == "on")
 }
 
-/// What a device's outcome means for requests.
-#[derive(Debug)]
-pub struct Observed {
-    /// The order has failed and its coordinator has been replaced, so no other device is tried unless clients ask again.
-    pub is_orphaned: bool,
+/// Requests that this coordinator has answered. One that is repeated before its answer arrives must not start a new job.
+#[derive(Debug, Default)]
+struct Answered(BTreeSet<Asker>);
+
+impl Answered {
+    fn answer(&mut self, askers: Vec<Asker>, success: bool, message: &str, out: &mut Outbox) {
+        if self.0.len() >= MAX_ANSWERED {
+            self.0.clear();
+        }
+        self.0.extend(&askers);
+        askers.into_iter().for_each(|asker| answer(asker, success, message.into(), out));
+    }
 }
 
 /// The fencing that is in progress.
@@ -65,8 +72,7 @@ pub struct Fencing {
     /// Jobs whose devices keep running while the members synchronize.
     suspended: Vec<Job>,
     last_job: u64,
-    /// Requests that this coordinator has answered by fencing.
-    answered: BTreeSet<Asker>,
+    answered: Answered,
     /// Nodes that were already absent when this partition gained quorum, and until when they may return unfenced.
     grace: Option<(Duration, BTreeSet<NodeId>)>,
 }
@@ -82,7 +88,7 @@ impl Fencing {
             jobs: Vec::new(),
             suspended: Vec::new(),
             last_job: incarnation.bytes().fold(0xcbf2_9ce4_8422_2325, mix) & !0xf_ffff,
-            answered: BTreeSet::new(),
+            answered: Answered::default(),
             grace: None,
         }
     }
@@ -140,7 +146,7 @@ impl Fencing {
         }
         self.orders.note_joined(cx, &view.joined);
         // A daemon that has restarted numbers its requests from the beginning.
-        self.answered.retain(|(asker, _)| !view.joined.contains(asker));
+        self.answered.0.retain(|(asker, _)| !view.joined.contains(asker));
         if view.quorate && !cx.view().is_some_and(|before| before.quorate) {
             let is_absent = |node: &&NodeId| !cx.is_member(**node) && !view.members.contains(node);
             self.grace =
@@ -175,6 +181,7 @@ impl Fencing {
     pub fn take_over(&mut self, cx: &Context) {
         let mut jobs = std::mem::take(&mut self.suspended);
         self.is_coordinator = cx.is_coordinator();
+        self.orders.drop_unknown_to_coordinator(cx);
         if let Some(view) = cx.view().filter(|_| self.is_coordinator) {
             jobs.retain_mut(|job| self.orders.own(cx, job.id).is_some() && job.resume(view));
             self.jobs = jobs;
@@ -233,8 +240,7 @@ impl Fencing {
         ask: &AskFence,
         out: &mut Outbox,
     ) {
-        if self.answered.contains(&asker) {
-            // The request was repeated before the answer arrived.
+        if self.answered.0.contains(&asker) {
             return;
         }
         let (name, is_present) = match find_target(cx, ask) {
@@ -262,6 +268,15 @@ impl Fencing {
             return answer(asker, false, format!("{name} is not fenced, and {why}"), out);
         }
         let action = if ask.action.is_empty() { "reboot" } else { &ask.action };
+        // After a short partition, DLM or DRBD on each node wants the other one fenced. The first request wins.
+        let origin = cx.name_of(asker.0);
+        let is_losing = self.jobs.iter().any(|job| job.target == origin && job.is_fencing());
+        if is_losing && is_present && name != origin && action != "on" {
+            let why = format!(
+                "{name} is not fenced, because {origin}, which has asked for it, is being fenced itself"
+            );
+            return self.answered.answer(vec![asker], false, &why, out);
+        }
         let client = if ask.client.is_empty() { cx.name_of(asker.0) } else { ask.client.clone() };
         let delay = u64::try_from(ask.delay_s).ok().map(Duration::from_secs);
         self.job_for(&name, action, &client, delay).add_asker(asker);
@@ -294,7 +309,8 @@ impl Fencing {
 
     /// Advances every job as far as it can go.
     pub fn run_jobs(&mut self, cx: &Context, watchdogs: &Watchdogs, out: &mut Outbox) {
-        Runner { jobs: &mut self.jobs, orders: &mut self.orders, cx, watchdogs, out }.run();
+        let Fencing { jobs, orders, answered, .. } = self;
+        Runner { jobs, orders, answered, cx, watchdogs, out }.run();
     }
 
     /// Advances the job that a delivered outcome belongs to.
@@ -306,8 +322,8 @@ impl Fencing {
         outcome: &FenceOutcome,
         out: &mut Outbox,
     ) {
-        Runner { jobs: &mut self.jobs, orders: &mut self.orders, cx, watchdogs, out }
-            .on_outcome(from, outcome);
+        let Fencing { jobs, orders, answered, .. } = self;
+        Runner { jobs, orders, answered, cx, watchdogs, out }.on_outcome(from, outcome);
     }
 
     // Orders and outcomes, on every member.
@@ -355,9 +371,8 @@ impl Fencing {
         out: &mut Outbox,
     ) {
         let doubt = self.orders.doubt_watchdog(cx, job).filter(|_| device == WATCHDOG);
-        let is_unread = verdict == FenceVerdict::Done
-            && self.orders.sbd_target(job).is_some_and(|node| watchdogs.ignores_sbd(cx, node));
-        let doubt = doubt.or(is_unread.then_some("the target does not watch its SBD slot"));
+        let sbd_doubt = self.orders.doubt_sbd(cx, job, |node| watchdogs.ignores_sbd(cx, node));
+        let doubt = doubt.or(sbd_doubt.filter(|_| verdict == FenceVerdict::Done));
         let verdict = doubt.map_or(verdict, |why| FenceVerdict::Failed(why.into()));
         let (success, not_mine) = (verdict == FenceVerdict::Done, verdict == FenceVerdict::NotMine);
         let message = match verdict {
@@ -375,10 +390,9 @@ impl Fencing {
         from: NodeId,
         outcome: &FenceOutcome,
         out: &mut Outbox,
-    ) -> Observed {
-        let is_orphaned = self.orders.note_outcome(cx, from, outcome);
+    ) {
+        self.orders.note_outcome(cx, from, outcome);
         self.record_orphaned_orders(cx, out);
-        Observed { is_orphaned }
     }
 
     /// On the coordinator: records the successful orders that no job is waiting for, because their coordinator was the
@@ -431,13 +445,7 @@ impl Fencing {
             }
             job.is_planned && (!success || is_still_needed)
         });
-        if *success {
-            if self.answered.len() >= MAX_ANSWERED {
-                self.answered.clear();
-            }
-            self.answered.extend(&askers);
-        }
-        askers.into_iter().for_each(|asker| answer(asker, *success, fenced.message.clone(), out));
+        self.answered.answer(askers, *success, &fenced.message, out);
         if is_still_needed {
             return;
         }

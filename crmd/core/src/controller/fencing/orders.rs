@@ -10,6 +10,7 @@ use crm_messaging::proto::peer::{FenceOrder, FenceOutcome};
 use super::{SCHEDULER, WATCHDOG, same_purpose};
 use crate::controller::context::Context;
 use crate::controller::roster::removed::find_node;
+use crate::controller::status;
 
 /// One order, and its outcome so far.
 #[derive(Clone, Debug)]
@@ -35,6 +36,21 @@ pub(super) struct Order {
     was_member: bool,
     /// The target has acknowledged that its watchdog will reset it.
     is_acknowledged: bool,
+    /// The nodes that have joined since, and do not know of the order.
+    newcomers: BTreeSet<NodeId>,
+    /// The target's boot ID when the order was delivered.
+    boot: Option<String>,
+}
+
+impl Order {
+    /// Whether the coordinator has joined since the order, so that it will neither record nor repeat it.
+    fn is_unknown_to_coordinator(&self, cx: &Context) -> bool {
+        cx.membership.coordinator().is_some_and(|node| self.newcomers.contains(&node))
+    }
+}
+
+fn boot_of<'a>(cx: &'a Context, name: &str) -> Option<&'a str> {
+    status::boot(cx.document(), cx.node_named(name)?)
 }
 
 /// By coordinator and job.
@@ -63,42 +79,31 @@ impl Orders {
             is_reported: false,
             was_member: cx.is_member_named(&order.target),
             is_acknowledged: false,
+            newcomers: BTreeSet::new(),
+            boot: boot_of(cx, &order.target).map(str::to_string),
         };
         self.0.insert((from, order.job), tracked);
     }
 
-    /// Returns whether the order has failed and belongs to an earlier coordinator.
-    pub(super) fn note_outcome(
-        &mut self,
-        cx: &Context,
-        from: NodeId,
-        outcome: &FenceOutcome,
-    ) -> bool {
+    pub(super) fn note_outcome(&mut self, cx: &Context, from: NodeId, outcome: &FenceOutcome) {
         let sender = cx.name_of(from);
-        let mut is_orphaned = false;
-        for ((coordinator, _), order) in
-            self.0.iter_mut().filter(|((_, job), _)| *job == outcome.job)
-        {
+        for (_, order) in self.0.iter_mut().filter(|((_, job), _)| *job == outcome.job) {
             order.is_acknowledged |= order.device == WATCHDOG && order.target == sender;
             if order.device == outcome.device && order.executor == sender {
                 order.has_succeeded |= outcome.success;
                 order.has_failed |= !outcome.success;
-                is_orphaned |=
-                    order.has_failed && cx.membership.coordinator() != Some(*coordinator);
             }
         }
-        is_orphaned
     }
 
     /// The jobs whose device this member should no longer run in a new view: the lost target is back, or it is outside
     /// and may now be the one with quorum.
     pub(super) fn cancelable(&self, cx: &Context, view: &View) -> Vec<u64> {
         let is_cancelable = |order: &Order| {
-            let Some(target) = cx.node_named(&order.target) else { return false };
-            let is_back =
-                order.client == SCHEDULER && !order.was_member && view.joined.contains(&target);
-            let is_forbidden =
-                !view.quorate && !cx.ignores_quorum() && !view.members.contains(&target);
+            let target = cx.node_named(&order.target);
+            let is_in = |nodes: &BTreeSet<NodeId>| target.is_some_and(|node| nodes.contains(&node));
+            let is_back = order.client == SCHEDULER && !order.was_member && is_in(&view.joined);
+            let is_forbidden = !view.quorate && !cx.ignores_quorum() && !is_in(&view.members);
             (is_back || is_forbidden)
                 && order.action != "on"
                 && order.device != WATCHDOG
@@ -113,7 +118,16 @@ impl Orders {
             order.has_returned |= names.contains(&order.target);
             // An executor that has rejoined will not report the outcome.
             order.has_failed |= !order.has_succeeded && names.contains(&order.executor);
+            order.newcomers.extend(joined.iter().filter(|node| **node != cx.local()));
         }
+    }
+
+    /// Forgets the orders for remote nodes that the coordinator does not know. It will not record them, and no view
+    /// would show that the target has been connected again.
+    pub(super) fn drop_unknown_to_coordinator(&mut self, cx: &Context) {
+        self.0.retain(|_, order| {
+            !(order.is_unknown_to_coordinator(cx) && cx.is_remote_node(&order.target))
+        });
     }
 
     /// Forgets the orders that a record answers.
@@ -166,8 +180,9 @@ impl Orders {
     pub(super) fn is_being_fenced(&self, cx: &Context, node: &str) -> bool {
         let target = find_node(cx, node).map_or_else(|| node.to_string(), |(_, name)| name);
         let is_member = |name: &str| cx.members().iter().any(|member| cx.name_of(*member) == name);
-        let will_be_recorded = |order: &Order| {
-            order.has_succeeded || (!order.has_failed && is_member(&order.executor))
+        let will_be_recorded = |order: &Order| match order.has_succeeded {
+            true => !order.is_unknown_to_coordinator(cx),
+            false => !order.has_failed && is_member(&order.executor),
         };
         self.fencing()
             .any(|order| order.target == target && order.is_last && will_be_recorded(order))
@@ -196,10 +211,23 @@ impl Orders {
             .is_some_and(|order| order.has_returned && cx.is_member_named(&order.target))
     }
 
-    /// The node that a job fences through an sbd disk.
-    pub(super) fn sbd_target(&self, job: u64) -> Option<&str> {
+    /// Why a node may not have been reset although its message has been on the sbd disk for long enough.
+    pub(super) fn doubt_sbd(
+        &self,
+        cx: &Context,
+        job: u64,
+        ignores_sbd: impl Fn(&str) -> bool,
+    ) -> Option<&'static str> {
         let mut orders = self.0.iter().filter(|((_, id), _)| *id == job).map(|(_, order)| order);
-        orders.find(|order| order.is_sbd && order.action != "on").map(|order| order.target.as_str())
+        let order = orders.find(|order| order.is_sbd && order.action != "on")?;
+        if ignores_sbd(&order.target) {
+            return Some("the target does not watch its SBD slot");
+        }
+        // A node clears its slot when it first reads the disk.
+        let has_rebooted =
+            order.boot.as_deref().is_some_and(|boot| Some(boot) != boot_of(cx, &order.target));
+        let is_back = order.has_returned && cx.is_member_named(&order.target);
+        (is_back && !has_rebooted).then_some("it has joined, and is not known to have been reset")
     }
 
     /// Why a node may not have been reset although its watchdog was waited for; none if it has been.

@@ -4,7 +4,8 @@
 //! of the old *and* the new list have it on disk. Once that holds for all earlier commits, the list is passed to the
 //! ring ([`Effect::SetNodes`]). The ring makes sure that no partition can gain quorum by the old list, and reports that
 //! with [`Input::Counts`](super::Input::Counts). The new list is then in effect and in cluster.conf, and the client is
-//! answered.
+//! answered. Each member learns that at its own time, so it announces it, and all members change how they count votes when
+//! the first announcement is delivered.
 //!
 //! `docs/design/messaging.md` explains why two partitions never both have quorum meanwhile.
 
@@ -150,7 +151,9 @@ impl Reconfiguration {
     pub fn on_in_effect(&mut self, cx: &Context, out: &mut Outbox) {
         // Watchdogs and leases depend on the number of nodes.
         out.replan("the node list has changed");
-        let (list, votes) = (cx.roster.in_effect(), cx.cib.total_votes());
+        let newest = cx.roster.newest();
+        out.send(Body::Nodes(NodeList { in_effect: true, ..newest.into() }));
+        let (list, votes) = (newest.id, votes(&newest.nodes));
         out.log("membership", "", "", format!("the node list {list} is in effect ({votes} votes)"));
         self.answer_askers(cx, out);
         for client in std::mem::take(&mut self.clients) {

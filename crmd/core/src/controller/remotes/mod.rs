@@ -9,7 +9,6 @@ mod probes;
 mod records;
 mod settings;
 
-use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -39,6 +38,7 @@ pub struct Remotes {
     links: BTreeMap<String, Link>,
     probes: probes::Probes,
     last_link: u64,
+    timeouts: FailureTimeouts,
     /// The configuration with which the links were last compared; none if the status has changed since.
     compared: Option<Chain>,
 }
@@ -279,6 +279,14 @@ impl Remotes {
         }
     }
 
+    /// A node has been fenced, or confirmed as off. An attempt to connect to it would only hold up the recovery.
+    pub fn on_node_off(&mut self, cx: &Context, node: &str, out: &mut Outbox) {
+        self.invalidate();
+        if self.links.get(node).is_some_and(|link| matches!(link.stage, Stage::Connecting(_))) {
+            self.release(cx, node, "it has been fenced", out);
+        }
+    }
+
     /// Brings the links in line with the status, and starts the connections and probes that are due.
     pub fn advance(
         &mut self,
@@ -303,8 +311,13 @@ impl Remotes {
                 {
                     let (stage, container) =
                         (Stage::Connecting(order.clone()), link.container.as_deref());
-                    link.target.dead_after = FailureTimeouts::new(cx).of(node, container);
+                    link.target.dead_after = self.timeouts.of(cx, node, container);
                     link.target.watchdog = settings::watchdog(cx, node, container);
+                    // After a cleanup, this attempt holds up the fencing of a lost node.
+                    let is_lost = remote_state::phase(cx.document(), node) == Phase::Lost;
+                    if is_lost && container.is_none() && cx.is_fencing_enabled() {
+                        link.target.timeout = link.target.timeout.min(link.target.dead_after);
+                    }
                     link.connect(stage, &mut self.last_link, out);
                 }
             }
@@ -328,7 +341,6 @@ impl Remotes {
                 out.send(released(cx, node, "its holder has no link to it"));
             }
         }
-        let timeouts = LazyCell::new(|| FailureTimeouts::new(cx));
         for node in self.links.keys().cloned().collect::<Vec<_>>() {
             let Some(link) = self.links.get_mut(&node) else { continue };
             let state = states.get(node.as_str());
@@ -336,14 +348,15 @@ impl Remotes {
             if !may_hold && link.container.is_none() {
                 self.release(cx, &node, &format!("{local} has no quorum"), out);
             } else if matches!(link.stage, Stage::Up | Stage::Reconnecting(_)) && !is_confirmed {
-                // After a takeover the plan stops the connection here, and fencing has recorded that already.
-                let is_fenced = state.is_some_and(|state| state.phase() == Phase::Fenced);
+                // After a takeover the plan stops the connection here, and fencing in this partition has recorded that.
+                let is_fenced = state.is_some_and(|state| state.phase() == Phase::Fenced)
+                    && !remote_state::is_started_on(cx.document(), &node, cx.local());
                 if !link.expects_takeover && !is_fenced {
                     out.send(superseded(cx, &node));
                 }
                 self.close(&node, out);
             } else if matches!(link.stage, Stage::Up) {
-                follow_settings(cx, &timeouts, link, out);
+                follow_settings(cx, &mut self.timeouts, link, out);
             }
         }
     }
@@ -376,13 +389,13 @@ fn on_connected(cx: &Context, link: &mut Link, uptime: Option<Duration>, out: &m
 /// Passes changed settings to a link that is up.
 fn follow_settings(
     cx: &Context,
-    timeouts: &FailureTimeouts<'_>,
+    timeouts: &mut FailureTimeouts,
     link: &mut Link,
     out: &mut Outbox,
 ) {
     let (node, container) = (&link.target.node, link.container.as_deref());
     let migration = link.migrates_until.map(|until| until.saturating_sub(cx.now.mono));
-    let dead_after = timeouts.of(node, container).max(migration.unwrap_or_default());
+    let dead_after = timeouts.of(cx, node, container).max(migration.unwrap_or_default());
     let watchdog = settings::watchdog(cx, node, container);
     if std::mem::replace(&mut link.target.dead_after, dead_after) != dead_after {
         link.command(Command::DeadAfter(dead_after), out);

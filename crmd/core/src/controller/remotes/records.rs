@@ -154,7 +154,8 @@ fn moved(cx: &mut StatusWriter<'_>, holder: &str, change: &RemoteChange, out: &m
 
 fn stopped(cx: &mut StatusWriter<'_>, name: &str, out: &mut Outbox) {
     let is_leaving = status::is_shutting_down(cx.document(), name);
-    let is_busy = history::pending(cx.document(), name).any(|(_, op)| history::is_pending_once(op));
+    // Unmanaged resources outlive the connection.
+    let is_busy = remote_state::has_active_resources(cx.document(), name);
     cx.update(|cib| {
         let state = set_phase(cib, name, if is_busy { Phase::Released } else { Phase::Stopped });
         state.retain(|part| part.name() != "transient_attributes");

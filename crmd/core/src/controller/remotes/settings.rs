@@ -9,6 +9,7 @@ use crm_remote::link::{DEFAULT_PORT, Target};
 
 use crate::controller::cib::remote_state;
 use crate::controller::context::Context;
+use crate::controller::replica::Chain;
 use crate::controller::watchdogs;
 
 /// The cluster property and the meta attribute with the time after which a silent node counts as lost.
@@ -32,31 +33,37 @@ pub(super) fn target(node: &str, params: BTreeMap<String, String>) -> Result<Tar
     Ok(Target { node: node.into(), server, port, params, ..Target::default() })
 }
 
-/// How long nodes may be silent. One pass over the resources serves all links.
-pub(super) struct FailureTimeouts<'a> {
-    property: Option<&'a str>,
+/// How long nodes may be silent. One pass over the resources of a configuration serves all links.
+#[derive(Debug, Default)]
+pub(super) struct FailureTimeouts {
+    read_from: Option<Chain>,
     /// The meta attributes, by whether their resource is a bundle, and its ID.
-    own: BTreeMap<(bool, &'a str), &'a str>,
+    own: BTreeMap<(bool, String), String>,
 }
 
-impl<'a> FailureTimeouts<'a> {
-    pub(super) fn new(cx: &'a Context) -> FailureTimeouts<'a> {
+impl FailureTimeouts {
+    fn read(&mut self, cx: &Context) {
         let resources = cx.document().at(&["configuration", "resources"]);
         let tops = || resources.into_iter().flat_map(Element::children);
         let groups = tops().filter(|top| top.name() == "group");
         let own = tops().chain(groups.flat_map(Element::children)).filter_map(|resource| {
             let mut pairs = resource.children_named("meta_attributes").flat_map(Element::children);
             let pair = pairs.find(|pair| pair.attr("name") == Some(FAILURE_TIMEOUT))?;
-            Some(((resource.name() == "bundle", resource.id()?), pair.attr("value")?))
+            Some(((resource.name() == "bundle", resource.id()?.into()), pair.attr("value")?.into()))
         });
-        FailureTimeouts { property: cx.property(FAILURE_TIMEOUT), own: own.collect() }
+        self.own = own.collect();
     }
 
     /// A guest takes the meta attribute from the resource that runs it, or from its bundle.
-    pub(super) fn of(&self, node: &str, container: Option<&str>) -> Duration {
+    pub(super) fn of(&mut self, cx: &Context, node: &str, container: Option<&str>) -> Duration {
+        let chain = cx.replica().chain();
+        if self.read_from.replace(chain) != Some(chain) {
+            self.read(cx);
+        }
         let bundle = container.and(node.rsplit_once('-')).map(|(bundle, _)| (true, bundle));
         let mut owners = [(false, container.unwrap_or(node))].into_iter().chain(bundle);
-        let text = owners.find_map(|owner| self.own.get(&owner).copied()).or(self.property);
+        let own = owners.find_map(|(is_bundle, id)| self.own.get(&(is_bundle, id.into())));
+        let text = own.map(String::as_str).or_else(|| cx.property(FAILURE_TIMEOUT));
         let configured =
             text.and_then(milliseconds).filter(|ms| *ms > 0).map(Duration::from_millis);
         configured

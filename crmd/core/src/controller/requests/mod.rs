@@ -47,6 +47,8 @@ pub struct Requests {
     cleanups: BTreeMap<u64, RequestId>,
     failures: BTreeMap<u64, RequestId>,
     for_coordinator: BTreeMap<u64, (RequestId, ask::What)>,
+    /// Those of them that the coordinator may not know, in ascending order.
+    unrepeated: Vec<u64>,
     node_queries: node_queries::NodeQueries,
 }
 
@@ -186,13 +188,25 @@ impl Requests {
     }
 
     /// Sends the open requests to the coordinator again, except for fencing in progress, whose record will answer them.
-    pub fn repeat(&self, is_being_fenced: impl Fn(&str) -> bool, out: &mut Outbox) {
-        for (&request, (_, what)) in &self.for_coordinator {
-            if !matches!(what, ask::What::Fence(fence) if fence.action != "on" && is_being_fenced(&fence.node))
+    pub fn repeat(&mut self, is_being_fenced: impl Fn(&str) -> bool, out: &mut Outbox) {
+        self.unrepeated = self.for_coordinator.keys().copied().collect();
+        self.repeat_rest(is_being_fenced, out);
+    }
+
+    /// Sends those that [`Requests::repeat`] has held back for a fencing that has ended without a record.
+    pub fn repeat_rest(&mut self, is_being_fenced: impl Fn(&str) -> bool, out: &mut Outbox) {
+        self.unrepeated.retain(|&request| match self.for_coordinator.get(&request) {
+            Some((_, ask::What::Fence(fence)))
+                if fence.action != "on" && is_being_fenced(&fence.node) =>
             {
-                out.send(Body::Ask(Ask { request, what: Some(what.clone()) }));
+                true
             }
-        }
+            Some((_, what)) => {
+                out.send(Body::Ask(Ask { request, what: Some(what.clone()) }));
+                false
+            }
+            None => false,
+        });
     }
 
     /// A successful fencing answers every local client that wants it. The coordinator may no longer know of them, and

@@ -41,6 +41,7 @@ impl From<&Listing> for NodeList {
             nodes: list.nodes.iter().map(node).collect(),
             cluster_name: list.name.clone(),
             founded_as: list.founded_as.clone(),
+            in_effect: false,
         }
     }
 }

@@ -68,6 +68,9 @@ pub struct Roster {
     newest: Listing,
     /// The newest list that is in effect: no partition can gain quorum by an older one.
     in_effect: ListId,
+    /// The newest list that all members know to be in effect. Unlike `in_effect`, it changes at the same position in the
+    /// message order on each of them.
+    agreed: ListId,
     /// `two_node` applies under some node list that may be in effect.
     two_node: bool,
 }
@@ -78,6 +81,7 @@ impl Roster {
         Roster {
             newest: Listing::of(conf),
             in_effect: conf.list,
+            agreed: conf.list,
             two_node: conf.quorum.two_node,
             settings,
         }
@@ -143,12 +147,13 @@ impl Roster {
 
     /// The list in effect, if it has ever changed and no change is in progress.
     pub fn changed_list(&self) -> Option<&Listing> {
-        Some(&self.newest).filter(|list| list.id != ListId::default() && self.is_stable())
+        let is_in_effect = |list: &Listing| self.is_stable() || self.agreed == list.id;
+        Some(&self.newest).filter(|list| list.id != ListId::default() && is_in_effect(list))
     }
 
-    /// The number of the newest list that is in effect.
-    pub fn in_effect(&self) -> ListId {
-        self.in_effect
+    /// The number of the newest list that all members know to be in effect.
+    pub fn agreed(&self) -> ListId {
+        self.agreed
     }
 
     /// Whether no change of the node list is in progress.
@@ -195,9 +200,14 @@ impl Roster {
         true
     }
 
+    /// All members know that the newest list is in effect. Returns whether that is new.
+    pub fn agree(&mut self) -> bool {
+        std::mem::replace(&mut self.agreed, self.newest.id) != self.newest.id
+    }
+
     /// The known nodes that the list in effect no longer has.
     pub fn removed_nodes(&self) -> Vec<NodeId> {
-        if !self.is_stable() || self.settings.nodes.len() == self.newest.nodes.len() {
+        if self.agreed < self.newest.id || self.settings.nodes.len() == self.newest.nodes.len() {
             return Vec::new();
         }
         self.settings.nodes.keys().copied().filter(|node| !self.newest.contains(*node)).collect()

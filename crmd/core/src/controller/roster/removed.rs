@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use crm_core::cib::Element;
 use crm_messaging::group::NodeId;
+use crm_messaging::proto::peer::Hello;
 
 use crate::controller::cib::status::{self, Standing, has_entry, node_entries, property_is_on};
 use crate::controller::context::Context;
@@ -53,11 +54,13 @@ pub fn must_keep(cx: &Context, node: NodeId) -> bool {
     cx.all_support(Capability::Release02) && may_run_resources(cx.document(), node)
 }
 
-/// The removed nodes that the status has, that the roster lacks, and that have to stay known.
-pub fn still_active(cx: &Context) -> BTreeMap<NodeId, String> {
-    let is_kept =
-        |(node, _): &(NodeId, &str)| !cx.nodes().contains_key(node) && must_keep(cx, *node);
-    in_status(cx.document()).filter(is_kept).map(|(node, name)| (node, name.to_string())).collect()
+/// The removed nodes that the roster lacks, and that have to stay known: by the status, or as members of the view.
+pub fn still_active(cx: &Context, hellos: &BTreeMap<NodeId, Hello>) -> BTreeMap<NodeId, String> {
+    let members = hellos.iter().map(|(node, hello)| (*node, hello.name.as_str()));
+    let members = members.filter(|_| cx.all_support(Capability::Release02));
+    let running = in_status(cx.document()).filter(|(node, _)| must_keep(cx, *node));
+    let unknown = members.chain(running).filter(|(node, _)| !cx.nodes().contains_key(node));
+    unknown.map(|(node, name)| (node, name.to_string())).collect()
 }
 
 /// Why a node cannot be removed now: it is not available to hand over what it may run.

@@ -10,6 +10,8 @@ fn a_removed_node_stays_known_until_the_list_is_in_effect() {
     assert!(!roster.adopt(list, &mut Outbox::default()), "a list is adopted once");
     assert!(!roster.is_stable() && roster.removed_nodes().is_empty());
     assert!(roster.put_into_effect(id) && !roster.put_into_effect(id));
+    assert!(roster.removed_nodes().is_empty(), "other members may not know yet");
+    assert!(roster.agree() && !roster.agree());
     assert_eq!(roster.removed_nodes(), [N3]);
     roster.retire(N3, true);
     assert_eq!((roster.node_named("n3"), roster.votes(&[N1, N3])), (Some(N3), 1));

@@ -114,7 +114,6 @@ fn life(seed: u64, flaw: Option<Flaw>) -> Coverage {
     run.w.seen
 }
 
-/// `SEED_FROM` and `SEED_TO` choose other seeds, `SIM_SECONDS` fresh ones; `SIM_TRACE` logs what happens.
 #[test]
 fn one_of_two_nodes_without_its_sbd_disk_resets_itself_while_its_view_is_withheld() {
     for seed in [50465, 53360] {
@@ -127,6 +126,20 @@ fn a_lone_node_whose_disk_lacks_commits_does_not_act_after_a_restart() {
     life(54806, None);
 }
 
+/// The removed node is in the view again (two seeds), has never started, or alone knows that it is removed.
+#[test]
+fn a_removal_survives_faults() {
+    for seed in [50062, 54533, 54332, 53474] {
+        life(seed, None);
+    }
+}
+
+#[test]
+fn a_node_that_joins_and_clears_its_sbd_slot_is_not_reported_as_fenced() {
+    life(50329, None);
+}
+
+/// `SEED_FROM` and `SEED_TO` choose other seeds, `SIM_SECONDS` fresh ones; `SIM_TRACE` logs what happens.
 #[test]
 fn clusters_on_corosync_survive_random_faults() {
     let (total, seeds) = (RefCell::new(Coverage::default()), std::cell::Cell::new(0));

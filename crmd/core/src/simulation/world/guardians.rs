@@ -149,7 +149,7 @@ impl World {
                 Some(Act::Kill) => {
                     self.frozen.remove(&node);
                     self.stopped.remove(&node);
-                    let ring = self.rings.get(&self.nodes[&node].ring);
+                    let ring = self.nodes.get(&node).and_then(|n| self.rings.get(&n.ring));
                     let mates = ring.iter().flat_map(|ring| &ring.members).copied();
                     let mates = mates.filter(|mate| *mate != node).collect();
                     self.guardians.mates.insert(node, mates);

@@ -54,7 +54,11 @@ impl World {
         let (a, b) = if id < *other { (cib, theirs) } else { (theirs, cib) };
         let before = self.agreed.get(&pair).map(|(a, b)| (a, b));
         if before != Some((a, b)) {
-            assert!(still_equal(a, b, before), "C3: {id} and {other} at {at:?}:\n{cib}\n{theirs}");
+            assert!(
+                still_equal(a, b, before),
+                "C3: {id} and {other} at {at:?}: {:?}",
+                crm_core::cib::Patch::between(cib, theirs)
+            );
             self.agreed.insert(pair, (a.clone(), b.clone()));
         }
     }

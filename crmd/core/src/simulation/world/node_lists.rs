@@ -158,6 +158,21 @@ impl World {
         }
     }
 
+    /// What the manual says to do if a removal has taken effect only on the removed node.
+    pub(super) fn copy_conf_of_removed_node(&mut self) {
+        let (newest, listed) = (self.conf().clone(), self.listed());
+        let has_it =
+            |node: &NodeId| self.files.get(node).is_some_and(|f| f.conf.list == newest.list);
+        if listed.iter().any(has_it) || self.nodes.values().any(|n| n.quorate) {
+            return;
+        }
+        self.seen.note("documented repair of an interrupted removal");
+        for node in listed {
+            self.files.entry(node).and_modify(|files| files.conf = newest.clone());
+            self.restart_daemon(node);
+        }
+    }
+
     /// Whether every daemon that runs has the same node list, and it counts.
     pub fn lists_agree(&self) -> bool {
         let newest = self.conf().list;

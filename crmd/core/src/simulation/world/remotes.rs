@@ -19,7 +19,7 @@ pub struct Remotes {
     pub hosts: BTreeMap<String, Host>,
     /// By member and node.
     links: BTreeMap<(NodeId, String), Link>,
-    /// Links that a member has closed while its kernel still holds orders for the host.
+    /// Links that a member has closed before the host has read all orders.
     closed: Vec<(NodeId, Link)>,
     /// Events that a member's main loop has not taken yet.
     inbox: BTreeMap<NodeId, VecDeque<Input>>,
@@ -94,6 +94,7 @@ impl World {
     pub(super) fn fence_host(&mut self, node: NodeId, task: &FenceTask) -> bool {
         let Some(host) = self.remotes.hosts.get(&task.target) else { return false };
         assert!(host.container.is_none(), "a device is asked to fence the guest {}", task.target);
+        self.check_may_fence_host(node, task);
         let mut verdict = FenceVerdict::Failed("the device is broken".into());
         if self.lies {
             verdict = FenceVerdict::Done;
@@ -111,6 +112,13 @@ impl World {
         }
         self.feed(node, Input::FenceDone { job: task.job, device: task.device.clone(), verdict });
         true
+    }
+
+    /// R4: a member that has long been without quorum fences no host, which the majority may be using.
+    fn check_may_fence_host(&self, node: NodeId, task: &FenceTask) {
+        let is_long = |since| self.now > since + 1_000;
+        let is_minority = self.nodes[&node].inquorate_since.is_some_and(is_long);
+        assert!(!is_minority, "R4: {node} fences {} without quorum", task.target);
     }
 
     /// The members and hosts on which a resource runs.

@@ -141,7 +141,9 @@ impl World {
         let is_taken_for_down =
             status::standing(self.cib_of(node), other) == Some(status::Standing::Left);
         let is_minority = self.policy(node) == "ignore" && !self.is_quorate(node);
-        if self.safety.checks_stack && is_minority && is_taken_for_down && self.listed().len() > 2 {
+        // Nor can a minority fence a node that was added without it.
+        let is_unfenced = is_taken_for_down || !self.nodes[&node].inspect().knows_node(other);
+        if self.safety.checks_stack && is_minority && is_unfenced && self.listed().len() > 2 {
             return self.seen.note("documented overlap with a minority that ignores quorum");
         }
         if self.safety.checks_stack && !self.has_fencing(node) {

@@ -93,6 +93,7 @@ impl World {
                 let removed: Vec<NodeId> =
                     self.nodes.keys().copied().filter(|n| !listed.contains(n)).collect();
                 removed.into_iter().for_each(|node| self.crash(node));
+                self.copy_conf_of_removed_node();
                 // Without fencing, a failed stop blocks a shutdown until it is cleaned up.
                 let stopping = self.nodes.iter().find(|(_, n)| n.inspect().is_stopping());
                 if let Some(node) = stopping.map(|(node, _)| *node) {
@@ -160,6 +161,12 @@ impl World {
                 self.confirm_off(node);
             }
         }
+    }
+
+    /// Whether a node that has quorum is cut off from another one that may have it, too.
+    pub fn may_have_rival(&self, node: NodeId) -> bool {
+        self.conf().quorum.two_node
+            && self.listed().into_iter().any(|other| self.is_cut(node, other))
     }
 
     /// Whether the other nodes of a healthy cluster keep quorum without this one.

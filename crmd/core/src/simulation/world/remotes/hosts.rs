@@ -34,6 +34,8 @@ pub struct Host {
     pub(super) since: Option<Ms>,
     /// The daemon has been told to stop, and waits for its clients to disconnect.
     pub is_leaving: bool,
+    /// The administrator starts the daemon again once it has stopped.
+    pub is_restarted: bool,
     pub frozen_until: Ms,
     /// The members that cannot reach it.
     pub cut: BTreeSet<NodeId>,
@@ -76,6 +78,12 @@ impl Host {
         (self.since, self.is_leaving) = (None, false);
         let mut busy = BTreeSet::new();
         self.jobs.retain(|job| job.op.interval.is_zero() && busy.insert(job.op.resource.clone()));
+    }
+
+    /// The daemon that was told to stop exits.
+    pub(super) fn exit(&mut self, now: Ms) {
+        self.kill_daemon();
+        self.boots_at = self.boots_at.or(self.is_restarted.then_some(now + 1_000));
     }
 
     /// Powers the host on and starts its daemon, unless they run.
@@ -126,7 +134,7 @@ impl Host {
             Command::CancelAll { resource } | Command::Forget { resource } => {
                 self.cancel(|op| op.resource == resource);
             }
-            Command::AnswerShutdown { accepted: false } => self.kill_daemon(),
+            Command::AnswerShutdown { accepted: false } => self.exit(now),
             _ => {}
         }
     }

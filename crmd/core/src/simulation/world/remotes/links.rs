@@ -14,8 +14,6 @@ pub(super) struct Link {
     daemon: Option<u64>,
     /// When connecting fails, or the host counts as silent.
     deadline: Ms,
-    /// The boot of the member, with which its sockets end.
-    boot: Option<u64>,
     has_heard_shutdown: bool,
     to_host: VecDeque<Command>,
     from_host: VecDeque<Event>,
@@ -30,8 +28,11 @@ impl Remotes {
     }
 
     fn close(&mut self, member: NodeId, node: &str) {
-        let link = self.links.remove(&(member, node.into()));
-        self.closed.extend(link.filter(|link| !link.to_host.is_empty()).map(|link| (member, link)));
+        let Some(link) = self.links.remove(&(member, node.into())) else { return };
+        // Closing the socket discards what the host's kernel has not received.
+        if !link.to_host.is_empty() && !self.hosts[node].cut.contains(&member) {
+            self.closed.push((member, link));
+        }
     }
 
     /// A member's daemon has ended.
@@ -73,7 +74,6 @@ impl World {
                     target: *target,
                     is_probe,
                     daemon: None,
-                    boot: self.boots.get(&member).copied(),
                     has_heard_shutdown: false,
                     to_host: VecDeque::new(),
                     from_host: VecDeque::new(),
@@ -133,9 +133,7 @@ impl World {
             self.remotes.hosts.iter().filter(|(_, host)| host.is_leaving).map(|(name, _)| name);
         let alone: Vec<String> =
             leaving.filter(|name| self.remotes.holders(name).is_empty()).cloned().collect();
-        alone
-            .iter()
-            .for_each(|name| self.on_host(name, "its daemon exits", |host, _| host.kill_daemon()));
+        alone.iter().for_each(|name| self.on_host(name, "its daemon exits", Host::exit));
         for member in (1..=self.count).map(NodeId) {
             let hangs = self.frozen.contains(&member) || self.stopped.contains_key(&member);
             let inbox = if hangs { None } else { self.remotes.inbox.remove(&member) };
@@ -214,15 +212,15 @@ impl World {
         }
     }
 
-    /// The kernel keeps sending what a closed socket has left, as long as the member has power.
+    /// A host that has been frozen still reads what it has received on a socket that is closed now.
     fn deliver_late_orders(&mut self) {
         for (member, mut link) in std::mem::take(&mut self.remotes.closed) {
             let host = &self.remotes.hosts[&link.target.node];
             let has_ended = host.since.is_none() || Some(host.daemon) != link.daemon;
-            if has_ended || self.boots.get(&member).copied() != link.boot {
+            if has_ended {
                 continue;
             }
-            if self.reaches(member, host) {
+            if host.is_responsive(self.now) {
                 self.trace_host(
                     &link.target.node,
                     format_args!("orders of a closed link of {member} arrive"),

@@ -24,7 +24,7 @@ pub const AGENT: Agent = Agent {
     stands_in_for: &["pacemaker"],
     short: "The control daemon of the distributed lock manager (DLM)",
     long: "Runs dlm_controld, which GFS2, OCFS2 and lvmlockd need. Run it as a clone. It requires fencing, and \
-           corosync_api: yes in the system section of cluster.conf. If the daemon dies while a lockspace is in use, \
+           corosync_api: yes or engine: corosync in the system section of cluster.conf. If the daemon dies while a lockspace is in use, \
            the agent has its node fenced, because only a reboot frees the lockspace.",
     parameters: &[
         Parameter {

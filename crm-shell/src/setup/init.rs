@@ -136,7 +136,20 @@ pub(crate) fn make_key(path: &Path) -> Outcome {
 
 /// Refuses on a machine that has a cluster already.
 pub(crate) fn belongs_to_none() -> Outcome {
-    for file in [paths::cluster_conf(), paths::authkey(), crm_remoted::enrollment::conf_path()] {
+    refuse_existing(&[
+        paths::cluster_conf(),
+        paths::authkey(),
+        crm_remoted::enrollment::conf_path(),
+    ])
+}
+
+/// The same, except that the machine may have been given a key.
+pub(crate) fn has_no_cluster_conf() -> Outcome {
+    refuse_existing(&[paths::cluster_conf(), crm_remoted::enrollment::conf_path()])
+}
+
+fn refuse_existing(files: &[std::path::PathBuf]) -> Outcome {
+    for file in files {
         if file.exists() {
             return Err(Message::error(format!(
                 "{} already exists; nothing was changed",

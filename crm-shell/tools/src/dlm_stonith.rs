@@ -19,6 +19,8 @@ const USAGE: &str = "Usage: dlm_stonith -n NODEID [-t FAIL_TIME]\n\n\
 const GRACE: Duration = Duration::from_secs(3);
 /// The timeout for waiting, and for a request of our own. `dlm_controld` then tries again.
 const TIMEOUT: Duration = Duration::from_secs(300);
+/// By how many seconds a fencing may precede the failure that `dlm_controld` reports, which notices it a little later.
+const NOTICE_DELAY_S: u64 = 10;
 const POLL: Duration = Duration::from_millis(100);
 const MAX_INPUT: u64 = 64 << 10;
 
@@ -34,7 +36,7 @@ pub fn main(arguments: &[String]) -> ExitCode {
         let _ = std::io::stdin().take(MAX_INPUT).read_to_string(&mut input);
     }
     let outcome = match target(arguments, &input) {
-        Some(node) => fence(&mut *access::open(), node),
+        Some((node, failed_at)) => fence(&mut *access::open(), node, failed_at),
         None => Err(format!("expected the ID of a node\n{USAGE}")),
     };
     match outcome {
@@ -46,20 +48,21 @@ pub fn main(arguments: &[String]) -> ExitCode {
     }
 }
 
-/// The node's ID. The time of the failure is accepted and ignored: the daemon knows which fencing came after it.
-fn target(arguments: &[String], input: &str) -> Option<u32> {
-    let mut node = input.lines().find_map(|line| line.strip_prefix("node="));
+/// The node's ID, and the time of its failure in seconds of the epoch.
+fn target(arguments: &[String], input: &str) -> Option<(u32, Option<u64>)> {
+    let given = |name: &str| input.lines().find_map(|line| line.strip_prefix(name));
+    let (mut node, mut time) = (given("node="), given("fail_time="));
     for option in arguments.chunks(2) {
         match option {
             [name, value] if name == "-n" => node = Some(value),
-            [name, _] if name == "-t" => {}
+            [name, value] if name == "-t" => time = Some(value),
             _ => return None,
         }
     }
-    node?.trim().parse().ok()
+    Some((node?.trim().parse().ok()?, time.and_then(|time| time.trim().parse().ok())))
 }
 
-fn fence(cluster: &mut dyn Access, node: u32) -> Result<(), String> {
+fn fence(cluster: &mut dyn Access, node: u32, failed_at: Option<u64>) -> Result<(), String> {
     let before = cluster.cib().map_err(|e| e.to_string())?;
     let started = Instant::now();
     let mut last_seen_fencing = started;
@@ -69,6 +72,15 @@ fn fence(cluster: &mut dyn Access, node: u32) -> Result<(), String> {
         // A node that was removed from the node list can still be fenced by its ID.
         let name = member.map_or_else(|| node.to_string(), |member| member.name.clone());
         if is_known_as_fenced(&state, node) {
+            return Ok(());
+        }
+        // On the Corosync engine the daemon does not see DLM's members, so only the status can tell.
+        let is_offline = state.quorate && member.is_some_and(|member| !member.online);
+        if state.corosync_api().is_none()
+            && is_offline
+            && let Some(failed_at) = failed_at
+            && is_down_by_fencing(&cluster.cib().map_err(|e| e.to_string())?, &name, failed_at)
+        {
             return Ok(());
         }
         if state.fencing.iter().any(|job| job.target == name && job.action != "on") {
@@ -112,6 +124,17 @@ fn is_known_as_fenced(state: &StateReply, node: u32) -> bool {
     state.quorate && state.corosync_api().is_some_and(|api| api.fenced.contains(&node))
 }
 
+/// Whether a node was fenced for this failure, and has not been a member since.
+fn is_down_by_fencing(cib: &Element, node: &str, failed_at: u64) -> bool {
+    let mut states = cib.child("status").into_iter().flat_map(Element::children);
+    let completed =
+        last_fencing(cib, node).and_then(|event| event.attr("completed")?.parse::<u64>().ok());
+    completed.is_some_and(|at| at.saturating_add(NOTICE_DELAY_S) >= failed_at)
+        && states.any(|state| {
+            state.attr("uname") == Some(node) && state.attr("crm-debug-origin") == Some("fenced")
+        })
+}
+
 /// The newest record of a successful fencing of a node.
 fn last_fencing<'a>(cib: &'a Element, node: &str) -> Option<&'a Element> {
     let is_fencing = |event: &&Element| {
@@ -129,11 +152,26 @@ mod tests {
     #[test]
     fn the_node_comes_from_the_options_or_the_input() {
         let words = |line: &str| line.split_whitespace().map(str::to_owned).collect::<Vec<_>>();
-        assert_eq!(target(&[], "fail_time=17\nnode=3\n"), Some(3));
-        assert_eq!(target(&words("-t 17 -n 2"), ""), Some(2));
+        assert_eq!(target(&[], "fail_time=17\nnode=3\n"), Some((3, Some(17))));
+        assert_eq!(target(&words("-t 17 -n 2"), ""), Some((2, Some(17))));
         for wrong in ["", "-n", "-n two", "-n 2 -x 1"] {
             assert_eq!(target(&words(wrong), ""), None, "{wrong}");
         }
+    }
+
+    #[test]
+    fn a_fencing_counts_only_if_it_is_recent_and_the_node_has_not_rejoined() {
+        let cib = |origin: &str| {
+            let text = format!(
+                "<cib><status><node_state uname='a' crm-debug-origin='{origin}'/><fence_history>\
+                 <fence_event target='a' action='reboot' status='success' completed='100'/>\
+                 </fence_history></status></cib>"
+            );
+            crm_core::cib::parse(&text).unwrap()
+        };
+        assert!(is_down_by_fencing(&cib("fenced"), "a", 102));
+        assert!(!is_down_by_fencing(&cib("fenced"), "a", 160));
+        assert!(!is_down_by_fencing(&cib("view"), "a", 99));
     }
 
     #[test]

@@ -22,7 +22,7 @@ use crm_tools::{files, paths};
 use nix::unistd::{Group, User, chown};
 
 use crate::conf_file::{of_new_cluster, on_corosync};
-use crate::levels::cluster::{differences, export};
+use crate::levels::cluster::{adopted_dlm, differences, export};
 use crate::progress::Progress;
 use crate::session::{Call, Failure, Outcome, Session};
 use crate::setup::init;
@@ -102,7 +102,10 @@ pub fn import(session: &mut Session, call: &Call<'_>) -> Outcome {
         own == text || export::with_encryption(&own) == text
     });
     if !is_here {
-        init::belongs_to_none()?;
+        // A cluster without a key gets one on its first node, which the administrator copies to the others.
+        let own_key = std::fs::read(paths::authkey()).ok();
+        let is_copy = std::fs::read(&theirs.key).ok().is_none_or(|key| Some(key) == own_key);
+        if is_copy { init::has_no_cluster_conf() } else { init::belongs_to_none() }?;
         for (severity, remark) in conf.remarks() {
             match severity {
                 Severity::Note => {}
@@ -127,6 +130,9 @@ pub fn import(session: &mut Session, call: &Call<'_>) -> Outcome {
     }
     daemon::start_here(session)?;
     daemon::start_at_boot(session);
+    if keeps_corosync {
+        adopted_dlm::redirect(session);
+    }
     if !may_commit(&session.access.state(None)?) {
         let seconds = MEET_WITHIN.as_secs();
         session
@@ -241,7 +247,7 @@ fn running(names: &[&'static str]) -> Vec<&'static str> {
 
 /// Refuses to replace Pacemaker alone where that cannot work, and warns of what needs attention afterwards.
 fn check_corosync(session: &mut Session, document: Option<&Element>) -> Outcome {
-    let found = running(&["corosync", "sbd", "dlm_controld"]);
+    let found = running(&["corosync", "sbd"]);
     if !found.contains(&"corosync") {
         return Err(Message::error("Corosync is not running here; nothing was changed")
             .help("start it with 'systemctl start corosync', or import without --keep-corosync to replace it too")
@@ -251,12 +257,6 @@ fn check_corosync(session: &mut Session, document: Option<&Element>) -> Outcome 
         return Err(Message::error("sbd runs here; it holds the watchdog and needs Pacemaker. Nothing was changed")
             .help("run 'systemctl disable sbd' and restart Corosync on this node first; the daemon has its own SBD")
             .into());
-    }
-    if found.contains(&"dlm_controld") {
-        session.warn(
-            "dlm_controld runs here, and its dlm_stonith asks Pacemaker for fencing. Until the DLM resource is restarted \
-             on this node, lockspaces recover from a node failure only after 'dlm_tool fence_ack NODEID'",
-        );
     }
     let fencing = document
         .and_then(|cib| Configuration::new(cib).property("stonith-enabled").map(str::to_owned));
@@ -454,6 +454,7 @@ pub fn export(session: &mut Session, call: &Call<'_>) -> Outcome {
         );
     }
     if keeps_corosync {
+        adopted_dlm::restore(session);
         session.note(format!(
             "wrote {}; Corosync's files are unchanged. When every node has it: 'crm cluster stop' and 'crm cluster \
              disable' there, then start pacemaker",

@@ -1,5 +1,6 @@
 //! The cluster as a whole, on this node.
 
+mod adopted_dlm;
 pub mod compare;
 pub mod crash_test;
 mod differences;

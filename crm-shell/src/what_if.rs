@@ -8,6 +8,7 @@ use std::cell::OnceCell;
 use std::ops::Deref;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use crm_core::cib::remote::awaited;
 use crm_core::cib::{Element, upgrade};
 use crm_core::explain::{self, Reason};
 use crm_core::rules::Moment;
@@ -122,7 +123,27 @@ pub struct Trial {
     pub changes: Vec<String>,
 }
 
+/// Like the daemon's plans, those of a forecast do not count on remote nodes that have yet to answer.
+fn without_awaited(cib: &Element) -> Element {
+    let mut cib = cib.clone();
+    awaited::keep_stopped(&mut cib);
+    cib
+}
+
+/// Lets the remote nodes answer that are supposed to come up.
+fn end_waiting(cib: &mut Element, injections: &Injections) {
+    for name in &injections.nodes_up {
+        let state =
+            cib.child_mut("status").and_then(|all| all.find_child_mut(|s| s.id() == Some(name)));
+        state.into_iter().for_each(|state| _ = state.remove_attr(awaited::AWAITED));
+    }
+}
+
 fn decide(cib: &Element, recorded: &Recorded) -> scheduler::Schedule {
+    decide_as_given(&without_awaited(cib), recorded)
+}
+
+fn decide_as_given(cib: &Element, recorded: &Recorded) -> scheduler::Schedule {
     let input = Input {
         recorded: Some(recorded),
         record: true,
@@ -243,6 +264,7 @@ pub fn pretend(base: &Snapshot, event: &Event) -> Result<Outcome, Failure> {
         }
         Event::QuorumLoss => injections.quorum = Some("false".into()),
     }
+    end_waiting(&mut cib, &injections);
     let agents = agents(&cib);
     let agent_of = |id: &str| agents.iter().find(|(n, _)| n == id).map(|(_, a)| a.clone());
     inject(&mut cib, &injections, &agent_of, at)
@@ -317,7 +339,19 @@ pub fn why(
     let configuration = base.child("configuration").cloned();
     let configuration = configuration.unwrap_or_else(|| Element::new("configuration"));
     let cib = document(base, &configuration)?;
-    let plan = decide(&cib, base.recorded()).plan;
+    // The connection of an awaited node is not disabled, so it is explained as it will be once the node answers.
+    let is_awaited = awaited::names(&cib).any(|node| node == name);
+    let plan = if is_awaited { decide_as_given } else { decide }(&cib, base.recorded()).plan;
+    let was_fenced = find_node(&plan, name).is_some_and(|node| plan[node].remote_was_fenced);
+    let awaited = match (is_awaited, was_fenced) {
+        (true, true) => {
+            "It has been fenced, and is connected again as soon as it answers. The plan for then:\n"
+        }
+        (true, false) => {
+            "It is connected again once it is known to be clean and answers. The plan for then:\n"
+        }
+        (false, _) => "",
+    };
     let json = |r: Result<serde_json::Value, serde_json::Error>| r.unwrap_or_default();
     // For a remote node, how it is attached comes first.
     let attachment = find_node(&plan, name).and_then(|node| Attachment::of(&plan, node));
@@ -326,7 +360,7 @@ pub fn why(
             return Ok((text, json));
         };
         fields.insert("remote".into(), serde_json::json!(attachment));
-        Ok((format!("{name} is {attachment}\n{text}"), json))
+        Ok((format!("{name} is {attachment}\n{awaited}{text}"), json))
     };
     if let Some(rsc) = find_resource(&plan, name).filter(|_| !of_node) {
         let mut report = explain::resource(&plan, rsc);
@@ -377,5 +411,29 @@ mod tests {
             assert!(text.starts_with("c: "), "{name}: {text}");
         }
         assert!(why(&cib, "e", None, false).is_err() && why(&cib, "d", None, true).is_err());
+    }
+
+    #[test]
+    fn nothing_is_said_to_start_on_a_remote_node_that_does_not_answer() {
+        let text = "<cib validate-with='pacemaker-3.9' have-quorum='1'><configuration><crm_config>\
+             <cluster_property_set id='p'><nvpair id='f' name='stonith-enabled' value='false'/>\
+             </cluster_property_set></crm_config><nodes><node id='1' uname='n1'/></nodes><resources>\
+             <primitive id='r1' class='ocf' provider='pacemaker' type='remote'/>\
+             <primitive id='d' class='ocf' provider='heartbeat' type='Dummy'/></resources><constraints>\
+             <rsc_location id='l' rsc='d' node='r1' score='100'/></constraints></configuration><status>\
+             <node_state id='1' uname='n1' in_ccm='true' crmd='online' join='member' expected='member'/>\
+             <node_state id='r1' uname='r1' remote_node='true' connection_state='fenced' awaited='true'/>\
+             </status></cib>";
+        let explain = |text: &str, name| {
+            let cib = Snapshot::new(crm_core::cib::parse(text).unwrap());
+            why(&cib, name, None, false).unwrap().0
+        };
+        let verdict = |text: &str| explain(text, "d").lines().next().unwrap().to_string();
+        assert!(verdict(text).contains("n1"), "{}", verdict(text));
+        assert!(verdict(&text.replace(" awaited='true'", "")).contains("r1"));
+        assert!(explain(text, "r1").contains("The plan for then"));
+        let base = Snapshot::new(crm_core::cib::parse(text).unwrap());
+        let after = pretend(&base, &Event::NodeUp(vec!["r1".into()])).unwrap().after;
+        assert!(after.contains(&("d".into(), "r1".into())), "{after:?}");
     }
 }

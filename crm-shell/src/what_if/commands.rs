@@ -1,6 +1,7 @@
 //! Commands about what would happen, and why things are as they are.
 
 use crm_core::cib::remote::{remote_resources, remove_remote_nodes};
+use crm_core::trouble::Kind as Trouble;
 use crm_language::is_member;
 use crm_language::message::Message;
 use crm_tools::problems::Daemon;
@@ -35,7 +36,9 @@ fn explain(session: &mut Session, call: &Call<'_>, of_node: bool) -> Outcome {
     let (mut text, mut json) = match report {
         Ok(report) => report,
         // The daemon knows of nodes that have never come into the cluster, and of resources that it ignores.
-        Err(_) if on.is_none() && !troubles.is_empty() => (String::new(), serde_json::json!({})),
+        Err(_) if on.is_none() && troubles.iter().any(|text| mentions(text, &name)) => {
+            (String::new(), serde_json::json!({}))
+        }
         Err(Failure::Message(m)) if m.place.is_none() => return Err(m.at(call.place(0)).into()),
         Err(failure) => return Err(failure),
     };
@@ -50,15 +53,25 @@ fn explain(session: &mut Session, call: &Call<'_>, of_node: bool) -> Outcome {
     if !checks.is_empty() {
         text = format!("{}\n{}", text.trim_end(), crate::import::why::render(&checks));
     }
+    if !troubles.is_empty() && !text.is_empty() && !text.ends_with('\n') {
+        text.push('\n');
+    }
     text.extend(troubles.iter().map(|trouble| format!("The daemon reports: {trouble}\n")));
     session.printer.print(&text);
     Ok(())
 }
 
+fn mentions(text: &str, name: &str) -> bool {
+    text.split([' ', ',', ':']).any(|word| word == name)
+}
+
 /// What the daemon reports about a node or resource, such as a wrong key; none of that is in the CIB.
 fn troubles_about(session: &mut Session, name: &str) -> Vec<String> {
     let mut troubles = session.access.state(None).map(|state| state.troubles).unwrap_or_default();
-    troubles.retain(|text| text.split([' ', ',', ':']).any(|word| word == name));
+    troubles.retain(|text| {
+        // That one overrides whatever the scheduler has explained.
+        Trouble::of(text) == Some(Trouble::NeedsFencing) || mentions(text, name)
+    });
     troubles
 }
 

@@ -9,7 +9,7 @@ use crm_core::scheduler::{self, Input};
 use crm_core::transition::{ActionIx, Graph, Injections, Mark, inject, simulate};
 use serde::Serialize;
 
-use super::{Effect, agents, document, effects, monitor_interval};
+use super::{Effect, agents, document, effects, end_waiting, monitor_interval, without_awaited};
 use crate::failure::Failure;
 use crate::overview::plan::{is_step, words};
 
@@ -92,10 +92,11 @@ impl Outlook {
         let failed = |error: String| Failure::from(format!("simulate: {error}"));
         let mut cib = upgraded(cib)?;
         let mut before = instances(&scheduler::status(&input(&cib, time)));
+        end_waiting(&mut cib, injections);
         let agents = agents(&cib);
         let agent_of = |id: &str| agents.iter().find(|(n, _)| n == id).map(|(_, a)| a.clone());
         inject(&mut cib, injections, &agent_of, time).map_err(|e| failed(e.to_string()))?;
-        let schedule = scheduler::schedule(&input(&cib, time));
+        let schedule = scheduler::schedule(&input(&without_awaited(&cib), time));
         let known = |name: &str| schedule.plan.named(name).is_some();
         simulate(&schedule.graph, &mut cib, &known, &[], injections.missing(), time)
             .map_err(|e| failed(e.to_string()))?;
@@ -120,7 +121,8 @@ impl Outlook {
         if self.effects.is_empty() {
             return Ok(());
         }
-        let due = effects(&scheduler::schedule(&input(&upgraded(unchanged)?, time)).plan);
+        let unchanged = without_awaited(&upgraded(unchanged)?);
+        let due = effects(&scheduler::schedule(&input(&unchanged, time)).plan);
         let all = std::mem::take(&mut self.effects).into_iter();
         (self.pending, self.effects) = all.partition(|e| due.iter().any(|d| d.is_like(e)));
         Ok(())

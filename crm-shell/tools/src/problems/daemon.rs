@@ -42,6 +42,12 @@ impl Daemon {
         self.state().is_some_and(manages_nothing)
     }
 
+    /// Whether the other members continue without this one, because its configuration has forked.
+    pub(super) fn is_excluded(&self) -> bool {
+        let mut troubles = self.state().into_iter().flat_map(|state| &state.troubles);
+        troubles.any(|text| Kind::of(text) == Some(Kind::ForkedHere))
+    }
+
     /// The problem of an offline node on which Corosync runs.
     pub(super) fn only_corosync(&self, node: &str) -> Option<Problem> {
         let state = self.state().filter(|state| runs_only_corosync(state, node))?;
@@ -119,7 +125,11 @@ fn reported(state: &StateReply, text: &str) -> Problem {
     let node = words().find(|word| state.members.iter().any(|member| member.name == *word));
     let subject = match (code.scope(), kind) {
         (_, Some(Kind::OwnDisk | Kind::ForkedHere | Kind::TooSlow)) => &state.local_node,
-        (Scope::Resource, _) => words().next().unwrap_or_default(),
+        // The target of a fencing may be a remote node.
+        (Scope::Resource, _)
+        | (_, Some(Kind::CannotBeFenced | Kind::BeingFenced | Kind::SwitchedOn)) => {
+            words().next().unwrap_or_default()
+        }
         _ => node.unwrap_or(&state.local_node),
     };
     // The second sentence of these suggests confirming that the node is off.

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use crm_core::cib::attributes::{AttributeChange, set_attribute};
-use crm_core::cib::planning::{forget_devices_of_stopped_nodes, override_property};
+use crm_core::cib::planning::{forget_devices_of_stopped_nodes, manage_nothing, override_property};
 use crm_core::cib::remote::{awaited, remove_remote_nodes};
 use crm_core::cib::{Element, upgrade};
 use crm_core::rules::Moment;
@@ -158,7 +158,7 @@ fn as_planned(cib: &Element, daemon: &Daemon) -> Element {
     let mut planned = cib.clone();
     forget_devices_of_stopped_nodes(&mut planned);
     if daemon.manages_nothing() {
-        override_property(&mut planned, "unfenced", "maintenance-mode", "true");
+        manage_nothing(&mut planned);
         // Without fencing the scheduler takes the resources of an offline node for stopped.
         for name in ["stonith-enabled", "fencing-enabled"] {
             override_property(&mut planned, name, name, "true");

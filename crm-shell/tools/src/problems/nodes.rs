@@ -25,7 +25,14 @@ const MEMBERSHIP: [Code; 7] = [
 impl Assessment {
     /// Why a node is unclean; none if it is not.
     pub fn why_unclean(&self, ix: NodeIx) -> Option<&str> {
-        let node = Some(&self.cluster[ix]).filter(|node| node.unclean)?;
+        // Only the plan shows that a remote node has to be fenced for resources that were not probed there.
+        let is_unprobed = self.cluster[ix].remote_accounted_for == Some(false)
+            && self
+                .schedule
+                .plan
+                .node_named(&self.cluster[ix].name)
+                .is_some_and(|at| self.schedule.plan[at].unclean);
+        let node = Some(&self.cluster[ix]).filter(|node| node.unclean || is_unprobed)?;
         let actions = self.schedule.graph.actions().map(|(_, action)| action);
         let reason = actions
             .filter(|a| a.operation == "stonith")
@@ -36,6 +43,10 @@ impl Assessment {
 }
 
 pub(super) fn check(it: &Assessment, daemon: Option<&Daemon>, now: i64, all: &mut Vec<Problem>) {
+    if daemon.is_some_and(Daemon::is_excluded) {
+        // Its status is from before it met the others.
+        return;
+    }
     let cluster = &*it.cluster;
     let listed = daemon.map(Daemon::node_names).unwrap_or_default();
     let is_explained = |all: &[Problem], name: &str| {

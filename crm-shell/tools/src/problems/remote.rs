@@ -96,7 +96,7 @@ pub(super) fn offline(cluster: &Cluster, node: NodeIx) -> Option<Problem> {
         return None;
     }
     let name = &*cluster[node].name;
-    let fenced = if cluster[node].remote_was_fenced { "; it has been fenced" } else { "" };
+    let was_fenced = cluster[node].remote_was_fenced;
     let (text, help) = match Attachment::of(cluster, node)?.failure {
         Some(reason) => (
             format!("{name} is offline: {reason}"),
@@ -109,7 +109,14 @@ pub(super) fn offline(cluster: &Cluster, node: NodeIx) -> Option<Problem> {
             format!("'crm why {name}' has the details"),
         ),
     };
-    Some(Problem::new(Code::NodeOffline, name, text + fenced, help))
+    let (text, help) = match was_fenced {
+        true => (
+            format!("{text}; it has been fenced"),
+            format!("power {name} on if it is off; otherwise {help}"),
+        ),
+        false => (text, help),
+    };
+    Some(Problem::new(Code::NodeOffline, name, text, help))
 }
 
 #[cfg(test)]

@@ -130,13 +130,15 @@ fn without_awaited(cib: &Element) -> Element {
     cib
 }
 
-/// Lets the remote nodes answer that are supposed to come up.
-fn end_waiting(cib: &mut Element, injections: &Injections) {
-    for name in &injections.nodes_up {
+/// Lets the awaited remote nodes answer that are supposed to come up. Returns the other injections.
+fn end_waiting(cib: &mut Element, injections: &Injections) -> Injections {
+    let mut rest = injections.clone();
+    rest.nodes_up.retain(|name| {
         let state =
             cib.child_mut("status").and_then(|all| all.find_child_mut(|s| s.id() == Some(name)));
-        state.into_iter().for_each(|state| _ = state.remove_attr(awaited::AWAITED));
-    }
+        state.and_then(|state| state.remove_attr(awaited::AWAITED)).is_none()
+    });
+    rest
 }
 
 fn decide(cib: &Element, recorded: &Recorded) -> scheduler::Schedule {
@@ -264,7 +266,7 @@ pub fn pretend(base: &Snapshot, event: &Event) -> Result<Outcome, Failure> {
         }
         Event::QuorumLoss => injections.quorum = Some("false".into()),
     }
-    end_waiting(&mut cib, &injections);
+    let injections = end_waiting(&mut cib, &injections);
     let agents = agents(&cib);
     let agent_of = |id: &str| agents.iter().find(|(n, _)| n == id).map(|(_, a)| a.clone());
     inject(&mut cib, &injections, &agent_of, at)

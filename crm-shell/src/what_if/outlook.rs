@@ -92,7 +92,7 @@ impl Outlook {
         let failed = |error: String| Failure::from(format!("simulate: {error}"));
         let mut cib = upgraded(cib)?;
         let mut before = instances(&scheduler::status(&input(&cib, time)));
-        end_waiting(&mut cib, injections);
+        let injections = &end_waiting(&mut cib, injections);
         let agents = agents(&cib);
         let agent_of = |id: &str| agents.iter().find(|(n, _)| n == id).map(|(_, a)| a.clone());
         inject(&mut cib, injections, &agent_of, time).map_err(|e| failed(e.to_string()))?;

@@ -54,21 +54,46 @@ pub(super) fn create(plan: &mut Plan) {
     }
 }
 
-/// Has a remote or guest node fenced that will not be connected, and may run a resource that was not probed there.
-/// Pacemaker takes such a resource for stopped as soon as the failed connection has been stopped or cleaned up.
+/// Has a remote or guest node fenced that will not be connected, and may run a resource that was not probed there. If
+/// the node is unmanaged, that resource waits for a probe that cannot run. Pacemaker takes it for stopped as soon as
+/// the failed connection has been stopped or cleaned up.
 fn fence_unprobed(plan: &mut Plan, candidates: &Candidates, node: NodeIx) {
-    let (state, options) = (&plan[node], &plan.options);
+    let (state, options, container) = (&plan[node], &plan.options, plan.guest_container(node));
     let may_start = options.have_quorum || options.quorum_policy == QuorumPolicy::Ignore;
     let may_run = state.remote_accounted_for == Some(false)
-        && plan.guest_container(node).is_none_or(|k| plan[k].role != Role::Stopped);
-    let is_managed = state.connection.is_some_and(|c| plan[c].managed);
-    if !(may_run && is_managed && may_start && options.fencing && state.discovery_enabled) {
+        && state.connection.is_some()
+        && container.is_none_or(|k| plan[k].role != Role::Stopped);
+    if !(may_run && may_start && options.fencing && state.discovery_enabled) {
         return;
     }
-    let mut tops = candidates.on(plan, node).into_iter().map(|position| plan.top[position]);
-    if let Some(top) = tops.find(|&top| is_unprobed(plan, top, node)) {
-        let text = "it is not connected, and may run resources that were not probed there";
-        mark_for_fencing(plan, node, Reason::Unknown(top, node), text, false);
+    let is_managed = state.connection.into_iter().chain(container).all(|rsc| plan[rsc].managed);
+    for position in candidates.on(plan, node) {
+        let top = plan.top[position];
+        if !is_unprobed(plan, top, node) {
+            continue;
+        }
+        if is_managed {
+            let text = "it is not connected, and may run resources that were not probed there";
+            return mark_for_fencing(plan, node, Reason::Unknown(top, node), text, false);
+        }
+        probe(plan, top, node);
+    }
+}
+
+/// A resource that may be running on a remote or guest node is neither started nor promoted without its probe there.
+/// In Pacemaker a probe holds nothing back if it cannot run for lack of a connection.
+fn require_probe(plan: &mut Plan, rsc: RscIx, top: RscIx, probe: ActionIx) {
+    let is_anonymous = plan[top].clone_data().is_some() && !plan[top].unique;
+    let instances = if is_anonymous { plan.leaves(top) } else { vec![rsc] };
+    let needs_start = !is_anonymous && plan[rsc].active_on.is_empty();
+    let promotions = instances.into_iter().filter(|&leaf| plan[leaf].role != Role::Promoted);
+    let sides: Vec<OrderSide> = promotions
+        .map(|leaf| OrderSide::task(leaf, Task::Promote))
+        .chain(needs_start.then(|| OrderSide::task(rsc, Task::Start)))
+        .collect();
+    for then in sides {
+        let flags = OrderFlags::ORDER | OrderFlags::FIRST_RUNNABLE;
+        order_by(plan, OrderRule::Probe, OrderSide::Action(probe), then, flags);
     }
 }
 
@@ -263,6 +288,12 @@ fn probe_primitive(plan: &mut Plan, rsc: RscIx, node: NodeIx) -> bool {
     plan.run.journal.needed(probe, Reason::Unknown(rsc, node));
     unfencing::order_after(plan, rsc, node, probe, OrderFlags::ORDER);
     expect(plan, rsc, node, probe);
+    if plan[node].remote_accounted_for == Some(false) {
+        if !plan[node].online {
+            plan[probe].marks.clear(Marks::RUNNABLE);
+        }
+        require_probe(plan, rsc, top, probe);
+    }
     let device = plan[rsc].is_fence_device && plan.options.unfencing_in_use;
     let cloned = plan[top].clone_data().is_some();
     let new = plan.release.probes_hold_instances();

@@ -177,6 +177,9 @@ fn order_on_guest(plan: &mut Plan, ix: ActionIx, node: NodeIx, connection: RscIx
         let reason = Reason::Resource(container, Fact::Failed);
         mark_for_fencing(plan, node, reason, "container failed", false);
     }
+    let is_closing = plan[node].remote_accounted_for == Some(false)
+        && connection_state(plan, node) == Connection::Stopped
+        && plan.current_node(connection).is_some();
     match plan[ix].task {
         Task::Start | Task::Promote => {
             after_start(plan, container, ix, OrderFlags::THEN_REQ);
@@ -191,6 +194,10 @@ fn order_on_guest(plan: &mut Plan, ix: ActionIx, node: NodeIx, connection: RscIx
             if plan[ix].task != Task::Cancel {
                 after_start(plan, connection, ix, OrderFlags::THEN_REQ);
             }
+        }
+        // Pacemaker leaves a guest unprobed if only its connection stops.
+        Task::Monitor if is_closing => {
+            before_stop(plan, ix, connection, OrderFlags::FIRST_RUNNABLE)
         }
         _ => after_start(plan, connection, ix, OrderFlags::NONE),
     }

@@ -438,6 +438,7 @@ impl Controller {
             Recorded::Duplicate => return,
             Recorded::UnknownNode => {}
             Recorded::Remote { is_off } => {
+                self.remotes.invalidate();
                 if is_off {
                     remotes::on_fenced(
                         &mut cx.status(),

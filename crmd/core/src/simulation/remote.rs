@@ -379,6 +379,27 @@ fn a_node_that_is_lost_before_it_is_probed_is_fenced() {
     }
 }
 
+/// Its holder restarts during a demotion, its guest is left running in maintenance, and its guest's daemon stops.
+#[test]
+fn nothing_is_activated_while_a_node_that_cannot_be_fenced_is_unprobed() {
+    for seed in [71536, 71787, 71822] {
+        life(seed);
+    }
+}
+
+/// It has asked to shut down (two seeds), or could not be fenced.
+#[test]
+fn an_idle_node_is_connected_again() {
+    for seed in [71653, 72761, 73076] {
+        life(seed);
+    }
+}
+
+#[test]
+fn no_monitor_is_cancelled_without_a_connection() {
+    life(73154);
+}
+
 #[test]
 fn a_partition_without_quorum_fences_no_remote_node() {
     life(50382);

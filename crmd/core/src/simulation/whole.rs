@@ -278,9 +278,14 @@ fn rare_races_stay_fixed() {
 
 #[test]
 fn members_count_by_a_new_node_list_from_the_same_message_on() {
-    for seed in [101856, 106392] {
+    for seed in [101856, 106392, 205838] {
         life(seed, None);
     }
+}
+
+#[test]
+fn a_last_man_that_has_never_synchronized_does_not_act() {
+    life(202794, None);
 }
 
 #[test]

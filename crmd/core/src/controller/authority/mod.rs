@@ -143,11 +143,14 @@ impl Context {
 
     /// Whether this partition has quorum, but an absent node may have a newer configuration.
     ///
-    /// Tie-breakers and last man standing need no such rule: the ring stores who counts, and denies quorum instead.
+    /// Tie-breakers need no such rule: the ring stores who counts, and denies quorum instead. With `last_man_standing`,
+    /// however, it may come to count only a node that has never synchronized.
     /// `wait_for_all: 0` and `no-quorum-policy=ignore` are the administrator's decision to take the risk.
     pub fn is_outdated(&self) -> bool {
         let conf = &self.settings().conf;
-        let can_alternate = self.is_two_node() || conf.quorum_options.device.is_some();
+        let can_alternate = self.is_two_node()
+            || conf.quorum_options.device.is_some()
+            || conf.quorum_options.last_man_standing.is_some();
         let may_be_behind =
             !self.authority.is_current && matches!(self.closed_era(), Some(Closed::Unsure(_)));
         (may_be_behind || self.authority.is_forked)

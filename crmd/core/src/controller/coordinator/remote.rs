@@ -44,11 +44,17 @@ pub(super) fn adjust_input(
             input.child_or_insert("status").retain(|other| other.id() != Some(name));
             continue;
         }
-        if state.holder().is_some_and(&is_left_alone) {
+        let is_cut_off = cx.holder_of(state).is_none();
+        if is_cut_off || state.holder().is_some_and(&is_left_alone) {
+            // They cannot be cancelled.
             history::forget_all_recurring(input, name);
         }
-        if cx.holder_of(state).is_none() {
+        if is_cut_off {
             assume_active(input, state);
+        }
+        // A request to shut down would keep the node from being connected again. Its daemon repeats it if it still runs.
+        if is_cut_off && state.phase() != Phase::Lost && status::is_shutting_down(cib, name) {
+            status::set_transient(input, name, "shutdown", None);
         }
     }
     awaited::keep_stopped(input);
@@ -95,10 +101,11 @@ fn assume_active(input: &mut Element, state: RemoteState<'_>) {
     for resource in
         state.at_mut(&["lrm", "lrm_resources"]).into_iter().flat_map(Element::children_mut)
     {
-        let key = history::operation_key(resource.id().unwrap_or_default(), "start", 0);
+        let id = resource.id().unwrap_or_default().to_string();
         if let Some(op) = resource.find_child_mut(is_open) {
-            op.set_attr("operation", "start");
-            op.set_attr("operation_key", key);
+            let undone = if op.attr("operation") == Some("demote") { "promote" } else { "start" };
+            op.set_attr("operation", undone);
+            op.set_attr("operation_key", history::operation_key(&id, undone, 0));
         }
     }
 }

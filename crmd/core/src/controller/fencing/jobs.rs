@@ -455,7 +455,8 @@ impl Runner<'_> {
             return self.step_done(id);
         }
         if self.orders.has_rejoined(self.cx, id) {
-            let reason = format!("{error}; {} has rejoined, so this attempt is not repeated", job.target);
+            let reason =
+                format!("{error}; {} has rejoined, so this attempt is not repeated", job.target);
             return self.abandon(id, reason);
         }
         if !job.is_permitted(self.cx) {

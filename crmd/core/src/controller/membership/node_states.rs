@@ -8,6 +8,7 @@ use crm_messaging::group::{NodeId, View};
 use super::{Agreement, Capability, Exchange};
 use crate::controller::cib::status::{self, Standing};
 use crate::controller::context::StatusWriter;
+use crate::controller::roster::removed;
 
 /// Each node is the authority on its own operation history and transient attributes, so those that a receiver has sent
 /// replace what was known of it. A daemon that has just started has no history, so its node is probed.
@@ -39,7 +40,15 @@ pub fn merge_node_states(cx: &mut StatusWriter<'_>, exchange: &Exchange) {
 
 /// Writes quorum, the coordinator and the standing of every node for a view.
 pub fn write_node_states(cx: &mut StatusWriter<'_>, view: &View, agreement: &Agreement) {
-    let nodes = cx.nodes().clone();
+    let mut nodes = cx.nodes().clone();
+    // A silent member may be in a node list that only some of the others have. All of them have the CIB.
+    let goes_by_cib = cx.all_support(Capability::Release02);
+    for &node in cx.membership.silent_members().iter().filter(|_| goes_by_cib) {
+        match removed::name_in_cib(cx.document(), node) {
+            Some(name) => _ = nodes.entry(node).or_insert_with(|| name.to_string()),
+            None => _ = nodes.remove(&node),
+        }
+    }
     let (excluded, silent) =
         (cx.membership.excluded.clone(), cx.membership.silent_members().clone());
     let uniform = cx.all_support(Capability::UniformStatus);

@@ -281,7 +281,6 @@ impl Remotes {
 
     /// A node has been fenced, or confirmed as off. An attempt to connect to it would only hold up the recovery.
     pub fn on_node_off(&mut self, cx: &Context, node: &str, out: &mut Outbox) {
-        self.invalidate();
         if self.links.get(node).is_some_and(|link| matches!(link.stage, Stage::Connecting(_))) {
             self.release(cx, node, "it has been fenced", out);
         }

@@ -49,11 +49,13 @@ pub fn on_change(cx: &mut StatusWriter<'_>, from: NodeId, change: &RemoteChange,
     }
 }
 
-/// Whether an offline node is connected again as soon as it answers. One that has to be fenced first is not.
+/// Whether an offline node is connected again as soon as it answers. One with active resources has to be fenced first.
+/// An idle one need not: if its fencing fails, no plan tries again.
 pub(super) fn may_reconnect(cib: &Element, name: &str) -> bool {
+    let phase = remote_state::phase(cib, name);
     remote_state::is_accounted_for(cib, name)
-        || (remote_state::phase(cib, name) != Phase::Up
-            && !status::property_is_on(cib, "stonith-enabled", true))
+        || (phase == Phase::Lost && !remote_state::has_active_resources(cib, name))
+        || (phase != Phase::Up && !status::property_is_on(cib, "stonith-enabled", true))
 }
 
 fn set_up<'a>(cib: &'a mut Element, holder: &str, change: &RemoteChange) -> &'a mut Element {

@@ -38,6 +38,12 @@ pub fn in_status(cib: &Element) -> impl Iterator<Item = (NodeId, &str)> {
     states.filter_map(identity)
 }
 
+/// The name of a node that has a state or an entry.
+pub fn name_in_cib(cib: &Element, node: NodeId) -> Option<&str> {
+    let mut known = in_status(cib).chain(node_entries(cib).filter_map(identity));
+    known.find(|(id, _)| *id == node).map(|(_, name)| name)
+}
+
 /// The node with this name: one of the node list, or else one that only the CIB has.
 pub fn find_node(cx: &Context, name: &str) -> Option<(NodeId, String)> {
     if let Some(node) = cx.node_named(name) {

@@ -118,7 +118,9 @@ impl World {
     fn check_may_fence_host(&self, node: NodeId, task: &FenceTask) {
         let is_long = |since| self.now > since + 1_000;
         let is_minority = self.nodes[&node].inquorate_since.is_some_and(is_long);
-        assert!(!is_minority, "R4: {node} fences {} without quorum", task.target);
+        // It keeps its links only while no other partition can exist.
+        let is_holder = self.remotes.holders(&task.target).contains(&node);
+        assert!(!is_minority || is_holder, "R4: {node} fences {} without quorum", task.target);
     }
 
     /// The members and hosts on which a resource runs.

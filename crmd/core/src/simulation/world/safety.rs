@@ -261,6 +261,8 @@ impl World {
             let is_exempt = hangs
                 || !n.controller.is_in_sync()
                 || n.controller.back_within().is_some()
+                // After a failed stop, only its fencing recovers a node.
+                || (self.isolated.contains(&node) && self.safety.unstoppable.iter().any(|(on, _)| *on == node))
                 || self.is_in_maintenance(node);
             // Without fencing a node stops everything, whatever the policy.
             let policy = match self.policy(node) {

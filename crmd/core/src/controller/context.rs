@@ -11,6 +11,7 @@ use crm_core::rules::Moment;
 use crm_messaging::group::{NodeId, RingId, View};
 use crm_messaging::proto::peer::Ring;
 
+use super::LastRun;
 use super::authority::Authority;
 use super::cib::remote_state::{self, Host, RemoteState};
 use super::cib::replica::Replica;
@@ -21,6 +22,7 @@ use super::outbox::Outbox;
 use super::roster::Roster;
 use super::wire::{ring_from_wire, ring_to_wire};
 use super::{Now, Settings};
+use crate::replication::Mark;
 
 /// The time, and the four components that own shared facts.
 #[derive(Debug)]
@@ -33,7 +35,11 @@ pub struct Context {
 }
 
 impl Context {
-    pub fn new(settings: Settings, replica: Replica) -> Context {
+    pub fn new(settings: Settings, mut replica: Replica) -> Context {
+        // A failed disk still says that this node is the last one after another node has joined it.
+        if settings.last_run == LastRun::Restarting {
+            replica.set_mark(Mark { alone: false, ..replica.mark() });
+        }
         let roster = Roster::new(settings);
         let cib = Cib::new(&roster, replica);
         let authority = Authority::new(roster.settings(), cib.replica().cib());

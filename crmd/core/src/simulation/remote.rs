@@ -267,6 +267,12 @@ fn await_complete(w: &mut World, what: &str) {
     w.rest();
     let (holders, places) =
         (HOSTS.map(|host| w.remotes.holders(host)), SERVICES.map(|id| w.places(id)));
+    if !is_complete(w) {
+        w.trace(
+            w.coordinator_id(),
+            format_args!("{}", w.coordinator().replica().cib().to_pretty()),
+        );
+    }
     assert!(is_complete(w), "{what}: holders {holders:?}, services {places:?}, {:?}", w.troubles());
 }
 
@@ -382,7 +388,7 @@ fn a_node_that_is_lost_before_it_is_probed_is_fenced() {
 /// Its holder restarts during a demotion, its guest is left running in maintenance, and its guest's daemon stops.
 #[test]
 fn nothing_is_activated_while_a_node_that_cannot_be_fenced_is_unprobed() {
-    for seed in [71536, 71787, 71822] {
+    for seed in [71536, 71787, 71822, 74770] {
         life(seed);
     }
 }
@@ -450,4 +456,9 @@ fn a_host_that_survives_its_fencing_is_noticed() {
     w.lies = true;
     cut_off(&mut w, "r1", (1..=3).map(NodeId).collect());
     w.run_for(2 * DETECTION);
+}
+
+#[test]
+fn a_cleanup_erases_a_failed_move_of_a_connection() {
+    life(75393);
 }

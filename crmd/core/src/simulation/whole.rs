@@ -295,6 +295,21 @@ fn a_fencing_request_does_not_outlast_the_order_that_it_waits_for() {
     }
 }
 
+#[test]
+fn a_node_whose_disk_missed_the_return_of_its_peer_does_not_resume_alone() {
+    life(213323, None);
+}
+
+#[test]
+fn the_order_of_an_earlier_coordinator_does_not_repeat_a_later_fencing() {
+    life(216407, None);
+}
+
+#[test]
+fn confirming_a_node_as_off_ends_the_wait_for_an_interrupted_join() {
+    assert_eq!(life(213360, None).count("documented repair of an interrupted join"), 1);
+}
+
 /// `SEED_FROM` and `SEED_TO` choose other seeds, `SIM_SECONDS` fresh ones; `SIM_TRACE` logs what happens.
 #[test]
 fn whole_clusters_survive_whatever_happens() {

@@ -508,7 +508,9 @@ impl World {
                 // `no-quorum-policy=ignore` lets it run twice.
                 let is_unmanaged = |r: &str| {
                     !["p", "disk"].contains(&r)
-                        && self.runs_where(r).iter().any(|n| !self.is_up(*n))
+                        && self.runs_where(r).iter().filter(|n| **n != node).any(|n| {
+                            self.nodes.get(n).is_none_or(|n| n.inspect().has_announced_restart())
+                        })
                 };
                 let stays = |(n, r): &&(NodeId, String)| {
                     *n == node

@@ -398,7 +398,13 @@ pub fn has_failure(cib: &Element, node: impl StateId, resource: &Element) -> boo
         .filter_map(|p| p.attr("name")?.strip_prefix("fail-count-"))
         .filter_map(|rest| rest.rsplit_once('#'))
         .any(|(rsc, _)| base(rsc) == name);
-    counted || resource.children().any(is_last_failure)
+    // A failed migration is neither counted nor recorded as the last failure.
+    let is_failed_migration = |op: &Element| {
+        matches!(op.attr("operation"), Some("migrate_to" | "migrate_from"))
+            && op.attr("rc-code") != Some("0")
+            && !is_pending_once(op)
+    };
+    counted || resource.children().any(|op| is_last_failure(op) || is_failed_migration(op))
 }
 
 fn resource_mut<'a>(

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crm_core::cib::Element;
-use crm_core::cib::remote::{awaited, imply_meta, is_connection_agent, remove_remote_nodes};
+use crm_core::cib::remote::{self, awaited, imply_meta, is_connection_agent, remove_remote_nodes};
 use crm_core::scalar::is_true;
 use crm_core::transition::{Action, ActionId, ActionKind, Graph, Presence};
 use crm_messaging::proto::peer::RemoteChange;
@@ -57,7 +57,23 @@ pub(super) fn adjust_input(
             status::set_transient(input, name, "shutdown", None);
         }
     }
+    add_unseen_guests(cib, input);
     awaited::keep_stopped(input);
+}
+
+/// A running guest that this partition has never reached may run anything, like one whose connection was given up.
+fn add_unseen_guests(cib: &Element, input: &mut Element) {
+    let Some(configuration) = cib.child("configuration") else { return };
+    for node in remote::nodes(configuration) {
+        let container = node.resource.id().unwrap_or_default();
+        if node.kind == remote::Kind::Guest
+            && remote_state::phase(cib, &node.name) == Phase::Unseen
+            && remote_state::histories(cib, container)
+                .any(|(member, ..)| remote_state::is_started_on(cib, container, member))
+        {
+            remote_state::set_phase(input, &node.name, Phase::Released);
+        }
+    }
 }
 
 /// Makes `remote-allow-migrate` default to true for a guest that can migrate. Its connection would otherwise be stopped

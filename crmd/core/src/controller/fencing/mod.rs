@@ -206,10 +206,15 @@ impl Fencing {
             None => format!("{target} must be fenced ({what})"),
         };
         out.log("fencing", target, "", text);
-        let has_returned = what != "on" && self.orders.has_returned(target);
+        // An order that an earlier coordinator has left behind says nothing about a later job.
+        let is_overtaken = |job: &Job| {
+            let order = self.orders.own(cx, job.id).filter(|_| job.serves(target, what));
+            what != "on" && job.has_started() && order.is_some_and(|order| order.has_returned)
+        };
+        let is_outdated = self.jobs.iter().any(is_overtaken);
         let job = self.job_for(target, what, SCHEDULER, Some(Duration::from_millis(delay)));
         job.is_planned = true;
-        job.is_outdated |= has_returned && job.has_started();
+        job.is_outdated |= is_outdated;
         if let (Some((until, absent)), Some(node)) = (&self.grace, cx.node_named(target))
             && absent.contains(&node)
             && cx.now.mono < *until

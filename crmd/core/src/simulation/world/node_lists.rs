@@ -173,6 +173,19 @@ impl World {
         }
     }
 
+    /// `wait_for_all` includes a machine whose join was interrupted. The status says to confirm that it is off.
+    pub(super) fn confirm_unfinished_join(&mut self) {
+        if self.nodes.is_empty() || self.nodes.values().any(|n| n.quorate) {
+            return;
+        }
+        let lists = self.files.values().filter_map(|files| files.next.as_ref());
+        let mut nodes = lists.flat_map(|conf| &conf.nodes).map(|node| node.id);
+        if let Some(new) = nodes.find(|node| !self.files.contains_key(node)) {
+            self.seen.note("documented repair of an interrupted join");
+            self.confirm_off(new);
+        }
+    }
+
     /// Whether every daemon that runs has the same node list, and it counts.
     pub fn lists_agree(&self) -> bool {
         let newest = self.conf().list;

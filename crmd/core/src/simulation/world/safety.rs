@@ -137,6 +137,12 @@ impl World {
         if is_removed && status::standing(self.cib_of(node), other).is_none() {
             return self.seen.note("documented overlap with a removed node after a restart");
         }
+        // A node that was removed while it was off keeps its cluster.conf, and `wait_for_all: 0` gives it quorum.
+        let is_unaware = is_removed || !self.listed().contains(&node);
+        let starts_alone = |node: &NodeId| self.files[node].conf.starts_alone;
+        if self.safety.checks_stack && is_unaware && [node, other].iter().all(starts_alone) {
+            return self.seen.note("documented overlap with a removed node that starts alone");
+        }
         // While a minority still fences the other side, a node that was down can join that side.
         let is_taken_for_down =
             status::standing(self.cib_of(node), other) == Some(status::Standing::Left);
@@ -262,7 +268,7 @@ impl World {
                 || !n.controller.is_in_sync()
                 || n.controller.back_within().is_some()
                 // After a failed stop, only its fencing recovers a node.
-                || (self.isolated.contains(&node) && self.safety.unstoppable.iter().any(|(on, _)| *on == node))
+                || (self.has_fencing(node) && self.safety.unstoppable.iter().any(|(on, _)| *on == node))
                 || self.is_in_maintenance(node);
             // Without fencing a node stops everything, whatever the policy.
             let policy = match self.policy(node) {

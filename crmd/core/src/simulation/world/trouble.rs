@@ -94,6 +94,7 @@ impl World {
                     self.nodes.keys().copied().filter(|n| !listed.contains(n)).collect();
                 removed.into_iter().for_each(|node| self.crash(node));
                 self.copy_conf_of_removed_node();
+                self.confirm_unfinished_join();
                 // Without fencing, a failed stop blocks a shutdown until it is cleaned up.
                 let stopping = self.nodes.iter().find(|(_, n)| n.inspect().is_stopping());
                 if let Some(node) = stopping.map(|(node, _)| *node) {

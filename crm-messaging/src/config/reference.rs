@@ -75,6 +75,8 @@ const QUORUM: &str = "
   last surviving node, which continued after all others had left or been fenced, does not wait, and
   `crm node clearstate` of all absent nodes ends the wait. With a quorum device, a node that
   [starts alone](../guide/two-nodes.md#continue-with-one-node) also waits unless `wait_for_all` is set to 0.
+- With `last_man_standing`, nodes that boot without a majority start nothing until the absent ones are back or confirmed with
+  `crm node clearstate`: their configuration may be outdated.
 - `last_man_standing` goes from two nodes to one only together with `auto_tie_breaker`. Nodes may have
   different numbers of votes.
 - The set of voting nodes is stored in `/var/lib/crm/electorates`. If the last surviving nodes never

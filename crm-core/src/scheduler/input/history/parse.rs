@@ -19,9 +19,19 @@ pub struct Recorded {
 
 #[derive(Debug, Default)]
 struct OfState {
-    /// The element that the records were made of; none if they were taken out of a text.
-    list: Option<Arc<Element>>,
+    source: Source,
     records: Vec<Arc<Record>>,
+}
+
+/// What the records of a state were made of.
+#[derive(Debug, Default)]
+enum Source {
+    /// They were taken out of a text.
+    #[default]
+    Text,
+    List(Arc<Element>),
+    /// The state had no list of histories.
+    Absent,
 }
 
 impl Recorded {
@@ -36,7 +46,10 @@ impl Recorded {
                 Child::Element(list) if list.name() == "lrm_resources" => Some(list.clone()),
                 _ => None,
             });
-            OfState { list, records: recorder.state(state) }
+            OfState {
+                source: list.map_or(Source::Absent, Source::List),
+                records: recorder.state(state),
+            }
         };
         Recorded { states: states.map(of_state).collect() }
     }
@@ -45,7 +58,11 @@ impl Recorded {
     /// if that is not the list that was read.
     pub(super) fn of_state(&self, at: usize, list: &Element) -> Option<&[Arc<Record>]> {
         let state = self.states.get(at)?;
-        let is_it = state.list.as_ref().is_none_or(|known| std::ptr::eq(&**known, list));
+        let is_it = match &state.source {
+            Source::Text => true,
+            Source::List(known) => std::ptr::eq(&**known, list),
+            Source::Absent => false,
+        };
         is_it.then_some(&state.records)
     }
 }

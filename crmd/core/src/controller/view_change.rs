@@ -162,6 +162,7 @@ impl Controller {
         lifecycle::recall_restarts(&mut cx.status(), exchange);
         super::saved_status::merge(&mut cx.status(), exchange, out);
         membership::merge_node_states(&mut cx.status(), exchange);
+        remotes::forget_diverged(&mut cx.status(), exchange);
         self.secrets.merge(exchange.secrets(), out);
         self.enter_sync(&agreement);
     }

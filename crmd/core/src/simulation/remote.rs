@@ -416,6 +416,13 @@ fn a_guest_that_only_another_partition_has_stopped_is_connected_again() {
     life(60680);
 }
 
+#[test]
+fn a_guest_is_probed_when_its_holder_returns_from_a_minority() {
+    for seed in [81851, 83263] {
+        life(seed);
+    }
+}
+
 /// `SEED_FROM` and `SEED_TO` choose other seeds, `SIM_SECONDS` fresh ones; `SIM_TRACE` logs what happens.
 #[test]
 fn remote_nodes_survive_whatever_happens() {

@@ -28,7 +28,7 @@ use super::outbox::Outbox;
 use super::replica::Chain;
 use super::status::Standing;
 use link::{Link, Stage, announce, command, done};
-pub use records::{on_change, on_fenced, release_forgotten};
+pub use records::{forget_diverged, on_change, on_fenced, release_forgotten};
 use settings::FailureTimeouts;
 
 /// The links of this member.

@@ -11,6 +11,7 @@ use crate::controller::cib::remote_state::{
 };
 use crate::controller::context::StatusWriter;
 use crate::controller::events::Change;
+use crate::controller::membership::Exchange;
 use crate::controller::outbox::Outbox;
 use crate::controller::{alerts, history, status};
 
@@ -251,6 +252,21 @@ pub fn on_fenced(cx: &mut StatusWriter<'_>, name: &str, time_s: u64, out: &mut O
     }
     end_monitors(name, stopped_on, out);
     out.changed(Change::LinkEnded { node: name.into() });
+}
+
+/// A member that returns from another partition adopts a replica which lacks what it has since done on the nodes that it
+/// holds. Those nodes are probed.
+pub fn forget_diverged(cx: &mut StatusWriter<'_>, exchange: &Exchange) {
+    let had_replica =
+        |node: &&NodeId| exchange.hellos.get(node).is_some_and(|h| h.position.is_some());
+    let returning = exchange.resolution.receivers.iter().filter(had_replica);
+    let returning: Vec<String> = returning.map(|&node| cx.name_of(node)).collect();
+    let states = remote_state::all(cx.document()).filter(|_| cx.supports_remote_nodes());
+    let diverged = states.filter(|s| returning.iter().any(|name| s.holder() == Some(name)));
+    let names: Vec<String> = diverged.map(|state| state.name().to_string()).collect();
+    if !names.is_empty() {
+        cx.update(|cib| names.iter().for_each(|name| erase_history(state_mut(cib, name))));
+    }
 }
 
 /// The members are in sync. A holder without a history of its connection has a new daemon, which has no link.

@@ -8,7 +8,7 @@
 //! - `systemd:UNIT`: nothing here; systemd answers.
 //! - `service:NAME`: as `lsb` if there is such a script, else as `systemd`.
 //! - `stonith:external/NAME`: the plug-in, if nobody but its owner may write to it.
-//! - `stonith:fence_NAME`: the program in the fence directories.
+//! - `stonith:fence_NAME`: the program in the fence directories. No other program there is an agent.
 //! - `stonith:NAME`: the library of cluster-glue, asked through its program `stonith`. Where there is
 //!   none, a device of ours that has this name.
 
@@ -61,12 +61,16 @@ pub struct AgentPaths {
 impl Default for AgentPaths {
     /// The places of the field. `OCF_ROOT` is where the caller's environment may differ.
     fn default() -> Self {
+        // SUSE and Red Hat keep cluster-glue's plug-ins in lib64.
+        let [lib, lib64] =
+            ["/usr/lib/stonith/plugins", "/usr/lib64/stonith/plugins"].map(Path::new);
+        let plugins = if lib64.is_dir() { lib64 } else { lib };
         Self {
             ocf: vec![PathBuf::from("/usr/lib/ocf/resource.d")],
             lsb: PathBuf::from("/etc/init.d"),
             heartbeat: PathBuf::from("/etc/ha.d/resource.d"),
-            stonith_external: PathBuf::from("/usr/lib/stonith/plugins/external"),
-            stonith_libraries: PathBuf::from("/usr/lib/stonith/plugins/stonith2"),
+            stonith_external: plugins.join("external"),
+            stonith_libraries: plugins.join("stonith2"),
             stonith: PathBuf::from("/usr/sbin/stonith"),
             fence: vec![PathBuf::from("/usr/sbin"), PathBuf::from("/sbin")],
             own_executable: PathBuf::from("/proc/self/exe"),
@@ -218,7 +222,7 @@ impl Catalog {
                 types.extend(libraries(&paths.stonith_libraries));
                 for directory in &paths.fence {
                     let fence = programs(directory).into_iter();
-                    types.extend(fence.filter(|name| name.starts_with("fence_")));
+                    types.extend(fence.filter(|name| is_fence_agent(name)));
                 }
                 types.extend(self.carried("stonith").map(|agent| agent.kind.clone()));
                 types
@@ -291,9 +295,25 @@ impl Catalog {
                 args: agent.args.iter().map(OsString::from).collect(),
                 built_in: true,
             }),
-            None => find(name, Interface::Fence, &self.paths.fence).and_then(not_writable),
+            None if is_fence_agent(&name.kind) => {
+                find(name, Interface::Fence, &self.paths.fence).and_then(not_writable)
+            }
+            None => Err(AgentError::NotInstalled {
+                name: name.clone(),
+                looked: format!(
+                    "{} (other fence agents must be named fence_*)",
+                    self.paths.stonith_libraries.display()
+                ),
+            }),
         }
     }
+}
+
+/// Fence agents share their directories with all other system programs, and are run merely to read their metadata. So
+/// no other name may resolve, nor the daemons and tools that have the same prefix.
+fn is_fence_agent(name: &str) -> bool {
+    let others = ["node", "tool", "virtd", "sanlockd", "kdump_send"];
+    name.strip_prefix("fence_").is_some_and(|rest| !others.contains(&rest))
 }
 
 fn answers(agent: &BuiltIn, provider: &str) -> bool {
@@ -356,15 +376,9 @@ fn libraries(directory: &Path) -> BTreeSet<String> {
 }
 
 fn unit(kind: &str) -> Agent {
-    let known = ["service", "socket", "target", "timer", "path", "mount", "device", "slice"];
-    let suffix = kind.rsplit_once('.').map(|(_, suffix)| suffix);
-    let unit = match suffix {
-        Some(suffix) if known.contains(&suffix) => kind.to_owned(),
-        _ => format!("{kind}.service"),
-    };
     Agent {
         interface: Interface::Systemd,
-        program: PathBuf::from(unit),
+        program: PathBuf::from(crate::systemd::unit_name(kind)),
         args: Vec::new(),
         built_in: false,
     }

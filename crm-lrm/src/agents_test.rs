@@ -65,6 +65,17 @@ fn names_that_leave_their_directory_are_refused() {
 }
 
 #[test]
+fn a_system_program_is_not_a_fence_agent() {
+    let root = tempfile::tempdir().unwrap();
+    let catalog = catalog(root.path());
+    let names = ["fence_box", "fence_virtd", "site-tool"];
+    names.iter().for_each(|name| script(&root.path().join("sbin").join(name), 0o700));
+    let resolves = |name: &&str| program(&catalog, &format!("stonith:{name}")).is_ok();
+    assert_eq!(names.into_iter().filter(resolves).collect::<Vec<_>>(), ["fence_box"]);
+    assert_eq!(catalog.types("stonith", None), BTreeSet::from(["fence_box".to_owned()]));
+}
+
+#[test]
 fn a_plugin_that_others_may_change_is_refused() {
     let root = tempfile::tempdir().unwrap();
     let catalog = catalog(root.path());

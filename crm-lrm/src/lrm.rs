@@ -23,7 +23,7 @@ use crate::operation::{AgentName, CallId, ExecutionStatus, ExitCode, Operation, 
 use crate::process::{self, Abort, Command, Limits, Program, Resident};
 use crate::schedule::{self, CallInfo, CallState, Effect, Moment, RunEnd, Schedule};
 use crate::secrets::{self, SecretError};
-use crate::systemd::{Systemd, SystemdPlaces};
+use crate::systemd::{Systemd, SystemdPlaces, unit_name};
 
 /// How an executor is set up.
 #[derive(Clone, Debug)]
@@ -171,6 +171,7 @@ impl Lrm {
         std::thread::Builder::new().name("executor".to_owned()).spawn(move || {
             runtime.block_on(async {
                 leftovers.into_iter().for_each(|left| await_leftover(&own, left));
+                tokio::spawn(watch_units(Arc::clone(&own)));
                 // As a task: to wake what `block_on` itself waits for takes a system call.
                 let _ = tokio::spawn(drive(own, results, gone)).await;
             });
@@ -397,6 +398,19 @@ async fn drive(
     }
 }
 
+/// Runs the monitors of a unit as soon as systemd signals that it is no longer active.
+async fn watch_units(shared: Arc<Shared>) {
+    let suspect = |unit: &str| {
+        let monitors_it = |operation: &Operation| {
+            is_recurring_monitor(operation)
+                && matches!(operation.agent.class.as_str(), "systemd" | "service")
+                && unit_name(&operation.agent.kind) == unit
+        };
+        shared.change(|schedule, now| schedule.expedite(monitors_it, now));
+    };
+    shared.systemd.watch(suspect).await;
+}
+
 /// Nothing of a resource is run while an agent of an earlier executor still changes it.
 fn hold_leftovers(shared: &Shared) -> Vec<Leftover> {
     let Some(directory) = &shared.in_flight else { return Vec::new() };
@@ -430,6 +444,11 @@ async fn perform_described(
     operation: &Operation,
     aborted: watch::Receiver<Abort>,
 ) -> RunEnd {
+    // This runs no agent, so it also works after the agent was uninstalled.
+    if operation.agent.class == "stonith" && operation.action == "stop" {
+        shared.state().devices.remove(&operation.resource);
+        return calls::immediate(ExecutionStatus::Done, ExitCode::OK, String::new());
+    }
     let agent = match shared.catalog.resolve(&operation.agent) {
         Ok(agent) => agent,
         Err(error) => return calls::no_agent(&error),
@@ -607,7 +626,7 @@ async fn ask_systemd(
     let started = Instant::now();
     let limit = calls::effective_timeout(operation);
     let mut end = tokio::select! {
-        end = shared.systemd.perform(unit, &operation.action) => end,
+        end = shared.systemd.perform(unit, operation) => end,
         _ = process::ordered(&mut abort) => {
             calls::immediate(ExecutionStatus::Cancelled, ExitCode::ERROR, String::new())
         }
@@ -624,16 +643,12 @@ impl Shared {
     /// A device is "running" where it was started: only start and a monitor of a started one ask
     /// the device itself (as Pacemaker's executor).
     fn device_state(&self, operation: &Operation) -> Option<RunEnd> {
-        let mut state = self.state();
+        let state = self.state();
         let done = |exit| Some(calls::immediate(ExecutionStatus::Done, exit, String::new()));
         match operation.action.as_str() {
             "start" => None,
             "monitor" if state.devices.contains(&operation.resource) => None,
             "monitor" => done(ExitCode::NOT_RUNNING),
-            "stop" => {
-                state.devices.remove(&operation.resource);
-                done(ExitCode::OK)
-            }
             _ => done(ExitCode::UNIMPLEMENTED),
         }
     }

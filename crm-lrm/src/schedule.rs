@@ -113,6 +113,8 @@ struct Call {
     reported: Option<(ExecutionStatus, ExitCode, String)>,
     /// Taken back while in flight: the end of the run is not news, the end of the call is.
     cancelled: bool,
+    /// Expedited while in flight: this run may have seen the resource before it failed.
+    repeat: bool,
 }
 
 impl Call {
@@ -122,6 +124,10 @@ impl Call {
 
     fn recurring(&self) -> bool {
         !self.operation.interval.is_zero()
+    }
+
+    fn last_saw_it_running(&self) -> bool {
+        matches!(&self.reported, Some((ExecutionStatus::Done, exit, _)) if exit.is_running())
     }
 }
 
@@ -181,6 +187,7 @@ impl Schedule {
                 runs: 0,
                 reported: None,
                 cancelled: false,
+                repeat: false,
             },
         );
         self.timers.insert((due, id));
@@ -206,6 +213,24 @@ impl Schedule {
         }
         self.advance(now);
         !found.is_empty()
+    }
+
+    /// Runs the selected recurring calls now, because their resource may have failed. One that has already reported a
+    /// failure keeps its interval, so that the failure is not counted again.
+    pub fn expedite(&mut self, wanted: impl Fn(&Operation) -> bool, now: Moment) {
+        for id in self.select(wanted) {
+            let Some(call) = self.calls.get_mut(&id) else { continue };
+            match call.state {
+                CallState::Running => call.repeat = true,
+                CallState::Waiting if call.last_saw_it_running() => {
+                    self.timers.remove(&(call.due, id));
+                    call.due = now;
+                    self.timers.insert((now, id));
+                }
+                CallState::Waiting | CallState::Queued => {}
+            }
+        }
+        self.advance(now);
     }
 
     /// Takes back everything that has not started, and every recurring call; a one-shot in
@@ -263,7 +288,8 @@ impl Schedule {
             if news {
                 call.reported = Some(outcome);
             }
-            call.due = next_due(call, now);
+            let repeat = std::mem::take(&mut call.repeat) && call.last_saw_it_running();
+            call.due = if repeat { now } else { next_due(call, now) };
             call.state = CallState::Waiting;
             self.timers.insert((call.due, id));
             if news {

@@ -272,3 +272,25 @@ fn ends_of_unknown_or_idle_calls_are_ignored() {
     schedule.finished(CallId(1), end(1), ms(1));
     assert_eq!(effects(&mut schedule), ["start 1 a monitor", "report 1 Done 0"]);
 }
+
+#[test]
+fn an_expedited_monitor_runs_at_once_and_reports_a_failure_once() {
+    let mut schedule = Schedule::new(4);
+    schedule.execute(operation("a", "monitor", 60_000), ms(0));
+    // The run in flight may have looked before the failure.
+    schedule.expedite(|_| true, ms(1));
+    schedule.finished(CallId(1), end(0), ms(2));
+    assert_eq!(
+        effects(&mut schedule),
+        ["start 1 a monitor", "report 1 Done 0", "start 1 a monitor"]
+    );
+    schedule.finished(CallId(1), end(0), ms(3));
+    schedule.expedite(|operation| operation.resource == "b", ms(4));
+    assert!(effects(&mut schedule).is_empty());
+    schedule.expedite(|_| true, ms(5));
+    schedule.expedite(|_| true, ms(6));
+    schedule.finished(CallId(1), end(7), ms(7));
+    schedule.expedite(|_| true, ms(8));
+    assert_eq!(effects(&mut schedule), ["start 1 a monitor", "report 1 Done 7"]);
+    assert_eq!(schedule.next_wakeup(), Some(ms(60_005)));
+}

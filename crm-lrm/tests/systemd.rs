@@ -1,5 +1,4 @@
-//! Units, against a systemd that is played by the test: over a real D-Bus connection, but with
-//! whatever moods are wanted.
+//! Units, against a mock of systemd on a real D-Bus connection. `tests/hosts/test_units.py` uses the real one.
 
 mod common;
 
@@ -28,6 +27,16 @@ struct Moods {
     silent: bool,
     /// Connections to close when a job is asked for, as `daemon-reexec` does.
     reexecs: u32,
+    /// Jobs end without changing the unit.
+    futile: bool,
+    /// The processes in the unit's control group.
+    processes: Vec<u32>,
+    /// The unit's file has been removed.
+    deleted: bool,
+    /// Reloads fail.
+    disk_full: bool,
+    /// The connections of the executor.
+    connections: Vec<zbus::Connection>,
     /// What was called, in order.
     log: Vec<String>,
 }
@@ -35,7 +44,11 @@ struct Moods {
 type Shared = Arc<Mutex<Moods>>;
 
 struct Manager(Shared);
-struct Unit(Shared, &'static str);
+struct Unit;
+struct Service;
+
+type UnitRow =
+    (String, String, String, String, String, String, OwnedObjectPath, u32, String, OwnedObjectPath);
 
 fn path(name: &str) -> OwnedObjectPath {
     let plain = name.replace(['.', '-'], "_");
@@ -44,8 +57,26 @@ fn path(name: &str) -> OwnedObjectPath {
 
 #[interface(name = "org.freedesktop.systemd1.Manager")]
 impl Manager {
-    fn load_unit(&self, name: String) -> OwnedObjectPath {
-        path(&name)
+    fn list_units_by_names(&self, names: Vec<String>) -> Vec<UnitRow> {
+        let mut moods = self.0.lock().expect("no panic");
+        let name = names[0].clone();
+        let state = moods.units.get(&name).copied();
+        if state == Some("activating") {
+            // The next query finds it active.
+            moods.units.insert(name.clone(), "active");
+        }
+        let load = if state.is_some() && !moods.deleted { "loaded" } else { "not-found" };
+        let (state, path, none) = (state.unwrap_or("inactive").into(), path(&name), String::new);
+        vec![(name, none(), load.into(), state, none(), none(), path.clone(), 0, none(), path)]
+    }
+
+    fn get_unit_processes(&self, name: String) -> Vec<(String, u32, String)> {
+        let moods = self.0.lock().expect("no panic");
+        moods.processes.iter().map(|pid| (name.clone(), *pid, String::new())).collect()
+    }
+
+    fn reset_failed_unit(&self, name: String) {
+        drop(name);
     }
 
     async fn start_unit(
@@ -68,8 +99,10 @@ impl Manager {
 
     fn subscribe(&self) {}
 
-    fn reload(&self) {
-        self.0.lock().expect("no panic").log.push("reload".to_owned());
+    fn reload(&self) -> fdo::Result<()> {
+        let mut moods = self.0.lock().expect("no panic");
+        moods.log.push("reload".to_owned());
+        if moods.disk_full { Err(fdo::Error::Failed("refusing to reload".into())) } else { Ok(()) }
     }
 
     #[zbus(signal)]
@@ -96,7 +129,7 @@ impl Manager {
             moods.log.push(format!("{verb} {name} {mode}"));
             let away = moods.reexecs > 0;
             moods.reexecs = moods.reexecs.saturating_sub(1);
-            if !away && moods.result.is_none() {
+            if !away && !moods.futile && moods.result.is_none() {
                 moods.units.insert(name.to_owned(), state);
             }
             (moods.result.unwrap_or("done"), moods.silent, away)
@@ -120,25 +153,46 @@ impl Manager {
 #[interface(name = "org.freedesktop.systemd1.Unit")]
 impl Unit {
     #[zbus(property)]
-    fn active_state(&self) -> String {
-        let mut moods = self.0.lock().expect("no panic");
-        let state = moods.units.get(self.1).copied().unwrap_or("inactive");
-        if state == "activating" {
-            // The next look finds it active.
-            moods.units.insert(self.1.to_owned(), "active");
-        }
-        state.to_owned()
+    fn after(&self) -> Vec<String> {
+        Vec::new()
     }
 
     #[zbus(property)]
-    fn load_state(&self) -> &'static str {
-        let known = self.0.lock().expect("no panic").units.contains_key(self.1);
-        if known { "loaded" } else { "not-found" }
+    fn drop_in_paths(&self) -> Vec<String> {
+        Vec::new()
     }
 
     #[zbus(property)]
-    fn job(&self) -> (u32, OwnedObjectPath) {
-        (0, ObjectPath::try_from("/").expect("a path").into())
+    fn conditions(&self) -> Vec<(String, bool, bool, String, i32)> {
+        vec![("ConditionPathExists".into(), false, false, "/etc/web".into(), -1)]
+    }
+
+    #[zbus(property)]
+    fn condition_result(&self) -> bool {
+        false
+    }
+}
+
+#[interface(name = "org.freedesktop.systemd1.Service")]
+impl Service {
+    #[zbus(property, name = "Type")]
+    fn kind(&self) -> &'static str {
+        "notify"
+    }
+
+    #[zbus(property)]
+    fn kill_mode(&self) -> &'static str {
+        "control-group"
+    }
+
+    #[zbus(property)]
+    fn result(&self) -> &'static str {
+        "signal"
+    }
+
+    #[zbus(property)]
+    fn exec_main_status(&self) -> i32 {
+        9
     }
 }
 
@@ -158,7 +212,6 @@ fn stage(moods: Moods) -> (Bench, Shared) {
 }
 
 async fn serve(listener: UnixListener, moods: Shared) {
-    let mut connections = Vec::new();
     while let Ok((stream, _)) = listener.accept().await {
         let stream = stream.into_std().expect("a stream");
         let mut builder = zbus::connection::Builder::unix_stream(stream)
@@ -166,9 +219,10 @@ async fn serve(listener: UnixListener, moods: Shared) {
             .p2p()
             .serve_at("/org/freedesktop/systemd1", Manager(Arc::clone(&moods)));
         for name in ["web.service", "none.service"] {
-            builder = builder.serve_at(path(name), Unit(Arc::clone(&moods), name));
+            builder = builder.serve_at(path(name), Unit).serve_at(path(name), Service);
         }
-        connections.push(builder.build().await.expect("a connection"));
+        let connection = builder.build().await.expect("a connection");
+        moods.lock().expect("no panic").connections.push(connection);
     }
 }
 
@@ -194,9 +248,9 @@ async fn a_unit_is_started_watched_and_stopped() {
     for (action, exit) in [("stop", 0), ("monitor", 7)] {
         assert_eq!(once(&mut bench, "systemd:web", action).await.1, exit, "{action}");
     }
-    assert!(!drop_in.exists());
+    assert!(!bench.path("units/web.service.d").exists());
     let log = std::mem::take(&mut moods.lock().expect("no panic").log);
-    assert_eq!(log, ["reload", "start web.service replace", "stop web.service replace", "reload"]);
+    assert_eq!(log, ["reload", "start web.service replace", "stop web.service replace"]);
     assert_eq!(once(&mut bench, "systemd:web", "promote").await.1, 3);
 }
 
@@ -205,7 +259,10 @@ async fn a_job_that_fails_is_explained() {
     let (mut bench, _) = stage(Moods { result: Some("dependency"), ..web("inactive") });
     let (status, exit, reason) = once(&mut bench, "systemd:web", "start").await;
     assert_eq!((status, exit), (ExecutionStatus::Done, 1));
-    assert!(reason.contains("dependency") && reason.contains("journalctl -u web"), "{reason}");
+    assert!(
+        reason.contains("that it requires") && reason.contains("journalctl -u web"),
+        "{reason}"
+    );
 }
 
 #[tokio::test]
@@ -279,4 +336,78 @@ async fn a_unit_that_takes_too_long_times_out_and_can_be_taken_back() {
     common::until(|| !bench.lrm.running().is_empty()).await;
     assert!(bench.lrm.cancel("web", "monitor", LONG));
     assert_eq!(bench.result().await.status, ExecutionStatus::Cancelled);
+}
+
+#[tokio::test]
+async fn a_job_that_changes_nothing_is_a_failure() {
+    for (state, action, why) in
+        [("inactive", "start", "conditions"), ("active", "stop", "still active")]
+    {
+        let (mut bench, _) = stage(Moods { futile: true, ..web(state) });
+        let (_, exit, reason) = once(&mut bench, "systemd:web", action).await;
+        assert!(exit == 1 && reason.contains(why), "{action}: {exit} {reason}");
+    }
+}
+
+#[tokio::test]
+async fn a_unit_that_has_left_processes_is_not_stopped() {
+    let (mut bench, _) = stage(Moods { processes: vec![4711], ..web("active") });
+    for action in ["stop", "monitor"] {
+        let (_, exit, reason) = once(&mut bench, "systemd:web", action).await;
+        assert!(exit == 1 && reason.contains("4711"), "{action}: {exit} {reason}");
+    }
+}
+
+#[tokio::test]
+async fn a_running_unit_without_a_file_is_stopped() {
+    let (mut bench, moods) = stage(Moods { deleted: true, ..web("active") });
+    assert_eq!(once(&mut bench, "systemd:web", "stop").await.1, 0);
+    assert_eq!(moods.lock().expect("no panic").units["web.service"], "inactive");
+}
+
+#[tokio::test]
+async fn a_refused_reload_fails_no_operation() {
+    let (mut bench, _) = stage(Moods { disk_full: true, ..web("inactive") });
+    for action in ["start", "monitor", "stop"] {
+        assert_eq!(once(&mut bench, "systemd:web", action).await.1, 0, "{action}");
+    }
+}
+
+#[tokio::test]
+async fn a_unit_that_is_found_running_gets_the_drop_in_unless_it_is_unmanaged() {
+    let (mut bench, _) = stage(web("active"));
+    for managed in [false, true] {
+        let meta = [("CRM_meta_is_managed", &*managed.to_string())];
+        bench.lrm.execute(operation("web", "systemd:web", "monitor", ONCE, LONG, &meta));
+        assert_eq!(bench.result().await.exit, ExitCode::OK);
+        assert_eq!(bench.path("units/web.service.d/50-crm.conf").exists(), managed);
+    }
+}
+
+#[tokio::test]
+async fn a_signal_runs_the_monitor_before_its_interval() {
+    let (mut bench, moods) = stage(web("active"));
+    bench.lrm.execute(operation("web", "systemd:web", "monitor", LONG * 60, LONG, &[]));
+    assert_eq!(bench.result().await.exit, ExitCode::OK);
+    let connection = {
+        let mut moods = moods.lock().expect("no panic");
+        moods.units.insert("web.service".to_owned(), "failed");
+        moods.connections[0].clone()
+    };
+    let changed = BTreeMap::from([("ActiveState", zbus::Variant::from("failed"))]);
+    let body = ("org.freedesktop.systemd1.Unit", changed, Vec::<String>::new());
+    let (object, properties) = (path("web.service"), "org.freedesktop.DBus.Properties");
+    let signal =
+        connection.emit_signal(None::<&str>, object, properties, "PropertiesChanged", &body);
+    signal.await.expect("it is sent");
+    let result = bench.result().await;
+    assert_eq!(result.exit, ExitCode::NOT_RUNNING);
+    assert!(result.exit_reason.contains("killed by SIGKILL"), "{}", result.exit_reason);
+}
+
+#[tokio::test]
+async fn a_fence_device_stops_without_its_agent() {
+    let (mut bench, _) = stage(Moods::default());
+    assert_eq!(once(&mut bench, "stonith:fence_gone", "start").await.1, 5);
+    assert_eq!(once(&mut bench, "stonith:fence_gone", "stop").await.1, 0);
 }

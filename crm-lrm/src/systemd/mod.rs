@@ -1,0 +1,191 @@
+//! The `systemd` class: starts, stops and monitors units over D-Bus.
+//!
+//! Every result comes from the unit's state, never from a job's result: systemd reports `done` for a start that a
+//! condition has skipped, and for a stop that has left the processes running.
+
+mod bus;
+mod drop_in;
+mod files;
+mod jobs;
+mod state;
+mod unit;
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::sync::broadcast;
+use tokio::time::{Instant, sleep};
+
+pub use self::bus::SystemdError;
+use self::bus::{Bus, Reply, Signal};
+pub use self::files::{installed, is_installed, unit_name};
+use self::state::Activity;
+use self::unit::Unit;
+use crate::calls::{effective_timeout, immediate};
+use crate::operation::{ExecutionStatus, ExitCode, Operation};
+use crate::schedule::RunEnd;
+
+/// The pause between attempts while systemd is unavailable.
+const RETRY: Duration = Duration::from_millis(200);
+
+/// How many signals a listener may lag behind before it reads all states again.
+const SIGNAL_BACKLOG: usize = 256;
+
+/// Where systemd is.
+#[derive(Clone, Debug)]
+pub struct SystemdPlaces {
+    /// The address of a peer that is systemd itself; `None` is the system bus.
+    pub peer: Option<String>,
+    /// The run-time directory of units.
+    pub units: PathBuf,
+}
+
+impl Default for SystemdPlaces {
+    fn default() -> Self {
+        Self { peer: None, units: PathBuf::from("/run/systemd/system") }
+    }
+}
+
+/// The settings of a unit that can conflict with the cluster's.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct UnitSettings {
+    /// systemd starts it at boot.
+    pub enabled: bool,
+    /// How long systemd lets it start; `None` is no limit. Zero for a unit without processes, such as a timer.
+    pub start_timeout: Option<Duration>,
+    /// The same for a stop.
+    pub stop_timeout: Option<Duration>,
+}
+
+/// What the executor remembers about a unit that it has started or found running.
+#[derive(Debug, Default)]
+struct Record {
+    /// Its D-Bus object, which signals name.
+    path: String,
+    /// Its drop-in has been set up since it last stopped.
+    claimed: bool,
+    /// When its last start succeeded.
+    started: Option<Instant>,
+    /// It failed right after that start, so the next one does not trust its readiness.
+    unstable: bool,
+}
+
+/// A client of systemd, which connects when it is first needed.
+#[derive(Debug)]
+pub struct Systemd {
+    places: SystemdPlaces,
+    bus: tokio::sync::Mutex<Option<Arc<Bus>>>,
+    signals: broadcast::Sender<Signal>,
+    records: Mutex<BTreeMap<String, Record>>,
+    /// Held during a reload, so that one serves all operations that wait for it.
+    reloading: Arc<tokio::sync::Mutex<()>>,
+}
+
+impl Systemd {
+    /// Nothing is opened yet.
+    pub fn new(places: SystemdPlaces) -> Self {
+        Self {
+            places,
+            bus: tokio::sync::Mutex::new(None),
+            signals: broadcast::Sender::new(SIGNAL_BACKLOG),
+            records: Mutex::default(),
+            reloading: Arc::default(),
+        }
+    }
+
+    /// Performs `start`, `stop` or `monitor` on a unit, and retries while systemd is unavailable. The caller enforces
+    /// the timeout; a job that was queued continues without it.
+    pub async fn perform(&self, name: &str, operation: &Operation) -> RunEnd {
+        let deadline = Instant::now() + effective_timeout(operation);
+        loop {
+            let attempt = async {
+                let mut unit = Unit::new(self, self.connect().await?, name);
+                match operation.action.as_str() {
+                    "start" => unit.start(deadline).await,
+                    "stop" => unit.stop().await,
+                    "monitor" | "status" => {
+                        unit.monitor(operation.interval.is_zero(), is_managed(operation)).await
+                    }
+                    _ => Ok((ExitCode::UNIMPLEMENTED, String::new())),
+                }
+            };
+            let (status, exit, reason) = match attempt.await {
+                Ok((exit, reason)) => (ExecutionStatus::Done, exit, reason),
+                Err(error @ SystemdError::Unavailable(_)) => {
+                    tracing::debug!(unit = name, action = operation.action, "{error}");
+                    *self.bus.lock().await = None;
+                    sleep(RETRY).await;
+                    continue;
+                }
+                // Nothing can be running.
+                Err(SystemdError::Absent | SystemdError::NotFound(_))
+                    if operation.action == "stop" =>
+                {
+                    (ExecutionStatus::Done, ExitCode::OK, String::new())
+                }
+                Err(error @ (SystemdError::Absent | SystemdError::NotFound(_))) => {
+                    (ExecutionStatus::NotInstalled, ExitCode::NOT_INSTALLED, error.to_string())
+                }
+                Err(error @ SystemdError::Denied(_)) => {
+                    (ExecutionStatus::Error, ExitCode::PERMISSION, error.to_string())
+                }
+                Err(error) => (ExecutionStatus::Error, ExitCode::ERROR, error.to_string()),
+            };
+            return immediate(status, exit, reason);
+        }
+    }
+
+    /// The settings of the unit that `systemd:KIND` names, or `None` if it has no file.
+    ///
+    /// # Errors
+    /// systemd does not run, or does not answer.
+    pub async fn settings(&self, kind: &str) -> Result<Option<UnitSettings>, SystemdError> {
+        let settings = Unit::new(self, self.connect().await?, &unit_name(kind)).settings().await;
+        if matches!(settings, Err(SystemdError::Unavailable(_))) {
+            *self.bus.lock().await = None;
+        }
+        settings
+    }
+
+    /// Calls `suspect` with each running unit that may have failed, as soon as systemd signals it. Never returns.
+    pub(crate) async fn watch(&self, suspect: impl Fn(&str)) {
+        let mut signals = self.signals.subscribe();
+        loop {
+            let only = match signals.recv().await {
+                Ok(
+                    Signal::Changed { activity: Activity::Active, .. } | Signal::JobEnded { .. },
+                ) => {
+                    continue;
+                }
+                Ok(Signal::Changed { path, .. }) => Some(path),
+                Ok(Signal::Lost) | Err(_) => None,
+            };
+            let units: Vec<String> = (self.records().iter())
+                .filter(|(_, record)| only.as_ref().is_none_or(|path| *path == record.path))
+                .map(|(unit, _)| unit.clone())
+                .collect();
+            units.iter().for_each(|unit| suspect(unit));
+        }
+    }
+
+    async fn connect(&self) -> Reply<Arc<Bus>> {
+        let mut slot = self.bus.lock().await;
+        if let Some(bus) = &*slot {
+            return Ok(Arc::clone(bus));
+        }
+        let bus = Bus::open(self.places.peer.as_deref(), self.signals.clone()).await?;
+        Ok(Arc::clone(slot.insert(Arc::new(bus))))
+    }
+
+    fn records(&self) -> MutexGuard<'_, BTreeMap<String, Record>> {
+        self.records.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// A unit that the cluster only observes keeps its own restart policy.
+fn is_managed(operation: &Operation) -> bool {
+    let flag = |name| operation.params.get(name).and_then(|value| crm_scalar::parse_bool(value));
+    flag("CRM_meta_is_managed") != Some(false) && flag("CRM_meta_maintenance") != Some(true)
+}

@@ -118,11 +118,11 @@ async fn what_runs_already_is_left_alone() {
 
 const TESTER: &str = "/usr/sbin/ocf-tester";
 
-/// What is missing to run `ocf-tester`.
-fn no_tester() -> Option<&'static str> {
-    let needed = [TESTER, "/usr/bin/xmllint", "/usr/share/resource-agents"];
-    let missing = needed.into_iter().find(|path| !Path::new(path).exists());
-    missing.or((!nix::unistd::geteuid().is_root()).then_some("root, who can try permissions"))
+fn require_tester() {
+    for path in [TESTER, "/usr/bin/xmllint", "/usr/share/resource-agents"] {
+        assert!(Path::new(path).exists(), "there is no {path}");
+    }
+    assert!(nix::unistd::geteuid().is_root(), "only root can test an agent's permissions");
 }
 
 /// What `ocf-tester` complains of.
@@ -145,10 +145,9 @@ fn complaints(bench: &Bench, agent: &Path, params: &[(&str, &str)]) -> Vec<Strin
 /// `ocf-tester` and ours say the same of whether an agent is good. Not looked at: what runs already
 /// (theirs stops it, ours does not touch it).
 #[tokio::test]
+#[ignore = "needs root, resource-agents, pacemaker-resource-agents and libxml2-utils"]
 async fn verdicts_are_those_of_ocf_tester() {
-    if let Some(missing) = no_tester() {
-        return eprintln!("ignored: there is no {missing}");
-    }
+    require_tester();
     let bench = Bench::new();
     // It is asked as nobody, too.
     for directory in ["", "ocf", "ocf/resource.d", "ocf/resource.d/test"] {
@@ -208,10 +207,9 @@ type Case<'a> = (&'a str, &'a [(&'a str, &'a str)], bool);
 
 /// The same for agents of Debian. A document without a DTD is no mistake since OCF 1.1.
 #[tokio::test]
+#[ignore = "needs root, resource-agents, pacemaker-resource-agents and libxml2-utils"]
 async fn verdicts_on_real_agents_are_those_of_ocf_tester() {
-    if let Some(missing) = no_tester() {
-        return eprintln!("ignored: there is no {missing}");
-    }
+    require_tester();
     let bench = Bench::new();
     let state = bench.path("state").display().to_string();
     let delays = [("startdelay", "0"), ("stopdelay", "0"), ("mondelay", "0")];
@@ -226,10 +224,7 @@ async fn verdicts_on_real_agents_are_those_of_ocf_tester() {
     for (name, params, good) in cases {
         let catalog = Catalog::default();
         let path = catalog.paths.ocf[0].join(name.replace(':', "/"));
-        if !path.exists() {
-            eprintln!("ignored: there is no {}", path.display());
-            continue;
-        }
+        assert!(path.exists(), "there is no {}", path.display());
         let mut theirs = complaints(&bench, &path, params);
         theirs.retain(|line| !line.contains("ra-api-1.dtd"));
         let _ = std::fs::remove_file(&state);

@@ -1,8 +1,6 @@
 //! Documents that nobody should send: they are refused, or scheduled as far as they make sense,
 //! in bounded time and memory; and a short, seeded run of what the fuzz targets try.
 
-use std::io::Write;
-
 use crm_core::cib::{self, Element};
 use crm_core::rules::Moment;
 use crm_core::scheduler::{self, Input};
@@ -169,11 +167,9 @@ fn small_documents_do_not_grow_without_bound() {
 }
 
 #[test]
+#[ignore = "needs the conformance data of the scheduler"]
 fn random_changes_of_the_suites_documents_break_nothing() {
-    let Ok(suite) = Suite::find() else {
-        let text = b"the suite is not here: only the other documents are tried\n";
-        return std::io::stderr().write_all(text).unwrap();
-    };
+    let suite = Suite::find().unwrap();
     let mut tried = 0;
     for (seed, case) in suite.cases.iter().enumerate().filter(|(n, _)| n % 6 == 0) {
         let text = std::fs::read_to_string(suite.input(case)).unwrap();
@@ -266,12 +262,10 @@ const ODD: &[&str] = &[
 /// Lines of the suite with words taken away, put elsewhere, said twice or taken from other lines.
 /// `CRM_ROUNDS` makes it longer, `CRM_SEED` another one.
 #[test]
+#[ignore = "needs the conformance data of the shell"]
 fn lines_of_the_suite_in_disorder_are_no_trouble_for_the_grammar() {
     let lines = typed();
-    if lines.is_empty() {
-        let text = b"ignored: the shell's suite is not here\n";
-        return std::io::stderr().write_all(text).unwrap();
-    }
+    assert!(!lines.is_empty(), "the shell's cases are not in CRM_CONFORMANCE");
     let number = |name: &str, default| {
         std::env::var(name).ok().and_then(|v| v.parse().ok()).unwrap_or(default)
     };

@@ -8,13 +8,13 @@ use crm_tests::conformance::{Case, Suite, differences, ours};
 use crm_tests::recorded::{self, Recorded};
 
 fn main() -> ExitCode {
-    let suite = |name, data, score, disagreements: Disagreements| recorded::Suite {
+    let suite = |name, data, known, disagreements: Disagreements| recorded::Suite {
         name,
         cases: cases(data, disagreements),
-        score,
+        known,
     };
-    let second = include_str!("../conformance/scheduler.score");
-    let third = include_str!("../conformance/scheduler-3.score");
+    let second = include_str!("../conformance/scheduler.known");
+    let third = include_str!("../conformance/scheduler-3.known");
     recorded::suites(vec![
         suite("all", "scheduler", second, with_release_2),
         suite("release_3", "scheduler-3", third, with_release_3),

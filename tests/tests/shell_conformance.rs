@@ -16,7 +16,7 @@ fn main() -> ExitCode {
     if words.first().is_some_and(|w| w == AS_SHELL) {
         return crm_shell::run(&words[1..], &[]);
     }
-    recorded::main(cases(), include_str!("../conformance/shell.score"))
+    recorded::main(cases(), include_str!("../conformance/shell.known"))
 }
 
 fn cases() -> Result<Vec<Recorded>, String> {

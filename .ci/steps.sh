@@ -1,9 +1,12 @@
 # shellcheck shell=bash
-# Runs the steps of .ci/run, alone or side by side, and counts their results. The caller sets $work to a directory.
+# Runs the steps of .ci/run, alone or side by side, and counts their results. The caller sets $work to a directory,
+# $selected to a regular expression for the names of the steps to run, $listing and $allow_skips.
 
-: "${work:?}"
+: "${work:?}" "${selected:?}" "${listing:?}" "${allow_skips:?}"
 # The exit status of a step that cannot run on this machine.
 SKIPPED=77
+# The exit status of a step that needs third-party data which is not there.
+LEFT_OUT=78
 # How many steps may run side by side.
 LANES=${CI_LANES:-3}
 steps=0
@@ -12,6 +15,23 @@ steps=0
 skip() {
     echo "skipped: $1"
     return $SKIPPED
+}
+
+# left_out DATA: likewise.
+left_out() {
+    echo "left out: needs the third-party data $1 (CRM_CONFORMANCE, see CONTRIBUTING.md)"
+    return $LEFT_OUT
+}
+
+# begin NAME: gives a step its number and its log. Fails if the step is not to run.
+begin() {
+    [[ $1 =~ $selected ]] || return
+    if $listing; then
+        echo "$1"
+        return 1
+    fi
+    steps=$((steps + 1))
+    printf '\n== %s\n' "$1" > "$work/step-$steps.log"
 }
 
 # record NUMBER NAME COMMAND...: runs a step. Its output goes to a file, because a process that it leaves behind
@@ -23,6 +43,7 @@ record() {
     case $? in
     0) result=passed ;;
     "$SKIPPED") result=skipped ;;
+    "$LEFT_OUT") result='left out' ;;
     *) result=FAILED ;;
     esac
     printf '== %s: %s after %s s\n' "$name" "$result" $((SECONDS - start)) | tee -a "$file.log" > "$file.$result"
@@ -31,19 +52,24 @@ record() {
 # step NAME COMMAND...: runs a step with nothing beside it, and shows its output as it comes.
 step() {
     finish
-    steps=$((steps + 1))
-    printf '\n== %s\n' "$1" > "$work/step-$steps.log"
+    meanwhile "$@"
+}
+
+# meanwhile NAME COMMAND...: the same, without waiting for the steps that run alongside.
+meanwhile() {
+    begin "$1" || return 0
     record $steps "$@" &
     tail -n +1 -s 0.2 -f --pid=$! "$work/step-$steps.log"
     wait $!
 }
 
-# alongside NAME COMMAND...: starts a step that mostly waits, as soon as a lane is free. Live clusters are sensitive to
-# timing, so such a step must not compile.
+# alongside NAME COMMAND...: starts a step in the background, as soon as a lane is free. Live clusters are sensitive to
+# timing, so no compiler may run beside one.
 unshown=()
 running=()
 alongside() {
     local pid alive
+    begin "$1" || return 0
     while [ ${#running[@]} -ge "$LANES" ]; do
         sleep 0.2
         alive=()
@@ -52,8 +78,6 @@ alongside() {
         done
         running=("${alive[@]}")
     done
-    steps=$((steps + 1))
-    printf '\n== %s\n' "$1" > "$work/step-$steps.log"
     echo "started: $1"
     record $steps "$@" &
     running+=($!)
@@ -69,16 +93,23 @@ finish() {
     running=()
 }
 
-# Repeats the failures, because a long log is often cut short, and prints the totals. Fails if a step has failed, or
-# has left no result.
+# Repeats the failures, because a long log is often cut short, and prints the totals. Fails if a step has failed,
+# was skipped, or has left no result.
 summary() {
-    local number file passed=0 failed=0
+    local number file passed=0 failed=0 skipped=0 absent=0
+    ! $listing || return 0
     finish
+    [ $steps -gt 0 ] || { echo "no step matches '$selected'; --list names them" >&2; return 2; }
     for ((number = 1; number <= steps; number++)); do
         file=$work/step-$number
         if [ -e "$file.passed" ]; then
             passed=$((passed + 1))
-        elif [ ! -e "$file.skipped" ]; then
+        elif [ -e "$file.left out" ]; then
+            absent=$((absent + 1))
+        elif [ -e "$file.skipped" ]; then
+            skipped=$((skipped + 1))
+            grep -E '^(==|skipped:) ' "$file.log"
+        else
             failed=$((failed + 1))
             head -n 2 "$file.log"
             grep -n -A 40 -E '^failures:|^---- |^error|^FAIL |panicked at' "$file.log" | head -n 200
@@ -88,8 +119,10 @@ summary() {
     for ((number = 1; number <= steps; number++)); do
         tail -n 1 "$work/step-$number.log"
     done
-    echo "$passed passed, $failed failed"
-    [ $failed = 0 ]
+    [ $absent = 0 ] || echo "$absent steps were left out because their third-party data is missing; see CONTRIBUTING.md"
+    [ $skipped = 0 ] || $allow_skips || echo "a skipped step fails the run, except with --allow-skips"
+    echo "$passed passed, $failed failed, $skipped skipped"
+    [ $failed = 0 ] && { [ $skipped = 0 ] || $allow_skips; }
 }
 
 # incomplete_suites FILE: the integration test programs that ignored a test, according to the output of `cargo test`.

@@ -101,7 +101,7 @@ class Run:
         key, daemon = os.urandom(256), self.crm or self.referee.debians_remoted()
         for node in self.lab.nodes():
             self.store(node, 'etc-pacemaker/authkey', key)
-            self.lab.exec(node, 'sh', '-c', self.referee.DRESS, 'sh', str(self.referee.HERE / 'agents'), str(self.shared),
+            self.lab.exec(node, 'sh', '-c', self.referee.INSTALL, 'sh', str(self.referee.HERE / 'agents'), str(self.shared),
                           str(daemon), str(self.crm or ''))
         for node in self.remotes:
             self.lab.spawn(node, 'pacemaker-remoted', env={'PCMK_logfile': '/var/log/remoted.log', 'PCMK_logfacility': 'none'})
@@ -187,7 +187,7 @@ class Run:
 
     def crash(self, node: str) -> float:
         with self.power:
-            if self.lab.alive(self.lab.st['nodes'][node]):
+            if self.lab.alive(self.lab.hosts[node]):
                 self.lab.kill(node)
         return time.monotonic()
 
@@ -259,7 +259,6 @@ def attempt(crm: Path | None, nodes: int, options: argparse.Namespace) -> Result
 
 def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument('referee', type=Path, help='remote/compare of the conformance data, whose hosts and agents are used')
     parser.add_argument('crm', type=Path, help='a release build, not below /tmp or /run')
     parser.add_argument('--nodes', type=int, default=200, help='remote nodes (%(default)s)')
     parser.add_argument('--resources', type=int, default=1000, help='services (%(default)s)')
@@ -277,9 +276,9 @@ def parse_options() -> argparse.Namespace:
 
 def main() -> int:
     options = parse_options()
-    folder, crm = options.referee.resolve().parent, options.crm.resolve()
+    tests, crm = Path(__file__).resolve().parents[1], options.crm.resolve()
     sys.dont_write_bytecode = True
-    sys.path[:0] = [str(folder), str(folder / '../../lab/peers')]
+    sys.path[:0] = [str(tests / 'conformance/remote'), str(tests / 'support/peers')]
     os.environ['CRM_BIN'] = str(crm)
     ours, theirs = attempt(crm, options.nodes, options), None
     nodes = options.nodes if options.pacemaker is None else options.pacemaker

@@ -1,0 +1,54 @@
+name: Release
+
+on:
+  push:
+    tags: ["v*"]
+
+permissions:
+  contents: read
+
+jobs:
+  packages:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    # The packages need the C library of the system that builds them, or a later one.
+    container: rust:1.95-bookworm
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - name: Build
+        run: cargo build --release --locked
+      - name: Check that the tag names the version
+        run: test "v$(target/release/crm --version | cut -d ' ' -f 2)" = "$GITHUB_REF_NAME"
+      - name: Build the packages
+        run: |
+          packaging/deb --for-corosync
+          packaging/deb
+          packaging/tarball
+          cargo install --locked cargo-generate-rpm
+          packaging/stage
+          cargo generate-rpm
+          mkdir packages
+          cp target/*.deb target/*.tar.gz target/generate-rpm/*.rpm packages
+          cd packages
+          sha256sum -- * > SHA256SUMS
+      - uses: actions/upload-artifact@v4
+        with:
+          name: packages
+          path: packages
+
+  draft:
+    needs: packages
+    runs-on: ubuntu-24.04
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/download-artifact@v4
+        with:
+          name: packages
+      - name: Create a draft release
+        env:
+          GH_TOKEN: ${{ github.token }}
+          GH_REPO: ${{ github.repository }}
+        run: gh release create "$GITHUB_REF_NAME" --draft --verify-tag --notes "See CHANGELOG.md." ./*

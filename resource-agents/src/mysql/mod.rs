@@ -70,7 +70,11 @@ pub const AGENT: Agent = Agent {
             "Client program",
             "Searched in the server's installation first.",
         ),
-        with("config", "/etc/mysql/my.cnf", "Configuration file", "Passed as --defaults-file."),
+        text(
+            "config",
+            "Configuration file",
+            "Passed as --defaults-file. Default: the first of /etc/mysql/my.cnf and /etc/my.cnf that exists.",
+        ),
         with("datadir", "/var/lib/mysql", "Data directory", "It must exist."),
         with("user", "mysql", "System user", "The server runs as this user."),
         with("group", "mysql", "System group", "The group of the log and of created directories."),

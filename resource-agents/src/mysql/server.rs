@@ -25,6 +25,8 @@ const GREETING: Duration = Duration::from_secs(10);
 /// Where programs are searched that the parameters name without a directory.
 const PLACES: [&str; 5] =
     ["/usr/sbin", "/usr/libexec", "/usr/local/sbin", "/usr/bin", "/usr/local/bin"];
+/// The configuration file of Debian and its derivatives, and that of other distributions.
+const CONFIGS: [&str; 2] = ["/etc/mysql/my.cnf", "/etc/my.cnf"];
 /// Bytes at the end of the error log that are searched for the cause of a failed start.
 const TAIL: u64 = 16 << 10;
 /// The names of the notes that are valid for one run of the server.
@@ -91,11 +93,16 @@ impl<'a> Server<'a> {
         })
     }
 
+    fn config(&self) -> &str {
+        let usual = || CONFIGS.into_iter().find(|file| Path::new(file).is_file());
+        self.context.text("config").or_else(usual).unwrap_or(CONFIGS[0])
+    }
+
     /// Checks that the server can be started on this node, and returns its user and group.
     pub fn validate(&self) -> Result<(Uid, Gid), Failure> {
         self.program()?;
         let missing = |what: String| Failure::new(Code::NotInstalled, what);
-        let config = self.context.text("config").unwrap_or_default();
+        let config = self.config();
         if !Path::new(config).is_file() {
             return Err(missing(format!("the configuration {config} does not exist on this node")));
         }
@@ -202,7 +209,7 @@ impl<'a> Server<'a> {
     fn command(&self, program: &Path) -> Command {
         let mut command = Launch::command(program);
         // The configuration file must be the first option.
-        command.arg(self.option("defaults-file", "config"));
+        command.arg(format!("--defaults-file={}", self.config()));
         command.args([self.option("user", "user"), self.option("datadir", "datadir")]);
         command.current_dir(&self.data).stdout(Stdio::null()).stderr(Stdio::null());
         for name in SECRETS {

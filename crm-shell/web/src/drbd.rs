@@ -1,5 +1,8 @@
 //! Reads the state of DRBD volumes from the output of `drbdsetup events2`, which DRBD 9 and 8.4.6 or later provide.
 
+use std::collections::BTreeSet;
+
+use crm_core::scheduler::model::{Cluster, View as _};
 use serde::Serialize;
 
 /// A shell command that prints the state, or nothing if DRBD is not loaded.
@@ -25,6 +28,34 @@ struct Peer {
     /// Only during a resync.
     percent_in_sync: Option<f64>,
     out_of_sync_kib: Option<u64>,
+}
+
+/// What DRBD 8.4 prints instead of the name of its only peer.
+const UNNAMED: &str = "peer";
+
+/// Names the peers of `node` that DRBD has not named. That is the one other node on which the cluster runs the DRBD
+/// resource, or the other member if there are two and both should run it.
+pub fn name_peers(volumes: &mut [Volume], node: &str, cluster: &Cluster) {
+    for Volume { resource, peers, .. } in volumes {
+        let [peer] = &mut peers[..] else { continue };
+        if peer.name != UNNAMED {
+            continue;
+        }
+        let leaves = cluster.top.iter().flat_map(|&top| cluster.leaves(top));
+        let instances: Vec<_> = leaves
+            .filter(|&leaf| &*cluster[leaf].agent.kind == "drbd")
+            .filter(|&leaf| cluster.params(leaf, None).get("drbd_resource") == Some(resource))
+            .collect();
+        let active = instances.iter().flat_map(|&leaf| &cluster[leaf].active_on);
+        let mut nodes: BTreeSet<&str> = active.map(|&at| &*cluster[at].name).collect();
+        if cluster.nodes.len() == 2 && instances.len() == 2 {
+            nodes.extend(cluster.nodes.iter().map(|member| &*member.name));
+        }
+        nodes.remove(node);
+        if let [other] = Vec::from_iter(nodes)[..] {
+            peer.name = other.into();
+        }
+    }
 }
 
 /// The words of one line.
@@ -90,6 +121,28 @@ fn peer(device: &Object<'_>, connection: &Object<'_>, disk: &Object<'_>) -> Peer
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_peer_of_drbd_8_4_gets_the_name_of_its_node() {
+        use crm_core::scheduler::{Input, status};
+        let name = |printed: &str, members: &str| {
+            let nodes: String =
+                members.chars().map(|name| format!("<node id='{name}' uname='{name}'/>")).collect();
+            let cib = crm_core::cib::parse(&format!(
+                "<cib validate-with='pacemaker-3.9'><configuration><crm_config/><nodes>{nodes}</nodes><resources>\
+                 <clone id='c'><primitive id='d' class='ocf' provider='linbit' type='drbd'><instance_attributes id='i'>\
+                 <nvpair id='p' name='drbd_resource' value='r0'/></instance_attributes></primitive></clone>\
+                 </resources><constraints/></configuration><status/></cib>"
+            ))
+            .unwrap();
+            let mut all = volumes(&format!(
+                "exists connection name:r0 conn-name:{printed}\nexists device name:r0 volume:0\n"
+            ));
+            name_peers(&mut all, "a", &status(&Input::new(&cib, Default::default())));
+            all.remove(0).peers.remove(0).name
+        };
+        assert_eq!([name("peer", "ab"), name("x", "ab"), name("peer", "abc")], ["b", "x", "peer"]);
+    }
 
     #[test]
     fn resync_progress_is_reported_or_estimated() {

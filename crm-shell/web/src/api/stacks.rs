@@ -3,6 +3,9 @@
 use std::process::{Command, Stdio};
 
 use crm_api::proto::CommandRequest;
+use crm_core::cib::Element;
+use crm_core::rules::Moment;
+use crm_core::scheduler::{self, Input};
 use crm_language::configuration::Configuration;
 use serde_json::{Value, json};
 
@@ -34,10 +37,23 @@ fn local_drbd() -> std::result::Result<Vec<drbd::Volume>, String> {
     }
 }
 
+/// The volumes of a node, with the names of their peers.
+fn named(mut volumes: Vec<drbd::Volume>, node: &str, cib: &Element) -> Vec<drbd::Volume> {
+    if !volumes.is_empty() {
+        drbd::name_peers(
+            &mut volumes,
+            node,
+            &scheduler::status(&Input::new(cib, Moment::default())),
+        );
+    }
+    volumes
+}
+
 /// A user gets the kernel's view of a stack only if the ACLs show one of its resources.
 pub fn local(call: &Call) -> Result<Reply> {
     let mut shell = call.reading();
-    let configuration = Configuration::new(&shell.cib()?.0);
+    let cib = shell.cib()?.0;
+    let configuration = Configuration::new(&cib);
     let directors = primitives(&configuration, &["ipvs", "ldirectord"]);
     let disks = primitives(&configuration, &["drbd"]);
     let mut report = Value::Null;
@@ -50,7 +66,8 @@ pub fn local(call: &Call) -> Result<Reply> {
             .then(local_drbd)
             .and_then(|v| v.map_err(|error| errors.push(error)).ok());
         let node = shell.session.access.state(None)?.local_node;
-        report = json!({ "node": node, "lvs": lvs, "drbd": volumes.unwrap_or_default(), "errors": errors });
+        let volumes = named(volumes.unwrap_or_default(), &node, &cib);
+        report = json!({ "node": node, "lvs": lvs, "drbd": volumes, "errors": errors });
     }
     Ok(json!({ "directors": directors, "drbd": disks, "local": report }).into())
 }
@@ -63,18 +80,18 @@ pub fn query(call: &Call) -> Result<Reply> {
         return Err(Error::invalid("name at least one node"));
     }
     let command = if is_lvs { "crm lvs --json" } else { drbd::COMMAND }.into();
-    let answers = call.reading().session.access.run_command(&CommandRequest {
-        command,
-        nodes,
-        timeout_ms: 10_000,
-    })?;
+    let mut shell = call.reading();
+    let answers =
+        shell.session.access.run_command(&CommandRequest { command, nodes, timeout_ms: 10_000 })?;
+    let cib = shell.session.access.cib()?;
     let reports = answers.into_iter().map(|answer| {
         let text = String::from_utf8_lossy(&answer.content);
         let lvs = serde_json::from_str::<Value>(&text).ok().filter(|_| is_lvs);
         let failed = !answer.trouble.is_empty() || is_lvs && lvs.is_none();
         let errors =
             Vec::from_iter(failed.then(|| format!("{} {text}", answer.trouble).trim().to_string()));
-        json!({ "node": answer.node, "lvs": lvs, "drbd": drbd::volumes(&text), "errors": errors })
+        let volumes = named(drbd::volumes(&text), &answer.node, &cib);
+        json!({ "node": answer.node, "lvs": lvs, "drbd": volumes, "errors": errors })
     });
     Ok(reports.collect::<Value>().into())
 }

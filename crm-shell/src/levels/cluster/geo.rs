@@ -20,6 +20,8 @@ use crate::setup::init;
 const CONF: &str = "/etc/booth/booth.conf";
 const KEY: &str = "/etc/booth/authkey";
 const DAEMONS: [&str; 2] = ["/usr/sbin/boothd", "/usr/bin/boothd"];
+/// The unit that runs booth with [`CONF`].
+const ARBITRATOR: &str = "booth-arbitrator.service";
 /// Most that booth takes as a key.
 const KEY_BYTES: usize = 64;
 /// Seconds after which a site that does not answer has lost its tickets.
@@ -247,16 +249,26 @@ pub fn arbitrator(session: &mut Session, call: &Call<'_>) -> Outcome {
     let wanted = wanted(call)?;
     is_installed(session, false)?;
     fetch(session, wanted.from.as_deref())?;
-    let words = ["enable", "--now", "booth@booth.service"];
     if Path::new("/run/systemd/system").is_dir() {
-        return match Process::new("systemctl").args(words).status() {
-            Ok(status) if status.success() => Ok(()),
-            Ok(status) => Err(format!("systemctl {}: {status}", words.join(" ")).into()),
-            Err(error) => Err(format!("systemctl: {error}").into()),
-        };
+        // Debian's template cannot be enabled: it has an alias without an instance.
+        let has_own_unit = crm_lrm::systemd::is_installed(ARBITRATOR);
+        let unit = if has_own_unit { ARBITRATOR } else { "booth@booth.service" };
+        systemctl(&["enable", "--now", unit])?;
+        return systemctl(&["is-active", "--quiet", unit]).map_err(|_| {
+            let text = format!("{unit} is enabled, but is not running");
+            Message::error(text).help(format!("'journalctl -u {unit}' shows why")).into()
+        });
     }
     session.note("there is no systemd here: have your init system run 'boothd daemon -c booth'");
     Ok(())
+}
+
+fn systemctl(words: &[&str]) -> Outcome {
+    match Process::new("systemctl").args(words).status() {
+        Ok(status) if status.success() => Ok(()),
+        Ok(status) => Err(format!("systemctl {}: {status}", words.join(" ")).into()),
+        Err(error) => Err(format!("systemctl: {error}").into()),
+    }
 }
 
 /// Takes booth's files from another machine by ssh; without one, those that were copied here count.

@@ -59,10 +59,26 @@ pub fn has_leftover_schemas() -> bool {
 }
 
 fn has_leftover_schemas_below(root: &Path, executable: &Path) -> bool {
+    leftover_schemas(root, executable).is_some_and(|at| !at.join("pacemaker-4.0.rng").exists())
+}
+
+/// The directory with Pacemaker's own schemas, if our commands have replaced Pacemaker's.
+fn leftover_schemas(root: &Path, executable: &Path) -> Option<PathBuf> {
     let schemas = root.join("usr/share/pacemaker");
     let is_ours =
         root.join("usr/sbin/cibadmin").canonicalize().is_ok_and(|file| file == executable);
-    is_ours && has_its_own(&schemas) && !schemas.join("pacemaker-4.0.rng").exists()
+    (is_ours && has_its_own(&schemas)).then_some(schemas)
+}
+
+/// The minor version of the API schema against which pcs checks our output, if Pacemaker has left one.
+pub(crate) fn leftover_api_version() -> Option<u32> {
+    api_version(&leftover_schemas(Path::new("/"), &std::env::current_exe().ok()?)?)
+}
+
+fn api_version(schemas: &Path) -> Option<u32> {
+    let names = fs::read_dir(schemas.join("api")).ok()?.flatten().map(|file| file.file_name());
+    let minor = |name: &str| name.strip_prefix("api-result-2.")?.strip_suffix(".rng")?.parse().ok();
+    names.filter_map(|name| minor(name.to_str()?)).max()
 }
 
 fn is_free(path: &Path) -> bool {
@@ -130,6 +146,17 @@ mod tests {
         fs::write(schemas.join("upgrade-2.10.xsl"), "").unwrap();
         provide_below(root.path(), Path::new("/usr/sbin/crm"));
         assert_eq!(fs::read_dir(schemas).unwrap().count(), 1);
+    }
+
+    #[test]
+    fn the_newest_api_schema_counts() {
+        let schemas = tempfile::tempdir().unwrap();
+        assert_eq!(api_version(schemas.path()), None);
+        fs::create_dir(schemas.path().join("api")).unwrap();
+        for name in ["api-result", "api-result-2.9", "api-result-2.38", "crm_mon-2.40"] {
+            fs::write(schemas.path().join(format!("api/{name}.rng")), "").unwrap();
+        }
+        assert_eq!(api_version(schemas.path()), Some(38));
     }
 
     #[test]

@@ -4,6 +4,7 @@ pub mod console;
 
 mod health;
 pub mod mon;
+mod older_api;
 pub mod options;
 pub mod output;
 pub mod simulate;

@@ -177,6 +177,7 @@ impl<'a> Output<'a> {
                 status.push(errors);
             }
             root.push(status);
+            super::older_api::conform(&mut root);
             let cdata = if self.release == Release::V3 { DOCUMENTS } else { &[] };
             self.console.buffered(&root.to_pretty_with_cdata(cdata));
         }

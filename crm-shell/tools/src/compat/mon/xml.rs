@@ -5,6 +5,7 @@ use crm_core::cib::Element;
 use super::sections::Section;
 use super::text::headline;
 use super::{Scene, health};
+use crate::compat::older_api;
 use crate::compat::output::api_version;
 use crate::render::status::{
     attributes_element, bans_element, failures_element, history_element, nodes_element,
@@ -17,7 +18,9 @@ pub fn document(scene: &Scene<'_>, request: &str) -> Element {
     let root =
         Element::new("pacemaker-result").with("api-version", version).with("request", request);
     let status = Element::new("status").with("code", "0").with("message", "OK");
-    fill(scene, root).with_child(status)
+    let mut document = fill(scene, root).with_child(status);
+    older_api::conform(&mut document);
+    document
 }
 
 /// The document of `--as-xml`.

@@ -15,7 +15,7 @@ use crm_messaging::group::ListId;
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Result as OpResult, Step};
 
-use super::describe::describe;
+use super::describe::{describe, multiply_active};
 use super::graph::{limits, probe_before_leaving, probe_before_promoting};
 use super::hold::Hold;
 use super::input::{self, has_lost_node, is_left_alone, misses_a_member, pending};
@@ -439,7 +439,7 @@ impl Coordinator {
         let summary =
             format!("{} action{}", graph.work(), if graph.work() == 1 { "" } else { "s" });
         let fences = graph.included().any(|(_, action)| action.operation == "stonith");
-        let detail = describe(&graph);
+        let (detail, duplicates) = (describe(&graph), multiply_active(&graph));
         let mut executor = Executor::new(
             probe_before_promoting(probe_before_leaving(remote::add_announcements(cx, graph))),
             limits(cx.document()),
@@ -450,6 +450,11 @@ impl Coordinator {
             | self.withhold_stops(cx, &mut executor);
         // If nothing is left, the outstanding results lead to the next plan.
         if !is_reduced || executor.has_work() {
+            // Without a number, a step is neither the beginning nor the end of a transition.
+            for text in duplicates {
+                let step = Step { text, failed: true, ring: cx.wire_ring(), ..Step::default() };
+                out.send(Body::Step(step));
+            }
             let number =
                 announce(if fences { Series::Warn } else { Series::Input }, summary, detail, out);
             self.transitions.begin(executor, number);

@@ -1,5 +1,7 @@
 //! The description of a transition in the event history.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use crm_core::transition::{Action, ActionIx, ActionKind, Graph};
 
 use crate::controller::operations::every;
@@ -18,6 +20,27 @@ pub(super) fn describe(graph: &Graph) -> String {
         lines.push(format!("and {} more", actions.len() - DESCRIBED));
     }
     lines.join("\n")
+}
+
+/// A line for each resource that the transition stops on several nodes, because it is active on all of them.
+pub(super) fn multiply_active(graph: &Graph) -> Vec<String> {
+    let mut stops: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+    for (_, action) in graph.included() {
+        if let (Some(resource), Some(node)) = (&action.owner, &action.node)
+            && action.kind == ActionKind::RscOp
+            && action.operation == "stop"
+        {
+            stops.entry(resource).or_default().insert(&node.name);
+        }
+    }
+    let several = stops.into_iter().filter(|(_, nodes)| nodes.len() > 1);
+    let line = |(resource, nodes): (&str, BTreeSet<&str>)| {
+        let nodes = Vec::from_iter(nodes).join(", ");
+        format!(
+            "{resource} is active on more than one node ({nodes}), and is stopped on each to recover it"
+        )
+    };
+    several.take(DESCRIBED).map(line).collect()
 }
 
 fn describe_action(action: &Action) -> String {
@@ -48,4 +71,44 @@ fn in_order(graph: &Graph) -> Vec<ActionIx> {
         ordered.push(rest.remove(next));
     }
     ordered
+}
+
+#[cfg(test)]
+mod tests {
+    use crm_core::cib::parse;
+    use crm_core::rules::Moment;
+    use crm_core::scheduler::{Input, schedule};
+
+    use super::multiply_active;
+
+    /// The lines for a configuration in which the probes of `db` on n1 and n2 have these exit codes.
+    fn lines(resources: &str, codes: [u8; 2]) -> Vec<String> {
+        let state = |(id, rc): (u8, u8)| {
+            format!(
+                "<node_state id='{id}' uname='n{id}' in_ccm='true' crmd='online' join='member' expected='member'>\
+                 <lrm><lrm_resources><lrm_resource id='db' class='systemd' type='db'><lrm_rsc_op id='db_last_0' \
+                 operation='monitor' interval='0' call-id='1' op-status='0' rc-code='{rc}' \
+                 transition-key='1:1:7:x'/></lrm_resource></lrm_resources></lrm></node_state>"
+            )
+        };
+        let status: String = (1..).zip(codes).map(state).collect();
+        let text = format!(
+            "<cib validate-with='pacemaker-3.9' have-quorum='1' dc-uuid='1'><configuration><crm_config>\
+             <cluster_property_set id='o'><nvpair id='p' name='stonith-enabled' value='false'/></cluster_property_set>\
+             </crm_config><nodes><node id='1' uname='n1'/><node id='2' uname='n2'/></nodes>\
+             <resources>{resources}</resources><constraints/></configuration><status>{status}</status></cib>"
+        );
+        multiply_active(&schedule(&Input::new(&parse(&text).unwrap(), Moment::default())).graph)
+    }
+
+    #[test]
+    fn a_resource_that_runs_twice_is_reported_and_a_stopping_clone_is_not() {
+        let db = "<primitive id='db' class='systemd' type='db'/>";
+        let wanted =
+            "db is active on more than one node (n1, n2), and is stopped on each to recover it";
+        assert_eq!(lines(db, [0, 0]), [wanted]);
+        assert_eq!(lines(db, [0, 7]), [""; 0]);
+        let stopped = "<meta_attributes id='m'><nvpair id='r' name='target-role' value='Stopped'/></meta_attributes>";
+        assert_eq!(lines(&format!("<clone id='c'>{stopped}{db}</clone>"), [0, 0]), [""; 0]);
+    }
 }

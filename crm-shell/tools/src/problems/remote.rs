@@ -87,12 +87,15 @@ pub(super) fn connects_offline_node(cluster: &Cluster, rsc: RscIx) -> bool {
     })
 }
 
-/// The problem of a node that is offline, unless its connection is disabled or its guest does not run.
+/// The problem of a node that is offline, unless its connection is deleted or disabled, or its guest does not run.
 pub(super) fn offline(cluster: &Cluster, node: NodeIx) -> Option<Problem> {
     let is_expected = |rsc: RscIx| {
-        configured_role(&cluster[rsc]) == Some(Role::Stopped) || awaits_guest(cluster, rsc)
+        cluster[rsc].orphan
+            || configured_role(&cluster[rsc]) == Some(Role::Stopped)
+            || awaits_guest(cluster, rsc)
     };
-    if cluster[node].connection.is_some_and(is_expected) {
+    // The entry with the permanent attributes of a node outlives its connection.
+    if cluster[node].connection.is_none_or(is_expected) {
         return None;
     }
     let name = &*cluster[node].name;
@@ -124,6 +127,19 @@ mod tests {
     use crm_core::cib::parse;
 
     use super::super::Assessment;
+
+    #[test]
+    fn a_node_whose_connection_was_deleted_is_no_problem() {
+        let cib = parse(
+            "<cib validate-with='pacemaker-3.9' have-quorum='1' dc-uuid='1'><configuration><crm_config/><nodes>\
+             <node id='1' uname='n1'/><node id='r1' uname='r1' type='remote'/></nodes><resources/><constraints/>\
+             </configuration><status>\
+             <node_state id='1' uname='n1' in_ccm='true' crmd='online' join='member' expected='member'/></status></cib>",
+        )
+        .unwrap();
+        let problems = Assessment::new(&cib, None, 10).problems;
+        assert!(problems.iter().all(|p| p.subject.as_deref() != Some("r1")), "{problems:?}");
+    }
 
     #[test]
     fn a_fenced_node_is_reported_once_and_no_start_is_promised_on_it() {

@@ -27,5 +27,6 @@ mod scores;
 mod server;
 mod start;
 mod sys;
+mod unit_survey;
 
 pub use start::{Carried, run};

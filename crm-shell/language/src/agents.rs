@@ -1,7 +1,7 @@
 //! What agents exist and what they say about themselves.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::rc::Rc;
 
 use crm_core::cib::remote::is_connection_agent;
@@ -10,8 +10,11 @@ use crm_lrm::calls::Surroundings;
 use crm_lrm::metadata::{self, MetadataError};
 use crm_lrm::operation::AgentName;
 use crm_lrm::standalone::Standalone;
+use crm_lrm::systemd::{self, UnitSettings};
 use crm_lrm::{AgentPaths, BuiltIn, Catalog};
 use serde::Serialize;
+
+use crate::units::{self, Advice};
 
 /// A parameter of an agent.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -147,6 +150,10 @@ pub trait Agents {
     fn why_silent(&self, _name: &AgentName) -> Option<String> {
         None
     }
+    /// The settings of a systemd unit, if it is installed.
+    fn unit(&mut self, _name: &str) -> Option<UnitSettings> {
+        None
+    }
     /// The providers of an OCF agent of this type, sorted.
     fn providers(&mut self, kind: &str) -> Vec<String>;
     /// The agents of a class, and of one provider.
@@ -203,24 +210,16 @@ impl Installed {
         }
         let agent = self.catalog.resolve(name).map_err(|error| error.to_string())?;
         let ask = |word: &str| self.ask(&agent, name, &[word], "");
-        match agent.interface {
-            Interface::Ocf | Interface::Fence | Interface::StonithLibrary => {
-                Metadata::parse(&self.document(&agent, name)?)
-            }
-            Interface::StonithExternal => {
-                let described = ask("getinfo-xml").unwrap_or_default();
-                let names = match ask("getconfignames") {
-                    // A plug-in without required parameters prints no names.
-                    Err(_) if !described.is_empty() => String::new(),
-                    names => names?,
-                };
-                Ok(plug_in_metadata(&names, &described))
-            }
-            Interface::Systemd if !is_unit(&name.kind) => Err("there is no such unit".into()),
-            Interface::Lsb | Interface::Heartbeat | Interface::Systemd => {
-                Ok(service_metadata(&name.kind))
-            }
+        if agent.interface != Interface::StonithExternal {
+            return Metadata::parse(&self.document(&agent, name)?);
         }
+        let described = ask("getinfo-xml").unwrap_or_default();
+        let names = match ask("getconfignames") {
+            // A plug-in without required parameters prints no names.
+            Err(_) if !described.is_empty() => String::new(),
+            names => names?,
+        };
+        Ok(plug_in_metadata(&names, &described))
     }
 
     /// The document in which an agent describes itself, if it has one.
@@ -250,10 +249,15 @@ impl Installed {
             // does not find it takes its default, and that is a reboot.
             Interface::Fence => self.ask(agent, name, &[], "action=metadata\n"),
             Interface::StonithLibrary => self.ask(agent, name, &["-m"], ""),
-            Interface::StonithExternal
-            | Interface::Lsb
-            | Interface::Heartbeat
-            | Interface::Systemd => Err("it has no such document".into()),
+            Interface::Lsb | Interface::Heartbeat => Ok(Advice::SCRIPT.document(&name.kind)),
+            Interface::Systemd => {
+                let unit = systemd::unit_name(&name.kind);
+                match systemd::is_installed(&unit) {
+                    true => Ok(Advice::for_unit(&unit).document(&name.kind)),
+                    false => Err("there is no such unit".into()),
+                }
+            }
+            Interface::StonithExternal => Err("it has no such document".into()),
         }
     }
 
@@ -315,6 +319,10 @@ impl Agents for Installed {
         self.known.get(name)?.clone().err()
     }
 
+    fn unit(&mut self, name: &str) -> Option<UnitSettings> {
+        units::settings(name)
+    }
+
     fn providers(&mut self, kind: &str) -> Vec<String> {
         if let Some(known) = self.providers.get(kind) {
             return known.clone();
@@ -330,9 +338,8 @@ impl Agents for Installed {
             all.insert("remote".into());
         }
         if matches!(class, "systemd" | "service") {
-            let entries = UNITS.iter().flat_map(|d| std::fs::read_dir(d).into_iter().flatten());
-            let names = entries.flatten().filter_map(|e| e.file_name().into_string().ok());
-            all.extend(names.filter_map(|n| n.strip_suffix(".service").map(str::to_string)));
+            // A template is no agent; only its instances are.
+            all.extend(systemd::installed().into_iter().filter(|name| !name.ends_with('@')));
         }
         all.into_iter().collect()
     }
@@ -373,28 +380,6 @@ impl Agents for Installed {
 
 fn agent_name(class: &str, provider: Option<&str>, kind: &str) -> AgentName {
     AgentName { class: class.into(), provider: provider.map(str::to_string), kind: kind.into() }
-}
-
-fn is_unit(kind: &str) -> bool {
-    UNITS.iter().any(|d| {
-        let name = if kind.contains('.') { kind.to_string() } else { format!("{kind}.service") };
-        Path::new(d).join(name).is_file()
-    })
-}
-
-/// Services describe themselves in no useful way; these are Pacemaker's assumptions.
-fn service_metadata(kind: &str) -> Metadata {
-    let op = |name: &str, interval: Option<&str>| Operation {
-        name: name.into(),
-        timeout: Some("15".into()),
-        interval: interval.map(str::to_string),
-        ..Operation::default()
-    };
-    Metadata {
-        short: kind.to_string(),
-        operations: vec![op("start", None), op("stop", None), op("monitor", Some("15"))],
-        ..Metadata::default()
-    }
 }
 
 /// A plug-in names its parameters in a list, and describes them in XML if it likes.

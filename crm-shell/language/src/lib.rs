@@ -31,6 +31,7 @@ mod settings;
 mod statement;
 mod token;
 mod typed;
+pub mod units;
 pub mod visible;
 pub mod vocabulary;
 pub mod wizard;

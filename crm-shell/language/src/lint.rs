@@ -1,6 +1,7 @@
 //! Classic traps: configurations that are valid, and do not do what their authors think.
 
 mod lease;
+mod stickiness;
 
 use std::collections::BTreeSet;
 
@@ -10,6 +11,7 @@ use crm_core::scalar::milliseconds;
 use crate::Kind;
 use crate::agents::{Agents, Metadata};
 use crate::configuration::{Configuration, Object, references};
+use crate::units::Unit;
 use crate::vocabulary::boolean;
 
 /// A trap.
@@ -22,16 +24,16 @@ pub struct Finding {
     /// What is wrong.
     pub text: String,
     /// What to do.
-    pub help: &'static str,
+    pub help: String,
 }
 
 fn finding(
     rule: &'static str,
     object: &str,
     text: impl Into<String>,
-    help: &'static str,
+    help: impl Into<String>,
 ) -> Finding {
-    Finding { rule, object: object.to_string(), text: text.into(), help }
+    Finding { rule, object: object.to_string(), text: text.into(), help: help.into() }
 }
 
 /// Looks for all of them.
@@ -39,12 +41,14 @@ pub fn check(configuration: &Configuration, agents: &mut dyn Agents) -> Vec<Find
     let mut out = Vec::new();
     cluster(configuration, &mut out);
     out.extend(lease::check(configuration));
+    out.extend(stickiness::check(configuration));
     for object in configuration.objects() {
         unknown_nodes(configuration, &object, &mut out);
         match object.kind {
             Kind::Primitive => {
                 monitors(configuration, &object, &mut out);
                 timeouts(configuration, &object, agents, &mut out);
+                out.extend(enabled_unit(configuration, &object, agents));
                 leftovers(&object, &mut out);
                 director(configuration, &object, &mut out);
             }
@@ -208,27 +212,53 @@ fn timeouts(
     let sets = sets.iter().filter(|o| o.kind == Kind::OpDefaults);
     let mut pairs = sets.flat_map(|o| o.element.children());
     let default = pairs.find(|p| p.attr("name") == Some("timeout")).and_then(|p| p.attr("value"));
-    let default = default.unwrap_or(DEFAULT_TIMEOUT).to_string();
-    let mut stops: Vec<String> = operations(&resolved)
-        .filter(|o| o.attr("name") == Some("stop"))
-        .map(|o| o.attr("timeout").map_or(default.clone(), str::to_string))
-        .collect();
-    if stops.is_empty() {
-        stops.push(default);
+    let default = default.unwrap_or(DEFAULT_TIMEOUT);
+    let mut checked = vec![("stop", "short-stop", "a stop that times out fences the node")];
+    // Only the advice for a unit comes from a limit that the service really has.
+    if Unit::of(class, kind).is_some_and(|unit| !unit.is_script) {
+        checked.push(("start", "short-start", "a slow start counts as a failure"));
     }
-    for own in stops {
-        let advised = metadata.operation("stop", None, None).and_then(|a| a.timeout.as_deref());
-        if let Some(advised) = advised
-            && milliseconds(&own).zip(milliseconds(advised)).is_some_and(|(o, a)| o < a)
-        {
-            out.push(finding(
-                "short-stop",
-                object.id,
-                format!("a stop may take {own}, and the agent advises {advised}; a stop that times out fences the node"),
-                "'configure default-timeouts' sets the timeouts that the agents recommend",
-            ));
+    for (name, rule, consequence) in checked {
+        let Some(advised) = metadata.operation(name, None, None).and_then(|a| a.timeout.as_deref())
+        else {
+            continue;
+        };
+        let defined = operations(&resolved).filter(|o| o.attr("name") == Some(name));
+        let mut limits: Vec<&str> = defined.map(|o| o.attr("timeout").unwrap_or(default)).collect();
+        if limits.is_empty() {
+            limits.push(default);
+        }
+        for own in limits {
+            if milliseconds(own).zip(milliseconds(advised)).is_some_and(|(o, a)| o < a) {
+                let text = format!(
+                    "a {name} may take {own}, and the agent advises {advised}; {consequence}"
+                );
+                let help = format!(
+                    "'configure default-timeouts {}' sets the timeouts that the agent recommends",
+                    object.id
+                );
+                out.push(finding(rule, object.id, text, help));
+            }
         }
     }
+}
+
+/// A unit that systemd starts at boot runs on this node and on the one that the cluster has chosen.
+fn enabled_unit(
+    configuration: &Configuration,
+    object: &Object<'_>,
+    agents: &mut dyn Agents,
+) -> Option<Finding> {
+    let unit = Unit::of_primitive(configuration, object.element)?.name;
+    let is_managed = configuration.value(object.id, "meta_attributes", "is-managed");
+    if is_managed.and_then(boolean) == Some(false) || !agents.unit(&unit)?.enabled {
+        return None;
+    }
+    let text = format!(
+        "{unit} is enabled on this node: systemd starts it at boot, although the cluster manages it"
+    );
+    let help = format!("run 'systemctl disable {unit}'; 'crm cluster health' checks every node");
+    Some(finding("unit-enabled", object.id, text, help))
 }
 
 /// A device that may need longer than it is given is cut off, and the fencing has failed.
@@ -532,6 +562,38 @@ mod tests {
             assert!(with(line).contains(&"unknown-node"), "{line}");
             assert!(!with(&line.replace("n4", "n1")).contains(&"unknown-node"), "{line}");
         }
+    }
+
+    #[test]
+    fn a_service_without_stickiness_is_found() {
+        let with =
+            |text: &str| rules(&format!("node n1\nnode n2\n{text}")).contains(&"no-stickiness");
+        let (db, sticky) = ("primitive db Dummy", "meta resource-stickiness=100");
+        assert!(with(db) && with(&format!("{db}\ngroup g db")));
+        for text in [
+            format!("{db}\nrsc_defaults resource-stickiness=0"),
+            format!("{db} {sticky}"),
+            format!("{db}\ngroup g db {sticky}"),
+            format!("{db}\ngroup g db\nclone c g"),
+            "primitive f stonith:x".into(),
+        ] {
+            assert!(!with(&text), "{text}");
+        }
+        assert!(!rules(&format!("node n1\n{db}")).contains(&"no-stickiness"));
+    }
+
+    #[test]
+    fn a_unit_needs_time_for_its_start_and_its_stop() {
+        let agent = "<resource-agent name='db'><actions><action name='start' timeout='910'/>\
+            <action name='stop' timeout='910'/></actions></resource-agent>";
+        let with = |text: &str| -> Vec<&'static str> {
+            let all = check(&configuration(text), &mut Described(agent));
+            all.into_iter().filter(|f| f.object == "db").map(|f| f.rule).collect()
+        };
+        let db = "primitive db systemd:db op monitor interval=9s";
+        assert_eq!(with(db), ["short-stop", "short-start"]);
+        assert_eq!(with(&format!("{db} op stop timeout=910s")), ["short-start"]);
+        assert_eq!(with(&format!("{db}\nop_defaults timeout=1h")), [""; 0]);
     }
 
     #[test]

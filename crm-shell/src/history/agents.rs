@@ -1,6 +1,11 @@
-//! What agents have logged on this node. They write to the log themselves, so the daemon has no events of it.
+//! What agents and units have logged on this node. They write to the log themselves, so the daemon has no events of it.
+
+use std::collections::BTreeSet;
+
+use crm_language::configuration::Configuration;
 
 use super::report::{conceal, log_with};
+use super::units;
 use crate::command::Call;
 use crate::failure::Outcome;
 use crate::session::Session;
@@ -21,12 +26,16 @@ pub fn show(session: &mut Session, call: &Call<'_>) -> Outcome {
     let conf = crm_tools::files::read_cluster_conf(&path)
         .map_err(|e| format!("{}: {e}", path.display()))?;
     let log = log_with(&conf, &["--facility=daemon"])?;
-    let log = session.history.secrets.as_ref().map_or(log.as_str().into(), |s| conceal(s, &log));
     let wanted = call.texts();
     let is_wanted = |id: &str| wanted.is_empty() || wanted.iter().any(|name| name == id);
+    let journals = journals(session, is_wanted);
+    let secrets = session.history.secrets.as_ref();
+    let [log, journals] =
+        [&log, &journals].map(|text| secrets.map_or(text.into(), |s| conceal(s, text)));
     let lines: Vec<String> = log
         .lines()
         .filter(|line| resource_of(line).is_some_and(is_wanted))
+        .chain(journals.lines())
         .map(|line| line.replace(char::is_control, " "))
         .collect();
     if session.printer.json {
@@ -38,6 +47,20 @@ pub fn show(session: &mut Session, call: &Call<'_>) -> Outcome {
         session.page(&(lines.join("\n") + "\n"));
     }
     Ok(())
+}
+
+/// The journals of the units that the wanted resources manage, one after the other.
+fn journals(session: &mut Session, is_wanted: impl Fn(&str) -> bool) -> String {
+    let managed = match session.access.cib() {
+        Ok(cib) => units::managed(&Configuration::new(&cib)),
+        Err(error) => {
+            session.note(format!("the journals of systemd units are not shown: {error}"));
+            Vec::new()
+        }
+    };
+    let names: BTreeSet<String> =
+        managed.into_iter().filter(|(id, _)| is_wanted(id)).map(|(_, unit)| unit).collect();
+    names.iter().filter_map(|unit| units::journal(unit, 0, 0)).collect()
 }
 
 /// The resource in the tag `AGENT(RESOURCE)[PID]:` that `ocf_log` writes.

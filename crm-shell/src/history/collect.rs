@@ -12,6 +12,7 @@ use crm_language::{Kind, agent};
 use regex::Regex;
 
 use super::report::{EVENTS, INPUTS, conceal, log_of, masked, output, secrets, without_key};
+use super::units;
 use crate::failure::Failure;
 use crate::session::Session;
 
@@ -175,6 +176,11 @@ fn documents(
     // A status that cannot be printed is missing from the report, no more.
     let status = session.text_of(|s| crate::status::print(s, &["ops".to_string()]));
     writer.write("status.txt", &status.unwrap_or_default())?;
+    for (_, unit) in units::managed(&configuration) {
+        if let Some(journal) = units::journal(&unit, wanted.from_ms, wanted.to_ms) {
+            writer.write(&format!("{unit}.log"), &journal)?;
+        }
+    }
     writer.write("agents.txt", &agents(session.agents.as_mut(), &configuration))
 }
 

@@ -8,6 +8,7 @@ pub mod session;
 #[cfg(test)]
 mod tests;
 mod transitions;
+mod units;
 
 use std::collections::BTreeSet;
 use std::io::BufRead as _;

@@ -16,6 +16,10 @@ pub struct Running {
     pub cib: Element,
     /// None: the request times out.
     pub state: Option<StateReply>,
+    /// The replies to a node query.
+    pub replies: Vec<proto::FileCopy>,
+    /// The CIB after a wait for the cluster, if that differs.
+    pub when_idle: Option<Element>,
 }
 
 impl Running {
@@ -31,7 +35,12 @@ impl Running {
             members: (1..=nodes).map(member).collect(),
             ..StateReply::default()
         };
-        Running { cib: parse(cib).unwrap(), state: Some(state) }
+        Running {
+            cib: parse(cib).unwrap(),
+            state: Some(state),
+            replies: Vec::new(),
+            when_idle: None,
+        }
     }
 
     pub fn state(&mut self) -> &mut StateReply {
@@ -84,7 +93,10 @@ impl Access for Running {
         Ok(self.cib.clone())
     }
 
-    fn state(&mut self, _wait: Option<Duration>) -> Result<StateReply> {
+    fn state(&mut self, wait: Option<Duration>) -> Result<StateReply> {
+        if let Some(cib) = self.when_idle.take_if(|_| wait.is_some()) {
+            self.cib = cib;
+        }
         self.state.clone().ok_or(AccessError::TimedOut(Duration::from_secs(5)))
     }
 
@@ -111,6 +123,13 @@ impl Access for Running {
         Ok(proto::InputList::default())
     }
 
+    fn read_file(&mut self, query: &proto::FileQuery) -> Result<Vec<proto::FileCopy>> {
+        if self.replies.is_empty() {
+            return Err(AccessError::Refused("read_file is not simulated".into()));
+        }
+        Ok(self.replies.iter().filter(|reply| query.nodes.contains(&reply.node)).cloned().collect())
+    }
+
     refused! {
         commit(&Element, &Element, &str) -> ();
         bump() -> ();
@@ -121,7 +140,6 @@ impl Access for Running {
         fail(&proto::FailRequest) -> ();
         fence(&proto::FenceRequest) -> String;
         input(&str) -> Element;
-        read_file(&proto::FileQuery) -> Vec<proto::FileCopy>;
         reload(&proto::ReloadRequest) -> Vec<proto::NodeReload>;
         shutdown(Option<Duration>) -> ();
     }

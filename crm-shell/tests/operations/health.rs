@@ -5,7 +5,7 @@ use crm_core::trouble::Kind;
 use crm_tools::compat::console::Collected;
 use crm_tools::problems::{Code, Severity};
 
-use crate::cluster::Found::{MonitorFailed, Promoted, StartFailed, Started, Stopped};
+use crate::cluster::Found::{MonitorFailed, NotProbed, Promoted, StartFailed, Started, Stopped};
 use crate::cluster::{Layout, Node, Running, pairs, primitive};
 use crate::verdicts::agreed;
 
@@ -67,6 +67,15 @@ fn a_start_that_waits_for_a_fence_device_is_an_outage() {
 fn a_failed_monitor_is_a_warning_while_the_cluster_recovers() {
     let cluster = web_with(|web| web.set("nginx", &[MonitorFailed, Stopped, Stopped]));
     assert_eq!(codes(&cluster), ["resource-starting nginx", "operation-failed nginx"]);
+}
+
+#[test]
+fn the_health_check_waits_for_probes_and_reports_those_that_do_not_finish() {
+    let mut cluster = web_with(|web| web.set("nginx", &[NotProbed; 3]));
+    assert_eq!(codes(&cluster), ["resource-probing nginx"]);
+    cluster.when_idle = Some(Layout::web().cluster().cib);
+    let health = cluster.run("cluster health");
+    assert_eq!((health.status, health.text.trim()), (0, "no problems found"));
 }
 
 #[test]
@@ -216,8 +225,9 @@ fn every_code_has_exactly_one_alert_rule() {
         }
     }
     covered.sort();
-    // A site that waits for its ticket is in its normal state.
-    let alerting = Code::ALL.iter().filter(|code| **code != Code::ResourceAwaitsTicket);
+    // A site that waits for its ticket is in its normal state, and the metrics do not ask the nodes for their units.
+    let silent = [Code::ResourceAwaitsTicket, Code::UnitEnabled, Code::UnitTimeout];
+    let alerting = Code::ALL.iter().filter(|code| !silent.contains(code));
     assert_eq!(covered, alerting.copied().collect::<Vec<_>>());
     assert_eq!(Code::ResourceAwaitsTicket.severity(), Severity::Notice);
 }

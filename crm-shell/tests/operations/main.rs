@@ -10,4 +10,5 @@ mod notation;
 #[path = "../../../tests/surface/snapshot.rs"]
 mod snapshot;
 mod surface;
+mod units;
 mod verdicts;

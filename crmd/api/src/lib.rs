@@ -2,6 +2,7 @@
 
 pub mod client;
 mod state;
+pub mod unit_query;
 
 /// A file beside the socket, with the kernel's boot ID. It exists from when the node becomes an active member until it
 /// leaves cleanly. Release 0.1 never removes it.

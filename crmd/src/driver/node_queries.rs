@@ -1,8 +1,9 @@
-//! Answers the requests that members address to this machine: files, commands, reloads, key rotation and fence device
-//! tests. All of them run in the background.
+//! Answers the requests that members address to this machine: files, commands, reloads, key rotation, fence device
+//! tests and the settings of units. All of them run in the background.
 
 use std::path::{Path, PathBuf};
 
+use crm_api::unit_query;
 use crm_lrm::Lrm;
 use crm_messaging::group::NodeId;
 use crm_messaging::link::rotation;
@@ -14,7 +15,7 @@ use crmd_core::files;
 use super::background::{Background, Completion};
 use crate::keys::Keys;
 use crate::reload::Read;
-use crate::{fence_test, remote};
+use crate::{fence_test, remote, unit_survey};
 
 /// See the module's description.
 pub struct NodeQueries {
@@ -59,6 +60,16 @@ impl NodeQueries {
                 self.background.spawn(async move {
                     reply.content =
                         fence_test::ask(&lrm, devices, levels, watchdog, ignoring_sbd).await.into();
+                    found(reply)
+                });
+            }
+            Some(What::File(file)) if unit_query::units(&file.path).is_some() => {
+                self.background.spawn(async move {
+                    match unit_survey::ask(&unit_query::units(&file.path).unwrap_or_default()).await
+                    {
+                        Ok(units) => reply.content = units.into(),
+                        Err(why) => reply.trouble = why,
+                    }
                     found(reply)
                 });
             }

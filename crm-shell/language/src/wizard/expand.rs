@@ -3,8 +3,11 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use crm_lrm::systemd::unit_name;
+
 use super::{Kind, Parameter, Wizard};
 use crate::quote_word;
+use crate::units::Advice;
 use crate::vocabulary::{boolean, nearest};
 
 /// What comes of a wizard.
@@ -137,15 +140,31 @@ fn line(text: &str, values: &Values<'_>, quoted: bool) -> Option<String> {
     Some(out.trim_end().to_string())
 }
 
+/// After the name of a parameter, these stand for the timeouts that are advised for the unit that it names.
+const START_TIMEOUT: &str = ".start-timeout";
+const STOP_TIMEOUT: &str = ".stop-timeout";
+
+/// The parameter that a blank refers to.
+pub(super) fn parameter_of(blank: &str) -> &str {
+    blank.strip_suffix(START_TIMEOUT).or_else(|| blank.strip_suffix(STOP_TIMEOUT)).unwrap_or(blank)
+}
+
 /// None if a blank has no value.
 fn blanks(text: &str, values: &Values<'_>, quoted: bool) -> Option<String> {
     let mut out = String::new();
     let mut rest = text;
     while let Some((before, behind)) = rest.split_once("%{") {
         let (name, behind) = behind.split_once('}')?;
-        let (value, words) = values.get(name)?;
+        let parameter = parameter_of(name);
+        let (value, words) = values.get(parameter)?;
+        let advice = || Advice::for_unit(&unit_name(value));
         out.push_str(before);
-        out.push_str(&if quoted && !words { quote_word(value) } else { value.to_string() });
+        out.push_str(&match name.strip_prefix(parameter) {
+            Some(START_TIMEOUT) => format!("{}s", advice().start.as_secs()),
+            Some(STOP_TIMEOUT) => format!("{}s", advice().stop.as_secs()),
+            _ if quoted && !words => quote_word(value),
+            _ => value.to_string(),
+        });
         rest = behind;
     }
     out.push_str(rest);

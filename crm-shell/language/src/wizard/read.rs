@@ -102,7 +102,15 @@ fn parameter(text: &str) -> Result<Parameter, String> {
         Some(other) => return Err(format!("'{other}' is not understood; expected 'required'")),
     };
     let name = name.to_string();
+    let default = default.map(|paths| if kind == Kind::Path { existing(&paths) } else { paths });
     Ok(Parameter { name, kind, required, default, about: about.trim().to_string() })
+}
+
+/// Of the paths in `A | B`, the first that exists on this node, or else the first.
+fn existing(paths: &str) -> String {
+    let all = || paths.split(" | ");
+    let found = all().find(|path| std::path::Path::new(path).exists());
+    found.or_else(|| all().next()).unwrap_or_default().to_string()
 }
 
 /// Every blank is a parameter.
@@ -111,7 +119,7 @@ fn check_names(wizard: &Wizard) -> Result<(), String> {
     for line in wizard.configure.iter().chain(&wizard.after) {
         for blank in line.split("%{").skip(1) {
             let name = blank.split_once('}').map(|(n, _)| n).unwrap_or(blank);
-            if !known(name) {
+            if !known(super::expand::parameter_of(name)) {
                 return Err(format!(
                     "{}: there is no parameter '{name}' for %{{{name}}}",
                     wizard.name

@@ -73,3 +73,24 @@ fn values_have_types() {
         assert_eq!(expand(&wizard, &values(&[("v", value)])).is_ok(), good, "{kind} {value}");
     }
 }
+
+#[test]
+fn the_default_of_a_path_is_the_first_that_exists() {
+    let directory = tempfile::tempdir().unwrap();
+    let [debian, other] = ["a", "b"].map(|name| directory.path().join(name).display().to_string());
+    let text = format!("about x\nparameter p path = {debian} | {other} : file\nconfigure\n%{{p}}");
+    let default = || read("w", &text).unwrap().parameters[0].default.clone().unwrap();
+    assert_eq!(default(), debian);
+    std::fs::write(&other, "").unwrap();
+    assert_eq!(default(), other);
+    std::fs::write(&debian, "").unwrap();
+    assert_eq!(default(), debian);
+}
+
+#[test]
+fn a_unit_that_is_not_installed_gets_the_least_advised_timeouts() {
+    let given = values(&[("id", "a"), ("unit", "crm-no-such-unit")]);
+    let made = expand(&read("service", include_str!("carried/service.wizard")).unwrap(), &given);
+    let wanted = "op start timeout=100s interval=0 op stop timeout=100s";
+    assert!(made.unwrap().configuration.contains(wanted));
+}

@@ -1,13 +1,18 @@
 //! `cluster health`: the list of problems, with an exit status.
 
+use std::time::Duration;
+
 use crm_core::cib::upgrade_fully;
 use crm_core::rules::Moment;
 use crm_language::message::Message;
-use crm_tools::problems::{self, Code, Problem, Severity};
+use crm_tools::problems::{self, Assessment, Code, Problem, Severity, units};
 use serde_json::json;
 
 use crate::session::{Call, Failure, Outcome, Session};
 use crate::what_if::now;
+
+/// How long the check waits for probes.
+const PROBE_LIMIT: Duration = Duration::from_secs(15);
 
 /// `health [--fail-on <severity> | upgrade]`
 pub fn health(session: &mut Session, call: &Call<'_>) -> Outcome {
@@ -36,9 +41,29 @@ pub fn health(session: &mut Session, call: &Call<'_>) -> Outcome {
     }
 }
 
+fn assess(session: &mut Session) -> Result<Assessment, Failure> {
+    let cib = session.access.cib()?;
+    Ok(problems::assess(&cib, session.access.as_mut())?)
+}
+
+/// Until its probes have finished, as after an upgrade, the cluster does not know whether a resource is healthy.
+fn assess_after_probes(session: &mut Session) -> Result<Assessment, Failure> {
+    let first = assess(session)?;
+    let is_probing = first.problems.iter().any(|problem| problem.code == Code::ResourceProbing);
+    if !is_probing || !session.access.is_live() {
+        return Ok(first);
+    }
+    // If the wait fails, the problems show what the cluster is still doing.
+    let _ = crate::daemon::idle_within(session, PROBE_LIMIT);
+    assess(session)
+}
+
 /// Lists every problem, and fails if one has at least the severity `lowest`.
 fn report(session: &mut Session, lowest: Severity) -> Outcome {
-    let all = problems::ask(session.access.as_mut())?;
+    let assessment = assess_after_probes(session)?;
+    let survey = units::survey(&assessment, session.access.as_mut());
+    let mut all = [assessment.problems, survey.problems].concat();
+    all.sort_by_key(|problem| std::cmp::Reverse(problem.severity));
     let worst = problems::worst(&all);
     let healthy = worst < Some(lowest);
     if session.printer.json {
@@ -53,6 +78,7 @@ fn report(session: &mut Session, lowest: Severity) -> Outcome {
         let text = format!("{text} [{}: {code}]", severity.as_str());
         session.printer.say(&Message::warning(text).help(help));
     }
+    survey.unchecked.into_iter().for_each(|text| session.note(text));
     if healthy { Ok(()) } else { Err(Failure::Said) }
 }
 

@@ -95,6 +95,8 @@ codes! {
         "The resource defines a remote or guest node, which the cluster ignores until every member is upgraded.";
     FenceDeviceStopped "fence-device-stopped" Warning Resource
         "A fence device is not running, so nothing monitors it.";
+    UnitEnabled "unit-enabled" Warning Resource
+        "The resource's systemd unit is also enabled, so it starts at boot outside the cluster's control.";
     NoFenceDevice "no-fence-device" Warning Cluster
         "Fencing is enabled without a device, so no resource can start.";
     NodeNotFenceable "node-not-fenceable" Warning Node
@@ -139,6 +141,8 @@ codes! {
         "A commit will be rolled back unless it is confirmed.";
     ResourceUnmanaged "resource-unmanaged" Notice Resource
         "The resource is in maintenance, or is unmanaged and not running.";
+    UnitTimeout "unit-timeout" Notice Resource
+        "The resource's systemd unit may take longer to start or stop than the operation's timeout allows.";
     ResourceAwaitsTicket "resource-awaits-ticket" Notice Resource
         "The resource is stopped because this site does not hold its ticket.";
 }

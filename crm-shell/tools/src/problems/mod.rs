@@ -1,7 +1,8 @@
 //! The single list of a cluster's problems.
 //!
-//! `crm status`, `crm cluster health`, `crm_mon -s`, their JSON forms and the metrics all present this list, and add
-//! no checks of their own. [`Assessment::new`] is pure; [`ask`] fetches its inputs.
+//! `crm status`, `crm cluster health`, `crm_mon -s`, their JSON forms and the metrics all present this list.
+//! [`Assessment::new`] is pure; [`ask`] fetches its inputs. Only the health check adds [`units`], because that waits
+//! for a reply from every member.
 
 mod code;
 mod daemon;
@@ -10,6 +11,7 @@ mod nodes;
 mod remote;
 mod resources;
 pub mod unfinished;
+pub mod units;
 
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -207,11 +209,19 @@ pub fn ask(access: &mut dyn Access) -> Result<Vec<Problem>, AccessError> {
 /// # Errors
 /// The schema is unknown.
 pub fn of_document(cib: &Element, access: &mut dyn Access) -> Result<Vec<Problem>, AccessError> {
+    Ok(assess(cib, access)?.problems)
+}
+
+/// As [`of_document`], with everything that the problems were derived from.
+///
+/// # Errors
+/// The schema is unknown.
+pub fn assess(cib: &Element, access: &mut dyn Access) -> Result<Assessment, AccessError> {
     if access.is_live() {
         require_status(cib)?;
     }
     let cib = upgrade(cib).map_err(|error| AccessError::Invalid(error.to_string()))?;
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
     let now = i64::try_from(now).unwrap_or(i64::MAX);
-    Ok(Assessment::new(&cib, Daemon::ask(access).as_ref(), now).problems)
+    Ok(Assessment::new(&cib, Daemon::ask(access).as_ref(), now))
 }

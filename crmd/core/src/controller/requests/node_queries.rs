@@ -53,7 +53,8 @@ fn invalid(why: String) -> Box<Reply> {
 }
 
 pub fn read_file(query: proto::FileQuery) -> Result<Query, Box<Reply>> {
-    if !query.path.is_empty() && query.path != FENCE_TEST {
+    let is_file = query.path != FENCE_TEST && crm_api::unit_query::units(&query.path).is_none();
+    if is_file && !query.path.is_empty() {
         files::may_be_shown(&query.path).map_err(invalid)?;
     }
     let what = inquiry::What::File(FileWanted { path: query.path, digest_only: query.digest_only });

@@ -1,0 +1,173 @@
+//! Problems of systemd units, which only the nodes know: units that systemd also starts at boot, and units that may
+//! take longer than the cluster allows.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crm_api::proto::FileQuery;
+use crm_api::unit_query::{self, MAX_UNITS, Units};
+use crm_core::scalar::is_true;
+use crm_core::scheduler::input::op_timeout;
+use crm_core::scheduler::model::{Discovery, RscIx, Task, View as _};
+use crm_language::units::Unit;
+
+use super::{Assessment, Code, Problem};
+use crate::access::Access;
+use crate::render::names::node_list;
+
+/// What the nodes have reported about the units of the resources.
+#[derive(Debug, Default)]
+pub struct Survey {
+    /// The problems, the worst first.
+    pub problems: Vec<Problem>,
+    /// For each group of nodes whose units are unknown, a sentence with the reason.
+    pub unchecked: Vec<String>,
+}
+
+/// Asks every online member for its units. Nothing is sent if no resource manages one.
+pub fn survey(it: &Assessment, access: &mut dyn Access) -> Survey {
+    let managed = managed(it);
+    if managed.is_empty() || !access.is_live() {
+        return Survey::default();
+    }
+    let online = it.cluster.nodes.iter().filter(|n| n.online && !n.unclean && !n.pending);
+    let (remote, members): (Vec<_>, Vec<_>) = online.partition(|node| node.is_remote());
+    let members: Vec<String> = members.iter().map(|node| node.name.to_string()).collect();
+    let names: BTreeSet<&str> = managed.iter().map(|(_, unit)| &*unit.name).collect();
+    let (found, mut silent) = ask(access, &members, &Vec::from_iter(names));
+    for node in remote {
+        let hosts_unit = |(rsc, _): &(RscIx, Unit)| is_probed_on(it, *rsc, &node.name);
+        if managed.iter().any(hosts_unit) {
+            let why = "only members can be asked; run 'crm lint' there";
+            silent.entry(why.into()).or_default().insert(node.name.to_string());
+        }
+    }
+    let mut problems: Vec<Problem> =
+        managed.iter().flat_map(|(rsc, unit)| check(it, *rsc, unit, &found)).collect();
+    problems.sort_by_key(|problem| std::cmp::Reverse(problem.severity));
+    let sentence = |(why, nodes): (String, BTreeSet<String>)| {
+        let nodes = node_list(nodes.iter().map(String::as_str), ", ");
+        format!("the systemd units on {nodes} were not checked: {why}")
+    };
+    Survey { problems, unchecked: silent.into_iter().map(sentence).collect() }
+}
+
+/// Nodes by the reason for which they have not answered.
+type Silent = BTreeMap<String, BTreeSet<String>>;
+
+fn ask(
+    access: &mut dyn Access,
+    nodes: &[String],
+    units: &[&str],
+) -> (BTreeMap<String, Units>, Silent) {
+    let (mut found, mut silent) = (BTreeMap::<String, Units>::new(), Silent::new());
+    // A query without nodes would go to all of them.
+    for chunk in units.chunks(MAX_UNITS).filter(|_| !nodes.is_empty()) {
+        let path = unit_query::path(chunk.iter().copied());
+        let query = FileQuery { path, nodes: nodes.to_vec(), digest_only: false };
+        let replies = access.read_file(&query).unwrap_or_else(|error| {
+            silent.entry(error.to_string()).or_default().extend(nodes.iter().cloned());
+            Vec::new()
+        });
+        for reply in replies {
+            let why = match serde_json::from_slice::<Units>(&reply.content) {
+                Ok(units) => {
+                    found.entry(reply.node).or_default().extend(units);
+                    continue;
+                }
+                // An older daemon takes the query for the name of a file, and repeats it.
+                Err(_) if reply.path == query.path => "its release predates this check".into(),
+                Err(error) if reply.trouble.is_empty() => format!("invalid reply: {error}"),
+                Err(_) => reply.trouble,
+            };
+            silent.entry(why).or_default().insert(reply.node);
+        }
+    }
+    (found, silent)
+}
+
+/// The primitives that manage a unit, with one instance for each clone. With `is-managed=false` the cluster only
+/// watches a unit, which systemd may then start.
+fn managed(it: &Assessment) -> Vec<(RscIx, Unit)> {
+    let cluster = &*it.cluster;
+    let mut seen = BTreeSet::new();
+    let leaves = cluster.top.iter().flat_map(|&top| cluster.leaves(top));
+    let is_managed = |leaf: &RscIx| {
+        let resource = &cluster[*leaf];
+        !resource.orphan && resource.meta.get("is-managed").is_none_or(|word| is_true(Some(word)))
+    };
+    let unit = |leaf: RscIx| {
+        let agent = &cluster[leaf].agent;
+        Some((leaf, Unit::of(&agent.class, &agent.kind)?))
+    };
+    leaves
+        .filter(is_managed)
+        .filter(|&leaf| seen.insert(&cluster[leaf].xml_id))
+        .filter_map(unit)
+        .collect()
+}
+
+/// Where the cluster never probes a resource, a unit of that name is independent of it.
+fn is_probed_on(it: &Assessment, rsc: RscIx, node: &str) -> bool {
+    let plan = &it.schedule.plan;
+    let Some((rsc, node)) = plan.resource(&it.cluster[rsc].id).zip(plan.node_named(node)) else {
+        return true;
+    };
+    let allowed = &plan[rsc].allowed;
+    let discovery = |node| allowed.get(node).map(|entry| entry.discovery);
+    let is_exclusive = plan.node_order.iter().any(|&n| discovery(n) == Some(Discovery::Exclusive));
+    match discovery(node) {
+        Some(Discovery::Exclusive) => true,
+        Some(Discovery::Never) => false,
+        Some(Discovery::Always) | None => !is_exclusive,
+    }
+}
+
+fn check(
+    it: &Assessment,
+    rsc: RscIx,
+    unit: &Unit,
+    found: &BTreeMap<String, Units>,
+) -> Vec<Problem> {
+    let (id, name) = (&*it.cluster[rsc].xml_id, &unit.name);
+    let installed = found.iter().filter_map(|(node, units)| Some((&**node, units.get(name)?)));
+    let installed: Vec<_> = installed.filter(|(node, _)| is_probed_on(it, rsc, node)).collect();
+    let mut all = Vec::new();
+    for (node, _) in installed.iter().filter(|(_, settings)| settings.enabled) {
+        let text = format!(
+            "{name} is enabled on {node}: systemd starts it at boot, although the cluster manages it as {id}"
+        );
+        let help = format!("run 'systemctl disable {name}' on {node}");
+        all.push(Problem::new(Code::UnitEnabled, id, text, help));
+    }
+    if unit.is_script {
+        return all;
+    }
+    let operations = [
+        (Task::Stop, "a stop that times out gets the node fenced, or blocks the resource"),
+        (Task::Start, "a slow start counts as a failure"),
+    ];
+    for (task, consequence) in operations {
+        let allowed = u64::try_from(op_timeout(&it.cluster, rsc, &task, 0)).unwrap_or(0);
+        let limit = |settings: &unit_query::Unit| match task {
+            Task::Stop => settings.stop_timeout_ms,
+            _ => settings.start_timeout_ms,
+        };
+        let limits =
+            installed.iter().filter_map(|(node, settings)| Some((limit(settings)?, *node)));
+        // Of several nodes with the longest timeout, the first is named.
+        let longest = limits.rev().max_by_key(|(own, _)| *own).filter(|(own, _)| *own > allowed);
+        if let Some((own, node)) = longest {
+            let text = format!(
+                "{name} may take {} s to {} on {node}, but {id} allows {} s: {consequence}",
+                own.div_ceil(1000),
+                task.as_str(),
+                allowed / 1000
+            );
+            let help = format!(
+                "run 'crm configure default-timeouts {id}' on {node}, or lower the timeout of the unit"
+            );
+            all.push(Problem::new(Code::UnitTimeout, id, text, help));
+        }
+    }
+    all
+}

@@ -1,6 +1,8 @@
 //! From an operation to a command line, and from the end of a program to a result.
 //!
-//! Both directions are plain functions; the rules are those of OCF 1.1, LSB and Pacemaker 2.1.
+//! The rules are those of OCF 1.1, LSB and Pacemaker 2.1.
+
+pub mod settings;
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
@@ -25,9 +27,11 @@ pub struct Surroundings {
     pub bin_dir: PathBuf,
     /// `OCF_ROOT`: the directory with `resource.d` and `lib`.
     pub ocf_root: PathBuf,
-    /// Further variables.
+    /// Further variables. A `PATH` among them is searched after `bin_dir`.
     pub extra: BTreeMap<String, String>,
 }
+
+const DEFAULT_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 type Environment = BTreeMap<OsString, OsString>;
 
@@ -78,7 +82,8 @@ pub(crate) fn device_command(
         stdin: Vec::new(),
     };
     if agent.interface == Interface::Fence {
-        command.stdin = stonith::fence_input(params, described, request);
+        let params = settings::with_sbd_disks(&agent.program, params, settings::sbd_disks);
+        command.stdin = stonith::fence_input(&params, described, request);
         return command;
     }
     command.env = around.plugin_environment();
@@ -94,13 +99,12 @@ pub(crate) fn device_command(
 impl Surroundings {
     /// The environment without anything of a resource.
     pub fn environment(&self) -> Environment {
-        let bin = self.bin_dir.display();
-        let path = format!("{bin}:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin");
-        let mut env = Environment::new();
-        env.insert("PATH".into(), path.into());
-        env.insert("HA_SBIN_DIR".into(), self.bin_dir.clone().into());
-        env.insert("HOME".into(), "/root".into());
+        let path = self.extra.get("PATH").filter(|path| !path.is_empty());
+        let path = path.map_or(DEFAULT_PATH, String::as_str);
+        let mut env = Environment::from([("HOME".into(), "/root".into())]);
         env.extend(self.extra.iter().map(|(key, value)| (key.into(), value.into())));
+        env.insert("PATH".into(), format!("{}:{path}", self.bin_dir.display()).into());
+        env.entry("HA_SBIN_DIR".into()).or_insert_with(|| self.bin_dir.clone().into());
         env
     }
 

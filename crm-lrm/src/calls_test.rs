@@ -74,6 +74,22 @@ fn the_environment_of_an_ocf_agent() {
 }
 
 #[test]
+fn the_administrators_variables_reach_agents_and_our_commands_come_first() {
+    let file = "https_proxy=http://proxy\nPATH=/opt/bin\nOCF_ROOT=/x\nPCMK_key_file=/key";
+    let extra = settings::for_agents(&crm_text::environment::parse(file)).collect();
+    let (around, operation) =
+        (Surroundings { extra, ..around() }, operation("ocf:x:y", "start", &[]));
+    let env = |interface| command(&agent(interface), &operation, &operation.params, &around).env;
+    for interface in [Interface::Ocf, Interface::Lsb, Interface::Fence] {
+        let env = env(interface);
+        assert_eq!(env[OsStr::new("https_proxy")], "http://proxy");
+        assert_eq!(env[OsStr::new("PATH")], "/run/crm/bin:/opt/bin");
+        assert_eq!(env.get(OsStr::new("PCMK_key_file")), None);
+    }
+    assert_eq!(env(Interface::Ocf)[OsStr::new("OCF_ROOT")], "/usr/lib/ocf");
+}
+
+#[test]
 fn init_scripts_are_asked_for_their_status() {
     let command_of = |action| {
         let operation = operation("lsb:web", action, &[]);

@@ -89,6 +89,13 @@ impl From<&Command> for Program {
 }
 
 impl Program {
+    /// Runs it as another user, without supplementary groups.
+    #[must_use]
+    pub fn as_user(self, uid: u32, gid: u32) -> Self {
+        self.process().uid(uid).gid(gid);
+        self
+    }
+
     fn process(&self) -> MutexGuard<'_, std::process::Command> {
         self.process.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -288,7 +295,8 @@ impl Run {
     fn new(mut child: Child, limits: &Limits, cgroup: Option<PathBuf>) -> io::Result<Self> {
         let parts = (|| {
             let pid = rustix::process::Pid::from_child(&child);
-            let exit = rustix::process::pidfd_open(pid, rustix::process::PidfdFlags::NONBLOCK)?;
+            // It is only polled, so it needs no PIDFD_NONBLOCK, which kernels before 5.10 reject.
+            let exit = rustix::process::pidfd_open(pid, rustix::process::PidfdFlags::empty())?;
             let exit = sys::readable(exit)?;
             Ok((exit, Pipe::new(child.stdout.take()), Pipe::new(child.stderr.take())))
         })();

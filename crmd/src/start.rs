@@ -1,5 +1,7 @@
 //! From configuration, key and state on disk to a running daemon.
 
+mod environment;
+
 use std::hash::{BuildHasher as _, RandomState};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -8,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crm_lrm::alerts::Alerts;
+use crm_lrm::calls::settings::{IMPORT_FLAG, Variables};
 use crm_lrm::{BuiltIn, Lrm, LrmConfig, neighbors};
 use crm_messaging::config::{
     AuthKey, ClusterConf, EngineKind, LoggingConf, Severity, find_local, local_addresses,
@@ -15,10 +18,11 @@ use crm_messaging::config::{
 use crm_messaging::door::Tokens;
 use crm_messaging::engine::EngineConfig;
 use crm_witness::Follower;
-use crmd_core::controller::{Controller, Settings};
+use crmd_core::controller::{Controller, LastRun, Settings};
 use crmd_core::storage;
 use tokio::sync::mpsc;
 
+use self::environment::Environment;
 use crate::adopt::Own;
 use crate::doorman::Doorman;
 use crate::driver::{
@@ -75,6 +79,15 @@ impl Places {
             state: place("CRM_STATE_DIR", "/var/lib/crm"),
             run: place("CRM_RUN_DIR", "/run/crm"),
         }
+    }
+
+    /// A daemon with a cluster.conf of its own, as in a demo, is not this machine's cluster manager.
+    fn are_the_machines(&self) -> bool {
+        self.config == Path::new("/etc/crm/cluster.conf")
+    }
+
+    fn environment(&self) -> Environment {
+        if self.are_the_machines() { Environment::read() } else { Environment::default() }
     }
 }
 
@@ -137,7 +150,7 @@ pub fn run(arguments: &[String], carried: Carried) -> ExitCode {
 
 /// Takes what was written for Corosync, unless this node has its files in places of its own, or a daemon uses them.
 fn take_over(places: &Places) {
-    if places.config != Path::new("/etc/crm/cluster.conf") || modes::share(&places.run).is_err() {
+    if !places.are_the_machines() || modes::share(&places.run).is_err() {
         return;
     }
     let Ok(_lock) = lock(places) else { return };
@@ -167,7 +180,8 @@ fn release(after: &[String], carried: Carried) -> ExitCode {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         runtime.map_err(|e| e.to_string())?.block_on(async {
             let (done, results) = mpsc::channel(QUEUE);
-            let lrm = Lrm::new(executor(&places, node, carried.agents, log), done);
+            let variables = places.environment().for_agents;
+            let lrm = Lrm::new(executor(&places, node, carried.agents, log, variables), done);
             let lrm = lrm.map_err(|e| format!("cannot run agents: {e}"))?;
             Ok(guardian::release(&lrm, results, &running).await)
         })
@@ -195,6 +209,7 @@ fn executor(
     node: &str,
     agents: Vec<BuiltIn>,
     log: Option<&LoggingConf>,
+    variables: Variables,
 ) -> LrmConfig {
     let run = ("CRM_RUN_DIR".to_string(), places.run.display().to_string());
     LrmConfig {
@@ -205,8 +220,11 @@ fn executor(
         in_flight: Some(places.run.join("agents")),
         describe: true,
         // Our commands, called by agents, are to find this daemon.
-        environment: std::iter::once(run)
-            .chain(log.into_iter().flat_map(logging::for_agents))
+        environment: log
+            .into_iter()
+            .flat_map(logging::for_agents)
+            .chain(variables)
+            .chain([run])
             .collect(),
         ..LrmConfig::default()
     }
@@ -250,6 +268,14 @@ fn start(carried: Carried, link: Guardian) -> Result<End, String> {
         .map_err(|e| format!("cannot keep a history in {}: {e}", history.display()))?;
     let boot = kernel_text("/proc/sys/kernel/random/boot_id")?;
     let running = Running::new(places.run.join("running"), boot.clone());
+    let Environment { for_agents, start_state, problem } = places.environment();
+    if let Some(problem) = problem {
+        tracing::error!("{problem}");
+        unprotected.push(format!("{}: {problem}", local.name));
+    }
+    // A node that takes over running resources, after a restart or an import, has not left the cluster.
+    let is_imported = std::fs::remove_file(places.run.join(IMPORT_FLAG)).is_ok();
+    let start_state = start_state.filter(|_| !is_imported && running.last_run() == LastRun::Left);
     let settings = Settings {
         incarnation: kernel_text("/proc/sys/kernel/random/uuid")?,
         boot,
@@ -300,9 +326,10 @@ fn start(carried: Carried, link: Guardian) -> Result<End, String> {
             .with_running(running.all())
             .with_saved(|name| running.saved(name))
             .with_unprotected(unprotected)
+            .with_start_state(start_state)
             .with_lease(lease);
         let kept = Kept { running, journal, guardian: link, device, api };
-        let lrm = executor(&places, &local.name, carried.agents, Some(&agents_log));
+        let lrm = executor(&places, &local.name, carried.agents, Some(&agents_log), for_agents);
         serve(&places, &local.name, controller, ring, kept, in_force, lrm).await
     });
     // Threads that still work for somebody (a plan, a device) are not waited for.

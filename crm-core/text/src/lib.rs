@@ -5,6 +5,8 @@
 //! Latin-1 or GBK) is decoded as Latin-1, which keeps every byte. The caller chooses where its format
 //! allows such lines: see [`Text`].
 
+pub mod environment;
+
 use std::collections::HashMap;
 use std::fmt;
 use std::io::{self, ErrorKind, Read};

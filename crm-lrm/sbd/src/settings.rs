@@ -81,11 +81,8 @@ pub fn variables() -> std::io::Result<BTreeMap<String, String>> {
 }
 
 fn read(path: &Path) -> std::io::Result<BTreeMap<String, String>> {
-    let text = crm_text::read_optional(path).map_err(|error| {
-        let text = format!("cannot read the sbd settings in {}: {error}", path.display());
-        std::io::Error::new(error.kind(), text)
-    })?;
-    Ok(assignments(text.unwrap_or_default().as_str()))
+    crm_text::environment::read([path])
+        .map_err(|error| std::io::Error::new(error.kind(), format!("sbd settings: {error}")))
 }
 
 /// The file with the settings of this machine, or where its distribution would have it.
@@ -96,48 +93,6 @@ pub fn file() -> PathBuf {
     let mut files = FILES.map(PathBuf::from).into_iter();
     let usual = files.clone().find(|file| file.parent().is_some_and(Path::is_dir));
     files.find(|file| file.exists()).or(usual).unwrap_or_else(|| PathBuf::from(FILES[0]))
-}
-
-/// The text of such a file with a variable set, or without it. Everything else stays.
-pub fn with_variable(text: &str, name: &str, value: Option<&str>) -> String {
-    let sets = |line: &str| {
-        let line = line.trim_start();
-        let line = line.strip_prefix("export ").unwrap_or(line);
-        line.strip_prefix(name).is_some_and(|rest| rest.starts_with('='))
-    };
-    let mut new = value.map(|value| format!("{name}=\"{value}\"\n"));
-    let mut out = String::new();
-    for line in text.lines() {
-        match sets(line) {
-            // In the place of the first one.
-            true => out.push_str(&new.take().unwrap_or_default()),
-            false => out.push_str(&format!("{line}\n")),
-        }
-    }
-    out + &new.unwrap_or_default()
-}
-
-/// The assignments of a shell file that has nothing else, as systemd reads it.
-fn assignments(text: &str) -> BTreeMap<String, String> {
-    let assignment = |line: &str| {
-        let line = line.trim();
-        let (name, value) = line.strip_prefix("export ").unwrap_or(line).split_once('=')?;
-        let is_name = name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
-        (is_name && !name.is_empty()).then(|| (name.to_owned(), unquoted(value)))
-    };
-    text.lines().filter_map(assignment).collect()
-}
-
-fn unquoted(value: &str) -> String {
-    let value = value.trim();
-    for quote in ['"', '\''] {
-        if let Some((inside, _)) = value.strip_prefix(quote).and_then(|v| v.split_once(quote)) {
-            return inside.to_owned();
-        }
-    }
-    // A comment begins with a word of its own.
-    let end = value.find(" #").or_else(|| value.find("\t#")).unwrap_or(value.len());
-    value[..end].trim_end().to_owned()
 }
 
 /// The disks in a value of `SBD_DEVICE`.
@@ -249,7 +204,7 @@ mod tests {
     use super::*;
 
     fn settings(text: &str) -> Settings {
-        Settings::new(&assignments(text))
+        Settings::new(&crm_text::environment::parse(text))
     }
 
     #[test]
@@ -290,7 +245,7 @@ mod tests {
             assert_eq!(read(&path).unwrap()["SBD_DEVICE"], "/dev/a");
         }
         let error = read(directory.path()).unwrap_err().to_string();
-        assert!(error.starts_with("cannot read the sbd settings in /"), "{error}");
+        assert!(error.starts_with("sbd settings: cannot read /"), "{error}");
     }
 
     #[test]
@@ -323,15 +278,5 @@ mod tests {
         // 1 is a yes to sbd, too.
         assert_eq!(["1", "no"].map(delay), [DelayStart::Msgwait, DelayStart::No]);
         assert_eq!(delay("90s"), DelayStart::For(Duration::from_secs(90)));
-    }
-
-    #[test]
-    fn a_variable_changes_and_the_rest_stays() {
-        let text = "# disks\nSBD_DEVICE=/dev/a\nexport SBD_OPTS=\"-W\"\n";
-        let changed = with_variable(text, "SBD_DEVICE", Some("/dev/a;/dev/b"));
-        assert_eq!(changed, "# disks\nSBD_DEVICE=\"/dev/a;/dev/b\"\nexport SBD_OPTS=\"-W\"\n");
-        assert_eq!(with_variable(text, "SBD_OPTS", None), "# disks\nSBD_DEVICE=/dev/a\n");
-        assert_eq!(with_variable("", "SBD_DEV", Some("x")), "SBD_DEV=\"x\"\n");
-        assert_eq!(disks(&assignments(&changed)["SBD_DEVICE"]).len(), 2);
     }
 }

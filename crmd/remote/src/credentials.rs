@@ -1,58 +1,146 @@
 //! The credentials that Pacemaker's settings name.
 
 use std::io::Read;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use crm_lrm::calls::settings::{self, Variables};
 
 use crate::client::CredentialSource;
 use crate::link::Target;
-use crate::tls::{Credentials, x509_from_files};
+use crate::tls::{Certificates, Credentials, Gnutls, Secret, load_gnutls, x509_from_files};
 
-const AUTHKEY: &str = "/etc/pacemaker/authkey";
-/// Where distributions keep Pacemaker's environment.
-const SETTINGS: [&str; 2] = ["/etc/default/pacemaker", "/etc/sysconfig/pacemaker"];
+/// The usual place of the pre-shared key.
+pub const AUTHKEY: &str = "/etc/pacemaker/authkey";
+/// The copy that `crm cluster import` keeps, because purging Pacemaker's packages deletes [`AUTHKEY`].
+pub const KEPT_AUTHKEY: &str = "/etc/crm/pacemaker-authkey";
+/// The variable with a GnuTLS priority string.
+pub const PRIORITIES: &str = "PCMK_tls_priorities";
+const KEY_LOCATION: &str = "PCMK_authkey_location";
+const CERTIFICATES: [&str; 3] = ["PCMK_ca_file", "PCMK_cert_file", "PCMK_key_file"];
+const REVOKED: &str = "PCMK_crl_file";
 const MAX_KEY: u64 = 64 << 10;
 
-/// X.509 if `PCMK_ca_file`, `PCMK_cert_file` and `PCMK_key_file` are all set, and otherwise the pre-shared key. The
-/// files are read for each connection, so a corrected key needs no restart.
+/// Whether [`Settings`] reads this variable.
+pub fn is_setting(name: &str) -> bool {
+    [PRIORITIES, KEY_LOCATION, REVOKED].contains(&name) || CERTIFICATES.contains(&name)
+}
+
+/// The files of X.509, all in PEM.
+#[derive(Clone, Debug)]
+pub struct CertificateFiles {
+    /// The certificates of the CA.
+    pub ca: PathBuf,
+    /// This side's certificate.
+    pub certificate: PathBuf,
+    /// Its private key.
+    pub key: PathBuf,
+    /// A revocation list.
+    pub revoked: Option<PathBuf>,
+}
+
+/// Where the credentials are.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    /// They are used in place of the key if the CA, the certificate and its key are all set.
+    pub certificates: Option<CertificateFiles>,
+    key: Option<PathBuf>,
+    priorities: Option<String>,
+}
+
+/// The variables of Pacemaker's and the cluster's environment files, overridden by Pacemaker's in the environment.
+///
+/// # Errors
+/// A file exists and cannot be read.
+pub fn variables() -> Result<Variables, String> {
+    let mut variables = settings::with_pacemakers().map_err(|error| error.to_string())?;
+    let inherited = std::env::vars_os()
+        .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
+    variables.extend(inherited.filter(|(name, _)| name.starts_with("PCMK_")));
+    Ok(variables)
+}
+
+impl Settings {
+    /// Reads the variables. An empty one counts as unset.
+    pub fn new(variables: &Variables) -> Settings {
+        let value = |name: &str| variables.get(name).filter(|value| !value.is_empty()).cloned();
+        let path = |name: &str| value(name).map(PathBuf::from);
+        let certificates = match CERTIFICATES.map(path) {
+            [Some(ca), Some(certificate), Some(key)] => {
+                Some(CertificateFiles { ca, certificate, key, revoked: path(REVOKED) })
+            }
+            _ => None,
+        };
+        Settings { certificates, key: path(KEY_LOCATION), priorities: value(PRIORITIES) }
+    }
+
+    /// Reads the key or the certificates for GnuTLS.
+    ///
+    /// # Errors
+    /// A file or the priorities cannot be used, or GnuTLS cannot be loaded.
+    pub fn for_gnutls(&self) -> Result<Gnutls, String> {
+        let secret = match &self.certificates {
+            Some(files) => Secret::Certificates(Arc::new(Certificates::load(files)?)),
+            None => Secret::Key(read_key(self.key_file())?.into()),
+        };
+        let credentials = Gnutls { secret, priorities: self.priorities.clone() };
+        credentials.check().map(|()| credentials)
+    }
+
+    /// The certificates, if there is no GnuTLS to use them.
+    pub fn certificates_for_rustls(&self) -> Option<&CertificateFiles> {
+        self.certificates.as_ref().filter(|_| load_gnutls().is_err())
+    }
+
+    /// Reads the credentials of a member.
+    ///
+    /// # Errors
+    /// See [`Settings::for_gnutls`].
+    pub fn for_client(&self) -> Result<Credentials, String> {
+        if self.certificates.is_none() {
+            read_key(self.key_file())
+                .map_err(|why| format!("{why}; copy it from the remote host"))?;
+        }
+        match self.certificates_for_rustls() {
+            Some(files) => x509_from_files(files),
+            None => self.for_gnutls().map(Credentials::Gnutls),
+        }
+    }
+
+    /// The file with the pre-shared key.
+    pub fn key_file(&self) -> &Path {
+        let (usual, kept) = (Path::new(AUTHKEY), Path::new(KEPT_AUTHKEY));
+        match self.key.as_deref().unwrap_or(usual) {
+            file if file == usual && !usual.exists() && kept.exists() => kept,
+            file => file,
+        }
+    }
+}
+
+/// This machine's [`Settings`]. The files are read for each connection, so a corrected key needs no restart.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Pacemaker;
 
 impl CredentialSource for Pacemaker {
     fn credentials(&self, _: &Target) -> Result<Credentials, String> {
-        let files = SETTINGS.iter().filter_map(|file| std::fs::read_to_string(file).ok());
-        let text = files.collect::<Vec<_>>().join("\n");
-        from_settings(|name| std::env::var(name).ok().or_else(|| assigned(&text, name)))
+        Settings::new(&variables()?).for_client()
     }
 }
 
-/// The last value that an environment file assigns to a variable.
-fn assigned(text: &str, name: &str) -> Option<String> {
-    let value = text.lines().rev().find_map(|line| {
-        let line = line.trim();
-        line.strip_prefix("export ").unwrap_or(line).strip_prefix(name)?.strip_prefix('=')
-    })?;
-    Some(value.trim_matches(['"', '\'']).to_string())
-}
-
-fn from_settings(setting: impl Fn(&str) -> Option<String>) -> Result<Credentials, String> {
-    let setting = |name| setting(name).filter(|value| !value.is_empty());
-    if let [Some(ca), Some(certificate), Some(key)] =
-        ["PCMK_ca_file", "PCMK_cert_file", "PCMK_key_file"].map(&setting)
-    {
-        let revoked = setting("PCMK_crl_file");
-        let revoked = revoked.as_deref().map(Path::new);
-        return x509_from_files(ca.as_ref(), certificate.as_ref(), key.as_ref(), revoked);
-    }
-    let path = setting("PCMK_authkey_location").unwrap_or_else(|| AUTHKEY.into());
+/// Reads a key.
+///
+/// # Errors
+/// The file cannot be read, is empty, or is too long; the message names it.
+pub fn read_key(path: &Path) -> Result<Vec<u8>, String> {
     let mut key = Vec::new();
-    let read = std::fs::File::open(&path).and_then(|f| f.take(MAX_KEY + 1).read_to_end(&mut key));
+    let read = std::fs::File::open(path).and_then(|f| f.take(MAX_KEY + 1).read_to_end(&mut key));
     let problem = match read {
         Err(error) => error.to_string(),
         Ok(0) => "it is empty".into(),
         Ok(length) if length as u64 > MAX_KEY => format!("it is longer than {MAX_KEY} bytes"),
-        Ok(_) => return Ok(Credentials::Psk(key.into())),
+        Ok(_) => return Ok(key),
     };
-    Err(format!("cannot use the key {path}: {problem}; copy it from the remote host"))
+    Err(format!("cannot use the key {}: {problem}", path.display()))
 }
 
 #[cfg(test)]
@@ -60,15 +148,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_assignment_counts() {
-        let text = "# A=0\nA=1\r\n export A=\"/x y\"\nAB=3\n";
-        assert_eq!((assigned(text, "A").as_deref(), assigned(text, "B")), (Some("/x y"), None));
-    }
-
-    #[test]
     fn an_unusable_key_is_named() {
         let error = |path: &str| {
-            from_settings(|name| (name == "PCMK_authkey_location").then(|| path.into())).err()
+            Settings::new(&[(KEY_LOCATION.into(), path.into())].into()).for_client().err()
         };
         assert!(error("/dev/null").unwrap().contains("/dev/null: it is empty"));
         assert!(error("/dev/zero").unwrap().contains("longer than"));

@@ -1,6 +1,9 @@
-//! TLS streams: GnuTLS for a pre-shared key, which rustls lacks, and rustls for X.509.
+//! TLS streams: GnuTLS with Pacemaker's credentials, and rustls with the certificates of joined hosts.
+//!
+//! rustls has no pre-shared keys, and refuses certificates that Pacemaker accepts, such as those of version 1. It is
+//! used with Pacemaker's certificates only where GnuTLS is not installed.
 
-mod psk;
+mod gnutls;
 mod sys;
 mod x509;
 
@@ -16,6 +19,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
 use crate::frame::Frame;
+pub use sys::{Certificates, load_gnutls};
 pub use x509::x509_from_files;
 
 /// What a [`Stream`] can do.
@@ -29,10 +33,38 @@ pub type Stream = Box<dyn Io>;
 /// How a client and a server recognize each other.
 #[derive(Clone)]
 pub enum Credentials {
-    /// A pre-shared key.
-    Psk(Arc<[u8]>),
-    /// Certificates.
+    /// Pacemaker's key or certificates.
+    Gnutls(Gnutls),
+    /// Certificates for rustls.
     X509(Arc<ClientConfig>),
+}
+
+/// The credentials of either side of a GnuTLS session.
+#[derive(Clone)]
+pub struct Gnutls {
+    /// What proves this side's identity.
+    pub secret: Secret,
+    /// A GnuTLS priority string, in place of `NORMAL`.
+    pub priorities: Option<String>,
+}
+
+/// See [`Gnutls`].
+#[derive(Clone)]
+pub enum Secret {
+    /// A pre-shared key.
+    Key(Arc<[u8]>),
+    /// Both sides show a certificate, and only its chain to the CA is checked.
+    Certificates(Arc<Certificates>),
+}
+
+impl Gnutls {
+    /// Sets up a session without connecting it.
+    ///
+    /// # Errors
+    /// GnuTLS cannot be loaded, or rejects the priorities.
+    pub fn check(&self) -> Result<(), String> {
+        sys::Session::new(sys::Role::Client, self).map(drop)
+    }
 }
 
 /// Why there is no TLS connection.
@@ -57,7 +89,7 @@ pub async fn connect(tcp: TcpStream, credentials: &Credentials) -> Result<Stream
     let name = ServerName::from(tcp.peer_addr()?.ip());
     let socket = Socket::new(tcp)?;
     match credentials {
-        Credentials::Psk(key) => psk::handshake(socket, sys::Role::Client, Arc::clone(key)).await,
+        Credentials::Gnutls(own) => gnutls::handshake(socket, sys::Role::Client, own).await,
         Credentials::X509(config) => {
             match TlsConnector::from(Arc::clone(config)).connect(name, socket).await {
                 Ok(stream) => Ok(Box::new(stream)),
@@ -95,12 +127,12 @@ pub fn minimize_delays(tcp: &TcpStream) -> io::Result<()> {
     tcp.set_nodelay(true)
 }
 
-/// Performs the server's handshake with a pre-shared key.
+/// Performs the server's handshake with GnuTLS.
 ///
 /// # Errors
 /// See [`HandshakeError`].
-pub async fn accept_psk(tcp: TcpStream, key: Arc<[u8]>) -> Result<Stream, HandshakeError> {
-    psk::handshake(Socket::new(tcp)?, sys::Role::Server, key).await
+pub async fn accept(tcp: TcpStream, credentials: &Gnutls) -> Result<Stream, HandshakeError> {
+    gnutls::handshake(Socket::new(tcp)?, sys::Role::Server, credentials).await
 }
 
 /// Sends a frame with its header in a record of its own. pacemaker-remoted stalls or loses frames otherwise.

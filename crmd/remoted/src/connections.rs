@@ -3,11 +3,11 @@
 use std::collections::VecDeque;
 use std::io;
 use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use crm_core::cib::Element;
+use crm_remote::credentials;
 use crm_remote::frame::{self, Decoder, MAX_FRAME};
 use crm_remote::tls::{self, Stream};
 use rustls::ServerConfig;
@@ -34,8 +34,8 @@ const LOG_INTERVAL: Duration = Duration::from_secs(5);
 /// How members are authenticated.
 #[derive(Clone, Debug)]
 pub(crate) enum Authentication {
-    /// The file with the pre-shared key. It is read for each connection, so it can be replaced at any time.
-    SharedKey(PathBuf),
+    /// Pacemaker's key or certificates. They are read for each connection, so they can be replaced at any time.
+    Pacemaker(credentials::Settings),
     Certificates(Arc<ServerConfig>),
 }
 
@@ -99,9 +99,8 @@ async fn handshake(
     }
     tls::minimize_delays(&stream).map_err(|error| error.to_string())?;
     let stream: Stream = match authentication {
-        Authentication::SharedKey(path) => {
-            let key = crate::settings::read_key(&path)?;
-            tls::accept_psk(stream, key.into()).await.map_err(|error| error.to_string())?
+        Authentication::Pacemaker(settings) => {
+            tls::accept(stream, &settings.for_gnutls()?).await.map_err(|error| error.to_string())?
         }
         Authentication::Certificates(config) => {
             let accepted = tokio_rustls::TlsAcceptor::from(config).accept(stream).await;

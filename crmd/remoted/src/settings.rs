@@ -1,11 +1,11 @@
 //! The daemon's settings: its command line, `remote.conf`, and the environment variables of pacemaker-remoted.
 
-use std::fs::File;
-use std::io::Read as _;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use crm_lrm::calls::settings::{Variables, for_agents};
+use crm_remote::credentials::{self, CertificateFiles, read_key};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer};
 use rustls::server::WebPkiClientVerifier;
@@ -14,8 +14,6 @@ use rustls::{RootCertStore, ServerConfig};
 use crate::connections::Authentication;
 use crate::enrollment::{self, DEFAULT_PORT, Enrollment, parse_port};
 use crate::pinned;
-
-const MAX_KEY: usize = 64 << 10;
 
 pub(crate) const USAGE: &str = "\
 Usage: crm remoted [OPTION ...]
@@ -32,7 +30,9 @@ Options:
 Members are authenticated with the first of these that exists:
   1. /etc/crm/remote.conf and remote.key, written by 'crm cluster join --remote'
   2. the certificates in PCMK_ca_file, PCMK_cert_file, PCMK_key_file and PCMK_crl_file
-  3. the pre-shared key in PCMK_authkey_location or /etc/pacemaker/authkey (needs GnuTLS)";
+  3. the pre-shared key in PCMK_authkey_location or /etc/pacemaker/authkey (needs GnuTLS)
+
+Variables are read from the environment, and from the files crm and pacemaker in /etc/default or /etc/sysconfig.";
 
 /// The command line.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -80,25 +80,36 @@ pub(crate) struct Settings {
     pub(crate) verbose: bool,
     pub(crate) run: PathBuf,
     pub(crate) state: PathBuf,
+    pub(crate) for_agents: Variables,
 }
 
 fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())
 }
 
-fn parsed<T>(name: &str, parse: fn(&str) -> Result<T, String>) -> Result<Option<T>, String> {
-    variable(name).map(|text| parse(&text)).transpose().map_err(|error| format!("{name}: {error}"))
+fn parsed<T>(
+    variables: &Variables,
+    name: &str,
+    parse: fn(&str) -> Result<T, String>,
+) -> Result<Option<T>, String> {
+    let text = variables.get(name).filter(|text| !text.is_empty());
+    text.map(|text| parse(text)).transpose().map_err(|error| format!("{name}: {error}"))
 }
 
 impl Settings {
     pub(crate) fn load(options: Options) -> Result<Settings, String> {
         let enrollment = Enrollment::load()?;
         let port = options.port.or(enrollment.as_ref().map(|joined| joined.port));
-        let logfile = variable("PCMK_logfile").filter(|file| file != "none").map(PathBuf::from);
+        let variables = credentials::variables()?;
+        let logfile = variables.get("PCMK_logfile");
+        let logfile = logfile.filter(|file| !file.is_empty() && *file != "none").map(PathBuf::from);
         Ok(Settings {
-            port: port.or(parsed("PCMK_remote_port", parse_port)?).unwrap_or(DEFAULT_PORT),
-            address: options.address.or(parsed("PCMK_remote_address", parse_address)?),
-            authentication: authentication(enrollment)?,
+            port: port
+                .or(parsed(&variables, "PCMK_remote_port", parse_port)?)
+                .unwrap_or(DEFAULT_PORT),
+            address: options.address.or(parsed(&variables, "PCMK_remote_address", parse_address)?),
+            authentication: authentication(enrollment, &variables)?,
+            for_agents: for_agents(&variables).collect(),
             logfile: options.logfile.or(logfile),
             verbose: options.verbose,
             run: variable("CRM_RUN_DIR").unwrap_or("/run/crm".into()).into(),
@@ -107,66 +118,56 @@ impl Settings {
     }
 }
 
-fn authentication(enrollment: Option<Enrollment>) -> Result<Authentication, String> {
+fn authentication(
+    enrollment: Option<Enrollment>,
+    variables: &Variables,
+) -> Result<Authentication, String> {
     if let Some(Enrollment { cluster_fingerprint, .. }) = enrollment {
         let path = enrollment::key_path();
         let config = pinned::server_config(&read_key(&path)?, &cluster_fingerprint);
         let config = config.map_err(|error| format!("{}: {error}", path.display()))?;
         return Ok(Authentication::Certificates(config));
     }
-    if let [Some(authority), Some(chain), Some(key)] =
-        ["PCMK_ca_file", "PCMK_cert_file", "PCMK_key_file"].map(variable)
-    {
-        let config = with_authority(&authority, &chain, &key, variable("PCMK_crl_file"))?;
-        return Ok(Authentication::Certificates(config));
+    let settings = credentials::Settings::new(variables);
+    if let Some(files) = settings.certificates_for_rustls() {
+        return with_authority(files).map(Authentication::Certificates);
     }
-    let path = variable("PCMK_authkey_location").unwrap_or("/etc/pacemaker/authkey".into());
-    read_key(path.as_ref()).map_err(|error| {
-        format!("{error}; join a cluster with 'crm cluster join --remote', or copy its key there")
-    })?;
-    Ok(Authentication::SharedKey(path.into()))
+    if settings.certificates.is_none() {
+        read_key(settings.key_file()).map_err(|error| {
+            format!(
+                "{error}; join a cluster with 'crm cluster join --remote', or copy its key there"
+            )
+        })?;
+    }
+    settings.for_gnutls()?;
+    Ok(Authentication::Pacemaker(settings))
 }
 
 /// Accepts every client whose certificate the authority has signed, as Pacemaker does.
-fn with_authority(
-    authority: &str,
-    chain: &str,
-    key: &str,
-    revoked: Option<String>,
-) -> Result<Arc<ServerConfig>, String> {
+fn with_authority(files: &CertificateFiles) -> Result<Arc<ServerConfig>, String> {
+    let CertificateFiles { ca, certificate, key, revoked } = files;
+    let authority = ca.display();
     let mut roots = RootCertStore::empty();
-    for root in read_pem::<CertificateDer<'_>>(authority)? {
+    for root in read_pem::<CertificateDer<'_>>(ca)? {
         roots.add(root).map_err(|error| format!("{authority}: {error}"))?;
     }
-    let revoked = revoked.map(|path| read_pem::<CertificateRevocationListDer<'_>>(&path));
+    let revoked = revoked.as_deref().map(read_pem::<CertificateRevocationListDer<'_>>);
     let verifier = WebPkiClientVerifier::builder_with_provider(roots.into(), pinned::provider())
         .with_crls(revoked.transpose()?.unwrap_or_default())
         .only_check_end_entity_revocation()
         .build()
         .map_err(|error| format!("{authority}: {error}"))?;
-    let key = PrivateKeyDer::from_pem_slice(&read_key(key.as_ref())?)
-        .map_err(|_| format!("{key}: no unencrypted PEM private key found"))?;
-    pinned::server_with(verifier, read_pem(chain)?, key)
+    let key = PrivateKeyDer::from_pem_slice(&read_key(key)?)
+        .map_err(|_| format!("{}: no unencrypted PEM private key found", key.display()))?;
+    pinned::server_with(verifier, read_pem(certificate)?, key)
 }
 
-fn read_pem<T: PemObject>(path: &str) -> Result<Vec<T>, String> {
-    match T::pem_file_iter(path).and_then(Iterator::collect::<Result<Vec<T>, _>>) {
+fn read_pem<T: PemObject>(file: &Path) -> Result<Vec<T>, String> {
+    let path = file.display();
+    match T::pem_file_iter(file).and_then(Iterator::collect::<Result<Vec<T>, _>>) {
         Ok(all) if all.is_empty() => Err(format!("{path}: no PEM data of the expected kind found")),
         all => all.map_err(|error| format!("{path}: {error}")),
     }
-}
-
-pub(crate) fn read_key(path: &Path) -> Result<Vec<u8>, String> {
-    let mut key = Vec::new();
-    let read =
-        File::open(path).and_then(|file| file.take(MAX_KEY as u64 + 1).read_to_end(&mut key));
-    let problem = match read {
-        Err(error) => error.to_string(),
-        Ok(0) => "it is empty".into(),
-        Ok(length) if length > MAX_KEY => format!("it is longer than {MAX_KEY} bytes"),
-        Ok(_) => return Ok(key),
-    };
-    Err(format!("cannot use the key {}: {problem}", path.display()))
 }
 
 #[cfg(test)]
@@ -191,19 +192,23 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let file = |name: &str, content: &str| {
             std::fs::write(directory.path().join(name), content).unwrap();
-            directory.path().join(name).display().to_string()
+            directory.path().join(name)
         };
         let own = file("own", &pinned::Identity::generate("r1").unwrap().pem);
         let junk = file("junk", "text");
-        assert!(with_authority(&own, &own, &own, None).is_ok());
-        for (authority, key, revoked) in
-            [(&junk, &own, None), (&own, &junk, None), (&own, &own, Some(&junk))]
-        {
-            assert!(
-                with_authority(authority, &own, key, revoked.cloned())
-                    .unwrap_err()
-                    .contains("junk")
-            );
+        let files = |ca: &PathBuf, key: &PathBuf, revoked| CertificateFiles {
+            ca: ca.clone(),
+            certificate: own.clone(),
+            key: key.clone(),
+            revoked,
+        };
+        assert!(with_authority(&files(&own, &own, None)).is_ok());
+        for wrong in [
+            files(&junk, &own, None),
+            files(&own, &junk, None),
+            files(&own, &own, Some(junk.clone())),
+        ] {
+            assert!(with_authority(&wrong).unwrap_err().contains("junk"));
         }
     }
 }

@@ -1,5 +1,6 @@
 //! From the command line to a running daemon.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -112,11 +113,11 @@ async fn listen(address: Option<IpAddr>, port: u16) -> io::Result<TcpListener> {
 
 fn executor(settings: &Settings, agents: Vec<BuiltIn>) -> LrmConfig {
     let facility = if Path::new("/dev/log").exists() { "daemon" } else { "none" };
-    let mut environment = vec![
-        ("CRM_RUN_DIR", settings.run.display().to_string()),
-        ("HA_LOGFACILITY", facility.into()),
-    ];
-    environment.extend(settings.logfile.iter().map(|f| ("HA_LOGFILE", f.display().to_string())));
+    let mut environment = BTreeMap::from([("HA_LOGFACILITY".into(), facility.into())]);
+    environment
+        .extend(settings.logfile.iter().map(|f| ("HA_LOGFILE".into(), f.display().to_string())));
+    environment.extend(settings.for_agents.clone());
+    environment.insert("CRM_RUN_DIR".into(), settings.run.display().to_string());
     LrmConfig {
         // The holder names the node in each operation.
         node_name: nix::unistd::gethostname().unwrap_or_default().to_string_lossy().into_owned(),
@@ -124,7 +125,7 @@ fn executor(settings: &Settings, agents: Vec<BuiltIn>) -> LrmConfig {
         built_in: agents,
         secrets: settings.state.join("secrets"),
         in_flight: Some(settings.run.join("agents")),
-        environment: environment.into_iter().map(|(name, value)| (name.into(), value)).collect(),
+        environment,
         ..LrmConfig::default()
     }
 }

@@ -12,6 +12,7 @@ use crm_core::cib::attributes::{PairName, set_pair};
 use crm_language::message::Message;
 use crm_sbd::settings::{self, MOST_DISKS};
 use crm_sbd::{Disk, Settings, Timeouts, Trials, Tried, watchdogs};
+use crm_text::environment::with_variable;
 use serde_json::json;
 
 use crate::command::{Action, Argument, Call, Command};
@@ -246,7 +247,7 @@ fn configure(session: &mut Session, call: &Call<'_>) -> Outcome {
             return Err(wrong(text));
         }
         if let Some((_, variable)) = variable {
-            text = settings::with_variable(&text, variable, Some(value));
+            text = with_variable(&text, variable, Some(value));
         }
         options
             .extend(option.iter().flat_map(|(_, letter)| [letter.to_string(), value.to_string()]));
@@ -334,16 +335,14 @@ fn device(session: &mut Session, call: &Call<'_>) -> Outcome {
     let (path, text) = file()?;
     let value: Vec<String> = disks.iter().map(|path| path.display().to_string()).collect();
     let value = Some(value.join(";")).filter(|value| !value.is_empty());
-    store(session, &path, &settings::with_variable(&text, "SBD_DEVICE", value.as_deref()))
+    store(session, &path, &with_variable(&text, "SBD_DEVICE", value.as_deref()))
 }
 
 fn purge(session: &mut Session, call: &Call<'_>) -> Outcome {
     let (path, mut text) = file()?;
     if call.get(0) == Some("crashdump") {
         return match text.contains("crashdump") {
-            true => {
-                store(session, &path, &settings::with_variable(&text, "SBD_TIMEOUT_ACTION", None))
-            }
+            true => store(session, &path, &with_variable(&text, "SBD_TIMEOUT_ACTION", None)),
             false => {
                 session.note("no crash dump is asked for");
                 Ok(())
@@ -357,9 +356,9 @@ fn purge(session: &mut Session, call: &Call<'_>) -> Outcome {
     }
     for variable in ["SBD_DEVICE", "SBD_WATCHDOG_TIMEOUT", "SBD_TIMEOUT_ACTION", "SBD_DELAY_START"]
     {
-        text = settings::with_variable(&text, variable, None);
+        text = with_variable(&text, variable, None);
     }
-    text = settings::with_variable(&text, "SBD_WATCHDOG_DEV", Some("/dev/null"));
+    text = with_variable(&text, "SBD_WATCHDOG_DEV", Some("/dev/null"));
     let base = session.access.cib()?;
     if property(&base, "stonith-watchdog-timeout").is_some() {
         let mut configuration =

@@ -31,6 +31,7 @@ mod remotes;
 mod requests;
 mod saved_status;
 mod secrets;
+mod start_state;
 mod tickets;
 mod watchdogs;
 
@@ -73,6 +74,7 @@ pub use fencing::watchdog_wait;
 pub(crate) use leases::holds;
 pub use requests::{FENCE_TEST, command_limit};
 pub use roster::Settings;
+pub use start_state::StartState;
 pub(crate) use tickets::records as ticket_records;
 pub use watchdogs::Health;
 
@@ -101,6 +103,7 @@ pub struct Controller {
     requests: requests::Requests,
     saved_status: saved_status::SavedStatus,
     secrets: secrets::Secrets,
+    start_state: start_state::Pending,
     tickets: tickets::Tickets,
     watchdogs: watchdogs::Watchdogs,
 }
@@ -125,6 +128,7 @@ impl Controller {
             requests: Default::default(),
             saved_status: Default::default(),
             secrets: Default::default(),
+            start_state: Default::default(),
             tickets: Default::default(),
             watchdogs: Default::default(),
         }
@@ -176,6 +180,13 @@ impl Controller {
         self
     }
 
+    /// Sets the state in which this node joins.
+    #[must_use]
+    pub fn with_start_state(mut self, state: Option<StartState>) -> Controller {
+        self.start_state = start_state::Pending::new(state);
+        self
+    }
+
     /// Handles one input, and returns the effects in the order in which they must be performed.
     pub fn handle(&mut self, now: Now, input: Input) -> Vec<Effect> {
         self.handle_all(now, [input])
@@ -186,6 +197,7 @@ impl Controller {
         self.context.now = now;
         inputs.into_iter().for_each(|input| self.route_input(input));
         self.advance();
+        self.step(|c| c.start_state.run(&c.context, &mut c.out));
         self.out.take_effects()
     }
 

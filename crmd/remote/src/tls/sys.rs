@@ -1,29 +1,42 @@
-//! GnuTLS, loaded at run time so that only clusters with pre-shared keys need it. A session works on memory buffers.
+//! GnuTLS, loaded at run time so that only clusters with Pacemaker's remote credentials need it.
+//! A session works on memory buffers.
 
 #![allow(unsafe_code)]
 
 use std::collections::VecDeque;
-use std::ffi::{CStr, c_char, c_int, c_uint, c_void};
-use std::ptr::null_mut;
-use std::sync::{Arc, OnceLock};
+use std::ffi::{CStr, CString, c_char, c_int, c_uint, c_void};
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::Path;
+use std::ptr::{null, null_mut};
+use std::sync::OnceLock;
 
 use nix::errno::Errno;
 use nix::libc;
 
+use super::{Gnutls, Secret};
+use crate::credentials::{CertificateFiles, PRIORITIES};
+
 const LIBRARY: &CStr = c"libgnutls.so.30";
-/// Pacemaker's priorities, and a key exchange with forward secrecy for servers that allow it.
-const PRIORITIES: &CStr = c"NORMAL:+ECDHE-PSK:+DHE-PSK:+PSK";
+const DEFAULT_PRIORITIES: &str = "NORMAL";
+/// Pacemaker's key exchanges, after one with forward secrecy for servers that allow it.
+const PSK_PRIORITIES: &str = ":+ECDHE-PSK:+DHE-PSK:+PSK";
 const IDENTITY: &CStr = c"lrmd";
 
 const SERVER: c_uint = 1;
 const CLIENT: c_uint = 1 << 1;
 const NONBLOCK: c_uint = 1 << 3;
 const NO_TICKETS: c_uint = 1 << 10;
+const CRD_CERTIFICATE: c_int = 1;
 const CRD_PSK: c_int = 4;
 const PSK_KEY_RAW: c_int = 0;
+const X509_FMT_PEM: c_int = 1;
+const CRT_X509: c_int = 1;
+const CERT_REQUIRE: c_int = 2;
 const SHUT_WR: c_int = 1;
+const E_FATAL_ALERT_RECEIVED: c_int = -12;
 const E_AGAIN: c_int = -28;
 const E_INTERRUPTED: c_int = -52;
+const E_CERTIFICATE_VERIFICATION_ERROR: c_int = -348;
 
 type Handle = *mut c_void;
 
@@ -39,6 +52,7 @@ macro_rules! functions {
         struct Library {
             $($name: unsafe extern "C" fn($($argument),*) $(-> $result)?,)*
             malloc: unsafe extern "C" fn(usize) -> *mut c_void,
+            free: unsafe extern "C" fn(*mut c_void),
         }
 
         impl Library {
@@ -68,6 +82,11 @@ macro_rules! functions {
                         // SAFETY: this symbol is a variable that points to the allocator.
                         unsafe { *variable.cast() }
                     },
+                    free: {
+                        let variable = find("gnutls_free\0")?;
+                        // SAFETY: likewise.
+                        unsafe { *variable.cast() }
+                    },
                 })
             }
         }
@@ -85,6 +104,18 @@ functions! {
     psk_allocate_server_credentials(*mut Handle) -> c_int;
     psk_free_server_credentials(Handle);
     psk_set_server_credentials_function(Handle, unsafe extern "C" fn(Handle, *const c_char, *mut Datum) -> c_int);
+    certificate_allocate_credentials(*mut Handle) -> c_int;
+    certificate_free_credentials(Handle);
+    certificate_set_x509_trust_file(Handle, *const c_char, c_int) -> c_int;
+    certificate_set_x509_crl_file(Handle, *const c_char, c_int) -> c_int;
+    certificate_set_x509_key_file(Handle, *const c_char, *const c_char, c_int) -> c_int;
+    certificate_server_set_request(Handle, c_int);
+    certificate_verification_status_print(c_uint, c_int, *mut Datum, c_uint) -> c_int;
+    session_set_verify_cert(Handle, *const c_char, c_uint);
+    session_get_verify_cert_status(Handle) -> c_uint;
+    alert_send_appropriate(Handle, c_int) -> c_int;
+    alert_get(Handle) -> c_int;
+    alert_get_name(c_int) -> *const c_char;
     transport_set_ptr(Handle, Handle);
     transport_get_ptr(Handle) -> Handle;
     transport_set_push_function(Handle, unsafe extern "C" fn(Handle, *const u8, usize) -> isize);
@@ -104,6 +135,81 @@ fn library() -> Result<&'static Library, String> {
     LOADED.get_or_init(Library::load).as_ref().map_err(Clone::clone)
 }
 
+/// Loads the library, unless that was done before.
+///
+/// # Errors
+/// It is not installed, or too old.
+pub fn load_gnutls() -> Result<(), String> {
+    library().map(drop)
+}
+
+/// A CA, its revocation list, and this side's certificate and key.
+pub struct Certificates {
+    library: &'static Library,
+    handle: Handle,
+}
+
+// SAFETY: the credentials do not change after `load`, and GnuTLS lets sessions in any thread share them.
+unsafe impl Send for Certificates {}
+// SAFETY: the same.
+unsafe impl Sync for Certificates {}
+
+impl Certificates {
+    /// Reads the files, which are in PEM.
+    ///
+    /// # Errors
+    /// GnuTLS cannot be loaded, or a file cannot be used; the message names it.
+    pub fn load(files: &CertificateFiles) -> Result<Certificates, String> {
+        let library = library()?;
+        let mut handle = null_mut();
+        // SAFETY: the function only writes the handle.
+        let code = unsafe { (library.certificate_allocate_credentials)(&raw mut handle) };
+        if code < 0 {
+            return Err(describe(library, code));
+        }
+        let this = Certificates { library, handle };
+        let unusable = |file: &Path, why: &str| format!("cannot use {}: {why}", file.display());
+        let name = |file: &Path| {
+            // GnuTLS does not report why it cannot open a file.
+            std::fs::File::open(file).map_err(|error| unusable(file, &error.to_string()))?;
+            CString::new(file.as_os_str().as_bytes()).map_err(|e| unusable(file, &e.to_string()))
+        };
+        let lists = [
+            (Some(&files.ca), library.certificate_set_x509_trust_file),
+            (files.revoked.as_ref(), library.certificate_set_x509_crl_file),
+        ];
+        for (file, add) in lists {
+            let Some(file) = file else { continue };
+            let path = name(file)?;
+            // SAFETY: the handle is valid, and the path is a C string.
+            match unsafe { add(handle, path.as_ptr(), X509_FMT_PEM) } {
+                0 => return Err(unusable(file, "it has no PEM section of that kind")),
+                code @ ..0 => return Err(unusable(file, &describe(library, code))),
+                _ => {}
+            }
+        }
+        let (certificate, key) = (name(&files.certificate)?, name(&files.key)?);
+        let add = library.certificate_set_x509_key_file;
+        // SAFETY: the same.
+        match unsafe { add(handle, certificate.as_ptr(), key.as_ptr(), X509_FMT_PEM) } {
+            code @ ..0 => Err(format!(
+                "cannot use {} with the key {}: {}",
+                files.certificate.display(),
+                files.key.display(),
+                describe(library, code)
+            )),
+            _ => Ok(this),
+        }
+    }
+}
+
+impl Drop for Certificates {
+    fn drop(&mut self) {
+        // SAFETY: the handle is owned, and every session that uses it holds a reference to `self`.
+        unsafe { (self.library.certificate_free_credentials)(self.handle) };
+    }
+}
+
 /// The side of a connection.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Role {
@@ -115,7 +221,7 @@ pub(super) enum Role {
 struct Transport {
     incoming: VecDeque<u8>,
     outgoing: Vec<u8>,
-    key: Arc<[u8]>,
+    secret: Secret,
 }
 
 unsafe extern "C" fn push(transport: Handle, data: *const u8, length: usize) -> isize {
@@ -151,7 +257,8 @@ unsafe extern "C" fn server_key(session: Handle, _: *const c_char, datum: *mut D
     let Ok(library) = library() else { return -1 };
     // SAFETY: the session's transport is a `Transport`. GnuTLS provides the datum, and frees the copy itself.
     unsafe {
-        let key = &(*(library.transport_get_ptr)(session).cast::<Transport>()).key;
+        let transport = &*(library.transport_get_ptr)(session).cast::<Transport>();
+        let Secret::Key(key) = &transport.secret else { return -1 };
         let Ok(size) = c_uint::try_from(key.len()) else { return -1 };
         let data = (library.malloc)(key.len()).cast::<u8>();
         if data.is_null() {
@@ -168,6 +275,7 @@ pub(super) struct Session {
     library: &'static Library,
     role: Role,
     session: Handle,
+    /// Those of a pre-shared key; null with certificates.
     credentials: Handle,
     /// Owned. It is not a `Box`, because GnuTLS holds a pointer to it, too.
     transport: *mut Transport,
@@ -178,11 +286,18 @@ pub(super) struct Session {
 unsafe impl Send for Session {}
 
 impl Session {
-    pub(super) fn new(role: Role, key: Arc<[u8]>) -> Result<Session, String> {
+    pub(super) fn new(
+        role: Role,
+        Gnutls { secret, priorities }: &Gnutls,
+    ) -> Result<Session, String> {
         let library = library()?;
-        let size = c_uint::try_from(key.len()).map_err(|_| "the key is too long")?;
-        let datum = Datum { data: key.as_ptr().cast_mut(), size };
-        let transport = Transport { incoming: VecDeque::new(), outgoing: Vec::new(), key };
+        let base = priorities.as_deref().unwrap_or(DEFAULT_PRIORITIES);
+        let invalid = |why: String| format!("cannot use {PRIORITIES}={base}: {why}");
+        let added = if matches!(secret, Secret::Key(_)) { PSK_PRIORITIES } else { "" };
+        let priorities =
+            CString::new([base, added].concat()).map_err(|e| invalid(e.to_string()))?;
+        let transport =
+            Transport { incoming: VecDeque::new(), outgoing: Vec::new(), secret: secret.clone() };
         let mut this = Session {
             library,
             role,
@@ -193,22 +308,37 @@ impl Session {
         };
         let check = |code: c_int| if code < 0 { Err(describe(library, code)) } else { Ok(()) };
         // SAFETY: each handle is used only after its creation has succeeded, and `Drop` frees those that exist. The
-        // key is only read, and the transport outlives the session.
+        // key is only read, and the transport, which holds the certificates, outlives the session.
         unsafe {
             let mut session = null_mut();
             let side = if role == Role::Client { CLIENT } else { SERVER };
             check((library.init)(&raw mut session, side | NONBLOCK | NO_TICKETS))?;
             this.session = session;
-            if role == Role::Client {
-                check((library.psk_allocate_client_credentials)(&raw mut this.credentials))?;
-                let set = library.psk_set_client_credentials;
-                check(set(this.credentials, IDENTITY.as_ptr(), &raw const datum, PSK_KEY_RAW))?;
-            } else {
-                check((library.psk_allocate_server_credentials)(&raw mut this.credentials))?;
-                (library.psk_set_server_credentials_function)(this.credentials, server_key);
+            match (secret, role) {
+                (Secret::Key(key), Role::Client) => {
+                    let size = c_uint::try_from(key.len()).map_err(|_| "the key is too long")?;
+                    let datum = Datum { data: key.as_ptr().cast_mut(), size };
+                    check((library.psk_allocate_client_credentials)(&raw mut this.credentials))?;
+                    let set = library.psk_set_client_credentials;
+                    check(set(this.credentials, IDENTITY.as_ptr(), &raw const datum, PSK_KEY_RAW))?;
+                    check((library.credentials_set)(session, CRD_PSK, this.credentials))?;
+                }
+                (Secret::Key(_), Role::Server) => {
+                    check((library.psk_allocate_server_credentials)(&raw mut this.credentials))?;
+                    (library.psk_set_server_credentials_function)(this.credentials, server_key);
+                    check((library.credentials_set)(session, CRD_PSK, this.credentials))?;
+                }
+                (Secret::Certificates(own), _) => {
+                    check((library.credentials_set)(session, CRD_CERTIFICATE, own.handle))?;
+                    if role == Role::Server {
+                        (library.certificate_server_set_request)(session, CERT_REQUIRE);
+                    }
+                    // Without a name, the handshake verifies only the chain.
+                    (library.session_set_verify_cert)(session, null(), 0);
+                }
             }
-            check((library.credentials_set)(session, CRD_PSK, this.credentials))?;
-            check((library.priority_set_direct)(session, PRIORITIES.as_ptr(), null_mut()))?;
+            check((library.priority_set_direct)(session, priorities.as_ptr(), null_mut()))
+                .map_err(invalid)?;
             (library.transport_set_ptr)(session, this.transport.cast());
             (library.transport_set_push_function)(session, push);
             (library.transport_set_pull_function)(session, pull);
@@ -246,18 +376,48 @@ impl Session {
                     return Ok(None);
                 }
                 E_AGAIN | E_INTERRUPTED => {}
-                code => return Err(describe(self.library, code)),
+                code => return Err(self.fail(code)),
             }
         }
+    }
+
+    /// Describes a fatal error. A peer whose certificate is refused gets an alert.
+    fn fail(&mut self, code: c_int) -> String {
+        let (library, session) = (self.library, self.session);
+        // SAFETY: the session is valid. An alert's name is static or null, and a printed status is an allocated C string.
+        unsafe {
+            if code == E_FATAL_ALERT_RECEIVED {
+                let name = (library.alert_get_name)((library.alert_get)(session));
+                if !name.is_null() {
+                    return format!("the peer reports: {}", CStr::from_ptr(name).to_string_lossy());
+                }
+            }
+            if code == E_CERTIFICATE_VERIFICATION_ERROR {
+                let status = (library.session_get_verify_cert_status)(session);
+                (library.alert_send_appropriate)(session, code);
+                let mut text = Datum { data: null_mut(), size: 0 };
+                let print = library.certificate_verification_status_print;
+                if print(status, CRT_X509, &raw mut text, 0) >= 0 && !text.data.is_null() {
+                    let why = CStr::from_ptr(text.data.cast()).to_string_lossy().into_owned();
+                    (library.free)(text.data.cast());
+                    return format!("the peer's certificate: {}", why.trim_end_matches([' ', '.']));
+                }
+            }
+        }
+        describe(library, code)
     }
 
     pub(super) fn handshake(&mut self) -> Result<Option<()>, String> {
         let library = self.library;
         // SAFETY: the session is valid.
         let step = self.drive(|session| unsafe { (library.handshake)(session) } as isize)?;
+        let expected = match self.transport().secret {
+            Secret::Key(_) => CRD_PSK,
+            Secret::Certificates(_) => CRD_CERTIFICATE,
+        };
         // SAFETY: the same.
-        if step.is_some() && unsafe { (library.auth_get_type)(self.session) } != CRD_PSK {
-            return Err("the peer did not use the key".into());
+        if step.is_some() && unsafe { (library.auth_get_type)(self.session) } != expected {
+            return Err("the peer did not authenticate".into());
         }
         Ok(step.map(drop))
     }

@@ -1,4 +1,4 @@
-//! X.509 as Pacemaker 3 uses it: both sides show a certificate, and only its chain to the cluster's CA is checked.
+//! X.509 without GnuTLS: both sides show a certificate, and only its chain to the cluster's CA is checked.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -12,17 +12,15 @@ use rustls::{
 };
 
 use super::Credentials;
+use crate::credentials::CertificateFiles;
 
 /// Reads a CA, this member's certificate and key, and optionally a revocation list, all in PEM.
 ///
 /// # Errors
 /// A file cannot be read or used; the message names it.
-pub fn x509_from_files(
-    ca: &Path,
-    certificate: &Path,
-    key: &Path,
-    revoked: Option<&Path>,
-) -> Result<Credentials, String> {
+pub fn x509_from_files(files: &CertificateFiles) -> Result<Credentials, String> {
+    let CertificateFiles { ca, certificate, key, revoked } = files;
+    let revoked = revoked.as_deref();
     #[expect(deprecated, reason = "ring is the only cryptography library in this executable")]
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let mut roots = RootCertStore::empty();

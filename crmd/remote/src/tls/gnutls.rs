@@ -3,18 +3,17 @@
 use std::future::poll_fn;
 use std::io;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::sys::{Role, Session};
-use super::{HandshakeError, Socket, Stream};
+use super::{Gnutls, HandshakeError, Secret, Socket, Stream};
 
 /// No more is encrypted while this many bytes wait for the socket.
 const MAX_UNSENT: usize = 64 << 10;
 
-struct PskStream {
+struct GnutlsStream {
     socket: Socket,
     session: Session,
 }
@@ -22,16 +21,21 @@ struct PskStream {
 pub(super) async fn handshake(
     socket: Socket,
     role: Role,
-    key: Arc<[u8]>,
+    credentials: &Gnutls,
 ) -> Result<Stream, HandshakeError> {
-    let session = Session::new(role, key).map_err(HandshakeError::Unavailable)?;
-    let mut stream = PskStream { socket, session };
+    let session = Session::new(role, credentials).map_err(HandshakeError::Unavailable)?;
+    let mut stream = GnutlsStream { socket, session };
     let mut has_heard = false;
+    let rejected = |why: &str| {
+        HandshakeError::Rejected(match credentials.secret {
+            // A peer with another key only closes the session, without naming a reason.
+            Secret::Key(_) => format!("the keys differ ({why})"),
+            Secret::Certificates(_) => format!("the handshake with certificates failed ({why})"),
+        })
+    };
     loop {
         let step = stream.session.handshake();
         let sent = poll_fn(|cx| stream.poll_send(cx)).await;
-        // A peer with another key only closes the session, without naming a reason.
-        let rejected = |why: &str| HandshakeError::Rejected(format!("the keys differ ({why})"));
         if step.map_err(|why| rejected(&why))?.is_some() {
             sent?;
             return Ok(Box::new(stream));
@@ -45,7 +49,7 @@ pub(super) async fn handshake(
     }
 }
 
-impl PskStream {
+impl GnutlsStream {
     /// Writes all pending records to the socket.
     fn poll_send(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         while !self.session.outgoing().is_empty() {
@@ -67,7 +71,7 @@ impl PskStream {
     }
 }
 
-impl AsyncRead for PskStream {
+impl AsyncRead for GnutlsStream {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -86,7 +90,7 @@ impl AsyncRead for PskStream {
     }
 }
 
-impl AsyncWrite for PskStream {
+impl AsyncWrite for GnutlsStream {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,

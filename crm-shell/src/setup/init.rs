@@ -16,7 +16,7 @@ use crate::editor;
 use crate::failure::{Failure, Outcome};
 use crate::session::Session;
 use crate::setup::cluster_fs::{self, ClusterFs};
-use crate::setup::join;
+use crate::setup::{join, leftovers};
 use crate::what_if::now;
 
 /// Bytes in a new key: as many as corosync-keygen makes, so that Corosync takes it, too ('cluster export').
@@ -198,6 +198,7 @@ pub fn init(session: &mut Session, call: &Call<'_>) -> Outcome {
         wanted.cluster, wanted.node
     );
     let text = if wanted.file_system.is_some() { text + cluster_fs::CONF } else { text };
+    leftovers::clear(session)?;
     make_key(&key_file)?;
     make(&config, 0o644, text.as_bytes())?;
     session.note(format!("wrote {} and {}", config.display(), key_file.display()));

@@ -201,6 +201,7 @@ pub fn join(session: &mut Session, call: &Call<'_>) -> Outcome {
     init::make(&paths::authkey(), 0o600, &reply.key)?;
     init::make(&paths::cluster_conf(), 0o644, text.as_bytes())?;
     session.note(format!("{name} is a node of the cluster {} now", conf.totem.cluster_name));
+    crate::setup::leftovers::clear(session)?;
     daemon::start_here(session)?;
     daemon::start_at_boot(session);
     daemon::wait_for_members(session, &[name])?;

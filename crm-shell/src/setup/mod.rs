@@ -4,4 +4,5 @@ mod cluster_fs;
 pub mod founding;
 pub mod init;
 pub mod join;
+mod leftovers;
 pub mod remote;

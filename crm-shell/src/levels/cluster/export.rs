@@ -1,8 +1,123 @@
-//! What `cluster export` changes or reports so that Pacemaker 2 and Corosync can use its files.
+//! `cluster export`: the files with which Pacemaker and Corosync can take the cluster back.
+
+use std::collections::BTreeSet;
+use std::path::Path;
 
 use crm_core::cib::Element;
 use crm_core::scheduler::model::{Release, older_name};
+use crm_remote::credentials::{AUTHKEY, KEPT_AUTHKEY};
 use crm_tools::cluster_conf::entries;
+use crm_tools::paths;
+use nix::unistd::{Gid, Group, Uid, User, chown};
+
+use super::adopted_dlm;
+use super::migrate::{Files, environment, failed, is_in_maintenance, units, write};
+use crate::conf_file::{self, of_new_cluster, on_corosync};
+use crate::session::{Call, Outcome, Session};
+
+/// Pacemaker's daemons run as this user of this group, and read the CIB as it.
+const OWNER: (&str, &str) = ("hacluster", "haclient");
+
+/// `cluster export [<directory>]`
+pub fn export(session: &mut Session, call: &Call<'_>) -> Outcome {
+    let to = Files::of(call.get(0));
+    // Corosync's own files are in use, and cluster.conf is only a partial copy.
+    let keeps_corosync = call.get(0).is_none() && on_corosync::is_selected();
+    let mut document = session.access.cib()?;
+    document.retain(|part| part.name() != "status");
+    let hidden = document.descendants().filter(|e| e.attr("value") == Some("lrm://")).count();
+    use_older_names(&mut document);
+    let conf = with_encryption(&of_new_cluster(&conf_file::read_config()?));
+    let key = std::fs::read(paths::authkey()).map_err(failed(&paths::authkey()))?;
+    if !keeps_corosync {
+        write(&to.conf, conf.as_bytes(), 0o644)?;
+        write(&to.key, &key, 0o400)?;
+    }
+    write(&to.cib, document.to_pretty().as_bytes(), 0o600)?;
+    // The checksum is that of the old document; without one Pacemaker takes what is there.
+    let checksum = to.cib.with_extension("xml.sig");
+    if checksum.exists() {
+        std::fs::remove_file(&checksum).map_err(failed(&checksum))?;
+    }
+    if hidden > 0 {
+        session.warn(format!("{hidden} secret parameters are not in these files"));
+    }
+    obstacles(&document, &conf).into_iter().for_each(|obstacle| session.warn(obstacle));
+    if let Some(directory) = call.get(0) {
+        session.note(format!(
+            "wrote the cluster's files to {directory}; 'crm cluster import {directory}' on new machines begins with them"
+        ));
+        return Ok(());
+    }
+    let user = User::from_name(OWNER.0).ok().flatten().map(|user| user.uid);
+    let group = Group::from_name(OWNER.1).ok().flatten().map(|group| group.gid);
+    if user.is_some() {
+        chown(&to.cib, user, group).map_err(|e| failed(&to.cib)(e.into()))?;
+    } else {
+        let (owner, cib) = (format!("{}:{}", OWNER.0, OWNER.1), to.cib.display());
+        session.warn(format!(
+            "Pacemaker is not installed here: after that, 'chown {owner} {cib}' lets it read the file"
+        ));
+    }
+    if !is_in_maintenance(&document) {
+        session.warn(
+            "the cluster is not in maintenance mode: its services would move and stop. 'crm maintenance on', and \
+             export again, to keep them running",
+        );
+    }
+    if units::manages_machine() {
+        restore_surroundings(session, user, group)?;
+    }
+    let written = if keeps_corosync {
+        adopted_dlm::restore(session);
+        format!("{}; Corosync's files are unchanged", to.cib.display())
+    } else {
+        format!("{}, {} and {}", to.conf.display(), to.key.display(), to.cib.display())
+    };
+    let mut disabled = units::disabled();
+    let sbd = crm_sbd::settings::variables().map(|all| crm_sbd::Settings::new(&all));
+    if sbd.is_ok_and(|sbd| !sbd.devices.is_empty()) {
+        disabled.insert(units::SBD.into());
+    }
+    session.note(format!(
+        "wrote {written}. When the export has run on every node, run on each:\n  {}",
+        commands_to_return(keeps_corosync, &disabled).join("\n  ")
+    ));
+    Ok(())
+}
+
+/// Puts the key of remote nodes back if it left with Pacemaker's packages, and reports variables that Pacemaker lacks.
+fn restore_surroundings(session: &mut Session, user: Option<Uid>, group: Option<Gid>) -> Outcome {
+    let (usual, kept) = (Path::new(AUTHKEY), Path::new(KEPT_AUTHKEY));
+    if !usual.exists() && kept.exists() {
+        write(usual, &std::fs::read(kept).map_err(failed(kept))?, 0o640)?;
+        chown(usual, user, group).map_err(|e| failed(usual)(e.into()))?;
+        session.note(format!("restored {AUTHKEY}, the key of remote nodes"));
+    }
+    match environment::missing_in_pacemakers() {
+        Ok(names) if names.is_empty() => {}
+        Ok(names) => session.warn(format!(
+            "Pacemaker does not read crm's environment file: copy {} to /etc/default/pacemaker or \
+             /etc/sysconfig/pacemaker",
+            names.join(", ")
+        )),
+        Err(error) => session.warn(error.to_string()),
+    }
+    Ok(())
+}
+
+/// What brings Pacemaker back, also after a reboot. sbd starts only together with Corosync, so it is enabled first.
+fn commands_to_return(keeps_corosync: bool, disabled: &BTreeSet<String>) -> Vec<String> {
+    let daemons = if keeps_corosync { "pacemaker" } else { "corosync pacemaker" };
+    let has_sbd = disabled.contains(units::SBD);
+    let others = disabled.iter().filter(|unit| *unit != units::SBD);
+    let others: String = others.flat_map(|unit| [" ", unit]).collect();
+    let mut commands = vec!["crm cluster stop".to_owned(), "crm cluster disable".into()];
+    commands.extend(has_sbd.then(|| "systemctl enable sbd".into()));
+    commands.push(format!("# install these packages if they were removed: {daemons}"));
+    commands.push(format!("systemctl enable --now {daemons}{others}"));
+    commands
+}
 
 /// Gives cluster properties the names that every release of Pacemaker knows. Where both names are set, the newer
 /// one was in force.
@@ -43,7 +158,7 @@ fn is_knet(conf: &str) -> bool {
 }
 
 /// What will not work under Pacemaker and Corosync, a sentence each.
-pub(crate) fn obstacles(document: &Element, conf: &str) -> Vec<String> {
+fn obstacles(document: &Element, conf: &str) -> Vec<String> {
     let mut all = Vec::new();
     if Release::of(document) == Release::V3 {
         all.push(format!(
@@ -114,6 +229,21 @@ mod tests {
         assert!(
             all[0].contains("pacemaker-4.0") && all[1].contains("run d2 (ocf:crm:Dummy):"),
             "{all:?}"
+        );
+    }
+
+    #[test]
+    fn the_way_back_enables_what_was_disabled() {
+        let disabled = ["sbd.service", "corosync-qdevice.service"].map(str::to_owned).into();
+        let commands = commands_to_return(false, &disabled);
+        assert_eq!(commands[2], "systemctl enable sbd");
+        assert_eq!(
+            commands[4],
+            "systemctl enable --now corosync pacemaker corosync-qdevice.service"
+        );
+        assert_eq!(
+            commands_to_return(true, &BTreeSet::new())[3],
+            "systemctl enable --now pacemaker"
         );
     }
 

@@ -217,20 +217,20 @@ pub const COMMANDS: &[Command] = &[
     .help(HERE),
     Command::new(
         "import",
-        "import [--keep-corosync] [--replace] [<directory>]",
+        "import [--check] [--keep-corosync] [--replace] [<directory>]",
         "migrate this node's Pacemaker and Corosync cluster; resources keep running",
-        (0, Some(3)),
+        (0, Some(4)),
         &[Argument::File],
         Action::Run(migrate::import),
     )
-    .help("Run it on every node. It takes corosync.conf and the key from /etc/corosync, and the configuration from\n/var/lib/pacemaker/cib/cib.xml, or all three from a directory. The cluster begins in maintenance mode.\nWith --keep-corosync only Pacemaker is replaced: Corosync keeps running, and becomes the engine of the cluster.\nIf the cluster already has a different configuration, the differences are shown; --replace loads the CIB in its place."),
+    .help("Run it on every node. It takes corosync.conf and the key from /etc/corosync, and the configuration from\n/var/lib/pacemaker/cib/cib.xml, or all three from a directory. The cluster begins in maintenance mode.\nWith --keep-corosync only Pacemaker is replaced: Corosync keeps running, and becomes the engine of the cluster.\nIf the cluster already has a different configuration, the differences are shown; --replace loads the CIB in its place.\n--check changes nothing, and works while Pacemaker runs: it lists what the import will do and what will behave differently,\nand exits with 1 if something needs attention first."),
     Command::new(
         "export",
         "export [<directory>]",
         "write corosync.conf, the key and the configuration for Corosync and Pacemaker",
         (0, Some(1)),
         &[Argument::File],
-        Action::Run(migrate::export),
+        Action::Run(export::export),
     )
     .help("The reverse of 'import': the files are written to their standard locations, or into a directory."),
     Command::new(

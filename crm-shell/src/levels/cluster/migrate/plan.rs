@@ -1,0 +1,391 @@
+//! Decides from the facts what the import does, and what it reports.
+
+use std::fmt;
+use std::path::PathBuf;
+
+use crm_core::cib::{self, Element};
+use crm_language::configuration::Configuration;
+use crm_language::legacy;
+use crm_language::message::Message;
+use crm_lrm::calls::settings::Variables;
+use crm_messaging::config::Severity;
+use crm_remote::credentials::{AUTHKEY, KEPT_AUTHKEY};
+use crm_tools::render::names::node_list;
+use serde::Serialize;
+
+use super::facts::{Facts, Machine, Sbd};
+use super::is_in_maintenance;
+use crate::session::Failure;
+
+const MAINTENANCE: &str = "crm_attribute --name maintenance-mode --update true";
+
+/// What a finding means for the migration.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Level {
+    /// The import refuses to run.
+    Obstacle,
+    /// The import runs, but something may fail afterwards.
+    Warning,
+    /// Nothing has to be done.
+    Note,
+    /// Like a note, and only the check reports it.
+    Difference,
+}
+
+#[derive(Debug, Serialize)]
+pub(super) struct Finding {
+    pub(super) level: Level,
+    pub(super) text: String,
+    pub(super) help: Option<String>,
+}
+
+impl Finding {
+    pub(super) fn help(&mut self, help: impl Into<String>) {
+        self.help = Some(help.into());
+    }
+
+    pub(super) fn message(&self) -> Message {
+        let message = match self.level {
+            Level::Obstacle => Message::error(&self.text),
+            Level::Warning => Message::warning(&self.text),
+            Level::Note | Level::Difference => Message::info(&self.text),
+        };
+        Message { help: self.help.clone(), ..message }
+    }
+}
+
+impl fmt::Display for Finding {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)?;
+        self.help.iter().try_for_each(|help| write!(f, "\nhelp: {help}"))
+    }
+}
+
+/// A daemon that the import replaces.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Daemon {
+    /// As the kernel names it.
+    pub(super) process: &'static str,
+    pub(super) unit: &'static str,
+}
+
+/// In the order in which they stop.
+pub(super) static DAEMONS: [Daemon; 2] = [
+    Daemon { process: "pacemakerd", unit: "pacemaker.service" },
+    Daemon { process: "corosync", unit: "corosync.service" },
+];
+
+/// A change of this machine, before the daemon starts.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Step {
+    SetVariables { file: PathBuf, variables: Variables },
+    Restore { saved: PathBuf, file: PathBuf },
+    KeepRemoteKey,
+    Stop(&'static [Daemon]),
+    Disable(Vec<&'static str>),
+    WriteClusterConf,
+}
+
+impl fmt::Display for Step {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Step::SetVariables { file, variables } => {
+                write!(f, "set {} in {}", list(variables.keys()), file.display())
+            }
+            Step::Restore { saved, file } => {
+                write!(f, "restore {} from {}", file.display(), saved.display())
+            }
+            Step::KeepRemoteKey => {
+                write!(f, "copy {AUTHKEY}, the key of remote nodes, to {KEPT_AUTHKEY}")
+            }
+            Step::Stop(daemons) => {
+                write!(f, "stop and disable {}", list(daemons.iter().map(|it| it.unit)))
+            }
+            Step::Disable(units) => write!(f, "stop and disable {}", list(units)),
+            Step::WriteClusterConf => {
+                f.write_str("write cluster.conf and the cluster key from Corosync's files")
+            }
+        }
+    }
+}
+
+/// Names, separated by commas.
+pub(super) fn list(names: impl IntoIterator<Item = impl fmt::Display>) -> String {
+    names.into_iter().map(|name| name.to_string()).collect::<Vec<_>>().join(", ")
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Plan {
+    pub(super) findings: Vec<Finding>,
+    pub(super) steps: Vec<Step>,
+}
+
+impl Plan {
+    /// The check (`is_check`) comes before maintenance mode and the installation of the package, and expects neither.
+    pub(super) fn new(facts: &Facts, is_check: bool) -> Plan {
+        let mut plan = Plan::default();
+        if facts.is_imported && facts.daemon_runs {
+            plan.add(Level::Difference, "none: this node has been imported, and its daemon runs");
+            return plan;
+        }
+        for conflict in &facts.conflicts {
+            plan.add(Level::Obstacle, &conflict.text).help.clone_from(&conflict.help);
+        }
+        plan.examine_processes(facts, is_check);
+        plan.examine_conf(facts);
+        match &facts.document {
+            Ok(document) => plan.examine_document(facts, document),
+            // The import reports that itself, on the node that needs the document.
+            Err(Failure::Message(why)) if is_check => plan
+                .add(Level::Warning, format!("the configuration cannot be examined: {}", why.text))
+                .help("run the check as root, on a node of the Pacemaker cluster"),
+            Err(_) => {}
+        }
+        facts.agents.iter().for_each(|agent| agent.examine(&mut plan));
+        if let Some(machine) = &facts.machine {
+            plan.examine_machine(facts, machine);
+        }
+        // Whatever can fail without harm has come first.
+        plan.steps.push(Step::Stop(&DAEMONS[..if facts.keeps_corosync { 1 } else { 2 }]));
+        if let Some(units) = facts.machine.as_ref().and_then(|machine| machine.units.as_ref()) {
+            units.examine(facts.keeps_corosync, is_check, &mut plan);
+        }
+        if !facts.is_imported {
+            plan.steps.push(Step::WriteClusterConf);
+        }
+        plan
+    }
+
+    pub(super) fn add(&mut self, level: Level, text: impl Into<String>) -> &mut Finding {
+        let index = self.findings.len();
+        self.findings.push(Finding { level, text: text.into(), help: None });
+        &mut self.findings[index]
+    }
+
+    pub(super) fn at(&self, level: Level) -> impl Iterator<Item = &Finding> {
+        self.findings.iter().filter(move |finding| finding.level == level)
+    }
+
+    pub(super) fn has(&self, level: Level) -> bool {
+        self.at(level).next().is_some()
+    }
+
+    fn examine_processes(&mut self, facts: &Facts, is_check: bool) {
+        let replaced = DAEMONS.iter().take(if facts.keeps_corosync { 1 } else { 2 });
+        let running: Vec<&str> =
+            replaced.map(|it| it.process).filter(|it| facts.runs(it)).collect();
+        if !running.is_empty() && !facts.document.as_ref().is_ok_and(is_in_maintenance) {
+            let level = if is_check { Level::Note } else { Level::Obstacle };
+            self.add(level, format!("{} runs here and manages the services", running.join(" with "))).help(format!(
+                "'{MAINTENANCE}' keeps the services running while the cluster manager is replaced; or stop that \
+                 cluster on all nodes first"
+            ));
+        }
+        if facts.keeps_corosync && !facts.runs("corosync") {
+            self.add(Level::Obstacle, "Corosync is not running here")
+                .help("start it with 'systemctl start corosync', or import without --keep-corosync to replace it too");
+        }
+        if facts.keeps_corosync && facts.runs("sbd") {
+            self.add(Level::Obstacle, "sbd runs here; it holds the watchdog and needs Pacemaker")
+                .help("run 'systemctl disable sbd' and restart Corosync on this node first; the daemon has its own SBD");
+        }
+        if !facts.keeps_corosync && facts.runs("dlm_controld") && facts.runs("corosync") {
+            self.add(
+                Level::Obstacle,
+                "dlm_controld runs here, and its lockspaces do not survive a stop of Corosync",
+            )
+            .help(
+                "import with --keep-corosync, or stop DLM and the file systems that use it first",
+            );
+        }
+    }
+
+    fn examine_conf(&mut self, facts: &Facts) {
+        if !facts.is_imported {
+            for (severity, remark) in facts.conf.remarks() {
+                let level =
+                    if severity == Severity::Note { Level::Difference } else { Level::Warning };
+                self.add(level, remark);
+            }
+        }
+        let totem = &facts.conf.totem;
+        if !facts.keeps_corosync && totem.token.is_none() && totem.profile.is_none() {
+            self.add(Level::Difference, "a silent node is declared failed after 0.6 s, where Corosync waits for 3 s")
+                .help("if nodes can stall, set 'token: 3000' in the section totem of corosync.conf on all nodes");
+        }
+    }
+
+    fn examine_document(&mut self, facts: &Facts, document: &Element) {
+        let sets =
+            document.at(&["configuration", "crm_config"]).into_iter().flat_map(Element::children);
+        for pair in sets.flat_map(Element::children) {
+            let [name, value] = ["name", "value"].map(|it| pair.attr(it).unwrap_or_default());
+            if let Some(today) = legacy::today(name, value) {
+                self.add(Level::Note, format!("property {name} is left out: {today}"));
+            }
+        }
+        let configuration = Configuration::new(document);
+        let fencing = configuration.property("stonith-enabled");
+        if fencing.is_some_and(|value| !crm_core::scalar::is_true(Some(value))) {
+            match facts.keeps_corosync {
+                true => self.add(
+                    Level::Warning,
+                    "stonith-enabled is false: on Corosync no resource is managed until fencing is configured",
+                ),
+                false => self.add(
+                    Level::Difference,
+                    "stonith-enabled is false: the resources of a lost node are recovered only after its lease has \
+                     expired",
+                ),
+            };
+        }
+        self.add(
+            Level::Difference,
+            "fail counts, operation history and transient node attributes start empty",
+        );
+        let nodes = document.child("configuration").map(cib::remote::nodes).unwrap_or_default();
+        if nodes.is_empty() {
+            return;
+        }
+        let names = node_list(nodes.iter().map(|node| &*node.name), ", ");
+        self.add(Level::Note, format!(
+            "the remote and guest nodes ({names}) need no change. They are shown as offline until 'crm maintenance \
+             off' reconnects them; their services keep running"
+        ));
+        self.add(Level::Difference, "a silent remote node is fenced after 3 s, where Pacemaker usually waits for 30 s")
+            .help("if hosts or guests can stall, raise remote-failure-timeout before you end maintenance mode");
+        if let Some(problem) = facts.machine.as_ref().and_then(|it| it.remote_problem.as_ref()) {
+            self.add(
+                Level::Warning,
+                format!("this node cannot connect to remote nodes: {problem}"),
+            );
+        }
+    }
+
+    fn examine_machine(&mut self, facts: &Facts, machine: &Machine) {
+        match &machine.environment {
+            Ok(files) => files.examine(self),
+            Err(why) => _ = self.add(Level::Obstacle, why),
+        }
+        match &machine.sbd {
+            Ok(sbd) => self.examine_sbd(sbd, facts.runs("sbd")),
+            Err(why) => _ = self.add(Level::Obstacle, why),
+        }
+        if machine.has_remote_key {
+            self.steps.push(Step::KeepRemoteKey);
+        }
+        if let Some(crmsh) = &machine.crmsh {
+            self.add(Level::Note, format!("the command 'crm' is crmsh here ({})", crmsh.display()))
+                .help("the crm package takes its place; without the package, remove crmsh or call this program by its path");
+        }
+    }
+
+    fn examine_sbd(&mut self, Sbd { settings, file, saved }: &Sbd, is_running: bool) {
+        if let Some(saved) = saved {
+            self.steps.push(Step::Restore { saved: saved.clone(), file: file.clone() });
+        }
+        for problem in &settings.problems {
+            self.add(Level::Warning, format!("{}: {problem}", file.display()));
+        }
+        if !settings.devices.is_empty() {
+            let disks = list(settings.devices.iter().map(|disk| disk.display()));
+            self.add(
+                Level::Note,
+                format!(
+                    "the cluster daemon does the work of sbd, with {disks} from {}",
+                    file.display()
+                ),
+            );
+        } else if is_running && settings.watchdog.is_some() {
+            self.add(
+                Level::Warning,
+                "sbd runs without a disk: it resets this node if quorum is lost while the other nodes migrate",
+            )
+            .help(
+                "set stonith-watchdog-timeout=0, run 'systemctl disable sbd' and restart Corosync on one node after \
+                 the other; set the property again after the import",
+            );
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crm_messaging::config::ClusterConf;
+
+    use super::super::environment;
+    use super::*;
+
+    fn facts(running: &[&'static str], configuration: &str) -> Facts {
+        let conf = "totem {\ncluster_name: t\n}\nnodelist {\nnode {\nnodeid: 1\nname: n1\nring0_addr: 192.0.2.1\n}\n}";
+        let cib = format!("<cib><configuration>{configuration}</configuration></cib>");
+        let sbd = Sbd {
+            settings: crm_sbd::Settings::new(&Variables::new()),
+            file: "/sbd".into(),
+            saved: None,
+        };
+        Facts {
+            keeps_corosync: false,
+            conf: ClusterConf::parse("corosync.conf", conf).unwrap(),
+            document: Ok(cib::parse(&cib).unwrap()),
+            is_imported: false,
+            daemon_runs: false,
+            conflicts: Vec::new(),
+            running: running.to_vec(),
+            agents: Vec::new(),
+            machine: Some(Machine {
+                units: None,
+                environment: Ok(environment::Files::default()),
+                sbd: Ok(sbd),
+                remote_problem: Some("no key".into()),
+                has_remote_key: true,
+                crmsh: None,
+            }),
+        }
+    }
+
+    fn reports(facts: &Facts, level: Level, text: &str) -> bool {
+        Plan::new(facts, true).at(level).any(|finding| finding.text.contains(text))
+    }
+
+    #[test]
+    fn only_the_import_requires_maintenance_mode_and_both_have_the_same_steps() {
+        let facts = facts(&["pacemakerd", "corosync"], "");
+        let (check, import) = (Plan::new(&facts, true), Plan::new(&facts, false));
+        assert!(!check.has(Level::Obstacle) && import.has(Level::Obstacle));
+        assert_eq!(
+            check.steps,
+            [Step::KeepRemoteKey, Step::Stop(&DAEMONS), Step::WriteClusterConf]
+        );
+        assert_eq!(check.steps, import.steps);
+    }
+
+    #[test]
+    fn dlm_needs_corosync_to_stay_and_sbd_needs_it_to_stop() {
+        let mut facts = facts(&["corosync", "dlm_controld", "sbd"], "");
+        assert!(
+            reports(&facts, Level::Obstacle, "dlm_controld")
+                && !reports(&facts, Level::Obstacle, "sbd")
+        );
+        assert!(reports(&facts, Level::Warning, "sbd runs without a disk"));
+        facts.keeps_corosync = true;
+        assert!(
+            !reports(&facts, Level::Obstacle, "dlm_controld")
+                && reports(&facts, Level::Obstacle, "sbd")
+        );
+    }
+
+    #[test]
+    fn credentials_matter_only_with_remote_nodes() {
+        let remote = "<resources><primitive id='r' class='ocf' provider='pacemaker' type='remote'/></resources>";
+        assert!(reports(&facts(&[], remote), Level::Warning, "no key"));
+        assert!(!reports(&facts(&[], ""), Level::Warning, "no key"));
+    }
+
+    #[test]
+    fn a_repeated_import_beside_the_daemon_changes_nothing() {
+        let facts = Facts { is_imported: true, daemon_runs: true, ..facts(&[], "") };
+        assert_eq!(Plan::new(&facts, false).steps, []);
+    }
+}

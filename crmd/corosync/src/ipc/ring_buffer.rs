@@ -38,6 +38,22 @@ const CHUNK_VALID: u32 = 0xA1A1_A1A1;
 const CHUNK_CONSUMED: u32 = 0xD0D0_D0D0;
 /// The free space that a chunk needs beyond its content, in bytes.
 const CHUNK_MARGIN: usize = 12;
+/// libqb rounds the size up to whole pages, and on these architectures to at least 16 KiB, to avoid cache aliasing.
+const MIN_ALIGNMENT: usize = if cfg!(any(
+    target_arch = "arm",
+    target_arch = "mips",
+    target_arch = "mips32r6",
+    target_arch = "mips64",
+    target_arch = "mips64r6",
+    target_arch = "powerpc",
+    target_arch = "powerpc64",
+    target_arch = "sparc",
+    target_arch = "sparc64"
+)) {
+    16 << 10
+} else {
+    4 << 10
+};
 
 /// The client has written a position, size or magic word that cannot be right.
 #[derive(Debug, PartialEq, Eq)]
@@ -96,7 +112,8 @@ impl RingBuffer {
     ) -> io::Result<RingBuffer> {
         let page = sysconf(SysconfVar::PAGE_SIZE)?
             .and_then(|size| usize::try_from(size).ok())
-            .unwrap_or(4096);
+            .unwrap_or(4096)
+            .max(MIN_ALIGNMENT);
         // The client computes the same size.
         let (data, data_file) =
             SharedMemory::create((max_message + CHUNK_MARGIN + 1).next_multiple_of(page))?;

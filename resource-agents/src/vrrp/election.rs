@@ -91,12 +91,15 @@ pub struct Election {
     hold: Option<Hold>,
     /// Since when the master has had a lower priority than this node.
     outranked_since: Option<Instant>,
+    /// This node's addresses were removed: when it resigns unless another router has advertised by then.
+    resigns_at: Option<Instant>,
 }
 
 impl Election {
     /// Begins by listening, or without that for a router that continues the work of a predecessor as master.
     pub fn new(policy: Policy, local: Local, continues: bool, now: Instant) -> Self {
-        let mut election = Self { policy, local, hold: None, outranked_since: None };
+        let mut election =
+            Self { policy, local, hold: None, outranked_since: None, resigns_at: None };
         if !(continues && local.holds) {
             election.listen(now);
         }
@@ -119,7 +122,15 @@ impl Election {
     /// Takes the current local facts, and lets time pass.
     pub fn update(&mut self, local: Local, now: Instant) {
         let has_recovered = self.local.is_faulty && !local.is_faulty;
+        let was_master = self.state() == State::Master;
         self.local = local;
+        self.resigns_at = match self.state() {
+            State::Master => None,
+            State::Fault if was_master => Some(now),
+            // The cluster may be moving the addresses to another member, which an outside backup must not forestall.
+            State::Backup if was_master => Some(now + self.policy.interval / 2),
+            _ => self.resigns_at,
+        };
         if has_recovered {
             self.listen(now);
         }
@@ -129,6 +140,16 @@ impl Election {
         if self.state() != State::Backup {
             self.outranked_since = None;
         }
+    }
+
+    /// Whether to advertise priority 0 now, so that a backup takes over without waiting for three intervals.
+    pub fn take_resignation(&mut self, now: Instant) -> bool {
+        self.resigns_at.take_if(|at| now >= *at).is_some()
+    }
+
+    /// Whether other routers still take this node for the master.
+    pub fn is_last_master(&self) -> bool {
+        self.state() == State::Master || self.resigns_at.is_some()
     }
 
     /// Whether it has listened long enough, and only needs to know what the other nodes are doing.
@@ -173,6 +194,7 @@ impl Election {
         if is_master && !wins {
             return true;
         }
+        self.resigns_at.take_if(|_| priority > 0);
         if priority == 0 {
             if !is_member && self.hold.is_some() {
                 self.hold = Some(Hold::Outsider { source, until: now + self.skew(interval) });
@@ -235,7 +257,7 @@ impl Election {
         });
         let delay =
             self.outranked_since.zip(self.policy.preempt_after).map(|(since, delay)| since + delay);
-        hold.into_iter().chain(delay.filter(|end| *end > now)).min()
+        hold.into_iter().chain(delay.filter(|end| *end > now)).chain(self.resigns_at).min()
     }
 }
 
@@ -270,6 +292,24 @@ mod tests {
         election.heard(from(1, 0), false, now);
         election.update(local(false), now + SECOND / 2);
         assert_eq!(election.score(now), Some(128_005));
+    }
+
+    #[test]
+    fn a_master_resigns_after_a_fault_or_when_no_member_takes_its_addresses() {
+        let (mut faulty, now) = router(None, true);
+        faulty.update(Local { is_faulty: true, ..local(true) }, now);
+        assert!(faulty.take_resignation(now) && !faulty.take_resignation(now));
+
+        for is_moved in [false, true] {
+            let (mut election, now) = router(None, true);
+            election.update(local(false), now);
+            assert!(!election.take_resignation(now));
+            assert_eq!(election.deadline(now), Some(now + SECOND / 2));
+            if is_moved {
+                election.heard(from(6, 100), true, now);
+            }
+            assert_eq!(election.take_resignation(now + SECOND / 2), !is_moved);
+        }
     }
 
     #[test]

@@ -185,7 +185,7 @@ impl Router<'_> {
             has_changed = events.wait(next.saturating_duration_since(Instant::now()), &readers);
         };
         if request != CONTINUE {
-            if self.next_advertisement.is_some() {
+            if self.election.is_last_master() {
                 self.send(0);
             }
             self.resident.log("STOP");
@@ -270,8 +270,8 @@ impl Router<'_> {
 
     fn advertise(&mut self, now: Instant) {
         if self.election.state() != State::Master {
-            // Without a fault, the addresses have gone to a router that advertises them itself.
-            if self.next_advertisement.take().is_some() && self.health.is_faulty {
+            self.next_advertisement = None;
+            if self.election.take_resignation(now) {
                 self.send(0);
             }
         } else if self.next_advertisement.is_none_or(|due| now >= due) {

@@ -216,7 +216,8 @@ impl Roll {
                 continue;
             }
             let step = format!("[{}/{}] {node}", position.done.len() + 1, nodes.len());
-            if position.node != *node {
+            let is_resumed = position.node == *node;
+            if !is_resumed {
                 self.require_health(session)?;
                 // A node may refuse remote commands; find that out before its services move.
                 run_on(session, node, "true")?;
@@ -226,8 +227,13 @@ impl Roll {
             if !(self.command.is_empty() || self.reboot && job.has_rebooted(session)) {
                 wait_until_idle(session, &format!("{node} to be drained"), nodes, self.timeout)?;
                 require_empty(session, node)?;
-                session.note(format!("{step}: running the command"));
-                if let Err(why) = job.run(session, &self.command)? {
+                let outcome = if is_resumed && job.was_reported(session) {
+                    Ok(())
+                } else {
+                    session.note(format!("{step}: running the command"));
+                    job.run(session, &self.command)?
+                };
+                if let Err(why) = outcome {
                     position.job = hex(&init::random::<8>()?);
                     commit(session, |cib| position.write(cib))?;
                     return Err(format!("the command {why} on {node}").into());

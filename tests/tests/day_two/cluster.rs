@@ -158,6 +158,7 @@ fn roll(stage: &Stage, hosts: &[&str]) -> Result<(), Failed> {
         ["complete", "ERROR"].iter().any(|end| is_complete().contains(end))
     })?;
     prints(stage, second, "cat /var/lib/crm/roll.log", "the roll is complete")?;
+    stage.sh(second, "! grep 'running the command' /var/lib/crm/roll.log")?;
     for host in hosts {
         assert_eq!(patched(host)?, "patch\nreboot\n", "{host}");
     }
@@ -216,7 +217,8 @@ pub fn addresses(stage: &Stage) -> Result<(), Failed> {
     stage.rest(hosts)?;
     prints(stage, "g1", "crm cluster status", "link 2 to g2")?;
     // The cluster moves to the second network while it runs, and starts again with that link alone.
-    stage.sh("g1", "crm corosync link remove 0 && crm corosync reload")?;
+    prints(stage, "g1", "crm corosync link remove 0 2>&1", "reload' applies the new node list")?;
+    stage.sh("g1", "crm corosync reload")?;
     stage.until("both files lack link 0", || {
         stage.sh("g2", "! grep ring0 /etc/crm/cluster.conf").is_ok()
     })?;

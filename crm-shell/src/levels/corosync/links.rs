@@ -6,9 +6,10 @@ use crm_language::message::Message;
 use crm_tools::cluster_conf::{Entry, entries};
 use serde_json::json;
 
+use super::after_edit;
 use crate::command::Call;
 use crate::conf_file::on_corosync::{self, RingOnly};
-use crate::conf_file::{AFTER, read_config, write};
+use crate::conf_file::{read_config, write};
 use crate::failure::{Failure, Outcome};
 use crate::session::Session;
 
@@ -53,6 +54,7 @@ pub fn link(session: &mut Session, call: &Call<'_>) -> Outcome {
     }
     let text = read_config()?;
     let nodes = nodes(&text);
+    let save = |session: &mut Session, new: String| write(session, &new, after_edit(&text, &new));
     match call.get(0) {
         None | Some("show") => show(session, &text, &nodes),
         Some("add") => {
@@ -68,13 +70,13 @@ pub fn link(session: &mut Session, call: &Call<'_>) -> Outcome {
                     .into());
             }
             let text = changed(&text, &nodes, number, &given);
-            write(session, &with_options(text, number, call)?, AFTER)
+            save(session, with_options(text, number, call)?)
         }
         Some("update") => {
             let number = known_link(call, &nodes)?;
             let given = addresses(call, 2, &nodes)?;
             let text = changed(&text, &nodes, number, &given);
-            write(session, &with_options(text, number, call)?, AFTER)
+            save(session, with_options(text, number, call)?)
         }
         Some("remove") => {
             let number = known_link(call, &nodes)?;
@@ -88,7 +90,7 @@ pub fn link(session: &mut Session, call: &Call<'_>) -> Outcome {
             let gone: BTreeSet<usize> = addresses.chain(options).collect();
             let kept = text.lines().enumerate().filter(|(line, _)| !gone.contains(line));
             let text: String = kept.map(|(_, line)| format!("{line}\n")).collect();
-            write(session, &text, AFTER)
+            save(session, text)
         }
         Some(other) => {
             let text = format!("expected one of {}, found '{other}'", ACTIONS.join(", "));

@@ -23,6 +23,25 @@ use crate::table::{Action, Argument, Command};
 /// What is left to do after a change of the node list, which `push` does not copy.
 const AFTER_NODES: &str = "'crm corosync reload' applies the new node list on all nodes";
 
+/// What is left to do after an edit that may have changed the node list, the options of links, or both.
+fn after_edit(old: &str, new: &str) -> &'static str {
+    let differs = |in_list: bool| {
+        let part = |text: &str| -> Vec<(String, String)> {
+            let all = entries(text).into_iter().map(|entry| (entry.path, entry.value));
+            all.filter(|(path, _)| path.starts_with("nodelist.") == in_list).collect()
+        };
+        part(old) != part(new)
+    };
+    match (differs(true), differs(false)) {
+        (false, _) => AFTER,
+        (true, false) => AFTER_NODES,
+        (true, true) => {
+            "'crm corosync reload' applies the new node list on all nodes; 'crm corosync push' then copies the \
+             other changes, and another reload applies them"
+        }
+    }
+}
+
 /// Its commands.
 pub const COMMANDS: &[Command] = &[
     Command::new("show", "show", "print cluster.conf", (0, Some(0)), &[], Action::Run(show)),
@@ -257,7 +276,7 @@ fn edit(session: &mut Session, call: &Call<'_>) -> Outcome {
         if edited == before.as_str() {
             return Ok(());
         }
-        match write(session, &edited, AFTER) {
+        match write(session, &edited, after_edit(before.as_str(), &edited)) {
             Ok(()) => return Ok(()),
             Err(Failure::Message(message)) => session.printer.say(&message),
             Err(Failure::Said) => {}

@@ -22,8 +22,11 @@ while [ ! -e "$job/status" ] && kill -0 "$(cat "$run/roll.pid")"; do
     [ $((n += 1)) -le 75 ] || { echo running; exit; }
     sleep 0.2
 done 2> /dev/null
+touch "$job/reported"
 cat "$job/status" 2> /dev/null || echo lost
 tail -c 65536 "$job/output""#;
+const WAS_REPORTED: &str =
+    r#"[ -e "$job/reported" ] && [ "$(cat "$job/status")" = 0 ] && echo yes || echo no"#;
 /// The mark in the runtime directory disappears with the reboot; the one on the disk does not.
 const REBOOT: &str = r#"[ ! -e "$job/reboot" ] || exit 0
 export PATH="$run/bin:$PATH:/usr/sbin:/sbin"
@@ -94,6 +97,11 @@ impl Job<'_> {
             "lost" => Err("was killed or interrupted by a reboot".into()),
             status => Err(format!("exited with status {status}")),
         })
+    }
+
+    /// Whether the command has succeeded, and an earlier run of this roll has printed its output.
+    pub fn was_reported(&self, session: &mut Session) -> bool {
+        self.script(session, "", WAS_REPORTED).is_ok_and(|answer| answer.trim() == "yes")
     }
 
     /// Whether the node is back from the reboot of this job.

@@ -2,6 +2,7 @@
 
 mod agent;
 mod background;
+mod facts;
 pub(super) mod fencing;
 mod html;
 mod options;
@@ -145,6 +146,7 @@ fn show(options: &Options, access: &mut dyn Access, request: &str, sink: &mut dy
         Err(error) => return say(sink, &format!("Could not connect to the CIB: {error}\n")),
     };
     fencing::add_pending(&mut cib, access);
+    facts::add_missing(&mut cib, access);
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
     let now = i64::try_from(now).unwrap_or(i64::MAX);
     // Whatever the document says of its own time: what is shown is how things stand now.

@@ -33,6 +33,11 @@ fn option<'a>(cib: &'a Element, name: &str) -> Option<&'a str> {
         .attr("value")
 }
 
+/// An attribute about the last change. The client is the first word of a command, such as `crmd: REASON`.
+fn last_change<'a>(cib: &'a Element, name: &str) -> Option<&'a str> {
+    cib.attr(name).map(|value| value.trim_end_matches(':'))
+}
+
 fn coordinator(cluster: &Cluster) -> Option<NodeIx> {
     cluster.node_order.iter().copied().find(|n| cluster[*n].is_dc)
 }
@@ -84,7 +89,7 @@ pub fn headline_items(
             (" on ", "update-origin"),
         ];
         for (before, name) in facts {
-            if let Some(value) = cib.attr(name) {
+            if let Some(value) = last_change(cib, name) {
                 change.push_str(&format!("{before}{value}"));
             }
         }
@@ -171,7 +176,7 @@ pub fn summary_element(cib: &Element, cluster: &Cluster, headline: &Headline, no
     }
     if headline.times {
         list.push(Element::new("last_update").with("time", ctime(now)));
-        let fact = |name: &str| cib.attr(name).unwrap_or_default().to_string();
+        let fact = |name: &str| last_change(cib, name).unwrap_or_default().to_string();
         list.push(
             Element::new("last_change")
                 .with("time", fact("cib-last-written"))

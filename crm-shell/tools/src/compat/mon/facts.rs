@@ -1,0 +1,37 @@
+//! The properties that describe a running cluster, where its configuration lacks them.
+
+use crm_api::proto::StateReply;
+use crm_core::cib::Element;
+
+use crate::access::Access;
+
+const STACK: &str = "cluster-infrastructure";
+const VERSION: &str = "dc-version";
+
+/// `configure erase` deletes these properties, and the coordinator writes them again only when it next takes over.
+pub(super) fn add_missing(cib: &mut Element, access: &mut dyn Access) {
+    if access.is_live()
+        && !(has(cib, STACK) && has(cib, VERSION))
+        && let Ok(state) = access.state(None)
+    {
+        add(cib, &state);
+    }
+}
+
+fn has(cib: &Element, name: &str) -> bool {
+    let sets = cib.at(&["configuration", "crm_config"]).into_iter().flat_map(Element::children);
+    sets.flat_map(Element::children).any(|pair| pair.attr("name") == Some(name))
+}
+
+fn add(cib: &mut Element, state: &StateReply) {
+    let dc = state.members.iter().find(|member| member.name == state.dc);
+    let version = dc.map(|dc| (VERSION, dc.daemon_version.as_str()));
+    let mut set = Element::new("cluster_property_set").with("id", "crm_mon");
+    for (name, value) in version.into_iter().chain([(STACK, "corosync")]) {
+        if !has(cib, name) {
+            let pair = Element::new("nvpair").with("id", format!("crm_mon-{name}"));
+            set.push(pair.with("name", name).with("value", value));
+        }
+    }
+    cib.child_or_insert("configuration").child_or_insert("crm_config").push(set);
+}

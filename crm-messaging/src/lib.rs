@@ -1,5 +1,6 @@
 //! Everything between nodes: ring membership, total order, quorum, and the messages that daemons exchange.
 
+pub mod address;
 pub mod config;
 pub mod door;
 pub mod engine;

@@ -7,7 +7,8 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::time::Duration;
 
 use crm_messaging::config::{
-    AuthKey, AuthKeyError, ClusterConf, Diagnostic, Severity, find_local, reference,
+    AuthKey, AuthKeyError, ClusterConf, Diagnostic, Severity, find_local, recall_local, reference,
+    remember_local,
 };
 use crm_messaging::group::NodeId;
 use crm_messaging::quorum::TieBreaker;
@@ -124,6 +125,16 @@ fn this_machine_is_found_by_address_or_name() {
     assert_eq!(find_local(&conf, "node1.example", &BTreeSet::new()).unwrap().id, NodeId(1));
     let error = find_local(&conf, "stranger", &BTreeSet::new()).unwrap_err().to_string();
     assert!(error.contains("`stranger`"), "{error}");
+}
+
+#[test]
+fn a_machine_without_its_addresses_is_the_node_of_its_last_start() {
+    let (conf, state) = (ClusterConf::parse("f", USUAL).unwrap(), tempfile::tempdir().unwrap());
+    let recalled =
+        |hostname| recall_local(&conf, hostname, &BTreeSet::new(), state.path()).map(|n| n.id).ok();
+    assert_eq!(recalled("db"), None);
+    remember_local(&conf.nodes[1], "db", state.path()).unwrap();
+    assert_eq!((recalled("db"), recalled("clone")), (Some(conf.nodes[1].id), None));
 }
 
 #[test]

@@ -3,7 +3,7 @@
 //! It listens on TCP, on the address and the port number of the first link. Nobody is heard who does
 //! not have a one-time token or the cluster's key; see [`crm_messaging::door`].
 
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -85,12 +85,13 @@ fn wall() -> Duration {
 }
 
 impl Doorman {
-    /// Answers callers on this address until the daemon ends.
+    /// Answers callers on this address, which may appear later, until the daemon ends.
     ///
     /// # Errors
     /// The address cannot be used; the cluster works without it.
     pub fn start(self, address: SocketAddr) -> std::io::Result<()> {
-        let mut lobby = Lobby::new(TcpListener::bind(address)?, door::GREETING, |_| false)?;
+        let mut lobby =
+            Lobby::new(crm_messaging::address::listen(address)?, door::GREETING, |_| false)?;
         let (own, log) = (Arc::new(self), Arc::new(RefusalLog::default()));
         let slots = Arc::new(Semaphore::new(MOST));
         let serve = move || {

@@ -313,9 +313,11 @@ impl Driver {
                 parts.queries.start(to, inquiry, controller, parts.configuration.keys());
             }
 
-            Effect::Event { kind, node, resource, text, failed, step } => {
-                parts.events.record(kind, node, resource, &text, failed, step);
+            Effect::Event { kind, node, resource, text, failed, step, operation } => {
+                let event = events::event(kind, node, resource, &text, failed, step);
+                parts.events.record(event, operation);
             }
+            Effect::LogOutput(result) => parts.events.log_output(*result),
             Effect::Alert(news) => parts.events.alert(controller.replica().cib(), &news),
             Effect::Warn(text) => tracing::warn!("{text}"),
 

@@ -1,26 +1,34 @@
-//! Messages for people: to the logfile of the configuration, or to standard error.
+//! The daemon's log: to the journal and to the logfile of the configuration, or else to standard error.
 
+mod events;
 mod sink;
 
 use std::fs::{File, OpenOptions};
 use std::io::Write;
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use crm_messaging::config::LoggingConf;
+use crm_service::fields::TextOnly;
+use crm_service::journal::{self, Journal, Priority};
+use crm_service::manager;
+use tracing::{Event, Subscriber};
 use tracing_subscriber::filter::Targets;
-use tracing_subscriber::layer::SubscriberExt as _;
+use tracing_subscriber::layer::{Context, SubscriberExt as _};
 use tracing_subscriber::util::SubscriberInitExt as _;
-use tracing_subscriber::{Registry, reload};
+use tracing_subscriber::{Layer, Registry, reload};
 
+pub(crate) use events::log_event;
 use sink::Sink;
 
 /// That of this process.
-static SINK: OnceLock<Arc<Sink>> = OnceLock::new();
+static LOG: OnceLock<Log> = OnceLock::new();
 
 /// Where our own messages come from.
-const OURS: [&str; 4] = ["crmd", "crm_core", "crm_messaging", "crm_lrm"];
+const OURS: [&str; 6] =
+    ["crmd", "crm_core", "crm_messaging", "crm_lrm", "crm_service", "crm_witness"];
 
 /// After a write the log and the history wait so long for more, instead of being woken for every line.
 pub(crate) const GATHER: Duration = Duration::from_millis(20);
@@ -29,7 +37,28 @@ pub(crate) const GATHER: Duration = Duration::from_millis(20);
 #[derive(Clone, Debug)]
 pub struct Log {
     sink: Arc<Sink>,
+    journal: Option<SwitchedJournal>,
     filter: reload::Handle<Targets, Registry>,
+}
+
+/// The journal, which a reload of cluster.conf may turn on or off.
+#[derive(Clone, Debug)]
+struct SwitchedJournal {
+    journal: Journal,
+    is_on: Arc<AtomicBool>,
+}
+
+impl<S: Subscriber> Layer<S> for SwitchedJournal {
+    fn on_event(&self, event: &Event<'_>, context: Context<'_, S>) {
+        if self.is_on.load(Ordering::Relaxed) {
+            self.journal.on_event(event, context);
+        }
+    }
+}
+
+/// Without a logfile the journal gets at least the warnings, whatever `to_syslog` says.
+fn uses_journal(conf: &LoggingConf) -> bool {
+    conf.to_syslog || conf.logfile.is_none()
 }
 
 impl Log {
@@ -39,6 +68,9 @@ impl Log {
     /// The logfile cannot be opened; everything stays as it was.
     pub fn change(&self, conf: &LoggingConf) -> Result<(), String> {
         self.sink.switch_to(open(conf.logfile.as_ref())?);
+        if let Some(journal) = &self.journal {
+            journal.is_on.store(uses_journal(conf), Ordering::Relaxed);
+        }
         self.filter
             .reload(targets(&directives(conf)))
             .map_err(|e| format!("cannot change the log level: {e}"))
@@ -54,13 +86,18 @@ fn wanted() -> Option<String> {
     std::env::var("CRM_LOG").ok().filter(|w| !w.is_empty())
 }
 
+fn default_level(conf: &LoggingConf, has_journal: bool) -> &'static str {
+    if conf.debug {
+        "debug"
+    } else if conf.logfile.is_some() || (has_journal && conf.to_syslog) {
+        "info"
+    } else {
+        "warn"
+    }
+}
+
 fn directives(conf: &LoggingConf) -> String {
-    let default = match (conf.debug, &conf.logfile) {
-        (true, _) => "debug",
-        (false, Some(_)) => "info",
-        (false, None) => "warn",
-    };
-    let wanted = wanted().unwrap_or_else(|| default.to_string());
+    let wanted = wanted().unwrap_or_else(|| default_level(conf, manager::has_journal()).into());
     // A bare level is meant for the cluster, not for the libraries under it.
     match wanted.parse::<tracing::Level>() {
         Ok(level) => OURS.map(|name| format!("{name}={level}")).join(",") + ",warn",
@@ -96,7 +133,13 @@ fn agent_variables(conf: &LoggingConf, has_syslog: bool) -> Vec<(String, String)
 }
 
 fn open(path: Option<&PathBuf>) -> Result<sink::Output, String> {
-    let Some(path) = path else { return Ok(Box::new(std::io::stderr())) };
+    let Some(path) = path else {
+        return Ok(match manager::has_journal() {
+            // The journal would get every entry twice.
+            true => Box::new(std::io::sink()),
+            false => Box::new(std::io::stderr()),
+        });
+    };
     // It may have belonged to a package that is gone, as /var/log/cluster does. If it cannot be made, the next step
     // says why.
     let _ = path.parent().map(std::fs::create_dir_all);
@@ -131,33 +174,65 @@ impl Write for Logfile {
 pub fn start(conf: &LoggingConf) -> Result<Log, String> {
     let sink = Sink::start(open(conf.logfile.as_ref())?)
         .map_err(|e| format!("no thread for the log: {e}"))?;
-    SINK.get_or_init(|| Arc::clone(&sink));
+    let journal = manager::has_journal().then(|| Journal::start("crmd")).transpose();
+    let journal = journal.map_err(|e| format!("no thread for the journal: {e}"))?;
+    let is_on = Arc::new(AtomicBool::new(uses_journal(conf)));
+    let journal = journal.map(|journal| SwitchedJournal { journal, is_on });
     let (layer, filter) = reload::Layer::new(targets(&directives(conf)));
     let text = tracing_subscriber::fmt::layer()
+        .fmt_fields(TextOnly)
         .with_writer(Arc::clone(&sink))
         .with_ansi(false)
         .with_target(false);
     // Only a second start in one process could fail here, and then logging works already.
-    let _ = tracing_subscriber::registry().with(layer).with(text).try_init();
-    Ok(Log { sink, filter })
+    let _ = tracing_subscriber::registry().with(layer).with(text).with(journal.clone()).try_init();
+    Ok(LOG.get_or_init(|| Log { sink, journal, filter }).clone())
 }
 
 /// Gives the last lines a moment to be written before the process ends.
 pub fn finish() {
-    if let Some(sink) = SINK.get() {
-        sink.drain(Duration::from_millis(200));
+    const LIMIT: Duration = Duration::from_millis(200);
+    if let Some(log) = LOG.get() {
+        log.sink.drain(LIMIT);
+        log.journal.iter().for_each(|switched| switched.journal.flush(LIMIT));
     }
 }
 
-/// Says something on standard error, before and beside the log.
+/// Reports an error on standard error, before and beside the log.
 pub(crate) fn say(line: &str) {
-    // Without standard error there is nobody to tell.
-    let _ = writeln!(std::io::stderr(), "{line}");
+    journal::print(Priority::Error, line);
+}
+
+/// Like [`say`], for something that is no error.
+pub(crate) fn notice(line: &str) {
+    journal::print(Priority::Notice, line);
+}
+
+/// Logs an error that must not be found only in a logfile.
+pub(crate) fn error_everywhere(text: &str) {
+    tracing::error!("{text}");
+    let journal = LOG.get().and_then(|log| log.journal.as_ref());
+    if !journal.is_some_and(|journal| journal.is_on.load(Ordering::Relaxed)) {
+        say(&format!("crmd: {text}"));
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_journal_gets_events_unless_syslog_is_off() {
+        for (to_syslog, logfile, expected) in [
+            (true, None, (true, "info")),
+            (true, Some("/var/log/crm.log".into()), (true, "info")),
+            (false, Some("/var/log/crm.log".into()), (false, "info")),
+            (false, None, (true, "warn")),
+        ] {
+            let conf = LoggingConf { to_syslog, logfile, ..LoggingConf::default() };
+            assert_eq!((uses_journal(&conf), default_level(&conf, true)), expected, "{conf:?}");
+        }
+    }
 
     #[test]
     fn agents_log_where_the_daemon_does() {

@@ -3,12 +3,22 @@
 
 use std::time::Duration;
 
-use sd_notify::NotifyState;
+use crm_service::manager::{self, NotifyState};
 
 /// The daemon answers.
 pub(crate) fn ready(node: &str) {
     let status = format!("{node} is a node of the cluster; 'crm status' shows its state");
-    let _ = sd_notify::notify(&[NotifyState::Ready, NotifyState::Status(&status)]);
+    manager::notify(&[NotifyState::Ready, NotifyState::Status(&status)]);
+}
+
+/// The daemon starts only after `delay`, which must not count against the unit's `TimeoutStartSec=`.
+pub(crate) fn start_is_delayed(delay: Duration) {
+    /// The time for the start itself.
+    const START: Duration = Duration::from_secs(60);
+    // `NotifyState::ExtendTimeoutUsec` is limited to 71 minutes.
+    let extension = format!("EXTEND_TIMEOUT_USEC={}", delay.saturating_add(START).as_micros());
+    let status = format!("waiting {} s for SBD_DELAY_START", delay.as_secs());
+    manager::notify(&[NotifyState::Custom(&extension), NotifyState::Status(&status)]);
 }
 
 /// Tells the service manager in time that this process goes round its loop (`WatchdogSec=`).
@@ -21,7 +31,7 @@ pub(crate) struct Heartbeat {
 impl Heartbeat {
     /// As often as the service manager has asked for in the environment.
     pub(crate) fn asked_for() -> Heartbeat {
-        Heartbeat::every(sd_notify::watchdog_enabled().map(|within| within / 2))
+        Heartbeat::every(manager::watchdog_timeout().map(|within| within / 2))
     }
 
     fn every(every: Option<Duration>) -> Heartbeat {
@@ -43,7 +53,7 @@ impl Heartbeat {
     /// Gives a sign of life if it is time for one.
     pub(crate) fn beat(&mut self, now: Duration) {
         if self.is_due(now) {
-            let _ = sd_notify::notify(&[NotifyState::Watchdog]);
+            manager::notify(&[NotifyState::Watchdog]);
         }
     }
 }

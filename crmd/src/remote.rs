@@ -54,7 +54,7 @@ fn audit(author: &str, action: &str, verdict: Result<(), String>) -> Result<(), 
     let outcome = if verdict.is_ok() { "accepted" } else { "refused" };
     let author = if author.is_empty() { "an unknown user" } else { author };
     let text = format!("{outcome} the request of {author} to {action}");
-    tracing::warn!("{}", redact::one_line(&text, MAX_TEXT));
+    tracing::warn!(crm.kind = "audit", "{}", redact::one_line(&text, MAX_TEXT));
     verdict
 }
 

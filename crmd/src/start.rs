@@ -13,7 +13,8 @@ use crm_lrm::alerts::Alerts;
 use crm_lrm::calls::settings::{IMPORT_FLAG, Variables};
 use crm_lrm::{BuiltIn, Lrm, LrmConfig, neighbors};
 use crm_messaging::config::{
-    AuthKey, ClusterConf, EngineKind, LoggingConf, Severity, find_local, local_addresses,
+    AuthKey, ClusterConf, EngineKind, LoggingConf, Severity, local_addresses, recall_local,
+    remember_local,
 };
 use crm_messaging::door::Tokens;
 use crm_messaging::engine::EngineConfig;
@@ -135,8 +136,7 @@ pub fn run(arguments: &[String], carried: Carried) -> ExitCode {
     let code = match start(carried, link) {
         Ok(End::Clean) => ExitCode::SUCCESS,
         Ok(End::Failed(reason)) => {
-            tracing::error!("{reason}");
-            say(&format!("crmd: {reason}"));
+            logging::error_everywhere(&reason);
             ExitCode::FAILURE
         }
         Err(error) => {
@@ -156,7 +156,7 @@ fn take_over(places: &Places) {
     let Ok(_lock) = lock(places) else { return };
     let Places { config, authkey, state, run } = places;
     match adopt::adopt(Path::new("/"), &Own { config, authkey, state, run }) {
-        Ok(taken) => taken.iter().for_each(|text| say(&format!("crmd: {text}"))),
+        Ok(taken) => taken.iter().for_each(|text| logging::notice(&format!("crmd: {text}"))),
         Err(error) => say(&format!("crmd: {error}")),
     }
 }
@@ -199,7 +199,8 @@ fn node_name(places: &Places) -> Result<String, String> {
     let hostname = hostname.to_string_lossy().into_owned();
     let conf = ClusterConf::load(&places.config).ok();
     let addresses = local_addresses().unwrap_or_default();
-    let local = conf.as_ref().and_then(|c| find_local(c, &hostname, &addresses).ok());
+    let local =
+        conf.as_ref().and_then(|c| recall_local(c, &hostname, &addresses, &places.state).ok());
     Ok(local.map_or(hostname.clone(), |l| l.name.clone()))
 }
 
@@ -237,7 +238,7 @@ fn start(carried: Carried, link: Guardian) -> Result<End, String> {
     let key = AuthKey::load(&places.authkey).map_err(|e| e.to_string())?;
     let hostname = nix::unistd::gethostname().map_err(|e| e.to_string())?;
     let addresses = local_addresses().map_err(|e| format!("no network interfaces: {e}"))?;
-    let local = find_local(&conf, &hostname.to_string_lossy(), &addresses)
+    let local = recall_local(&conf, &hostname.to_string_lossy(), &addresses, &places.state)
         .map_err(|e| e.to_string())?
         .clone();
     let log = logging::start(&conf.logging)?;
@@ -246,17 +247,16 @@ fn start(carried: Carried, link: Guardian) -> Result<End, String> {
         errors.map(|error| format!("cluster.conf: {}", error.message)).collect();
     for (severity, remark) in conf.remarks() {
         match severity {
-            Severity::Error => {
-                tracing::error!("{remark}");
-                // What does not protect as the file says must not be found in a log only.
-                if conf.logging.logfile.is_some() {
-                    say(&format!("crmd: {remark}"));
-                }
-            }
+            // What does not protect as the file says must not be found in a logfile only.
+            Severity::Error if conf.logging.logfile.is_some() => logging::error_everywhere(&remark),
+            Severity::Error => tracing::error!("{remark}"),
             Severity::Warning | Severity::Note => tracing::warn!("{remark}"),
         }
     }
     let _lock = prepare_directories(&places, &carried)?;
+    if let Err(error) = remember_local(&local, &hostname.to_string_lossy(), &places.state) {
+        tracing::warn!("cannot record this node's ID in {}: {error}", places.state.display());
+    }
     if conf.corosync_api {
         corosync_api::check_no_lockspaces()?;
     }
@@ -400,7 +400,7 @@ async fn serve(
     let (proxy, api) = server::start(&socket, ask, watchers.clone(), journal.archive(), node, open)
         .map_err(|e| format!("cannot serve on {}: {e}", socket.display()))?;
     let hosts = RemoteHosts::new(places.state.join("secrets"), api, Arc::new(proxy));
-    say(&format!("crmd: {node} is ready"));
+    logging::notice(&format!("crmd: {node} is ready"));
     notify::ready(node);
     tokio::spawn(guardian.beat(Arc::clone(&engine)));
     let (background, completions) = Background::channel();
@@ -416,7 +416,13 @@ async fn serve(
         running,
         scores: ScoreFile::new(&places.run, node),
         clients: Clients::new(requests, server::SocketMode::new(socket.clone(), open)),
-        events: EventLog::new(journal, watchers, Alerts::new(&lrm)),
+        events: EventLog::new(
+            journal,
+            watchers,
+            Alerts::new(&lrm),
+            node,
+            places.state.join("secrets"),
+        ),
         queries: NodeQueries::new(places.config.clone(), lrm, background.clone()),
         configuration: Configuration::new(in_force, keys, state, &peers, engine, background),
         supervision,

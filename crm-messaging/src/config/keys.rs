@@ -421,13 +421,19 @@ const LOGGING: Kind = Kind {
 
 const LOGGING_KEYS: &[Key] = &[
     works("to_logfile", "whether `logfile` is written"),
-    works("logfile", "path of the log file; by default the log goes to standard error"),
+    works(
+        "logfile",
+        "path of a log file; without one and without systemd, the log goes to standard error",
+    ),
     works("debug", "`on` enables debug messages"),
-    none("to_stderr", "the log goes to standard error unless `logfile` is set"),
-    always("to_syslog", NO, "systemd forwards standard error to the journal"),
+    none("to_stderr", "the log goes to the journal and to `logfile`, or else to standard error"),
+    works(
+        "to_syslog",
+        "`no` keeps the log out of the journal, except for warnings and errors if there is no `logfile`",
+    ),
     none("logfile_priority", "`debug` and CRM_LOG set the log level"),
     none("syslog_priority", "`debug` and CRM_LOG set the log level"),
-    none("syslog_facility", "systemd forwards standard error to the journal"),
+    none("syslog_facility", "the journal identifies the log by the unit `crm.service`"),
     always("timestamp", &["hires", "on"], "every line has a timestamp"),
     always("fileline", NO, "log lines contain no source locations"),
     always("function_name", NO, "log lines contain no source locations"),

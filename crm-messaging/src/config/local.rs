@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, ToSocketAddrs as _};
+use std::path::Path;
 
 use super::{ClusterConf, NodeConf};
 
@@ -57,6 +58,43 @@ pub fn find_local<'a>(
             .find(named)
             .ok_or_else(|| LocalError::Ambiguous(first.name.clone(), second.name.clone())),
     }
+}
+
+/// The file in the state directory with the node ID and the host name of the last start.
+const LAST_START: &str = "local-node";
+
+/// Like [`find_local`], but a machine that has neither its addresses yet nor its node's name is the node that it was
+/// at its last start. A copy of the machine under another host name is not.
+///
+/// # Errors
+/// No node, or more than one.
+pub fn recall_local<'a>(
+    conf: &'a ClusterConf,
+    hostname: &str,
+    addresses: &BTreeSet<IpAddr>,
+    state_dir: &Path,
+) -> Result<&'a NodeConf, LocalError> {
+    find_local(conf, hostname, addresses).or_else(|error| {
+        let last = std::fs::read_to_string(state_dir.join(LAST_START)).unwrap_or_default();
+        let is_unlisted = matches!(error, LocalError::Unlisted { .. });
+        conf.nodes.iter().find(|node| is_unlisted && last == record(node, hostname)).ok_or(error)
+    })
+}
+
+/// Leaves the record that [`recall_local`] reads.
+///
+/// # Errors
+/// The file cannot be written.
+pub fn remember_local(node: &NodeConf, hostname: &str, state_dir: &Path) -> std::io::Result<()> {
+    let (path, record) = (state_dir.join(LAST_START), record(node, hostname));
+    match std::fs::read_to_string(&path) {
+        Ok(old) if old == record => Ok(()),
+        _ => std::fs::write(path, record),
+    }
+}
+
+fn record(node: &NodeConf, hostname: &str) -> String {
+    format!("{} {hostname}\n", node.id)
 }
 
 /// The only node whose ring address is a name of this machine: a renamed node no longer has its host name.

@@ -27,7 +27,7 @@ pub use device::{
 };
 pub use diagnostic::{ConfigError, Diagnostic, Severity};
 pub use edit::{with_name, with_nodes};
-pub use local::{LocalError, find_local, local_addresses};
+pub use local::{LocalError, find_local, local_addresses, recall_local, remember_local};
 pub use model::ClusterConf;
 pub use reference::reference;
 pub use sections::{

@@ -133,6 +133,11 @@ impl Shared {
         self.wake();
     }
 
+    /// Whether the layer above has asked to leave the ring.
+    pub(super) fn is_leaving(&self) -> bool {
+        lock(&self.inbox).leaving
+    }
+
     fn wake(&self) {
         // Fails only when the counter is full, and then the thread is awake already.
         let _ = self.wake.write(1);

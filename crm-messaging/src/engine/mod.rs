@@ -34,9 +34,7 @@ pub const MAX_MESSAGE: usize = 64 << 20;
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     /// A socket cannot be opened.
-    #[error(
-        "cannot receive on {address}: {source}\nis another cluster daemon running here, or is the address not (yet) on an interface?"
-    )]
+    #[error("cannot receive on {address}: {source}\nis another cluster daemon running here?")]
     Socket {
         /// The local address of the link.
         address: std::net::SocketAddr,
@@ -67,7 +65,8 @@ pub enum StartError {
     System(#[from] std::io::Error),
 }
 
-/// Starts the ring's thread. The first event is the view of this node alone.
+/// Starts the ring's thread. The first event is the view of this node alone. If the node has peers and none of its
+/// addresses, that view comes only when an address appears.
 ///
 /// # Errors
 /// A socket, the state directory or the thread was refused; nothing runs then.

@@ -51,7 +51,7 @@ pub(super) struct Group {
 }
 
 impl Link {
-    /// Opens the socket of a link.
+    /// Opens the socket of a link. The address need not exist yet.
     pub(super) fn open(address: SocketAddr) -> std::io::Result<Link> {
         Link::bind(address, false)
     }
@@ -108,7 +108,7 @@ impl Link {
             SocketAddr::V4(_) => setsockopt(&socket, Ipv4RecvErr, &true),
             SocketAddr::V6(_) => setsockopt(&socket, Ipv6RecvErr, &true),
         };
-        socket.bind(&address.into())?;
+        crate::address::bind(&socket, address)?;
         let receive_buffer = getsockopt(&socket, RcvBuf).unwrap_or(ACCOUNTED * 64);
         Ok(Link { socket, segments: true, receive_buffer })
     }

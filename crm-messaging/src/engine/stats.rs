@@ -1,6 +1,7 @@
 //! What the ring counts.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use crate::group::{NodeId, RingId};
@@ -54,6 +55,12 @@ pub struct Stats {
     pub deaf: Vec<(NodeId, NodeId)>,
     /// What a human should know, each once: wrong key, other cluster name, other version.
     pub troubles: Vec<String>,
+    /// The addresses of this node that no interface has, by link.
+    pub missing_addresses: BTreeMap<usize, IpAddr>,
+    /// Real-time priority was requested and denied.
+    pub priority_denied: bool,
+    /// Locked memory was requested and denied.
+    pub memory_lock_denied: bool,
 }
 
 /// How a peer is reached.

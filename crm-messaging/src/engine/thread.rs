@@ -1,18 +1,19 @@
 //! The ring's thread: waits for packets, work or time, tells the [`Station`], and does what it says.
 
+mod addresses;
 mod device;
 mod report;
 mod wires;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
 
 use nix::poll::{PollFd, PollFlags, ppoll};
 use nix::sys::time::TimeSpec;
 use nix::time::ClockId;
 
+use self::addresses::Own;
 use self::wires::{Socket, Wires};
 use super::backlog::{Backlog, Pace, STUCK};
 use super::disk::{self, Disk};
@@ -42,6 +43,8 @@ pub(super) struct Driver {
     local: NodeId,
     /// The [`uptime`] at which the ring began.
     start: Duration,
+    /// The [`uptime`] at which this node's addresses were last checked.
+    addresses_checked: Duration,
     realtime: bool,
     stats_at: Time,
     troubles: Troubles,
@@ -103,7 +106,7 @@ impl Driver {
             station: Station::new(ring, register, sessions, wiring),
             wires: Wires {
                 links,
-                own,
+                own: own.iter().enumerate().map(|(link, at)| Own::new(link, *at)).collect(),
                 multicast: config.multicast,
                 groups: BTreeMap::new(),
                 peers,
@@ -115,6 +118,7 @@ impl Driver {
             shared,
             local: config.local,
             start: uptime(),
+            addresses_checked: uptime(),
             realtime: config.realtime,
             stats_at: Time::default(),
             troubles,
@@ -125,14 +129,15 @@ impl Driver {
 
     pub(super) fn run(mut self) {
         if self.realtime {
-            let priority = sys::realtime();
-            let locked = sys::lock_memory();
-            tracing::debug!(priority, locked, "real-time priority and locked memory");
+            self.request_realtime();
         }
         self.join_groups();
+        self.await_first_address();
+        self.start = uptime();
         let mut buffer = vec![0; 1 << 16];
         while self.wires.up {
-            let rest = self.station.rest(self.claim_left(), &mut self.wires);
+            let limit = self.claim_left().into_iter().chain(self.address_check_in()).min();
+            let rest = self.station.rest(limit, &mut self.wires);
             self.wires.hand_over();
             let (ready, has_work) = self.wait(rest);
             if self.station.wake(uptime().saturating_sub(self.start)) {
@@ -157,15 +162,31 @@ impl Driver {
             let now = self.station.now();
             if self.stats_at <= now {
                 self.stats_at = now + STATS_EVERY;
-                let ring = &self.station.ring;
-                self.wires.peers.retain(|node| ring.has(node));
-                let dead_after = u64::try_from(ring.timing().dead_after.as_millis());
-                self.shared.dead_after.store(dead_after.unwrap_or(u64::MAX), Ordering::Relaxed);
+                self.check_addresses();
+                self.wires.peers.retain(|node| self.station.ring.has(node));
                 self.publish();
             }
         }
         self.wires.hand_over();
         self.publish();
+    }
+
+    fn request_realtime(&self) {
+        let (priority, memory) = (sys::realtime(), sys::lock_memory());
+        for (is_granted, what) in [(priority, "real-time priority"), (memory, "locked memory")] {
+            if !is_granted {
+                tracing::info!("{what} was denied; the ring runs without it");
+            }
+        }
+        self.shared.update_stats(|stats| {
+            (stats.priority_denied, stats.memory_lock_denied) = (!priority, !memory);
+        });
+    }
+
+    /// Sleeps until the layer above has work, at most for `time`. Returns whether it has.
+    fn wait_for_work(&self, time: Duration) -> bool {
+        let mut wake = [PollFd::new(self.shared.wake_fd(), PollFlags::POLLIN)];
+        ppoll(&mut wake, Some(TimeSpec::from_duration(time)), None).is_ok_and(|ready| ready > 0)
     }
 
     /// Sleeps until there is something to do. Returns what each socket has, and whether the layer above has work.

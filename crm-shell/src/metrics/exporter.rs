@@ -3,7 +3,7 @@
 //! Each connection gets one response and is closed. Clients that do not send or do not read delay nobody else.
 
 use std::io::Write as _;
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::{SocketAddr, TcpStream};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -28,9 +28,12 @@ pub(crate) fn listen(session: &mut Session, place: &str) -> Outcome {
             "'{place}' is not an address to listen on; expected 9664, 0.0.0.0:9664 or [::]:9664"
         )
     })?;
-    let listener =
-        TcpListener::bind(address).map_err(|e| format!("cannot listen on {address}: {e}"))?;
+    let listener = crm_messaging::address::listen(address)
+        .map_err(|e| format!("cannot listen on {address}: {e}"))?;
     let address = listener.local_addr().unwrap_or(address);
+    if let Some(warning) = crm_messaging::address::warning(address) {
+        session.warn(warning);
+    }
     session.note(format!("metrics are at http://{address}/metrics"));
     let mut lobby = Lobby::new(listener, LONGEST, is_complete)
         .map_err(|e| format!("cannot listen on {address}: {e}"))?;

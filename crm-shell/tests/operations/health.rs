@@ -177,6 +177,27 @@ fn the_loss_of_a_redundant_link_is_a_warning() {
 }
 
 #[test]
+fn a_missing_address_is_reported_once_for_this_node() {
+    let mut cluster = Layout::web().cluster();
+    let links = [true, false].map(|up| LinkState { up, lost: 3, ..LinkState::default() }).into();
+    let peers = vec![PeerState { name: "n2".into(), links, ..PeerState::default() }];
+    let missing_addresses = [(1, "192.0.2.11".into())].into();
+    cluster.state().ring = Some(RingState { peers, missing_addresses, ..RingState::default() });
+    assert_eq!(codes(&cluster), ["link-down n1"]);
+}
+
+#[test]
+fn denied_real_time_priority_is_advice_for_a_short_timeout_and_no_problem() {
+    let mut cluster = Layout::web().cluster();
+    for (failure_timeout_ms, is_advised) in [(600, true), (3000, false)] {
+        let ring = RingState { priority_denied: true, failure_timeout_ms, ..RingState::default() };
+        cluster.state().ring = Some(ring);
+        assert_eq!(crm_tools::problems::realtime_advice(cluster.state()).is_some(), is_advised);
+        assert_eq!(codes(&cluster), [""; 0]);
+    }
+}
+
+#[test]
 fn a_daemon_that_does_not_report_its_state_is_not_healthy() {
     let cluster = Running { state: None, ..Layout::web().cluster() };
     assert_eq!(codes(&cluster), ["state-unavailable"]);

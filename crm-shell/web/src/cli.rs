@@ -8,6 +8,9 @@ use std::sync::{Arc, Mutex};
 
 use clap::{Parser, Subcommand};
 use crm_lrm::BuiltIn;
+use crm_messaging::address;
+use crm_service::journal::{self, Priority};
+use crm_service::manager::{self, NotifyState};
 use crm_tools::access;
 
 use crate::app::App;
@@ -156,18 +159,25 @@ fn source(report: Option<&Path>) -> Result<Cluster, String> {
 }
 
 fn bind(wanted: Option<SocketAddr>, is_local: bool) -> Result<TcpListener, String> {
-    let addresses = match wanted {
-        Some(address) => vec![address],
-        None if is_local => vec![(Ipv4Addr::LOCALHOST, PORT).into()],
-        None => vec![(Ipv6Addr::UNSPECIFIED, PORT).into(), (Ipv4Addr::UNSPECIFIED, PORT).into()],
+    let listener = match wanted {
+        Some(wanted) => address::listen(wanted),
+        None if is_local => address::listen((Ipv4Addr::LOCALHOST, PORT).into()),
+        None => address::listen((Ipv6Addr::UNSPECIFIED, PORT).into())
+            .or_else(|_| address::listen((Ipv4Addr::UNSPECIFIED, PORT).into())),
     };
-    TcpListener::bind(&addresses[..]).map_err(|error| {
-        format!("cannot listen on {}: {error}; --listen chooses another address", addresses[0])
-    })
+    let listener = listener.map_err(|error| {
+        let place = wanted.map_or_else(|| format!("port {PORT}"), |wanted| wanted.to_string());
+        format!("cannot listen on {place}: {error}; --listen chooses another address")
+    })?;
+    if let Some(warning) = wanted.and_then(address::warning) {
+        journal::print(Priority::Warning, &format!("WARNING: {warning}"));
+    }
+    Ok(listener)
 }
 
 fn serve(arguments: Arguments, built_in: Vec<BuiltIn>) -> Result<(), String> {
     let Arguments { listen, cert, key, no_tls, report, clusters, state_dir, .. } = arguments;
+    manager::detach_from_environment();
     let cluster = source(report.as_deref())?;
     let is_live = cluster.is_live();
     let is_exposed = listen.is_some_and(|address| !address.ip().is_loopback());
@@ -204,5 +214,6 @@ fn serve(arguments: Arguments, built_in: Vec<BuiltIn>) -> Result<(), String> {
     if let Some(control) = control {
         control::serve(control, app.clone(), url).map_err(|error| error.to_string())?;
     }
+    manager::notify(&[NotifyState::Ready]);
     http::server::run(app, listener, tls, true).map_err(|error| error.to_string())
 }

@@ -396,6 +396,20 @@ pub struct RingState {
     pub peers: ::prost::alloc::vec::Vec<PeerState>,
     #[prost(message, repeated, tag = "10")]
     pub deaf: ::prost::alloc::vec::Vec<Deaf>,
+    /// This node's ring addresses that no interface has, by link.
+    #[prost(btree_map = "uint32, string", tag = "11")]
+    pub missing_addresses: ::prost::alloc::collections::BTreeMap<
+        u32,
+        ::prost::alloc::string::String,
+    >,
+    /// The ring's thread has requested these in vain.
+    #[prost(bool, tag = "12")]
+    pub priority_denied: bool,
+    #[prost(bool, tag = "13")]
+    pub memory_lock_denied: bool,
+    /// How long a member may be silent before it is declared failed; 0 if unknown.
+    #[prost(uint64, tag = "14")]
+    pub failure_timeout_ms: u64,
     /// Present if this daemon serves Corosync's client API.
     #[prost(message, optional, tag = "180")]
     pub corosync_api: ::core::option::Option<CorosyncApi>,

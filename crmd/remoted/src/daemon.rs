@@ -6,7 +6,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use crm_core::cib::Element;
 use crm_lrm::Lrm;
-use crm_lrm::operation::{ExecutionStatus, OperationResult};
+use crm_lrm::operation::{ExecutionStatus, ExitCode, OperationResult};
 use crm_sbd::Trials;
 use tokio::signal::unix::Signal;
 use tokio::sync::mpsc;
@@ -33,14 +33,15 @@ pub(crate) struct Daemon {
     server: Server<Device>,
     lrm: Lrm,
     run: PathBuf,
+    secrets: PathBuf,
     clients: BTreeMap<ClientId, mpsc::Sender<Element>>,
     socket: Option<LocalSocket>,
 }
 
 impl Daemon {
-    pub(crate) fn new(lrm: Lrm, run: &Path) -> Daemon {
+    pub(crate) fn new(lrm: Lrm, run: &Path, secrets: PathBuf) -> Daemon {
         let server = Server::new(Device(None));
-        Daemon { server, lrm, run: run.to_owned(), clients: BTreeMap::new(), socket: None }
+        Daemon { server, lrm, run: run.to_owned(), secrets, clients: BTreeMap::new(), socket: None }
     }
 
     /// Runs until the daemon is to exit.
@@ -52,7 +53,7 @@ impl Daemon {
             tokio::select! {
                 Some(event) = inputs.connections.recv() => self.on_event(event, started.elapsed()),
                 Some(result) = inputs.results.recv() => {
-                    log(&result);
+                    log(&result, &self.secrets);
                     let unix_time = SystemTime::now().duration_since(UNIX_EPOCH);
                     self.server.on_result(&result, unix_time.unwrap_or_default());
                 }
@@ -132,16 +133,44 @@ async fn next_message(socket: &mut Option<LocalSocket>) -> Element {
     }
 }
 
-fn log(result: &OperationResult) {
+/// Only the cluster knows which result it expects. One that it never expects is logged as a failure.
+fn log(result: &OperationResult, secrets: &Path) {
     let OperationResult { operation, status, exit, exit_reason, .. } = result;
-    let (action, resource) = (&operation.action, &operation.resource);
+    let (action, resource) = (operation.action.as_str(), operation.resource.as_str());
     let separator = if exit_reason.is_empty() { "" } else { ": " };
-    match status {
-        ExecutionStatus::Cancelled => {}
-        ExecutionStatus::Done => {
-            tracing::info!("{action} of {resource} returned {exit}{separator}{exit_reason}");
-        }
-        _ => tracing::warn!("{action} of {resource} failed ({status:?}){separator}{exit_reason}"),
+    let outcome = match status {
+        ExecutionStatus::Cancelled => return,
+        ExecutionStatus::Done => format!("returned {exit}"),
+        _ => format!("failed ({status:?})"),
+    };
+    let is_expected = match (action, *exit) {
+        (_, ExitCode::OK) | ("monitor", ExitCode::RUNNING_PROMOTED) => true,
+        ("monitor", ExitCode::NOT_RUNNING) => operation.interval.is_zero(),
+        _ => false,
+    };
+    let failed = *status != ExecutionStatus::Done || !is_expected;
+    let node = operation.params.get("CRM_meta_on_node").map_or("", String::as_str);
+    macro_rules! log {
+        ($level:expr) => {
+            tracing::event!(
+                $level,
+                {
+                    crm.kind = "operation",
+                    crm.node = node,
+                    crm.resource = resource,
+                    crm.action = action,
+                    crm.rc = exit.0,
+                    crm.failed = failed.then_some(1),
+                },
+                "{action} of {resource} {outcome}{separator}{exit_reason}"
+            )
+        };
+    }
+    if failed {
+        log!(tracing::Level::ERROR);
+        crm_service::agent_output::log(result, node, secrets);
+    } else {
+        log!(tracing::Level::INFO);
     }
 }
 

@@ -7,16 +7,22 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use crm_lrm::{BuiltIn, Lrm, LrmConfig};
+use crm_service::fields::TextOnly;
+use crm_service::journal::{self, Journal, Priority};
+use crm_service::manager::{self, NotifyState};
 use nix::sys::signal::SigSet;
+use nix::sys::socket::{setsockopt, sockopt};
 use nix::sys::stat::{Mode, umask};
-use sd_notify::NotifyState;
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
-use tracing::Level;
+use tracing_subscriber::filter::LevelFilter;
 use tracing_subscriber::fmt::writer::BoxMakeWriter;
+use tracing_subscriber::layer::SubscriberExt as _;
+use tracing_subscriber::util::SubscriberInitExt as _;
 
 use crate::daemon::{Daemon, Inputs};
 use crate::settings::{Options, Settings, USAGE};
@@ -35,7 +41,7 @@ pub fn run(arguments: &[String], agents: Vec<BuiltIn>, make_links: MakeLinks) ->
         ExitCode::SUCCESS
     };
     let fail = |text: &str, status: u8| {
-        let _ = writeln!(io::stderr(), "crm remoted: {text}");
+        journal::print(Priority::Error, &format!("crm remoted: {text}"));
         ExitCode::from(status)
     };
     let options = match Options::parse(arguments) {
@@ -59,7 +65,8 @@ fn start(settings: Settings, agents: Vec<BuiltIn>, make_links: MakeLinks) -> Res
     // Agents inherit both.
     umask(Mode::from_bits_truncate(0o022));
     SigSet::all().thread_unblock().map_err(|error| error.to_string())?;
-    start_logging(&settings)?;
+    manager::detach_from_environment();
+    let journal = start_logging(&settings)?;
     let run = &settings.run;
     let bin = run.join("bin");
     fs::create_dir_all(&bin).map_err(|e| format!("cannot create {}: {e}", bin.display()))?;
@@ -88,11 +95,12 @@ fn start(settings: Settings, agents: Vec<BuiltIn>, make_links: MakeLinks) -> Res
         let listener = tokio::spawn(accept).abort_handle();
         instance::set_listening(&lock, port).map_err(|e| format!("{}: {e}", run.display()))?;
         tracing::info!("crm {} is listening on TCP port {port}", env!("CARGO_PKG_VERSION"));
-        let _ = sd_notify::notify(&[NotifyState::Ready]);
-        Daemon::new(lrm, run)
+        manager::notify(&[NotifyState::Ready]);
+        Daemon::new(lrm, run, settings.state.join("secrets"))
             .run(Inputs { listener, connections, results, terminate, interrupt })
             .await;
         tracing::info!("the remote daemon has stopped");
+        journal.iter().for_each(|journal| journal.flush(Duration::from_millis(200)));
         Ok(())
     })
 }
@@ -100,12 +108,17 @@ fn start(settings: Settings, agents: Vec<BuiltIn>, make_links: MakeLinks) -> Res
 /// Without an address it listens on all, for IPv4 too.
 async fn listen(address: Option<IpAddr>, port: u16) -> io::Result<TcpListener> {
     if let Some(address) = address {
-        return TcpListener::bind((address, port)).await;
+        let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
+        socket.set_reuseaddr(true)?;
+        // At boot, the address may appear later.
+        setsockopt(&socket, sockopt::IpFreebind, &true)?;
+        socket.bind((address, port).into())?;
+        return socket.listen(128);
     }
-    let Ok(socket) = tokio::net::TcpSocket::new_v6() else {
+    let Ok(socket) = TcpSocket::new_v6() else {
         return TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).await;
     };
-    nix::sys::socket::setsockopt(&socket, nix::sys::socket::sockopt::Ipv6V6Only, &false)?;
+    setsockopt(&socket, sockopt::Ipv6V6Only, &false)?;
     socket.set_reuseaddr(true)?;
     socket.bind((Ipv6Addr::UNSPECIFIED, port).into())?;
     socket.listen(128)
@@ -130,8 +143,12 @@ fn executor(settings: &Settings, agents: Vec<BuiltIn>) -> LrmConfig {
     }
 }
 
-fn start_logging(settings: &Settings) -> Result<(), String> {
+/// Logs to the journal and to the logfile, or else to standard error.
+fn start_logging(settings: &Settings) -> Result<Option<Journal>, String> {
+    let journal = manager::has_journal().then(|| Journal::start("crm-remoted")).transpose();
+    let journal = journal.map_err(|error| format!("no thread for the journal: {error}"))?;
     let writer = match settings.logfile.clone() {
+        None if journal.is_some() => BoxMakeWriter::new(io::sink),
         None => BoxMakeWriter::new(io::stderr),
         Some(path) => {
             // If the directory cannot be created, opening the file reports why.
@@ -148,7 +165,9 @@ fn start_logging(settings: &Settings) -> Result<(), String> {
             })
         }
     };
-    let level = if settings.verbose { Level::DEBUG } else { Level::INFO };
-    let subscriber = tracing_subscriber::fmt().with_ansi(false).with_target(false);
-    subscriber.with_max_level(level).with_writer(writer).try_init().map_err(|e| e.to_string())
+    let level = if settings.verbose { LevelFilter::DEBUG } else { LevelFilter::INFO };
+    let text = tracing_subscriber::fmt::layer().fmt_fields(TextOnly).with_writer(writer);
+    let text = text.with_ansi(false).with_target(false);
+    let subscriber = tracing_subscriber::registry().with(level).with(text).with(journal.clone());
+    subscriber.try_init().map(|()| journal).map_err(|e| e.to_string())
 }

@@ -72,7 +72,7 @@ impl Engine for Handle {
     }
 
     fn add_status(&self, state: &mut StateReply) {
-        add_statistics(state, &self.stats());
+        add_statistics(state, &self.stats(), self.dead_after());
     }
 }
 
@@ -100,7 +100,7 @@ impl DeviceReports for watch::Receiver<Report> {
 }
 
 /// Adds the ring's statistics and warnings to a status reply.
-fn add_statistics(state: &mut StateReply, stats: &Stats) {
+fn add_statistics(state: &mut StateReply, stats: &Stats, failure_timeout: Duration) {
     let name = |node: NodeId| {
         let member = state.members.iter().find(|m| m.id == node.0);
         member.map_or_else(|| format!("node{node}"), |m| m.name.clone())
@@ -133,6 +133,9 @@ fn add_statistics(state: &mut StateReply, stats: &Stats) {
     ];
     let refused = refused.map(|(reason, packets)| Refused { reason: reason.into(), packets });
     let deaf = stats.deaf.iter().map(|(node, to)| Deaf { node: name(*node), to: name(*to) });
+    let missing = stats.missing_addresses.iter();
+    let missing =
+        missing.filter_map(|(link, ip)| Some((u32::try_from(*link).ok()?, ip.to_string())));
     let ring = RingState {
         rotation_us: micros(stats.rotation),
         ordered: stats.sent,
@@ -144,6 +147,10 @@ fn add_statistics(state: &mut StateReply, stats: &Stats) {
         refused: refused.into(),
         peers: peers.collect(),
         deaf: deaf.collect(),
+        missing_addresses: missing.collect(),
+        priority_denied: stats.priority_denied,
+        memory_lock_denied: stats.memory_lock_denied,
+        failure_timeout_ms: micros(failure_timeout) / 1000,
         corosync_api: None,
     };
     state.ring = Some(ring);

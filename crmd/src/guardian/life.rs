@@ -16,7 +16,7 @@ use crm_sbd::{
 };
 use crmd_core::controller::{self, Health};
 
-use crate::logging::say;
+use crate::logging::{notice, say};
 
 /// This file exists from when the watchdog is armed until it is disarmed, across supervisors.
 const HANDED_OVER: &str = "watchdog";
@@ -157,10 +157,10 @@ impl Life {
         self.is_starving = verdict == Verdict::Starve || (has_lost_disks && !self.has_quorum);
         let is_fed = verdict == Verdict::Feed;
         if std::mem::replace(&mut self.is_fed, is_fed) != is_fed && verdict != Verdict::End {
-            say(match is_fed {
-                true => "crmd: the watchdog is fed again",
-                false => STARVING,
-            });
+            match is_fed {
+                true => notice("crmd: the watchdog is fed again"),
+                false => say(STARVING),
+            }
         }
         match verdict {
             Verdict::Feed => {
@@ -203,12 +203,14 @@ impl Life {
         };
         let (slots, is_busy) = match armed {
             Ok(dog) => {
-                say(&format!(
+                notice(&format!(
                     "crmd: the watchdog is armed: without quorum this machine is reset within {} s",
                     2 * dog.timeout().as_secs()
                 ));
                 if self.trials.result(dog.identity()) == Tried::Never {
-                    say("crmd: the watchdog has not been tested yet: see 'crm sbd test-watchdog'");
+                    notice(
+                        "crmd: the watchdog has not been tested yet: see 'crm sbd test-watchdog'",
+                    );
                 }
                 crm_sbd::feed_in_time();
                 let disks = self.settings.devices.len();

@@ -19,6 +19,7 @@ use std::path::Path;
 use std::process::{Command, ExitCode, Stdio};
 use std::time::{Duration, Instant};
 
+use crm_service::manager;
 use crmd_core::watch::{Act, End, Watch};
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
@@ -57,6 +58,7 @@ struct Child {
 
 /// Watches over the daemon until it has ended.
 pub(crate) fn run(run_directory: &Path, node: &str) -> ExitCode {
+    manager::detach_from_environment();
     match guard(run_directory, node) {
         Ok(status) => ExitCode::from(status),
         Err(error) => {
@@ -82,7 +84,8 @@ fn guard(run_directory: &Path, node: &str) -> std::io::Result<u8> {
     let delay = life::delay(&settings, uptime().unwrap_or(Duration::MAX));
     if !delay.is_zero() {
         let text = format!("crmd: SBD_DELAY_START: the daemon is started in {} s", delay.as_secs());
-        crate::logging::say(&text);
+        crate::logging::notice(&text);
+        crate::notify::start_is_delayed(delay);
     }
     let score = fs::read_to_string(SCORE).unwrap_or_default();
     // Without the right to it the guardian is as likely to be chosen as any small process.
@@ -198,7 +201,9 @@ fn wait_for(signals: &SignalFd, child: &Option<Child>, at_most: Duration) {
 fn start(score: &str) -> std::io::Result<Child> {
     let (own, other) = UnixStream::pair()?;
     own.set_nonblocking(true)?;
-    let child = Command::new("/proc/self/exe")
+    let mut command = Command::new("/proc/self/exe");
+    manager::share_with(&mut command);
+    let child = command
         .arg0("crmd")
         .args([GUARDED, &getpid().to_string(), score])
         .stdin(Stdio::from(std::os::fd::OwnedFd::from(other)))
@@ -252,6 +257,7 @@ pub(crate) fn unblock_signals() {
 
 /// Begins the life of the daemon as a child of its guardian.
 pub(crate) fn attach(guardian: &str, score: &str) -> Result<Guardian, String> {
+    manager::detach_from_environment();
     let only = "only the daemon's own supervisor starts it in this way; use 'crmd'";
     let link = Guardian::take().map_err(|_| only.to_string())?;
     unblock_signals();

@@ -1,5 +1,7 @@
 //! What people see of the ring: its counters, and in words what is wrong with a peer.
 
+use std::sync::atomic::Ordering;
+
 use super::super::troubles::Trouble;
 use super::Driver;
 use crate::group::NodeId;
@@ -53,7 +55,12 @@ impl Driver {
         let peers = peers.map(|node| (node, station.peer_stats(node))).collect();
         let troubles = self.troubles.all(|node| station.hears(node), now);
         let (ring, counts, clock) = (&station.ring, &station.counts, &station.clock);
+        let dead_after = u64::try_from(ring.timing().dead_after.as_millis());
+        self.shared.dead_after.store(dead_after.unwrap_or(u64::MAX), Ordering::Relaxed);
+        let missing = self.wires.own.iter().enumerate().filter(|(_, own)| !own.is_present());
+        let missing = missing.map(|(link, own)| (link, own.address.ip())).collect();
         self.shared.update_stats(|stats| {
+            stats.missing_addresses = missing;
             stats.state = ring.state_name();
             stats.ring = Some(ring.id());
             stats.delivered = ring.counters.delivered;

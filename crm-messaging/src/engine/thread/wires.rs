@@ -5,6 +5,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use nix::errno::Errno;
+
 use super::super::StartError;
 use super::super::disk::Disk;
 use super::super::events::EventSender;
@@ -12,6 +14,8 @@ use super::super::handle::Shared;
 use super::super::net::{Group, Link};
 use super::super::peers::Peers;
 use super::super::station::Outside;
+use super::addresses::{Own, Presence};
+use crate::address::is_missing;
 use crate::config::Multicast;
 use crate::group::{Event, ListId, NodeId};
 use crate::totem::Effect;
@@ -29,7 +33,7 @@ pub(super) enum Socket {
 pub(super) struct Wires {
     pub(super) links: Vec<Link>,
     /// What these are bound to.
-    pub(super) own: Vec<SocketAddr>,
+    pub(super) own: Vec<Own>,
     /// What cluster.conf says about multicast, and the groups that are joined, by link.
     pub(super) multicast: BTreeMap<usize, Multicast>,
     pub(super) groups: BTreeMap<usize, Group>,
@@ -43,7 +47,8 @@ pub(super) struct Wires {
 
 impl Outside for Wires {
     fn send(&mut self, to: NodeId, link: usize, packets: &[u8], segment: usize) {
-        let Some(socket) = self.links.get_mut(link) else { return };
+        let is_usable = self.own.get(link).is_some_and(|own| own.presence != Presence::Awaited);
+        let Some(socket) = self.links.get_mut(link).filter(|_| is_usable) else { return };
         for address in self.peers.routes(to, link) {
             socket.send(address, packets, segment);
         }
@@ -94,18 +99,18 @@ impl Wires {
         addresses.iter().map(|address| Link::open(*address).map_err(failed(*address))).collect()
     }
 
-    /// Joins the groups of the links that have not done so yet. Returns what has failed, in words.
+    /// Joins the groups of the links that have their address and no group yet. Returns what has failed, in words.
     pub(super) fn join_groups(&mut self) -> Vec<String> {
         let mut troubles = Vec::new();
         for (index, (link, own)) in self.links.iter().zip(&self.own).enumerate() {
             let wanted = self.multicast.get(&index).filter(|_| !self.groups.contains_key(&index));
-            let Some(multicast) = wanted else { continue };
-            match link.join(*own, multicast) {
+            let Some(multicast) = wanted.filter(|_| own.is_present()) else { continue };
+            match link.join(own.address, multicast) {
                 Ok(group) => drop(self.groups.insert(index, group)),
                 Err(error) => troubles.push(format!(
                     "link {index} cannot use {}: {error}; it uses unicast until `mcastaddr` or \
                      `broadcast` in cluster.conf is corrected",
-                    multicast.address(own.ip())
+                    multicast.address(own.address.ip())
                 )),
             }
         }
@@ -120,24 +125,29 @@ impl Wires {
             .chain(self.links.iter().enumerate().map(|(link, socket)| (Socket::Own(link), socket)))
     }
 
-    /// Opens the sockets of addresses that are new. One that cannot be bound leaves the old one.
+    /// Opens the sockets of addresses that are new. One that cannot be used does not replace one that works.
     pub(super) fn bind(&mut self, addresses: &[SocketAddr]) -> Result<(), String> {
-        for (index, address) in addresses.iter().enumerate() {
-            if self.own.get(index) == Some(address) {
+        for (index, &address) in addresses.iter().enumerate() {
+            let old = self.own.get(index).copied();
+            if old.is_some_and(|old| old.address == address) {
                 continue;
             }
-            match Link::open(*address) {
-                Ok(link) if index < self.links.len() => {
+            let opened = match old.is_some_and(|old| old.is_present()) && is_missing(address) {
+                true => Err(Errno::EADDRNOTAVAIL.into()),
+                false => Link::open(address),
+            };
+            match opened {
+                Ok(link) if old.is_some() => {
                     self.links[index] = link;
                     self.groups.remove(&index);
-                    self.own[index] = *address;
+                    self.own[index] = Own::new(index, address);
                 }
                 Ok(link) => {
                     self.links.push(link);
-                    self.own.push(*address);
+                    self.own.push(Own::new(index, address));
                 }
                 Err(error) => {
-                    let kept = self.own.get(index).map_or("no link".into(), ToString::to_string);
+                    let kept = old.map_or("no link".into(), |old| old.address.to_string());
                     return Err(format!(
                         "cannot receive on {address}, the new address of this node: {error}; \
                          still using {kept}"

@@ -10,7 +10,7 @@ use std::process::ExitCode;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use tokio::io::AsyncWriteExt as _;
-use tokio::net::{TcpListener, TcpSocket, UnixListener};
+use tokio::net::{TcpListener, UnixListener};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{mpsc, oneshot};
 
@@ -21,7 +21,6 @@ use crate::wire::Tls;
 
 /// The most clients without `-m`: what a small machine bears, and more than anybody has.
 const MOST_CLIENTS: usize = 10_000;
-const BACKLOG: u32 = 128;
 /// File descriptors kept free for the listeners, the status socket and connections that are being closed.
 const RESERVED_FILES: usize = 64;
 
@@ -228,11 +227,12 @@ fn listener(addresses: &[IpAddr], port: u16) -> Result<TcpListener, String> {
     let mut why = String::new();
     for address in addresses {
         let at = SocketAddr::new(*address, port);
-        let socket = if at.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() };
-        let opened = socket.and_then(|socket| {
-            socket.set_reuseaddr(true)?;
-            socket.bind(at)?;
-            socket.listen(BACKLOG)
+        if let Some(warning) = crm_messaging::address::warning(at) {
+            tracing::warn!("{warning}");
+        }
+        let opened = crm_messaging::address::listen(at).and_then(|listener| {
+            listener.set_nonblocking(true)?;
+            TcpListener::from_std(listener)
         });
         match opened {
             Ok(listener) => return Ok(listener),

@@ -117,6 +117,25 @@ pub fn runs_only_corosync(state: &StateReply, node: &str) -> bool {
     state.troubles.contains(&Kind::OnlyCorosync.text(&[node]))
 }
 
+/// Advice for a daemon that was denied real-time priority or locked memory although its failure timeout is short.
+/// This is normal in a container, and therefore not a problem that fails a health check.
+pub fn realtime_advice(state: &StateReply) -> Option<String> {
+    /// Corosync's default, which is meant for loaded machines.
+    const LONG_TIMEOUT_MS: u64 = 3000;
+    let ring = state.ring.as_ref().filter(|ring| ring.failure_timeout_ms < LONG_TIMEOUT_MS)?;
+    let denied = match (ring.priority_denied, ring.memory_lock_denied) {
+        (true, true) => "real-time priority and locked memory",
+        (true, false) => "real-time priority",
+        (false, true) => "locked memory",
+        (false, false) => return None,
+    };
+    Some(format!(
+        "the daemon of {} was denied {denied}, so under load it may miss the failure timeout of {} ms; raise \
+         its limits (LimitRTPRIO=, LimitMEMLOCK=), or set totem.token to {LONG_TIMEOUT_MS} or more",
+        state.local_node, ring.failure_timeout_ms
+    ))
+}
+
 /// Daemons of all releases send their problems as text; this restores the type.
 fn reported(state: &StateReply, text: &str) -> Problem {
     let kind = Kind::of(text);
@@ -185,10 +204,22 @@ fn code_of(kind: Kind) -> Code {
 /// A redundant link that is down goes unnoticed until the other one fails too.
 fn links(state: &StateReply, all: &mut Vec<Problem>) {
     let is_online = |name: &str| state.members.iter().any(|m| m.name == name && m.online);
-    let peers = state.ring.iter().flat_map(|ring| &ring.peers);
+    let Some(ring) = &state.ring else { return };
+    for (link, address) in &ring.missing_addresses {
+        let node = &state.local_node;
+        let text = format!("link {link} of {node} is down: no interface has the address {address}");
+        let help = format!(
+            "configure the address on {node} ('ip address' lists them); the daemon then uses it by itself"
+        );
+        all.push(Problem::new(Code::LinkDown, node, text, help));
+    }
+    let has_address =
+        |link: usize| u32::try_from(link).is_ok_and(|n| !ring.missing_addresses.contains_key(&n));
+    let peers = ring.peers.iter();
     for peer in peers.filter(|peer| peer.links.len() > 1 && is_online(&peer.name)) {
         // A link that has not lost a probe yet is still coming up.
-        for (number, _) in peer.links.iter().enumerate().filter(|(_, l)| !l.up && l.lost > 0) {
+        let down = peer.links.iter().enumerate().filter(|(_, l)| !l.up && l.lost > 0);
+        for (number, _) in down.filter(|(number, _)| has_address(*number)) {
             let text = format!("link {number} to {} is down", peer.name);
             let help = "check the network; 'crm cluster status' shows every link";
             all.push(Problem::new(Code::LinkDown, &peer.name, text, help));

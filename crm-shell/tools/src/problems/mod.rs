@@ -30,7 +30,7 @@ use serde::Serialize;
 use crate::access::{Access, AccessError};
 
 pub use code::{Code, Scope, Severity};
-pub use daemon::{Daemon, manages_nothing, runs_only_corosync};
+pub use daemon::{Daemon, manages_nothing, realtime_advice, runs_only_corosync};
 pub use remote::Attachment;
 
 /// Something that is not as it should be.

@@ -389,7 +389,11 @@ pub enum Effect {
         failed: bool,
         /// The start or end of a transition that it reports.
         step: Option<Box<Step>>,
+        /// The operation whose result it reports: the action and the agent's exit code.
+        operation: Option<(String, i32)>,
     },
+    /// Log the output of an agent that has failed on this node.
+    LogOutput(Box<OperationResult>),
     /// Keep the document that a plan was made from.
     KeepInput {
         /// Of the plan.

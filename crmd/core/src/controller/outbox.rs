@@ -57,7 +57,15 @@ impl Outbox {
         failed: bool,
     ) {
         let (node, resource) = (node.to_string(), resource.to_string());
-        self.push(Effect::Event { kind, node, resource, text, failed, step: None });
+        self.push(Effect::Event {
+            kind,
+            node,
+            resource,
+            text,
+            failed,
+            step: None,
+            operation: None,
+        });
     }
 
     /// Writes a warning to the daemon's log only.

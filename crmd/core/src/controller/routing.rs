@@ -64,7 +64,7 @@ impl Controller {
                 }
             }
             Input::Stop => self.lifecycle.stop(cx, &self.execution, out),
-            Input::Restart { within } => self.lifecycle.restart(cx, within, out),
+            Input::Restart { within } => self.lifecycle.restart(cx, &self.execution, within, out),
             Input::Tick => {}
         }
         self.dispatch();

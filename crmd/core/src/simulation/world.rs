@@ -544,6 +544,7 @@ impl World {
                     println!("{:>7} {node} {kind} {about}: {text}", self.now);
                 }
             }
+            Effect::LogOutput(_) => {}
             Effect::Warn(text) => {
                 if self.log {
                     println!("{:>7} {node} WARN {text}", self.now);

@@ -349,19 +349,17 @@ impl Coordinator {
         }
         let Some(ended) = self.transitions.end_current(now) else { return };
         let (number, complete, all) = (ended.number, ended.complete, ended.all);
-        let failed = ended.abort_reason.is_none() && complete < all;
+        let failed = ended.abort_reason.is_none() && complete < all && !ended.is_reduced;
         let text = match ended.abort_reason {
+            None if failed => {
+                format!("transition {number} could not be finished: {complete} of {all} actions")
+            }
             None => format!("transition {number} is complete"),
             Some(reason) => {
                 self.planner.request(cx, &reason, Urgency::Now);
                 format!("transition {number} ended early ({complete} of {all}): {reason}")
             }
         };
-        if failed {
-            out.warn(format!(
-                "transition {number} could not be finished: {complete} of {all} actions"
-            ));
-        }
         if complete > 0 {
             self.check_for_loop(cx, hold, out);
         }
@@ -457,7 +455,7 @@ impl Coordinator {
             }
             let number =
                 announce(if fences { Series::Warn } else { Series::Input }, summary, detail, out);
-            self.transitions.begin(executor, number);
+            self.transitions.begin(executor, number, is_reduced);
         }
     }
 

@@ -161,6 +161,7 @@ impl Coordination {
             text: step.text.clone(),
             failed: step.failed,
             step: Some(Box::new(step)),
+            operation: None,
         });
     }
 

@@ -29,6 +29,8 @@ const LOOP_WINDOW: Duration = Duration::from_secs(5);
 struct Transition {
     executor: Executor,
     number: u64,
+    /// Some of its actions are left to a later transition.
+    is_reduced: bool,
     deadlines: BTreeMap<ActionIx, Duration>,
     /// Since when it has been aborted, while it is the current one.
     draining_since: Option<Duration>,
@@ -65,6 +67,7 @@ pub(super) struct Ended {
     pub(super) number: u64,
     pub(super) complete: usize,
     pub(super) all: usize,
+    pub(super) is_reduced: bool,
     pub(super) abort_reason: Option<String>,
 }
 
@@ -147,9 +150,14 @@ impl Transitions {
             .find(|action| is_fencing(action, target, "on"))
     }
 
-    pub(super) fn begin(&mut self, executor: Executor, number: u64) {
-        self.current =
-            Some(Transition { executor, number, deadlines: BTreeMap::new(), draining_since: None });
+    pub(super) fn begin(&mut self, executor: Executor, number: u64, is_reduced: bool) {
+        self.current = Some(Transition {
+            executor,
+            number,
+            is_reduced,
+            deadlines: BTreeMap::new(),
+            draining_since: None,
+        });
     }
 
     /// Starts no further action of the current transition.
@@ -353,7 +361,13 @@ impl Transitions {
         })?;
         let (complete, all) = ended.executor.progress();
         let abort_reason = ended.executor.aborted().map(|abort| abort.reason.clone());
-        let summary = Ended { number: ended.number, complete, all, abort_reason };
+        let summary = Ended {
+            number: ended.number,
+            complete,
+            all,
+            is_reduced: ended.is_reduced,
+            abort_reason,
+        };
         if !ended.executor.is_over() {
             ended.draining_since = None;
             self.tails.push(ended);

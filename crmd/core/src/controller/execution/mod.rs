@@ -253,7 +253,12 @@ impl Execution {
             };
             return self.conclude(cx, stop, &stopped, policy, out);
         }
-        out.send(Body::Result(result_message(&order, result, cx.now.wall_ms)));
+        let message = result_message(&order, result, cx.now.wall_ms);
+        let has_output = !(result.stderr.is_empty() && result.stdout.is_empty());
+        if has_output && history::is_failure(&message) && !history::is_discovery(&message) {
+            out.push(Effect::LogOutput(Box::new(result.clone())));
+        }
+        out.send(Body::Result(message));
     }
 
     fn is_activating(&self, resource: &str) -> bool {

@@ -131,7 +131,13 @@ impl Lifecycle {
     }
 
     /// Begins a restart, for example into a newer release. Nothing is moved or fenced if the daemon is back in time.
-    pub fn restart(&mut self, cx: &Context, timeout: Duration, out: &mut Outbox) {
+    pub fn restart(
+        &mut self,
+        cx: &Context,
+        execution: &Execution,
+        timeout: Duration,
+        out: &mut Outbox,
+    ) {
         if self.is_exiting() {
             return;
         }
@@ -139,7 +145,10 @@ impl Lifecycle {
         out.log("membership", "", "", "restart requested".into());
         if cx.is_in_sync() {
             self.announce_restart(out);
-        } else if cx.membership.is_self_excluded() {
+        } else if cx.membership.is_self_excluded()
+            // A node that has none of its addresses has no view, and nobody to announce anything to.
+            || (cx.view().is_none() && !execution.may_run_resources(cx))
+        {
             out.raise(Event::ReadyToLeave);
         }
     }

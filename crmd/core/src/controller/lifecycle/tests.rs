@@ -4,7 +4,7 @@ use crate::controller::testing::*;
 #[test]
 fn a_restarting_daemon_leaves_when_all_others_have_stored_the_announcement() {
     let (mut cx, mut lifecycle) = (context(&[]), Lifecycle::default());
-    lifecycle.restart(&cx, Duration::from_secs(60), &mut Outbox::default());
+    lifecycle.restart(&cx, &Execution::default(), Duration::from_secs(60), &mut Outbox::default());
     lifecycle.on_announcement(&mut cx.status(), N1, 60, &mut Outbox::default());
     let leaves = [N2, N3].map(|node| {
         lifecycle.on_stored(&cx, node, &[1]);

@@ -17,7 +17,7 @@ use super::membership::Capability;
 use super::outbox::Outbox;
 use super::roster::removed;
 use super::status::Standing;
-use super::{alerts, history};
+use super::{Effect, alerts, history};
 
 /// Why a cleanup aborts a transition.
 pub const CLEANED_UP: &str = "the history has been cleaned up";
@@ -141,13 +141,15 @@ fn log_result(
     if failed && !result.exit_reason.is_empty() {
         text.push_str(&format!(": {}", result.exit_reason));
     }
-    out.log_outcome(
-        "operation",
-        name,
-        &result.resource,
+    out.push(Effect::Event {
+        kind: "operation",
+        node: name.to_string(),
+        resource: result.resource.clone(),
         text,
-        failed && !history::is_discovery(result),
-    );
+        failed: failed && !history::is_discovery(result),
+        step: None,
+        operation: Some((result.operation.clone(), result.rc)),
+    });
     if is_own {
         alerts::resource(cx, name, result, out);
     }

@@ -1,0 +1,88 @@
+"""A node starts although its addresses are missing, and its unit's state stays its own."""
+
+from lab import Host, LabTest
+
+NETWORK = "/etc/systemd/network/10-eth0.network"
+
+
+def boot_without_address(host: Host) -> None:
+    host.run(f"sed -i 's/^Address=/#&/' {NETWORK}; systemctl mask -q systemd-networkd-wait-online")
+    host.reboot()
+
+
+def restore_address(host: Host) -> None:
+    host.run(f"sed -i 's/^#Address=/Address=/' {NETWORK}; ip address add {host.address}/24 dev eth0")
+
+
+class Boot(LabTest):
+    def tearDown(self) -> None:
+        for host in self.hosts:
+            host.wait_for("crm cluster health")
+        self.assert_nobody_fenced()
+
+    def assert_started_once(self, host: Host, unit: str = "crm") -> None:
+        self.assertEqual(host.run(f"systemctl show {unit} -P NRestarts -P ActiveState").split(), ["0", "active"])
+
+    def test_a_command_cannot_change_the_state_of_the_unit(self) -> None:
+        host = self.hosts[0]
+        output = host.run("crm cluster run 'systemd-notify STOPPING=1; env' node1")
+        self.assertIn("PATH=", output)
+        self.assertNotRegex(output, "NOTIFY_SOCKET=|WATCHDOG_PID=|WATCHDOG_USEC=|JOURNAL_STREAM=")
+        self.assertTrue(host.is_active("crm"))
+
+    def test_a_late_address_is_used_by_the_ring_and_the_listeners(self) -> None:
+        host = self.hosts[1]
+        boot_without_address(host)
+        self.assertIn(f"no interface has the address {host.address}", host.attempt("crm status").output)
+        self.assertIn("link-down", host.attempt("crm cluster health").output)
+        # Neither needs a ring.
+        host.run("systemctl restart crm; crm -F cluster restart")
+        host.wait_for("systemctl is-active crm")
+        host.run(f"systemd-run -q -u late-web -p Type=notify crm web --listen {host.address}:7631 --state-dir /run/late-web")
+        host.run("crm web --state-dir /run/late-web login")
+        host.run(f"systemd-run -q -u late-metrics crm metrics listen {host.address}:9665")
+        host.wait_for("journalctl -u late-metrics | grep 'no interface has'")
+        restore_address(host)
+        for port in (5405, 7631, 9665):
+            self.hosts[0].run(f": < /dev/tcp/{host.address}/{port}")
+
+    def test_a_missing_second_link_is_reported_and_used_when_it_appears(self) -> None:
+        first, second = self.hosts
+        for host in self.hosts:
+            host.run(f"ip address add 2001:db8::{host.number}/64 dev eth0 nodad")
+        first.run("crm corosync link add node1=2001:db8::1 node2=2001:db8::2; crm corosync reload")
+        second.wait_for("grep ring1_addr /etc/crm/cluster.conf")
+        second.reboot()
+        self.assert_started_once(second)
+        second.wait_for("crm cluster status | grep 'members: node1, node2'")
+        self.assertIn("link 1 of node2 is down", second.attempt("crm cluster health").output)
+        # The address is tentative at first.
+        second.run("ip address add 2001:db8::2/64 dev eth0")
+        for host in self.hosts:
+            host.wait_for("crm cluster health")
+        first.run("crm corosync link remove 1; crm corosync reload")
+        second.wait_for("! grep ring1_addr /etc/crm/cluster.conf")
+
+    def test_the_last_node_does_not_fence_its_peer_while_it_has_no_address(self) -> None:
+        peer, last = self.hosts
+        peer.run("systemctl stop crm")
+        last.wait_for("crm cluster status | grep 'not in the ring: node1'")
+        boot_without_address(last)
+        self.assert_started_once(last)
+        peer.run("systemctl start crm")
+        last.wait_for("crm status | grep 'no interface has'")
+        # Without a view it has neither quorum nor a coordinator, so nothing can be fenced.
+        self.assertRegex(last.run("crm cluster status"), r"coordinator: none yet \(S_STARTING\)\nquorum: no")
+        restore_address(last)
+
+    def test_the_start_timeout_does_not_cover_the_delay_of_sbd(self) -> None:
+        host = self.hosts[1]
+        settings = "/run/systemd/system/crm.service.d/timeout.conf"
+        host.run("systemctl stop crm")
+        # The delay counts from the boot.
+        delay = int(float(host.run("cut -d' ' -f1 /proc/uptime"))) + 10
+        host.write("/etc/default/sbd", f"SBD_DELAY_START={delay}\nSBD_WATCHDOG_DEV=/dev/null\n")
+        host.write(settings, "[Service]\nTimeoutStartSec=5s\n")
+        host.run(f"systemctl daemon-reload; systemctl start crm; rm /etc/default/sbd {settings}; systemctl daemon-reload")
+        self.assertIn("SBD_DELAY_START: the daemon is started in", host.journal("-b -u crm"))
+        self.assert_started_once(host)

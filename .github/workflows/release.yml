@@ -23,14 +23,14 @@ jobs:
         run: test "v$(target/release/crm --version | cut -d ' ' -f 2)" = "$GITHUB_REF_NAME"
       - name: Build the packages
         run: |
+          apt-get update -qq
+          apt-get install -y -qq --no-install-recommends dpkg-dev rpm
           packaging/deb --for-corosync
           packaging/deb
           packaging/tarball
-          cargo install --locked cargo-generate-rpm
-          packaging/stage
-          cargo generate-rpm
+          packaging/rpm/build
           mkdir packages
-          cp target/*.deb target/*.tar.gz target/generate-rpm/*.rpm packages
+          cp target/*.deb target/*.tar.gz target/*.rpm packages
           cd packages
           sha256sum -- * > SHA256SUMS
       - uses: actions/upload-artifact@v4

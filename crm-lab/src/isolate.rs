@@ -8,9 +8,10 @@ use nix::errno::Errno;
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::signal::{SigSet, Signal, kill};
-use nix::unistd::{Pid, getegid, geteuid};
+use nix::unistd::{Pid, getegid, geteuid, pivot_root};
 
-use crate::{Doing, LabError, Result};
+use crate::restriction::Step;
+use crate::{Doing, Result};
 
 /// The environment variable that marks the re-executed program.
 pub const INSIDE: &str = "CRM_LAB_INSIDE";
@@ -34,7 +35,7 @@ pub enum Isolation {
 /// namespaces dies with the inside.
 ///
 /// # Errors
-/// [`LabError::Forbidden`] where the machine does not allow it; nothing was made then.
+/// [`LabError::Forbidden`](crate::LabError::Forbidden) where the machine does not allow it; nothing was made then.
 pub fn isolate() -> Result<Isolation> {
     if std::env::var_os(INSIDE).is_some() {
         return enter();
@@ -43,6 +44,7 @@ pub fn isolate() -> Result<Isolation> {
     let signals: SigSet = blocked.into_iter().collect();
     signals.thread_block().doing("blocking signals")?;
     let (uid, gid) = (geteuid(), getegid());
+    let as_root = uid.is_root();
     let flags = CloneFlags::CLONE_NEWNS
         | CloneFlags::CLONE_NEWNET
         | CloneFlags::CLONE_NEWPID
@@ -50,14 +52,15 @@ pub fn isolate() -> Result<Isolation> {
         | CloneFlags::CLONE_NEWUTS;
     let with_users = flags | CloneFlags::CLONE_NEWUSER;
     let is_confined_root =
-        uid.is_root() && std::env::var_os(CONFINED).is_some() && unshare(with_users).is_ok();
+        as_root && std::env::var_os(CONFINED).is_some() && unshare(with_users).is_ok();
     if !is_confined_root {
-        let flags = if uid.is_root() { flags } else { with_users };
-        unshare(flags).map_err(|e| forbidden(e, uid.is_root()))?;
+        let flags = if as_root { flags } else { with_users };
+        unshare(flags).map_err(|e| Step::Unshare { as_root }.failed("creating namespaces", e))?;
     }
-    if is_confined_root || !uid.is_root() {
+    if is_confined_root || !as_root {
         let map = |file: &str, text: String| {
-            std::fs::write(format!("/proc/self/{file}"), text).doing(format!("writing {file}"))
+            std::fs::write(format!("/proc/self/{file}"), text)
+                .map_err(|e| Step::MapIds { as_root }.failed(&format!("writing {file}"), e))
         };
         map("setgroups", "deny".into())?;
         map("uid_map", format!("0 {uid} 1"))?;
@@ -93,24 +96,13 @@ fn enter() -> Result<Isolation> {
     nix::sys::prctl::set_pdeathsig(Signal::SIGKILL).doing("binding the lab to its maker")?;
     SigSet::all().thread_unblock().doing("unblocking signals")?;
     mount(None::<&str>, "/", None::<&str>, MsFlags::MS_REC | MsFlags::MS_PRIVATE, None::<&str>)
-        .doing("making mounts private")?;
-    mount(Some("proc"), "/proc", Some("proc"), MsFlags::empty(), None::<&str>).map_err(|e| {
-        LabError::Forbidden(format!(
-            "this machine does not let a namespace have its own /proc ({e}); \
-             in a container, run it with an unmasked /proc (docker: --security-opt systempaths=unconfined)"
-        ))
-    })?;
-    Ok(Isolation::Inside)
-}
-
-fn forbidden(error: Errno, root: bool) -> LabError {
-    let remedy = if root {
-        "run it where CAP_SYS_ADMIN is allowed (in a container: --privileged)"
-    } else {
-        "allow user namespaces (sysctl kernel.unprivileged_userns_clone=1, \
-         user.max_user_namespaces=10000, kernel.apparmor_restrict_unprivileged_userns=0) or run it as root"
-    };
-    LabError::Forbidden(format!(
-        "this machine forbids the namespaces the lab is made of ({error}); {remedy}"
-    ))
+        .map_err(|e| Step::Mount.failed("making mounts private", e))?;
+    mount(Some("proc"), "/proc", Some("proc"), MsFlags::empty(), None::<&str>)
+        .map_err(|e| Step::Mount.failed("mounting /proc", e))?;
+    // Every host changes its root, which Docker's seccomp profile denies even with CAP_SYS_ADMIN. Where the call is
+    // allowed, the empty paths make it fail with ENOENT.
+    match pivot_root("", "") {
+        Err(e @ (Errno::EPERM | Errno::EACCES)) => Err(Step::Mount.failed("changing the root", e)),
+        _ => Ok(Isolation::Inside),
+    }
 }

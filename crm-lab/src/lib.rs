@@ -14,6 +14,7 @@ mod host;
 mod isolate;
 mod netlink;
 mod power;
+mod restriction;
 mod root;
 mod stage;
 mod web;

@@ -27,6 +27,8 @@ const TESTS: &[(&str, Test)] = &[
     ("failures_are_awaited_and_changes_are_reported", failures_and_changes),
     ("the_kernel_is_read_only_even_for_root", confinement),
     ("mistakes_are_explained_and_leave_nothing_behind", mistakes),
+    ("restrictions_are_explained_with_the_command_that_lifts_them", restrictions),
+    ("agents_run_on_a_kernel_without_nonblocking_pidfds", old_kernel),
 ];
 /// Long enough for a busy machine.
 const TOKEN: &str = "--token 5000";
@@ -38,8 +40,11 @@ fn main() -> ExitCode {
     let forbidden =
         (!arguments.list).then(probe).and_then(Result::ok).filter(|(code, _)| *code == 77);
     if let Some((_, reason)) = &forbidden {
-        let _ =
-            writeln!(std::io::stderr(), "ignored: {}", reason.lines().last().unwrap_or_default());
+        let _ = writeln!(
+            std::io::stderr(),
+            "ignored: {}",
+            reason.lines().find(|line| line.starts_with("ERROR")).unwrap_or_default()
+        );
     }
     let trial = |&(name, test): &(&str, Test)| {
         Trial::test(name, move || test(&User::new()?)).with_ignored_flag(forbidden.is_some())
@@ -263,6 +268,48 @@ fn confinement(_: &User) -> Outcome {
     user.expect(0, "crm lab exec node1 test -w /proc/sys/net/ipv4/ip_forward", &[])?;
     let users = "readlink /proc/self/ns/user";
     user.expect(0, &format!("test $({users}) != $(crm lab exec node1 {users})"), &[])?;
+    user.expect(0, "crm lab down", &[])?;
+    user.check_clean()
+}
+
+/// Compiles the library that imitates other systems, and returns the assignment that preloads it.
+fn imitation(user: &User) -> Outcome<String> {
+    let home = user.0.path();
+    fs::write(home.join("imitate.c"), include_str!("imitate.c"))?;
+    let arguments = ["-shared", "-fPIC", "-o", "imitate.so", "imitate.c"];
+    if !Command::new("cc").args(arguments).current_dir(home).status()?.success() {
+        return Err("imitate.c does not compile".into());
+    }
+    Ok(format!("LD_PRELOAD={}/imitate.so", home.display()))
+}
+
+fn restrictions(_: &User) -> Outcome {
+    const APPARMOR: &str = "sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0";
+    const CONTAINER: &str = "docker run --privileged";
+    let mut user = User::new()?;
+    let preload = imitation(&user)?;
+    for identity in [Identity::Unprivileged, Identity::Caller] {
+        user.1 = identity;
+        let mut cases =
+            vec![("unshare", CONTAINER), ("mount", CONTAINER), ("pivot_root", CONTAINER)];
+        if user.expect(0, "id -u", &[])?.trim() != "0" {
+            cases.extend([("capabilities", APPARMOR), ("unshare", "user.max_user_namespaces")]);
+        }
+        for (denied, advice) in cases {
+            for command in ["crm demo --batch", "crm lab up"] {
+                user.expect(77, &format!("DENY={denied} {preload} {command}"), &[advice])?;
+            }
+        }
+        user.check_clean()?;
+    }
+    Ok(())
+}
+
+fn old_kernel(user: &User) -> Outcome {
+    let preload = imitation(user)?;
+    let load = format!("DENY=pidfd_flags {preload} crm lab load - --nodes 1 {TOKEN}");
+    user.expect(0, &format!("echo primitive app ocf:heartbeat:Dummy | {load}"), &[])?;
+    user.expect(0, "crm lab exec node1 crm resource status app", &["is running on"])?;
     user.expect(0, "crm lab down", &[])?;
     user.check_clean()
 }

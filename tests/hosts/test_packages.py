@@ -1,0 +1,266 @@
+"""Installation, upgrade and removal of the packages. The tests of a class are steps, in the order of their numbers."""
+
+import os
+import subprocess
+import unittest
+
+from lab import (
+    CURRENT,
+    FOR_COROSYNC,
+    OLD,
+    REPOSITORY,
+    TOKEN,
+    Host,
+    LabTest,
+    join_command,
+)
+
+COMMANDS = "/usr/sbin/{crm,crm_mon,cibadmin,crm_attribute}"
+NGINX = "crm configure primitive web systemd:nginx op monitor interval=5s op start timeout=120s op stop timeout=120s"
+
+
+def main_pid(host: Host, unit: str) -> str:
+    host.wait_for(f"systemctl is-active {unit}")
+    return host.run(f"systemctl show --value -p MainPID {unit}")
+
+
+def crm_package(host: Host) -> str:
+    """Shares the package under test, and returns its path on the host."""
+    return host.lab.share(CURRENT.path())
+
+
+def copy_checkout(host: Host) -> None:
+    """Creates /root/crm with what the packaging scripts need, and the executable under test as its debug build."""
+    archive = host.lab.directory / "checkout.tar"
+    subprocess.run(["tar", "-cf", archive, "CHANGELOG.md", "LICENSE", "README.md", "docs", "packaging"], cwd=REPOSITORY, check=True)
+    host.run(f"""mkdir -p /root/crm/target/debug; cd /root/crm; tar -xf {host.lab.share(archive)}
+        dpkg-deb --fsys-tarfile {crm_package(host)} | tar -x -C target/debug --strip-components=3 ./usr/bin/crm""")
+
+
+class OneHost(LabTest):
+    host_count = 1
+
+    @classmethod
+    def prepare(cls) -> None:
+        """Leaves the host as it has booted."""
+
+    @property
+    def host(self) -> Host:
+        return self.hosts[0]
+
+    def assert_commands_are_ours(self) -> None:
+        self.assertEqual(set(self.host.run(f"realpath -e $(command -v crm) {COMMANDS}").split()), {"/usr/bin/crm"})
+
+    def assert_nothing_is_left(self) -> None:
+        links = "find /etc /usr/sbin /usr/lib/systemd /usr/libexec /usr/lib/pacemaker -lname '*crm*' 2> /dev/null || true"
+        self.assertEqual(self.host.run(links), "")
+        self.assertEqual(self.host.attempt("ls -d /usr/share/pacemaker /etc/corosync /usr/lib/crm").stdout, "")
+
+
+class OverPacemaker(OneHost):
+    def test_1_crm_is_this_product_beside_crmsh(self) -> None:
+        self.host.apt_install("pacemaker", "crmsh", "sbd")
+        self.assertIn("sbd.service", self.host.run("systemctl show -p Requires pacemaker"))
+        self.host.install()
+        self.assert_commands_are_ours()
+        self.host.install()
+        self.host.apt_install("crmsh")
+        self.assert_commands_are_ours()
+        self.assertIn("python", self.host.run("head -n 1 /usr/sbin/crmsh"))
+        self.host.run("test ! -e /usr/share/bash-completion/completions/crm")
+
+    def test_2_the_daemon_starts_without_sbd(self) -> None:
+        self.assertNotIn("sbd", self.host.run("systemctl show -p Requires crm pacemaker corosync"))
+        self.host.run("crm cluster init name=web; systemctl is-active crm")
+
+    def test_3_autoremove_keeps_the_agents_of_pacemaker(self) -> None:
+        self.host.run("apt-get -qy autoremove; test -x /usr/lib/ocf/resource.d/pacemaker/attribute")
+
+    def test_4_pacemaker_and_crmsh_come_back_intact(self) -> None:
+        self.host.apt_install("pacemaker", "corosync", "pacemaker-cli-utils")
+        self.host.run("apt-get -qy purge crm")
+        self.assertIn("python", self.host.run("head -n 1 $(command -v crm)"))
+        self.assertEqual(self.host.run("dpkg --verify crmsh pacemaker pacemaker-common pacemaker-cli-utils corosync"), "")
+        self.assertNotIn("crm", self.host.run("dpkg-divert --list"))
+
+
+class FreshHost(OneHost):
+    def test_1_the_daemons_are_restarted_until_they_start(self) -> None:
+        self.host.install()
+        self.host.run("crm cluster init name=web; systemctl stop crm; head -c 256 /dev/urandom > /etc/pacemaker/authkey")
+        for unit in ("crm", "crm-remoted"):
+            # Without a pause, the default limit of 5 starts in 10 s is reached on any machine.
+            self.host.write(f"/run/systemd/system/{unit}.service.d/fail.conf", f"[Service]\nExecStartPre=test -e /run/{unit}.ok\nRestartSec=0\n")
+            self.host.run(f"systemctl daemon-reload; ! systemctl start {unit}")
+            self.host.wait_for(f"test $(systemctl show --value -p NRestarts {unit}) -gt 10")
+            self.host.run(f"touch /run/{unit}.ok")
+            self.host.wait_for(f"systemctl is-active {unit}")
+            self.host.run(f"systemctl stop {unit}")
+
+    def test_2_a_purge_removes_what_the_daemon_has_created(self) -> None:
+        self.host.run("test -L /etc/corosync/corosync.conf; test -f /usr/share/pacemaker/pacemaker-3.9.rng")
+        self.host.run("apt-get -qy purge crm; test -f /etc/crm/cluster.conf")
+        self.assert_nothing_is_left()
+
+    def test_3_the_tarball_runs_from_usr_local(self) -> None:
+        copy_checkout(self.host)
+        self.host.run("cd /root/crm; tar -xf $(packaging/tarball debug) -C /usr/local; systemctl daemon-reload; systemctl start crm")
+        self.assertEqual(self.host.run(f"realpath /proc/{main_pid(self.host, 'crm')}/exe"), "/usr/local/bin/crm")
+        self.host.wait_for("/usr/local/sbin/crm_mon -1")
+
+
+class Upgrade(LabTest):
+    """Two members and a remote node of the last release."""
+
+    host_count = 3
+
+    @classmethod
+    def prepare(cls) -> None:
+        first, _, remote = cls.hosts
+        cls.lab.install(OLD)
+        cls.lab.form_cluster(cls.hosts[:2])
+        first.run("crm configure property remote-failure-timeout=60s")
+        cls.lab.add_fencing()
+        remote.run(join_command(first.run("crm cluster token --remote 2>&1")))
+        first.run(f"{NGINX}; crm configure clone webs web")
+
+    def test_no_service_restarts_and_nothing_is_asked(self) -> None:
+        first, _, remote = self.hosts
+        services = [main_pid(host, "nginx") for host in self.hosts]
+        remoted = main_pid(remote, "crm-remoted")
+        # dpkg asks about an edited conffile if the new package has a different one, and fails without a terminal.
+        first.run("echo '# edited' >> /etc/crm/cluster.conf.example")
+        for host in self.hosts[:2]:
+            daemon = main_pid(host, "crm")
+            host.install()
+            self.assertNotEqual(main_pid(host, "crm"), daemon)
+            host.run("test ! -e /etc/crm/cluster.conf.example; test -f /usr/share/doc/crm/cluster.conf.example")
+            host.wait_for("crm cluster health")
+        self.assertIn("systemctl restart crm-remoted", remote.install())
+        self.assertEqual(main_pid(remote, "crm-remoted"), remoted)
+        # The old daemon still runs built-in agents, although its executable has been replaced.
+        first.run("crm configure", "primitive app ocf:crm:Dummy\nlocation app-remote app inf: node3\ncommit\n")
+        first.wait_for("crm resource status app | grep node3")
+        self.assertEqual([main_pid(host, "nginx") for host in self.hosts], services)
+        self.assert_nobody_fenced()
+
+
+class OnCorosync(LabTest):
+    @classmethod
+    def prepare(cls) -> None:
+        nodes = "".join(f"node {{\nname: {host}\nnodeid: {host.number}\nring0_addr: {host.address}\n}}\n" for host in cls.hosts)
+        conf = (
+            f"totem {{\nversion: 2\ncluster_name: web\ntoken: {TOKEN}\n}}\nnodelist {{\n{nodes}}}\n"
+            "quorum {\nprovider: corosync_votequorum\ntwo_node: 1\n}\n"
+        )
+        key = os.urandom(128).hex()
+        for host in cls.hosts:
+            host.install(FOR_COROSYNC)
+            host.write("/etc/corosync/corosync.conf", conf)
+            host.write("/etc/crm/cluster.conf", conf + "system {\nengine: corosync\n}\n")
+            host.write("/etc/crm/authkey", key, mode="400")
+            host.run("systemctl restart corosync; systemctl start crm")
+        cls.hosts[0].wait_for("crm status | grep '2 of 2 nodes available, with quorum'")
+        cls.lab.add_fencing()
+        cls.hosts[0].run(f"{NGINX}; crm configure clone webs web")
+
+    def test_a_restart_of_corosync_leaves_the_services_running(self) -> None:
+        services = [main_pid(host, "nginx") for host in self.hosts]
+        host = self.hosts[0]
+        for command in ("systemctl restart corosync", "apt-get -qy --reinstall install corosync"):
+            daemon = main_pid(host, "crm")
+            host.run(command)
+            self.assertNotEqual(main_pid(host, "crm"), daemon)
+            host.wait_for("crm cluster health")
+            self.assertEqual([main_pid(host, "nginx") for host in self.hosts], services)
+        self.assert_nobody_fenced()
+
+
+class Rpm(OneHost):
+    """rpmbuild and dnf, with stand-ins for the packages of an RPM distribution."""
+
+    release = 13
+
+    @classmethod
+    def prepare(cls) -> None:
+        copy_checkout(cls.hosts[0])
+        cls.hosts[0].run(r"""cd /root/crm; mkdir /rpms
+            mv $(packaging/rpm/build debug) /rpms/crm.rpm
+            mv $(CRM_PACKAGE_VERSION=99 packaging/rpm/build debug) /rpms/next.rpm
+            mv $(packaging/rpm/build --for-corosync debug) /rpms/for-corosync.rpm
+            rpmbuild --quiet -bb --define '_rpmdir /rpms' --define '_build_name_fmt %%{NAME}.rpm' --define '_buildshell /bin/bash' \
+                --define "libraries $(rpm -qp --requires /rpms/crm.rpm | grep -E '\.so|^rtld' | xargs)" packaging/rpm/stand-ins.spec""")
+
+    def dnf(self, arguments: str) -> str:
+        output = self.host.run(f"cd /rpms; dnf -y --releasever=1 --setopt=clean_requirements_on_remove=false {arguments} 2>&1")
+        # A failed scriptlet does not change the exit status.
+        self.assertNotRegex(output, "scriptlet failed|Error in|remove failed")
+        return output
+
+    def installed(self) -> set[str]:
+        return set(self.host.run("rpm -qa --qf '%{NAME} '").split())
+
+    def install_pacemaker(self) -> None:
+        self.dnf("install ./{base,corosync,pacemaker,pacemaker-cli,pcs,crmsh}.rpm")
+        self.host.run("systemctl daemon-reload; systemctl enable --now corosync pacemaker")
+
+    def pam_includes(self) -> list[str]:
+        return self.host.run("awk '$2 == \"include\" { print $3 }' /etc/pam.d/crm-web").split()
+
+    def test_0_the_spec_file_has_the_version_of_the_executable(self) -> None:
+        version = self.host.run("cd /root/crm; rpmspec -q --qf 'crm %{VERSION}' packaging/rpm/crm.spec")
+        self.assertEqual(version, self.host.run("/root/crm/target/debug/crm --version"))
+
+    def test_1_it_replaces_pacemaker_and_keeps_pcs(self) -> None:
+        self.install_pacemaker()
+        self.host.run("echo PCMK_authkey_location=/srv/key >> /etc/sysconfig/pacemaker")
+        self.dnf("install ./crm.rpm")
+        self.assertEqual(self.installed(), {"base", "crm", "pcs"})
+        self.assert_commands_are_ours()
+        self.assertEqual(self.host.run("realpath -e /usr/sbin/corosync-quorumtool"), "/usr/bin/crm")
+        self.assertEqual(self.host.run("systemctl show --value -p Id pacemaker corosync").split(), ["crm.service"] * 2)
+        # The old daemons were stopped while the commands were still theirs.
+        self.assertEqual(self.host.run("cat /run/{pacemaker,corosync}.stopped").split(), ["stand-in"] * 2)
+        self.assertIn("<resource-agent", self.host.run("/usr/libexec/pacemaker/pacemaker-fenced metadata"))
+        self.assertEqual(self.host.run("rpm --verify crm"), "")
+
+    def test_2_settings_and_agents_without_a_substitute_remain(self) -> None:
+        self.assertIn("PCMK_authkey_location=/srv/key", self.host.run("cat /etc/sysconfig/pacemaker"))
+        self.assertEqual(self.host.run("find /usr/lib/ocf/resource.d/pacemaker -type f -executable -printf %f"), "attribute")
+        self.assertEqual(self.pam_includes(), ["common-auth", "common-account"])
+
+    def test_3_an_upgrade_keeps_services_and_edited_files(self) -> None:
+        self.host.run(f"""crm cluster init name=web; crm configure property stonith-enabled=false; {NGINX}
+            echo '# edited' | tee -a /etc/logrotate.d/crm /etc/pam.d/crm-web""")
+        service, daemon = main_pid(self.host, "nginx"), main_pid(self.host, "crm")
+        self.dnf("install ./next.rpm")
+        self.assertNotEqual(main_pid(self.host, "crm"), daemon)
+        self.host.wait_for("crm resource status web | grep node1")
+        self.assertEqual(main_pid(self.host, "nginx"), service)
+        self.assert_commands_are_ours()
+        self.host.run("grep edited /etc/logrotate.d/crm; grep edited /etc/pam.d/crm-web; systemctl is-enabled crm")
+
+    def test_4_a_removal_stops_the_node_and_leaves_no_links(self) -> None:
+        self.dnf("remove crm")
+        self.assertFalse(self.host.is_active("nginx"))
+        self.assert_nothing_is_left()
+
+    def test_5_the_variant_for_corosync_replaces_only_pacemaker(self) -> None:
+        self.install_pacemaker()
+        self.host.run("touch /etc/pam.d/password-auth")
+        corosync = main_pid(self.host, "corosync")
+        self.dnf("install ./for-corosync.rpm")
+        self.assertEqual(self.installed(), {"base", "corosync", "crm-for-corosync", "pcs"})
+        self.assert_commands_are_ours()
+        self.assertEqual(main_pid(self.host, "corosync"), corosync)
+        self.assertEqual(self.host.run("corosync-quorumtool"), "stand-in")
+        self.assertIn("corosync.service", self.host.run("systemctl show -p Requires crm"))
+        self.assertEqual(self.pam_includes(), ["password-auth"] * 2)
+
+
+def load_tests(loader: unittest.TestLoader, *_: object) -> unittest.TestSuite:
+    """Only the root of Debian 13 has rpm and dnf, so a run on Debian 12 need not build it."""
+    classes: list[type[LabTest]] = [OverPacemaker, FreshHost, Upgrade, OnCorosync]
+    if os.environ.get("HOSTS_RELEASE") == "13":
+        classes.append(Rpm)
+    return unittest.TestSuite(map(loader.loadTestsFromTestCase, classes))

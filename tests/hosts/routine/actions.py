@@ -60,7 +60,7 @@ def restart_unit(cluster: Cluster) -> None:
 @action
 def reinstall(cluster: Cluster) -> None:
     host = cluster.target()
-    cluster.run(f"apt-get -qy install --reinstall {cluster.versions.path_on_hosts}", host)
+    cluster.run(f"apt-get -qy --no-install-recommends install --reinstall {cluster.versions.path_on_hosts}", host)
     cluster.wait_for_member(host)
 
 
@@ -68,7 +68,7 @@ def reinstall(cluster: Cluster) -> None:
 def upgrade(cluster: Cluster) -> None:
     cluster.versions.advance()
     for host in cluster.random.sample(cluster.hosts, len(cluster.hosts)):
-        cluster.run(f"apt-get -qy install {cluster.versions.path_on_hosts}", host)
+        cluster.run(f"apt-get -qy --no-install-recommends install {cluster.versions.path_on_hosts}", host)
         cluster.wait_for_member(host)
         # The daemon must be the new executable, not the deleted one.
         host.run("[ /proc/$(systemctl show -P MainPID crm)/exe -ef /usr/bin/crm ]")

@@ -1,0 +1,84 @@
+"""Every action of the soak once, and proof that each of its checks can fail."""
+
+import unittest
+from typing import ClassVar
+
+from lab import Host, LabTest
+from routine import checks
+from routine.actions import ACTIONS, Action
+from routine.checks import Event
+from routine.cluster import DATABASE, WEB, Cluster, Fault
+
+
+class OnTheDatabaseHost(Cluster):
+    def target(self) -> Host:
+        return self.host_of(DATABASE)
+
+
+class Routine(LabTest):
+    cluster: ClassVar[Cluster]
+
+    @classmethod
+    def prepare(cls) -> None:
+        cls.cluster = OnTheDatabaseHost(cls.lab)
+        cls.addClassCleanup(cls.cluster.close)
+
+    def test_each_action_is_clean(self) -> None:
+        for name, action in ACTIONS.items():
+            try:
+                self.cluster.perform(action, name)
+            except Fault as fault:
+                self.fail(f"{name} ({'; '.join(self.cluster.commands)}): {fault}")
+
+    def test_planted_faults_are_found(self) -> None:
+        """Runs last, because the faults stay in the records."""
+        cluster = self.cluster
+        idle = cluster.any_host(but=cluster.host_of(WEB))
+
+        def restart(_: Cluster) -> None:
+            idle.run("crm resource restart web")
+
+        def run_twice(_: Cluster) -> None:
+            idle.run("crm maintenance on; crm cluster wait; systemctl start nginx; systemctl stop nginx")
+            idle.run(f"ip address add {WEB.address}/32 dev lo; ip address delete {WEB.address}/32 dev lo")
+
+        def lose_a_row(_: Cluster) -> None:
+            cluster.writer.query(f"DELETE FROM written WHERE id = {cluster.writer.acknowledged[0]}")
+
+        def fence(_: Cluster) -> None:
+            idle.run("fence_hosts", f"action=on\nport={idle.name}\n")
+
+        self.assert_found(restart, "needless restart: nginx restarted", f"needless restart: {WEB.address} restarted")
+        # The cluster stays in maintenance mode, which is not healthy.
+        self.assert_found(run_twice, "ran twice: nginx", f"ran twice: {WEB.address}", "health exited with")
+        self.assert_found(lose_a_row, "lost 1 acknowledged rows")
+        self.assert_found(fence, "fenced: ")
+
+    def assert_found(self, action: Action, *faults: str) -> None:
+        with self.assertRaises(Fault) as raised:
+            self.cluster.perform(action, "planted")
+        for fault in faults:
+            self.assertIn(fault, str(raised.exception))
+
+
+def history(text: str) -> list[Event]:
+    """'+a -a' is a start and a stop of one unit on the host a."""
+    return [Event("db", word[1:], word[0] == "+") for word in text.split()]
+
+
+class Checks(unittest.TestCase):
+    def test_only_overlapping_instances_ran_twice(self) -> None:
+        self.assertEqual(checks.ran_twice(history("+a -a +b -b +b")), [])
+        self.assertEqual(checks.ran_twice(history("+a +b -a")), ["ran twice: db started on b while it ran on a"])
+
+    def test_a_declared_move_is_no_restart(self) -> None:
+        self.assertEqual(checks.restarts(history("-a +b"), {"db": 1}), [])
+
+    def test_other_stops_and_starts_are_restarts(self) -> None:
+        for events, moves in [("-a +b", 0), ("-a", 0), ("-a +b -b +a", 1), ("-a +a", 1)]:
+            with self.subTest(events=events, moves=moves):
+                self.assertTrue(checks.restarts(history(events), {"db": moves, "web": 5}))
+
+    def test_only_acknowledged_rows_must_be_stored(self) -> None:
+        self.assertEqual(checks.lost_rows({1, 3}, {1, 2, 3}), [])
+        self.assertEqual(checks.lost_rows({1, 2, 3}, {1, 4, 5}), ["lost 2 acknowledged rows, the first of them 2"])

@@ -52,7 +52,7 @@ class OneHost(LabTest):
         self.assertEqual(set(self.host.run(f"realpath -e $(command -v crm) {COMMANDS}").split()), {"/usr/bin/crm"})
 
     def assert_nothing_is_left(self) -> None:
-        links = "find /etc /usr/sbin /usr/lib/systemd /usr/libexec /usr/lib/pacemaker -lname '*crm*' 2> /dev/null || true"
+        links = "find /etc /usr/sbin /usr/lib/systemd /usr/libexec /usr/lib/pacemaker \\( -lname '*/crm*' -o -lname 'crm*' \\) 2> /dev/null || true"
         self.assertEqual(self.host.run(links), "")
         self.assertEqual(self.host.attempt("ls -d /usr/share/pacemaker /etc/corosync /usr/lib/crm").stdout, "")
 
@@ -97,12 +97,19 @@ class FreshHost(OneHost):
             self.host.wait_for(f"systemctl is-active {unit}")
             self.host.run(f"systemctl stop {unit}")
 
-    def test_2_a_purge_removes_what_the_daemon_has_created(self) -> None:
+    def test_2_the_console_is_ready_when_its_unit_has_started(self) -> None:
+        self.host.run("systemctl enable --now crm-web; crm web login")
+
+    def test_3_the_remote_daemon_reads_the_settings_of_pacemaker(self) -> None:
+        self.host.run("echo PCMK_remote_port=3999 > /etc/default/pacemaker; systemctl start crm-remoted")
+        self.assertIn("crm", self.host.run("ss -Htlnp 'sport = 3999'"))
+
+    def test_4_a_purge_removes_what_the_daemon_has_created(self) -> None:
         self.host.run("test -L /etc/corosync/corosync.conf; test -f /usr/share/pacemaker/pacemaker-3.9.rng")
         self.host.run("apt-get -qy purge crm; test -f /etc/crm/cluster.conf")
         self.assert_nothing_is_left()
 
-    def test_3_the_tarball_runs_from_usr_local(self) -> None:
+    def test_5_the_tarball_runs_from_usr_local(self) -> None:
         copy_checkout(self.host)
         self.host.run("cd /root/crm; tar -xf $(packaging/tarball debug) -C /usr/local; systemctl daemon-reload; systemctl start crm")
         self.assertEqual(self.host.run(f"realpath /proc/{main_pid(self.host, 'crm')}/exe"), "/usr/local/bin/crm")
@@ -247,7 +254,7 @@ class Rpm(OneHost):
 
     def test_5_the_variant_for_corosync_replaces_only_pacemaker(self) -> None:
         self.install_pacemaker()
-        self.host.run("touch /etc/pam.d/password-auth")
+        self.host.run("rm -f /etc/pam.d/crm-web; touch /etc/pam.d/password-auth")
         corosync = main_pid(self.host, "corosync")
         self.dnf("install ./for-corosync.rpm")
         self.assertEqual(self.installed(), {"base", "corosync", "crm-for-corosync", "pcs"})

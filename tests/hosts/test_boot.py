@@ -1,6 +1,6 @@
 """A node starts although its addresses are missing, and its unit's state stays its own."""
 
-from lab import Host, LabTest
+from lab import Host, LabTest, join_command
 
 NETWORK = "/etc/systemd/network/10-eth0.network"
 
@@ -86,3 +86,35 @@ class Boot(LabTest):
         host.run(f"systemctl daemon-reload; systemctl start crm; rm /etc/default/sbd {settings}; systemctl daemon-reload")
         self.assertIn("SBD_DELAY_START: the daemon is started in", host.journal("-b -u crm"))
         self.assert_started_once(host)
+
+
+class Multicast(LabTest):
+    def test_a_renamed_host_joins_its_group_when_its_address_appears(self) -> None:
+        first, second = self.hosts
+        first.run("crm corosync set totem.transport udp; crm corosync push; systemctl restart crm")
+        # Only its address tells which node this host is.
+        second.run("hostname other; systemctl restart crm; systemctl stop crm")
+        second.run("systemctl stop systemd-networkd.socket systemd-networkd; ip address flush dev eth0; systemctl start crm")
+        self.assertIn("link 0 of node2 is down", second.attempt("crm cluster health").output)
+        restore_address(second)
+        for host in self.hosts:
+            host.wait_for("crm cluster status | grep 'multicast works'")
+        self.assert_nobody_fenced()
+
+
+class Remote(LabTest):
+    @classmethod
+    def prepare(cls) -> None:
+        cls.lab.install()
+        cls.lab.form_cluster(cls.hosts[:1])
+        cls.lab.add_fencing()
+
+    def test_the_remote_daemon_listens_on_a_late_address(self) -> None:
+        member, remote = self.hosts
+        remote.run(join_command(member.run("crm cluster token --remote 2>&1")))
+        remote.write("/etc/default/pacemaker", f"PCMK_remote_address={remote.address}\n")
+        remote.run("systemctl stop crm-remoted")
+        boot_without_address(remote)
+        self.assertTrue(remote.is_active("crm-remoted"))
+        restore_address(remote)
+        member.run(f": < /dev/tcp/{remote.address}/3121")

@@ -57,14 +57,14 @@ class Journal(LabTest):
 
     def test_a_logfile_does_not_replace_the_journal_unless_syslog_is_off(self) -> None:
         host = self.hosts[0]
-        host.run("crm corosync set logging.logfile /var/log/crm/crm.log; crm corosync reload")
+        host.run("crm corosync set logging.logfile /var/log/crm/crm.log; crm corosync push; crm corosync reload")
         self.start("both", "node1")
         host.wait_for("grep 'INFO operation: start both on node1: ok ([0-9]* ms)$' /var/log/crm/crm.log")
         self.assertEqual(len(logged(host, "CRM_RESOURCE=both CRM_ACTION=start")), 1)
-        host.run("crm corosync set logging.to_syslog no; crm corosync reload")
+        host.run("crm corosync set logging.to_syslog no; crm corosync push; crm corosync reload")
         self.start("quiet", "node1")
         host.wait_for("grep 'start quiet' /var/log/crm/crm.log")
-        host.run("crm corosync set logging.to_syslog yes; crm corosync reload; crm resource stop quiet")
+        host.run("crm corosync set logging.to_syslog yes; crm corosync push; crm corosync reload; crm resource stop quiet")
         logged(host, "CRM_RESOURCE=quiet CRM_ACTION=stop")
         self.assertEqual(entries(host, "CRM_RESOURCE=quiet CRM_ACTION=start"), [])
 

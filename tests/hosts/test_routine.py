@@ -33,12 +33,13 @@ class Routine(LabTest):
     def test_planted_faults_are_found(self) -> None:
         """Runs last, because the faults stay in the records."""
         cluster = self.cluster
-        idle = cluster.any_host(but=cluster.host_of(WEB))
+        host = cluster.hosts[0]
 
         def restart(_: Cluster) -> None:
-            idle.run("crm resource restart web")
+            host.run("crm resource restart web")
 
         def run_twice(_: Cluster) -> None:
+            idle = cluster.any_host(but=cluster.host_of(WEB))
             idle.run("crm maintenance on; crm cluster wait; systemctl start nginx; systemctl stop nginx")
             idle.run(f"ip address add {WEB.address}/32 dev lo; ip address delete {WEB.address}/32 dev lo")
 
@@ -46,9 +47,9 @@ class Routine(LabTest):
             cluster.writer.query(f"DELETE FROM written WHERE id = {cluster.writer.acknowledged[0]}")
 
         def fence(_: Cluster) -> None:
-            idle.run("fence_hosts", f"action=on\nport={idle.name}\n")
+            host.run("fence_hosts", f"action=on\nport={host.name}\n")
 
-        self.assert_found(restart, "needless restart: nginx restarted", f"needless restart: {WEB.address} restarted")
+        self.assert_found(restart, "needless restart: nginx", f"needless restart: {WEB.address}")
         # The cluster stays in maintenance mode, which is not healthy.
         self.assert_found(run_twice, "ran twice: nginx", f"ran twice: {WEB.address}", "health exited with")
         self.assert_found(lose_a_row, "lost 1 acknowledged rows")

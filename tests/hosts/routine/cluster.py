@@ -166,6 +166,8 @@ class Cluster:
         self.wait_until("nginx answers", lambda: self.lab.client(f"curl -sf --noproxy '*' -m 2 http://{WEB.address}").status == 0)
 
     def wait_for_member(self, host: Host) -> None:
+        # A node that has not met the others yet is idle too.
+        host.wait_for(f"[ $(crm_node --partition | wc -w) = {len(self.hosts)} ] && [ $(crm_node --quorum) = 1 ]")
         host.run("crm cluster wait_for_startup 120")
 
     def wait_until_idle(self) -> None:

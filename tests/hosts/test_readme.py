@@ -1,0 +1,100 @@
+"""The README's steps for real machines give a service that survives a reboot and a crash of either node."""
+
+import re
+
+from lab import REPOSITORY, TOKEN, VIP, Host, LabTest, join_command, wait_until
+
+# Stands in for the hardware: the BMC at 10.0.0.K switches the power of nodeK.
+FENCE_IPMILAN = r"""#!/bin/sh
+input=$([ $# -gt 0 ] || cat)
+if [ "$2" = metadata ] || echo "$input" | grep -qx action=metadata; then
+    parameters=$(printf '<parameter name="%s"><content type="string"/></parameter>' ip username password lanplus)
+    fence_hosts -o metadata | sed "s/fence_hosts/fence_ipmilan/; s#<parameters>#&$parameters#"
+else
+    echo "$input" | sed -n '/^action=/p; s/^ip=10\.0\.0\./port=node/p' | fence_hosts
+fi
+"""
+
+
+def steps() -> list[str]:
+    """Returns the commands of the section, each with its comment and here-document."""
+    section = (REPOSITORY / "README.md").read_text().split("\n## On real machines\n")[1].split("\n## ")[0]
+    script = "".join(re.findall(r"(?s)```sh\n(.*?)```", section))
+    return re.findall(r"(?m)^.*<<END(?s:.*?)^END$|^.+$", script)
+
+
+class Readme(LabTest):
+    @classmethod
+    def prepare(cls) -> None:
+        first, second = cls.hosts
+        cls.lab.install()
+        for host in cls.hosts:
+            host.write("/usr/sbin/fence_ipmilan", FENCE_IPMILAN, "755")
+            host.write("/var/www/html/index.html", host.name)
+            # As Debian's package leaves it.
+            host.run("systemctl enable --now nginx")
+        token = ""
+        for step in steps():
+            if "on every node" in step:
+                first.run(step)
+                second.run(step)
+            elif "cluster init" in step:
+                result = first.run(f"exec 2>&1; {step}")
+                token = join_command(result).split("--token ")[1].split()[0]
+                # The one addition: the test machine is too busy for the default failure timeout.
+                first.run(f"crm corosync set totem.token {TOKEN}; crm corosync reload")
+            elif "cluster join" in step:
+                second.run(step.replace("TOKEN", token))
+            else:
+                first.run(step)
+
+    def server(self) -> Host:
+        """Waits until a host serves its page at the virtual IP address."""
+
+        def answering() -> Host | None:
+            page = self.lab.client(f"curl -sf --noproxy '*' -m 2 http://{VIP}").stdout
+            return next((host for host in self.hosts if host.name == page), None)
+
+        return wait_until("the page is served", answering)
+
+    def activate(self, host: Host) -> None:
+        """Moves the service to the host, and leaves no constraint."""
+        other = self.server()
+        if other is not host:
+            host.run(f"crm node standby {other}; crm cluster wait; crm node online {other}; crm cluster wait")
+        self.assertIs(self.server(), host)
+
+    def assert_recovered(self, host: Host) -> None:
+        host.run("crm cluster wait_for_startup 120")
+        host.wait_for("crm cluster health")
+        self.server()
+
+    def crash(self, host: Host) -> None:
+        self.activate(host)
+        before = len(self.lab.power_log())
+        host.crash()
+        wait_until(f"{host} is fenced", lambda: self.lab.power_log()[before:])
+        # Fencing powers the host on again, so either one may serve.
+        self.server()
+        host.wait_for_boot()
+        self.assert_recovered(host)
+        self.assertEqual([line.split()[1:3] for line in self.lab.power_log()[before:]], [["reboot", f"{host},"]])
+
+    def reboot(self, host: Host) -> None:
+        self.activate(host)
+        before = self.lab.power_log()
+        host.reboot()
+        self.assert_recovered(host)
+        self.assertEqual(self.lab.power_log(), before)
+
+    def test_a_fresh_cluster_is_healthy(self) -> None:
+        self.server()
+        self.hosts[0].run("crm cluster wait; crm cluster health")
+
+    def test_crash_of_either_node(self) -> None:
+        for host in self.hosts:
+            self.crash(host)
+
+    def test_reboot_of_either_node(self) -> None:
+        for host in self.hosts:
+            self.reboot(host)

@@ -118,3 +118,23 @@ class Remote(LabTest):
         self.assertTrue(remote.is_active("crm-remoted"))
         restore_address(remote)
         member.run(f": < /dev/tcp/{remote.address}/3121")
+
+
+class Alone(LabTest):
+    host_count = 1
+
+    @classmethod
+    def prepare(cls) -> None:
+        cls.lab.install()
+        cls.hosts[0].run("crm cluster init name=web")
+
+    def test_crm_mon_names_the_stack_and_version_after_an_erase(self) -> None:
+        xml = self.hosts[0].run("crm -F configure erase; crm_mon --output-as=xml")
+        self.assertIn('<stack type="corosync"', xml)
+        self.assertRegex(xml, r'<current_dc [^>]*version="\d')
+
+    def test_health_mentions_denied_locked_memory_without_failing(self) -> None:
+        host = self.hosts[0]
+        host.write("/run/systemd/system/crm.service.d/limits.conf", "[Service]\nLimitMEMLOCK=64K\nCapabilityBoundingSet=~CAP_SYS_RESOURCE\n")
+        host.run("systemctl daemon-reload; systemctl restart crm; crm -F configure property stonith-enabled=false")
+        self.assertRegex(host.wait_for("crm cluster health --fail-on warning 2>&1"), "INFO: the daemon of node1 was denied .*locked memory")

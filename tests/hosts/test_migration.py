@@ -127,7 +127,7 @@ class Migration(LabTest):
             self.assertRegex(host.run("crm cluster export 2>&1"), r"enable sbd\n.*\n *systemctl enable --now corosync pacemaker")
         for host in self.hosts:
             host.run("crm cluster stop; crm cluster disable; systemctl enable sbd")
-            host.apt_install("corosync", "pacemaker")
+            host.apt_install("corosync", "pacemaker", "pacemaker-cli-utils")
             host.run("systemctl enable --now --no-block corosync pacemaker")
         first.wait_for("crm_mon -1 | grep -q 'Online: . node1 node2' && crm_mon -1 | grep -q 'nginx.*Started'")
         first.run("crm_resource --wait; crm_attribute --name maintenance-mode --update false; crm_resource --wait")

@@ -20,7 +20,7 @@ use crm_core::cib::{self, Element};
 use crm_language::message::Message;
 use crm_lrm::calls::settings::{IMPORT_FLAG, saved_by_rpm};
 use crm_lrm::neighbors;
-use crm_remote::credentials::{AUTHKEY, KEPT_AUTHKEY};
+use crm_remote::credentials::{AUTHKEY, KEPT_AUTHKEY, read_key};
 use crm_tools::access::socket_path;
 use crm_tools::{files, paths};
 use serde_json::json;
@@ -142,10 +142,7 @@ fn apply(session: &mut Session, step: &Step, facts: &Facts, theirs: &Files) -> O
             session.note(format!("restored {} from {}", file.display(), saved.display()));
             Ok(())
         }
-        Step::KeepRemoteKey => {
-            let key = std::fs::read(AUTHKEY).map_err(failed(AUTHKEY.as_ref()))?;
-            write(KEPT_AUTHKEY.as_ref(), &key, 0o400)
-        }
+        Step::KeepRemoteKey => write(KEPT_AUTHKEY.as_ref(), &read_key(AUTHKEY.as_ref())?, 0o400),
         Step::Stop(daemons) => stop(session, daemons),
         Step::Disable(names) => units::disable(session, names),
         Step::WriteClusterConf => {

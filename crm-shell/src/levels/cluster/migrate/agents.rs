@@ -2,7 +2,7 @@
 
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
 use crm_core::cib::Element;
@@ -25,7 +25,7 @@ enum State {
     /// With the reason.
     Missing(String),
     /// Its package is removed with Pacemaker's.
-    Vanishes { file: PathBuf, package: Package, has_substitute: bool },
+    Vanishes { package: Package, has_substitute: bool },
 }
 
 enum Package {
@@ -79,7 +79,7 @@ pub(super) fn gather(agents: &mut dyn Agents, document: &Element) -> Vec<Used> {
             Package::Rpm(name) => name.starts_with("pacemaker"),
         })?;
         let has_substitute = built_in.resolve(name).is_ok_and(|agent| agent.built_in);
-        Some(State::Vanishes { file: agent.program, package, has_substitute })
+        Some(State::Vanishes { package, has_substitute })
     };
     let all = used(document).into_iter();
     all.filter_map(|(name, resources)| Some(Used { state: state(&name)?, name, resources }))
@@ -121,22 +121,25 @@ fn removable_debs() -> BTreeSet<String> {
 }
 
 impl Used {
-    pub(super) fn examine(&self, plan: &mut Plan) {
+    /// The check (`is_check`) comes before the installation of the crm package, which keeps the common agents installed.
+    pub(super) fn examine(&self, is_check: bool, plan: &mut Plan) {
         let (name, resources) = (&self.name, list(&self.resources));
         match &self.state {
             State::Missing(why) => plan
                 .add(Level::Warning, format!("{resources} cannot run here: {why}"))
                 .help("install it, unless those resources run only on other nodes"),
-            State::Vanishes { package: Package::Deb(package) | Package::Rpm(package), has_substitute: true, .. } => {
+            State::Vanishes { package: Package::Deb(package) | Package::Rpm(package), has_substitute: true } => {
                 let text = format!("{resources} will use the built-in {name} once the package {package} is removed");
                 plan.add(Level::Difference, text);
             }
-            State::Vanishes { package: Package::Deb(package), .. } => plan
-                .add(Level::Warning, format!("'apt autoremove' would delete {name}, the agent of {resources}, after Pacemaker"))
-                .help(format!("run 'apt-mark manual {package}'")),
-            State::Vanishes { package: Package::Rpm(package), file, .. } => plan
-                .add(Level::Warning, format!("{name}, the agent of {resources}, is removed with the package {package}"))
-                .help(format!("save {}, and put it back before the import", file.display())),
+            State::Vanishes { package: Package::Deb(package), .. } => {
+                let text = format!("without Pacemaker, 'apt autoremove' may delete {name}, the agent of {resources}");
+                let level = if is_check { Level::Note } else { Level::Warning };
+                plan.add(level, text).help(format!("run 'apt-mark manual {package}'"));
+            }
+            State::Vanishes { package: Package::Rpm(package), .. } => plan
+                .add(Level::Note, format!("{name}, the agent of {resources}, belongs to the package {package}"))
+                .help("the crm package keeps the file when it replaces that package; do not remove it beforehand"),
         }
     }
 }

@@ -125,7 +125,7 @@ impl Machine {
             environment: environment::Files::gather(sbd_file).map_err(|error| error.to_string()),
             sbd,
             remote_problem: remote.err(),
-            has_remote_key: Path::new(credentials::AUTHKEY).exists(),
+            has_remote_key: credentials::read_key(credentials::AUTHKEY.as_ref()).is_ok(),
             crmsh: crmsh(),
         }
     }

@@ -142,7 +142,7 @@ impl Plan {
                 .help("run the check as root, on a node of the Pacemaker cluster"),
             Err(_) => {}
         }
-        facts.agents.iter().for_each(|agent| agent.examine(&mut plan));
+        facts.agents.iter().for_each(|agent| agent.examine(is_check, &mut plan));
         if let Some(machine) = &facts.machine {
             plan.examine_machine(facts, machine);
         }

@@ -1,6 +1,7 @@
 """The steps of docs/guide/from-pacemaker.md on a running cluster of Debian's Pacemaker, and the way back."""
 
 import json
+import subprocess
 
 from lab import CURRENT, TOKEN, VIP, Host, LabTest, wait_until
 
@@ -50,6 +51,20 @@ primitive cloud ocf:local:cloud op monitor interval=10s timeout=60s
 primitive nginx systemd:nginx op monitor interval=10s timeout=100s op start timeout=100s op stop timeout=100s
 group web vip cloud nginx
 rsc_defaults resource-stickiness=100
+"""
+REMOTE_CONFIGURATION = """\
+property remote-failure-timeout=60s
+primitive node2 ocf:pacemaker:remote params server=192.0.2.12 op monitor interval=30s
+primitive cloud ocf:local:cloud op monitor interval=10s timeout=60s
+location cloud-on-remote cloud resource-discovery=never -inf: node1
+commit
+"""
+# A P-521 key, in a certificate that is only for clients.
+CERTIFICATES = """
+openssl req -x509 -newkey rsa:2048 -nodes -keyout ca.key -subj /CN=ca -days 2 -out ca.pem
+echo extendedKeyUsage=clientAuth > extensions
+openssl req -newkey ec -pkeyopt ec_paramgen_curve:secp521r1 -nodes -keyout host.key -subj /CN=host |
+    openssl x509 -req -CA ca.pem -CAkey ca.key -CAcreateserial -days 2 -extfile extensions -out host.pem
 """
 BARE = "/root/crm/usr/bin/crm"
 # Everything that the import may change.
@@ -178,3 +193,40 @@ class NewCluster(LabTest):
         for host in self.hosts:
             self.assertEqual(host.attempt("systemctl is-enabled sbd").stdout.strip(), "disabled")
             self.assertIn("cluster_name: web", host.run("cat /etc/corosync/corosync.conf"))
+
+
+class RemoteNode(LabTest):
+    """A remote host with certificates that only GnuTLS accepts, and an agent that needs a variable."""
+
+    @classmethod
+    def prepare(cls) -> None:
+        """The hosts stay bare."""
+
+    def test_pacemakers_daemon_and_then_ours(self) -> None:
+        member, remote = self.hosts
+        subprocess.run(["sh", "-ec", CERTIFICATES], cwd=self.lab.storage, check=True, capture_output=True)
+        settings = "PCMK_ca_file=/storage/ca.pem\nPCMK_cert_file=/storage/host.pem\nPCMK_key_file=/storage/host.key\n"
+        member.install()
+        member.write("/etc/default/crm", settings)
+        self.lab.form_cluster([member])
+        self.lab.add_fencing()
+        remote.apt_install("pacemaker-remote")
+        remote.write("/etc/default/pacemaker", f"{settings}https_proxy={PROXY}\n")
+        for host in self.hosts:
+            host.write("/usr/lib/ocf/resource.d/local/cloud", AGENT, "755")
+        # Pacemaker 2 has no certificates.
+        if remote.run("pacemaker-remoted --version").startswith("Pacemaker 2"):
+            member.write("/etc/pacemaker/authkey", "secret")
+            remote.run("echo -n secret > /etc/pacemaker/authkey")
+            member.write("/etc/default/crm", "")
+        remote.run("systemctl restart pacemaker_remote")
+        member.run("crm configure", REMOTE_CONFIGURATION)
+        remote.wait_for("test -e /run/cloud")
+
+        member.run("crm -w resource stop node2; cat > /etc/default/crm", settings)
+        remote.run("systemctl disable --now pacemaker_remote; test ! -e /run/cloud")
+        remote.install()
+        remote.run("systemctl start crm-remoted")
+        member.run("crm resource start node2")
+        remote.wait_for("test -e /run/cloud")
+        self.assert_nobody_fenced()

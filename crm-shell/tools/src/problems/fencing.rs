@@ -5,6 +5,7 @@ use crm_core::rules::Moment;
 use crm_core::scheduler::model::{NodeIx, NodeKind};
 use crm_lrm::stonith::{HostCheck, host_check, is_static_host};
 
+use super::remote::is_deleted;
 use super::{Assessment, Code, Problem};
 
 pub(super) fn check(it: &Assessment, now: Moment, all: &mut Vec<Problem>) {
@@ -25,7 +26,8 @@ pub(super) fn check(it: &Assessment, now: Moment, all: &mut Vec<Problem>) {
         let devices = Devices::new(&it.cib, now);
         // A guest is fenced by stopping its resource.
         let needs_device = |ix: &&NodeIx| {
-            it.cluster[**ix].kind == NodeKind::Member || it.cluster.is_plain_remote(**ix)
+            it.cluster[**ix].kind == NodeKind::Member
+                || it.cluster.is_plain_remote(**ix) && !is_deleted(&it.cluster, **ix)
         };
         for &node in it.cluster.node_order.iter().filter(needs_device) {
             let name = &*it.cluster[node].name;

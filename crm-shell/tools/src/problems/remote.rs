@@ -87,15 +87,17 @@ pub(super) fn connects_offline_node(cluster: &Cluster, rsc: RscIx) -> bool {
     })
 }
 
+/// Whether a remote node has no connection any more. Its entry with permanent attributes outlives that.
+pub(super) fn is_deleted(cluster: &Cluster, node: NodeIx) -> bool {
+    cluster[node].is_remote() && cluster[node].connection.is_none_or(|rsc| cluster[rsc].orphan)
+}
+
 /// The problem of a node that is offline, unless its connection is deleted or disabled, or its guest does not run.
 pub(super) fn offline(cluster: &Cluster, node: NodeIx) -> Option<Problem> {
     let is_expected = |rsc: RscIx| {
-        cluster[rsc].orphan
-            || configured_role(&cluster[rsc]) == Some(Role::Stopped)
-            || awaits_guest(cluster, rsc)
+        configured_role(&cluster[rsc]) == Some(Role::Stopped) || awaits_guest(cluster, rsc)
     };
-    // The entry with the permanent attributes of a node outlives its connection.
-    if cluster[node].connection.is_none_or(is_expected) {
+    if is_deleted(cluster, node) || cluster[node].connection.is_some_and(is_expected) {
         return None;
     }
     let name = &*cluster[node].name;
@@ -132,7 +134,9 @@ mod tests {
     fn a_node_whose_connection_was_deleted_is_no_problem() {
         let cib = parse(
             "<cib validate-with='pacemaker-3.9' have-quorum='1' dc-uuid='1'><configuration><crm_config/><nodes>\
-             <node id='1' uname='n1'/><node id='r1' uname='r1' type='remote'/></nodes><resources/><constraints/>\
+             <node id='1' uname='n1'/><node id='r1' uname='r1' type='remote'/></nodes><resources>\
+             <primitive id='power' class='stonith' type='fence_x'><instance_attributes id='i'>\
+             <nvpair id='p' name='pcmk_host_list' value='n1'/></instance_attributes></primitive></resources><constraints/>\
              </configuration><status>\
              <node_state id='1' uname='n1' in_ccm='true' crmd='online' join='member' expected='member'/></status></cib>",
         )

@@ -69,6 +69,8 @@ class Units(LabTest):
         wanted = "run 'crm configure default-timeouts app' on node2, or lower the timeout of the unit"
         self.assertEqual(advice(first, "unit-timeout"), [wanted])
         first.wait_for("crm cluster health --fail-on warning")
+        # A timeout below the advice is a warning, which refuses nothing.
+        second.run("crm configure set app.start.timeout 20s; crm configure verify")
         second.run("crm configure default-timeouts app")
         first.wait_for("crm cluster health")
 

@@ -96,7 +96,7 @@ impl Advice {
         let action = |name: &str, timeout: Duration| {
             Element::new("action").with("name", name).with("timeout", seconds(timeout))
         };
-        let about = |tag: &str| Element::new(tag).with("lang", "en").with_text(kind);
+        let about = |tag: &str| Element::new(tag).with("lang", "en");
         let actions = Element::new("actions")
             .with_child(action("start", self.start))
             .with_child(action("stop", self.stop))
@@ -105,7 +105,7 @@ impl Advice {
             .with("name", kind)
             .with_child(Element::new("version").with_text("1.1"))
             .with_child(about("longdesc"))
-            .with_child(about("shortdesc"))
+            .with_child(about("shortdesc").with_text(kind))
             .with_child(Element::new("parameters"))
             .with_child(actions)
             .to_pretty()

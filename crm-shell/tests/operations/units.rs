@@ -71,6 +71,14 @@ fn a_longer_timeout_of_the_unit_is_a_notice_for_the_node_with_the_longest() {
 }
 
 #[test]
+fn a_longer_start_timeout_is_mentioned_and_is_no_problem() {
+    let slow = Unit { start_timeout_ms: Some(90_000), ..QUICK };
+    let said = cluster("", [slow; 3], |_| ()).run("cluster health");
+    let note = "mariadb.service may take 90 s to start on n1, but db allows 20 s";
+    assert!(said.status == 0 && said.text.contains(note), "{said:?}");
+}
+
+#[test]
 fn a_node_of_an_older_release_is_named_and_is_no_problem() {
     let mut mixed = cluster("", [QUICK; 3], |_| ());
     let (node, path) = ("n3".into(), unit_query::path(["mariadb.service"]));

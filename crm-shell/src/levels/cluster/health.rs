@@ -78,7 +78,7 @@ fn report(session: &mut Session, lowest: Severity) -> Outcome {
         let text = format!("{text} [{}: {code}]", severity.as_str());
         session.printer.say(&Message::warning(text).help(help));
     }
-    survey.unchecked.into_iter().for_each(|text| session.note(text));
+    survey.notes.into_iter().for_each(|text| session.note(text));
     let state = session.access.is_live().then(|| session.access.state(None).ok()).flatten();
     if let Some(advice) = state.as_ref().and_then(problems::realtime_advice) {
         session.note(advice);

@@ -112,7 +112,7 @@ codes! {
     NodeNotListed "node-not-listed" Warning Node
         "The node is in the CIB, but not in cluster.conf.";
     LinkDown "link-down" Warning Node
-        "One of several links to the node is down.";
+        "One of several links to the node is down, or the node lacks one of its ring addresses.";
     ClockSkew "clock-skew" Warning Node
         "The node's clock differs from the other clocks.";
     DiskFailed "disk-failed" Warning Node
@@ -142,7 +142,7 @@ codes! {
     ResourceUnmanaged "resource-unmanaged" Notice Resource
         "The resource is in maintenance, or is unmanaged and not running.";
     UnitTimeout "unit-timeout" Notice Resource
-        "The resource's systemd unit may take longer to start or stop than the operation's timeout allows.";
+        "The resource's systemd unit may take longer to stop than the operation's timeout allows.";
     ResourceAwaitsTicket "resource-awaits-ticket" Notice Resource
         "The resource is stopped because this site does not hold its ticket.";
 }

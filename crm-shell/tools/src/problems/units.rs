@@ -17,10 +17,10 @@ use crate::render::names::node_list;
 /// What the nodes have reported about the units of the resources.
 #[derive(Debug, Default)]
 pub struct Survey {
-    /// The problems, the worst first.
+    /// The problems.
     pub problems: Vec<Problem>,
-    /// For each group of nodes whose units are unknown, a sentence with the reason.
-    pub unchecked: Vec<String>,
+    /// What is worth knowing and no problem: short start timeouts, and the nodes whose units are unknown.
+    pub notes: Vec<String>,
 }
 
 /// Asks every online member for its units. Nothing is sent if no resource manages one.
@@ -41,14 +41,16 @@ pub fn survey(it: &Assessment, access: &mut dyn Access) -> Survey {
             silent.entry(why.into()).or_default().insert(node.name.to_string());
         }
     }
-    let mut problems: Vec<Problem> =
-        managed.iter().flat_map(|(rsc, unit)| check(it, *rsc, unit, &found)).collect();
-    problems.sort_by_key(|problem| std::cmp::Reverse(problem.severity));
+    let mut survey = Survey::default();
+    for (rsc, unit) in &managed {
+        check(it, *rsc, unit, &found, &mut survey);
+    }
     let sentence = |(why, nodes): (String, BTreeSet<String>)| {
         let nodes = node_list(nodes.iter().map(String::as_str), ", ");
         format!("the systemd units on {nodes} were not checked: {why}")
     };
-    Survey { problems, unchecked: silent.into_iter().map(sentence).collect() }
+    survey.notes.extend(silent.into_iter().map(sentence));
+    survey
 }
 
 /// Nodes by the reason for which they have not answered.
@@ -127,20 +129,20 @@ fn check(
     rsc: RscIx,
     unit: &Unit,
     found: &BTreeMap<String, Units>,
-) -> Vec<Problem> {
+    survey: &mut Survey,
+) {
     let (id, name) = (&*it.cluster[rsc].xml_id, &unit.name);
     let installed = found.iter().filter_map(|(node, units)| Some((&**node, units.get(name)?)));
     let installed: Vec<_> = installed.filter(|(node, _)| is_probed_on(it, rsc, node)).collect();
-    let mut all = Vec::new();
     for (node, _) in installed.iter().filter(|(_, settings)| settings.enabled) {
         let text = format!(
             "{name} is enabled on {node}: systemd starts it at boot, although the cluster manages it as {id}"
         );
         let help = format!("run 'systemctl disable {name}' on {node}");
-        all.push(Problem::new(Code::UnitEnabled, id, text, help));
+        survey.problems.push(Problem::new(Code::UnitEnabled, id, text, help));
     }
     if unit.is_script {
-        return all;
+        return;
     }
     let operations = [
         (Task::Stop, "a stop that times out gets the node fenced, or blocks the resource"),
@@ -166,8 +168,11 @@ fn check(
             let help = format!(
                 "run 'crm configure default-timeouts {id}' on {node}, or lower the timeout of the unit"
             );
-            all.push(Problem::new(Code::UnitTimeout, id, text, help));
+            match task {
+                Task::Stop => survey.problems.push(Problem::new(Code::UnitTimeout, id, text, help)),
+                // A start that is given up early endangers no node.
+                _ => survey.notes.push(format!("{text}; {help}")),
+            }
         }
     }
-    all
 }

@@ -125,9 +125,7 @@ pub fn start_here(session: &mut Session) -> Outcome {
 
 /// Whether the system's service manager has a unit for us.
 pub fn has_unit() -> bool {
-    crm_language::agents::UNITS
-        .iter()
-        .any(|d| std::path::Path::new(d).join("crm.service").is_file())
+    crm_lrm::systemd::is_native("crm.service")
 }
 
 /// Lets a node that has just become one start the cluster with the machine, where the system can do that.

@@ -47,6 +47,12 @@ pub fn is_installed(kind: &str) -> bool {
     DIRECTORIES.iter().any(|directory| is_in(Path::new(directory), &unit_name(kind)))
 }
 
+/// Like [`is_installed`], but without the units that systemd generates, as from init scripts.
+pub fn is_native(kind: &str) -> bool {
+    let mut native = DIRECTORIES.iter().filter(|directory| !directory.contains("/generator"));
+    native.any(|directory| is_in(Path::new(directory), &unit_name(kind)))
+}
+
 /// The services that this machine has files for, without the suffix.
 pub fn installed() -> Vec<String> {
     let entries = DIRECTORIES.iter().flat_map(|d| std::fs::read_dir(d).into_iter().flatten());

@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep};
 
 pub use self::bus::SystemdError;
 use self::bus::{Bus, Reply, Signal};
-pub use self::files::{installed, is_installed, unit_name};
+pub use self::files::{installed, is_installed, is_native, unit_name};
 use self::state::Activity;
 use self::unit::Unit;
 use crate::calls::{effective_timeout, immediate};

@@ -178,15 +178,6 @@ pub struct Installed {
     providers: BTreeMap<String, Vec<String>>,
 }
 
-/// Where systemd looks for units.
-pub const UNITS: &[&str] = &[
-    "/etc/systemd/system",
-    "/run/systemd/system",
-    "/usr/local/lib/systemd/system",
-    "/lib/systemd/system",
-    "/usr/lib/systemd/system",
-];
-
 impl Installed {
     /// Agents where the field keeps them (`OCF_ROOT` moves those of OCF), and `carried` ones.
     pub fn new(carried: &[BuiltIn]) -> Installed {

@@ -48,9 +48,7 @@ impl Machine for ThisMachine {
     }
 
     fn has_unit(&self, name: &str) -> bool {
-        let exists =
-            |directory: &&str| Path::new(directory).join(format!("{name}.service")).is_file();
-        has_systemd() && crm_language::agents::UNITS.iter().any(exists)
+        has_systemd() && crm_lrm::systemd::is_native(&format!("{name}.service"))
     }
 }
 

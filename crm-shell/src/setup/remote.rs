@@ -192,8 +192,7 @@ pub fn stop_daemon(session: &mut Session) -> Outcome {
 }
 
 fn has_unit() -> bool {
-    Path::new("/run/systemd/system").is_dir()
-        && crm_language::agents::UNITS.iter().any(|units| Path::new(units).join(UNIT).is_file())
+    Path::new("/run/systemd/system").is_dir() && crm_lrm::systemd::is_native(UNIT)
 }
 
 /// Runs `systemctl` on the unit of the remote daemon.

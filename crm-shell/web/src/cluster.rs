@@ -81,6 +81,10 @@ impl Cluster {
 
     /// The agents that configurations are checked against.
     pub fn agents(&self, built_in: &[BuiltIn]) -> Box<dyn Agents> {
+        if matches!(self, Cluster::Daemon(_)) {
+            // Any user who is logged in can name an agent.
+            crm_lrm::metadata::query_without_root();
+        }
         let installed = Installed::new(built_in);
         let Cluster::Demo(demo) = self else { return Box::new(installed) };
         Box::new(installed.with_paths(AgentPaths {

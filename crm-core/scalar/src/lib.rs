@@ -3,6 +3,10 @@
 //! The daemon's agents, fencing and tools read the same values, so that this is a crate of its own. A
 //! reader beside it belongs to a format that is not Pacemaker's, and says so.
 
+// Here, because this crate is compiled first: later ones would fail with unresolved imports.
+#[cfg(not(target_os = "linux"))]
+compile_error!("crm runs only on Linux: build and run it in a Linux virtual machine");
+
 mod duration;
 
 use std::cmp::Ordering;

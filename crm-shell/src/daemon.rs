@@ -91,7 +91,9 @@ pub fn start_here(session: &mut Session) -> Outcome {
         return Err(Message::error(text).help(neighbors::PACEMAKER_HELP).into());
     }
     if std::path::Path::new("/run/systemd/system").is_dir() && has_unit() {
-        return service("start");
+        service("start")?;
+        // That does nothing while the previous daemon is still exiting, because its unit is still active.
+        return wait_until_up(session, Duration::from_secs(30), || service("start"));
     }
     let wrong = |what: &str, e: std::io::Error| Failure::from(format!("{what}: {e}"));
     // What it has to say before it writes a log of its own.

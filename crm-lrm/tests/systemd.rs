@@ -44,7 +44,7 @@ struct Moods {
 type Shared = Arc<Mutex<Moods>>;
 
 struct Manager(Shared);
-struct Unit;
+struct Unit(Shared);
 struct Service;
 
 type UnitRow =
@@ -158,8 +158,29 @@ impl Unit {
     }
 
     #[zbus(property)]
-    fn drop_in_paths(&self) -> Vec<String> {
+    fn before(&self) -> Vec<String> {
         Vec::new()
+    }
+
+    #[zbus(property)]
+    fn consists_of(&self) -> Vec<String> {
+        Vec::new()
+    }
+
+    #[zbus(property)]
+    fn bound_by(&self) -> Vec<String> {
+        Vec::new()
+    }
+
+    #[zbus(property)]
+    fn drop_in_paths(&self) -> Vec<String> {
+        let is_reloaded = self.0.lock().expect("no panic").log.iter().any(|call| call == "reload");
+        is_reloaded.then(|| "/zz-crm.conf".to_owned()).into_iter().collect()
+    }
+
+    #[zbus(property)]
+    fn need_daemon_reload(&self) -> bool {
+        false
     }
 
     #[zbus(property)]
@@ -190,6 +211,11 @@ impl Service {
         "signal"
     }
 
+    #[zbus(property, name = "ExecMainPID")]
+    fn exec_main_pid(&self) -> u32 {
+        1
+    }
+
     #[zbus(property)]
     fn exec_main_status(&self) -> i32 {
         9
@@ -218,8 +244,10 @@ async fn serve(listener: UnixListener, moods: Shared) {
             .server(zbus::Guid::generate())
             .p2p()
             .serve_at("/org/freedesktop/systemd1", Manager(Arc::clone(&moods)));
-        for name in ["web.service", "none.service"] {
-            builder = builder.serve_at(path(name), Unit).serve_at(path(name), Service);
+        for name in ["web.service", "none.service", "crm.service", "crm-remoted.service"] {
+            builder = builder
+                .serve_at(path(name), Unit(Arc::clone(&moods)))
+                .serve_at(path(name), Service);
         }
         let connection = builder.build().await.expect("a connection");
         moods.lock().expect("no panic").connections.push(connection);
@@ -239,7 +267,7 @@ async fn once(bench: &mut Bench, unit: &str, action: &str) -> (ExecutionStatus, 
 #[tokio::test]
 async fn a_unit_is_started_watched_and_stopped() {
     let (mut bench, moods) = stage(web("inactive"));
-    let drop_in = bench.path("units/web.service.d/50-crm.conf");
+    let drop_in = bench.path("units/web.service.d/zz-crm.conf");
     for (action, exit) in [("monitor", 7), ("start", 0), ("monitor", 0)] {
         assert_eq!(once(&mut bench, "systemd:web", action).await.1, exit, "{action}");
     }
@@ -380,7 +408,7 @@ async fn a_unit_that_is_found_running_gets_the_drop_in_unless_it_is_unmanaged() 
         let meta = [("CRM_meta_is_managed", &*managed.to_string())];
         bench.lrm.execute(operation("web", "systemd:web", "monitor", ONCE, LONG, &meta));
         assert_eq!(bench.result().await.exit, ExitCode::OK);
-        assert_eq!(bench.path("units/web.service.d/50-crm.conf").exists(), managed);
+        assert_eq!(bench.path("units/web.service.d/zz-crm.conf").exists(), managed);
     }
 }
 
@@ -410,4 +438,15 @@ async fn a_fence_device_stops_without_its_agent() {
     let (mut bench, _) = stage(Moods::default());
     assert_eq!(once(&mut bench, "stonith:fence_gone", "start").await.1, 5);
     assert_eq!(once(&mut bench, "stonith:fence_gone", "stop").await.1, 0);
+}
+
+#[tokio::test]
+async fn a_timeout_names_the_bus_if_that_is_down() {
+    let (mut bench, _) = stage(web("inactive"));
+    let socket = bench.path("systemd");
+    std::fs::remove_file(&socket).and_then(|()| std::fs::write(&socket, "")).expect("a plain file");
+    bench.lrm.execute(operation("web", "systemd:web", "start", ONCE, Duration::from_secs(1), &[]));
+    let result = bench.result().await;
+    assert_eq!(result.status, ExecutionStatus::Timeout);
+    assert!(result.exit_reason.contains("dbus.service"), "{}", result.exit_reason);
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crm_api::unit_query::{Unit, Units};
-use crm_lrm::systemd::{Systemd, SystemdPlaces, is_installed};
+use crm_lrm::systemd::{Systemd, SystemdError, SystemdPlaces};
 
 /// How long systemd may take for all units. The asking node waits longer.
 const LIMIT: Duration = Duration::from_secs(10);
@@ -19,10 +19,18 @@ async fn read(names: &[&str]) -> Result<Units, String> {
     let systemd = Systemd::new(SystemdPlaces::default());
     let millis = |limit: Duration| u64::try_from(limit.as_millis()).ok();
     let mut units = Units::new();
-    for &name in names.iter().filter(|name| is_installed(name)) {
-        if let Some(settings) = systemd.settings(name).await.map_err(|error| error.to_string())? {
+    for &name in names {
+        let settings = match systemd.settings(name).await {
+            Err(SystemdError::Absent | SystemdError::NotFound(_)) => None,
+            settings => settings.map_err(|error| error.to_string())?,
+        };
+        if let Some(settings) = settings {
             let unit = Unit {
+                id: settings.id,
                 enabled: settings.enabled,
+                started_by: settings.started_by,
+                refuses_jobs: settings.refuses_jobs,
+                follows_daemon: settings.follows_daemon,
                 start_timeout_ms: settings.start_timeout.and_then(millis),
                 stop_timeout_ms: settings.stop_timeout.and_then(millis),
             };

@@ -74,6 +74,12 @@ class Units(LabTest):
         second.run("crm configure default-timeouts app")
         first.wait_for("crm cluster health")
 
+    def test_a_node_that_does_not_start_at_boot_is_mentioned(self) -> None:
+        host = self.hosts[0]
+        for command, is_mentioned in ("disable", True), ("enable", False):
+            output = host.attempt(f"crm cluster {command}; crm cluster health").output
+            self.assertEqual("will not rejoin after a reboot" in output, is_mentioned, output)
+
     def test_the_history_and_a_report_have_the_journal_of_a_unit(self) -> None:
         install_unit(self.hosts, "talker.service")
         self.manage("talker")

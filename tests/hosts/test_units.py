@@ -65,6 +65,7 @@ class States(UnitTest):
 
     def test_a_failure_is_noticed_without_waiting_for_the_monitor(self):
         self.unit("app.service", ORDERED)
+        self.one.write("/etc/systemd/system/app.service.d/override.conf", "[Service]\nRestart=always\n")
         self.primitive("app", "app")
         self.wait_for("app", self.one)
         # A restart by hand is no failure.
@@ -90,6 +91,22 @@ class States(UnitTest):
         self.assertEqual(self.one.attempt(f"systemctl is-active {' '.join(units)}").stdout.split(), ["inactive"] * 5)
         self.assertEqual(self.one.run("find /run/systemd/system -name '*.d'"), "")
         self.assertNotIn("Unknown section", self.one.journal())
+
+    def test_a_target_stops_only_when_its_parts_have(self):
+        self.unit("stack.target", "[Unit]\nWants=part.service\n")
+        self.unit("part.service", f"[Unit]\nPartOf=stack.target\n[Service]\n{SLEEP}\nExecStop=/bin/sleep 3\n")
+        self.primitive("stack", "stack.target")
+        self.wait_for("stack", self.one)
+        self.assertEqual(self.one.run("crm -w resource stop stack; systemctl show -P ActiveState part"), "inactive")
+
+    def test_a_stop_waits_for_a_main_process_that_systemd_ignores(self):
+        program = "/bin/sh -c 'trap \"sleep 3; exit\" TERM; while sleep 0.1; do :; done' lingering"
+        self.unit("spared.service", f"[Service]\nKillMode=none\nExecStart={program}\nExecStop=/bin/kill $MAINPID\n")
+        self.primitive("spared", "spared")
+        self.wait_for("spared", self.one)
+        self.one.run("crm -w resource stop spared")
+        self.assertFalse(self.one.succeeds("pgrep -f '[l]ingering$'"))
+        self.assert_no_fencing()
 
     def test_a_unit_whose_file_is_gone_is_stopped(self):
         self.unit("gone.service", ORDERED)
@@ -166,6 +183,17 @@ class Shutdown(UnitTest):
             self.assert_moved_in_order(host)
             self.wait_for("second", host)
             self.tearDown()
+
+    def test_a_unit_that_is_ordered_after_the_daemon_makes_no_cycle(self):
+        self.unit("second.service", f"[Unit]\nAfter=multi-user.target\n{ORDERED}")
+        self.unit("first.service", ORDERED)
+        self.pair(self.one)
+        self.wait_for("second", self.one)
+        self.assertIn("second.service is ordered after crm.service", self.two.attempt("crm cluster health").output)
+        self.one.reboot()
+        self.assert_no_fencing()
+        self.assertNotIn("ordering cycle", self.one.journal())
+        self.assertIn("Started second.service", self.two.journal("-o cat _PID=1"))
 
     def test_units_that_were_found_running_stop_in_order(self):
         self.two.run("crm -w configure property maintenance-mode=true")

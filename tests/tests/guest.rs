@@ -188,7 +188,7 @@ async fn units() -> Result<(), String> {
 }
 
 async fn a_unit_runs_and_fails(bench: &mut Bench) -> Result<(), String> {
-    let drop_in = Path::new(UNITS).join("crmt-plain.service.d/50-crm.conf");
+    let drop_in = Path::new(UNITS).join("crmt-plain.service.d/zz-crm.conf");
     bench.step("crmt-plain", "monitor", STOPPED).await?;
     bench.step("crmt-plain", "start", RUNS).await?;
     if !drop_in.exists() {

@@ -1,6 +1,6 @@
 //! Typed calls and signals of systemd's D-Bus interface, org.freedesktop.systemd1(5).
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::path::Path;
 
 use tokio::sync::broadcast;
@@ -16,6 +16,9 @@ const ROOT: &str = "/org/freedesktop/systemd1";
 const MANAGER: &str = "org.freedesktop.systemd1.Manager";
 const PROPERTIES: &str = "org.freedesktop.DBus.Properties";
 
+/// The most units that are followed through their dependencies.
+const MAX_RELATED: usize = 256;
+
 /// A request to systemd has failed.
 #[derive(Debug, thiserror::Error)]
 pub enum SystemdError {
@@ -23,7 +26,7 @@ pub enum SystemdError {
     #[error("systemd is not running on this node")]
     Absent,
     /// systemd or the bus is away, as during `daemon-reexec`. The request can be repeated.
-    #[error("systemd is not responding: {0}")]
+    #[error("cannot reach systemd over D-Bus; check dbus.service: {0}")]
     Unavailable(String),
     /// The unit or job does not exist, or is not loaded.
     #[error("systemd: {0}")]
@@ -131,10 +134,11 @@ impl Bus {
         let reply = self.call("ListUnitsByNames", &(vec![unit],)).await?;
         let row = reply.body().deserialize::<Vec<UnitRow>>()?.pop();
         // systemd omits a name that no unit can have.
-        let Some((_, _, load, active, _, _, path, job, job_type, _)) = row else {
+        let Some((id, _, load, active, _, _, path, job, job_type, _)) = row else {
             return Err(SystemdError::NotFound(format!("{unit} is not a valid unit name")));
         };
         Ok(Status {
+            id,
             path: path.as_str().to_owned(),
             has_file: load != "not-found",
             activity: Activity::parse(&active),
@@ -170,6 +174,40 @@ impl Bus {
         Ok(queue)
     }
 
+    /// The units that one of the `relations`, such as `Before`, leads to from a unit.
+    pub(super) async fn neighbors(&self, path: &str, relations: &[&str]) -> Reply<Vec<String>> {
+        let mut units = Vec::new();
+        for relation in relations {
+            units.extend(self.property::<Vec<String>>(path, "Unit", relation).await?);
+        }
+        Ok(units)
+    }
+
+    /// The same in any number of steps from any of `units`, nearest first and without those.
+    pub(super) async fn related(&self, units: &[&str], relations: &[&str]) -> Reply<Vec<String>> {
+        let mut found: Vec<String> = units.iter().map(|unit| (*unit).to_owned()).collect();
+        let mut seen: BTreeSet<String> = found.iter().cloned().collect();
+        let mut next = 0;
+        while let Some(unit) = found.get(next).filter(|_| next < MAX_RELATED) {
+            let neighbors = match self.status(unit).await {
+                Err(SystemdError::NotFound(_)) => Vec::new(),
+                status => self.neighbors(&status?.path, relations).await?,
+            };
+            found.extend(neighbors.into_iter().filter(|unit| seen.insert(unit.clone())));
+            next += 1;
+        }
+        Ok(found.split_off(units.len()))
+    }
+
+    /// Whether a unit is ordered after the daemon's, directly or as with `After=multi-user.target`.
+    pub(super) async fn follows_daemon(&self, status: &Status) -> Reply<bool> {
+        let later = self.related(&DAEMON_UNITS, &["Before"]).await?;
+        // A stopped unit may be unloaded, and then only its own side has the dependency.
+        let after = self.neighbors(&status.path, &["After"]).await?;
+        let is_late = |unit: &String| later.contains(unit) || DAEMON_UNITS.contains(&unit.as_str());
+        Ok(is_late(&status.id) || after.iter().any(is_late))
+    }
+
     /// The processes in a unit's control group.
     pub(super) async fn processes(&self, unit: &str) -> Reply<Vec<u32>> {
         let rows: Vec<(String, u32, String)> = match self.call("GetUnitProcesses", &(unit,)).await {
@@ -186,6 +224,7 @@ impl Bus {
         Ok(Service {
             kind: self.property(path, "Service", "Type").await?,
             kill_mode: self.property(path, "Service", "KillMode").await?,
+            main_pid: self.property(path, "Service", "ExecMainPID").await?,
             outcome: Outcome::parse(&result, status),
         })
     }
@@ -196,6 +235,11 @@ impl Bus {
             Err(SystemdError::NotFound(_)) => Ok(()),
             reply => reply.map(drop),
         }
+    }
+
+    /// Undoes `systemctl freeze`. Most units are not frozen or cannot be, so errors are ignored.
+    pub(super) async fn thaw(&self, unit: &str) {
+        let _ = self.call("ThawUnit", &(unit,)).await;
     }
 
     pub(super) async fn reload(&self) -> Reply<()> {

@@ -5,7 +5,11 @@ use std::path::{Path, PathBuf};
 
 use super::files::unit_type;
 
-const OURS: &str = "50-crm.conf";
+/// Drop-ins apply in the order of their names, and this one must override the `override.conf` of `systemctl edit`.
+const OURS: &str = "zz-crm.conf";
+
+/// Its name up to release 0.2.0.
+const FORMER: &str = "50-crm.conf";
 
 /// Units that were running during a migration still have this one.
 const PACEMAKERS: &str = "50-pacemaker.conf";
@@ -31,8 +35,8 @@ impl<'a> DropIn<'a> {
     }
 
     /// Orders the unit before `daemons`, and keeps systemd from restarting it. An unchanged file is left alone, because
-    /// systemd would ask for a reload.
-    pub(super) fn write(&self, daemons: &[&str]) -> io::Result<()> {
+    /// systemd would ask for a reload. Returns whether it has changed.
+    pub(super) fn write(&self, daemons: &[&str]) -> io::Result<bool> {
         let mut text = format!(
             "# Written by crm while this unit belongs to the cluster.\n[Unit]\nBefore={}\n",
             daemons.join(" ")
@@ -41,26 +45,31 @@ impl<'a> DropIn<'a> {
             text.push_str("\n[Service]\nRestart=no\n");
         }
         if std::fs::read(self.path()).is_ok_and(|present| present == text.as_bytes()) {
-            return Ok(());
+            return Ok(false);
         }
         std::fs::create_dir_all(&self.directory)?;
-        std::fs::write(self.path(), text)
+        std::fs::write(self.path(), text)?;
+        self.remove_file(FORMER)?;
+        Ok(true)
     }
 
     /// Returns whether there was a file to remove.
     pub(super) fn remove(&self) -> io::Result<bool> {
         let mut removed = false;
-        for name in [OURS, PACEMAKERS] {
-            match std::fs::remove_file(self.directory.join(name)) {
-                Ok(()) => removed = true,
-                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-                Err(error) => return Err(error),
-            }
+        for name in [OURS, FORMER, PACEMAKERS] {
+            removed |= self.remove_file(name)?;
         }
         if removed {
             // This fails if the administrator has other drop-ins there.
             let _ = std::fs::remove_dir(&self.directory);
         }
         Ok(removed)
+    }
+
+    fn remove_file(&self, name: &str) -> io::Result<bool> {
+        match std::fs::remove_file(self.directory.join(name)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
+            removed => removed.map(|()| true),
+        }
     }
 }

@@ -7,6 +7,7 @@ mod bus;
 mod drop_in;
 mod files;
 mod jobs;
+mod settings;
 mod state;
 mod unit;
 
@@ -21,6 +22,7 @@ use tokio::time::{Instant, sleep};
 pub use self::bus::SystemdError;
 use self::bus::{Bus, Reply, Signal};
 pub use self::files::{installed, is_installed, is_native, unit_name};
+pub use self::settings::UnitSettings;
 use self::state::Activity;
 use self::unit::Unit;
 use crate::calls::{effective_timeout, immediate};
@@ -46,17 +48,6 @@ impl Default for SystemdPlaces {
     fn default() -> Self {
         Self { peer: None, units: PathBuf::from("/run/systemd/system") }
     }
-}
-
-/// The settings of a unit that can conflict with the cluster's.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct UnitSettings {
-    /// systemd starts it at boot.
-    pub enabled: bool,
-    /// How long systemd lets it start; `None` is no limit. Zero for a unit without processes, such as a timer.
-    pub start_timeout: Option<Duration>,
-    /// The same for a stop.
-    pub stop_timeout: Option<Duration>,
 }
 
 /// What the executor remembers about a unit that it has started or found running.
@@ -113,6 +104,13 @@ impl Systemd {
             };
             let (status, exit, reason) = match attempt.await {
                 Ok((exit, reason)) => (ExecutionStatus::Done, exit, reason),
+                // Otherwise the timeout would blame the unit.
+                Err(error @ SystemdError::Unavailable(_))
+                    if Instant::now() + RETRY * 5 > deadline =>
+                {
+                    *self.bus.lock().await = None;
+                    (ExecutionStatus::Timeout, ExitCode::ERROR, error.to_string())
+                }
                 Err(error @ SystemdError::Unavailable(_)) => {
                     tracing::debug!(unit = name, action = operation.action, "{error}");
                     *self.bus.lock().await = None;
@@ -142,7 +140,7 @@ impl Systemd {
     /// # Errors
     /// systemd does not run, or does not answer.
     pub async fn settings(&self, kind: &str) -> Result<Option<UnitSettings>, SystemdError> {
-        let settings = Unit::new(self, self.connect().await?, &unit_name(kind)).settings().await;
+        let settings = settings::read(&*self.connect().await?, &unit_name(kind)).await;
         if matches!(settings, Err(SystemdError::Unavailable(_))) {
             *self.bus.lock().await = None;
         }

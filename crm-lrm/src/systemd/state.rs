@@ -38,6 +38,8 @@ pub(super) struct Job {
 /// A unit at one moment.
 #[derive(Clone, Debug)]
 pub(super) struct Status {
+    /// Its primary name, if it was asked for by an alias.
+    pub id: String,
     /// Its D-Bus object. Aliases share it.
     pub path: String,
     /// A unit keeps running when its file is removed, so this says nothing about `activity`.
@@ -59,6 +61,10 @@ pub(super) enum Finding {
 }
 
 impl Status {
+    pub(super) fn is_stopped(&self) -> bool {
+        self.activity.is_down() && self.job.is_none()
+    }
+
     /// A job is waited out, so `systemctl restart` is no failure, and a unit that is about to start at boot is not
     /// reported as stopped. A probe also waits for a dying unit, because nobody expects that one to be running.
     pub(super) fn finding(&self, is_probe: bool) -> Finding {
@@ -101,6 +107,8 @@ pub(super) struct Service {
     pub kind: String,
     /// `KillMode=`.
     pub kill_mode: String,
+    /// The main process of its last run, or 0.
+    pub main_pid: u32,
     pub outcome: Outcome,
 }
 
@@ -110,10 +118,19 @@ impl Service {
         !matches!(self.kind.as_str(), "simple" | "exec" | "idle")
     }
 
-    /// Whether processes that outlive it mean that it still runs. Services such as libvirtd and sshd leave their
-    /// children on purpose; but after a timeout the main process may be among them.
-    pub(super) fn must_be_empty(&self) -> bool {
-        !matches!(self.kill_mode.as_str(), "process" | "none") || self.outcome == Outcome::Timeout
+    /// One of the processes in its control group that shows that it still runs. Services such as libvirtd and sshd
+    /// leave their children on purpose, so only their main process counts, or any after a timeout.
+    pub(super) fn survivor(&self, pids: &[u32]) -> Option<u32> {
+        let spares_children = matches!(self.kill_mode.as_str(), "process" | "none");
+        let counts = |pid: &u32| {
+            !spares_children || self.outcome == Outcome::Timeout || *pid == self.main_pid
+        };
+        pids.iter().copied().find(counts)
+    }
+
+    /// Whether its stop job ends without waiting for the main process to exit.
+    pub(super) fn stops_asynchronously(&self) -> bool {
+        self.kill_mode == "none"
     }
 
     /// Why it is not running, as a predicate of the unit's name.
@@ -139,6 +156,20 @@ mod tests {
     use super::*;
 
     #[test]
+    fn children_may_outlive_only_a_service_that_spares_them() {
+        for (mode, outcome, pids, survivor) in [
+            ("mixed", Outcome::Success, &[8][..], Some(8)),
+            ("process", Outcome::Success, &[8], None),
+            ("process", Outcome::Timeout, &[8], Some(8)),
+            ("none", Outcome::Success, &[8, 7], Some(7)),
+        ] {
+            let service =
+                Service { kind: "simple".into(), kill_mode: mode.into(), main_pid: 7, outcome };
+            assert_eq!(service.survivor(pids), survivor, "{service:?}");
+        }
+    }
+
+    #[test]
     fn a_monitor_waits_for_jobs_but_not_for_a_dying_unit() {
         let [start, stop] = [false, true].map(|is_stop| Some(Job { id: 1, is_stop }));
         for (state, job, probe, monitor) in [
@@ -152,7 +183,8 @@ mod tests {
             ("maintenance", None, Finding::Undecided, Finding::Undecided),
         ] {
             let activity = Activity::parse(state);
-            let status = Status { path: String::new(), has_file: true, activity, job };
+            let status =
+                Status { id: String::new(), path: String::new(), has_file: true, activity, job };
             assert_eq!([status.finding(true), status.finding(false)], [probe, monitor], "{state}");
         }
     }

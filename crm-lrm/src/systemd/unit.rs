@@ -11,7 +11,7 @@ use super::drop_in::DropIn;
 use super::files::unit_type;
 use super::jobs::DAEMON_UNITS;
 use super::state::{Activity, Finding, Service, Status};
-use super::{Record, Systemd, UnitSettings};
+use super::{Record, Systemd};
 use crate::operation::ExitCode;
 
 /// A state that is waited for is read this often, in case its signal was lost.
@@ -23,7 +23,7 @@ const SETTLE: Duration = Duration::from_secs(2);
 /// How long processes may take to vanish after systemd has killed them.
 const REAP: Duration = Duration::from_secs(1);
 
-/// Another client's start cancels a stop job, and a mount can be busy for a moment.
+/// Another client's start cancels a stop job, a frozen unit refuses it, and a mount can be busy for a moment.
 const STOP_ATTEMPTS: usize = 3;
 
 /// A reload blocks systemd, so one that is not urgent lets the following operations go first.
@@ -82,32 +82,56 @@ impl<'a> Unit<'a> {
             }
             _ => self.ending(&status).await?,
         };
-        Ok((ExitCode::ERROR, self.reason(&ending)))
+        Ok((ExitCode::ERROR, reason(&status, &ending)))
     }
 
-    /// Succeeds when the unit is inactive and its processes are gone.
+    /// Succeeds when the unit and the services that are part of it are inactive, and their processes are gone.
     pub(super) async fn stop(&mut self) -> Reply<Verdict> {
-        let is_stopped = |status: &Status| status.activity.is_down() && status.job.is_none();
         let mut status = self.bus.status(self.name).await?;
-        // A unit that has died is stopped too: that stops the units which are part of it.
+        // systemd stops these along with it, but its job waits for them only if they are ordered after it.
+        let mut parts = self.bus.related(&[self.name], &["ConsistsOf", "BoundBy"]).await?;
+        parts.retain(|part| unit_type(part) == "service" && !DAEMON_UNITS.contains(&part.as_str()));
+        // A unit that has died is stopped too, for the sake of its parts.
         for attempt in 0..STOP_ATTEMPTS {
-            if is_stopped(&status) && (attempt > 0 || !status.has_file) {
+            if status.is_stopped() && (attempt > 0 || !status.has_file) {
                 break;
+            }
+            if attempt > 0 {
+                self.bus.thaw(self.name).await;
             }
             status = match self.run_job("StopUnit").await {
                 // As with RefuseManualStop=yes.
-                Err(SystemdError::Refused(_)) if is_stopped(&status) => break,
+                Err(SystemdError::Refused(_)) if status.is_stopped() => break,
                 after => after?,
             };
         }
-        if !is_stopped(&status) {
-            return Ok((ExitCode::ERROR, self.reason("is still active after its stop job")));
-        }
-        if let Some(failure) = self.survivors(&status).await? {
+        if let Some(failure) = self.remains(&status).await? {
             return Ok(failure);
+        }
+        for name in &parts {
+            let mut part = Unit::new(self.systemd, Arc::clone(&self.bus), name);
+            // One that is not being stopped was not started as a part of this unit.
+            let status = match self.bus.status(name).await? {
+                Status { job: Some(job), .. } if job.is_stop => {
+                    part.await_job("StopUnit", job.id).await?
+                }
+                status if status.activity.is_down() => status,
+                _ => continue,
+            };
+            if let Some(failure) = part.remains(&status).await? {
+                return Ok(failure);
+            }
         }
         self.release(&status);
         Ok(SUCCESS)
+    }
+
+    /// The failure to report if a stop job has not stopped the unit.
+    async fn remains(&self, status: &Status) -> Reply<Option<Verdict>> {
+        if status.is_stopped() {
+            return self.survivors(status, true).await;
+        }
+        Ok(Some((ExitCode::ERROR, reason(status, "is still active after its stop job"))))
     }
 
     pub(super) async fn monitor(&mut self, is_probe: bool, is_managed: bool) -> Reply<Verdict> {
@@ -129,9 +153,9 @@ impl<'a> Unit<'a> {
             record.unstable |= record.started.take().is_some_and(|at| at.elapsed() < SETTLE);
         }
         if status.finding(is_probe) == Finding::Dying {
-            return Ok((ExitCode::ERROR, self.reason(&self.ending(&status).await?)));
+            return Ok((ExitCode::ERROR, reason(&status, &self.ending(&status).await?)));
         }
-        if let Some(failure) = self.survivors(&status).await? {
+        if let Some(failure) = self.survivors(&status, false).await? {
             return Ok(failure);
         }
         if is_probe {
@@ -140,44 +164,19 @@ impl<'a> Unit<'a> {
         match (status.has_file, status.activity) {
             (false, _) => Err(self.not_installed()),
             (true, Activity::Failed) if !is_probe => {
-                Ok((ExitCode::NOT_RUNNING, self.reason(&self.ending(&status).await?)))
+                Ok((ExitCode::NOT_RUNNING, reason(&status, &self.ending(&status).await?)))
             }
             (true, _) => Ok((ExitCode::NOT_RUNNING, String::new())),
         }
     }
 
-    pub(super) async fn settings(&self) -> Reply<Option<UnitSettings>> {
-        let Status { path, has_file: true, .. } = self.bus.status(self.name).await? else {
-            return Ok(None);
-        };
-        let limit = async |interface, name| {
-            let micros: u64 = self.bus.property(&path, interface, name).await?;
-            Reply::Ok((micros != u64::MAX).then(|| Duration::from_micros(micros)))
-        };
-        let [start_timeout, stop_timeout] = match unit_type(self.name) {
-            "service" => [
-                limit("Service", "TimeoutStartUSec").await?,
-                limit("Service", "TimeoutStopUSec").await?,
-            ],
-            "mount" => [limit("Mount", "TimeoutUSec").await?; 2],
-            "swap" => [limit("Swap", "TimeoutUSec").await?; 2],
-            _ => [Some(Duration::ZERO); 2],
-        };
-        let state: String = self.bus.property(&path, "Unit", "UnitFileState").await?;
-        let mut enabled = matches!(state.as_str(), "enabled" | "enabled-runtime");
-        if state == "generated" {
-            // From fstab or an init script, whose generator also adds it to a boot target.
-            for relation in ["WantedBy", "RequiredBy"] {
-                let units: Vec<String> = self.bus.property(&path, "Unit", relation).await?;
-                enabled |= units.iter().any(|unit| unit_type(unit) == "target");
-            }
-        }
-        Ok(Some(UnitSettings { enabled, start_timeout, stop_timeout }))
-    }
-
     /// Queues a job, and returns the unit's state after it.
     async fn run_job(&mut self, method: &str) -> Reply<Status> {
         let id = self.bus.enqueue(method, self.name, "replace").await?;
+        self.await_job(method, id).await
+    }
+
+    async fn await_job(&mut self, method: &str, id: u32) -> Reply<Status> {
         self.job = Some((id, None));
         let mut status = self.bus.status(self.name).await?;
         while status.job.is_some_and(|job| job.id == id) {
@@ -222,34 +221,36 @@ impl<'a> Unit<'a> {
     }
 
     /// The failure to report if a stopped unit has left processes, as with `SendSIGKILL=no`.
-    async fn survivors(&self, status: &Status) -> Reply<Option<Verdict>> {
+    async fn survivors(&self, status: &Status, is_stop: bool) -> Reply<Option<Verdict>> {
         let until = Instant::now() + REAP;
         while unit_type(self.name) == "service" {
             let pids = self.bus.processes(self.name).await?;
-            let Some(pid) = pids.first() else { break };
-            if !self.bus.service(&status.path).await?.must_be_empty() {
+            if pids.is_empty() {
                 break;
             }
-            if Instant::now() >= until {
+            let service = self.bus.service(&status.path).await?;
+            let Some(pid) = service.survivor(&pids) else { break };
+            // Then the process has until the operation's timeout.
+            let may_exit = is_stop && service.stops_asynchronously();
+            if Instant::now() >= until && !may_exit {
                 let ending = format!("is not active, but its process {pid} is still running");
-                return Ok(Some((ExitCode::ERROR, self.reason(&ending))));
+                return Ok(Some((ExitCode::ERROR, reason(status, &ending))));
             }
             sleep(REAP / 20).await;
         }
         Ok(None)
     }
 
-    /// Installs the drop-in, and with `refresh` also loads a changed unit file. The unit can run without either, so only
+    /// Installs the drop-in, and before a start also loads a changed unit file. The unit can run without either, so only
     /// an unavailable systemd is an error.
-    async fn claim(&self, status: &Status, refresh: bool) -> Reply<()> {
-        let after: Vec<String> = self.bus.property(&status.path, "Unit", "After").await?;
-        // The opposite order would make a cycle, which systemd breaks by dropping a job.
-        let mut daemons = DAEMON_UNITS.to_vec();
-        daemons.retain(|daemon| !after.iter().any(|unit| unit == daemon));
+    async fn claim(&self, status: &Status, is_start: bool) -> Reply<()> {
+        // Both orders together would be a cycle, which systemd breaks at shutdown by never stopping the daemon.
+        let daemons: &[&str] =
+            if self.bus.follows_daemon(status).await? { &[] } else { &DAEMON_UNITS };
         let drop_in = DropIn::of(&self.systemd.places.units, self.name);
-        let problem = match drop_in.write(&daemons) {
+        let problem = match drop_in.write(daemons) {
             Err(error) => Some(format!("cannot write {}: {error}", drop_in.path().display())),
-            Ok(()) => match self.load_drop_in(&status.path, refresh).await {
+            Ok(changed) => match self.load_drop_in(&status.path, changed || is_start).await {
                 Err(error @ SystemdError::Unavailable(_)) => return Err(error),
                 loaded => loaded.err().map(|error| error.to_string()),
             },
@@ -263,7 +264,8 @@ impl<'a> Unit<'a> {
         }
         self.record(|record| {
             record.path.clone_from(&status.path);
-            record.claimed = true;
+            // A start may load more units that order this one, so the first monitor looks again.
+            record.claimed = !is_start;
         });
         Ok(())
     }
@@ -335,10 +337,6 @@ impl<'a> Unit<'a> {
         })
     }
 
-    fn reason(&self, ending: &str) -> String {
-        format!("{0} {ending}; see: journalctl -u {0}", self.name)
-    }
-
     fn not_installed(&self) -> SystemdError {
         SystemdError::NotFound(format!("there is no unit {}", self.name))
     }
@@ -346,4 +344,9 @@ impl<'a> Unit<'a> {
     fn record<T>(&self, access: impl FnOnce(&mut Record) -> T) -> T {
         access(self.systemd.records().entry(self.name.to_owned()).or_default())
     }
+}
+
+/// Names the unit as the journal does, not by an alias.
+fn reason(status: &Status, ending: &str) -> String {
+    format!("{0} {ending}; see: journalctl -u {0}", status.id)
 }

@@ -22,7 +22,9 @@ pub(super) fn managed(configuration: &Configuration) -> Vec<(String, String)> {
 /// What a unit, and systemd about it, have logged on this node between two times, in milliseconds of the epoch. 0 is
 /// no limit. None if there are no such lines.
 pub(super) fn journal(unit: &str, from_ms: u64, to_ms: u64) -> Option<String> {
-    let mut options = vec![format!("--unit={unit}")];
+    // The journal knows a unit only by its primary name.
+    let id = crm_language::units::settings(unit).map(|settings| settings.id);
+    let mut options = vec![format!("--unit={}", id.as_deref().unwrap_or(unit))];
     options.extend((from_ms > 0).then(|| format!("--since=@{}", from_ms / 1000)));
     options.extend((to_ms > 0).then(|| format!("--until=@{}", to_ms.div_ceil(1000))));
     let mut arguments = vec!["--no-pager", "--quiet", MAX_LINES];

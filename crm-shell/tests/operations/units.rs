@@ -5,9 +5,18 @@ use crm_api::unit_query::{self, Unit, Units};
 
 use crate::cluster::{Layout, Node, Running, pairs};
 
-const QUICK: Unit =
-    Unit { enabled: false, start_timeout_ms: Some(20_000), stop_timeout_ms: Some(5_000) };
-const ENABLED: Unit = Unit { enabled: true, ..QUICK };
+fn quick() -> Unit {
+    let (start_timeout_ms, stop_timeout_ms) = (Some(20_000), Some(5_000));
+    Unit { id: "mariadb.service".into(), start_timeout_ms, stop_timeout_ms, ..Unit::default() }
+}
+
+fn enabled() -> Unit {
+    Unit { enabled: true, ..quick() }
+}
+
+fn everywhere(unit: Unit) -> [Unit; 3] {
+    [unit.clone(), unit.clone(), unit]
+}
 
 /// A cluster with a stopped resource `db`, whose unit has these settings on n1, n2 and n3.
 fn cluster(inside: &str, units: [Unit; 3], change: impl FnOnce(&mut Layout)) -> Running {
@@ -36,8 +45,8 @@ fn advice(cluster: &Running) -> Vec<String> {
 
 #[test]
 fn an_enabled_unit_is_a_warning_with_its_node() {
-    assert_eq!(cluster("", [QUICK; 3], |_| ()).run("cluster health").status, 0);
-    let enabled = cluster("", [QUICK, ENABLED, QUICK], |_| ());
+    assert_eq!(cluster("", everywhere(quick()), |_| ()).run("cluster health").status, 0);
+    let enabled = cluster("", [quick(), enabled(), quick()], |_| ());
     assert_eq!(advice(&enabled), ["unit-enabled: run 'systemctl disable mariadb.service' on n2"]);
     assert_eq!(enabled.run("cluster health --fail-on warning").status, 1);
 }
@@ -45,9 +54,9 @@ fn an_enabled_unit_is_a_warning_with_its_node() {
 #[test]
 fn a_unit_that_the_cluster_leaves_alone_may_be_enabled() {
     let watched = pairs("meta_attributes", "own", &[("is-managed", "false")]);
-    assert_eq!(advice(&cluster(&watched, [ENABLED; 3], |_| ())), [""; 0]);
+    assert_eq!(advice(&cluster(&watched, everywhere(enabled()), |_| ())), [""; 0]);
     for (node, score, discovery) in [("n2", "-INFINITY", "never"), ("n1", "1", "exclusive")] {
-        let apart = cluster("", [QUICK, ENABLED, QUICK], |layout| {
+        let apart = cluster("", [quick(), enabled(), quick()], |layout| {
             layout.constraints = format!(
                 "<rsc_location id='l' rsc='db' node='{node}' score='{score}' resource-discovery='{discovery}'/>"
             );
@@ -58,9 +67,9 @@ fn a_unit_that_the_cluster_leaves_alone_may_be_enabled() {
 
 #[test]
 fn a_longer_timeout_of_the_unit_is_a_notice_for_the_node_with_the_longest() {
-    let stop = |ms| Unit { stop_timeout_ms: ms, ..QUICK };
+    let stop = |ms| Unit { stop_timeout_ms: ms, ..quick() };
     let units = [stop(Some(90_000)), stop(None), stop(Some(900_000))];
-    let slow = cluster("", units, |_| ());
+    let slow = cluster("", units.clone(), |_| ());
     let help = "unit-timeout: run 'crm configure default-timeouts db' on n3, or lower the timeout of the unit";
     assert_eq!(advice(&slow), [help]);
     let said = slow.run("cluster health --fail-on warning");
@@ -72,15 +81,15 @@ fn a_longer_timeout_of_the_unit_is_a_notice_for_the_node_with_the_longest() {
 
 #[test]
 fn a_longer_start_timeout_is_mentioned_and_is_no_problem() {
-    let slow = Unit { start_timeout_ms: Some(90_000), ..QUICK };
-    let said = cluster("", [slow; 3], |_| ()).run("cluster health");
+    let slow = Unit { start_timeout_ms: Some(90_000), ..quick() };
+    let said = cluster("", everywhere(slow), |_| ()).run("cluster health");
     let note = "mariadb.service may take 90 s to start on n1, but db allows 20 s";
     assert!(said.status == 0 && said.text.contains(note), "{said:?}");
 }
 
 #[test]
 fn a_node_of_an_older_release_is_named_and_is_no_problem() {
-    let mut mixed = cluster("", [QUICK; 3], |_| ());
+    let mut mixed = cluster("", everywhere(quick()), |_| ());
     let (node, path) = ("n3".into(), unit_query::path(["mariadb.service"]));
     let trouble = "an absolute path is needed".into();
     mixed.replies[2] = FileCopy { node, path, trouble, ..FileCopy::default() };
@@ -91,6 +100,31 @@ fn a_node_of_an_older_release_is_named_and_is_no_problem() {
 
 #[test]
 fn an_offline_node_is_not_asked() {
-    let partial = cluster("", [QUICK, QUICK, ENABLED], |layout| layout.nodes[2] = Node::Offline);
+    let partial =
+        cluster("", [quick(), quick(), enabled()], |layout| layout.nodes[2] = Node::Offline);
     assert_eq!(advice(&partial), [""; 0]);
+}
+
+#[test]
+fn a_unit_that_another_starts_or_that_refuses_jobs_is_a_warning() {
+    let pulled = Unit { started_by: vec!["mariadb.socket".into()], ..quick() };
+    let odd = cluster("", [quick(), pulled, Unit { refuses_jobs: true, ..quick() }], |_| ());
+    let mut found = advice(&odd);
+    found.sort();
+    assert!(
+        found[0].starts_with("unit-conflict: run 'systemctl unmask mariadb.service' on n3"),
+        "{found:?}"
+    );
+    assert!(
+        found[1].starts_with("unit-enabled: run 'systemctl disable --now mariadb.socket' on n2"),
+        "{found:?}"
+    );
+}
+
+#[test]
+fn two_resources_of_one_unit_are_a_warning() {
+    let twice = cluster("", everywhere(quick()), |layout| {
+        layout.resources.insert_str(0, "<primitive id='old' class='systemd' type='mariadb'/>");
+    });
+    assert_eq!(advice(&twice), ["unit-conflict: put both in maintenance mode, then delete db"]);
 }

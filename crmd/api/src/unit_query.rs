@@ -13,10 +13,19 @@ const PREFIX: &str = "systemd units:";
 pub const MAX_UNITS: usize = 1000;
 
 /// The settings of a unit on one node.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Unit {
+    /// Its primary name, which its aliases share.
+    pub id: String,
     /// systemd starts it at boot.
     pub enabled: bool,
+    /// Active units that start it as a dependency or on an event.
+    pub started_by: Vec<String>,
+    /// It is masked, or refuses a manual start or stop.
+    pub refuses_jobs: bool,
+    /// It is ordered after the daemon's unit.
+    pub follows_daemon: bool,
     /// How long systemd lets it start; none if there is no limit.
     pub start_timeout_ms: Option<u64>,
     /// How long systemd lets it stop; none if there is no limit.

@@ -1,5 +1,7 @@
 //! Handshakes on loopback with the credentials that Pacemaker's settings can name.
 
+#![allow(clippy::unwrap_used)]
+
 use std::path::Path;
 use std::process::{Command, ExitCode};
 

@@ -96,7 +96,9 @@ codes! {
     FenceDeviceStopped "fence-device-stopped" Warning Resource
         "A fence device is not running, so nothing monitors it.";
     UnitEnabled "unit-enabled" Warning Resource
-        "The resource's systemd unit is also enabled, so it starts at boot outside the cluster's control.";
+        "The resource's systemd unit is also enabled, or another unit starts it, outside the cluster's control.";
+    UnitConflict "unit-conflict" Warning Resource
+        "The resource's systemd unit is masked, refuses to be started or stopped, or belongs to another resource too.";
     NoFenceDevice "no-fence-device" Warning Cluster
         "Fencing is enabled without a device, so no resource can start.";
     NodeNotFenceable "node-not-fenceable" Warning Node

@@ -1,5 +1,5 @@
-//! Problems of systemd units, which only the nodes know: units that systemd also starts at boot, and units that may
-//! take longer than the cluster allows.
+//! Problems of systemd units, which only the nodes know: units that systemd also starts, that the cluster cannot
+//! control, or that may take longer than the cluster allows.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -45,6 +45,7 @@ pub fn survey(it: &Assessment, access: &mut dyn Access) -> Survey {
     for (rsc, unit) in &managed {
         check(it, *rsc, unit, &found, &mut survey);
     }
+    check_shared(it, &managed, &found, &mut survey);
     let sentence = |(why, nodes): (String, BTreeSet<String>)| {
         let nodes = node_list(nodes.iter().map(String::as_str), ", ");
         format!("the systemd units on {nodes} were not checked: {why}")
@@ -124,6 +125,38 @@ fn is_probed_on(it: &Assessment, rsc: RscIx, node: &str) -> bool {
     }
 }
 
+/// Whether any instance of a primitive is active on a node.
+fn runs_on(it: &Assessment, rsc: RscIx, node: &str) -> bool {
+    let cluster = &*it.cluster;
+    let mut running = cluster.nodes.iter().filter(|n| &*n.name == node).flat_map(|n| &n.running);
+    running.any(|&active| cluster[active].xml_id == cluster[rsc].xml_id)
+}
+
+/// Stopping one of two resources with the same unit also stops the other.
+fn check_shared(
+    it: &Assessment,
+    managed: &[(RscIx, Unit)],
+    found: &BTreeMap<String, Units>,
+    survey: &mut Survey,
+) {
+    let (mut owners, mut reported) = (BTreeMap::new(), BTreeSet::new());
+    for (node, units) in found {
+        for (rsc, unit) in managed.iter().filter(|(rsc, _)| is_probed_on(it, *rsc, node)) {
+            let Some(settings) = units.get(&unit.name) else { continue };
+            let id = &*it.cluster[*rsc].xml_id;
+            let first = *owners.entry((node, &settings.id)).or_insert(id);
+            if first != id && reported.insert(id) {
+                let text = format!(
+                    "{first} and {id} both manage {}: stopping one of them makes the other fail",
+                    settings.id
+                );
+                let help = format!("put both in maintenance mode, then delete {id}");
+                survey.problems.push(Problem::new(Code::UnitConflict, id, text, help));
+            }
+        }
+    }
+}
+
 fn check(
     it: &Assessment,
     rsc: RscIx,
@@ -143,6 +176,41 @@ fn check(
     }
     if unit.is_script {
         return;
+    }
+    for (node, settings) in &installed {
+        let starter = settings.started_by.first().filter(|_| !settings.enabled);
+        if let Some(other) = starter.filter(|_| !runs_on(it, rsc, node)) {
+            let text =
+                format!("{other} starts {name} on {node}, where the cluster does not run {id}");
+            let help = format!(
+                "run 'systemctl disable --now {other}' on {node}, or manage it in a group with {id}"
+            );
+            survey.problems.push(Problem::new(Code::UnitEnabled, id, text, help));
+        }
+        if settings.refuses_jobs {
+            let text = format!(
+                "{name} on {node} is masked or refuses a manual start or stop, so {id} will fail there"
+            );
+            let help = format!(
+                "run 'systemctl unmask {name}' on {node}, or set RefuseManualStart= and RefuseManualStop= to no"
+            );
+            survey.problems.push(Problem::new(Code::UnitConflict, id, text, help));
+        }
+    }
+    if let Some((node, _)) = installed.iter().find(|(_, settings)| settings.follows_daemon) {
+        survey.notes.push(format!(
+            "{name} is ordered after crm.service on {node}, so a shutdown stops it outside the cluster's order; \
+             remove dependencies such as After=multi-user.target from it"
+        ));
+    }
+    let lacking = found
+        .iter()
+        .filter(|(node, units)| !units.contains_key(name) && is_probed_on(it, rsc, node));
+    let lacking = node_list(lacking.map(|(node, _)| node.as_str()), ", ");
+    if !lacking.is_empty() && !installed.is_empty() {
+        survey
+            .notes
+            .push(format!("{name} is not installed on {lacking}, so {id} cannot run there"));
     }
     let operations = [
         (Task::Stop, "a stop that times out gets the node fenced, or blocks the resource"),

@@ -1,0 +1,77 @@
+//! The settings of a unit that can conflict with the cluster's.
+
+use std::time::Duration;
+
+use super::bus::{Bus, Reply};
+use super::files::unit_type;
+use super::state::Activity;
+
+/// How a unit is set up on this node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UnitSettings {
+    /// Its primary name, which its aliases share.
+    pub id: String,
+    /// systemd starts it at boot.
+    pub enabled: bool,
+    /// Active units that start it as a dependency or on an event. Targets are not included.
+    pub started_by: Vec<String>,
+    /// It is masked, or has `RefuseManualStart=yes` or `RefuseManualStop=yes`.
+    pub refuses_jobs: bool,
+    /// It is ordered after the daemon, so at shutdown systemd stops it before the cluster can.
+    pub follows_daemon: bool,
+    /// How long systemd lets it start; `None` is no limit. Zero for a unit without processes, such as a timer.
+    pub start_timeout: Option<Duration>,
+    /// The same for a stop.
+    pub stop_timeout: Option<Duration>,
+}
+
+/// `None` if the unit has no file.
+pub(super) async fn read(bus: &Bus, unit: &str) -> Reply<Option<UnitSettings>> {
+    let status = bus.status(unit).await?;
+    if !status.has_file {
+        return Ok(None);
+    }
+    let path = status.path.as_str();
+    let limit = async |interface, name| {
+        let micros: u64 = bus.property(path, interface, name).await?;
+        Reply::Ok((micros != u64::MAX).then(|| Duration::from_micros(micros)))
+    };
+    let [start_timeout, stop_timeout] = match unit_type(unit) {
+        "service" => [
+            limit("Service", "TimeoutStartUSec").await?,
+            limit("Service", "TimeoutStopUSec").await?,
+        ],
+        "mount" => [limit("Mount", "TimeoutUSec").await?; 2],
+        "swap" => [limit("Swap", "TimeoutUSec").await?; 2],
+        _ => [Some(Duration::ZERO); 2],
+    };
+    let dependents =
+        bus.neighbors(path, &["WantedBy", "RequiredBy", "BoundBy", "TriggeredBy"]).await?;
+    let (targets, others): (Vec<_>, Vec<_>) =
+        dependents.into_iter().partition(|unit| unit_type(unit) == "target");
+    let enabled = match bus.property::<String>(path, "Unit", "UnitFileState").await?.as_str() {
+        "enabled" | "enabled-runtime" => true,
+        // From fstab or an init script, whose generator also adds it to a boot target.
+        "generated" => !targets.is_empty(),
+        _ => false,
+    };
+    let mut started_by = Vec::new();
+    for other in others {
+        if bus.status(&other).await?.activity == Activity::Active {
+            started_by.push(other);
+        }
+    }
+    let mut refuses_jobs = bus.property::<String>(path, "Unit", "LoadState").await? == "masked";
+    for name in ["RefuseManualStart", "RefuseManualStop"] {
+        refuses_jobs |= bus.property::<bool>(path, "Unit", name).await?;
+    }
+    Ok(Some(UnitSettings {
+        follows_daemon: bus.follows_daemon(&status).await?,
+        id: status.id,
+        enabled,
+        started_by,
+        refuses_jobs,
+        start_timeout,
+        stop_timeout,
+    }))
+}

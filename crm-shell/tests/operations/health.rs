@@ -247,7 +247,8 @@ fn every_code_has_exactly_one_alert_rule() {
     }
     covered.sort();
     // A site that waits for its ticket is in its normal state, and the metrics do not ask the nodes for their units.
-    let silent = [Code::ResourceAwaitsTicket, Code::UnitEnabled, Code::UnitTimeout];
+    let silent =
+        [Code::ResourceAwaitsTicket, Code::UnitEnabled, Code::UnitConflict, Code::UnitTimeout];
     let alerting = Code::ALL.iter().filter(|code| !silent.contains(code));
     assert_eq!(covered, alerting.copied().collect::<Vec<_>>());
     assert_eq!(Code::ResourceAwaitsTicket.severity(), Severity::Notice);

@@ -68,8 +68,8 @@ class States(UnitTest):
         self.one.write("/etc/systemd/system/app.service.d/override.conf", "[Service]\nRestart=always\n")
         self.primitive("app", "app")
         self.wait_for("app", self.one)
-        # A restart by hand is no failure.
-        self.one.run("systemctl restart app")
+        # Neither of these is a failure.
+        self.one.run("systemctl restart app; systemctl isolate multi-user.target; systemctl is-active app")
         pid = self.one.run("systemctl show -P MainPID app")
         self.one.run(f"kill -KILL {pid}")
         self.one.wait_for(f"systemctl -q is-active app && [ $(systemctl show -P MainPID app) != {pid} ] && crm_resource --wait")

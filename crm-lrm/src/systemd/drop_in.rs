@@ -34,11 +34,11 @@ impl<'a> DropIn<'a> {
         self.directory.join(OURS)
     }
 
-    /// Orders the unit before `daemons`, and keeps systemd from restarting it. An unchanged file is left alone, because
+    /// Orders the unit before `daemons`, and keeps systemd from restarting or isolating it. An unchanged file is left alone, because
     /// systemd would ask for a reload. Returns whether it has changed.
     pub(super) fn write(&self, daemons: &[&str]) -> io::Result<bool> {
         let mut text = format!(
-            "# Written by crm while this unit belongs to the cluster.\n[Unit]\nBefore={}\n",
+            "# Written by crm while this unit belongs to the cluster.\n[Unit]\nIgnoreOnIsolate=yes\nBefore={}\n",
             daemons.join(" ")
         );
         if unit_type(self.unit) == "service" {

@@ -65,11 +65,12 @@ impl Status {
         self.activity.is_down() && self.job.is_none()
     }
 
-    /// A job is waited out, so `systemctl restart` is no failure, and a unit that is about to start at boot is not
-    /// reported as stopped. A probe also waits for a dying unit, because nobody expects that one to be running.
+    /// A probe waits out every transition, so a unit that is about to start at boot is not reported as stopped. For a
+    /// recurring monitor `systemctl restart` is no failure, however long it takes: systemd limits that, and signals the end.
     pub(super) fn finding(&self, is_probe: bool) -> Finding {
         match (self.activity, self.job) {
             (Activity::Active, _) => Finding::Running,
+            (_, Some(Job { is_stop: false, .. })) if !is_probe => Finding::Running,
             (Activity::Deactivating, None) if !is_probe => Finding::Dying,
             (down, None | Some(Job { is_stop: true, .. })) if down.is_down() => Finding::Down,
             _ => Finding::Undecided,
@@ -170,15 +171,16 @@ mod tests {
     }
 
     #[test]
-    fn a_monitor_waits_for_jobs_but_not_for_a_dying_unit() {
+    fn only_a_probe_waits_for_a_restart_or_a_dying_unit() {
         let [start, stop] = [false, true].map(|is_stop| Some(Job { id: 1, is_stop }));
         for (state, job, probe, monitor) in [
             ("active", stop, Finding::Running, Finding::Running),
             ("reloading", start, Finding::Running, Finding::Running),
             ("failed", None, Finding::Down, Finding::Down),
             ("inactive", stop, Finding::Down, Finding::Down),
-            ("inactive", start, Finding::Undecided, Finding::Undecided),
-            ("deactivating", start, Finding::Undecided, Finding::Undecided),
+            ("inactive", start, Finding::Undecided, Finding::Running),
+            ("deactivating", start, Finding::Undecided, Finding::Running),
+            ("deactivating", stop, Finding::Undecided, Finding::Undecided),
             ("deactivating", None, Finding::Undecided, Finding::Dying),
             ("maintenance", None, Finding::Undecided, Finding::Undecided),
         ] {

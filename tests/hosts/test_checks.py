@@ -1,6 +1,8 @@
 """What the shell checks and reports about systemd units, and pcs beside Pacemaker 3's schemas."""
 
 import json
+import os
+import unittest
 
 from lab import Host, LabTest, wait_until
 
@@ -27,7 +29,7 @@ def advice(host: Host, code: str) -> list[str]:
 
 class Units(LabTest):
     def tearDown(self) -> None:
-        self.hosts[0].run("crm -w resource stop app; crm configure delete app")
+        self.hosts[0].run("! crm configure show app || { crm -w resource stop app; crm configure delete app; }")
         self.assert_nobody_fenced()
 
     def manage(self, unit: str) -> None:
@@ -117,3 +119,11 @@ class PcsOverPacemaker3(LabTest):
         host.run("pcs resource enable u")
         host.wait_for("crm cluster health")
         self.assertTrue(host.is_active("app"))
+
+
+def load_tests(loader: unittest.TestLoader, *_: object) -> unittest.TestSuite:
+    """A run on Debian 12 need not build the root of Debian 13."""
+    classes: list[type[LabTest]] = [Units]
+    if os.environ.get("HOSTS_RELEASE") == "13":
+        classes.append(PcsOverPacemaker3)
+    return unittest.TestSuite(map(loader.loadTestsFromTestCase, classes))

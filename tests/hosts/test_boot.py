@@ -5,8 +5,12 @@ from lab import Host, LabTest, join_command
 NETWORK = "/etc/systemd/network/10-eth0.network"
 
 
-def boot_without_address(host: Host) -> None:
+def unconfigure_address(host: Host) -> None:
     host.run(f"sed -i 's/^Address=/#&/' {NETWORK}; systemctl mask -q systemd-networkd-wait-online")
+
+
+def boot_without_address(host: Host) -> None:
+    unconfigure_address(host)
     host.reboot()
 
 
@@ -94,6 +98,7 @@ class Multicast(LabTest):
         first.run("crm corosync set totem.transport udp; crm corosync push; systemctl restart crm")
         # Only its address tells which node this host is.
         second.run("hostname other; systemctl restart crm; systemctl stop crm")
+        unconfigure_address(second)
         second.run("systemctl stop systemd-networkd.socket systemd-networkd; ip address flush dev eth0; systemctl start crm")
         self.assertIn("link 0 of node2 is down", second.attempt("crm cluster health").output)
         restore_address(second)

@@ -36,7 +36,9 @@ PROXY = "http://proxy.example:3128"
 # An agent that cannot run without the administrator's variable.
 AGENT = f"""\
 #!/bin/sh
-[ "$1" != meta-data ] || exec echo '<resource-agent name="cloud"><version>1.0</version><parameters/><actions/></resource-agent>'
+[ "$1" != meta-data ] || exec echo '<resource-agent name="cloud"><version>1.0</version><parameters/><actions>
+<action name="start" timeout="20s"/><action name="stop" timeout="20s"/><action name="monitor" timeout="20s" interval="10s"/>
+</actions></resource-agent>'
 [ "$https_proxy" = {PROXY} ] || exit 6
 case $1 in
 start) touch /run/cloud ;;

@@ -30,7 +30,7 @@ const CRATES: [(&str, Layers); 4] = [
     (
         "crm-shell/tools",
         &[
-            &["exit", "paths", "sys", "files", "cluster_conf"],
+            &["exit", "paths", "sys", "files", "cluster_conf", "neighbours"],
             &["access"],
             &["render"],
             &["problems", "resources"],

@@ -626,7 +626,9 @@ async fn ask_systemd(
     let started = Instant::now();
     let limit = calls::effective_timeout(operation);
     let mut end = tokio::select! {
-        end = shared.systemd.perform(unit, operation) => end,
+        (status, exit, reason) = shared.systemd.perform(unit, operation, started + limit) => {
+            calls::immediate(status, exit, reason)
+        }
         _ = process::ordered(&mut abort) => {
             calls::immediate(ExecutionStatus::Cancelled, ExitCode::ERROR, String::new())
         }

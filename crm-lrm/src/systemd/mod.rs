@@ -25,9 +25,7 @@ pub use self::files::{installed, is_installed, is_native, unit_name};
 pub use self::settings::UnitSettings;
 use self::state::Activity;
 use self::unit::Unit;
-use crate::calls::{effective_timeout, immediate};
 use crate::operation::{ExecutionStatus, ExitCode, Operation};
-use crate::schedule::RunEnd;
 
 /// The pause between attempts while systemd is unavailable.
 const RETRY: Duration = Duration::from_millis(200);
@@ -87,9 +85,13 @@ impl Systemd {
     }
 
     /// Performs `start`, `stop` or `monitor` on a unit, and retries while systemd is unavailable. The caller enforces
-    /// the timeout; a job that was queued continues without it.
-    pub async fn perform(&self, name: &str, operation: &Operation) -> RunEnd {
-        let deadline = Instant::now() + effective_timeout(operation);
+    /// the deadline; a job that was queued continues without it. Returns the result with its reason.
+    pub async fn perform(
+        &self,
+        name: &str,
+        operation: &Operation,
+        deadline: Instant,
+    ) -> (ExecutionStatus, ExitCode, String) {
         loop {
             let attempt = async {
                 let mut unit = Unit::new(self, self.connect().await?, name);
@@ -102,7 +104,7 @@ impl Systemd {
                     _ => Ok((ExitCode::UNIMPLEMENTED, String::new())),
                 }
             };
-            let (status, exit, reason) = match attempt.await {
+            return match attempt.await {
                 Ok((exit, reason)) => (ExecutionStatus::Done, exit, reason),
                 // Otherwise the timeout would blame the unit.
                 Err(error @ SystemdError::Unavailable(_))
@@ -131,7 +133,6 @@ impl Systemd {
                 }
                 Err(error) => (ExecutionStatus::Error, ExitCode::ERROR, error.to_string()),
             };
-            return immediate(status, exit, reason);
         }
     }
 

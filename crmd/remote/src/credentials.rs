@@ -8,14 +8,13 @@ use crm_lrm::calls::settings::{self, Variables};
 
 use crate::client::CredentialSource;
 use crate::link::Target;
+pub use crate::tls::{CertificateFiles, PRIORITIES};
 use crate::tls::{Certificates, Credentials, Gnutls, Secret, load_gnutls, x509_from_files};
 
 /// The usual place of the pre-shared key.
 pub const AUTHKEY: &str = "/etc/pacemaker/authkey";
 /// The copy that `crm cluster import` keeps, because purging Pacemaker's packages deletes [`AUTHKEY`].
 pub const KEPT_AUTHKEY: &str = "/etc/crm/pacemaker-authkey";
-/// The variable with a GnuTLS priority string.
-pub const PRIORITIES: &str = "PCMK_tls_priorities";
 const KEY_LOCATION: &str = "PCMK_authkey_location";
 const CERTIFICATES: [&str; 3] = ["PCMK_ca_file", "PCMK_cert_file", "PCMK_key_file"];
 const REVOKED: &str = "PCMK_crl_file";
@@ -24,19 +23,6 @@ const MAX_KEY: u64 = 64 << 10;
 /// Whether [`Settings`] reads this variable.
 pub fn is_setting(name: &str) -> bool {
     [PRIORITIES, KEY_LOCATION, REVOKED].contains(&name) || CERTIFICATES.contains(&name)
-}
-
-/// The files of X.509, all in PEM.
-#[derive(Clone, Debug)]
-pub struct CertificateFiles {
-    /// The certificates of the CA.
-    pub ca: PathBuf,
-    /// This side's certificate.
-    pub certificate: PathBuf,
-    /// Its private key.
-    pub key: PathBuf,
-    /// A revocation list.
-    pub revoked: Option<PathBuf>,
 }
 
 /// Where the credentials are.

@@ -8,6 +8,7 @@ mod sys;
 mod x509;
 
 use std::io;
+use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -21,6 +22,22 @@ use tokio_rustls::TlsConnector;
 use crate::frame::Frame;
 pub use sys::{Certificates, load_gnutls};
 pub use x509::x509_from_files;
+
+/// The variable with a GnuTLS priority string.
+pub const PRIORITIES: &str = "PCMK_tls_priorities";
+
+/// The files of X.509, all in PEM.
+#[derive(Clone, Debug)]
+pub struct CertificateFiles {
+    /// The certificates of the CA.
+    pub ca: PathBuf,
+    /// This side's certificate.
+    pub certificate: PathBuf,
+    /// Its private key.
+    pub key: PathBuf,
+    /// A revocation list.
+    pub revoked: Option<PathBuf>,
+}
 
 /// What a [`Stream`] can do.
 pub trait Io: AsyncRead + AsyncWrite + Send + Unpin {}

@@ -11,7 +11,8 @@ use crm_tools::paths;
 use nix::unistd::{Gid, Group, Uid, User, chown};
 
 use super::adopted_dlm;
-use super::migrate::{Files, environment, failed, is_in_maintenance, units, write};
+use super::migrate::pacemaker::{Files, failed, is_in_maintenance, write};
+use super::migrate::{environment, units};
 use crate::conf_file::{self, of_new_cluster, on_corosync};
 use crate::session::{Call, Outcome, Session};
 

@@ -83,7 +83,7 @@ fn report(session: &mut Session, lowest: Severity) -> Outcome {
     if let Some(advice) = state.as_ref().and_then(problems::realtime_advice) {
         session.note(advice);
     }
-    let is_member = state.is_some() && !super::remote_node::is_joined();
+    let is_member = state.is_some() && !crate::setup::remote::is_joined();
     if is_member && crm_language::units::settings("crm").is_some_and(|unit| !unit.enabled) {
         session.note("this node will not rejoin after a reboot; 'crm cluster enable' starts the cluster at boot");
     }

@@ -9,58 +9,29 @@
 mod agents;
 pub(super) mod environment;
 mod facts;
+mod findings;
 mod load;
+pub(super) mod pacemaker;
 mod plan;
 pub mod units;
 
-use std::os::unix::fs::PermissionsExt as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use crm_core::cib::{self, Element};
 use crm_language::message::Message;
 use crm_lrm::calls::settings::{IMPORT_FLAG, saved_by_rpm};
 use crm_lrm::neighbors;
 use crm_remote::credentials::{AUTHKEY, KEPT_AUTHKEY, read_key};
 use crm_tools::access::socket_path;
-use crm_tools::{files, paths};
+use crm_tools::paths;
 use serde_json::json;
 
 use self::facts::Facts;
-use self::plan::{Finding, Level, Plan, Step};
+use self::findings::{Finding, Level, Plan, Step};
+use self::pacemaker::{Files, failed, write};
 use crate::daemon;
 use crate::levels::cluster::adopted_dlm;
 use crate::session::{Call, Failure, Outcome, Session};
 use crate::setup::init;
-
-/// Where Corosync and Pacemaker keep what makes a cluster.
-const COROSYNC: &str = "/etc/corosync";
-const PACEMAKER: &str = "/var/lib/pacemaker/cib";
-
-/// The three files of a cluster.
-pub(super) struct Files {
-    pub(super) conf: PathBuf,
-    pub(super) key: PathBuf,
-    pub(super) cib: PathBuf,
-}
-
-impl Files {
-    /// Those in the directory that was named, or in the usual places.
-    pub(super) fn of(directory: Option<&str>) -> Files {
-        let (of_ring, of_cib) = match directory {
-            Some(directory) => (Path::new(directory), Path::new(directory)),
-            None => (Path::new(COROSYNC), Path::new(PACEMAKER)),
-        };
-        Files {
-            conf: of_ring.join("corosync.conf"),
-            key: of_ring.join("authkey"),
-            cib: of_cib.join("cib.xml"),
-        }
-    }
-}
-
-pub(super) fn failed(path: &Path) -> impl Fn(std::io::Error) -> Failure + '_ {
-    move |error| format!("{}: {error}", path.display()).into()
-}
 
 /// `cluster import [--check] [--keep-corosync] [--replace] [<directory>]`
 pub fn import(session: &mut Session, call: &Call<'_>) -> Outcome {
@@ -153,7 +124,7 @@ fn apply(session: &mut Session, step: &Step, facts: &Facts, theirs: &Files) -> O
 }
 
 /// Stops and disables these daemons. Two cluster managers must never manage the same services.
-fn stop(session: &mut Session, daemons: &[plan::Daemon]) -> Outcome {
+fn stop(session: &mut Session, daemons: &[findings::Daemon]) -> Outcome {
     let running = || {
         let names = daemons.iter().map(|daemon| daemon.process);
         names.filter(|name| neighbors::find(name).is_some()).collect::<Vec<_>>().join(" with ")
@@ -193,59 +164,5 @@ fn take_key(session: &mut Session, theirs: &Path) -> Outcome {
             Ok(())
         }
         Err(error) => Err(failed(theirs)(error)),
-    }
-}
-
-fn primitives(cib: &Element) -> usize {
-    let all = cib.at(&["configuration", "resources"]);
-    all.map_or(0, |all| all.descendants().filter(|e| e.name() == "primitive").count())
-}
-
-/// Their document, without the status.
-fn read_cib(path: &Path) -> Result<Element, Failure> {
-    let text = files::read_text(&path.display().to_string())?;
-    let wrong =
-        |e: cib::ParseError| format!("{}:{}:{}: {}", path.display(), e.line, e.column, e.message);
-    let mut document = cib::parse(&text).map_err(|e| Failure::from(wrong(e)))?;
-    if document.name() != "cib" || document.child("configuration").is_none() {
-        return Err(format!("{}: it is not a CIB", path.display()).into());
-    }
-    document.retain(|part| part.name() != "status");
-    Ok(document)
-}
-
-pub(super) fn is_in_maintenance(document: &Element) -> bool {
-    let sets =
-        document.at(&["configuration", "crm_config"]).into_iter().flat_map(Element::children);
-    let mut pairs = sets.flat_map(Element::children);
-    pairs.any(|p| p.attr("name") == Some("maintenance-mode") && p.attr("value") == Some("true"))
-}
-
-/// Writes a file in place of what is there. The usual place of corosync.conf may have a link to our own file.
-pub(super) fn write(path: &Path, content: &[u8], mode: u32) -> Outcome {
-    if let Some(directory) = path.parent() {
-        std::fs::create_dir_all(directory).map_err(failed(directory))?;
-    }
-    if path.is_symlink() {
-        std::fs::remove_file(path).map_err(failed(path))?;
-    }
-    files::replace(path, content, true).map_err(failed(path))?;
-    std::fs::set_permissions(path, std::fs::Permissions::from_mode(mode)).map_err(failed(path))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn maintenance_is_a_property_that_is_true() {
-        let document = |value: &str| {
-            let text = format!(
-                "<cib><configuration><crm_config><cluster_property_set id='a'><nvpair id='b' \
-                 name='maintenance-mode' value='{value}'/></cluster_property_set></crm_config></configuration></cib>"
-            );
-            cib::parse(&text).unwrap()
-        };
-        assert!(is_in_maintenance(&document("true")) && !is_in_maintenance(&document("false")));
     }
 }

@@ -13,8 +13,7 @@ use std::sync::OnceLock;
 use nix::errno::Errno;
 use nix::libc;
 
-use super::{Gnutls, Secret};
-use crate::credentials::{CertificateFiles, PRIORITIES};
+use super::{CertificateFiles, Gnutls, PRIORITIES, Secret};
 
 const LIBRARY: &CStr = c"libgnutls.so.30";
 const DEFAULT_PRIORITIES: &str = "NORMAL";

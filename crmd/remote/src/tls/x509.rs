@@ -11,8 +11,7 @@ use rustls::{
     CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
 };
 
-use super::Credentials;
-use crate::credentials::CertificateFiles;
+use super::{CertificateFiles, Credentials};
 
 /// Reads a CA, this member's certificate and key, and optionally a revocation list, all in PEM.
 ///

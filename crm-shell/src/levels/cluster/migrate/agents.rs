@@ -12,7 +12,7 @@ use crm_language::configuration::Configuration;
 use crm_lrm::agents::Interface;
 use crm_lrm::operation::AgentName;
 
-use super::plan::{Level, Plan, list};
+use super::findings::{Level, Plan, list};
 
 /// An agent that needs attention, and its resources.
 pub(super) struct Used {

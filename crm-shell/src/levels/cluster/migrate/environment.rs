@@ -8,8 +8,8 @@ use crm_remote::credentials;
 use crm_text::environment::{read, with_variable};
 use crm_tools::files;
 
-use super::failed;
-use super::plan::{Level, Plan, Step, list};
+use super::findings::{Level, Plan, Step, list};
+use super::pacemaker::failed;
 use crate::session::{Outcome, Session};
 
 /// Prefixes of Pacemaker's settings that only concern its logging, debugging and IPC.

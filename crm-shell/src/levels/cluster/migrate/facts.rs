@@ -11,7 +11,8 @@ use crm_messaging::config::ClusterConf;
 use crm_remote::credentials;
 use crm_tools::{files, paths};
 
-use super::{Files, agents, environment, is_in_maintenance, primitives, read_cib, units};
+use super::pacemaker::{Files, is_in_maintenance, primitives, read_cib};
+use super::{agents, environment, units};
 use crate::conf_file::{self, of_new_cluster, on_corosync};
 use crate::levels::cluster::{differences, export};
 use crate::session::{Failure, Session};

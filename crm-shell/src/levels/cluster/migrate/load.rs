@@ -9,7 +9,7 @@ use crm_core::cib::{Element, needs_upgrade, upgrade};
 use crm_core::trouble::Kind as Trouble;
 use crm_tools::access::AccessError;
 
-use super::{failed, primitives};
+use super::pacemaker::{failed, primitives};
 use crate::daemon;
 use crate::levels::cluster::differences;
 use crate::progress::Progress;

@@ -11,8 +11,8 @@ use crm_language::message::Message;
 use crm_lrm::neighbors;
 use crm_tools::paths;
 
-use super::plan::{DAEMONS, Level, Plan, Step, list};
-use super::{failed, write};
+use super::findings::{DAEMONS, Level, Plan, Step, list};
+use super::pacemaker::{failed, write};
 use crate::daemon::has_unit;
 use crate::session::{Failure, Outcome, Session};
 

@@ -146,7 +146,11 @@ fn show(options: &Options, access: &mut dyn Access, request: &str, sink: &mut dy
         Err(error) => return say(sink, &format!("Could not connect to the CIB: {error}\n")),
     };
     fencing::add_pending(&mut cib, access);
-    facts::add_missing(&mut cib, access);
+    let wants_text = matches!(options.form, Form::Console | Form::Text);
+    // Text has "Stack: unknown" then, as in Pacemaker.
+    if !wants_text {
+        facts::add_missing(&mut cib, access);
+    }
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
     let now = i64::try_from(now).unwrap_or(i64::MAX);
     // Whatever the document says of its own time: what is shown is how things stand now.
@@ -178,7 +182,6 @@ fn show(options: &Options, access: &mut dyn Access, request: &str, sink: &mut dy
         assessed => assessed.and_then(Result::ok),
     };
     let verdict = options.simple.then(|| simple::verdict(&scene, problems.as_deref()));
-    let wants_text = matches!(options.form, Form::Console | Form::Text);
     let (text, exit) = match verdict {
         Some((line, exit)) if wants_text || !scene.live => (line, exit),
         Some((_, exit)) => (page(&scene, request), exit),

@@ -2,7 +2,7 @@
 //! its batches of packets, and the clock that leaves out pauses.
 //!
 //! This is everything that the ring's thread does but sockets, disk and the layer above. Those are an
-//! [`Outside`], so that the simulation in `tests/ring_sim` runs the same code as the daemon.
+//! [`Outside`], so that the simulation in `crm_sim::ring` runs the same code as the daemon.
 
 mod batch;
 

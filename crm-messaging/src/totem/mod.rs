@@ -4,7 +4,7 @@
 //! Ciarfella, 1995): operational, gather, commit, recovery. What differs is said in
 //! `docs/design/messaging.md`.
 //!
-//! Invariants, checked by the simulation in `tests/ring_sim.rs`: members of a ring deliver the
+//! Invariants, checked by the simulation in `crm_sim::ring`: members of a ring deliver the
 //! same messages in the same order; those who go together from one view to the next have
 //! delivered the same before it; nobody is in two rings; at most one partition is quorate.
 

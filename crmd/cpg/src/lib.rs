@@ -4,10 +4,6 @@
 //! and may run unencrypted. [`Adapter`] closes these gaps. It is a state machine without I/O, clock or randomness.
 //! [`library`] loads Corosync's client libraries at run time. `docs/design/corosync-engine.md` explains the protocol.
 
-// The model is also compiled as a part of the whole-cluster simulation, where this crate has its name.
-#[cfg(test)]
-extern crate self as crm_cpg;
-
 mod adapter;
 mod corosync;
 mod lease;
@@ -20,9 +16,6 @@ mod seal;
 mod votes;
 mod wire;
 
-#[cfg(test)]
-#[expect(dead_code, reason = "the whole-cluster simulation uses more of it")]
-mod model;
 #[cfg(test)]
 mod tests;
 

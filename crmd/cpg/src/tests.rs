@@ -1,4 +1,6 @@
 //! The adapter on the model of Corosync. The model checks the engine's guarantees on every event.
+//!
+//! The model links the ordinary build of this crate, so the types that it takes come from there.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,12 +9,12 @@ use bytes::Bytes;
 use crm_messaging::engine::MAX_MESSAGE;
 use crm_messaging::group::{Departure, Event, ListId, NodeId, SendError, View};
 use crm_messaging::quorum::{NodeList, QuorumConfig};
+use crm_sim::corosync::{Adapter, Entry, Flaw, Model, Process, Timing, cables, device, keyring};
+use crm_sim::{ms, seeds};
 
-use crate::model::{Entry, Flaw, Model, cables, keyring, ms};
 use crate::peers::Peers;
 use crate::seal::Seal;
 use crate::wire::{Body, Data, Frame, Piece};
-use crate::{Process, Timing};
 
 const N1: NodeId = NodeId(1);
 const N2: NodeId = NodeId(2);
@@ -108,7 +110,7 @@ impl Cluster {
             5 => self.model.kill(node),
             6 => self.model.pause_daemon(node, time),
             7 => self.model.corosync.pause(node, time),
-            8 => self.model.with(node, crate::Adapter::leave),
+            8 => self.model.with(node, Adapter::leave),
             9 => self.model.corosync.loss = 10 * self.model.corosync.random(2),
             _ => self.model.start(node, list.clone()),
         }
@@ -119,7 +121,7 @@ impl Cluster {
 fn random_run(seed: u64, flaw: Option<Flaw>) -> Model {
     let count = 2 + (seed % 4) as u32;
     let mut list = list(count);
-    list.options.device = (seed % 8 < 4 && count.is_multiple_of(2)).then(crate::model::device);
+    list.options.device = (seed % 8 < 4 && count.is_multiple_of(2)).then(device);
     let mut cluster = Cluster::with(seed, &list, |model| model.flaw = flaw);
     for round in 0..20 {
         cluster.random_fault(&list);
@@ -156,16 +158,14 @@ fn random_run(seed: u64, flaw: Option<Flaw>) -> Model {
 
 #[test]
 fn the_guarantees_hold_under_random_faults() {
-    let mut seen: BTreeMap<&str, u64> = BTreeMap::new();
-    let seeds = std::env::var("SEED_TO").ok().and_then(|text| text.parse().ok()).unwrap_or(60);
-    for seed in 0..seeds {
-        println!("seed {seed}");
-        seen.extend(random_run(seed, None).corosync.weaknesses);
+    let runs = seeds::run(0..60, 60, |seed| random_run(seed, None).corosync.weaknesses);
+    if runs.is_complete {
+        let seen: BTreeMap<&str, u64> = runs.results.into_iter().flatten().collect();
+        assert_eq!(
+            Vec::from_iter(seen.into_keys()),
+            ["dropped message", "late verdict", "ring ID went back", "silent gap"]
+        );
     }
-    assert_eq!(
-        Vec::from_iter(seen.into_keys()),
-        ["dropped message", "late verdict", "ring ID went back", "silent gap"]
-    );
 }
 
 #[test]
@@ -178,10 +178,8 @@ fn a_remedy_that_is_switched_off_breaks_a_guarantee() {
         (Flaw::VerdictAlone, "a minority of daemons"),
     ] {
         let shows = |seed| {
-            let panic = std::panic::catch_unwind(|| drop(random_run(seed, Some(flaw)))).err();
-            panic.is_some_and(|panic| {
-                panic.downcast_ref::<String>().is_some_and(|text| text.contains(symptom))
-            })
+            seeds::failure(|| random_run(seed, Some(flaw)))
+                .is_some_and(|text| text.contains(symptom))
         };
         assert!((0..100).any(shows), "{flaw:?} is not found");
     }
@@ -220,7 +218,7 @@ fn the_send_queue_is_bounded() {
 fn only_a_leave_that_was_announced_in_the_view_is_clean() {
     let mut cluster = Cluster::new(3);
     cluster.model.send(N3, &"last words".into());
-    cluster.model.with(N3, crate::Adapter::leave);
+    cluster.model.with(N3, Adapter::leave);
     cluster.run(100);
     assert_eq!(cluster.last_view(N1).1.departed, [(N3, Departure::Left)]);
     assert_eq!(cluster.messages(N1), ["last words"]);
@@ -320,7 +318,7 @@ fn a_daemon_with_another_key_is_no_member_and_a_rotation_excludes_nobody() {
 
 #[test]
 fn a_frame_is_secret_bound_to_its_sender_and_accepted_once() {
-    let (seal, from) = (Seal::new(&keyring(1), "a"), Process { node: N1, pid: 7 });
+    let (seal, from) = (Seal::new(&keyring(1), "a"), crate::Process { node: N1, pid: 7 });
     let data = Data {
         pieces: vec![Piece { data: "password".into(), continues: false }],
         ..Data::default()
@@ -329,7 +327,7 @@ fn a_frame_is_secret_bound_to_its_sender_and_accepted_once() {
     let sealed = seal.seal(from, &frame).unwrap();
     assert!(!sealed.windows(8).any(|bytes| bytes == b"password"));
     assert!(seal.open(from, &sealed).unwrap().0 == frame);
-    assert!(seal.open(Process { node: N2, ..from }, &sealed).is_none());
+    assert!(seal.open(crate::Process { node: N2, ..from }, &sealed).is_none());
     assert!(Seal::new(&keyring(1), "b").open(from, &sealed).is_none());
     for at in 0..sealed.len() {
         let mut damaged = sealed.to_vec();

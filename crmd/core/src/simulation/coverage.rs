@@ -11,8 +11,13 @@ impl Coverage {
         *self.0.entry(what.into()).or_default() += 1;
     }
 
-    pub fn add(&mut self, other: Coverage) {
-        other.0.into_iter().for_each(|(what, count)| *self.0.entry(what).or_default() += count);
+    /// Adds up what several runs have seen.
+    pub fn sum(runs: &[Coverage]) -> Coverage {
+        let mut total = Coverage::default();
+        for (what, count) in runs.iter().flat_map(|run| &run.0) {
+            *total.0.entry(what.clone()).or_default() += count;
+        }
+        total
     }
 
     pub fn count(&self, what: &str) -> u64 {

@@ -1,6 +1,5 @@
 //! What a client was told is done is never lost, whatever fails (C1, C3, C5).
 
-use super::many::many;
 use super::*;
 
 const N1: NodeId = NodeId(1);
@@ -158,7 +157,7 @@ fn what_was_acknowledged_is_on_a_majority_of_disks() {
     }
 }
 
-/// Random trouble with clients that commit (`SEED_FROM` and `SEED_TO` choose other seeds): what was acknowledged is there in the end.
+/// Random trouble with clients that commit: what was acknowledged is there in the end.
 fn commits(seed: u64, unheard: bool) {
     let mut w = world(3 + u32::try_from(seed % 3).unwrap(), seed, true);
     let mut asked = Vec::new();
@@ -188,12 +187,12 @@ fn commits(seed: u64, unheard: bool) {
 
 #[test]
 fn random_trouble_loses_no_acknowledged_commit() {
-    many(2_000_000..2_000_004, |seed| commits(seed, false));
+    seeds::run(2_000_000..2_000_004, 2, |seed| commits(seed, false));
 }
 
 #[test]
 fn random_trouble_with_unheard_messages_loses_none_either() {
-    many(3_000_000..3_000_004, |seed| commits(seed, true));
+    seeds::run(3_000_000..3_000_004, 2, |seed| commits(seed, true));
 }
 
 /// Nodes of the version before eras and new ones in one cluster: all decide by the old rule, and by the new one

@@ -10,7 +10,6 @@ mod digest;
 mod durability;
 mod large;
 mod leases;
-mod many;
 mod planted;
 mod predictions;
 mod properties;
@@ -19,8 +18,6 @@ mod releases;
 mod remote;
 mod removals;
 mod restarts;
-#[expect(dead_code, reason = "the ring's own tests use more of it")]
-mod ring;
 mod scenario;
 mod suite;
 mod tickets;
@@ -30,6 +27,7 @@ mod whole;
 mod world;
 
 use crm_messaging::group::NodeId;
+use crm_sim::seeds;
 use world::World;
 
 const PRIMITIVES: &str = "<primitive id='a' class='ocf' provider='heartbeat' type='Dummy'>\

@@ -7,7 +7,6 @@ use crm_core::cib::Element;
 use crm_lrm::operation::{ExecutionStatus, ExitCode};
 use crm_messaging::proto::peer::envelope::Body;
 
-use super::many::quietly;
 use super::recovery::{size, survives_trouble};
 use super::scenario::{Fencing, Quorum, Scenario};
 use super::whole::life;
@@ -194,8 +193,7 @@ type Run = fn(u64, Option<Bug>);
 
 /// The bug is found by one of so many runs, none of which fails without it.
 fn finds(bug: Bug, within: u64, run: Run) {
-    let found =
-        (0..within).find_map(|seed| Some((seed, quietly(seed, |s| run(s, Some(bug))).err()?)));
+    let found = (0..within).find_map(|seed| Some((seed, seeds::failure(|| run(seed, Some(bug)))?)));
     let Some((seed, text)) = found else { panic!("{bug:?} is not found in {within} runs") };
     println!("{bug:?}: run {seed}: {}", text.lines().next().unwrap_or_default());
     (0..=seed).for_each(|seed| run(seed, None));
@@ -428,9 +426,8 @@ fn d7_plans_without_an_end() {
 
 /// The bug is found by one of so many seeds of the random whole-cluster simulation, among those that can show it.
 fn finds_in_whole_clusters(bug: Bug, within: usize, can_show: fn(&Scenario) -> bool) {
-    let mut seeds = (0..).filter(|seed| can_show(&Scenario::draw(*seed))).take(within);
-    let found =
-        seeds.find_map(|seed| Some((seed, quietly(seed, |s| drop(life(s, Some(bug)))).err()?)));
+    let mut candidates = (0..).filter(|seed| can_show(&Scenario::draw(*seed))).take(within);
+    let found = candidates.find_map(|seed| Some((seed, seeds::failure(|| life(seed, Some(bug)))?)));
     let Some((seed, text)) = found else { panic!("{bug:?} is not found in {within} seeds") };
     println!("{bug:?}: seed {seed}: {}", text.lines().next().unwrap_or_default());
     life(seed, None);

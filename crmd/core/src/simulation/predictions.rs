@@ -4,9 +4,8 @@ use std::collections::BTreeSet;
 
 use crm_assess::{Baseline, Fault, Scope, Settings, Verdict};
 use crm_core::cib::{Element, parse};
+use crm_sim::Rng;
 
-use super::many::many;
-use super::ring::world::Rng;
 use super::scenario::Scenario;
 use super::*;
 
@@ -196,16 +195,12 @@ fn compare(seed: u64) -> BTreeSet<Verdict> {
     confirmed
 }
 
-/// `SEED_FROM` and `SEED_TO` choose other seeds.
 #[test]
 fn assess_predicts_where_every_service_ends_and_how_long_it_is_down() {
-    let confirmed = std::cell::RefCell::new(BTreeSet::new());
-    many(0..150, |seed| {
-        let verdicts = compare(seed);
-        confirmed.borrow_mut().extend(verdicts);
-    });
-    if std::env::var_os("SEED_FROM").is_none() {
+    let runs = seeds::run(0..150, 40, compare);
+    if runs.is_complete {
+        let confirmed: BTreeSet<Verdict> = runs.results.into_iter().flatten().collect();
         let wanted = [Verdict::Degraded, Verdict::Restarted, Verdict::Moved, Verdict::Lost];
-        assert!(wanted.iter().all(|verdict| confirmed.borrow().contains(verdict)), "{confirmed:?}");
+        assert!(wanted.iter().all(|verdict| confirmed.contains(verdict)), "{confirmed:?}");
     }
 }

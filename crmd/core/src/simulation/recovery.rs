@@ -1,6 +1,5 @@
 //! Services run once, and run again after whatever failed (R1, R2, R8, D5, D7).
 
-use super::many::many;
 use super::*;
 
 const N1: NodeId = NodeId(1);
@@ -378,16 +377,17 @@ pub fn size(seed: u64) -> u32 {
     3 + u32::try_from(seed % 3).unwrap()
 }
 
-/// SEED_FROM and SEED_TO choose other seeds, for this test and the next.
 #[test]
 fn whatever_happens_services_run_once_and_the_cluster_comes_to_rest() {
-    many(1_000_000..1_000_020, |seed| survives_trouble(world(size(seed), seed, seed % 4 != 0)));
+    seeds::run(1_000_000..1_000_020, 10, |seed| {
+        survives_trouble(world(size(seed), seed, seed % 4 != 0))
+    });
 }
 
 /// Without fencing, and with agents that are killed at their time-outs.
 #[test]
 fn without_fencing_leases_close_what_they_can_whatever_happens() {
-    many(4_000_000..4_000_012, |seed| {
+    seeds::run(4_000_000..4_000_012, 6, |seed| {
         let mut w = world(size(seed), seed, false);
         w.kills_agents = true;
         survives_trouble(w);
@@ -505,7 +505,7 @@ fn a_device_that_answers_one_coordinator_tells_nothing_to_the_next() {
 /// Also with disks that take nothing for a while, and daemons that hang until their guardians kill them.
 #[test]
 fn disks_that_fail_and_daemons_that_hang_change_nothing_either() {
-    many(7_000_000..7_000_012, |seed| {
+    seeds::run(7_000_000..7_000_012, 6, |seed| {
         let mut w = world(size(seed), seed, seed % 4 != 0);
         w.is_harsh = true;
         survives_trouble(w);
@@ -515,7 +515,7 @@ fn disks_that_fail_and_daemons_that_hang_change_nothing_either() {
 /// B3: only records and date rules look at the wall clock.
 #[test]
 fn clocks_that_jump_change_nothing() {
-    many(6_000_000..6_000_004, |seed| {
+    seeds::run(6_000_000..6_000_004, 2, |seed| {
         let mut w = world(size(seed), seed, seed % 4 != 0);
         w.clocks_jump = true;
         survives_trouble(w);

@@ -7,7 +7,6 @@
 mod administration;
 mod scale;
 
-use std::cell::{Cell, RefCell};
 use std::fmt::Write as _;
 
 use crm_core::cib::attributes::{AttributeChange, set_attribute};
@@ -15,7 +14,6 @@ use crm_core::cib::{Element, parse};
 
 use super::chaos::set_property;
 use super::coverage::Coverage;
-use super::many::many;
 use super::scenario::{Fencing, Quorum, Scenario};
 use super::*;
 
@@ -423,19 +421,13 @@ fn a_guest_is_probed_when_its_holder_returns_from_a_minority() {
     }
 }
 
-/// `SEED_FROM` and `SEED_TO` choose other seeds, `SIM_SECONDS` fresh ones; `SIM_TRACE` logs what happens.
 #[test]
 fn remote_nodes_survive_whatever_happens() {
-    let (total, seeds) = (RefCell::new(Coverage::default()), Cell::new(0));
-    many(SEEDS, |seed| {
-        let seen = life(seed);
-        total.borrow_mut().add(seen);
-        seeds.set(seeds.get() + 1);
-    });
-    let total = total.into_inner();
+    let runs = seeds::run(SEEDS, 8, life);
+    let (total, count) = (Coverage::sum(&runs.results), runs.results.len() as u64);
     println!("{total}");
     // Fewer seeds need not draw everything.
-    if seeds.get() >= 200 {
+    if count >= 200 {
         let checks = ["holder crashes", "holder stops", "remote daemon restarts", "failover time"];
         let expected = (FAULTS.iter().map(|(name, ..)| format!("remote fault: {name}")))
             .chain(WORK.iter().map(|(name, ..)| format!("remote work: {name}")))

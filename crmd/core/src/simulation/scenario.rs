@@ -132,7 +132,7 @@ impl Scenario {
     }
 
     pub fn draw(seed: u64) -> Scenario {
-        let mut random = ring::world::Rng::new(seed);
+        let mut random = crm_sim::Rng::new(seed);
         let mut index = |len: usize| usize::try_from(random.below(len as u64)).unwrap();
         let nodes = SIZES[index(SIZES.len())];
         let quorum = match QUORUMS[index(QUORUMS.len())] {

@@ -7,17 +7,14 @@
 
 mod corosync;
 
-use std::cell::RefCell;
-
 use super::chaos::{FAULTS, Run, WORK, revert, set_property};
 use super::coverage::Coverage;
-use super::many::many;
 use super::planted::Bug;
 use super::scenario::{FENCINGS, Fencing, POLICIES, QUORUMS, Quorum, Scenario};
 use super::*;
 
 const SERVICES: [&str; 4] = ["a", "b", "c", "d"];
-/// The seeds of an ordinary test run. They draw every configuration and every fault.
+/// The fixed seeds. Together they draw every configuration and every fault.
 const SEEDS: std::ops::Range<u64> = 9_000_000..9_000_160;
 
 /// The default of `sync_timeout`.
@@ -310,24 +307,16 @@ fn confirming_a_node_as_off_ends_the_wait_for_an_interrupted_join() {
     assert_eq!(life(213360, None).count("documented repair of an interrupted join"), 1);
 }
 
-/// `SEED_FROM` and `SEED_TO` choose other seeds, `SIM_SECONDS` fresh ones; `SIM_TRACE` logs what happens.
 #[test]
 fn whole_clusters_survive_whatever_happens() {
-    let (total, seeds) = (RefCell::new(Coverage::default()), std::cell::Cell::new(0));
-    many(SEEDS, |seed| {
-        let seen = life(seed, None);
-        total.borrow_mut().add(seen);
-        seeds.set(seeds.get() + 1);
-    });
-    let total = total.into_inner();
+    let runs = seeds::run(SEEDS, 40, |seed| life(seed, None));
+    let (total, count) = (Coverage::sum(&runs.results), runs.results.len() as u64);
     println!("{total}");
     // A few seeds that are chosen otherwise need not draw everything.
-    let is_usual =
-        ["SEED_FROM", "SEED_TO", "SIM_SECONDS"].iter().all(|name| std::env::var_os(name).is_none());
-    if is_usual || seeds.get() >= 2_000 {
+    if runs.is_complete || count >= 2_000 {
         let missing: Vec<String> =
             expected().into_iter().filter(|what| total.count(what) == 0).collect();
         assert!(missing.is_empty(), "never drawn: {missing:?}");
-        assert!(3 * total.count("nodes: 2") >= seeds.get(), "too few clusters of two nodes");
+        assert!(3 * total.count("nodes: 2") >= count, "too few clusters of two nodes");
     }
 }

@@ -243,7 +243,7 @@ pub struct World {
     touched: BTreeSet<NodeId>,
     guardians: Guardians,
     /// The real rings; without them messages go through an ordered channel.
-    wires: Option<Box<super::ring::world::World>>,
+    wires: Option<Box<crm_sim::ring::World>>,
     /// The Corosync engine, which then takes the place of those rings.
     corosync: Option<Box<corosync::Engine>>,
     /// Processes that are stopped, and until when.
@@ -354,7 +354,7 @@ impl World {
             safety: Default::default(),
             remotes: Default::default(),
             seen: Coverage::default(),
-            log: std::env::var_os("SIM_TRACE").is_some(),
+            log: crm_sim::seeds::is_replay(),
             digest: Digest::from_env(seed),
         }
     }

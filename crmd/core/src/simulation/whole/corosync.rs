@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use crm_cpg::Timing;
 
-use super::super::many::quietly;
 use super::super::world::Flaw;
 use super::*;
 
@@ -139,27 +138,20 @@ fn a_node_that_joins_and_clears_its_sbd_slot_is_not_reported_as_fenced() {
     life(50329, None);
 }
 
-/// `SEED_FROM` and `SEED_TO` choose other seeds, `SIM_SECONDS` fresh ones; `SIM_TRACE` logs what happens.
 #[test]
 fn clusters_on_corosync_survive_random_faults() {
-    let (total, seeds) = (RefCell::new(Coverage::default()), std::cell::Cell::new(0));
-    many(SEEDS, |seed| {
-        let seen = life(seed, None);
-        total.borrow_mut().add(seen);
-        seeds.set(seeds.get() + 1);
-    });
-    let total = total.into_inner();
+    let runs = seeds::run(SEEDS, 10, |seed| life(seed, None));
+    let (total, count) = (Coverage::sum(&runs.results), runs.results.len() as u64);
     println!("{total}");
     let weaknesses = ["silent gap", "dropped message", "ring ID went back", "late verdict"];
     let missing = weaknesses.iter().find(|name| total.count(&format!("corosync: {name}")) == 0);
-    assert!(seeds.get() < SEEDS.end || missing.is_none(), "never drawn: {missing:?}");
+    assert!(count < SEEDS.end || missing.is_none(), "never drawn: {missing:?}");
 }
 
 /// One of the first seeds that can show the flaw fails with this symptom, and passes without the flaw.
 fn finds(flaw: Flaw, symptom: &str, can_show: fn(&Scenario, u64) -> bool) {
     let shows = |seed: &u64| {
-        quietly(*seed, |seed| drop(life(seed, Some(flaw))))
-            .is_err_and(|text| text.contains(symptom))
+        seeds::failure(|| life(*seed, Some(flaw))).is_some_and(|text| text.contains(symptom))
     };
     let seed = (0..).filter(|seed| can_show(&draw(*seed).0, draw(*seed).1)).take(40).find(shows);
     let Some(seed) = seed else { panic!("{flaw:?} is not found") };

@@ -2,20 +2,17 @@
 //!
 //! The ring's simulation stays in place with all its nodes off, and only describes the network.
 
-#[expect(dead_code, reason = "the adapter's own tests use more of it")]
-#[path = "../../../../cpg/src/model/mod.rs"]
-mod model;
-
 use crm_cpg::{Adapter, Timing};
 use crm_messaging::config::ClusterConf;
 use crm_messaging::engine::Nodes;
 use crm_messaging::group::{Event, ListId};
 use crm_messaging::quorum::{NodeList, QuorumConfig};
 use crm_messaging::totem::Effect as RingEffect;
+pub use crm_sim::corosync::Flaw;
+use crm_sim::corosync::Model;
+use crm_sim::ms;
+use crm_sim::ring::HEAD;
 
-pub use self::model::Flaw;
-use self::model::{Model, ms};
-use super::super::ring::invariants::HEAD;
 use super::*;
 
 pub(super) struct Engine {

@@ -3,9 +3,8 @@
 use crm_messaging::engine::Nodes;
 use crm_messaging::quorum::{NodeList, QuorumConfig};
 use crm_messaging::totem::Effect as RingEffect;
+use crm_sim::ring::{HEAD, World as Rings};
 
-use super::super::ring::invariants::HEAD;
-use super::super::ring::world::World as Rings;
 use super::*;
 
 impl World {

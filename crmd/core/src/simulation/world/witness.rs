@@ -4,10 +4,9 @@ use std::time::Instant;
 
 use crm_messaging::config::{ClusterConf, DeviceModel};
 use crm_messaging::quorum::Claim;
+use crm_sim::witness::{Arbiters, Qnetd};
 use crm_witness::wire::Algorithm;
 
-use super::super::ring::arbiters::Arbiters;
-use super::super::ring::qnetd::Qnetd;
 use super::*;
 
 pub(super) enum Witness {
@@ -24,7 +23,7 @@ impl Witness {
                 Witness::Net(Box::new(Qnetd::new(Algorithm::Lms)))
             }
             DeviceModel::Net(_) => Witness::Net(Box::new(Qnetd::new(Algorithm::FfSplit))),
-            DeviceModel::Disk(_) => Witness::Disk(Arbiters::new()),
+            DeviceModel::Disk(_) => Witness::Disk(Arbiters::default()),
             DeviceModel::Ping(_) => Witness::Ping(BTreeMap::new()),
         })
     }

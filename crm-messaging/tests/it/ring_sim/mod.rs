@@ -1,0 +1,10 @@
+//! Rings driven through faults from seeds, with invariants checked after every step.
+
+mod changes;
+mod faults;
+mod figures;
+mod links;
+mod networks;
+mod options;
+mod outsiders;
+mod trouble;

@@ -1,6 +1,4 @@
 //! The agents and fence devices that are built into the executable.
-//!
-//! Test programs that stand in for the executable (`tests/src/stage.rs`) compile this file too.
 
 /// The subcommand that runs a built-in fence device.
 pub const DEVICE: &str = "fence-device";

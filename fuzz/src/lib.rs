@@ -1,12 +1,12 @@
 //! The bodies of the targets are those of the random tests in `tests/`, without what those need
 //! beside the crates that are tried here.
 
-#[path = "../../tests/src/fuzz/core.rs"]
+#[path = "../../tests/support/src/fuzz/core.rs"]
 pub mod core;
 #[cfg(feature = "shell")]
-#[path = "../../tests/src/fuzz/grammar.rs"]
+#[path = "../../tests/support/src/fuzz/grammar.rs"]
 pub mod grammar;
-#[path = "../../tests/src/fuzz/mutate.rs"]
+#[path = "../../tests/support/src/fuzz/mutate.rs"]
 pub mod mutate;
 
 /// Puts a random change of the tree in the place of `data`; false if it does not fit or is no

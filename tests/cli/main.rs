@@ -1,0 +1,8 @@
+//! The command line, without daemons or namespaces.
+
+#![allow(clippy::unwrap_used)]
+
+mod operations;
+mod shell_prompt;
+mod snapshot;
+mod surface;

@@ -1,0 +1,255 @@
+//! The problems of particular clusters, and the documents that depend on the catalog of codes.
+
+use crm_api::proto::{LinkState, PeerState, RingState};
+use crm_core::trouble::Kind;
+use crm_tools::compat::console::Collected;
+use crm_tools::problems::{Code, Severity};
+
+use super::cluster::Found::{MonitorFailed, NotProbed, Promoted, StartFailed, Started, Stopped};
+use super::cluster::{Layout, Node, Running, pairs, primitive};
+use super::verdicts::agreed;
+
+/// `CODE SUBJECT` of each problem, on which all commands agree.
+fn codes(cluster: &Running) -> Vec<String> {
+    let line = |problem: &serde_json::Value| {
+        let words = [&problem["code"], &problem["subject"]].map(|word| word.as_str());
+        words.into_iter().flatten().collect::<Vec<_>>().join(" ")
+    };
+    let mut all: Vec<String> = agreed(cluster).iter().map(line).collect();
+    all.dedup();
+    all
+}
+
+fn web_with(change: impl FnOnce(&mut Layout)) -> Running {
+    let mut layout = Layout::web();
+    change(&mut layout);
+    layout.cluster()
+}
+
+#[test]
+fn a_working_cluster_has_no_problem_even_with_a_node_in_standby() {
+    assert_eq!(codes(&Layout::web().cluster()), [""; 0]);
+    assert_eq!(codes(&web_with(|web| web.nodes[2] = Node::Standby)), [""; 0]);
+}
+
+#[test]
+fn a_service_that_failed_everywhere_is_an_outage_with_a_short_reason() {
+    let cluster = web_with(|web| web.set("nginx", &[StartFailed; 3]));
+    assert_eq!(codes(&cluster), ["resource-stopped nginx", "operation-failed nginx"]);
+    let problems = agreed(&cluster);
+    assert_eq!(problems[0]["text"], "nginx does not run: its start failed on n1, n2, n3");
+    assert!(problems[1]["help"].as_str().unwrap().contains("'crm history agents nginx' on n"));
+    let why = cluster.run("why web").text;
+    assert!(why.starts_with("web: nginx does not run; the rest runs on n1\n"), "{why}");
+    assert!(Layout::web().cluster().run("why web").text.starts_with("web: it runs on n1\n"));
+}
+
+#[test]
+fn nothing_running_because_all_nodes_are_in_standby_is_an_outage() {
+    let cluster = web_with(|web| {
+        web.nodes = vec![Node::Standby; 3];
+        ["power", "vip", "nginx"].iter().for_each(|id| web.set(id, &[Stopped; 3]));
+    });
+    let wanted = ["resource-stopped vip", "resource-stopped nginx", "fence-device-stopped power"];
+    assert_eq!(codes(&cluster), wanted);
+}
+
+#[test]
+fn a_start_that_waits_for_a_fence_device_is_an_outage() {
+    let cluster = web_with(|web| {
+        web.resources = primitive("vip", "");
+        web.found = vec![("vip".into(), vec![Stopped; 3])];
+    });
+    assert_eq!(codes(&cluster), ["resource-stopped vip", "no-fence-device"]);
+}
+
+#[test]
+fn a_failed_monitor_is_a_warning_while_the_cluster_recovers() {
+    let cluster = web_with(|web| web.set("nginx", &[MonitorFailed, Stopped, Stopped]));
+    assert_eq!(codes(&cluster), ["resource-starting nginx", "operation-failed nginx"]);
+}
+
+#[test]
+fn the_health_check_waits_for_probes_and_reports_those_that_do_not_finish() {
+    let mut cluster = web_with(|web| web.set("nginx", &[NotProbed; 3]));
+    assert_eq!(codes(&cluster), ["resource-probing nginx"]);
+    cluster.when_idle = Some(Layout::web().cluster().cib);
+    let health = cluster.run("cluster health");
+    assert_eq!((health.status, health.text.trim()), (0, "no problems found"));
+}
+
+#[test]
+fn a_chosen_risk_is_listed_and_is_no_alarm() {
+    let cluster = web_with(|web| web.properties.push(("stonith-enabled", "false")));
+    assert_eq!(codes(&cluster), ["fencing-disabled"]);
+    assert_eq!(cluster.run("cluster health --fail-on warning").status, 0);
+    assert!(cluster.run("status simple").text.contains("; notice: fencing is off"));
+    let wrong = cluster.run("cluster health --fail-on error");
+    assert!(wrong.status == 1 && wrong.text.contains("expected critical"), "{wrong:?}");
+}
+
+#[test]
+fn a_database_needs_a_promoted_instance_and_all_its_replicas() {
+    let with = |states: &[_]| {
+        codes(&web_with(|web| {
+            let meta = pairs("meta_attributes", "db", &[("promotable", "true")]);
+            web.resources += &format!("<clone id='db'>{meta}{}</clone>", primitive("drbd", ""));
+            web.set("drbd", states);
+        }))
+    };
+    assert_eq!(with(&[Promoted, Started, Started]), [""; 0]);
+    assert_eq!(with(&[Started; 3]), ["resource-not-promoted db"]);
+    assert_eq!(
+        with(&[Promoted, Started, StartFailed]),
+        ["clone-degraded drbd", "operation-failed drbd"]
+    );
+    let broken = ["resource-not-promoted db", "clone-degraded drbd", "operation-failed drbd"];
+    assert_eq!(with(&[Started, Started, StartFailed]), broken);
+}
+
+#[test]
+fn a_site_without_the_ticket_has_no_outage() {
+    let cluster = web_with(|web| {
+        web.constraints = "<rsc_ticket id='t' ticket='shop' rsc='web' loss-policy='stop'/>".into();
+        ["vip", "nginx"].iter().for_each(|id| web.set(id, &[Stopped; 3]));
+    });
+    assert_eq!(codes(&cluster), ["resource-awaits-ticket vip", "resource-awaits-ticket nginx"]);
+}
+
+#[test]
+fn a_node_that_no_device_lists_is_named() {
+    let with = |agent: &str, name: &str, hosts: &str| {
+        codes(&web_with(|web| {
+            let parameters = format!("name='{name}' value='{hosts}'");
+            web.resources =
+                web.resources.replace("name='pcmk_host_list' value='n1 n2 n3'", &parameters);
+            web.resources = web.resources.replace("fence_x", agent);
+        }))
+    };
+    assert_eq!(with("fence_x", "pcmk_host_list", "n1,N2"), ["node-not-fenceable n3"]);
+    assert_eq!(with("fence_x", "pcmk_host_map", "n1:1;n3:3"), ["node-not-fenceable n2"]);
+    assert_eq!(with("external/ssh", "hostlist", "n2 n3"), ["node-not-fenceable n1"]);
+    assert_eq!(with("fence_x", "ip", "192.0.2.1"), [""; 0], "the device has to be asked");
+}
+
+#[test]
+fn a_node_with_another_name_in_the_node_list_is_reported() {
+    let mut cluster = Layout::web().cluster();
+    cluster.state().members[2].name = "db1".into();
+    assert_eq!(codes(&cluster), ["node-not-listed n3"]);
+    cluster.state().members[2].online = false;
+    assert_eq!(codes(&cluster), ["node-not-listed n3", "node-offline db1"]);
+}
+
+#[test]
+fn what_the_daemon_reports_gets_a_code_and_is_listed_once() {
+    let mut cluster = web_with(|web| web.nodes[0] = Node::Unreachable);
+    cluster.state().local_node = "n2".into();
+    cluster.state().troubles =
+        vec![Kind::CannotBeFenced.text(&["n1", "no route to n3"]), "n3 has another key".into()];
+    let wanted = [
+        "fencing-failed n1",
+        "resource-unclean vip",
+        "resource-unclean nginx",
+        "daemon-warning",
+        "fence-device-stopped power",
+    ];
+    assert_eq!(codes(&cluster), wanted);
+}
+
+#[test]
+fn a_start_that_waits_for_a_confirmation_is_an_outage() {
+    let mut cluster = web_with(|web| {
+        web.nodes[2] = Node::Offline;
+        web.set("nginx", &[Stopped; 3]);
+    });
+    cluster.state().troubles = vec![Kind::HeldUnmanaged.text(&["nginx", "n3", "n3"])];
+    assert_eq!(codes(&cluster), ["fencing-unconfirmed n3", "resource-stopped nginx"]);
+}
+
+#[test]
+fn the_loss_of_a_redundant_link_is_a_warning() {
+    let mut cluster = Layout::web().cluster();
+    let links = [true, false].map(|up| LinkState { up, lost: 3, ..LinkState::default() }).into();
+    let peers = vec![PeerState { name: "n2".into(), links, ..PeerState::default() }];
+    cluster.state().ring = Some(RingState { peers, ..RingState::default() });
+    assert_eq!(codes(&cluster), ["link-down n2"]);
+}
+
+#[test]
+fn a_missing_address_is_reported_once_for_this_node() {
+    let mut cluster = Layout::web().cluster();
+    let links = [true, false].map(|up| LinkState { up, lost: 3, ..LinkState::default() }).into();
+    let peers = vec![PeerState { name: "n2".into(), links, ..PeerState::default() }];
+    let missing_addresses = [(1, "192.0.2.11".into())].into();
+    cluster.state().ring = Some(RingState { peers, missing_addresses, ..RingState::default() });
+    assert_eq!(codes(&cluster), ["link-down n1"]);
+}
+
+#[test]
+fn denied_real_time_priority_is_advice_for_a_short_timeout_and_no_problem() {
+    let mut cluster = Layout::web().cluster();
+    for (failure_timeout_ms, is_advised) in [(600, true), (3000, false)] {
+        let ring = RingState { priority_denied: true, failure_timeout_ms, ..RingState::default() };
+        cluster.state().ring = Some(ring);
+        assert_eq!(crm_tools::problems::realtime_advice(cluster.state()).is_some(), is_advised);
+        assert_eq!(codes(&cluster), [""; 0]);
+    }
+}
+
+#[test]
+fn a_daemon_that_does_not_report_its_state_is_not_healthy() {
+    let cluster = Running { state: None, ..Layout::web().cluster() };
+    assert_eq!(codes(&cluster), ["state-unavailable"]);
+}
+
+#[test]
+fn a_node_that_never_joined_is_offline_after_its_simulated_fencing() {
+    let cib = "<cib validate-with='pacemaker-4.0' crm_feature_set='3.20.1' epoch='1' num_updates='0' admin_epoch='0' \
+        have-quorum='1' dc-uuid='1'><configuration><crm_config><cluster_property_set id='o'>\
+        <nvpair id='o1' name='node-pending-timeout' value='2h'/></cluster_property_set></crm_config>\
+        <nodes><node id='1' uname='n1'/><node id='2' uname='n2'/></nodes>\
+        <resources><primitive id='f' class='stonith' type='fence_x'/></resources><constraints/></configuration><status>\
+        <node_state id='1' uname='n1' in_ccm='1000' crmd='1000' join='member' expected='member'/>\
+        <node_state id='2' in_ccm='1000' crmd='0'/></status></cib>";
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(file.path(), cib).unwrap();
+    let arguments = ["--release", "3", "-S", "-x", file.path().to_str().unwrap()].map(String::from);
+    let mut said = Collected::default();
+    crm_tools::compat::simulate::run(&arguments, &mut said);
+    let (before, revised) = said.out.split_once("Revised").unwrap();
+    assert!(before.contains("Fencing n2") && revised.contains("OFFLINE: [ n2 ]"), "{}", said.out);
+}
+
+#[test]
+fn the_reference_lists_every_code() {
+    let page = include_str!("../../../docs/reference/problems.md");
+    let row = |code: &Code| {
+        let subject = serde_json::to_value(code.scope()).unwrap();
+        let (severity, subject) = (code.severity().as_str(), subject.as_str().unwrap().to_string());
+        format!("| `{code}` | {severity} | {subject} | {} |\n", code.meaning())
+    };
+    let table: String = Code::ALL.iter().map(row).collect();
+    assert!(page.contains(&format!("--- |\n{table}\n")), "the table should be:\n{table}");
+}
+
+/// `promtool test rules` checks what the rules do; this checks that they fit the catalog.
+#[test]
+fn every_code_has_exactly_one_alert_rule() {
+    let rules = include_str!("../../../packaging/prometheus/crm.rules.yml");
+    let mut covered = Vec::new();
+    for rule in rules.split("- alert: ").skip(1) {
+        let Some((_, rest)) = rule.split_once("crm_problem{code=~\"") else { continue };
+        for name in rest.split('"').next().unwrap().split('|') {
+            let code = Code::ALL.iter().find(|code| code.as_str() == name);
+            covered.push(*code.unwrap_or_else(|| panic!("{name} is no code")));
+        }
+    }
+    covered.sort();
+    // A site that waits for its ticket is in its normal state, and the metrics do not ask the nodes for their units.
+    let silent =
+        [Code::ResourceAwaitsTicket, Code::UnitEnabled, Code::UnitConflict, Code::UnitTimeout];
+    let alerting = Code::ALL.iter().filter(|code| !silent.contains(code));
+    assert_eq!(covered, alerting.copied().collect::<Vec<_>>());
+    assert_eq!(Code::ResourceAwaitsTicket.severity(), Severity::Notice);
+}

@@ -1,0 +1,10 @@
+//! What operators and their scripts rely on: the health verdict, older notation, and the released interface.
+
+mod assess;
+mod cluster;
+mod corosync;
+mod health;
+mod notation;
+mod surface;
+mod units;
+mod verdicts;

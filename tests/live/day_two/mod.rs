@@ -1,0 +1,103 @@
+//! Everyday administration on real daemons, judged by what the agents were asked to do.
+
+mod cluster;
+mod resources;
+
+use libtest_mimic::Failed;
+
+use crate::runner::Case;
+use crate::stage::{self, Scene, Stage};
+
+const fn scene(name: &'static str, play: fn(&Stage) -> Result<(), Failed>) -> Scene {
+    Scene { name, needs: &[], users: false, play }
+}
+
+const SCENES: &[Scene] = &[
+    scene("every_command_acts_on_every_kind_of_resource", resources::every_kind),
+    scene("a_restart_is_completed_and_reports_its_result", resources::restart),
+    scene("mistakes_are_refused_and_change_nothing", resources::mistakes),
+    scene("two_nodes_are_stopped_renamed_rekeyed_and_patched", cluster::two_nodes),
+    scene("three_nodes_are_stopped_renamed_rekeyed_and_patched", cluster::three_nodes),
+    scene("a_stop_is_completed_after_a_crash_of_the_daemon", cluster::crash_during_stop),
+    scene("link_numbers_with_gaps_and_loopback_names", cluster::addresses),
+];
+
+/// Appends each start, stop, promotion and demotion to `/srv/record`. `/srv/fail-ACTION-NAME` makes one fail, and
+/// `/srv/hold-ACTION-NAME` delays it.
+const AGENT: &str = r#"#!/bin/sh
+name=${OCF_RESOURCE_INSTANCE%:*} state=/run/state-${OCF_RESOURCE_INSTANCE%:*}
+case $1 in
+meta-data) echo '<resource-agent name="Recorded"><parameters><parameter name="colour"/></parameters>
+    <actions><action name="monitor"/></actions></resource-agent>'; exit;;
+monitor) [ -e "$state" ] || exit 7; exit "$(cat "$state")";;
+start | stop | promote | demote) echo "$1 $name" >> /srv/record;;
+*) exit 3;;
+esac
+while [ -e "/srv/hold-$1-$name" ]; do sleep 0.05; done
+[ ! -e "/srv/fail-$1-$name" ] || exit 1
+case $1 in
+start) [ "$name" != m ] || crm crm_attribute -l reboot -n master-m -v 5; echo 0 > "$state";;
+stop) rm -f "$state";;
+promote) echo 8 > "$state";;
+demote) echo 0 > "$state";;
+esac
+"#;
+
+/// Hosts cannot reach each other's shells or their own power, so these leave requests for [`cluster`] to carry out.
+const SSH: &str = r#"#!/bin/sh
+shift 5
+[ ! -e /srv/no-ssh ] || { echo "connection refused" >&2; exit 255; }
+printf %s "$2" > "/srv/new-$1" && mv "/srv/new-$1" "/srv/ssh-$1"
+while [ -e "/srv/ssh-$1" ]; do sleep 0.05; done
+exit "$(cat "/srv/status-$1")"
+"#;
+const REBOOT: &str = "#!/bin/sh\ntouch /srv/reboot\n";
+
+/// The tests of this suite.
+pub fn cases() -> Vec<Case> {
+    const HOSTS: [&[&str]; 7] = [
+        &["k1", "k2"],
+        &["r1"],
+        &["v1", "v2"],
+        &["a1", "a2"],
+        &["b1", "b2", "b3"],
+        &["g1", "g2"],
+        &["s1"],
+    ];
+    const FILES: [(&str, u32, &str); 5] = [
+        // As under a service manager: a daemon that was stopped stays stopped.
+        ("/srv/boot", 0o755, "#!/bin/sh\nrm -f /srv/reboot\ncrm crmd\n"),
+        ("/usr/lib/ocf/resource.d/test/Recorded", 0o755, AGENT),
+        ("/usr/lib/ocf/resource.d/heartbeat/docker", 0o755, AGENT),
+        ("/usr/local/sbin/ssh", 0o755, SSH),
+        ("/usr/local/sbin/reboot", 0o755, REBOOT),
+    ];
+    stage::cases(SCENES, || Stage::new(&HOSTS, &FILES))
+}
+
+/// Runs a script that must succeed, and checks that it prints a text.
+fn prints(stage: &Stage, host: &str, script: &str, wanted: &str) -> Result<(), Failed> {
+    let output = stage.sh(host, &format!("exec 2>&1\n{script}"))?;
+    if output.contains(wanted) {
+        Ok(())
+    } else {
+        Err(format!("{script}: no '{wanted}' in: {output}").into())
+    }
+}
+
+/// Runs a command that must fail with a text.
+fn refuses(stage: &Stage, host: &str, command: &str, wanted: &str) -> Result<(), Failed> {
+    prints(stage, host, &format!("! {command}"), wanted)
+}
+
+/// Waits until the cluster is idle, and returns what agents have done since the last call: `ACTION NAME HOST`, sorted.
+fn actions(stage: &Stage, hosts: &[&str]) -> Result<Vec<String>, Failed> {
+    stage.sh(hosts[0], "crm cluster wait 300")?;
+    let mut all = Vec::new();
+    for host in hosts {
+        let record = stage.sh(host, "touch /srv/record; cat /srv/record; rm /srv/record")?;
+        all.extend(record.lines().map(|line| format!("{line} {host}")));
+    }
+    all.sort();
+    Ok(all)
+}

@@ -1,0 +1,64 @@
+//! Tests with real daemons or namespaces. They run concurrently, each in its own lab: see [`runner`].
+
+mod access;
+mod day_two;
+mod devices;
+mod fencing;
+mod guide;
+mod histories;
+mod lab;
+mod lab_tool;
+mod members;
+mod pcs;
+mod real_agents;
+mod ring;
+mod runner;
+mod schedule;
+mod services;
+mod shell_commands;
+mod shell_live;
+mod stage;
+mod upgrade;
+mod witness;
+
+use std::process::ExitCode;
+
+use crm_lab::{STAGE, run_stage};
+
+use runner::Suite;
+
+/// The executable under test.
+const CRM: &str = env!("CARGO_BIN_EXE_crm");
+
+const SUITES: &[Suite] = &[
+    ("access", access::cases),
+    ("day_two", day_two::cases),
+    ("devices", devices::cases),
+    ("fencing", fencing::cases),
+    ("guide", guide::cases),
+    ("histories", histories::cases),
+    ("lab", lab::cases),
+    ("lab_tool", lab_tool::cases),
+    ("members", members::cases),
+    ("pcs", pcs::cases),
+    ("real_agents", real_agents::cases),
+    ("ring", ring::cases),
+    ("services", services::cases),
+    ("shell_commands", shell_commands::cases),
+    ("shell_live", shell_live::cases),
+    ("upgrade", upgrade::cases),
+    ("witness", witness::cases),
+];
+
+fn main() -> ExitCode {
+    let words: Vec<String> = std::env::args().skip(1).collect();
+    match &words[..] {
+        [first, rest @ ..] if first == STAGE => run_stage(rest),
+        [first, port] if first == devices::RELAY => devices::relay(port),
+        [first, name] if first == runner::CASE => runner::child(|| runner::play(SUITES, name)),
+        [first, rows @ ..] if first == real_agents::PLAY_ROWS => {
+            runner::child(|| real_agents::play_rows(rows))
+        }
+        _ => runner::main(SUITES),
+    }
+}

@@ -21,6 +21,7 @@ const OWN_ETC: [&str; 8] =
     ["crm", "init.d", "ha.d", "hostname", "hosts", "mtab", "resolv.conf", "machine-id"];
 /// Parts of `/usr/lib` that a host does not take from the machine: it brings its own agents.
 const OWN_LIB: [&str; 2] = ["ocf", "stonith"];
+const SBIN: &str = "/usr/sbin";
 /// Where the program is found in every host.
 pub const PROGRAM: &str = "usr/local/sbin/crm";
 
@@ -63,7 +64,14 @@ pub(crate) fn prepare(root: &Path, name: &str, files: &Files) -> Result<()> {
     }
     link(Path::new("/run"), &root.join("var/run"))?;
     link(Path::new("/proc/self/mounts"), &root.join("etc/mtab"))?;
-    farm("usr", root, |n| n == "lib" || n == "local")?;
+    // Fence agents are found only in /usr/sbin, so a host that brings one needs that directory for itself.
+    let brings = |name: &str| files.contains_key(&Path::new(SBIN).join(name));
+    let has_own_sbin = files.keys().any(|path| path.starts_with(SBIN));
+    farm("usr", root, |n| n == "lib" || n == "local" || (n == "sbin" && has_own_sbin))?;
+    if has_own_sbin && Path::new(SBIN).is_dir() {
+        make("usr/sbin")?;
+        farm("usr/sbin", root, brings)?;
+    }
     farm("usr/lib", root, |n| OWN_LIB.contains(&n))?;
     farm("etc", root, |n| OWN_ETC.contains(&n))?;
     fs::write(root.join("etc/hostname"), format!("{name}\n")).doing("writing the host name")?;

@@ -24,7 +24,7 @@ mod sys;
 pub mod systemd;
 
 pub use agents::{AgentPaths, BuiltIn, Catalog};
-pub use fencing::{FenceDevice, FenceResult, Survey};
+pub use fencing::{FenceDevice, FenceResult, PowerStatus, Survey};
 pub use lrm::{Lrm, LrmConfig};
 pub use metadata::Metadata;
 pub use schedule::{CallInfo, CallState};

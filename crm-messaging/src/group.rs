@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::num::ParseIntError;
 use std::str::FromStr;
+use std::time::Duration;
 
 use bytes::Bytes;
 
@@ -94,6 +95,38 @@ pub struct View {
     pub expected_votes: u32,
 }
 
+/// A silence that has not changed the membership yet. Each member reports it by itself, not in the common order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Silence {
+    /// A member is suspected, until [`Silence::Ended`] or the next view.
+    Began {
+        /// The member.
+        node: NodeId,
+        /// For how long no other member has heard it.
+        length: Duration,
+        /// The failure timeout.
+        timeout: Duration,
+        /// Every member's release allows for a node that is excluded before the timeout has expired.
+        may_end_early: bool,
+    },
+    /// A suspected member is heard again.
+    Ended {
+        /// The member.
+        node: NodeId,
+        /// For how long it was silent.
+        length: Duration,
+        /// The failure timeout.
+        timeout: Duration,
+    },
+    /// This node did not run.
+    Paused {
+        /// For how long.
+        length: Duration,
+        /// The failure timeout.
+        timeout: Duration,
+    },
+}
+
 /// What the ring hands to the layer above, in order.
 #[derive(Clone, Debug)]
 pub enum Event {
@@ -112,6 +145,8 @@ pub enum Event {
     /// The node list of this number counts: whoever must know it has it on disk, and no group can
     /// act by an older one any more. It comes at each member by itself, not in the common order.
     Counts(ListId),
+    /// A member has fallen silent, or is heard again.
+    Silence(Silence),
     /// The ring had to stop, for example because its state could not be stored.
     Failed(String),
 }

@@ -217,6 +217,7 @@ impl Driver {
             }
             GroupInput::Event(Event::Message { from, data }) => Some(Input::Message { from, data }),
             GroupInput::Event(Event::Gap) => Some(Input::Gap),
+            GroupInput::Event(Event::Silence(silence)) => Some(Input::Silence(silence)),
             GroupInput::Event(Event::Counts(list)) => {
                 self.parts.configuration.list_in_force(list);
                 None
@@ -268,6 +269,7 @@ impl Driver {
         match effect {
             Effect::Send(message) => parts.group.queue(message),
             Effect::DeclareDead(node) => parts.group.engine().declare_dead(node),
+            Effect::PresumeDead(node) => parts.group.engine().presume_dead(node),
             Effect::StopWaiting => parts.group.engine().stop_waiting(),
             Effect::SetNodes(list) => parts.configuration.prepare_node_list(list),
 
@@ -280,6 +282,8 @@ impl Driver {
             Effect::Remote { node, command } => parts.remotes.perform(node, command),
             Effect::Fence(task) => parts.fencer.start(task),
             Effect::CancelFence(job) => parts.fencer.cancel(job),
+            Effect::QueryPower(query) => parts.fencer.query(*query),
+            Effect::CancelPowerQueries(round) => parts.fencer.cancel_queries(round),
 
             Effect::Plan { generation, cib, now_s } => parts.planner.start(generation, cib, now_s),
             Effect::KeepInput { generation, series, number } => {

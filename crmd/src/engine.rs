@@ -54,11 +54,14 @@ pub trait Engine: Send + Sync {
         false
     }
 
-    /// How long a member may be silent before it is declared failed.
-    fn failure_timeout(&self) -> Duration;
+    /// How soon the other members may exclude this node if its process stops running now.
+    fn time_to_exclusion(&self) -> Duration;
 
     /// A hint that `node` has been fenced, so that failure detection need not wait for it.
     fn declare_dead(&self, node: NodeId);
+
+    /// A hint that a silent `node` is probably off. It has not been fenced, and nothing else may rely on this.
+    fn presume_dead(&self, node: NodeId);
 
     /// Ends `wait_for_all`: an operator has confirmed that the absent nodes are off.
     fn stop_waiting(&self);

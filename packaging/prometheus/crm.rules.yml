@@ -72,6 +72,12 @@ groups:
           summary: "{{ $labels.job }} may not survive the next failure ({{ $labels.code }})"
           description: "Run 'crm cluster health' for the next step."
 
+      - alert: CrmNearMiss
+        expr: max by (job, code, severity, subject) (crm_problem{code=~"node-near-timeout"})
+        annotations:
+          summary: "{{ $labels.subject }} was silent for most of the failure timeout"
+          description: "Run 'crm cluster health' for a suggested timeout."
+
       - alert: CrmChosenRisk
         expr: max by (job, code, severity, subject) (crm_problem{code=~"fencing-disabled|maintenance|all-resources-stopped|commit-unconfirmed|command-unfinished|resource-unmanaged"})
         for: 4h

@@ -141,5 +141,7 @@ class Alone(LabTest):
     def test_health_mentions_denied_locked_memory_without_failing(self) -> None:
         host = self.hosts[0]
         host.write("/run/systemd/system/crm.service.d/limits.conf", "[Service]\nLimitMEMLOCK=64K\nCapabilityBoundingSet=~CAP_SYS_RESOURCE\n")
+        # The advice is only for a failure timeout below the default.
+        host.run("crm corosync set totem.token 1000")
         host.run("systemctl daemon-reload; systemctl restart crm; crm -F configure property stonith-enabled=false")
         self.assertRegex(host.wait_for("crm cluster health --fail-on warning 2>&1"), "INFO: the daemon of node1 was denied .*locked memory")

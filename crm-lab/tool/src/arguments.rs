@@ -114,7 +114,7 @@ pub struct Creation {
     /// The number of nodes, or their names separated by commas [default: those of the configuration, or 2]
     #[arg(long, value_name = "N|NAMES", value_parser = node_list)]
     pub nodes: Option<NodeList>,
-    /// The failure detection timeout (totem.token); raise it on a busy machine [default: 600]
+    /// The failure detection timeout (totem.token); raise it on a busy machine [default: 3300]
     #[arg(long, value_name = "MS", value_parser = value_parser!(u32).range(100..=60_000))]
     pub token: Option<u32>,
     /// The crm executable that the nodes run [default: this one]

@@ -36,9 +36,9 @@ impl Permission {
         Permission { timeout, heeds_cluster, disks: vec![None; disks], cluster: None, fed: now }
     }
 
-    /// How often the verdict has to be asked for, at least.
+    /// How often the verdict has to be asked for, at least. A machine survives a pause of 0.8 T minus this interval.
     pub fn interval(timeout: Duration) -> Duration {
-        timeout / 5
+        timeout / 10
     }
 
     /// The daemon lives, and has quorum or not.
@@ -134,6 +134,17 @@ mod tests {
         // A machine that stood still: its daemon still believes in a quorum that is long gone.
         permission.heard(T * 4, true);
         assert_eq!(permission.verdict(T * 4), Verdict::End);
+    }
+
+    #[test]
+    fn a_pause_of_three_seconds_just_before_the_next_feed_is_survived() {
+        let mut permission = Permission::new(Duration::ZERO, T, 0, true);
+        permission.heard(Duration::ZERO, true);
+        let resumed = Permission::interval(T) + Duration::from_millis(3_100);
+        assert_eq!(permission.verdict(resumed), Verdict::Starve, "the daemon's report is stale");
+        let reported = resumed + Duration::from_millis(100);
+        permission.heard(reported, true);
+        assert_eq!(permission.verdict(reported), Verdict::Feed);
     }
 
     #[test]

@@ -5,6 +5,7 @@
 
 mod device;
 mod lists;
+mod power;
 mod question;
 mod silent;
 mod survey;
@@ -29,6 +30,7 @@ use crate::stonith::{self, FenceAction, HostCheck, Request};
 
 pub use device::{FenceDevice, FenceResult};
 pub(crate) use lists::Lists;
+pub use power::PowerStatus;
 pub(crate) use question::Question;
 pub(crate) use silent::Silent;
 pub use survey::{Survey, Surveys};
@@ -165,13 +167,7 @@ impl Lrm {
         timeout: Duration,
     ) -> Result<Vec<String>, String> {
         let asked = self.ask(device, agent, Request::Hosts, timeout).await;
-        let finished = asked.map_err(|error| error.to_string())?;
-        let text = String::from_utf8_lossy(&finished.stdout).into_owned();
-        let result = judge(device, finished, timeout);
-        if !result.confirmed() {
-            return Err(result.reason);
-        }
-        Ok(stonith::listed(&text))
+        listed(device, asked.map_err(|error| error.to_string())?, timeout)
     }
 
     /// What a device lists, or has listed a moment ago; or, if it fails to, ever.
@@ -243,6 +239,18 @@ impl Lrm {
         request: Request<'_>,
         timeout: Duration,
     ) -> Result<Finished, Refusal> {
+        let (_nobody_aborts, abort) = watch::channel(Abort::No);
+        self.ask_until(device, described, request, timeout, abort).await
+    }
+
+    async fn ask_until(
+        &self,
+        device: &FenceDevice,
+        described: Option<&Metadata>,
+        request: Request<'_>,
+        timeout: Duration,
+        abort: watch::Receiver<Abort>,
+    ) -> Result<Finished, Refusal> {
         let shared = self.shared();
         let agent = self.catalog().resolve(&device.agent)?;
         let mut params = shared.secrets_of(&device.id, &device.params)?;
@@ -255,7 +263,6 @@ impl Lrm {
             program: &(&command).into(),
             timeout,
         };
-        let (_nobody_aborts, abort) = watch::channel(Abort::No);
         let limits = |left| shared.limits(left);
         Ok(question.put(shared.turns(), limits, abort).await)
     }
@@ -287,6 +294,17 @@ pub(crate) async fn with_our_programs(shared: &Shared, operation: &Operation) ->
 /// Whether an agent knows an action, as far as it says anything of itself.
 fn knows(agent: Option<&Metadata>, action: FenceAction) -> bool {
     agent.is_none_or(|m| m.actions.is_empty() || m.has(action.as_str()))
+}
+
+/// The hosts in a device's answer to `list`.
+fn listed(
+    device: &FenceDevice,
+    finished: Finished,
+    timeout: Duration,
+) -> Result<Vec<String>, String> {
+    let text = String::from_utf8_lossy(&finished.stdout).into_owned();
+    let result = judge(device, finished, timeout);
+    if result.confirmed() { Ok(stonith::listed(&text)) } else { Err(result.reason) }
 }
 
 fn judge(device: &FenceDevice, finished: Finished, timeout: Duration) -> FenceResult {

@@ -1,5 +1,5 @@
-//! Parameters that say how a device is asked: `pcmk_ACTION_action`, `_timeout`, `_retries`, and
-//! `pcmk_action_limit`.
+//! Parameters that say how a device is asked: `pcmk_ACTION_action`, `_timeout`, `_retries`,
+//! `pcmk_action_limit` and `pcmk_status_query`.
 
 use std::time::Duration;
 
@@ -47,6 +47,14 @@ pub fn action_limit(params: &Params) -> Option<usize> {
     }
 }
 
+/// `pcmk_status_query`: whether the device may be asked for the status of a suspected node. Any value but a true one
+/// turns that off, and so does another name for `status` or `list`, whose action might switch the node.
+pub fn allows_status_query(params: &Params) -> bool {
+    params.get("pcmk_status_query").is_none_or(|text| crm_scalar::is_true(Some(text.trim())))
+        && word(params, "status") == "status"
+        && word(params, "list").starts_with("list")
+}
+
 #[cfg(test)]
 mod tests {
     use super::super::params;
@@ -65,6 +73,14 @@ mod tests {
         assert_eq!(["reboot", "off", "on"].map(|a| word(&cut, a)), ["cycle", "cut", "on"]);
         let reboot = params(&[("action", "reboot")]);
         assert_eq!(word(&reboot, "off"), "off");
+    }
+
+    #[test]
+    fn status_queries_are_on_unless_they_are_turned_off_or_renamed() {
+        let allows = |name, value| allows_status_query(&params(&[(name, value)]));
+        assert!(allows("action", "off") && allows("pcmk_status_query", "yes"));
+        assert!(!allows("pcmk_status_query", "false") && !allows("pcmk_status_query", "never"));
+        assert!(!allows("pcmk_status_action", "reboot") && !allows("pcmk_list_action", "off"));
     }
 
     #[test]

@@ -99,7 +99,7 @@ const TOTEM: Kind = Kind {
         ),
         works(
             "token",
-            "milliseconds of silence after which a node is declared failed; default 600 \
+            "milliseconds of silence after which a node is declared failed; default 3300 \
              (corosync: 3000)",
         ),
         works(

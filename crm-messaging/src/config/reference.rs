@@ -49,22 +49,27 @@ of all nodes.
 
 ## Failure detection
 
-| setting | tolerated silence | crash detected after | link failover after |
-| --- | --- | --- | --- |
+| setting | failure timeout | tolerated interruption | suspected after | link failover after |
+| --- | --- | --- | --- | --- |
 ";
 
 const TIMES: &str = "
 The figures are for two nodes. If `token` is set, each further node adds `token_coefficient`. A paused
-machine, packet loss or a slow switch is harmless below the tolerated silence. Fencing and failover
-start once the crash is detected. Detection takes 25% longer if only some nodes have lost contact.
+machine, a link or a switch that is back within the tolerated interruption changes nothing. A node that
+stays silent for the failure timeout is fenced, and its resources fail over. That takes up to 25% longer
+if only some nodes have lost contact.
 
-There is no wait for a node that shuts down cleanly, restarts, or is confirmed as fenced. If `token` is
-not set, a third of the time suffices when the node's host reports that the daemon's port is closed.
+The wait ends early for a suspected node whose power fence device
+[reports it as off](fencing.md#status-queries). There is no wait for a node that shuts down cleanly,
+returns with a new daemon, or is confirmed as fenced.
 
-`fast` needs a quiet network and machines that are never paused: it tolerates pauses of 80 ms and 20%
-packet loss. Set `profile` only after every node has been upgraded to a release that supports it. While
-a node of the [first release](formats.md) is a member, all nodes use that release's timeout, which is
-60% of `token`.
+`fast` needs a quiet network and machines that are never paused; it tolerates 20% packet loss. With it, a
+third of the timeout suffices when the node's host reports that the daemon's port is closed. Set `profile`
+only after every node has been upgraded to a release that supports it.
+
+While a node of an older release is a member, all nodes use that release's timeout, and no fence device is
+asked for a status. Release 0.2 has a default of 600 ms, and the [first release](formats.md) also uses only
+60% of `token`. With `engine: corosync`, Corosync owns the timeout, and no node is suspected.
 ";
 
 const QUORUM: &str = "
@@ -102,11 +107,13 @@ pub fn reference() -> String {
     ] {
         let timing = Timing::from_conf(&conf, 2);
         let (silence, probe) = (timing.dead_after.as_millis(), timing.probe.as_millis());
+        // An interruption begins and ends between two probes, and the next probe may be late.
+        let tolerated = silence - 6 * probe;
+        let suspected = timing.suspect_after().as_millis();
         // Writing to a string does not fail.
         let _ = writeln!(
             page,
-            "| {name} | {silence} ms | {silence} to {} ms | {} ms |",
-            silence + 2 * probe,
+            "| {name} | {silence} ms | {tolerated} ms | {suspected} ms | {} ms |",
             4 * probe
         );
     }

@@ -67,6 +67,8 @@ pub(super) struct Shared {
     pub(super) quorate: AtomicBool,
     /// Who is silent for so many milliseconds is lost.
     pub(super) dead_after: AtomicU64,
+    /// See [`Handle::time_to_exclusion`]; in milliseconds.
+    pub(super) time_to_exclusion: AtomicU64,
 }
 
 /// What the thread finds in its inbox.
@@ -118,6 +120,7 @@ impl Shared {
             untaken: AtomicUsize::new(0),
             quorate: AtomicBool::new(false),
             dead_after: AtomicU64::new(0),
+            time_to_exclusion: AtomicU64::new(0),
         })
     }
 
@@ -263,7 +266,7 @@ impl Handle {
         self.command(Command::Leave);
     }
 
-    /// Says that a node is certainly off (its fencing was confirmed): it leaves the ring after a
+    /// Says that a node is off, according to a fence device: it leaves the ring after a
     /// few missed probes, without the usual wait. Ignored if it is heard after this.
     pub fn declare_dead(&self, node: NodeId) {
         self.command(Command::DeclareDead(node));
@@ -323,6 +326,11 @@ impl Handle {
     /// How long a node may be silent without being lost.
     pub fn dead_after(&self) -> Duration {
         Duration::from_millis(self.shared.dead_after.load(Ordering::Relaxed))
+    }
+
+    /// How soon the others may exclude this node if its process stops running now.
+    pub fn time_to_exclusion(&self) -> Duration {
+        Duration::from_millis(self.shared.time_to_exclusion.load(Ordering::Relaxed))
     }
 
     /// What the ring has counted so far.

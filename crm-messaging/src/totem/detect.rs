@@ -13,6 +13,7 @@ use std::time::Duration;
 use super::Timing;
 use super::choice::Outlook;
 use super::nodeset::{Moves, NodeSet, Roster};
+use super::pauses::Pauses;
 use super::types::{Incarnation, Time};
 use super::wire::{Heard, Probe};
 use crate::group::{NodeId, RingId};
@@ -27,6 +28,8 @@ const FORGIVEN_AFTER: Duration = Duration::from_secs(60);
 const REFUSALS: u32 = 2;
 /// The longest time in which one contact counts as one of now, however long `token` is.
 const LONGEST_FRESH: Duration = Duration::from_millis(800);
+/// After a pause this node listens for at most this long before it counts the pause as silence of the others.
+const LONGEST_GRACE: Duration = Duration::from_millis(200);
 
 fn fresh_by(timing: &Timing) -> Duration {
     (timing.dead_after / 3).min(LONGEST_FRESH).max(timing.probe * 4)
@@ -70,6 +73,8 @@ struct Peer {
     gone: bool,
     /// It was said to be off, and has not been heard since.
     declared_dead: bool,
+    /// The level of its release, once a full-size probe has arrived.
+    level: Option<u8>,
 }
 
 /// What the ring tells about this node's own place.
@@ -111,6 +116,10 @@ pub struct Detector {
     peers: Vec<Peer>,
     /// Time in which this process did not run, in long pauses.
     pauses: Duration,
+    /// When the last of those ended.
+    listens_since: Time,
+    /// The recent pauses of any length.
+    omitted: Pauses,
     /// Whom this node would take into its ring.
     wanted: NodeSet,
 }
@@ -129,6 +138,8 @@ impl Detector {
             votes,
             peers,
             pauses: Duration::ZERO,
+            listens_since: Time::default(),
+            omitted: Pauses::default(),
             wanted,
         }
     }
@@ -217,6 +228,7 @@ impl Detector {
         }
         if probe.padding > 0 {
             peer.heard_full = Some(now);
+            peer.level = Some(probe.level);
         }
         peer.refused_by = refused_by;
         if common.is_none_or(|ring| probe.ring.seq >= ring.seq) {
@@ -272,12 +284,14 @@ impl Detector {
     }
 
     /// This process runs again after a pause.
-    pub fn woke(&mut self, now: Time) {
+    pub fn woke(&mut self, pause: Duration, now: Time) {
+        self.omitted.add(pause, self.timing.dead_after, now);
         self.peers[self.me].woke = Some(now);
     }
 
     /// This process did not run for so long. What it heard before is as old as that for others.
-    pub fn paused(&mut self, time: Duration) {
+    pub fn paused(&mut self, time: Duration, now: Time) {
+        self.listens_since = now;
         self.pauses += time;
     }
 
@@ -301,6 +315,22 @@ impl Detector {
     /// Time since the last packet of a node.
     pub fn silence(&self, node: NodeId, now: Time) -> Option<Duration> {
         self.peer(node)?.heard.map(|heard| now.since(heard))
+    }
+
+    /// The same, including the pauses of this process.
+    pub fn real_silence(&self, node: NodeId, now: Time) -> Option<Duration> {
+        self.peer(node)?.heard.map(|heard| self.omitted.real_age(heard, now))
+    }
+
+    /// Whether a node is known to run release 0.2 or an earlier one.
+    pub fn is_older(&self, node: NodeId) -> bool {
+        self.peer(node).is_some_and(|peer| peer.level == Some(0))
+    }
+
+    /// When any other node of `among` last heard `node`, but not before `since` or the node's start.
+    pub fn last_heard(&self, node: usize, among: NodeSet, since: Time) -> Time {
+        let last = among.without(node).iter().filter_map(|by| self.hearing(by, node)).max();
+        last.unwrap_or_default().max(since).max(self.peers[node].begun)
     }
 
     /// Pairs of nodes that work and of which the first does not hear the second.
@@ -393,18 +423,21 @@ impl Detector {
     fn silent(&self, node: usize, among: NodeSet, since: Time, doubted: bool, now: Time) -> bool {
         let peer = &self.peers[node];
         let survivors = among.without(node);
-        let last = survivors.iter().filter_map(|by| self.hearing(by, node)).max();
-        let last = last.unwrap_or_default().max(since).max(peer.begun);
+        let last = self.last_heard(node, survivors, since);
+        // With other evidence, the silence that makes a node suspect is enough.
+        let brief = self.fresh().min(self.timing.suspect_after());
         let refused = peer.refusals >= REFUSALS
             || survivors.iter().any(|by| self.peers[by].refused_by.contains(node));
         let limit = match (doubted, refused) {
-            (true, _) => self.fresh(),
+            (true, _) => brief,
             (_, true) => self.timing.refused_after.min(self.timing.dead_after),
             _ => self.timing.dead_after,
         };
-        let quiet = |heard: Time| now.since(heard) > self.fresh();
+        let quiet = |heard: Time| now.since(heard) > brief;
         let off = peer.declared_dead && peer.heard.is_none_or(quiet);
-        now.since(last) > limit || off
+        let has_listened = now.since(last.max(self.listens_since)) > brief.min(LONGEST_GRACE);
+        let overdue = has_listened && self.omitted.real_age(last, now) > self.timing.dead_after;
+        now.since(last) > limit || off || overdue
     }
 
     /// The members of a ring that is there or to be that can go on in it: `since` is when each

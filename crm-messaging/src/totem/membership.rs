@@ -10,7 +10,7 @@ use super::detect::Standing;
 use super::nodeset::NodeSet;
 use super::ring::{Ring, State};
 use super::types::{Incarnation, Target, Time};
-use super::wire::{Packet, Probe};
+use super::wire::{LEVEL, Packet, Probe};
 use crate::group::{NodeId, RingId};
 use crate::quorum::Told;
 
@@ -32,6 +32,7 @@ impl Ring {
             heard: self.detector.hearsay(standing.members, standing.restarted, now),
             padding: 0,
             statement: Bytes::new(),
+            level: LEVEL,
         };
         // Whether one member has the word of a quorum device, the others must soon know.
         if self.small_probes == 0 || self.register.has_device() {
@@ -98,7 +99,7 @@ impl Ring {
     }
 
     /// Members that have started anew since they came into the installed ring.
-    fn restarted(&self, incarnations: &BTreeMap<NodeId, Incarnation>) -> NodeSet {
+    pub(super) fn restarted(&self, incarnations: &BTreeMap<NodeId, Incarnation>) -> NodeSet {
         let restarted = |(node, start): &(&NodeId, &Incarnation)| {
             **node != self.config.me
                 && self.detector.incarnation(**node).is_some_and(|now| now != **start)

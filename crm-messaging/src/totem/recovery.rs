@@ -215,6 +215,9 @@ impl Ring {
         let together = recovery.coming_from(self.circle.id);
         self.proof = Proof::Given;
         self.deliver_rest(&together);
+        // A member that has followed another one's proof must also know that the timeout has not expired.
+        self.review_suspicions(now);
+        self.suspects.clear();
         let members: BTreeSet<NodeId> = recovery.circle.members.clone();
         let departed: Vec<(NodeId, Departure)> = self
             .circle

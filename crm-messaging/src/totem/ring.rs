@@ -26,6 +26,8 @@ use crate::quorum::{self, Register};
 pub const RESERVE: u64 = 1000;
 /// How long after new times were taken everybody is sure to have them.
 pub const CHANGE: Duration = Duration::from_secs(10);
+/// After a pause of this length, packets in the sockets are too old to show that their senders are still reachable.
+const STALE: Duration = Duration::from_millis(300);
 
 /// Where the protocol is.
 #[derive(Debug)]
@@ -94,6 +96,8 @@ pub struct Ring {
     /// Members whose word of leaving was delivered.
     pub(super) left: BTreeSet<NodeId>,
     pub(super) detector: Detector,
+    /// The members that are suspected, and when each was last heard.
+    pub(super) suspects: BTreeMap<NodeId, Time>,
     pub(super) roster: Roster,
     /// This node's place in the roster.
     pub(super) me: usize,
@@ -159,6 +163,7 @@ impl Ring {
         let place = roster.place(me).unwrap_or_default();
         let mut ring = Ring {
             detector: Detector::new(place, config.timing, roster.clone(), votes),
+            suspects: BTreeMap::new(),
             me: place,
             choice: None,
             opinions: (0..roster.len()).map(|_| Opinion::default()).collect(),
@@ -329,7 +334,7 @@ impl Ring {
         self.detector.refused(node);
     }
 
-    /// A node is certainly off: it is given up as soon as it has missed a few probes. If it is
+    /// A device reports that a node is off: it is given up as soon as it has missed a few probes. If it is
     /// heard after this (it was switched on again meanwhile), nothing happens.
     pub fn declare_dead(&mut self, node: NodeId) {
         self.detector.declared_dead(node);
@@ -344,12 +349,13 @@ impl Ring {
     /// meanwhile is out of date and must not be handed over.
     pub fn resumed(&mut self, pause: Duration, now: Time) -> bool {
         self.hurry(now);
-        self.detector.woke(now);
+        self.detector.woke(pause, now);
+        self.report_pause(pause);
         let (fresh, dead_after) = (self.detector.fresh(), self.config.timing.dead_after);
         // On a starved machine shorter ones come in rows, and must not add up.
-        let long = pause >= dead_after / 2;
+        let long = pause >= STALE.min(dead_after / 2);
         if long {
-            self.detector.paused(pause);
+            self.detector.paused(pause, now);
             // Who still wants what it has said will say it again.
             self.opinions.iter_mut().for_each(Opinion::settle);
         }
@@ -377,23 +383,35 @@ impl Ring {
     /// Takes other times while the ring goes on. The other nodes are to take the same within
     /// [`CHANGE`]: for so long both the old and the new times are kept to.
     pub fn set_timing(&mut self, timing: Timing, now: Time) {
-        let old = &self.config.timing;
+        let old = Timing { probe: self.config.timing.probe, ..self.judged_by };
         let probe = old.probe.max(timing.probe);
         let between = old.until_all_have(&timing);
         // The others may go on probing as seldom as before.
+        self.config.timing.probe = between.probe;
         self.judge_by(Timing { probe, ..between });
-        self.config.timing = between;
         self.changing = Some((now + CHANGE, timing));
         self.be_alert(now);
     }
 
-    /// Judges by these times, or by those of the first release while one of its nodes is a member:
+    /// Judges by these times, or by those of an older release while one of its nodes is a member:
     /// who is cut off must stop to act when the others think so, not later.
     fn judge_by(&mut self, timing: Timing) {
         self.judged_by = timing;
-        let together = self.register.is_shared_by(&self.circle.members, &self.incarnations);
-        let dead_after = if together { timing.dead_after } else { timing.dead_after_among_older };
-        self.detector.set_timing(Timing { dead_after, ..timing });
+        let older = self.older_members();
+        let timing = if older.is_empty() {
+            timing
+        } else if self.register.is_shared_by(&older, &self.incarnations) {
+            timing.limited_to(timing.dead_after_among_0_2)
+        } else {
+            timing.limited_to(timing.dead_after_among_older)
+        };
+        self.detector.set_timing(timing);
+        self.config.timing = Timing { probe: self.config.timing.probe, ..timing };
+    }
+
+    /// The members that run release 0.2 or an earlier one.
+    pub(super) fn older_members(&self) -> BTreeSet<NodeId> {
+        self.circle.members.iter().copied().filter(|node| self.detector.is_older(*node)).collect()
     }
 
     /// The times in force.
@@ -462,8 +480,8 @@ impl Ring {
             return;
         }
         if let Some((_, timing)) = self.changing.take_if(|(at, _)| now >= *at) {
+            self.config.timing.probe = timing.probe;
             self.judge_by(timing);
-            self.config.timing = timing;
         }
         if now >= self.next_probe {
             self.plan_next_probe(now);
@@ -474,6 +492,7 @@ impl Ring {
                 self.gather(now);
             }
             self.probe(now);
+            self.review_suspicions(now);
             self.judge(now);
         }
         if self.leaving.is_some_and(|at| now >= at) {

@@ -8,6 +8,13 @@ use crate::config::{Profile, TotemConf};
 const COEFFICIENT: Duration = Duration::from_millis(650);
 /// However patient the other times are, probes do not come more seldom while anything is amiss.
 const LONGEST_PROBE: Duration = Duration::from_millis(50);
+/// The default failure timeout. An interruption of 3 s causes a silence of up to 3.15 s, because it begins and ends
+/// between two probes; after a loss of carrier, address resolution can make that 3.25 s.
+const DEFAULT_TIMEOUT: Duration = Duration::from_millis(3300);
+/// The default `token` of releases up to 0.2, which declare a node failed after 0.6 of it.
+const OLD_TOKEN: Duration = Duration::from_secs(1);
+/// A member that is silent for this long is suspected.
+const SUSPECT_AFTER: Duration = Duration::from_millis(500);
 
 /// Every time the protocol waits for something.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,6 +29,8 @@ pub struct Timing {
     /// The same while a node of the first release is in the ring. That gives up after 0.6 of the
     /// written `token`, and who is cut off must know it as soon as the others do.
     pub dead_after_among_older: Duration,
+    /// The same while a node of release 0.2 is in the ring, whose default is shorter.
+    pub dead_after_among_0_2: Duration,
     /// What some hear and others do not is judged this much later, so that all have the facts.
     pub settle: Duration,
     /// Without a token for this long the ring is given up, whoever is heard.
@@ -38,11 +47,19 @@ pub struct Timing {
 
 impl Default for Timing {
     fn default() -> Timing {
-        Timing::scaled(Duration::from_millis(1000))
+        Timing::by_default(Duration::ZERO)
     }
 }
 
 impl Timing {
+    /// The times without `token` or `profile`; `extra` comes from `token_coefficient`. Only the timeouts are long: rings
+    /// form and merge as fast as with short ones.
+    fn by_default(extra: Duration) -> Timing {
+        let Timing { dead_after, refused_after, token, consensus, .. } =
+            Timing::tolerating(DEFAULT_TIMEOUT + extra);
+        Timing { dead_after, refused_after, token, consensus, ..Timing::scaled(OLD_TOKEN + extra) }
+    }
+
     /// The times of a profile.
     pub fn of_profile(profile: Profile) -> Timing {
         match profile {
@@ -58,6 +75,7 @@ impl Timing {
         Timing {
             dead_after: silence,
             refused_after: silence,
+            dead_after_among_0_2: silence,
             token: silence * 5 / 3,
             consensus: silence * 2,
             ..Timing::scaled(silence)
@@ -75,12 +93,31 @@ impl Timing {
             dead_after: token * 3 / 5,
             refused_after: token / 5,
             dead_after_among_older: token * 3 / 5,
+            dead_after_among_0_2: token * 3 / 5,
             settle: token * 3 / 20,
             token,
             retransmit: bounded(token / 50, 5, 100),
             hold: bounded(token / 5, 10, 200),
             join: bounded(token / 20, 5, 50),
             consensus: token * 6 / 5,
+        }
+    }
+
+    /// The silence after which a member is suspected.
+    pub fn suspect_after(&self) -> Duration {
+        SUSPECT_AFTER.min(self.dead_after * 3 / 4)
+    }
+
+    /// These times with a failure timeout of at most `limit`, which is that of an older member.
+    pub(super) fn limited_to(&self, limit: Duration) -> Timing {
+        if limit >= self.dead_after {
+            return *self;
+        }
+        Timing {
+            dead_after: limit,
+            refused_after: self.refused_after.min(limit),
+            token: limit * 5 / 3,
+            ..*self
         }
     }
 
@@ -99,6 +136,7 @@ impl Timing {
             dead_after: self.dead_after.max(others.dead_after),
             refused_after: self.refused_after.max(others.refused_after),
             dead_after_among_older: self.dead_after_among_older.max(others.dead_after_among_older),
+            dead_after_among_0_2: self.dead_after_among_0_2.max(others.dead_after_among_0_2),
             settle: self.settle.max(others.settle),
             token: self.token.max(others.token),
             retransmit: self.retransmit.min(others.retransmit),
@@ -122,7 +160,7 @@ impl Timing {
                 dead_after_among_older: (token + named) * 3 / 5,
                 ..Timing::tolerating(token + conf.token_coefficient.unwrap_or(COEFFICIENT) * beyond)
             },
-            (None, None) => Timing::scaled(Duration::from_millis(1000) + named),
+            (None, None) => Timing::by_default(named),
         };
         let consensus = conf.consensus.unwrap_or(timing.consensus).max(timing.consensus);
         Timing { consensus, ..timing }
@@ -148,9 +186,9 @@ mod tests {
             ("token: 3000", 4, 4300),
             ("token: 1000\ntoken_coefficient: 0", 16, 1000),
             ("token: 1000\ntoken_coefficient: 100", 3, 1100),
-            ("", 16, 600),
-            ("token_coefficient: 1000", 3, 1200),
-            ("profile: default", 3, 600),
+            ("", 16, 3300),
+            ("token_coefficient: 1000", 3, 4300),
+            ("profile: default", 3, 3300),
             ("profile: calm", 9, 5000),
         ] {
             let timing = timing(totem, nodes);
@@ -167,5 +205,22 @@ mod tests {
         let millis = |totem| timing(totem, 4).dead_after_among_older.as_millis();
         assert_eq!([millis("token: 3000"), millis("")], [1800, 600]);
         assert_eq!(millis("token: 3000\ntoken_coefficient: 500"), 2400);
+    }
+
+    #[test]
+    fn among_nodes_of_release_0_2_only_the_default_is_shorter() {
+        for (totem, millis) in [
+            ("", 600),
+            ("profile: default", 600),
+            ("token_coefficient: 1000", 1200),
+            ("token: 3000", 3650),
+            ("profile: calm", 5000),
+            ("profile: fast", 168),
+        ] {
+            let own = timing(totem, 3);
+            let mixed = own.limited_to(own.dead_after_among_0_2);
+            assert_eq!(mixed.dead_after.as_millis(), millis, "{totem}");
+            assert!(mixed.suspect_after() < mixed.dead_after && mixed.dead_after < mixed.token);
+        }
     }
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::Timing;
-use crate::group::{NodeId, View};
+use crate::group::{NodeId, Silence, View};
 use crate::quorum::QuorumConfig;
 
 /// A point of the driver's clock: time since its start in which this process could run.
@@ -98,6 +98,8 @@ pub enum Effect {
     Gap,
     /// Hand a membership to the layer above.
     View(View),
+    /// Report a silence to the layer above.
+    Silence(Silence),
     /// Store durably that ring numbers below this may be used, then call
     /// [`Ring::reserved`](super::Ring::reserved). Nothing that uses such a number is sent before.
     Reserve(u64),

@@ -18,6 +18,9 @@ pub const MAX_NODES: usize = 128;
 pub const MAX_MISSING: usize = 64;
 /// This bit in a join's attempt tells those who choose by facts from those who merge opinions.
 const CHOOSES: u64 = 1 << 61;
+/// The level that this release announces in its probes. From level 1 on, the default failure timeout is 3.3 s, and
+/// the status of a fence device may end it early.
+pub const LEVEL: u8 = 1;
 /// What a data packet needs beside its payload.
 pub const DATA_OVERHEAD: usize = 1 + 12 + 8 + 4 + 1 + 20;
 
@@ -59,6 +62,8 @@ pub struct Probe {
     /// What the sender says about who counts for quorum, within the padding if it fits there.
     /// Releases that know no [`Register`](crate::quorum::Register) send and read only padding.
     pub statement: Bytes,
+    /// The sender's [`LEVEL`], in the last byte of the padding. Releases up to 0.2 send zero there, and ignore it.
+    pub level: u8,
 }
 
 /// What a node says about one other.
@@ -242,7 +247,7 @@ impl Packet {
                     out.put_u8(u8::from(heard.wanted));
                     out.put_u8(u8::from(heard.refused));
                 }
-                put_padding(&mut out, probe.padding, &probe.statement);
+                put_padding(&mut out, probe);
             }
             Packet::Token(token) => put_token(&mut out, token),
             Packet::Data(data) => {
@@ -341,12 +346,17 @@ fn get_probe(input: &mut Bytes) -> Result<Probe, WireError> {
         })
     })?;
     let rest = input.split_to(input.len());
-    Ok(Probe { ring, operational, members, heard, padding: rest.len(), statement: statement(rest) })
+    let (padding, last) = (rest.len(), rest.last().copied());
+    let statement = statement(rest);
+    // The statement of an older release may fill the padding.
+    let level = last.filter(|_| statement.is_empty() || 2 + statement.len() < padding).unwrap_or(0);
+    Ok(Probe { ring, operational, members, heard, padding, statement, level })
 }
 
-/// The padding begins with the statement's length; zero where there is none.
-fn put_padding(out: &mut BytesMut, size: usize, statement: &[u8]) {
-    let end = out.len() + size;
+/// The padding begins with the statement's length; zero where there is none. It ends with the level.
+fn put_padding(out: &mut BytesMut, probe: &Probe) {
+    let Some(size) = probe.padding.checked_sub(1) else { return };
+    let (end, statement) = (out.len() + size, &probe.statement);
     if let Ok(length) = u16::try_from(statement.len())
         && length > 0
         && 2 + statement.len() <= size
@@ -355,6 +365,7 @@ fn put_padding(out: &mut BytesMut, size: usize, statement: &[u8]) {
         out.put_slice(statement);
     }
     out.put_bytes(0, end - out.len());
+    out.put_u8(probe.level);
 }
 
 fn statement(mut padding: Bytes) -> Bytes {

@@ -92,6 +92,7 @@ impl Node {
         while out.len() < count {
             match self.event() {
                 Event::Message { from, data } => out.push((from, data)),
+                Event::Silence(_) => {}
                 Event::Gap => panic!("the ring ends"),
                 Event::Counts(list) => panic!("nobody has changed the node list to {list}"),
                 Event::View(view) => panic!("the ring changed: {view:?}"),

@@ -163,7 +163,7 @@ fn the_outage_is_detection_fencing_and_the_recorded_operations() {
     // n2 waits for pcmk_delay_max, fences, promotes, and starts two resources.
     let web = impact(&report, "n1 fails", "web");
     assert_eq!((web.verdict, &web.nodes[..]), (Verdict::Moved, &["n2".to_string()][..]));
-    assert_eq!(web.outage_ms, Some(600 + 10_000 + 5_000 + 3 * 2_000));
+    assert_eq!(web.outage_ms, Some(3_300 + 10_000 + 5_000 + 3 * 2_000));
     assert_eq!(impact(&report, "n2 fails", "disks").verdict, Verdict::Degraded);
     // The monitor, two stops and two starts.
     let web = impact(&report, "vip fails on n1", "web");
@@ -292,7 +292,7 @@ fn fencing_needs_a_device_that_a_survivor_may_run() {
         ],
     );
     layout.properties = vec![("have-watchdog", "true"), ("stonith-watchdog-timeout", "30s")];
-    assert_eq!(impact(&layout.report(), "n1 fails", "web").outage_ms, Some(30_600));
+    assert_eq!(impact(&layout.report(), "n1 fails", "web").outage_ms, Some(33_300));
 }
 
 #[test]
@@ -336,7 +336,7 @@ fn two_nodes_need_a_tie_breaker() {
     layout.properties.push(("no-quorum-policy", "ignore"));
     finds(&layout.report(), &["n2 is cut off: web runs twice"]);
     (layout.quorum, layout.properties) = (WITNESS, vec![NO_FENCING, ("quorum-lease", "20s")]);
-    assert_eq!(impact(&layout.report(), "n1 fails", "web").outage_ms, Some(1_500 + 20_000 + 500));
+    assert_eq!(impact(&layout.report(), "n1 fails", "web").outage_ms, Some(3_300 + 20_000 + 500));
 }
 
 #[test]

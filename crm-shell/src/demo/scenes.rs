@@ -13,6 +13,9 @@ use super::stage::{NODES, Outcome, SERVICE, Stage};
 const LONG: Duration = Duration::from_secs(60);
 /// How long a service that must stay down is watched.
 const WATCH_DOWN: Duration = Duration::from_secs(5);
+/// How long a short interruption lasts, and how long the cluster is watched afterwards.
+const INTERRUPTION: Duration = Duration::from_millis(1500);
+const WATCH_AFTER: Duration = Duration::from_millis(2500);
 
 /// A scene: its title, what it is about, and what plays it.
 pub(super) struct Scene {
@@ -34,6 +37,12 @@ pub(super) const SCENES: &[Scene] = &[
         play: by_hand,
     },
     Scene {
+        title: "Short interruption",
+        about: "The active node's cable is pulled for 1.5 seconds. The power switch reports that the node is on, so the \
+                cluster waits: nothing is fenced, stopped or moved.",
+        play: short_interruption,
+    },
+    Scene {
         title: "Cut off, but alive",
         about: "The active node's cable is pulled. It keeps serving in its partition, and no other node may take \
                 over until it is fenced.",
@@ -51,7 +60,8 @@ pub(super) const SCENES: &[Scene] = &[
     },
     Scene {
         title: "Crash",
-        about: "Cable cut and everything on the active node killed, at once.",
+        about: "Cable cut and everything on the active node killed, at once. The power switch reports that the node \
+                is off, so recovery does not wait for the failure timeout.",
         play: crash,
     },
     Scene {
@@ -144,6 +154,40 @@ fn stays(stage: &Stage, node: &str) -> Outcome {
             Err(format!("the service did not stay on {node}: now {}", other.unwrap_or("nowhere")))
         }
     }
+}
+
+fn short_interruption(stage: &Stage, tell: &mut Narrator) -> Outcome {
+    let node = active(stage)?;
+    let begin = Instant::now();
+    let undisturbed = |until: Instant| {
+        while Instant::now() < until {
+            stays(stage, node)?;
+            if let Some(event) = stage.lab.power_log().iter().find(|e| e.asked >= begin) {
+                return Err(format!("the power switch was asked to switch {}", event.host));
+            }
+            std::thread::sleep(Duration::from_millis(20));
+        }
+        Ok(())
+    };
+    stage.lab.set_cut(node, true).map_err(text)?;
+    tell.did(&format!("pulled the cable of {node}"));
+    undisturbed(begin + INTERRUPTION)?;
+    stage.lab.set_cut(node, false).map_err(text)?;
+    tell.did(&format!("plugged it in again after {}", tell.since(begin)));
+    // This lasts beyond the failure timeout, after which the node would have been fenced.
+    undisturbed(Instant::now() + WATCH_AFTER)?;
+    stage.until_settled()?;
+    active(stage)?;
+    stays(stage, node)?;
+    if !stage.gains(begin).is_empty() || !stage.serves(node) {
+        return Err(format!("the service on {node} was restarted"));
+    }
+    let events = stage.crm(others(node)[0], &["history", "events"])?;
+    for (_, event) in events.lines().filter_map(|line| line.split_once(" suspicion ")) {
+        tell.quote("crm history events", event.trim());
+    }
+    tell.figure("interrupted", &format!("nothing was fenced, and the service stayed on {node}"));
+    Ok(())
 }
 
 /// Checks that `old` was confirmed off before anybody else got the address.

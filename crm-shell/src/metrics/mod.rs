@@ -158,6 +158,7 @@ fn text(state: &StateReply) -> String {
             page.value("crm_peer_silent_seconds", &[("node", &peer.name)], seconds(ms * 1000));
         }
     }
+    suspicions(&mut page, state, ring);
     type Pick = fn(&LinkState) -> Option<f64>;
     let links: [(&str, &str, &str, Pick); 4] = [
         ("crm_link_up", "gauge", "Whether a link carries packets from a node.", |l| {
@@ -182,6 +183,22 @@ fn text(state: &StateReply) -> String {
         }
     }
     page.0
+}
+
+fn suspicions(page: &mut Page, state: &StateReply, ring: &RingState) {
+    let of_millis = |ms: u64| seconds(ms.saturating_mul(1000));
+    let help = "Silence after which a node is declared failed.";
+    page.single("crm_failure_timeout_seconds", "gauge", help, of_millis(ring.failure_timeout_ms));
+    let name = "crm_suspicions_total";
+    page.metric(name, "counter", "Times that this node has suspected a silent node.");
+    for it in &state.suspicions {
+        page.value(name, &[("node", &it.node)], it.count);
+    }
+    let name = "crm_longest_silence_seconds";
+    page.metric(name, "gauge", "Longest silence that a node has survived in the last 24 hours.");
+    for it in &state.suspicions {
+        page.value(name, &[("node", &it.node)], of_millis(it.longest_silence_ms));
+    }
 }
 
 fn numbered(peer: &PeerState) -> impl Iterator<Item = (&PeerState, usize, &LinkState)> {
@@ -216,7 +233,7 @@ fn totals(page: &mut Page, ring: &RingState) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crm_api::proto::Refused;
+    use crm_api::proto::{NodeSuspicions, Refused};
 
     #[test]
     fn every_value_has_its_labels_and_is_described() {
@@ -234,8 +251,13 @@ mod tests {
             peers: vec![peer],
             ..RingState::default()
         };
-        let text = text(&StateReply { quorate: true, ring: Some(ring), ..StateReply::default() });
+        let suspicions =
+            vec![NodeSuspicions { node: "b".into(), count: 2, longest_silence_ms: 1500 }];
+        let ring = Some(ring);
+        let text = text(&StateReply { quorate: true, ring, suspicions, ..StateReply::default() });
         for line in [
+            "crm_suspicions_total{node=\"b\"} 2",
+            "crm_longest_silence_seconds{node=\"b\"} 1.5",
             "crm_quorate 1",
             "crm_token_rotation_seconds 0.0015",
             "crm_packets_refused_total{reason=\"replayed\"} 7",

@@ -358,6 +358,20 @@ pub struct StateReply {
     /// Without the daemon that was asked the others would lose their quorum. Older daemons do not say.
     #[prost(bool, optional, tag = "32")]
     pub needed_for_quorum: ::core::option::Option<bool>,
+    /// The silences of each node, as the daemon that was asked has observed them.
+    #[prost(message, repeated, tag = "40")]
+    pub suspicions: ::prost::alloc::vec::Vec<NodeSuspicions>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeSuspicions {
+    #[prost(string, tag = "1")]
+    pub node: ::prost::alloc::string::String,
+    /// How often it was suspected since the daemon started.
+    #[prost(uint64, tag = "2")]
+    pub count: u64,
+    /// Its longest silence of the last 24 hours that ended before the failure timeout; 0 if there was none.
+    #[prost(uint64, tag = "3")]
+    pub longest_silence_ms: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CommitTrial {
@@ -508,7 +522,7 @@ pub struct Event {
     /// Wall clock, for display only.
     #[prost(uint64, tag = "1")]
     pub time_ms: u64,
-    /// membership, quorum, dc, transition, operation, fencing, commit, attribute
+    /// membership, suspicion, quorum, dc, transition, operation, fencing, commit, attribute
     #[prost(string, tag = "2")]
     pub kind: ::prost::alloc::string::String,
     #[prost(string, tag = "3")]

@@ -45,7 +45,7 @@ pub enum End {
 pub struct Pulse {
     /// Its ring has quorum.
     pub quorate: bool,
-    /// The others take a node for lost that is silent for so long.
+    /// The others may exclude the node after this time if there is no further pulse.
     pub patience: Duration,
 }
 

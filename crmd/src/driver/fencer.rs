@@ -1,9 +1,10 @@
 //! Runs fence agents on this node.
 
 use crm_lrm::operation::AgentName;
+use crm_lrm::process::Abort;
 use crm_lrm::{FenceAction, FenceDevice, Lrm};
-use crmd_core::controller::{FenceTask, FenceVerdict, Input, watchdog_wait};
-use tokio::sync::oneshot;
+use crmd_core::controller::{FenceTask, FenceVerdict, Input, PowerQuery, watchdog_wait};
+use tokio::sync::{oneshot, watch};
 
 use super::background::Background;
 
@@ -13,12 +14,14 @@ pub struct Fencer {
     background: Background,
     /// The jobs whose device may still be in its delay.
     cancelable: Vec<(u64, oneshot::Sender<()>)>,
+    /// The status queries that may still be running, with their rounds.
+    queries: Vec<(u64, watch::Sender<Abort>)>,
 }
 
 impl Fencer {
     /// Runs the agents through `lrm`.
     pub fn new(lrm: Lrm, background: Background) -> Fencer {
-        Fencer { lrm, background, cancelable: Vec::new() }
+        Fencer { lrm, background, cancelable: Vec::new(), queries: Vec::new() }
     }
 
     /// Runs one device, or waits for the target's watchdog. The result arrives as [`Input::FenceDone`].
@@ -38,6 +41,25 @@ impl Fencer {
             };
             Input::FenceDone { job, device, verdict }
         });
+    }
+
+    /// Asks a device for the power status of a node. The answer arrives as [`Input::PowerStatus`].
+    pub(super) fn query(&mut self, query: PowerQuery) {
+        let PowerQuery { round, device, target, timeout } = query;
+        let (lrm, (abort, aborted)) = (self.lrm.clone(), watch::channel(Abort::No));
+        self.queries.retain(|(_, abort)| !abort.is_closed());
+        self.queries.push((round, abort));
+        self.background.spawn(async move {
+            let status = lrm.power_status(&device, &target, timeout, aborted).await;
+            Input::PowerStatus { round, device: device.id, status }
+        });
+    }
+
+    /// Kills the agents of a round of queries.
+    pub(super) fn cancel_queries(&mut self, round: u64) {
+        for (_, abort) in self.queries.extract_if(.., |(id, _)| *id == round) {
+            abort.send_replace(Abort::AtOnce);
+        }
     }
 
     /// Ends a job's task unless its device has begun to fence.

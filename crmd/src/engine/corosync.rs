@@ -245,12 +245,14 @@ impl Engine for Shared {
         self.lock().adapter.withholds_view()
     }
 
-    fn failure_timeout(&self) -> Duration {
+    fn time_to_exclusion(&self) -> Duration {
         self.lock().adapter.timing().token
     }
 
     /// Corosync's failure detection takes no hints.
     fn declare_dead(&self, _node: NodeId) {}
+
+    fn presume_dead(&self, _node: NodeId) {}
 
     fn stop_waiting(&self) {
         self.update(|adapter, _| adapter.stop_waiting());

@@ -179,13 +179,17 @@ impl Engine for Layer {
         self.inner.withholds_view()
     }
 
-    fn failure_timeout(&self) -> Duration {
-        self.inner.failure_timeout()
+    fn time_to_exclusion(&self) -> Duration {
+        self.inner.time_to_exclusion()
     }
 
     fn declare_dead(&self, node: NodeId) {
         lock(&self.fenced).nodes.insert(node);
         self.inner.declare_dead(node);
+    }
+
+    fn presume_dead(&self, node: NodeId) {
+        self.inner.presume_dead(node);
     }
 
     fn stop_waiting(&self) {

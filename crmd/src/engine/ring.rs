@@ -47,11 +47,15 @@ impl Engine for Handle {
         Handle::is_quorate(self)
     }
 
-    fn failure_timeout(&self) -> Duration {
-        self.dead_after()
+    fn time_to_exclusion(&self) -> Duration {
+        Handle::time_to_exclusion(self)
     }
 
     fn declare_dead(&self, node: NodeId) {
+        Handle::declare_dead(self, node);
+    }
+
+    fn presume_dead(&self, node: NodeId) {
         Handle::declare_dead(self, node);
     }
 

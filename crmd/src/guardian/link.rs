@@ -67,7 +67,7 @@ impl Guardian {
                 self.say([
                     PULSE,
                     engine.is_quorate().into(),
-                    number(Some(engine.failure_timeout())),
+                    number(Some(engine.time_to_exclusion())),
                 ]);
             }
         }

@@ -41,7 +41,7 @@ fn conf(addresses: &[String; 2]) -> String {
 }
 
 /// Until the node itself notices that it is alone, and what a busy machine adds.
-const NOTICE: Duration = Duration::from_secs(3);
+const NOTICE: Duration = Duration::from_secs(6);
 const LIMIT: Duration = Duration::from_secs(180);
 /// What the witness says.
 const LOG: &str = "log";

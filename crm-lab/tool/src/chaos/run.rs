@@ -25,7 +25,7 @@ const COMMIT_ROUNDS: u64 = 2 * ROUNDS_PER_CHECK;
 const PROPERTY: &str = "lab-chaos-";
 /// When this many faults in a row are impossible, the lab is repaired early.
 const ATTEMPTS: usize = 8;
-const DEFAULT_TOKEN: u32 = 600;
+const DEFAULT_TOKEN: u32 = 3300;
 
 /// Runs chaos and reports on it. Returns whether all invariants held.
 pub fn run(

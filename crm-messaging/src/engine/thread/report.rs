@@ -1,6 +1,7 @@
 //! What people see of the ring: its counters, and in words what is wrong with a peer.
 
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use super::super::troubles::Trouble;
 use super::Driver;
@@ -55,8 +56,9 @@ impl Driver {
         let peers = peers.map(|node| (node, station.peer_stats(node))).collect();
         let troubles = self.troubles.all(|node| station.hears(node), now);
         let (ring, counts, clock) = (&station.ring, &station.counts, &station.clock);
-        let dead_after = u64::try_from(ring.timing().dead_after.as_millis());
-        self.shared.dead_after.store(dead_after.unwrap_or(u64::MAX), Ordering::Relaxed);
+        let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+        self.shared.dead_after.store(millis(ring.timing().dead_after), Ordering::Relaxed);
+        self.shared.time_to_exclusion.store(millis(ring.time_to_exclusion(now)), Ordering::Relaxed);
         let missing = self.wires.own.iter().enumerate().filter(|(_, own)| !own.is_present());
         let missing = missing.map(|(link, own)| (link, own.address.ip())).collect();
         self.shared.update_stats(|stats| {

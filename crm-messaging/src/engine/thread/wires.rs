@@ -75,6 +75,7 @@ impl Outside for Wires {
                 self.shared.quorate.store(view.quorate, Ordering::Relaxed);
                 self.events.push(Event::View(view));
             }
+            Effect::Silence(silence) => self.events.push(Event::Silence(silence)),
             Effect::Reserve(upto) => self.disk.reserve(upto),
             Effect::Ordered { messages, bytes } => self.shared.ordered(messages, bytes),
             Effect::Stopped => self.up = false,

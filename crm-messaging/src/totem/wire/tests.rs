@@ -34,8 +34,9 @@ fn packet() -> impl Strategy<Value = Packet> {
                 operational,
                 members: Vec::from_iter(members),
                 heard,
-                padding: 7,
+                padding: 8,
                 statement,
+                level: LEVEL,
             })
         }),
         (ring(), count(), proptest::option::of(any::<u32>())).prop_map(|(ring, n, id)| {
@@ -113,7 +114,7 @@ fn what_older_versions_send_means_what_it_meant() {
         Heard { node: NodeId(2), age: Duration::from_millis(7), wanted: true, refused: false };
     let (members, heard) = (vec![NodeId(1)], vec![heard]);
     let statement = Bytes::new();
-    let probe = Probe { ring, operational: true, members, heard, padding: 3, statement };
+    let probe = Probe { ring, operational: true, members, heard, padding: 3, statement, level: 0 };
     let old = "01 0900000000000000 01000000 01 01 01000000 01 02000000 07000000 01 00 000000";
     assert_eq!(Packet::decode(bytes(old)), Ok(Packet::Probe(probe.clone())));
     assert_eq!(Packet::Probe(probe).encode(), bytes(old));
@@ -121,6 +122,17 @@ fn what_older_versions_send_means_what_it_meant() {
     let commit = Packet::Commit(Commit { ring, hop: 2, entries });
     let old = "05 0900000000000000 01000000 02000000 01 01000000 00";
     assert_eq!((Packet::decode(bytes(old)), commit.encode()), (Ok(commit), bytes(old)));
+}
+
+#[test]
+fn the_end_of_an_older_statement_is_not_a_level() {
+    let head = "01 0900000000000000 01000000 01 00 00";
+    for (padding, level) in [("0200 6162", 0), ("0200 6162 00", 0), ("0200 6162 01", 1)] {
+        let Ok(Packet::Probe(probe)) = Packet::decode(bytes(&format!("{head} {padding}"))) else {
+            panic!("{padding} is refused");
+        };
+        assert_eq!((&probe.statement[..], probe.level), (&b"ab"[..], level));
+    }
 }
 
 #[test]

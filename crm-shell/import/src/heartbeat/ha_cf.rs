@@ -143,7 +143,7 @@ impl HaCf {
                 }
                 "deadtime" => {
                     let token = milliseconds(first).unwrap_or_default();
-                    account.changed(at, format!("a failure is detected after 0.6 s; 'token: {token}' in cluster.conf is as tolerant as before"));
+                    account.changed(at, format!("a failure is detected after 3.3 s; 'token: {token}' in cluster.conf is as tolerant as before"));
                 }
                 "initdead" => {
                     config.properties.set(

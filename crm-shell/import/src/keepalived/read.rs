@@ -776,7 +776,7 @@ impl Reader<'_> {
                 "advert_interval",
                 (usable != 1.0).then(|| format!("{}ms", (usable * 1000.0).round())),
             );
-            self.account.changed(&self.at(node), "between nodes of the cluster, the token in cluster.conf (0.6 s by default) detects a failure instead");
+            self.account.changed(&self.at(node), "between nodes of the cluster, the token in cluster.conf (3.3 s by default) detects a failure instead");
         }
         self.host.drops_packets |= is_strict || last("no_accept").is_some();
         if is_version_3 || is_strict {

@@ -96,7 +96,7 @@ pub fn translate(inputs: &[Input], options: &Options, import: &mut Import) -> Re
         services::translate(manager, ledger, config, cluster, advice)?;
     }
     if !cluster.totem.iter().any(|(key, _)| key == "token") {
-        advice.push("cman detected a failed node after 10 s; now it takes 0.6 s. 'token: 10000' in cluster.conf restores the old time.".into());
+        advice.push("cman detected a failed node after 10 s; now it takes 3.3 s. 'token: 10000' in cluster.conf restores the old time.".into());
     }
     ledger.rest(root, Fate::Ignored, "RHCS does not read it");
     Ok(())

@@ -141,6 +141,8 @@ codes! {
         "The property stop-all-resources is set.";
     CommitUnconfirmed "commit-unconfirmed" Notice Cluster
         "A commit will be rolled back unless it is confirmed.";
+    NodeNearTimeout "node-near-timeout" Notice Node
+        "Within the last 24 hours, the node was silent for more than 60% of the failure timeout.";
     ResourceUnmanaged "resource-unmanaged" Notice Resource
         "The resource is in maintenance, or is unmanaged and not running.";
     UnitTimeout "unit-timeout" Notice Resource

@@ -100,6 +100,7 @@ impl Daemon {
             all.push(Problem::new(Code::NoCoordinator, "", text, WATCH));
         }
         links(state, &mut all);
+        all.extend(super::silences::near_misses(state, &self.conf));
         all.extend(state.trials.iter().map(unconfirmed));
         all
     }

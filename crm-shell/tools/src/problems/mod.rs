@@ -10,6 +10,7 @@ mod fencing;
 mod nodes;
 mod remote;
 mod resources;
+mod silences;
 pub mod unfinished;
 pub mod units;
 

@@ -9,8 +9,9 @@ use crm_core::cib::{Element, Version};
 use crm_core::transition::Graph;
 use crm_lrm::operation::{Operation, OperationResult};
 use crm_lrm::secrets::Secret;
+use crm_lrm::{FenceDevice, PowerStatus};
 use crm_messaging::config::{ClusterConf, NodeConf};
-use crm_messaging::group::{ListId, NodeId, View};
+use crm_messaging::group::{ListId, NodeId, Silence, View};
 use crm_messaging::proto::peer::{Agent, Finding, Inquiry, Step};
 use crm_remote::link;
 
@@ -98,6 +99,17 @@ pub enum Input {
     },
     /// The ring is ending: until the next view, messages may be missing that other members have received.
     Gap,
+    /// The ring reports that a member has fallen silent, or is heard again.
+    Silence(Silence),
+    /// A device has answered an [`Effect::QueryPower`].
+    PowerStatus {
+        /// The round of the query.
+        round: u64,
+        /// The device.
+        device: String,
+        /// Its answer.
+        status: PowerStatus,
+    },
     /// An agent has finished.
     Operation(Box<OperationResult>),
     /// Something has happened on the link to a remote node.
@@ -253,6 +265,19 @@ pub struct FenceTask {
     pub timeout: Duration,
 }
 
+/// A question to a fence device: whether a suspected node has power.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PowerQuery {
+    /// Shared by the queries that are sent together about one node.
+    pub round: u64,
+    /// The device.
+    pub device: FenceDevice,
+    /// The node.
+    pub target: String,
+    /// The timeout of the agent.
+    pub timeout: Duration,
+}
+
 /// What a running resource was started with: enough to stop it without a coordinator.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Service {
@@ -325,6 +350,12 @@ pub enum Effect {
     Fence(FenceTask),
     /// End the task of this job with [`FenceVerdict::Canceled`] if its delay is not over. Otherwise do nothing.
     CancelFence(u64),
+    /// Ask a fence device for the power status of a node.
+    QueryPower(Box<PowerQuery>),
+    /// Kill the agents of this round of queries, so that their devices are free for fencing.
+    CancelPowerQueries(u64),
+    /// A silent node is reported as off, but has not been fenced: the ring need not wait for it.
+    PresumeDead(NodeId),
     /// Handle a node query on this machine: read or write a file, run a command, or reload cluster.conf.
     LookUp {
         /// The member that asks.
@@ -377,7 +408,7 @@ pub enum Effect {
     Reply(RequestId, Reply),
     /// Add an entry to the event history.
     Event {
-        /// membership, quorum, dc, transition, operation, fencing, commit, attribute
+        /// membership, suspicion, quorum, dc, transition, operation, fencing, commit, attribute
         kind: &'static str,
         /// The node concerned.
         node: String,

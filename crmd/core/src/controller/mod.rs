@@ -32,6 +32,7 @@ mod requests;
 mod saved_status;
 mod secrets;
 mod start_state;
+mod suspicions;
 mod tickets;
 mod watchdogs;
 
@@ -68,7 +69,7 @@ pub use cib::{history, replica, status};
 pub use crm_remote::link as remote;
 pub use effects::{
     AlertNews, Durable, Effect, FenceTask, FenceVerdict, Input, LastRun, Listing, Now, Planned,
-    Refusal, Reply, Request, RequestId, Saved, Series, Service, Watchdog,
+    PowerQuery, Refusal, Reply, Request, RequestId, Saved, Series, Service, Watchdog,
 };
 pub use fencing::watchdog_wait;
 pub(crate) use leases::holds;
@@ -104,6 +105,7 @@ pub struct Controller {
     saved_status: saved_status::SavedStatus,
     secrets: secrets::Secrets,
     start_state: start_state::Pending,
+    suspicions: suspicions::Suspicions,
     tickets: tickets::Tickets,
     watchdogs: watchdogs::Watchdogs,
 }
@@ -129,6 +131,7 @@ impl Controller {
             saved_status: Default::default(),
             secrets: Default::default(),
             start_state: Default::default(),
+            suspicions: Default::default(),
             tickets: Default::default(),
             watchdogs: Default::default(),
         }
@@ -218,6 +221,7 @@ impl Controller {
             self.remotes.wake_at(),
             self.requests.wake_at(cx, readers_wait),
             self.saved_status.wake_at(),
+            self.suspicions.wake_at(),
             self.tickets.wake_at(),
         ];
         timers.into_iter().flatten().min()

@@ -53,6 +53,7 @@ impl Controller {
             trials: self.housekeeping.unconfirmed_commits(cx),
             ring: None,
             needed_for_quorum: None,
+            suspicions: self.suspicions.report(cx),
         }
     }
 

@@ -33,6 +33,10 @@ impl Controller {
                 }
             }
             Input::Gap => self.on_gap(),
+            Input::Silence(silence) => self.suspicions.on_silence(cx, silence, out),
+            Input::PowerStatus { round, device, status } => {
+                self.suspicions.on_status(cx, round, &device, status, out);
+            }
             Input::Operation(result) => {
                 self.execution.on_result(cx, &result, self.leases.stop_policy(), out);
             }
@@ -91,6 +95,10 @@ impl Controller {
             if c.context.is_in_sync() {
                 c.requests.repeat_rest(is_being_fenced, &mut c.out);
             }
+        });
+        self.step(|c| {
+            let is_fencing = |device: &str| c.fencing.uses_device(&c.context, device);
+            c.suspicions.query_devices(&c.context, is_fencing, &mut c.out);
         });
         self.step(|c| c.tickets.answer_clients(&c.context, &mut c.out));
         self.step(|c| {

@@ -19,6 +19,8 @@ impl Controller {
     pub(super) fn on_view(&mut self, view: View) {
         let cx = &mut self.context;
         membership::log_view(cx, &view, &mut self.out);
+        let early = self.suspicions.begin_view(cx, &view, &mut self.out);
+        self.fencing.note_early_exclusions(&view, early);
         for (node, _) in &view.departed {
             cx.cib.forget_disk_of(*node);
             self.coordination.forget_load_of(*node);

@@ -8,6 +8,7 @@ mod chaos;
 mod coverage;
 mod digest;
 mod durability;
+mod interruptions;
 mod large;
 mod leases;
 mod planted;

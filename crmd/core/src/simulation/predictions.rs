@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use crm_assess::{Baseline, Fault, Scope, Settings, Verdict};
 use crm_core::cib::{Element, parse};
+use crm_messaging::totem::Timing;
 use crm_sim::Rng;
 
 use super::scenario::Scenario;
@@ -29,7 +30,7 @@ fn cluster(seed: u64, random: &mut Rng) -> World {
     let mut scenario =
         Scenario { spares: 0, ticket: false, slow_stop: false, ..Scenario::draw(seed) };
     scenario.nodes = scenario.nodes.clamp(2, 5);
-    let mut w = scenario.build(seed);
+    let mut w = scenario.build_with(seed, |w| w.set_timing(Timing::default()));
     let nodes = w.listed();
     let mut constraints = Vec::new();
     for number in 0..random.below(5) {

@@ -10,6 +10,7 @@ mod guardians;
 mod invariants;
 mod machines;
 mod node_lists;
+mod power;
 mod remotes;
 mod rings;
 mod safety;
@@ -47,6 +48,7 @@ use crm_messaging::proto::peer::Finding;
 use disks::Disk;
 use guardians::Guardians;
 pub use node_lists::cluster_conf;
+pub use power::Status;
 pub use self_fencing::{MSGWAIT, WATCHDOG};
 
 /// Of an agent.
@@ -67,6 +69,7 @@ enum Later {
     Plan(u64, Box<Element>, u64),
     /// A device finishes. Its delay ends at the given time.
     Fenced(FenceTask, Ms),
+    PowerStatus(Box<crate::controller::PowerQuery>),
     Found(Box<Finding>),
     Confirmed(u64, String),
     FenceCanceled(u64, String),
@@ -253,6 +256,7 @@ pub struct World {
     /// Nodes that do not reach the quorum device.
     pub no_witness: BTreeSet<NodeId>,
     pub self_fencing: self_fencing::SelfFencing,
+    pub power: power::Power,
     /// The fence device cuts a node off from network and storage, and leaves it running.
     pub is_fabric: bool,
     /// The nodes that it has cut off.
@@ -346,6 +350,7 @@ impl World {
             witness: None,
             no_witness: BTreeSet::new(),
             self_fencing: Default::default(),
+            power: Default::default(),
             is_fabric: false,
             isolated: BTreeSet::new(),
             unplugged: BTreeSet::new(),
@@ -464,13 +469,16 @@ impl World {
             }
             Effect::Fence(task) => {
                 self.check_is_current(node, "fences");
-                let device = 50 + self.random(300);
+                let device = 50 + self.random(300) + self.device_busy_for(&task.device);
                 let delay = watchdog_wait(&task).map_or(device, guardians::ms);
                 self.fence_delays.push(task.delay);
                 let wait = guardians::ms(task.delay);
                 self.schedule_at(node, wait + delay, Later::Fenced(task, self.now + wait));
             }
             Effect::CancelFence(job) => self.cancel_fence(node, job),
+            Effect::QueryPower(query) => self.query_power(node, *query),
+            Effect::CancelPowerQueries(round) => self.cancel_queries(node, round),
+            Effect::PresumeDead(other) => self.declare_dead(node, other),
             Effect::LookUp { to, inquiry } => {
                 if self.mute == Some(node) {
                     return;
@@ -599,6 +607,7 @@ impl World {
             Later::FenceCanceled(job, device) => {
                 self.feed(node, Input::FenceDone { job, device, verdict: FenceVerdict::Canceled });
             }
+            Later::PowerStatus(query) => self.answer_query(node, *query),
             Later::Found(finding) => self.feed(node, Input::Found(finding)),
             Later::Confirmed(job, device) => {
                 let verdict = match self.denies {

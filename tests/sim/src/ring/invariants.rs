@@ -190,8 +190,11 @@ impl Record {
                 }
                 Effect::View(view) => self.installed(at, view, now),
                 Effect::Stopped => self.gone(at, now),
-                Effect::Send { .. } | Effect::Gap | Effect::Reserve(_) | Effect::Ordered { .. } => {
-                }
+                Effect::Send { .. }
+                | Effect::Gap
+                | Effect::Silence(_)
+                | Effect::Reserve(_)
+                | Effect::Ordered { .. } => {}
             }
         }
         self.invariant_one_order(at, effects.len());

@@ -72,7 +72,14 @@ pub fn timing() -> Timing {
 }
 
 fn is_for_above(effect: &Effect) -> bool {
-    matches!(effect, Effect::Deliver { .. } | Effect::Gap | Effect::View(_) | Effect::Stopped)
+    matches!(
+        effect,
+        Effect::Deliver { .. }
+            | Effect::Gap
+            | Effect::View(_)
+            | Effect::Silence(_)
+            | Effect::Stopped
+    )
 }
 
 impl World {

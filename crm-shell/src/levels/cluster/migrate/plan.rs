@@ -1,9 +1,12 @@
 //! Decides from the facts what the import does, and what it reports.
 
+use std::time::Duration;
+
 use crm_core::cib::{self, Element};
 use crm_language::configuration::Configuration;
 use crm_language::legacy;
-use crm_messaging::config::Severity;
+use crm_messaging::config::{Severity, TotemConf};
+use crm_messaging::totem::Timing;
 use crm_tools::render::names::node_list;
 
 use super::facts::{Facts, Machine, Sbd};
@@ -89,8 +92,15 @@ impl Plan {
         }
         let totem = &facts.conf.totem;
         if !facts.keeps_corosync && totem.token.is_none() && totem.profile.is_none() {
-            self.add(Level::Difference, "a silent node is declared failed after 0.6 s, where Corosync waits for 3 s")
-                .help("if nodes can stall, set 'token: 3000' in the section totem of corosync.conf on all nodes");
+            // With Corosync's default written out, the timeout grows with the number of nodes as it does there.
+            let theirs = TotemConf { token: Some(Duration::from_secs(3)), ..totem.clone() };
+            let [ours, theirs] = [totem, &theirs].map(|totem| {
+                Timing::from_conf(totem, facts.conf.nodes.len()).dead_after.as_millis()
+            });
+            if ours < theirs {
+                self.add(Level::Difference, format!("a silent node is declared failed after {ours} ms, where Corosync waits for {theirs} ms"))
+                    .help("to keep Corosync's timeout, set 'token: 3000' in the section totem of corosync.conf on all nodes");
+            }
         }
     }
 

@@ -192,6 +192,12 @@ pub(super) fn device_parameters() -> Vec<Described> {
         usual("pcmk_delay_max", Kind::Time, "0s", "Wait a random time up to this before fencing"),
         usual("pcmk_delay_base", Kind::Text, "0s", "Wait at least this long before fencing"),
         usual(
+            "pcmk_status_query",
+            Kind::Boolean,
+            "true",
+            "Ask this device whether a silent node is off, to recover sooner",
+        ),
+        usual(
             "pcmk_action_limit",
             Kind::Integer,
             "1",

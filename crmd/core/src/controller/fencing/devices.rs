@@ -2,16 +2,17 @@
 
 mod levels;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crm_core::Score;
 use crm_core::cib::Element;
-use crm_core::devices::{self, Devices};
+use crm_core::devices::{self, Devices, is_sbd};
 use crm_core::rules::Moment;
 use crm_core::scalar::milliseconds;
+use crm_lrm::FenceDevice;
 use crm_lrm::operation::AgentName;
-use crm_lrm::stonith::{HostCheck, host_check, is_static_host, word};
+use crm_lrm::stonith::{HostCheck, allows_status_query, host_check, is_static_host, word};
 use crm_messaging::group::NodeId;
 
 use crate::controller::context::Context;
@@ -55,6 +56,26 @@ impl Device {
             executors: vec![keeper],
             delay: Duration::ZERO,
         }
+    }
+
+    /// Whether the device only waits until the target must have reset itself.
+    pub fn is_self_fencing(&self) -> bool {
+        is_sbd(&self.kind) || self.kind.ends_with(WATCHDOG)
+    }
+
+    /// Whether the device may be asked if `target` has power. Only `fence_*` agents report the status of a host.
+    pub fn reports_power_of(&self, target: &str) -> bool {
+        self.kind.starts_with("fence_")
+            && !self.unfences
+            && !self.is_self_fencing()
+            && allows_status_query(&self.params)
+            && !is_for_other_nodes(&self.params, target)
+    }
+
+    /// Adds to the wait for the target's watchdog. Returns false for a device that is a resource.
+    pub fn wait_longer(&mut self, time: Duration) -> bool {
+        let wait = wait_of(&self.kind, &self.params).zip(self.executors.first().copied());
+        wait.map(|(wait, keeper)| *self = Device::watchdog(wait + time, keeper)).is_some()
     }
 
     /// The device as it is on one of its executors.
@@ -124,19 +145,48 @@ fn keeper(wanted: &Wanted<'_>) -> Option<NodeId> {
 
 /// How long a task waits for the target's own watchdog; none if it runs a device.
 pub fn watchdog_wait(task: &FenceTask) -> Option<Duration> {
-    let wait = (task.kind == WATCHDOG).then(|| task.params.get(WAIT))??;
+    wait_of(&task.kind, &task.params)
+}
+
+fn wait_of(kind: &str, params: &Params) -> Option<Duration> {
+    let wait = (kind == WATCHDOG).then(|| params.get(WAIT))??;
     milliseconds(wait).map(Duration::from_millis)
 }
 
+/// The fencing levels whose devices this node asks whether `target` is off. Of the members that are `heard`, one asks
+/// each level: the one that would fence with it, because many devices accept only one session.
+pub fn status_levels(
+    cx: &Context,
+    target: &str,
+    heard: &BTreeSet<NodeId>,
+) -> Vec<Vec<FenceDevice>> {
+    let coordinator = cx.membership.coordinator().filter(|node| heard.contains(node));
+    let Some(local) = coordinator.or(heard.first().copied()) else { return Vec::new() };
+    let members = &heard.iter().map(|node| (*node, cx.name_of(*node))).collect();
+    let (action, now) = ("off", cx.moment());
+    let wanted = Wanted { target, action, members, local, is_first: true, now, watchdog: None };
+    let own = |level: Vec<Device>| {
+        let runs_all = |node: &&NodeId| level.iter().all(|device| device.executors.contains(node));
+        level.first()?.executors.iter().find(runs_all).filter(|node| **node == cx.local())?;
+        let devices = level.into_iter().map(|device| device.on(cx.local()));
+        devices
+            .map(|it| it.reports_power_of(target).then(|| for_executor(it.id, it.kind, it.params)))
+            .collect()
+    };
+    attempted_devices(cx.document(), &wanted).into_iter().filter_map(own).collect()
+}
+
+fn for_executor(id: String, kind: String, params: Params) -> FenceDevice {
+    FenceDevice { id, agent: AgentName { class: "stonith".into(), provider: None, kind }, params }
+}
+
 /// The devices that this node may run.
-pub fn local_devices(cx: &Context) -> Vec<crm_lrm::FenceDevice> {
+pub fn local_devices(cx: &Context) -> Vec<FenceDevice> {
     let node = cx.local_name();
     let devices = Devices::new(cx.document(), cx.moment());
     let allowed = devices.iter().filter(|device| !device.preference(&node).is_forbidden());
-    let device = |device: devices::Device<'_>| crm_lrm::FenceDevice {
-        id: device.id().to_string(),
-        agent: AgentName { class: "stonith".into(), provider: None, kind: device.kind().into() },
-        params: device.params(Some(&node)),
+    let device = |device: devices::Device<'_>| {
+        for_executor(device.id().into(), device.kind().into(), device.params(Some(&node)))
     };
     allowed.map(device).collect()
 }

@@ -227,14 +227,32 @@ impl Job {
         self.errors.clear();
     }
 
-    /// Marks a step as running, and returns the order for it.
-    fn start_step(&mut self, cx: &Context, step: Step, executor: NodeId) -> FenceOrder {
+    /// For how long the target may still have quorum, because a false power status has ended its failure timeout early.
+    /// Until then it feeds its watchdog.
+    fn quorum_left(&self, cx: &Context, quorum_until: &BTreeMap<NodeId, Duration>) -> Duration {
+        let may_be_early =
+            self.attempts.iter().flatten().any(|step| step.device.reports_power_of(&self.target));
+        let until = cx.node_named(&self.target).and_then(|node| quorum_until.get(&node));
+        until.filter(|_| may_be_early).map_or(Duration::ZERO, |at| at.saturating_sub(cx.now.mono))
+    }
+
+    /// Marks a step as running, and returns the order for it. Self-fencing counts only from the end of `quorum_left`.
+    fn start_step(
+        &mut self,
+        cx: &Context,
+        step: Step,
+        executor: NodeId,
+        quorum_left: Duration,
+    ) -> FenceOrder {
         let Step { device, action, optional } = step;
-        let device = device.on(executor);
+        let mut device = device.on(executor);
         // The job's own delay applies once per round.
         let own = self.delay.map(|delay| if self.has_delayed { Duration::ZERO } else { delay });
         self.has_delayed = true;
-        let delay = own.map_or(Duration::ZERO, |own| device.delay + own);
+        let mut delay = own.map_or(Duration::ZERO, |own| device.delay + own);
+        if device.is_self_fencing() && !device.wait_longer(quorum_left) {
+            delay = delay.max(quorum_left);
+        }
         let timeout_ms =
             cx.property("stonith-timeout").and_then(milliseconds).unwrap_or(STONITH_TIMEOUT_MS);
         let configured = |action: &str| {
@@ -313,6 +331,7 @@ pub(super) struct Runner<'a> {
     pub(super) jobs: &'a mut Vec<Job>,
     pub(super) orders: &'a mut Orders,
     pub(super) answered: &'a mut Answered,
+    pub(super) quorum_until: &'a BTreeMap<NodeId, Duration>,
     pub(super) cx: &'a Context,
     pub(super) watchdogs: &'a Watchdogs,
     pub(super) out: &'a mut Outbox,
@@ -344,7 +363,8 @@ impl Runner<'_> {
         }
         match (job.step().cloned(), job.executor()) {
             (Some(step), Some(executor)) => {
-                self.out.send(Body::FenceOrder(job.start_step(self.cx, step, executor)))
+                let left = job.quorum_left(self.cx, self.quorum_until);
+                self.out.send(Body::FenceOrder(job.start_step(self.cx, step, executor, left)))
             }
             (Some(step), None) => self.step_failed(
                 id,

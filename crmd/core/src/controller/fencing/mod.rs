@@ -8,7 +8,7 @@ mod jobs;
 mod orders;
 mod records;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crm_core::scalar::milliseconds;
@@ -75,6 +75,8 @@ pub struct Fencing {
     answered: Answered,
     /// Nodes that were already absent when this partition gained quorum, and until when they may return unfenced.
     grace: Option<(Duration, BTreeSet<NodeId>)>,
+    /// Absent nodes that may have been excluded before their failure timeout, and when it expires.
+    quorum_until: BTreeMap<NodeId, Duration>,
 }
 
 impl Fencing {
@@ -90,6 +92,7 @@ impl Fencing {
             last_job: incarnation.bytes().fold(0xcbf2_9ce4_8422_2325, mix) & !0xf_ffff,
             answered: Answered::default(),
             grace: None,
+            quorum_until: BTreeMap::new(),
         }
     }
 
@@ -123,6 +126,11 @@ impl Fencing {
     /// Whether a device is fencing the node or has done so, and the record will follow.
     pub fn is_being_fenced(&self, cx: &Context, node: &str) -> bool {
         self.orders.is_being_fenced(cx, node)
+    }
+
+    /// Whether some member is running a device, or is about to.
+    pub fn uses_device(&self, cx: &Context, device: &str) -> bool {
+        self.orders.uses_device(cx, device)
     }
 
     /// Whether a device has been ordered to fence this node, and has not failed.
@@ -162,6 +170,12 @@ impl Fencing {
             // A node that has returned and departs again is lost like any other.
             absent.retain(|node| !view.members.contains(node));
         }
+    }
+
+    /// These nodes are absent from `view`, and each may keep its quorum until the given time.
+    pub fn note_early_exclusions(&mut self, view: &View, early: Vec<(NodeId, Duration)>) {
+        self.quorum_until.retain(|node, _| !view.members.contains(node));
+        self.quorum_until.extend(early);
     }
 
     /// This member stops coordinating, at least until the members are in sync again.
@@ -314,8 +328,8 @@ impl Fencing {
 
     /// Advances every job as far as it can go.
     pub fn run_jobs(&mut self, cx: &Context, watchdogs: &Watchdogs, out: &mut Outbox) {
-        let Fencing { jobs, orders, answered, .. } = self;
-        Runner { jobs, orders, answered, cx, watchdogs, out }.run();
+        let Fencing { jobs, orders, answered, quorum_until, .. } = self;
+        Runner { jobs, orders, answered, quorum_until, cx, watchdogs, out }.run();
     }
 
     /// Advances the job that a delivered outcome belongs to.
@@ -327,8 +341,9 @@ impl Fencing {
         outcome: &FenceOutcome,
         out: &mut Outbox,
     ) {
-        let Fencing { jobs, orders, answered, .. } = self;
-        Runner { jobs, orders, answered, cx, watchdogs, out }.on_outcome(from, outcome);
+        let Fencing { jobs, orders, answered, quorum_until, .. } = self;
+        Runner { jobs, orders, answered, quorum_until, cx, watchdogs, out }
+            .on_outcome(from, outcome);
     }
 
     // Orders and outcomes, on every member.

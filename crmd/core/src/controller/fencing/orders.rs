@@ -188,6 +188,13 @@ impl Orders {
             .any(|order| order.target == target && order.is_last && will_be_recorded(order))
     }
 
+    pub(super) fn uses_device(&self, cx: &Context, device: &str) -> bool {
+        self.0.values().any(|order| {
+            let has_ended = order.has_succeeded || order.has_failed;
+            order.device == device && !has_ended && cx.is_member_named(&order.executor)
+        })
+    }
+
     pub(super) fn targets_this_node(&self, cx: &Context) -> bool {
         self.fencing()
             .any(|order| !order.has_failed && cx.node_named(&order.target) == Some(cx.local()))

@@ -23,6 +23,8 @@ pub struct Guardians {
     mates: BTreeMap<NodeId, Vec<NodeId>>,
     /// Daemons that die of their start.
     pub cannot_start: BTreeSet<NodeId>,
+    /// Supervisors whose machine is paused.
+    pub paused_until: BTreeMap<NodeId, Ms>,
 }
 
 pub(super) fn ms(time: Duration) -> Ms {
@@ -35,6 +37,12 @@ impl Guardians {
         self.all.remove(&node);
         self.left.remove(&node);
         self.leases.remove(&node);
+        self.paused_until.remove(&node);
+    }
+
+    /// When the supervisor of a node can run again.
+    pub fn resumes_at(&self, node: NodeId) -> Ms {
+        self.paused_until.get(&node).copied().unwrap_or(0)
     }
 
     /// Whether the supervisor of a node runs.
@@ -44,7 +52,10 @@ impl Guardians {
 
     /// Who has something to do next.
     pub fn next(&self) -> Option<(Ms, NodeId)> {
-        let watches = self.all.iter().map(|(node, watch)| (ms(watch.wake_at()), *node));
+        let watches = self
+            .all
+            .iter()
+            .map(|(node, watch)| (ms(watch.wake_at()).max(self.resumes_at(*node)), *node));
         watches.chain(self.left.iter().map(|(node, at)| (*at, *node))).min()
     }
 }
@@ -81,10 +92,10 @@ impl World {
         }
         self.trace(node, format_args!("its guardian has the {instruction:?}"));
         let now = self.mono();
-        let quorate = self.nodes[&node].quorate;
+        let (quorate, patience) = (self.nodes[&node].quorate, self.time_to_exclusion(node));
         let watch = self.guardian(node);
         watch.instructed(now, instruction);
-        watch.felt(now, Pulse { quorate, patience: Duration::ZERO });
+        watch.felt(now, Pulse { quorate, patience });
     }
 
     /// The guardian of every node has armed its watchdog.
@@ -126,9 +137,10 @@ impl World {
         let hangs = self.frozen.contains(&node);
         let runs = self.nodes.get(&node).filter(|_| !self.stopped.contains_key(&node));
         let daemon = runs.map(|n| (n.quorate, n.controller.health().quorate));
+        let patience = self.time_to_exclusion(node);
         while let Some(watch) = self.guardians.all.get_mut(&node) {
             if let Some((ring, main_loop)) = daemon {
-                watch.felt(now, Pulse { quorate: ring, patience: Duration::ZERO });
+                watch.felt(now, Pulse { quorate: ring, patience });
                 if !hangs {
                     watch.heard(now, main_loop);
                 }

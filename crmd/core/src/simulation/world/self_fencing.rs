@@ -12,8 +12,6 @@ pub const WATCHDOG: Ms = 5_000;
 pub const MSGWAIT: Ms = 2 * WATCHDOG;
 /// How long a watchdog that is left armed for an announced restart waits beyond the announced time.
 const MARGIN: Ms = 10_000;
-/// How often a supervisor asks whether it may feed.
-const LOOK: Ms = WATCHDOG / 5;
 
 #[derive(Default)]
 pub struct SelfFencing {
@@ -106,6 +104,9 @@ impl World {
             self.self_fencing.feeders.remove(&node);
             return true;
         }
+        if self.now < self.guardians.resumes_at(node) {
+            return true;
+        }
         if self.self_fencing.unconfigured.contains(&node) {
             if health.is_some() && self.self_fencing.told.insert(node) {
                 let watchdog = Watchdog { ignores_sbd: true, ..Watchdog::default() };
@@ -128,7 +129,7 @@ impl World {
             permission.heard(now, health.permits_feeding(fencing.sbd));
         }
         if self.now >= *next {
-            *next = self.now + LOOK;
+            *next = self.now + guardians::ms(Permission::interval(timeout));
             if reads && fencing.poisoned.contains(&node) {
                 return false;
             } else if reads {

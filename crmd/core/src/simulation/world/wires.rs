@@ -124,6 +124,7 @@ impl World {
                 self.feed(node, Input::Message { from, data: data.slice(HEAD..) });
             }
             RingEffect::Gap => self.feed(node, Input::Gap),
+            RingEffect::Silence(silence) => self.feed(node, Input::Silence(silence)),
             _ => {
                 self.nodes.remove(&node);
                 self.daemon_ended(node, End::Exited(0));

@@ -1,0 +1,65 @@
+//! Reports members that are silent, long before the failure timeout excludes them.
+//!
+//! A suspicion changes nothing in the ring. The layer above may look for proof that the node is off, and pass it to
+//! [`Ring::declare_dead`].
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::ring::Ring;
+use super::types::{Effect, Time};
+use crate::group::{NodeId, Silence};
+
+impl Ring {
+    /// Reports the suspicions that have begun or ended. A new view ends them all.
+    pub(super) fn review_suspicions(&mut self, now: Time) {
+        let members = self.roster.set(&self.circle.members);
+        let restarted = self.restarted(&self.incarnations);
+        let (timeout, suspect_after) =
+            (self.config.timing.dead_after, self.config.timing.suspect_after());
+        for place in (members - restarted).without(self.me).iter() {
+            let node = self.roster.node(place);
+            let last = self.detector.last_heard(place, members, self.since);
+            let silence = match self.suspects.get(&node).map(|before| last.since(*before)) {
+                None if now.since(last) >= suspect_after => {
+                    self.suspects.insert(node, last);
+                    let may_end_early = self.older_members().is_empty();
+                    Silence::Began { node, length: now.since(last), timeout, may_end_early }
+                }
+                // A smaller difference is only the varying delay of other members' reports.
+                Some(length) if length > suspect_after / 2 => {
+                    self.suspects.remove(&node);
+                    Silence::Ended { node, length, timeout }
+                }
+                None | Some(_) => continue,
+            };
+            self.effects.push(Effect::Silence(silence));
+        }
+    }
+
+    /// Reports a pause of this process that is long enough for the other members to have suspected it.
+    pub(super) fn report_pause(&mut self, length: Duration) {
+        let timing = &self.config.timing;
+        if length >= timing.suspect_after() && self.circle.members.len() > 1 {
+            let timeout = timing.dead_after;
+            self.effects.push(Effect::Silence(Silence::Paused { length, timeout }));
+        }
+    }
+
+    /// How soon the others may exclude this node if it stops running now: the failure timeout, minus the real time for
+    /// which it has not heard enough members for quorum.
+    pub fn time_to_exclusion(&self, now: Time) -> Duration {
+        let silence = |node: &NodeId| Some((self.detector.real_silence(*node, now)?, *node));
+        let mut others: Vec<_> = self.circle.members.iter().filter_map(silence).collect();
+        others.sort_unstable();
+        let (mut heard, mut elapsed) = (BTreeSet::from([self.config.me]), Duration::ZERO);
+        for (silence, node) in others {
+            if self.register.expects_quorum(&heard) {
+                break;
+            }
+            heard.insert(node);
+            elapsed = silence;
+        }
+        self.config.timing.dead_after.saturating_sub(elapsed)
+    }
+}

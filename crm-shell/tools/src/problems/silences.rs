@@ -1,0 +1,60 @@
+//! Nodes that were almost declared failed.
+
+use crm_api::proto::{NodeSuspicions, StateReply};
+
+use super::{Code, Problem};
+use crate::cluster_conf;
+
+/// A silence of this percentage of the failure timeout is a near miss.
+const NEAR_MISS_PERCENT: u64 = 60;
+
+/// A notice for each node whose silence approached the timeout that is in force now. `conf` is the text of cluster.conf.
+pub(super) fn near_misses(state: &StateReply, conf: &str) -> Vec<Problem> {
+    let timeout = state.ring.as_ref().map_or(0, |ring| ring.failure_timeout_ms);
+    let is_near = |node: &&NodeSuspicions| {
+        timeout > 0 && node.longest_silence_ms > timeout.saturating_mul(NEAR_MISS_PERCENT) / 100
+    };
+    let notice = |NodeSuspicions { node, longest_silence_ms: silence, .. }: &NodeSuspicions| {
+        let text = format!(
+            "{node} was silent for {silence} ms within the last day; after {timeout} ms it would have been declared failed"
+        );
+        let token = silence.saturating_mul(2).div_ceil(1000).saturating_mul(1000);
+        let has_profile = cluster_conf::entries(conf).iter().any(|it| it.path == "totem.profile");
+        let first = if has_profile { "remove totem.profile from cluster.conf, and " } else { "" };
+        let help = format!(
+            "if such pauses or network outages are expected, {first}run 'crm corosync set totem.token {token}', \
+             'crm corosync push' and 'crm corosync reload'"
+        );
+        Problem::new(Code::NodeNearTimeout, node, text, help)
+    };
+    state.suspicions.iter().filter(is_near).map(notice).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use crm_api::proto::RingState;
+
+    use super::*;
+
+    fn help(longest_silence_ms: u64, failure_timeout_ms: u64, conf: &str) -> Option<String> {
+        let state = StateReply {
+            ring: Some(RingState { failure_timeout_ms, ..RingState::default() }),
+            suspicions: vec![NodeSuspicions { node: "n2".into(), count: 1, longest_silence_ms }],
+            ..StateReply::default()
+        };
+        near_misses(&state, conf).pop().map(|problem| problem.help)
+    }
+
+    #[test]
+    fn the_suggested_setting_ends_the_notice() {
+        assert_eq!(help(1600, 3300, ""), None);
+        assert!(
+            help(2600, 3300, "")
+                .unwrap()
+                .contains("expected, run 'crm corosync set totem.token 6000'")
+        );
+        assert_eq!(help(2600, 6000, ""), None);
+        let calm = "totem {\n profile: calm\n}\n";
+        assert!(help(4000, 5000, calm).unwrap().contains("remove totem.profile"));
+    }
+}

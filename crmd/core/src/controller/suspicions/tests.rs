@@ -1,0 +1,173 @@
+use crm_core::cib::parse;
+
+use super::*;
+use crate::controller::testing::*;
+
+const MS: fn(u64) -> Duration = Duration::from_millis;
+
+/// n1 of three nodes, with these devices and fencing levels.
+struct Bench {
+    cx: Context,
+    suspicions: Suspicions,
+}
+
+fn device(id: &str, kind: &str, params: &[(&str, &str)]) -> String {
+    let pair = |(name, value): &(&str, &str)| {
+        format!("<nvpair id='{id}-{name}' name='{name}' value='{value}'/>")
+    };
+    let pairs: String = params.iter().map(pair).collect();
+    format!(
+        "<primitive id='{id}' class='stonith' type='{kind}'>\
+         <instance_attributes id='{id}-params'>{pairs}</instance_attributes></primitive>"
+    )
+}
+
+fn power(id: &str) -> String {
+    device(id, "fence_ipmilan", &[])
+}
+
+impl Bench {
+    fn new(devices: &str) -> Bench {
+        Bench::with(&[], devices, "")
+    }
+
+    fn with(properties: &[(&str, &str)], devices: &str, levels: &str) -> Bench {
+        let mut cx = context(properties);
+        cx.status().update(|cib| {
+            let configuration = cib.child_or_insert("configuration");
+            for (name, content) in [("resources", devices), ("fencing-topology", levels)] {
+                *configuration.child_or_insert(name) =
+                    parse(&format!("<{name}>{content}</{name}>")).unwrap();
+            }
+        });
+        Bench { cx, suspicions: Suspicions::default() }
+    }
+
+    /// Returns the queries that follow.
+    fn report(&mut self, silence: Silence) -> Vec<PowerQuery> {
+        output(|out| self.suspicions.on_silence(&self.cx, silence, out));
+        self.pass(0)
+    }
+
+    fn suspect(&mut self, node: NodeId, timeout: u64) -> Vec<PowerQuery> {
+        let (length, timeout) = (MS(500), MS(timeout));
+        self.report(Silence::Began { node, length, timeout, may_end_early: true })
+    }
+
+    fn hear(&mut self, node: NodeId, length: u64) {
+        self.report(Silence::Ended { node, length: MS(length), timeout: MS(3300) });
+    }
+
+    fn pass(&mut self, ms: u64) -> Vec<PowerQuery> {
+        pass(&mut self.cx, ms);
+        let effects = output(|out| self.suspicions.query_devices(&self.cx, |id| id == "busy", out));
+        let query = |effect| match effect {
+            Effect::QueryPower(query) => Some(*query),
+            _ => None,
+        };
+        effects.effects.into_iter().filter_map(query).collect()
+    }
+
+    /// Returns whether the answer ends the wait.
+    fn answer(&mut self, query: &PowerQuery, status: PowerStatus) -> bool {
+        let (round, device) = (query.round, &query.device.id);
+        let effects = output(|out| self.suspicions.on_status(&self.cx, round, device, status, out));
+        effects.effects.iter().any(|effect| matches!(effect, Effect::PresumeDead(_)))
+    }
+}
+
+#[test]
+fn only_off_ends_the_wait_and_other_answers_are_followed_by_another_query() {
+    let mut bench = Bench::new(&power("a"));
+    let mut queries = bench.suspect(N3, 30_000);
+    for status in [PowerStatus::On, PowerStatus::Failed("no route".into())] {
+        assert_eq!((queries.len(), queries[0].target.as_str()), (1, "n3"));
+        assert!(!bench.answer(&queries[0], status));
+        assert!(bench.pass(900).is_empty());
+        queries = bench.pass(5_000);
+    }
+    assert!(bench.answer(&queries[0], PowerStatus::Off));
+    assert_eq!(bench.suspicions.wake_at(), None);
+}
+
+#[test]
+fn an_answer_from_an_earlier_suspicion_proves_nothing() {
+    let mut bench = Bench::new(&power("a"));
+    let earlier = bench.suspect(N3, 3300);
+    bench.hear(N3, 700);
+    let later = bench.suspect(N3, 3300);
+    assert!(!bench.answer(&earlier[0], PowerStatus::Off));
+    assert!(bench.answer(&later[0], PowerStatus::Off));
+}
+
+#[test]
+fn every_outlet_of_a_level_must_be_off() {
+    let level = "<fencing-level id='l' target='n3' index='1' devices='a,b'/>";
+    for (second, is_proof) in [(PowerStatus::On, false), (PowerStatus::Off, true)] {
+        let mut bench = Bench::with(&[], &(power("a") + &power("b")), level);
+        let queries = bench.suspect(N3, 3300);
+        assert!(!bench.answer(&queries[0], PowerStatus::Off));
+        assert_eq!(bench.answer(&queries[1], second), is_proof);
+    }
+}
+
+#[test]
+fn some_devices_are_never_asked() {
+    for devices in [
+        device("a", "fence_ipmilan", &[("pcmk_status_query", "false")]),
+        device("a", "fence_ipmilan", &[("pcmk_host_list", "n1 n2")]),
+        device("a", "fence_sbd", &[]),
+        device("a", "fence_watchdog", &[]),
+        device("a", "external/ipmi", &[]),
+        power("busy"),
+    ] {
+        assert!(Bench::new(&devices).suspect(N3, 3300).is_empty(), "{devices}");
+    }
+}
+
+#[test]
+fn nothing_is_asked_where_proof_could_not_be_used() {
+    assert!(Bench::with(NO_FENCING, &power("a"), "").suspect(N3, 3300).is_empty());
+    assert!(Bench::new(&power("a")).suspect(N3, 600).is_empty(), "the timeout is about to expire");
+    let mixed =
+        Silence::Began { node: N3, length: MS(500), timeout: MS(8000), may_end_early: false };
+    assert!(Bench::new(&power("a")).report(mixed).is_empty());
+    let mut alone = Bench::new(&power("a"));
+    alone.suspect(N2, 3300);
+    assert!(alone.suspect(N3, 3300).is_empty());
+}
+
+#[test]
+fn a_flapping_link_causes_few_queries() {
+    let mut bench = Bench::new(&power("a"));
+    let mut queries = 0;
+    for _ in 0..100 {
+        queries += bench.suspect(N3, 3300).len() + bench.pass(100).len();
+        bench.hear(N3, 600);
+        bench.pass(500);
+    }
+    assert!((12..=16).contains(&queries), "{queries} in a minute");
+}
+
+#[test]
+fn a_view_cancels_the_queries_and_names_when_the_timeout_would_have_expired() {
+    let mut bench = Bench::new(&power("a"));
+    let (began, round) = (bench.cx.now.mono, bench.suspect(N3, 3300)[0].round);
+    let mut early = Vec::new();
+    let ended = output(|out| early = bench.suspicions.begin_view(&bench.cx, &view(2, 2), out));
+    assert!(matches!(ended.effects[..], [Effect::CancelPowerQueries(id)] if id == round));
+    assert_eq!(early, [(N3, began + MS(2800))]);
+}
+
+#[test]
+fn the_longest_silence_is_reported_for_a_day() {
+    let mut bench = Bench::new("");
+    let mut after = |hours: u64, length: u64| {
+        bench.pass(hours * 3_600_000);
+        bench.suspect(N3, 3300);
+        bench.hear(N3, length);
+        let report = bench.suspicions.report(&bench.cx).remove(2);
+        (report.count, report.longest_silence_ms)
+    };
+    assert_eq!([after(0, 2500), after(20, 900), after(5, 600)], [(1, 2500), (2, 2500), (3, 900)]);
+}

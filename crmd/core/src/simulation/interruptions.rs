@@ -1,0 +1,222 @@
+//! Whole clusters with the default and longer failure timeouts: short interruptions, and fence devices that answer status
+//! queries honestly, slowly, with errors or falsely.
+
+use std::time::Duration;
+
+use crm_core::cib::parse;
+use crm_messaging::totem::Timing;
+use crm_sim::seeds;
+
+use super::chaos::Run;
+use super::scenario::{Fencing, Quorum, Scenario};
+use super::world::Status;
+use super::*;
+
+/// The longest interruption that the default timeout tolerates, and that timeout.
+const TOLERATED: u64 = 3_000;
+const TIMEOUT: u64 = 3_300;
+/// The longest time from a view without a node to the start of its resources: the device, planning and the agent.
+const RECOVERY: u64 = 700;
+const STATUSES: [Status; 5] =
+    [Status::Honest, Status::Slow, Status::Failing, Status::AlwaysOn, Status::AlwaysOff];
+
+/// `token: 30000`.
+fn long_timeout() -> Timing {
+    Timing::tolerating(Duration::from_secs(30))
+}
+
+fn cluster(scenario: Scenario, seed: u64, timing: Timing) -> World {
+    let mut w = scenario.build_with(seed, |w| w.set_timing(timing));
+    if scenario.fencing == Fencing::Power {
+        use_agent_with_status(&mut w);
+    }
+    // Watchdogs are armed, and the quorum device votes.
+    w.run_for(3_000);
+    w
+}
+
+fn use_agent_with_status(w: &mut World) {
+    w.change(NodeId(1), |configuration| {
+        let device = configuration.child_or_insert("resources").find_id_mut("fence");
+        device.unwrap().set_attr("type", "fence_demo");
+    });
+    w.rest();
+}
+
+/// Interrupts a machine, its link or the whole switch, and waits until that is over.
+fn interrupt(w: &mut World, time: u64) {
+    let nodes = w.listed();
+    let node = nodes[usize::try_from(w.random(nodes.len() as u64)).unwrap()];
+    match w.random(3) {
+        0 => w.pause_machine(node, time),
+        1 => {
+            w.split(&[node]);
+            w.no_witness.insert(node);
+        }
+        _ => {
+            w.scatter();
+            w.no_witness.extend(nodes);
+        }
+    }
+    w.run_for(time);
+    w.merge_all();
+    w.no_witness.clear();
+}
+
+/// R9, in every configuration, and whatever a device answers other than "off".
+#[test]
+fn a_healthy_node_is_not_fenced() {
+    seeds::run(0..100, 12, |seed| {
+        let scenario = Scenario { spares: 0, ..Scenario::draw(seed) };
+        let mut w = cluster(scenario, seed, Timing::default());
+        w.power.status = STATUSES[seed as usize % 4];
+        let before = w.disturbances();
+        for round in 0..8 {
+            let time = if round % 2 == 0 { TOLERATED } else { 1 + w.random(TOLERATED) };
+            let commit = w.set_permanent(w.coordinator_id(), &format!("round{round}"));
+            interrupt(&mut w, time);
+            let calm = 1_000 + w.random(2_000);
+            w.run_for(calm);
+            assert_eq!(w.disturbances(), before, "R9: after {time} ms in {scenario:?}");
+            assert!(w.acknowledged(commit), "a commit waits for the end of the interruption");
+        }
+    });
+}
+
+/// The time until `a` runs on another node after its node has had a fault.
+fn failover_time(w: &mut World, fault: impl FnOnce(&mut World, NodeId)) -> u64 {
+    let (victim, begin) = (w.location("a"), w.time());
+    fault(w, victim);
+    w.run_while(120_000, |w| w.runs_where("a").iter().all(|node| *node == victim));
+    w.time() - begin
+}
+
+fn power_fenced(seed: u64, timing: Timing) -> World {
+    let nodes = 2 + u32::try_from(seed % 4).unwrap();
+    let quorum = if nodes == 2 { Quorum::TwoNode } else { Quorum::Majority };
+    cluster(Scenario::new(nodes, quorum, Fencing::Power), seed, timing)
+}
+
+#[test]
+fn a_power_loss_is_recovered_at_once_whatever_the_timeout_and_is_still_fenced() {
+    for seed in 0..8 {
+        let mut w = power_fenced(seed, if seed < 4 { Timing::default() } else { long_timeout() });
+        let time = failover_time(&mut w, World::crash);
+        assert!(time <= 600 + RECOVERY, "seed {seed}: {time} ms");
+        assert_eq!((w.power.queries, w.fencings), (1, 1), "seed {seed}");
+    }
+}
+
+#[test]
+fn without_proof_the_timeout_is_awaited_and_nothing_more() {
+    for (seed, status) in (0..).zip(&STATUSES[..4]) {
+        let mut w = power_fenced(seed, Timing::default());
+        w.power.status = *status;
+        let time = match status {
+            Status::Honest => failover_time(&mut w, World::freeze_machine),
+            _ => failover_time(&mut w, World::crash),
+        };
+        assert!((TOLERATED..=TIMEOUT + RECOVERY).contains(&time), "{status:?}: {time} ms");
+        assert!((1..=2).contains(&w.power.queries), "{status:?}: {}", w.power.queries);
+    }
+}
+
+#[test]
+fn a_hung_node_that_is_powered_off_later_ends_the_wait_then() {
+    let mut w = power_fenced(1, long_timeout());
+    let time = failover_time(&mut w, |w, node| {
+        w.freeze_machine(node);
+        w.run_for(8_000);
+        w.crash(node);
+    });
+    assert!(time <= 8_000 + 5_000 + RECOVERY, "{time} ms");
+}
+
+#[test]
+fn a_node_that_has_rebooted_is_not_waited_for() {
+    let mut w = power_fenced(1, long_timeout());
+    w.power.status = Status::AlwaysOn;
+    let (victim, starts) = (w.location("a"), w.starts("a"));
+    w.crash(victim);
+    w.run_for(2_000);
+    w.boot(victim);
+    w.run_for(2_000);
+    assert_eq!((w.running("a"), w.starts("a")), (1, starts + 1));
+}
+
+#[test]
+fn a_false_status_is_no_substitute_for_fencing() {
+    let mut w = power_fenced(1, long_timeout());
+    (w.power.status, w.fencing_works) = (Status::AlwaysOff, false);
+    let victim = w.location("a");
+    w.split(&[victim]);
+    w.run_for(10_000);
+    assert!(!w.fence_calls.is_empty(), "the status has ended the wait");
+    assert!(w.runs_where("a").iter().all(|node| *node == victim), "R2: nothing is confirmed");
+}
+
+/// The excluded node keeps its quorum and feeds its watchdog for 30 s. The world checks that nothing runs twice.
+#[test]
+fn self_fencing_counts_from_the_timeout_after_a_false_status() {
+    for fencing in [Fencing::Watchdog, Fencing::Sbd] {
+        let mut w = cluster(Scenario::new(3, Quorum::Majority, fencing), 1, long_timeout());
+        w.change(NodeId(1), |configuration| {
+            let power = "<primitive id='power' class='stonith' type='fence_demo'/>";
+            configuration.child_or_insert("resources").push(parse(power).unwrap());
+        });
+        w.rest();
+        if fencing == Fencing::Sbd {
+            w.set_levels(
+                "<fencing-level id='l1' target-pattern='.*' index='1' devices='power'/>\
+                 <fencing-level id='l2' target-pattern='.*' index='2' devices='fence'/>",
+            );
+            w.rest();
+        }
+        w.power.status = Status::AlwaysOff;
+        w.broken_calls.insert(("power", "reboot"));
+        let time = failover_time(&mut w, |w, node| {
+            w.split(&[node]);
+            w.self_fencing.no_disk.insert(node);
+            w.run_for(2_000);
+            assert!(!w.fence_calls.is_empty(), "the status has ended the wait");
+        });
+        assert!((39_000..42_000).contains(&time), "{fencing:?}: {time} ms");
+    }
+}
+
+/// The node's own clock omits the pause, and the lease on the other side does not. The world checks that nothing runs twice.
+#[test]
+fn a_node_that_is_cut_off_and_paused_stops_its_resources_in_time() {
+    seeds::run(0..100, 12, |seed| {
+        let mut w =
+            cluster(Scenario::new(3, Quorum::Majority, Fencing::Off), seed, Timing::default());
+        let time = failover_time(&mut w, |w, node| {
+            w.split(&[node]);
+            let before = w.random(TIMEOUT);
+            w.run_for(before);
+            // Its supervisor kills a daemon that is stopped for too long. A paused machine has to resume in time.
+            let time = 1 + w.random(if seed % 2 == 0 { 4_000 } else { TIMEOUT - before });
+            if seed % 2 == 0 { w.stop_process(node, time) } else { w.pause_machine(node, time) }
+        });
+        assert!(time <= TIMEOUT + 1_000 + RECOVERY, "{time} ms");
+    });
+}
+
+/// All faults of the random simulation, with the default timeout and changing answers. The world checks its invariants.
+#[test]
+fn no_status_makes_a_fault_unsafe() {
+    seeds::run(0..100, 6, |seed| {
+        let scenario = Scenario { fencing: Fencing::Power, ..Scenario::draw(seed) };
+        let mut run = Run::new(scenario, seed);
+        use_agent_with_status(&mut run.w);
+        run.w.set_timing(Timing::default());
+        for _ in 0..10 {
+            run.w.power.status = STATUSES[usize::try_from(run.w.random(5)).unwrap()];
+            run.work();
+            run.fault();
+            let pause = run.w.random(5_000);
+            run.w.run_for(pause);
+        }
+        run.w.heal_and_rest();
+    });
+}

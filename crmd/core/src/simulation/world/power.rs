@@ -1,0 +1,97 @@
+//! Failure timeouts, paused machines, and the power status that fence devices report.
+
+use crm_lrm::PowerStatus;
+use crm_messaging::totem::{CHANGE, Timing};
+
+use super::*;
+use crate::controller::PowerQuery;
+
+/// How long an honest device needs for a status.
+const ANSWER: Ms = 30;
+
+/// How fence devices answer a status query.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Status {
+    #[default]
+    Honest,
+    /// The query times out.
+    Slow,
+    Failing,
+    AlwaysOn,
+    AlwaysOff,
+}
+
+#[derive(Default)]
+pub struct Power {
+    pub status: Status,
+    /// How many queries there were.
+    pub queries: u64,
+}
+
+impl World {
+    /// All rings use these times from now on, also after a restart.
+    pub fn set_timing(&mut self, timing: Timing) {
+        let Some(rings) = &mut self.wires else { return };
+        rings.timing = timing;
+        for node in rings.ids() {
+            rings.with(node, |ring, now| ring.set_timing(timing, now));
+        }
+        if !self.nodes.is_empty() {
+            self.run_for(guardians::ms(CHANGE));
+        }
+    }
+
+    /// What the daemon of a node reports to its supervisor with each pulse.
+    pub(super) fn time_to_exclusion(&self, node: NodeId) -> Duration {
+        let ring = self.wires.as_ref().and_then(|rings| rings.nodes.get(&node)?.as_ref());
+        ring.map_or(Duration::ZERO, |it| it.station.ring.time_to_exclusion(it.station.now()))
+    }
+
+    /// The daemon and its supervisor do not run for a time, while the watchdog does.
+    pub fn pause_machine(&mut self, node: NodeId, time: Ms) {
+        self.stop_process(node, time);
+        self.guardians.paused_until.insert(node, self.now + time);
+    }
+
+    /// What a fenced or restarted node, or a touched resource, would change.
+    pub fn disturbances(&self) -> impl PartialEq + std::fmt::Debug + use<> {
+        let changes = self.operations.iter().filter(|(.., what)| !what.starts_with("monitor"));
+        let rings: Vec<RingId> = self.nodes.values().map(|n| n.inspect().ring()).collect();
+        (self.fence_delays.len(), self.boots.clone(), changes.count(), rings)
+    }
+
+    pub(super) fn query_power(&mut self, node: NodeId, query: PowerQuery) {
+        self.power.queries += 1;
+        let is_slow = self.power.status == Status::Slow;
+        let time = if is_slow { guardians::ms(query.timeout) } else { ANSWER };
+        self.schedule_at(node, time, Later::PowerStatus(Box::new(query)));
+    }
+
+    pub(super) fn cancel_queries(&mut self, node: NodeId, round: u64) {
+        if let Some(n) = self.nodes.get_mut(&node) {
+            n.later
+                .retain(|_, later| !matches!(later, Later::PowerStatus(it) if it.round == round));
+        }
+    }
+
+    /// For how long status queries keep a device busy. It accepts one session at a time.
+    pub(super) fn device_busy_for(&self, device: &str) -> Ms {
+        let all = self.nodes.values().flat_map(|n| &n.later);
+        let queries = all
+            .filter(|(_, later)| matches!(later, Later::PowerStatus(it) if it.device.id == device));
+        queries.map(|((at, _), _)| at.saturating_sub(self.now)).max().unwrap_or(0)
+    }
+
+    pub(super) fn answer_query(&mut self, node: NodeId, query: PowerQuery) {
+        let target = (1..=self.count).map(NodeId).find(|n| World::name(*n) == query.target);
+        let is_on =
+            |it: NodeId| self.is_up(it) || self.guardians.runs(it) || !self.runs_on(it).is_empty();
+        let status = match self.power.status {
+            Status::Honest if target.is_some_and(is_on) => PowerStatus::On,
+            Status::AlwaysOn => PowerStatus::On,
+            Status::Honest | Status::AlwaysOff => PowerStatus::Off,
+            Status::Slow | Status::Failing => PowerStatus::Failed("it does not answer".into()),
+        };
+        self.feed(node, Input::PowerStatus { round: query.round, device: query.device.id, status });
+    }
+}

@@ -5,9 +5,8 @@ use std::collections::BTreeSet;
 use std::process::{Child, Stdio};
 use std::time::Instant;
 
-use tempfile::NamedTempFile;
-
 use crm_tests::agents::Machines as _;
+use tempfile::NamedTempFile;
 
 use super::steps::{FENCING, Page, no_failures, on, prints, same, say, settle};
 use super::{Cluster, NODES};

@@ -231,7 +231,11 @@ fn check(line: &'static str) -> Result<(), Failed> {
     let wrong = |e: Error| Failed::from(e.to_string());
     let own = our_tools().map_err(wrong)?;
     let theirs = run(line, Path::new(REFERENCE), CLUSTER).map_err(wrong)?;
-    let ours = run(line, own.path(), CLUSTER).map_err(wrong)?;
+    let mut ours = run(line, own.path(), CLUSTER).map_err(wrong)?;
+    if line == "crm_resource --list-ocf-providers" {
+        // Ours also lists the provider of the built-in agents.
+        ours.out = ours.out.strip_prefix("crm\n").ok_or("the provider crm is not listed")?.into();
+    }
     if (theirs == ours) == agree {
         return Ok(());
     }

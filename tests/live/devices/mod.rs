@@ -25,7 +25,8 @@ use std::io::Write as _;
 use std::time::{Duration, Instant};
 
 use crm_lrm::operation::AgentName;
-use crm_lrm::{FenceAction, FenceDevice, Lrm};
+use crm_lrm::process::Abort;
+use crm_lrm::{FenceAction, FenceDevice, Lrm, PowerStatus};
 use libtest_mimic::Failed;
 
 use crate::runner::Case;
@@ -232,6 +233,14 @@ async fn switches(place: &Place, family: &Family) -> Result<(), Failed> {
         let said = lrm.fence(&fence, action, "n2", LONG).await;
         check(said.confirmed(), action.as_str(), &said)?;
         is(outlet, ends)?;
+        let expected = match ends {
+            _ if !family.agent.starts_with("fence_") => PowerStatus::Unsupported,
+            true => PowerStatus::On,
+            false => PowerStatus::Off,
+        };
+        let (_never, abort) = tokio::sync::watch::channel(Abort::No);
+        let status = lrm.power_status(&fence, "n2", LONG, abort).await;
+        check(status == expected, "the power status is wrong", &(action, &status))?;
     }
     let said = lrm.fence(&fence, FenceAction::Reboot, "n2", LONG).await;
     check(said.confirmed(), "reboot", &said)?;

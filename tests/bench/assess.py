@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Compares the cost of one failure in 'crm assess' with one run of crm_simulate.
 
-Usage: tests/bench/assess.py CRM [CIB]
+Usage: cargo xtask bench assess [CIB]
 
 Without a CIB, the cluster has 16 nodes and 500 resources, in groups of five. The goal is a ratio of at most 0.5.
 """
@@ -14,6 +14,8 @@ import sys
 import tempfile
 import time
 from pathlib import Path
+
+from environment import executable
 
 NODES, RESOURCES, GROUP, ROUNDS = 16, 500, 5, 3
 
@@ -50,14 +52,14 @@ def measure(command: list[str], statuses: tuple[int, ...] = (0,)) -> tuple[float
 
 
 def main() -> None:
-    if len(sys.argv) not in (2, 3):
+    if len(sys.argv) > 2:
         sys.exit(__doc__)
-    crm = Path(sys.argv[1]).resolve()
+    crm = executable()
     with tempfile.TemporaryDirectory() as directory:
         simulate, cib = Path(directory, "crm_simulate"), Path(directory, "cib.xml")
         simulate.symlink_to(crm)
-        if len(sys.argv) == 3:
-            cib = Path(sys.argv[2])
+        if len(sys.argv) == 2:
+            cib = Path(sys.argv[1])
         else:
             cold = Path(directory, "cold.xml")
             cold.write_text(configuration())

@@ -8,8 +8,8 @@ no acknowledged line is missing and fsck.gfs2 is clean.
 
 Run it as root, with LABVM_CACHE naming the lab's image:
 
-    gfs2.py --stack crm --crm target/release/crm --crashes 10 --partitions 10
-    gfs2.py --stack pacemaker --crashes 3 --partitions 0
+    cargo xtask bench gfs2 --stack crm --crashes 10 --partitions 10
+    cargo xtask bench gfs2 --stack pacemaker --crashes 3 --partitions 0
 
 Pacemaker needs an image of its own, built with LABVM_EXTRA_PKGS=corosync,pacemaker,pacemaker-cli-utils.
 """
@@ -39,6 +39,8 @@ from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict, dataclass
 from pathlib import Path
+
+from environment import executable
 
 GUESTS = Path(__file__).absolute().parent.parent / "guests"
 NODES = ("node1", "node2", "node3")
@@ -567,15 +569,12 @@ class Trial:
 def arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--stack", choices=("crm", "pacemaker"), default="crm")
-    parser.add_argument("--crm", type=Path, metavar="EXECUTABLE", help="required for --stack crm")
     parser.add_argument("--crashes", type=int, default=10, metavar="N", help="default: 10")
     parser.add_argument("--partitions", type=int, default=10, metavar="N", help="default: 10")
     parser.add_argument("--token", type=int, metavar="MS", help="set totem.token instead of using the stack's default")
     parser.add_argument("--output", type=Path, metavar="DIRECTORY", help="save faults.json and the guests' logs there")
     parser.add_argument("--hold", action="store_true", help="at the end, keep the guests up until interrupted")
     options = parser.parse_args()
-    if options.stack == "crm" and not (options.crm and options.crm.is_file()):
-        parser.error("--stack crm needs --crm with the path of the executable")
     if min(options.crashes, options.partitions) < 0:
         parser.error("the number of faults cannot be negative")
     return options
@@ -601,7 +600,7 @@ def main() -> int:
     with tempfile.TemporaryDirectory(prefix="gfs2-", dir=os.environ.get("TMPDIR", "/var/tmp")) as directory:
         lab = Lab(Path(directory))
         if options.stack == "crm":
-            shutil.copy(options.crm, lab.share / "crm")
+            shutil.copy(executable(), lab.share / "crm")
         trial = Trial(lab, Crm(lab, options.token) if options.stack == "crm" else Pacemaker(lab, options.token))
         say(f"{options.stack} with LABVM_RUN={lab.state}")
         problems = ["interrupted"]

@@ -20,6 +20,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from environment import REPOSITORY, executable
+
 MEMBERS = ['n1', 'n2', 'n3']
 # The lab's network is a /24 that begins with .11 and has its client at .250.
 MAX_NODES = 236
@@ -259,7 +261,6 @@ def attempt(crm: Path | None, nodes: int, options: argparse.Namespace) -> Result
 
 def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument('crm', type=Path, help='a release build, not below /tmp or /run')
     parser.add_argument('--nodes', type=int, default=200, help='remote nodes (%(default)s)')
     parser.add_argument('--resources', type=int, default=1000, help='services (%(default)s)')
     parser.add_argument('--pacemaker', type=int, metavar='NODES',
@@ -275,10 +276,9 @@ def parse_options() -> argparse.Namespace:
 
 
 def main() -> int:
-    options = parse_options()
-    tests, crm = Path(__file__).resolve().parents[1], options.crm.resolve()
+    options, crm = parse_options(), executable()
     sys.dont_write_bytecode = True
-    sys.path[:0] = [str(tests / 'conformance/remote'), str(tests / 'support/peers')]
+    sys.path.insert(0, str(REPOSITORY / 'tests/conformance/remote'))
     os.environ['CRM_BIN'] = str(crm)
     ours, theirs = attempt(crm, options.nodes, options), None
     nodes = options.nodes if options.pacemaker is None else options.pacemaker

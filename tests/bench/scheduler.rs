@@ -1,10 +1,10 @@
-//! What a run of the scheduler costs: `CRM_BIN=target/release/crm cargo bench -p crm-core`.
+//! What a run of the scheduler costs: `cargo xtask bench scheduler [suite] [scale [NODES]]`.
 //!
 //! Runs our `crm_simulate` and Pacemaker's on the same inputs and prints processor time and peak
 //! memory of both, the ratio, and what was aimed at. Inputs come from `compare/cibs.py` and the
 //! regression suite beside the repository; what is not there is left out, and that is said.
 //! `CRM_BENCH_INPUTS` is a directory to keep generated inputs in. With `--long`, Pacemaker also
-//! runs what takes it minutes.
+//! runs what takes it minutes. `NODES` leaves out the generated clusters that are larger.
 
 // A program for people to read; what fails here ends it.
 #![allow(clippy::print_stdout, clippy::unwrap_used)]
@@ -73,12 +73,8 @@ fn main() {
     if words.first().is_some_and(|w| w == MEASURE) {
         return measure_one(&words[1..]);
     }
-    let Some(executable) = std::env::var("CRM_BIN").ok().filter(|path| !path.is_empty()) else {
-        println!("nothing measured: CRM_BIN does not name the built executable");
-        return;
-    };
-    let load = || std::fs::read_to_string("/proc/loadavg").unwrap_or_default();
-    println!("load of the machine: {}", load().trim());
+    let executable = crm_bench::executable();
+    println!("load of the machine: {}", crm_bench::load());
     let temporary = tempfile::tempdir().unwrap();
     let kept = std::env::var("CRM_BENCH_INPUTS").ok().map(PathBuf::from);
     if let Some(kept) = &kept {
@@ -92,12 +88,17 @@ fn main() {
         ours: vec![executable, "crm_simulate".into()],
         peer,
         inputs: kept.unwrap_or_else(|| temporary.path().to_owned()),
-        shared: Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared"),
+        shared: crm_bench::repository().join("../shared"),
         long: words.iter().any(|w| w == "--long"),
     };
-    bench.suite();
-    bench.scale();
-    println!("load of the machine: {}", load().trim());
+    let named = |part: &str| words.iter().any(|word| word == part);
+    if named("suite") || !named("scale") {
+        bench.suite();
+    }
+    if named("scale") || !named("suite") {
+        bench.scale(words.iter().find_map(|word| word.parse().ok()).unwrap_or(u32::MAX));
+    }
+    println!("load of the machine: {}", crm_bench::load());
 }
 
 fn milliseconds(time: Duration) -> String {
@@ -167,7 +168,7 @@ impl Bench {
         if Path::new(&path).exists() {
             return Some(path);
         }
-        let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/bench/compare/cibs.py");
+        let script = crm_bench::repository().join("tests/bench/compare/cibs.py");
         let mut make = Command::new("python3");
         make.arg(&script).args([nodes.to_string(), resources.to_string()]).arg(&path);
         if !history {
@@ -178,7 +179,7 @@ impl Bench {
     }
 
     /// Clusters of growing size: nothing to do, and a node that fails.
-    fn scale(&self) {
+    fn scale(&self, max_nodes: u32) {
         let sizes = [
             (5, 100, "-", false),
             (16, 500, "30 times", false),
@@ -186,7 +187,7 @@ impl Bench {
             (64, 4000, "4 s, 450 MiB", true),
         ];
         let mut growth = [Vec::new(), Vec::new()];
-        for (nodes, resources, aim, slow) in sizes {
+        for (nodes, resources, aim, slow) in sizes.into_iter().filter(|size| size.0 <= max_nodes) {
             let Some(input) = self.input(nodes, resources, true) else {
                 println!("no generated clusters (python3 is missing): left out");
                 return;
@@ -203,7 +204,9 @@ impl Bench {
             limits(&input);
         }
         for (what, points) in ["nothing to do", "a node lost"].iter().zip(&growth) {
-            println!("growth, {what}: exponent {:.2} (aim: at most 1.15)", exponent(points));
+            if points.len() > 1 {
+                println!("growth, {what}: exponent {:.2} (aim: at most 1.15)", exponent(points));
+            }
         }
         if let Some(cold) = self.input(5, 100, false) {
             let arguments = ["-x", &cold, "-S"];

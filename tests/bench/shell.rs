@@ -1,4 +1,4 @@
-//! How fast the shell answers: `CRM_BIN=target/release/crm cargo bench -p crm-shell --bench shell`.
+//! How fast the shell answers: `cargo xtask bench shell`.
 //!
 //! Against a cluster of one node that it starts and stops itself: `configure show`, `status`, and a
 //! batch of 50 lines with its commit. On a file: `configure show` of 1000 resources. Each beside
@@ -129,12 +129,8 @@ fn batch(count: usize) -> String {
 }
 
 fn main() {
-    let Some(ours) = std::env::var("CRM_BIN").ok().filter(|path| !path.is_empty()) else {
-        println!("CRM_BIN names no executable: nothing measured");
-        return;
-    };
-    let load = std::fs::read_to_string("/proc/loadavg").unwrap_or_default();
-    println!("load of the machine: {}", load.trim());
+    let ours = crm_bench::executable();
+    println!("load of the machine: {}", crm_bench::load());
     let peer = Path::new(PEER).exists().then_some(PEER);
     let daemon = Daemon::start(&ours);
     let scratch = tempfile::tempdir().unwrap();

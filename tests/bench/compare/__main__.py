@@ -1,9 +1,8 @@
 """Measures crm beside Pacemaker and keepalived, and updates docs/benchmarks.md and its chart.
 
-Run it as root. All hosts are namespaces, and nothing outside a directory in /var/tmp and the repository is changed.
-On Debian it needs:
+Run it as root. The hosts are those of the peers lab. On Debian it needs:
 
-    apt-get install --no-install-recommends python3 iproute2 nginx keepalived \\
+    apt-get install --no-install-recommends python3 gcc libc6-dev iproute2 nginx keepalived \\
         corosync pacemaker pacemaker-cli-utils crmsh resource-agents
 
 The exit status is 1 if a benchmark could not be completed. A missed goal is only reported."""
@@ -12,7 +11,6 @@ import json
 import os
 import re
 import shutil
-import signal
 import subprocess
 import sys
 import tempfile
@@ -20,34 +18,43 @@ import time
 from pathlib import Path
 
 sys.dont_write_bytecode = True
+sys.path.append(str(Path(__file__).resolve().parents[1]))
 
+from environment import REPOSITORY, executable
+
+# isort: split
+import parallel
 import report
-from lab import ENVIRONMENT, HERE, Failure, ip
-from rows import ROWS, Row, Run
+from rows import COROSYNC_TOKEN, ROWS, Row, Run
+from testbed import ENVIRONMENT, HERE, Failure
 
-REPOSITORY = HERE.parents[2]
 PAGE = REPOSITORY / 'docs/benchmarks.md'
 CHART = REPOSITORY / 'docs/images/benchmarks.svg'
 RESULTS = HERE / 'results.json'
 
 
 def parse() -> argparse.Namespace:
-    listing = 'benchmarks:\n' + ''.join(f'  {row.name:14}{row.title}\n' for row in ROWS)
-    parser = argparse.ArgumentParser(prog='python3 tests/bench/compare', description=__doc__, epilog=listing,
+    listing = 'benchmarks:\n' + ''.join(f'  {row.name:15}{row.title}\n' for row in ROWS)
+    parser = argparse.ArgumentParser(prog='cargo xtask bench compare', description=__doc__, epilog=listing,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument('crm', type=Path, help='a release build of crm')
     parser.add_argument('rows', nargs='*', metavar='benchmark', help='default: all; the others keep their results')
-    parser.add_argument('--rounds', type=int, help='default: 1 to 7, depending on the benchmark')
+    parser.add_argument('--rounds', type=int, help='default: 1 to 7, depending on the benchmark, or 200 interruptions')
+    parser.add_argument('--seed', type=int, default=1, help='of the interruptions (%(default)s)')
+    parser.add_argument('--clusters', type=int, default=4, metavar='N',
+                        help='of each product, which share the interruptions (%(default)s)')
+    parser.add_argument('--corosync-token', type=int, default=COROSYNC_TOKEN, metavar='MS',
+                        help="Pacemaker's tolerance in power-loss, hang, cut-off and interruptions (%(default)s)")
     parser.add_argument('--without', action='append', default=[], help='leave this out; may be repeated',
                         choices=['pacemaker', 'keepalived', 'corosync-engine'])
     parser.add_argument('--print', action='store_true', help='only print the tables, and change no file')
     options = parser.parse_intermixed_args()
     for name in set(options.rows) - {row.name for row in ROWS}:
         parser.error(f'there is no benchmark "{name}"; --help lists them')
-    if options.rounds is not None and options.rounds < 1:
-        parser.error('--rounds must be at least 1')
-    if not options.crm.is_file() or not os.access(options.crm, os.X_OK):
-        parser.error(f'{options.crm} is not an executable; build it with "cargo build --release"')
+    for name in 'rounds', 'clusters', 'corosync_token':
+        if (value := getattr(options, name)) is not None and value < 1:
+            parser.error(f'--{name.replace("_", "-")} must be at least 1')
+    if options.corosync_token != COROSYNC_TOKEN and not options.print:
+        parser.error(f'--corosync-token needs --print: the published results are for {COROSYNC_TOKEN} ms')
     if os.geteuid():
         parser.error('creating the hosts needs root')
     return options
@@ -88,25 +95,19 @@ def save(new: report.Results) -> None:
 
 
 def main() -> int:
-    options = parse()
-    if os.getpid() != 1:
-        # As the first process of new namespaces, this program takes all hosts with it, however it exits.
-        os.execvp('unshare', ['unshare', '--net', '--pid', '--kill-child', '--mount-proc', sys.executable, *sys.argv])
-    # The first process of a PID namespace ignores signals for which it has no handler.
-    for stop in signal.SIGTERM, signal.SIGHUP:
-        signal.signal(stop, signal.default_int_handler)
-    ip('link set lo up')
+    options, crm = parse(), executable()
+    parallel.accept_interrupts()
     work = Path(tempfile.mkdtemp(prefix='crm-bench-', dir='/var/tmp'))
-    work.chmod(0o755)
     results: report.Results = {}
     failed = []
     for row in ROWS:
         if options.rows and row.name not in options.rows:
             continue
-        run = Run(options.crm.resolve(), work, options.rounds or row.rounds, options.without)
+        run = Run(crm, work, options.rounds or row.rounds, options.without, options.corosync_token, options.seed,
+                  options.clusters)
         try:
             results[row.name] = measure(row, run)
-        except (Failure, OSError, subprocess.CalledProcessError) as error:
+        except (Failure, OSError, RuntimeError, subprocess.CalledProcessError) as error:
             print(f'error: {row.name}: {error}', file=sys.stderr)
             failed.append(row.name)
         except KeyboardInterrupt:

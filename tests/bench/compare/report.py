@@ -1,7 +1,6 @@
 """Turns results into Markdown tables and an SVG chart."""
 import math
 from html import escape
-from statistics import median
 from typing import TypedDict
 
 from rows import ROWS, Goal, Row, Samples
@@ -24,7 +23,9 @@ Results = dict[str, Result]
 
 
 def number(value: float) -> str:
-    """Three significant digits, without an exponent."""
+    """A count, or three significant digits without an exponent."""
+    if isinstance(value, int):
+        return str(value)
     return f'{value:.{max(0, 2 - math.floor(math.log10(value)))}f}' if value > 0 else '0'
 
 
@@ -36,11 +37,11 @@ def verdict(row: Row, goal: Goal, samples: Samples) -> str:
     """The cells for the goal, the result, and whether it is met."""
     if goal.subject not in samples or goal.reference and goal.reference not in samples:
         return f'{goal.subject} against {goal.reference} | not measured | '
-    value = median(samples[goal.subject])
+    value = row.summary(samples[goal.subject])
     if not goal.reference:
         wanted, found = f'at most {goal.limit:g} {row.unit}', f'{number(value)} {row.unit}'
     else:
-        value /= median(samples[goal.reference])
+        value /= row.summary(samples[goal.reference])
         if goal.limit < 1:
             wanted, found = f'{1 / goal.limit:g} times as fast as {goal.reference}', f'{number(1 / value)} times'
         else:
@@ -56,7 +57,7 @@ def tables(results: Results) -> str:
     for row, result in measured(results):
         title = f'`{row.name}`: {row.title}'
         for name, values in result['samples'].items():
-            lines.append(f'| {title} | {name} | {number(median(values))} {row.unit} | '
+            lines.append(f'| {title} | {name} | {number(row.summary(values))} {row.unit} | '
                          f'{number(min(values))} to {number(max(values))} | {len(values)} |')
             title = ''
     conditions: dict[tuple[str, str, str], list[str]] = {}
@@ -85,16 +86,17 @@ def chart(results: Results) -> str:
     for row, result in measured(results):
         y += 26
         parts.append(f'<text x="12" y="{y}" font-weight="bold">{escape(row.title)}</text>')
-        scale = width / max(max(values) for values in result['samples'].values())
+        scale = width / (max(max(*values, row.summary(values)) for values in result['samples'].values()) or 1)
         for name, values in result['samples'].items():
             y += 20
             color = '#8c959f' if name.startswith(('Pacemaker', 'keepalived', 'its agents')) else '#0969da'
             low, high = (left + scale * value for value in (min(values), max(values)))
+            end = max(high, left + scale * row.summary(values))
             parts += [
                 f'<text x="{left - 8}" y="{y}" text-anchor="end">{escape(name)}</text>',
-                f'<rect x="{left}" y="{y - 12}" width="{scale * median(values):.1f}" height="15" fill="{color}"/>',
+                f'<rect x="{left}" y="{y - 12}" width="{scale * row.summary(values):.1f}" height="15" fill="{color}"/>',
                 f'<path d="M{low:.1f} {y - 8}v7m0 -3.5H{high:.1f}m0 -3.5v7" stroke="#1f2328" fill="none"/>',
-                f'<text x="{high + 8:.1f}" y="{y}">{number(median(values))} {escape(row.unit)}</text>']
+                f'<text x="{end + 8:.1f}" y="{y}">{number(row.summary(values))} {escape(row.unit)}</text>']
     return '\n'.join([
         (f'<svg xmlns="http://www.w3.org/2000/svg" width="800" height="{y + 18}" viewBox="0 0 800 {y + 18}" '
          'font-family="sans-serif" font-size="13" fill="#1f2328" role="img">'),

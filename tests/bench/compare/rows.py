@@ -4,16 +4,21 @@ import random
 import shutil
 import subprocess
 import sys
+import threading
 import time
 from collections.abc import Callable, Iterator, Mapping
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
+from statistics import median
+from typing import TypeVar
 
 import cibs
-from lab import ENVIRONMENT, Failure, Lab, wait_for
-from stacks import (
+from interruptions import disturbances, plan
+from products import (
     Agents,
+    Cluster,
     Crm,
     CrmForAddress,
     CrmOnCorosync,
@@ -22,9 +27,13 @@ from stacks import (
     Pacemaker,
     Stack,
 )
+from testbed import ENVIRONMENT, Failure, Host, Testbed, wait_for
 
 Samples = dict[str, list[float]]
+S = TypeVar('S', bound=Stack)
 IDLE_SECONDS = 8
+# Milliseconds. With this token timeout Corosync tolerates the 3 s that crm tolerates by default.
+COROSYNC_TOKEN = 3000
 TENTH = ' version 3\n advert_int 0.1\n'
 
 
@@ -36,6 +45,9 @@ class Run:
     work: Path
     rounds: int
     without: list[str]
+    corosync_token: int
+    seed: int
+    clusters: int
 
     def wants(self, kind: type[Stack]) -> bool:
         return not (kind is Pacemaker and 'pacemaker' in self.without or
@@ -43,7 +55,7 @@ class Run:
                     kind is CrmOnCorosync and 'corosync-engine' in self.without)
 
     @contextlib.contextmanager
-    def labs(self, stacks: Mapping[str, Stack], account: bool = False) -> Iterator[dict[str, Stack]]:
+    def labs(self, stacks: Mapping[str, S], account: bool = False) -> Iterator[dict[str, S]]:
         """Starts each stack in a lab of its own. They all run until the block ends."""
         wanted = {name: stack for name, stack in stacks.items() if self.wants(type(stack))}
         for stack in wanted.values():
@@ -51,13 +63,14 @@ class Run:
         with contextlib.ExitStack() as cleanup:
             for name, stack in wanted.items():
                 progress(f'starting {name}')
-                lab = Lab(self.work, stack.size)
-                cleanup.callback(lab.close)
-                stack.install(lab, self.crm)
-                for host in lab.hosts:
+                testbed = Testbed()
+                cleanup.callback(testbed.down, self.work)
+                testbed.up(stack.size)
+                stack.install(testbed, self.crm)
+                for host in testbed.hosts:
+                    host.install()
                     if account:
                         host.account()
-                    host.boot()
                 stack.form()
             yield wanted
 
@@ -81,36 +94,37 @@ def require(*programs: str) -> None:
             raise Failure(f'{program} is not installed; --help lists the packages')
 
 
-def crash(stack: Stack) -> float:
-    """Seconds from the power loss of the active host until another one serves the page."""
-    lab = stack.lab
-    for host in lab.hosts:
-        if not host.pid:
-            host.boot()
-            stack.start(host)
-    stack.settle()
-    # The crash must fall anywhere between two heartbeats.
+def failover(fault: Callable[[Host], None], stack: Stack) -> float:
+    """Seconds from a fault of the active host until another one serves the page."""
+    testbed = stack.testbed
+    stack.revive()
+    # The fault must fall anywhere between two heartbeats.
     time.sleep(1 + random.random())
-    victim = lab.server()
-    lab.fenced.clear()
+    victim = testbed.server()
+    testbed.fenced.clear()
     begin = time.monotonic()
-    victim.power_off()
-    wait_for('the failover', lambda: lab.fetch() not in (None, victim.name), 120, 0.003)
+    fault(victim)
+    wait_for('the failover', lambda: testbed.fetch() not in (None, victim.name), 120, 0.003)
     seconds = time.monotonic() - begin
-    if stack.fences and set(lab.fenced) != {victim.name}:
-        raise Failure(f'{victim.name} crashed, but the fenced hosts are {lab.fenced}')
+    if stack.fences and set(testbed.fenced) != {victim.name}:
+        raise Failure(f'{victim.name} failed, but the fenced hosts are {testbed.fenced}')
     return seconds
+
+
+crash = partial(failover, Host.power_off)
+hang = partial(failover, lambda host: host.set_paused(True))
+cut_off = partial(failover, lambda host: host.set_cut(True))
 
 
 def move(stack: Stack) -> float:
     """Milliseconds between the last page from the old host and the first from the new one."""
-    lab = stack.lab
+    testbed = stack.testbed
     stack.settle()
     # A client ignores a gratuitous ARP within a second of the previous one.
     time.sleep(1.1)
-    source = lab.server()
-    target = lab.hosts[source.number % stack.size]
-    with lab.client() as answers:
+    source = testbed.server()
+    target = testbed.hosts[source.number % stack.size]
+    with testbed.client() as answers:
         wait_for('the web page', lambda: answers)
         stack.move(source, target)
         wait_for('the move', lambda: answers[-1][1] == target.name)
@@ -125,6 +139,43 @@ def each(trial: Callable[[Stack], float], stacks: Mapping[str, Stack]) -> Callab
     return measure
 
 
+def equally_tolerant(trial: Callable[[Stack], float], more: Mapping[str, Stack]) -> Callable[[Run], Samples]:
+    return lambda run: each(trial, {'crm': Crm(3), **more, 'Pacemaker': Pacemaker(3, token=run.corosync_token)})(run)
+
+
+def interruptions(run: Run) -> Samples:
+    """What each interruption has caused. Both products get the same ones, divided among several clusters each."""
+    count = min(run.clusters, run.rounds)
+    products: dict[str, Callable[[], Cluster]] = {
+        'crm': lambda: Crm(3, recorded=True),
+        'Pacemaker': lambda: Pacemaker(3, token=run.corosync_token, recorded=True)}
+    shares = {f'{name} {number + 1}': (name, plan(run.seed, run.rounds, 3)[number::count])
+              for name in products for number in range(count)}
+    progress(f'seed {run.seed}')
+    samples: Samples = {}
+    cancelled = threading.Event()
+    with run.labs({label: products[name]() for label, (name, _) in shares.items()}) as running, \
+            ThreadPoolExecutor(len(shares)) as pool:
+        def play(label: str) -> list[dict[str, int]]:
+            results = []
+            for interruption in shares[label][1]:
+                if cancelled.is_set():
+                    break
+                results.append(disturbances(running[label], interruption))
+                caused = ', '.join(f'{number} {what}' for what, number in results[-1].items())
+                progress(f'{label}, {interruption}: {caused}')
+            return results
+
+        try:
+            for label, results in zip(running, pool.map(play, running)):
+                for result in results:
+                    for what, number in result.items():
+                        samples.setdefault(f'{shares[label][0]}, {what}', []).append(number)
+        finally:
+            cancelled.set()
+    return samples
+
+
 def idle(run: Run) -> Samples:
     """Percent of a core per host. All stacks are measured during the same seconds."""
     stacks = {'crm': CrmForAddress(2, profile='calm', check=True),
@@ -132,7 +183,7 @@ def idle(run: Run) -> Samples:
               'keepalived': Keepalived(2, check=True)}
     with run.labs(stacks, account=True) as running:
         def used() -> dict[str, float]:
-            return {name: sum(host.cpu_seconds() for host in stack.lab.hosts) / stack.size
+            return {name: sum(host.cpu_seconds() for host in stack.testbed.hosts) / stack.size
                     for name, stack in running.items()}
 
         samples: Samples = {name: [] for name in running}
@@ -155,7 +206,7 @@ def memory(run: Run) -> Samples:
         for _ in range(run.rounds):
             time.sleep(2)
             for name, stack in running.items():
-                samples[name] += [host.memory() for host in stack.lab.hosts]
+                samples[name] += [host.memory() for host in stack.testbed.hosts]
         return samples
 
 
@@ -201,7 +252,7 @@ def scale_out(index: int) -> Callable[[Run], Samples]:
 
 @dataclass
 class Goal:
-    """A bound on the median of `subject`: divided by that of `reference`, or absolute if there is none."""
+    """A bound on the summary of `subject`: divided by that of `reference`, or absolute if there is none."""
 
     subject: str
     reference: str | None
@@ -218,11 +269,14 @@ class Row:
     rounds: int
     measure: Callable[[Run], Samples]
     goals: list[Goal]
+    # Counts are added up.
+    summary: Callable[[list[float]], float] = median
 
 
 SMALL, LARGE = '250 remote nodes, 2,500 resources', '1,000 remote nodes, 10,000 resources'
 SCALES = {SMALL: 250, LARGE: 1000}
 FAST, VRRP_FAST = 'crm, profile: fast', 'keepalived, advert_int 0.1'
+LONG_TOKEN = 'crm, token: 30000'
 FAST_ADDRESS = f'{FAST}, address only'
 ROWS = [
     Row('crash-3', 'Crash to service restored, 3 nodes, with fencing', 's', 3,
@@ -231,6 +285,15 @@ ROWS = [
     # Pacemaker starts first: its 16 nodes keep a small machine busy while they join.
     Row('crash-16', 'Crash to service restored, 16 nodes, with fencing', 's', 2,
         each(crash, {'Pacemaker': Pacemaker(16), 'crm': Crm(16)}), [Goal('crm', 'Pacemaker', 1 / 12)]),
+    Row('power-loss', 'Power loss to service restored, at the same tolerance', 's', 5,
+        equally_tolerant(crash, {LONG_TOKEN: Crm(3, token=30000)}),
+        [Goal('crm', 'Pacemaker', 1 / 10), Goal(LONG_TOKEN, 'Pacemaker', 1 / 10)]),
+    Row('hang', 'Hung node to service restored, at the same tolerance', 's', 5, equally_tolerant(hang, {}),
+        [Goal('crm', 'Pacemaker', 1 / 2)]),
+    Row('cut-off', 'Cut-off node to service restored, at the same tolerance', 's', 5, equally_tolerant(cut_off, {}),
+        [Goal('crm', 'Pacemaker', 1 / 2)]),
+    Row('interruptions', 'Disturbances by random interruptions of up to 3 s', 'in total', 200, interruptions,
+        [Goal(f'crm, {what}', None, 0) for what in ('fencings', 'stops', 'moves')], sum),
     Row('fast', 'Crash to service restored, shortest timeouts; only crm fences', 's', 5,
         each(crash, {FAST: Crm(3, profile='fast'), FAST_ADDRESS: CrmForAddress(3, profile='fast'),
                      VRRP_FAST: Keepalived(2, timing=TENTH)}),

@@ -1,8 +1,12 @@
 """Cluster hosts in namespaces on one machine. See README.md."""
+import ctypes
+import fcntl
 import os
 import re
 import shutil
 import signal
+import socket
+import struct
 import subprocess
 import time
 from contextlib import suppress
@@ -16,6 +20,9 @@ NET = '10.77.0.'
 CLIENT = NET + '250'
 BOOT_TIMEOUT = 60
 QUIET = {'stdin': subprocess.DEVNULL, 'stdout': subprocess.DEVNULL, 'stderr': subprocess.DEVNULL}
+LIBC = ctypes.CDLL(None, use_errno=True)
+SIOCGIFFLAGS, SIOCSIFFLAGS, IFF_UP = 0x8913, 0x8914, 1
+IFREQ = struct.Struct('16sH22x')
 
 
 def proc(pid, name):
@@ -44,6 +51,12 @@ def send_signal(pid, number):
     """Signal a process that may exit at any moment."""
     with suppress(ProcessLookupError):
         os.kill(pid, number)
+
+
+def enter_namespace(file):
+    """Move the calling thread into the namespace that the open file stands for."""
+    if LIBC.setns(file.fileno(), 0):
+        raise OSError(ctypes.get_errno(), f'cannot enter {file.name}')
 
 
 def wait_for(condition, timeout):
@@ -172,6 +185,18 @@ class Lab:
         self._switch('set', self._port(host), 'down')
         send_signal(pid, signal.SIGKILL)
 
+    def pause(self, host):
+        """Stop all processes of a host, including those that they create meanwhile."""
+        stopped = set()
+        while running := set(self.pids(host)) - stopped:
+            for pid in running:
+                send_signal(pid, signal.SIGSTOP)
+            stopped |= running
+
+    def resume(self, host):
+        for pid in self.pids(host):
+            send_signal(pid, signal.SIGCONT)
+
     def wait_dead(self, host):
         wait_for(lambda: not self.alive(self.hosts[host]), 20)
         self._unplug(host)
@@ -204,6 +229,22 @@ class Lab:
 
     def heal(self):
         self.partition(','.join([*self.nodes(up_only=True), 'client']))
+
+    def open_socket(self, name):
+        """A TCP socket of this process in the network namespace of a host, the client or the switch."""
+        with open('/proc/thread-self/ns/net', 'rb') as own, open(f'/proc/{self.pid(name)}/ns/net', 'rb') as other:
+            enter_namespace(other)
+            try:
+                return socket.socket()
+            finally:
+                enter_namespace(own)
+
+    def set_link(self, name, up):
+        """Set the port of a host up or down, or with 'switch' the whole bridge. No program is started, so it is prompt."""
+        interface = b'br0' if name == 'switch' else self._port(name).encode()
+        with self.open_socket('switch') as control:
+            _, flags = IFREQ.unpack(fcntl.ioctl(control, SIOCGIFFLAGS, IFREQ.pack(interface, 0)))
+            fcntl.ioctl(control, SIOCSIFFLAGS, IFREQ.pack(interface, flags | IFF_UP if up else flags & ~IFF_UP))
 
     def _add_network(self, name):
         holder = subprocess.Popen(['unshare', '--net', '--', 'sleep', 'infinity'], start_new_session=True, **QUIET)

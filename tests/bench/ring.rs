@@ -1,6 +1,6 @@
 //! Ordered, encrypted messages between three rings on this machine: throughput and latency.
 //!
-//! `cargo bench -p crm-messaging [-- SECONDS]`. Everything goes over real sockets on the loopback
+//! `cargo xtask bench ring [SECONDS]`. Everything goes over real sockets on the loopback
 //! interface, in packets of Ethernet's size. Compare only figures of one machine and one run.
 #![allow(clippy::print_stdout, clippy::unwrap_used)]
 
@@ -94,11 +94,9 @@ fn throughput(rings: &mut [(Handle, Events)], size: usize, senders: usize, time:
                             Event::Message { data, .. } if data.is_empty() => done += 1,
                             Event::Message { .. } => count += 1,
                             Event::Gap => panic!("the ring ends"),
-                            Event::Counts(list) => {
-                                panic!("nobody has changed the node list to {list}")
-                            }
                             Event::View(view) => panic!("the ring changed: {view:?}"),
                             Event::Failed(why) => panic!("{why}"),
+                            Event::Counts(_) | Event::Silence(_) => {}
                         }
                         if begun.elapsed() < time {
                             within = count;

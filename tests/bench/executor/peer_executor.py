@@ -1,4 +1,4 @@
-"""A client of Pacemaker's executor, by its own library: what executor.rs times it with.
+"""A client of Pacemaker's executor, by its own library: what main.rs times it with.
 
 One command a line: `operations N` runs N monitors one after the other, `monitors N` starts as many
 recurring ones of a second as are missing to N and waits for the first result of each. Each is answered
@@ -8,13 +8,15 @@ with `done`.
 import ctypes
 import select
 import sys
+from collections.abc import Callable
+from typing import Any
 
 TIMEOUT_MS = 20000
 EXECUTED = 2
 NOTIFY_CHANGES = 4
 # The order of the library's table of functions, as far as it is needed.
-NAMES = ("connect connect_async is_connected poke disconnect register info recurring unregister "
-         "set_callback execute").split()
+NAMES = ["connect", "connect_async", "is_connected", "poke", "disconnect", "register", "info", "recurring", "unregister",
+         "set_callback", "execute"]
 Text, Int = ctypes.c_char_p, ctypes.c_int
 
 
@@ -31,7 +33,7 @@ class Connection(ctypes.Structure):
 
 
 class Client:
-    def __init__(self):
+    def __init__(self) -> None:
         self.library = ctypes.CDLL("liblrmd.so.28")
         self.library.lrmd_api_new.restype = ctypes.c_void_p
         self.library.lrmd_dispatch.argtypes = [ctypes.c_void_p]
@@ -48,22 +50,22 @@ class Client:
         self.news = select.poll()
         self.news.register(descriptor.value, select.POLLIN)
 
-    def call(self, name, result, *arguments):
+    def call(self, name: str, result: Any, *arguments: Any) -> Callable[..., Any]:
         table = ctypes.cast(self.handle, ctypes.POINTER(Connection)).contents.functions.contents
         kind = ctypes.CFUNCTYPE(result, ctypes.c_void_p, *arguments)
         function = kind(getattr(table, name))
         return lambda *values: function(self.handle, *values)
 
-    def on_event(self, event):
+    def on_event(self, event: Any) -> None:
         self.ended += event.contents.type == EXECUTED
 
-    def register(self, count):
+    def register(self, count: int) -> None:
         register = self.call("register", Int, Text, Text, Text, Text, Int)
         for number in range(count):
             if register(b"r%d" % number, b"ocf", b"bench", b"True", 0) != 0:
                 sys.exit("a resource cannot be registered")
 
-    def monitor(self, number, interval_ms):
+    def monitor(self, number: int, interval_ms: int) -> None:
         params = None
         self.library.lrmd_key_value_add.restype = ctypes.c_void_p
         self.library.lrmd_key_value_add.argtypes = [ctypes.c_void_p, Text, Text]
@@ -76,12 +78,12 @@ class Client:
         if call <= 0:
             sys.exit("an operation is refused")
 
-    def take(self):
+    def take(self) -> None:
         """Takes what is there: the executor cuts off a client that lets its events pile up."""
         while self.news.poll(0):
             self.library.lrmd_dispatch(self.handle)
 
-    def wait(self, count):
+    def wait(self, count: int) -> None:
         while self.ended < count:
             if not self.news.poll(TIMEOUT_MS):
                 sys.exit("a result is missing")
@@ -89,13 +91,13 @@ class Client:
         self.ended = 0
 
 
-def main():
+def main() -> None:
     client = Client()
     recurring = 0
     print("ready", flush=True)
     for line in sys.stdin:
-        command, count = line.split()
-        count = int(count)
+        command, argument = line.split()
+        count = int(argument)
         if command == "operations":
             client.register(1)
             client.ended = 0

@@ -1,17 +1,16 @@
 //! Whole clusters of three hosts, and Pacemaker's beside them in the same run: how many changes a second clients get
 //! confirmed, how long 1000 resources take to start and to be recovered, and how much memory a node needs.
 //!
-//! Every host has namespaces of its own. The first process of the outermost is this program once more.
+//! `cargo xtask bench cluster [PART...] [COUNT] [no-peer]`, as root.
 #![allow(clippy::print_stdout, clippy::unwrap_used)]
-
-mod hosts;
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use crm_api::proto;
 use crm_api::proto::cluster_client::ClusterClient;
-use hosts::{Host, Hosts, Stack};
+use crm_bench::cluster::{Cluster, Stack};
+use crm_bench::peers::{Host, Lab};
 use hyper_util::rt::TokioIo;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::{Channel, Endpoint};
@@ -24,16 +23,12 @@ const WORK: Duration = Duration::from_secs(5);
 const MANY: usize = 32;
 
 fn main() {
-    let words: Vec<String> = std::env::args().skip(1).filter(|w| !w.starts_with("--")).collect();
-    if !hosts::is_inside() {
-        return hosts::isolate();
-    }
+    let words = crm_bench::words();
     let parts = ["changes", "commits", "attributes", "resources", "memory", "many", "large"];
     let all = !words.iter().any(|word| parts.contains(&word.as_str()));
     let wanted = |part: &str| all || words.iter().any(|word| word == part);
     let count = words.iter().find_map(|word| word.parse().ok()).unwrap_or(RESOURCES);
-    let load = std::fs::read_to_string("/proc/loadavg").unwrap_or_default();
-    println!("load of the machine: {}", load.trim());
+    println!("load of the machine: {}", crm_bench::load());
     if wanted("many") {
         many();
     }
@@ -49,42 +44,42 @@ fn main() {
             println!("Pacemaker is not measured: it is not installed, or not wanted");
             continue;
         }
-        let hosts = Hosts::start(stack, 3);
-        println!("{stack:?}: three nodes are together after {:.1} s", hosts.formed.as_secs_f64());
+        let cluster = Cluster::start(stack, Lab::up(3));
+        println!("{stack:?}: three nodes are together after {:.1} s", cluster.formed.as_secs_f64());
         if wanted("memory") {
-            memory(&hosts);
+            memory(&cluster);
         }
         if wanted("changes") {
-            commands(&hosts);
+            commands(&cluster);
         }
         if stack == Stack::Ours && (wanted("changes") || wanted("commits")) {
-            changes(&hosts, false);
+            changes(&cluster, false);
         }
         if stack == Stack::Ours && (wanted("changes") || wanted("attributes")) {
-            changes(&hosts, true);
+            changes(&cluster, true);
         }
         if wanted("resources") {
-            resources(hosts, count);
+            resources(&cluster, count);
         }
     }
 }
 
 /// Many of our daemons as one cluster.
 fn many() {
-    let hosts = Hosts::start(Stack::Ours, MANY);
-    let memory: f64 = hosts.all.iter().map(Host::memory_kib).sum();
+    let cluster = Cluster::start(Stack::Ours, Lab::up(MANY));
+    let memory: f64 = cluster.lab.hosts.iter().map(|host| cluster.lab.memory_kib(host)).sum();
     println!(
         "Ours: {MANY} started nodes are together after {:.1} s and use {:.0} MiB (PSS) in all",
-        hosts.formed.as_secs_f64(),
+        cluster.formed.as_secs_f64(),
         memory / 1024.0
     );
 }
 
 /// What a change of one line costs in a small configuration, and in one of 20 MB.
 fn large() {
-    let hosts = Hosts::start(Stack::Ours, 3);
+    let cluster = Cluster::start(Stack::Ours, Lab::up(3));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    let mut client = runtime.block_on(connect(hosts.all[0].socket()));
+    let mut client = runtime.block_on(connect(socket(cluster.first())));
     let mut patch = |changes: String| {
         let patch = format!("<diff format='2'>{changes}</diff>");
         let change = Some(proto::commit_request::Change::Patch(patch));
@@ -106,8 +101,8 @@ fn large() {
     };
     for templates in [0..1, 1..2000] {
         patch(templates.map(template).collect());
-        hosts.settle();
-        let size = hosts.all[0].run("cibadmin -Q").0.len();
+        cluster.settle();
+        let size = cluster.first().ask("cibadmin -Q").len();
         let commit = |value: usize| {
             patch(format!(
                 "<change operation='modify' \
@@ -127,42 +122,42 @@ fn large() {
 }
 
 /// A node's share of what it uses, with the services of a small cluster.
-fn memory(hosts: &Hosts) {
-    hosts.configure(
+fn memory(cluster: &Cluster) {
+    cluster.configure(
         "primitive a ocf:@PROVIDER@:Dummy op monitor interval=10s\n\
          primitive b ocf:@PROVIDER@:Dummy op monitor interval=10s\n\
          group g a b\n\
          primitive c ocf:@PROVIDER@:Dummy op monitor interval=10s\n\
          clone d c",
     );
-    hosts.settle();
+    cluster.settle();
     std::thread::sleep(Duration::from_secs(3));
-    for host in &hosts.all {
+    for host in &cluster.lab.hosts {
         println!(
             "{:?}: {} uses {:.1} MiB (PSS)",
-            hosts.stack,
+            cluster.stack,
             host.name,
-            host.memory_kib() / 1024.0
+            cluster.lab.memory_kib(host) / 1024.0
         );
     }
 }
 
 /// Changes by commands, one after the other: what scripts see.
-fn commands(hosts: &Hosts) {
+fn commands(cluster: &Cluster) {
     let commands = [
         ("a property of the cluster", "crm_attribute -t crm_config -n bench -v $i"),
         ("a transient attribute", "attrd_updater -n bench -U $i"),
     ];
     for (what, command) in commands {
         let begin = Instant::now();
-        let well = hosts.all[0].run(&format!("for i in $(seq 50); do {command} || exit 1; done")).1;
+        cluster.first().run(&format!("for i in $(seq 50); do {command} || exit 1; done"));
         let rate = 50.0 / begin.elapsed().as_secs_f64();
-        println!(
-            "{:?}: {what} by command: {rate:.0}/s{}",
-            hosts.stack,
-            if well { "" } else { " (it failed)" }
-        );
+        println!("{:?}: {what} by command: {rate:.0}/s", cluster.stack);
     }
+}
+
+fn socket(host: &Host) -> PathBuf {
+    host.root.join("run/crm/crm.sock")
 }
 
 async fn connect(socket: PathBuf) -> ClusterClient<Channel> {
@@ -175,17 +170,17 @@ async fn connect(socket: PathBuf) -> ClusterClient<Channel> {
 }
 
 /// Changes that clients of the daemon get confirmed, each the next one after its answer.
-fn changes(hosts: &Hosts, transient: bool) {
+fn changes(cluster: &Cluster, transient: bool) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let what = if transient { "transient attributes" } else { "durable commits" };
     for (streams, how) in [(false, "a call for each"), (true, "one stream a client")] {
-        for (clients, nodes) in [(1, 1), (64, 1), (64, hosts.all.len())] {
+        for (clients, nodes) in [(1, 1), (64, 1), (64, cluster.lab.hosts.len())] {
             let end = Instant::now() + WORK;
             let work = (0..clients).map(|number| {
-                let host: &Host = &hosts.all[number % nodes];
+                let host: &Host = &cluster.lab.hosts[number % nodes];
                 let (node, name) = (host.name.clone(), format!("bench{number}"));
                 let update = proto::AttributeUpdate { node, name, transient, ..Default::default() };
-                runtime.spawn(count_up(host.socket(), update, streams, end))
+                runtime.spawn(count_up(socket(host), update, streams, end))
             });
             let work: Vec<_> = work.collect();
             let done: u32 = work.into_iter().map(|client| runtime.block_on(client).unwrap()).sum();
@@ -194,7 +189,7 @@ fn changes(hosts: &Hosts, transient: bool) {
         }
     }
     if transient {
-        piped(hosts);
+        piped(cluster);
     }
 }
 
@@ -227,33 +222,41 @@ async fn count_up(
 }
 
 /// Transient attributes from one command, which does not wait for each answer.
-fn piped(hosts: &Hosts) {
+fn piped(cluster: &Cluster) {
     const LINES: u32 = 100_000;
     let lines = format!("seq {LINES} | awk '{{ print \"piped\" $1 % 20 \"=\" $1 }}'");
     let begin = Instant::now();
-    assert!(hosts.all[0].run(&format!("{lines} | attrd_updater --from-stdin")).1);
-    let last = hosts.all[2].run("attrd_updater --query --node n1 --name piped0").0;
+    cluster.first().run(&format!("{lines} | attrd_updater --from-stdin"));
+    let last = cluster.lab.hosts[2].ask("attrd_updater --query --node n1 --name piped0");
     assert!(last.contains(&LINES.to_string()), "{last}");
     let rate = f64::from(LINES) / begin.elapsed().as_secs_f64();
     println!("Ours: transient attributes, attrd_updater --from-stdin: {rate:.0}/s");
 }
 
 /// Starts many resources, then takes the power from a node that has a third of them.
-fn resources(hosts: Hosts, count: usize) {
+fn resources(cluster: &Cluster, count: usize) {
     let one = |i| format!("primitive r{i} ocf:@PROVIDER@:Dummy op monitor interval=60s\n");
     let text: String = (1..=count).map(one).collect();
-    let began = hosts.load(&text);
-    let time = hosts.until(began, |hosts| hosts.running(None) >= count);
-    println!("{:?}: {count} resources start in {:.1} s", hosts.stack, time.as_secs_f64());
-    hosts.settle();
-    let lost = hosts.running(Some("n3"));
+    let took = cluster.configure(&text);
+    println!("{:?}: crm configure takes {:.1} s", cluster.stack, took.as_secs_f64());
+    let all = &cluster.lab.hosts;
+    let time = cluster.until(Instant::now(), || running(cluster.stack, all) >= count);
+    println!("{:?}: {count} resources start in {:.1} s", cluster.stack, time.as_secs_f64());
+    cluster.settle();
+    let lost = running(cluster.stack, &all[2..]);
     let began = Instant::now();
-    hosts.all[2].power_off();
-    let left = |hosts: &Hosts| hosts.running(Some("n1")) + hosts.running(Some("n2"));
-    let time = hosts.until(began, |hosts| left(hosts) >= count);
+    cluster.lab.power_off(&all[2]);
+    let time = cluster.until(began, || running(cluster.stack, &all[..2]) >= count);
     println!(
         "{:?}: {lost} of a lost node run again after {:.1} s",
-        hosts.stack,
+        cluster.stack,
         time.as_secs_f64()
     );
+}
+
+/// How many of the resources run on these hosts, by the agents' own state files.
+fn running(stack: Stack, hosts: &[Host]) -> usize {
+    let place = if stack == Stack::Ours { "run/resource-agents" } else { "run" };
+    let files = hosts.iter().flat_map(|host| std::fs::read_dir(host.root.join(place)).unwrap());
+    files.flatten().filter(|file| file.file_name().to_string_lossy().starts_with("Dummy-r")).count()
 }

@@ -1,9 +1,8 @@
-//! Ordered, encrypted messages between three nodes in network namespaces: ours beside corosync's.
+//! Ordered, encrypted messages between three hosts of the peers lab: ours beside Corosync's.
 //!
-//! `cargo bench -p crm-messaging --bench beside_corosync [-- ROUNDS]`, as root. Needs `ip`, `unshare`,
-//! a C compiler and corosync; without the latter two, only ours is measured. Both run with the times and
-//! the cipher that they have by default (corosync: aes256 and sha256, as pcs sets it up), one after the
-//! other, and the median of the rounds counts. Nothing outside of the namespaces is touched.
+//! `cargo xtask bench beside_corosync [ROUNDS]`, as root. Without Corosync, only ours is measured. Both run with the
+//! times and the cipher that they have by default (Corosync: aes256 and sha256, as pcs sets it up), one after the
+//! other, and the median of the rounds counts.
 // A program for people; what fails here ends it.
 #![allow(clippy::print_stdout, clippy::print_stderr, clippy::unwrap_used)]
 
@@ -12,10 +11,9 @@ mod node;
 mod ours;
 
 use std::collections::BTreeMap;
-use std::os::unix::process::CommandExt as _;
-use std::process::Command;
 use std::time::Duration;
 
+use crm_bench::peers::Lab;
 use node::{NODES, Node};
 
 const SIZES: [usize; 4] = [64, 1024, 8192, 65_536];
@@ -26,39 +24,22 @@ const IDLE: Duration = Duration::from_secs(10);
 /// Another node sends so much while the time to the own delivery is taken.
 const LOAD: &str = "steady 1024 5000 3";
 
-/// A switch and a cable to each node.
-const NETWORK: &str =
-    "mount -t tmpfs none /run && ip link add br0 type bridge && ip link set br0 up
-for node in 1 2 3; do
-    ip netns add n$node && ip link add v$node type veth peer name eth0 netns n$node &&
-    ip link set v$node master br0 up && ip -n n$node link set lo up &&
-    ip -n n$node address add 10.77.0.$node/24 dev eth0 && ip -n n$node link set eth0 up || exit 1
-done";
-
 /// Everything measured, by its name.
 type Figures = BTreeMap<String, Vec<f64>>;
 
 fn main() {
-    let words: Vec<String> = std::env::args().skip(1).filter(|w| !w.starts_with("--")).collect();
+    let words = crm_bench::words();
     match words.first().map(String::as_str) {
         Some("node") => ours::run(&words[1..]),
-        Some("room") => compare(words.get(1).and_then(|rounds| rounds.parse().ok()).unwrap_or(3)),
-        _ => {
-            let room = ["-m", "-n", "-p", "-f", "--kill-child", "--mount-proc"];
-            let program = std::env::current_exe().unwrap();
-            let error =
-                Command::new("unshare").args(room).arg(program).arg("room").args(words).exec();
-            panic!("cannot run unshare: {error}");
-        }
+        Some(rounds) => compare(rounds.parse().expect("the argument is a number of rounds")),
+        None => compare(3),
     }
 }
 
 fn compare(rounds: usize) {
-    let made = Command::new("sh").args(["-c", NETWORK]).status().unwrap();
-    assert!(made.success(), "no network namespaces: run this as root, with iproute2 installed");
-    let load = std::fs::read_to_string("/proc/loadavg").unwrap_or_default();
-    println!("{rounds} rounds, load of the machine at the start: {}", load.trim());
-    let dir = tempfile::tempdir().unwrap();
+    println!("{rounds} rounds, load of the machine at the start: {}", crm_bench::load());
+    // The hosts have their own /tmp.
+    let dir = tempfile::tempdir_in("/var/tmp").unwrap();
     let peer = corosync::prepare(dir.path());
     if let Err(why) = &peer {
         println!("without corosync: {why}");
@@ -66,14 +47,17 @@ fn compare(rounds: usize) {
     let (mut crm, mut theirs) = (Figures::new(), Figures::new());
     for _ in 0..rounds {
         if peer.is_ok() {
-            measure(corosync::start(dir.path()), &mut theirs);
+            measure(|lab| corosync::start(lab, dir.path()), &mut theirs);
         }
-        measure(ours::start(dir.path()), &mut crm);
+        measure(ours::start, &mut crm);
     }
     print(&crm, &theirs);
 }
 
-fn measure(mut nodes: Vec<Node>, figures: &mut Figures) {
+fn measure(start: impl Fn(&Lab) -> Vec<Node>, figures: &mut Figures) {
+    let lab = Lab::up(NODES);
+    let mut nodes = start(&lab);
+    nodes.iter_mut().for_each(Node::until_ready);
     let mut note = |name: String, value: f64| figures.entry(name).or_default().push(value);
     std::thread::sleep(SETTLE);
     let before: Vec<Duration> = nodes.iter().map(Node::processor_time).collect();

@@ -1,13 +1,13 @@
-"""The software that runs on the hosts of a lab, and keeps an address with a web server available."""
+"""The software that runs on the hosts of a testbed, and keeps an address with a web server available."""
 import secrets
 import shutil
 import subprocess
 from dataclasses import dataclass
 from pathlib import Path
 from typing import ClassVar
-from xml.etree import ElementTree
 
-from lab import ENVIRONMENT, NGINX_CONF, Failure, Host, Lab, wait_for
+import stacks
+from testbed import ENVIRONMENT, NGINX_CONF, SERVICE, Failure, Host, Testbed, wait_for
 
 # Shortens Pacemaker's first election, which is not measured. The property is removed afterwards.
 FIRST_CIB = """<cib validate-with="pacemaker-3.5" admin_epoch="0" epoch="1" num_updates="0"><configuration><crm_config>
@@ -27,21 +27,29 @@ class Stack:
     # What must be installed, besides nginx.
     programs: ClassVar[tuple[str, ...]] = ()
 
-    def install(self, lab: Lab, crm: Path) -> None:
+    def install(self, testbed: Testbed, crm: Path) -> None:
         """Writes the files of all hosts."""
-        self.lab = lab
+        self.testbed = testbed
 
     def start(self, host: Host) -> None:
         """Starts the daemons on a host that has just booted."""
 
     def form(self) -> None:
         """The first start."""
-        for host in self.lab.hosts:
+        for host in self.testbed.hosts:
             self.start(host)
         self.settle()
 
     def settle(self) -> None:
-        """Waits until all hosts are ready for the next failure."""
+        """Waits until the running hosts are ready for the next failure."""
+
+    def revive(self) -> None:
+        """Boots the hosts that are off, and settles."""
+        for host in self.testbed.hosts:
+            if not host.is_on:
+                host.power_on()
+                self.start(host)
+        self.settle()
 
     def move(self, source: Host, target: Host) -> None:
         raise NotImplementedError
@@ -49,35 +57,31 @@ class Stack:
 
 def install_crm(directory: Path, crm: Path) -> None:
     """A copy of the executable, so that its pages are not shared with processes outside the lab."""
-    (directory / 'bin').mkdir()
-    copy = shutil.copy(crm, directory / 'bin/crm')
-    subprocess.run([copy, 'links', directory / 'bin'], check=True, capture_output=True)
+    copy = shutil.copy(crm, directory / 'crm')
+    subprocess.run([copy, 'links', directory], check=True, capture_output=True)
 
 
-def link_crm(host: Host) -> None:
-    own = host.disk / 'bin'
-    host.path('/run/bin').symlink_to(own if own.exists() else host.lab.directory / 'bin')
+def corosync_conf(testbed: Testbed, totem: str, log: str) -> str:
+    """The lab's configuration, but with the default quorum for a pair."""
+    return str(stacks.Stack(testbed.lab).configuration(totem, f'/var/log/{log}')).replace('\twait_for_all: 0\n', '')
 
 
-def corosync_conf(lab: Lab, totem: str) -> str:
-    nodes = ''.join(f' node {{\n  name: {host.name}\n  nodeid: {host.number}\n  ring0_addr: {host.address}\n }}\n'
-                    for host in lab.hosts)
-    return (f'totem {{\n version: 2\n cluster_name: bench\n{totem}}}\n'
-            f'quorum {{\n provider: corosync_votequorum\n two_node: {int(len(lab.hosts) == 2)}\n}}\n'
-            f'nodelist {{\n{nodes}}}\n')
+def tolerance(token: int | None) -> str:
+    """The lines for a token timeout that does not depend on the number of nodes."""
+    return f' token: {token}\n token_coefficient: 0\n' if token else ''
 
 
-def install_corosync(lab: Lab) -> None:
+def install_corosync(testbed: Testbed, token: int | None = None) -> None:
     key = secrets.token_hex(128)
-    conf = corosync_conf(lab, ' crypto_cipher: aes256\n crypto_hash: sha256\n')
-    for host in lab.hosts:
-        host.write('etc/corosync/corosync.conf', conf + 'logging {\n to_syslog: no\n to_stderr: yes\n}\n')
-        host.write('etc/corosync/authkey', key, 0o400)
+    conf = corosync_conf(testbed, f' crypto_cipher: aes256\n crypto_hash: sha256\n{tolerance(token)}', 'corosync.log')
+    for host in testbed.hosts:
+        host.write('etc-corosync/corosync.conf', conf)
+        host.write('etc-corosync/authkey', key, 0o400)
 
 
 def start_corosync(host: Host) -> None:
     host.spawn('corosync -f')
-    sockets = Path(f'/proc/{host.pid}/net/unix')
+    sockets = host.path('/proc/1/net/unix')
     wait_for(f'Corosync on {host.name}', lambda: '@votequorum' in sockets.read_text(), 30, 0.02)
 
 
@@ -85,44 +89,54 @@ def start_corosync(host: Host) -> None:
 class Cluster(Stack):
     """What crm and Pacemaker have in common: the configuration and the commands."""
 
+    # In milliseconds, instead of the product's default.
+    token: int | None = None
+    # Adds a service for each node, and one to the group, which record their starts and stops in `journal`.
+    recorded: bool = False
+
     fences = True
     provider = ''
 
+    @property
+    def journal(self) -> Path:
+        return self.testbed.directory / 'journal'
+
+    def recorded_services(self) -> str:
+        agent = f'ocf:bench:Recorded params journal={self.journal} op monitor interval=10s timeout=20s'
+        lines = [f'primitive app {agent}']
+        for name in (host.name for host in self.testbed.hosts):
+            lines += [f'primitive own-{name} {agent}', f'location on-{name} own-{name} 200: {name}']
+        return '\n'.join(lines) + '\n'
+
     def resources(self) -> str:
-        lab = self.lab
-        return f"""primitive address ocf:{self.provider}:IPaddr2 params ip={lab.service} cidr_netmask=24 nic=eth0 \
+        recorded, member = (self.recorded_services(), ' app') if self.recorded else ('', '')
+        return f"""primitive address ocf:{self.provider}:IPaddr2 params ip={SERVICE} cidr_netmask=24 nic=eth0 \
 op monitor interval=10s timeout=20s
 primitive server ocf:{self.provider}:nginx params configfile={NGINX_CONF} op monitor interval=10s timeout=30s
-group web address server
+{recorded}group web address server{member}
 """
 
     def form(self) -> None:
         super().form()
-        first = self.lab.hosts[0]
-        names = ' '.join(host.name for host in self.lab.hosts)
-        first.write('var/log/bench.crm', f"""{self.resources()}
-primitive power stonith:fence_bench params switch={self.lab.switch} pcmk_host_list="{names}"
+        first = self.testbed.hosts[0]
+        names = ' '.join(host.name for host in self.testbed.hosts)
+        first.write('log/bench.crm', f"""{self.resources()}
+primitive power stonith:fence_bench params switch={self.testbed.switch} pcmk_host_list="{names}"
 property stonith-enabled=true stonith-action=off
 rsc_defaults resource-stickiness=100
 """)
         first.run('crm -F configure load update /var/log/bench.crm')
-        self.lab.server()
+        self.testbed.server()
         self.settle()
 
     def settle(self) -> None:
-        wait_for('all nodes to be online and idle', self.is_settled, pause=0.3)
+        wait_for('all running nodes to be online and idle', self.is_settled, pause=0.3)
 
     def is_settled(self) -> bool:
-        host = self.lab.hosts[0]
         try:
-            status = ElementTree.fromstring(host.ask('crm_mon -1 --output-as=xml'))
-        except ElementTree.ParseError:
+            return bool(stacks.Stack(self.testbed.lab).settled())
+        except RuntimeError:  # The host that was asked has just been fenced.
             return False
-        online = status.findall('nodes/node[@online="true"][@pending="false"][@unclean="false"]')
-        coordinator = status.find('summary/current_dc[@present="true"]')
-        if len(online) < self.size or coordinator is None:
-            return False
-        return 'S_IDLE' in host.ask(f'crmadmin -S {coordinator.get("name")} 2>&1')
 
     def move(self, source: Host, target: Host) -> None:
         source.run(f'crm_resource --move --resource web --node {target.name}')
@@ -138,20 +152,21 @@ class Crm(Cluster):
 
     provider = 'crm'
 
-    def install(self, lab: Lab, crm: Path) -> None:
-        super().install(lab, crm)
-        for directory in [host.disk for host in lab.hosts] if self.unshared else [lab.directory]:
+    def install(self, testbed: Testbed, crm: Path) -> None:
+        super().install(testbed, crm)
+        for host in testbed.hosts if self.unshared else []:
+            host.programs = shutil.copytree(testbed.programs, host.disk / 'sbin')
+        for directory in {host.programs for host in testbed.hosts}:
             install_crm(directory, crm)
         key = secrets.token_hex(128)
-        for host in lab.hosts:
-            host.write('etc/crm/cluster.conf', self.conf())
-            host.write('etc/crm/authkey', key, 0o400)
+        for host in testbed.hosts:
+            host.write('etc-crm/cluster.conf', self.conf())
+            host.write('etc-crm/authkey', key, 0o400)
 
     def conf(self) -> str:
-        return corosync_conf(self.lab, f' profile: {self.profile}\n')
+        return corosync_conf(self.testbed, tolerance(self.token) or f' profile: {self.profile}\n', 'crm.log')
 
     def start(self, host: Host) -> None:
-        link_crm(host)
         host.spawn('crmd')
 
 
@@ -163,7 +178,7 @@ class CrmForAddress(Crm):
     check: bool = False
 
     def resources(self) -> str:
-        address = f"""primitive address ocf:crm:IPaddr2 params ip={self.lab.service} cidr_netmask=24 nic=eth0 \
+        address = f"""primitive address ocf:crm:IPaddr2 params ip={SERVICE} cidr_netmask=24 nic=eth0 \
 op monitor interval=10s
 """
         check = f"""primitive healthy ocf:crm:check params command={CHECK} interval=1s op monitor interval=10s
@@ -183,12 +198,12 @@ class CrmOnCorosync(Crm):
 
     programs = ('corosync',)
 
-    def install(self, lab: Lab, crm: Path) -> None:
-        super().install(lab, crm)
-        install_corosync(lab)
+    def install(self, testbed: Testbed, crm: Path) -> None:
+        super().install(testbed, crm)
+        install_corosync(testbed)
 
     def conf(self) -> str:
-        return corosync_conf(self.lab, '') + 'system {\n engine: corosync\n}\n'
+        return corosync_conf(self.testbed, '', 'crm.log') + 'system {\n engine: corosync\n}\n'
 
     def start(self, host: Host) -> None:
         start_corosync(host)
@@ -197,26 +212,25 @@ class CrmOnCorosync(Crm):
 
 @dataclass
 class Pacemaker(Cluster):
-    """Pacemaker and Corosync with their default timeouts, and the agents of the package resource-agents."""
+    """Pacemaker and Corosync, with the agents of the package resource-agents."""
 
     provider = 'heartbeat'
     programs = ('corosync', 'pacemakerd', 'crm', '/usr/lib/ocf/resource.d/heartbeat/nginx')
 
-    def install(self, lab: Lab, crm: Path) -> None:
-        super().install(lab, crm)
-        install_corosync(lab)
-        for host in lab.hosts:
-            host.write('var/lib/pacemaker/cib/cib.xml', FIRST_CIB, 0o600)
+    def install(self, testbed: Testbed, crm: Path) -> None:
+        super().install(testbed, crm)
+        install_corosync(testbed, self.token)
+        for host in testbed.hosts:
+            host.write('var-lib-pacemaker/cib/cib.xml', FIRST_CIB, 0o600)
+            shutil.chown(host.disk / 'var-lib-pacemaker/cib/cib.xml', 'hacluster', 'haclient')
 
     def start(self, host: Host) -> None:
-        host.run('cd /var/lib/pacemaker && mkdir -p blackbox cores pengine /var/log/pacemaker /var/log/crmsh && '
-                 'chown -R hacluster:haclient . /var/log/pacemaker')
         start_corosync(host)
         host.spawn('pacemakerd')
 
     def form(self) -> None:
         super().form()
-        self.lab.hosts[0].run('crm_attribute --type crm_config --name dc-deadtime --delete')
+        self.testbed.hosts[0].run('crm_attribute --type crm_config --name dc-deadtime --delete')
         self.settle()
 
 
@@ -224,14 +238,13 @@ class Pacemaker(Cluster):
 class Agents(Stack):
     """No cluster: a shell on each host runs crm's agents, one after the other."""
 
-    def install(self, lab: Lab, crm: Path) -> None:
-        super().install(lab, crm)
-        install_crm(lab.directory, crm)
+    def install(self, testbed: Testbed, crm: Path) -> None:
+        super().install(testbed, crm)
+        install_crm(testbed.programs, crm)
         self.shells: dict[str, subprocess.Popen[str]] = {}
 
     def start(self, host: Host) -> None:
-        link_crm(host)
-        parameters = {'ip': self.lab.service, 'cidr_netmask': '24', 'nic': 'eth0', 'configfile': NGINX_CONF}
+        parameters = {'ip': SERVICE, 'cidr_netmask': '24', 'nic': 'eth0', 'configfile': NGINX_CONF}
         environment = ENVIRONMENT | {f'OCF_RESKEY_{name}': value for name, value in parameters.items()}
         environment |= {'OCF_ROOT': '/usr/lib/ocf', 'OCF_RESOURCE_INSTANCE': 'web'}
         self.shells[host.name] = subprocess.Popen(host.command('sh'), env=environment, text=True, bufsize=1,
@@ -239,7 +252,7 @@ class Agents(Stack):
 
     def form(self) -> None:
         super().form()
-        self.call(self.lab.hosts[0], 'start', 'IPaddr2', 'nginx')
+        self.call(self.testbed.hosts[0], 'start', 'IPaddr2', 'nginx')
 
     def call(self, host: Host, action: str, *agents: str) -> None:
         shell = self.shells[host.name]
@@ -263,15 +276,15 @@ class Keepalived(Stack):
 
     programs: ClassVar[tuple[str, ...]] = ('keepalived',)
 
-    def install(self, lab: Lab, crm: Path) -> None:
-        super().install(lab, crm)
+    def install(self, testbed: Testbed, crm: Path) -> None:
+        super().install(testbed, crm)
         script = f'vrrp_script healthy {{\n script {CHECK}\n interval 1\n}}\n' if self.check else ''
         track = ' track_script {\n  healthy\n }\n' if self.check else ''
-        for host in lab.hosts:
-            host.write('etc/keepalived/keepalived.conf',
+        for host in testbed.hosts:
+            host.write('etc-keepalived/keepalived.conf',
                        f'{script}vrrp_instance VI_1 {{\n interface eth0\n virtual_router_id 51\n'
                        f' priority {200 - 50 * host.number}\n{self.timing}{track}'
-                       f' virtual_ipaddress {{\n  {lab.service}/24\n }}\n}}\n')
+                       f' virtual_ipaddress {{\n  {SERVICE}/24\n }}\n}}\n')
 
     def start(self, host: Host) -> None:
         host.run(f'nginx -c {NGINX_CONF}')
@@ -279,10 +292,10 @@ class Keepalived(Stack):
 
     def settle(self) -> None:
         def holds(host: Host) -> bool:
-            return f' {self.lab.service}/' in host.ask('ip -4 address')
+            return f' {SERVICE}/' in host.ask('ip -4 address')
 
-        first, second = self.lab.hosts
-        wait_for('n1 to become master', lambda: self.lab.fetch() == first.name and not holds(second))
+        first, second = self.testbed.hosts
+        wait_for('n1 to become master', lambda: self.testbed.fetch() == first.name and not holds(second))
 
 
 @dataclass
@@ -293,22 +306,21 @@ class Imported(Keepalived):
 
     programs = ()
 
-    def install(self, lab: Lab, crm: Path) -> None:
-        super().install(lab, crm)
-        install_crm(lab.directory, crm)
+    def install(self, testbed: Testbed, crm: Path) -> None:
+        super().install(testbed, crm)
+        install_crm(testbed.programs, crm)
         key = secrets.token_hex(128)
-        for host in lab.hosts:
-            host.write('etc/crm/authkey', key, 0o400)
+        for host in testbed.hosts:
+            host.write('etc-crm/authkey', key, 0o400)
 
     def start(self, host: Host) -> None:
-        link_crm(host)
         host.run(f'nginx -c {NGINX_CONF}')
-        if (host.disk / 'etc/crm/cluster.conf').exists():
+        if (host.disk / 'etc-crm/cluster.conf').exists():
             host.run('crm cluster start')
         else:
-            nodes = ' '.join(f'{peer.name}={peer.address}' for peer in self.lab.hosts)
+            nodes = ' '.join(f'{peer.name}={peer.address}' for peer in self.testbed.hosts)
             host.run(f"crm import /etc/keepalived/keepalived.conf --apply --nodes '{nodes}' --profile {self.profile}")
 
     def settle(self) -> None:
         super().settle()
-        wait_for('both nodes to be online', lambda: 'Online: [ n1 n2 ]' in self.lab.hosts[1].ask('crm_mon -1'))
+        wait_for('both nodes to be online', lambda: 'Online: [ n1 n2 ]' in self.testbed.hosts[1].ask('crm_mon -1'))

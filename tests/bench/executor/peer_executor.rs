@@ -1,12 +1,13 @@
-//! Pacemaker's executor, running beside ours: it gets namespaces of its own, because it keeps its
+//! Pacemaker's executor, running beside ours: it gets a host of the lab, because it keeps its
 //! sockets and files in places that cannot be chosen.
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::os::fd::AsFd as _;
-use std::path::Path;
-use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
+use std::path::{Path, PathBuf};
+use std::process::{Child, ChildStdin, ChildStdout, Stdio};
 use std::time::{Duration, Instant};
 
+use crm_bench::peers::Lab;
 use nix::poll::{PollFd, PollFlags, poll};
 
 /// Far more than the slowest command takes.
@@ -14,23 +15,21 @@ const PATIENCE_MS: u16 = 45_000;
 /// Debian's.
 const EXECUTOR: &str = "/usr/lib/pacemaker/pacemaker-execd";
 const CLIENT: &str = include_str!("peer_executor.py");
-/// Everything that it writes to is a mount of its own; `$1` are the agents.
-const ROOM: &str = "mount -t tmpfs none /run && mount -t tmpfs none /dev/shm && \
-    mount -t tmpfs none /var/log && mount -t tmpfs none /var/lib/pacemaker && \
-    mkdir -p /var/lib/pacemaker/cores /var/log/pacemaker && \
-    mount --bind \"$1\" /usr/lib/ocf/resource.d || exit 1\n\
-    export PCMK_logfacility=none PCMK_logfile=none\n\
-    /usr/lib/pacemaker/pacemaker-execd > /dev/null 2>&1 &\n\
-    echo $!\n\
-    exec python3 -c \"$2\"\n";
+/// Installs the agent, starts the executor `$1` and prints its ID, and runs the client `$2`.
+const START: &str = r#"agents=/usr/lib/ocf/resource.d
+mount -t tmpfs none $agents && mkdir $agents/bench && ln -s /bin/true $agents/bench/True || exit 1
+PCMK_logfacility=none PCMK_logfile=none "$1" > /dev/null 2>&1 &
+echo $!
+exec python3 -c "$2""#;
 
 /// A running executor with a client.
 pub struct PeerExecutor {
-    room: Child,
+    _lab: Lab,
+    _client: Child,
     to: ChildStdin,
     from: BufReader<ChildStdout>,
     /// Its `/proc/PID/stat`.
-    stat: String,
+    stat: PathBuf,
 }
 
 /// Processor time.
@@ -54,37 +53,27 @@ pub struct Span {
 }
 
 impl PeerExecutor {
-    /// Starts it with the agents in `agents` (a directory of providers), or says why not.
-    pub fn start(agents: &Path) -> Result<Self, String> {
+    /// Starts it with the agent `ocf:bench:True`, or says why not.
+    pub fn start() -> Result<Self, String> {
         if !Path::new(EXECUTOR).exists() {
             return Err(format!("there is no {EXECUTOR} (Debian's package pacemaker)"));
         }
-        let mut room = Command::new("unshare")
-            .args(["-m", "-n", "-p", "-f", "--kill-child", "--mount-proc", "sh", "-c", ROOM, "sh"])
-            .arg(agents)
-            .arg(CLIENT)
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .spawn()
-            .map_err(|e| format!("unshare: {e}"))?;
-        let to = room.stdin.take().ok_or("no input")?;
-        let from = BufReader::new(room.stdout.take().ok_or("no output")?);
-        let mut peer = Self { room, to, from, stat: String::new() };
-        let number = peer.line()?;
-        // The number is that of its own namespace: seen from here it is a child of the first process
-        // there, which has the name that unshare's child has.
-        peer.stat = format!("/proc/{}/root/proc/{number}/stat", peer.inside()?);
+        if !nix::unistd::geteuid().is_root() {
+            return Err("its host needs root".into());
+        }
+        let lab = Lab::up(1);
+        let mut command = lab.hosts[0].command(START);
+        command.args([EXECUTOR, CLIENT]).stdin(Stdio::piped()).stdout(Stdio::piped());
+        let mut client = command.spawn().map_err(|e| format!("its client: {e}"))?;
+        let to = client.stdin.take().ok_or("no input")?;
+        let from = BufReader::new(client.stdout.take().ok_or("no output")?);
+        let processes = lab.hosts[0].root.join("proc");
+        let mut peer = Self { _lab: lab, _client: client, to, from, stat: PathBuf::new() };
+        peer.stat = processes.join(peer.line()?).join("stat");
         match peer.line()?.as_str() {
             "ready" => Ok(peer),
             other => Err(format!("its client does not get ready: '{other}'")),
         }
-    }
-
-    /// The process that `unshare` forked.
-    fn inside(&self) -> Result<String, String> {
-        let path = format!("/proc/{0}/task/{0}/children", self.room.id());
-        let children = std::fs::read_to_string(&path).map_err(|e| format!("{path}: {e}"))?;
-        children.split_whitespace().next().map(str::to_owned).ok_or("it has ended".to_owned())
     }
 
     fn line(&mut self) -> Result<String, String> {
@@ -109,14 +98,14 @@ impl PeerExecutor {
 
     /// What it has used so far.
     pub fn used(&self) -> Result<Used, String> {
-        let text =
-            std::fs::read_to_string(&self.stat).map_err(|e| format!("{}: {e}", self.stat))?;
+        let text = std::fs::read_to_string(&self.stat)
+            .map_err(|e| format!("{}: {e}", self.stat.display()))?;
         // The name, in brackets, may have blanks; the state and ten numbers follow it.
         let numbers = text.rsplit_once(')').map_or("", |(_, rest)| rest);
         let ticks: Vec<u64> =
             numbers.split_whitespace().skip(11).take(4).filter_map(|n| n.parse().ok()).collect();
         let [user, system, agents_user, agents_system] = ticks[..] else {
-            return Err(format!("{} cannot be read", self.stat));
+            return Err(format!("{} cannot be read", self.stat.display()));
         };
         // A tick is 10 ms to every program of this system.
         let time = |ticks: u64| Duration::from_millis(ticks * 10);
@@ -135,13 +124,5 @@ impl PeerExecutor {
             agents: now.agents - before.agents,
             wall: now.at - before.at,
         })
-    }
-}
-
-impl Drop for PeerExecutor {
-    fn drop(&mut self) {
-        // The first process of its namespace ends with unshare, and all others with that.
-        let _ = self.room.kill();
-        let _ = self.room.wait();
     }
 }

@@ -1,10 +1,10 @@
 //! Our nodes: the ring's engine with a client that does what `cpg.c` does.
 
 use std::io::BufRead as _;
-use std::path::Path;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use crm_bench::peers::{Host, Lab};
 use crm_messaging::config::AuthKey;
 use crm_messaging::engine::{self, EngineConfig, Events, Handle, Peer};
 use crm_messaging::group::{Event, ListId, NodeId, SendError};
@@ -12,23 +12,24 @@ use crm_messaging::quorum::{QuorumConfig, QuorumOptions};
 use crm_messaging::totem::Timing;
 use tokio::sync::mpsc;
 
-use super::node::{NODES, Node, address};
+use super::node::{NODES, Node};
 
-pub fn start(dir: &Path) -> Vec<Node> {
-    let program = std::env::current_exe().unwrap().display().to_string();
-    let dir = dir.display().to_string();
-    let start = |id: usize| Node::start(id, &[&program, "node", &id.to_string(), &dir]);
-    let mut nodes: Vec<Node> = (1..=NODES).map(start).collect();
-    nodes.iter_mut().for_each(Node::until_ready);
-    nodes
+pub fn start(lab: &Lab) -> Vec<Node> {
+    let program = std::env::current_exe().unwrap();
+    let start = |(index, host): (usize, &Host)| {
+        let mut command = host.command("exec \"$@\"");
+        command.arg(&program).args(["node", &(index + 1).to_string()]);
+        Node::start(host, command.args(lab.hosts.iter().map(|host| &host.address)))
+    };
+    lab.hosts.iter().enumerate().map(start).collect()
 }
 
-fn config(id: u32, dir: &str) -> EngineConfig {
+fn config(id: u32, addresses: &[String]) -> EngineConfig {
     let peer = |id: usize| Peer {
         id: NodeId(id as u32),
         name: format!("n{id}"),
         votes: 1,
-        addresses: vec![format!("{}:5405", address(id)).parse().unwrap()],
+        addresses: vec![format!("{}:5405", addresses[id - 1]).parse().unwrap()],
     };
     EngineConfig {
         local: NodeId(id),
@@ -43,7 +44,7 @@ fn config(id: u32, dir: &str) -> EngineConfig {
         last_ring: 0,
         timing: Timing::default(),
         mtu: 1500,
-        state_dir: Path::new(dir).join(format!("state{id}")),
+        state_dir: "/var/lib/crm".into(),
         realtime: true,
     }
 }
@@ -57,11 +58,11 @@ struct Client {
     members: usize,
 }
 
-/// A node: its number and the directory for its state.
+/// A node: its number, and the addresses of all nodes.
 pub fn run(words: &[String]) {
-    let (id, dir) = (words[0].parse().unwrap(), &words[1]);
+    let id = words[0].parse().unwrap();
     println!("{}", std::process::id());
-    let (handle, events) = engine::start(config(id, dir)).unwrap();
+    let (handle, events) = engine::start(config(id, &words[1..])).unwrap();
     let mut client = Client { me: NodeId(id), handle, events, own: 0, all: 0, members: 0 };
     while client.members < NODES {
         client.take();
@@ -94,8 +95,8 @@ impl Client {
                 self.own += u64::from(from == self.me);
             }
             Event::View(view) => self.members = view.members.len(),
-            Event::Gap | Event::Counts(_) => {}
             Event::Failed(why) => panic!("{why}"),
+            _ => {}
         }
     }
 

@@ -1,38 +1,31 @@
-//! A node in its namespace, as the measurement sees it: lines in, lines out.
+//! A node on its host, as the measurement sees it: lines in, lines out.
 
 use std::io::{BufRead as _, BufReader, Write as _};
+use std::path::PathBuf;
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use std::time::Duration;
+
+use crm_bench::peers::Host;
 
 pub const NODES: usize = 3;
 
 pub struct Node {
-    process: Child,
+    /// It is killed with its host.
+    _process: Child,
     to: ChildStdin,
     from: BufReader<ChildStdout>,
-    /// The process that carries the messages.
-    carrier: u32,
-}
-
-/// The address of a node, counted from 1.
-pub fn address(node: usize) -> String {
-    format!("10.77.0.{node}")
+    /// The directory in `/proc` of the process that carries the messages.
+    carrier: PathBuf,
 }
 
 impl Node {
-    /// Starts a program in a node's namespace. Its first line names the process that carries messages.
-    pub fn start(node: usize, program: &[&str]) -> Node {
-        let mut process = Command::new("ip")
-            .args(["netns", "exec", &format!("n{node}")])
-            .args(program)
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
+    /// Starts a command of a host. Its first line names the process that carries messages.
+    pub fn start(host: &Host, command: &mut Command) -> Node {
+        let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
         let to = process.stdin.take().unwrap();
         let from = BufReader::new(process.stdout.take().unwrap());
-        let mut node = Node { process, to, from, carrier: 0 };
-        node.carrier = node.line().parse().unwrap();
+        let mut node = Node { _process: process, to, from, carrier: PathBuf::new() };
+        node.carrier = host.root.join("proc").join(node.line());
         node
     }
 
@@ -64,24 +57,11 @@ impl Node {
 
     /// Of all its threads. `/proc/PID/stat` counts in steps of 10 ms, a fifth of what an idle node uses in ten seconds.
     pub fn processor_time(&self) -> Duration {
-        let threads = std::fs::read_dir(format!("/proc/{}/task", self.carrier)).unwrap();
+        let threads = std::fs::read_dir(self.carrier.join("task")).unwrap();
         let used = |thread: std::io::Result<std::fs::DirEntry>| {
             let text = std::fs::read_to_string(thread.unwrap().path().join("schedstat")).unwrap();
             Duration::from_nanos(text.split(' ').next().unwrap().parse().unwrap())
         };
         threads.map(used).sum()
-    }
-}
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        // Both are processes of this program, in a process namespace of its own.
-        for process in [self.carrier, self.process.id()] {
-            let _ = Command::new("kill").args(["-9", &process.to_string()]).status();
-        }
-        let _ = self.process.wait();
-        // The next node needs its port. Its parent has gone, so the carrier is a child of this program, which is the
-        // first process of the namespace.
-        let _ = nix::sys::wait::waitpid(nix::unistd::Pid::from_raw(self.carrier as i32), None);
     }
 }

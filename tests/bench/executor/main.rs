@@ -1,12 +1,12 @@
-//! What running agents costs: `cargo bench -p crm-lrm`.
+//! What running agents costs: `cargo xtask bench executor`.
 //!
 //! Prints our own processor time for an operation beyond that of the agent and for 500 monitors a
 //! second, beside what starting and reaping as many programs takes in the same run and beside
-//! Pacemaker's executor where it is installed (as root). With `CRM_BIN` set to the executable, also
+//! Pacemaker's executor where it is installed (as root). Then it measures
 //! a monitor of our IPaddr2 beside the shell agent of resource-agents where that is installed, and
 //! the time from a monitor's exit to what the coordinator decides (as root).
 //!
-//! Words after `--` choose: `operations`, `monitors` (of these, with a number, one rate), `agents`,
+//! The arguments choose: `operations`, `monitors` (of these, with a number, one rate), `agents`,
 //! `decisions`, `no-peer`.
 
 // A program for people to read; what fails here ends it.
@@ -55,34 +55,25 @@ fn cost<T>(work: impl FnOnce() -> T) -> (Duration, Duration, Duration, T) {
 }
 
 fn main() {
-    if decision::is_inside() {
-        return decision::measure();
-    }
-    // Cargo adds --bench.
-    let words: Vec<String> = std::env::args().skip(1).filter(|w| !w.starts_with("--")).collect();
+    let words = crm_bench::words();
     let parts = ["operations", "monitors", "agents", "decisions"];
     let all = !words.iter().any(|word| parts.contains(&word.as_str()));
     let wanted = |part: &str| all || words.iter().any(|word| word == part);
-    let load = std::fs::read_to_string("/proc/loadavg").unwrap_or_default();
-    println!("load of the machine: {}", load.trim());
+    println!("load of the machine: {}", crm_bench::load());
     if wanted("operations") || wanted("monitors") {
         let rates: Vec<u32> = words.iter().filter_map(|word| word.parse().ok()).collect();
         let rates = if rates.is_empty() { &RATES[..] } else { &rates };
         executors(&wanted, rates, words.iter().any(|word| word == "no-peer"));
     }
-    let Some(executable) = std::env::var("CRM_BIN").ok().filter(|path| !path.is_empty()) else {
-        println!("CRM_BIN names no executable: no agents and no decisions measured");
-        return;
-    };
     if wanted("agents") {
-        agent("IPaddr2 of ours", &[&executable, "agent", "crm", "IPaddr2", "monitor"]);
+        agent("IPaddr2 of ours", &[&crm_bench::executable(), "agent", "crm", "IPaddr2", "monitor"]);
         let shell = "/usr/lib/ocf/resource.d/heartbeat/IPaddr2";
         if Path::new(shell).exists() {
             agent("IPaddr2 of the shell", &[shell, "monitor"]);
         }
     }
     if wanted("decisions") {
-        decision::run();
+        decision::measure();
     }
 }
 
@@ -92,7 +83,7 @@ fn executors(wanted: &dyn Fn(&str) -> bool, rates: &[u32], alone: bool) {
     let agents = root.path().join("ocf/resource.d");
     std::fs::create_dir_all(agents.join("bench")).unwrap();
     std::os::unix::fs::symlink("/bin/true", agents.join("bench/True")).unwrap();
-    let peer = if alone { Err("not asked for".into()) } else { PeerExecutor::start(&agents) };
+    let peer = if alone { Err("not asked for".into()) } else { PeerExecutor::start() };
     let mut peer = match peer {
         Ok(peer) => Some(peer),
         Err(reason) => {

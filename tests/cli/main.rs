@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod operations;
+mod reference;
 mod shell_prompt;
 mod snapshot;
 mod surface;

@@ -7,7 +7,7 @@ import { join, resolve } from "node:path";
 import { chromium } from "playwright-core";
 
 export const repository = resolve(import.meta.dirname, "../..");
-export const crm = resolve(process.env.CRM ?? join(repository, "target/release/crm"));
+export const crm = resolve(process.env.CRM ?? join(repository, "target/debug/crm"));
 export const scratch = mkdtempSync(join(tmpdir(), "crm-web-"));
 
 const children = [];

@@ -12,7 +12,9 @@ use std::process::{Command, ExitCode, Stdio};
 use std::time::Duration;
 
 use crm_sbd::{Disk, Header, Message, Timeouts};
-use libtest_mimic::{Arguments, Failed, Trial};
+use crm_tests::harness::{self, Test};
+use crm_tests::skip::{self, Skip};
+use libtest_mimic::{Arguments, Failed};
 
 const PATIENCE: Duration = Duration::from_secs(60);
 const SECTORS: &str = "\
@@ -231,35 +233,17 @@ fn main() -> ExitCode {
     if words.first().is_some_and(|called| Path::new(called).ends_with("sbd")) {
         return crm_sbd::tool::main(&words[1..]);
     }
-    let arguments = Arguments::from_args();
-    let theirs = Theirs::find().map_err(|missing| {
-        let _ = writeln!(std::io::stderr(), "ignored: {missing}");
-    });
-    let theirs: Option<&'static Theirs> = theirs.ok().map(|t| &*Box::leak(Box::new(t)));
-    let trial = |name: &str, test: fn(&Theirs) -> Result<(), Failed>| {
-        let run = move || theirs.map_or(Ok(()), test);
-        Trial::test(name, run).with_ignored_flag(theirs.is_none())
+    let theirs = || Theirs::find().map_err(Skip::Missing);
+    let their_plugin = || {
+        let path = std::env::var("CRM_SBD_PLUGIN");
+        let path = path.unwrap_or_else(|_| "/usr/lib/stonith/plugins/external/sbd".into());
+        skip::files(&[&path]).map(|()| PathBuf::from(path))
     };
-    let named = std::env::var_os("CRM_SBD_PLUGIN").map(PathBuf::from);
-    let plugin_path = named.unwrap_or_else(|| "/usr/lib/stonith/plugins/external/sbd".into());
-    let missing = |path: &Path| {
-        if !path.exists() {
-            let _ = writeln!(std::io::stderr(), "ignored: there is no {}", path.display());
-        }
-        !path.exists()
-    };
-    let (no_plugin, no_agent) = (missing(&plugin_path), missing(Path::new(AGENT)));
-    let trials = vec![
-        trial("sbd_reads_our_disks", ours),
-        trial("we_read_the_disks_of_sbd", made_by_them),
-        Trial::test("the_plugin_fences_by_our_program", move || plugin(&plugin_path))
-            .with_ignored_flag(no_plugin),
-        Trial::test("the_agent_fences_by_our_program", agent).with_ignored_flag(no_agent),
+    let tests = vec![
+        Test::needing("sbd_reads_our_disks", theirs, |theirs| ours(&theirs)),
+        Test::needing("we_read_the_disks_of_sbd", theirs, |theirs| made_by_them(&theirs)),
+        Test::needing("the_plugin_fences_by_our_program", their_plugin, |path| plugin(&path)),
+        Test::needing("the_agent_fences_by_our_program", || skip::files(&[AGENT]), |()| agent()),
     ];
-    let conclusion = libtest_mimic::run(&arguments, trials);
-    if let Some(theirs) = theirs {
-        // What is leaked is not dropped.
-        let _ = std::fs::remove_dir_all(theirs.directory.path());
-    }
-    conclusion.exit_code()
+    harness::run(&Arguments::from_args(), tests)
 }

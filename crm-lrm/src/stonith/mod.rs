@@ -1,7 +1,7 @@
 //! STONITH devices: what their parameters mean, and what exactly a device is asked.
 //!
 //! Everything here is a pure function of a device's parameters and its agent's meta-data. The rules
-//! are those of Pacemaker's fencer, with which the requests are compared (`tests/fencer.rs`); the
+//! are those of Pacemaker's fencer, with which the requests are compared (`tests/installed/fencer`); the
 //! differences on purpose are in `docs/reference/fencing.md`.
 
 mod hosts;

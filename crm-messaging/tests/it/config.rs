@@ -6,7 +6,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::time::Duration;
 
 use crm_messaging::config::{
-    AuthKey, AuthKeyError, ClusterConf, Diagnostic, Severity, find_local, recall_local, reference,
+    AuthKey, AuthKeyError, ClusterConf, Diagnostic, Severity, find_local, recall_local,
     remember_local,
 };
 use crm_messaging::group::NodeId;
@@ -285,21 +285,6 @@ fn multicast_is_used_where_corosync_would_use_it() {
         assert_eq!((used.is_some(), conf.warnings.len()), (address.is_some(), remarks), "{text}");
         assert!(used.unwrap_or_default().starts_with(address.unwrap_or_default()), "{text}");
     }
-}
-
-#[test]
-fn the_reference_is_that_of_the_table() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/cluster-conf.md");
-    if std::env::var_os("WRITE_REFERENCE").is_some() {
-        std::fs::create_dir_all(std::path::Path::new(path).parent().unwrap()).unwrap();
-        std::fs::write(path, reference()).unwrap();
-    }
-    let page = std::fs::read_to_string(path).unwrap_or_default();
-    assert!(
-        page == reference(),
-        "docs/reference/cluster-conf.md is out of date; write it anew with \
-         WRITE_REFERENCE=1 cargo test -p crm-messaging --test it config::the_reference"
-    );
 }
 
 proptest! {

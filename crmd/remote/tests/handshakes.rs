@@ -7,7 +7,9 @@ use std::process::{Command, ExitCode};
 
 use crm_remote::credentials::Settings;
 use crm_remote::tls::{self, load_gnutls};
-use libtest_mimic::{Arguments, Failed, Trial};
+use crm_tests::harness::{self, Test};
+use crm_tests::skip;
+use libtest_mimic::{Arguments, Failed};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
@@ -102,17 +104,16 @@ fn with_files(test: fn(&Path)) -> Result<(), Failed> {
 }
 
 fn main() -> ExitCode {
-    let is_missing =
-        load_gnutls().is_err() || Command::new("openssl").arg("version").output().is_err();
-    let trial = |name: &str, test: fn(&Path)| {
-        let reason = if is_missing { " (needs GnuTLS and openssl)" } else { "" };
-        Trial::test(format!("{name}{reason}"), move || with_files(test))
-            .with_ignored_flag(is_missing)
+    let needs = || {
+        skip::unless(load_gnutls().is_ok(), "needs GnuTLS")?;
+        skip::unless(Command::new("openssl").arg("version").output().is_ok(), "needs openssl")
     };
+    let trial =
+        |name: &str, test: fn(&Path)| Test::needing(name, needs, move |()| with_files(test));
     let trials = vec![
         trial("certificates_of_the_ca_are_accepted", certificates_of_the_ca_are_accepted),
         trial("certificates_of_another_ca_are_refused", certificates_of_another_ca_are_refused),
         trial("priorities_apply_to_a_key", priorities_apply_to_a_key),
     ];
-    libtest_mimic::run(&Arguments::from_args(), trials).exit_code()
+    harness::run(&Arguments::from_args(), trials)
 }

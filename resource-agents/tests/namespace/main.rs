@@ -19,7 +19,9 @@ use std::collections::BTreeMap;
 use std::io::Write as _;
 use std::process::{Command, ExitCode, Stdio};
 
-use libtest_mimic::{Arguments, Failed, Trial};
+use crm_tests::harness::{self, Test};
+use crm_tests::skip::Skip;
+use libtest_mimic::{Arguments, Failed};
 use nix::sched::{CloneFlags, unshare};
 use nix::unistd::{getgid, getuid};
 
@@ -142,13 +144,10 @@ fn suite() -> ExitCode {
         let program = [web::obstacle, health::obstacle, drbd::obstacle, stops::obstacle];
         let program = program.into_iter().find_map(|obstacle| obstacle(name));
         let reason = forbidden.as_ref().or(theirs.as_ref().filter(|_| beside)).or(program.as_ref());
-        if let Some(reason) = reason {
-            let _ = writeln!(std::io::stderr(), "{name}: ignored: {reason}");
-        }
-        let ignored = reason.is_some();
-        trials.push(Trial::test(name, move || run_case(name)).with_ignored_flag(ignored));
+        let requirement = reason.cloned().map(Skip::Missing).map_or(Ok(()), Err);
+        trials.push(Test::needing(name, || requirement, move |()| run_case(name)));
     }
-    libtest_mimic::run(&arguments, trials).exit_code()
+    harness::run(&arguments, trials)
 }
 
 /// A case in its own process; its temporary files go with it.

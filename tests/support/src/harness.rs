@@ -41,6 +41,15 @@ impl Test {
         Test::attempt(name, || needs().map(run))
     }
 
+    /// Like [`Test::needing`], for a test that fails by a panic.
+    pub fn asserting<T>(
+        name: impl Into<String>,
+        needs: impl FnOnce() -> Result<T, Skip> + Send + 'static,
+        run: impl FnOnce(T) + Send + 'static,
+    ) -> Test {
+        Test::attempt(name, || needs().map(run).map(Ok))
+    }
+
     /// A test that checks its own requirements.
     pub fn attempt(
         name: impl Into<String>,

@@ -5,10 +5,11 @@
 
 #![allow(clippy::unwrap_used, reason = "a test stops at the first failure")]
 
-use std::path::PathBuf;
 use std::process::ExitCode;
 
-use libtest_mimic::{Arguments, Trial};
+use crm_tests::harness::{self, Test};
+use crm_tests::skip;
+use libtest_mimic::Arguments;
 
 mod databases;
 mod originals;
@@ -16,28 +17,18 @@ mod server;
 
 use server::find;
 
-/// A test that is ignored, with what it needs in its name, unless `has` that.
-fn trial(name: &str, needs: &str, has: bool, test: impl FnOnce() + Send + 'static) -> Trial {
-    let name = if has { name.to_owned() } else { format!("{name} (needs {needs})") };
-    let run = || {
-        test();
-        Ok(())
-    };
-    Trial::test(name, run).with_ignored_flag(!has)
+/// A test that runs if the machine `has` what it `needs`.
+fn trial(name: &str, needs: &str, has: bool, test: impl FnOnce() + Send + 'static) -> Test {
+    let requirement = skip::unless(has, format!("needs {needs}"));
+    Test::asserting(name, || requirement, |()| test())
 }
 
 fn main() -> ExitCode {
     let has = |programs: &[&str]| programs.iter().all(|program| find(program).is_some());
     let web = has(&["nginx", "openssl"]);
     let root = nix::unistd::User::from_name("nobody").is_ok_and(|user| user.is_some())
-        && std::fs::read_to_string("/proc/self/uid_map")
-            .is_ok_and(|map| map.contains("4294967295"))
-        && nix::unistd::geteuid().is_root();
+        && skip::root().is_ok();
     let may_leave_root = root || !nix::unistd::geteuid().is_root();
-    let shared =
-        || PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../shared/conformance"));
-    let public = std::env::var_os("CRM_CONFORMANCE").map_or_else(shared, PathBuf::from);
-    let public = public.join("import/files/keepalived");
     let mut trials = vec![
         trial("keepalived", "nginx, openssl and root", web && root, || {
             originals::compare("keepalived.conf", "keepalived.table", "");
@@ -47,9 +38,11 @@ fn main() -> ExitCode {
             let idle = "-a -t 192.0.2.5:8080 -r 127.0.0.22:8080 -g -w 0";
             originals::compare("ldirectord.cf", "ldirectord.table", idle);
         }),
-        trial("public_files", "conformance data", public.is_dir(), move || {
-            originals::all_are_read(&public);
-        }),
+        Test::asserting(
+            "public_files",
+            || skip::data("import/files/keepalived"),
+            |files| originals::all_are_read(&files),
+        ),
         trial("redis", "redis-server", has(&["redis-server"]), databases::redis),
         trial(
             "postgresql",
@@ -70,5 +63,5 @@ fn main() -> ExitCode {
         let given = !prefix.as_os_str().is_empty();
         trials.push(trial(name.trim(), "CRM_MYSQL", given, move || databases::mysql(&prefix)));
     }
-    libtest_mimic::run(&Arguments::from_args(), trials).exit_code()
+    harness::run(&Arguments::from_args(), trials)
 }

@@ -1,17 +1,16 @@
 //! Units, against a mock of systemd on a real D-Bus connection. `tests/hosts/test_units.py` uses the real one.
 
-mod common;
-
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use common::{Bench, operation};
 use crm_lrm::operation::{ExecutionStatus, ExitCode};
 use crm_lrm::systemd::SystemdPlaces;
 use tokio::net::UnixListener;
 use zbus::object_server::SignalEmitter;
 use zbus::{ObjectPath, OwnedObjectPath, fdo, interface};
+
+use crate::common::{self, Bench, operation};
 
 const LONG: Duration = Duration::from_secs(60);
 const ONCE: Duration = Duration::ZERO;

@@ -2,20 +2,15 @@
 //!
 //! Cases whose agents or programs are not installed say so and are ignored.
 
-// A program of tests is no test module to the linter.
-#![allow(clippy::unwrap_used)]
-
-mod common;
-
-use std::io::Write as _;
 use std::path::Path;
-use std::process::ExitCode;
 use std::time::Duration;
 
-use common::{Bench, kill, operation, pid_in, until};
 use crm_lrm::operation::{AgentName, ExecutionStatus};
 use crm_lrm::{AgentPaths, Catalog};
-use libtest_mimic::{Arguments, Failed, Trial};
+use crm_tests::harness::Test;
+use crm_tests::skip;
+
+use crate::common::{self, Bench, kill, operation, pid_in, until};
 
 const LONG: Duration = Duration::from_secs(60);
 const ONCE: Duration = Duration::ZERO;
@@ -41,25 +36,11 @@ const CASES: &[Case] = &[
     ("external_plugins_describe_themselves", &["/usr/lib/stonith/plugins/external/ssh"], plugins),
 ];
 
-fn main() -> ExitCode {
-    let arguments = Arguments::from_args();
-    let trials = CASES.iter().map(|(name, needed, case)| {
-        let missing = if nix::unistd::geteuid().is_root() {
-            let absent = needed.iter().find(|path| !Path::new(path).exists());
-            absent.map(|path| format!("there is no {path}"))
-        } else {
-            Some("these agents work for root only".to_owned())
-        };
-        if let Some(reason) = &missing {
-            let _ = writeln!(std::io::stderr(), "{name}: ignored: {reason}");
-        }
-        let run = move || {
-            let caught = std::panic::catch_unwind(case);
-            caught.map_err(|_| Failed::from("see the panic above"))
-        };
-        Trial::test(*name, run).with_ignored_flag(missing.is_some())
-    });
-    libtest_mimic::run(&arguments, trials.collect()).exit_code()
+pub fn tests() -> Vec<Test> {
+    let test = |&(name, files, case): &Case| {
+        Test::asserting(name, move || skip::root().and(skip::files(files)), move |()| case())
+    };
+    CASES.iter().map(test).collect()
 }
 
 /// Runs a case with an executor that sees the agents of the machine.

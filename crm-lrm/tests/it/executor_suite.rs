@@ -3,13 +3,12 @@
 //! Agents are small scripts with the behaviour of its dummies. `tests/conformance/pacemaker-suites.md` lists the
 //! cases that have no meaning here, and why.
 
-mod common;
-
 use std::path::Path;
 use std::time::Duration;
 
-use common::{Bench, operation, until, wait_for_file};
 use crm_lrm::operation::{AgentName, ExecutionStatus, ExitCode, Operation, OperationResult};
+
+use crate::common::{Bench, operation, until, wait_for_file};
 
 const LONG: Duration = Duration::from_secs(60);
 const SHORT: Duration = Duration::from_millis(50);

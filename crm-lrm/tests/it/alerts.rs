@@ -1,13 +1,12 @@
 //! Alert agents: in order, one at a time per recipient, within their time.
 
-mod common;
-
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use common::{Bench, until};
 use crm_lrm::alerts::{AlertEvent, AlertTarget, Alerts};
+
+use crate::common::{Bench, until};
 
 fn target(id: &str, path: &Path, timeout: Duration) -> AlertTarget {
     AlertTarget {

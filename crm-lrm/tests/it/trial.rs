@@ -1,16 +1,15 @@
 //! The trial of an agent finds what is wrong with it.
 
-mod common;
-
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use common::Bench;
 use crm_lrm::Catalog;
 use crm_lrm::calls::Surroundings;
 use crm_lrm::operation::AgentName;
 use crm_lrm::standalone::{Finding, Standalone};
+
+use crate::common::{self, Bench};
 
 const METADATA: &str = r#"cat <<END
 <?xml version="1.0"?>

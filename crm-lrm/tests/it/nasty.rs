@@ -3,12 +3,11 @@
 //! No test here depends on how fast the machine is: bounds are generous, and waiting is for an
 //! event (a result, a file, the end of a process).
 
-mod common;
-
 use std::time::Duration;
 
-use common::{Bench, gone, pid_in, wait_for_file};
 use crm_lrm::operation::{ExecutionStatus, ExitCode};
+
+use crate::common::{self, Bench, gone, pid_in, wait_for_file};
 
 const LONG: Duration = Duration::from_secs(60);
 

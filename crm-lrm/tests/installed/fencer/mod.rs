@@ -4,31 +4,29 @@
 //! installed it is asked live about others, and about devices of every agent and plug-in that this machine has;
 //! `FENCER_SEED` and `FENCER_CASES` (for each agent then) choose them. To write the file anew:
 //!
-//!     FENCER_RECORD=1 STONITH_ADMIN=/usr/sbin/stonith_admin cargo test -p crm-lrm --test fencer
+//!     FENCER_RECORD=1 STONITH_ADMIN=/usr/sbin/stonith_admin cargo test --workspace --test installed fencer::
 
-// A program of tests is no test module to the linter.
-#![allow(clippy::unwrap_used)]
-
-#[path = "fencer/cases.rs"]
 mod cases;
-mod common;
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitCode};
+use std::process::Command;
 use std::time::Duration;
 
 use cases::{Answer, Case, cases};
-use common::Bench;
 use crm_lrm::operation::AgentName;
 use crm_lrm::{FenceAction, FenceDevice};
-use libtest_mimic::{Arguments, Failed, Trial};
+use crm_tests::harness::Test;
+use crm_tests::skip::{self, Skip};
+use libtest_mimic::Failed;
 
-const AGENT: &str = include_str!("fencer/agent.sh");
-const ANSWERS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fencer/answers.jsonl");
-const ASK: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fencer/ask.sh");
+use crate::common::{self, Bench};
+
+const AGENT: &str = include_str!("agent.sh");
+const ANSWERS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/installed/fencer/answers.jsonl");
+const ASK: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/installed/fencer/ask.sh");
 const FENCER: &str = "/usr/lib/pacemaker/pacemaker-fenced";
 const AGENTS: &[&str] = &["both", "port", "plug", "bare", "noreboot", "nolist", "trusted", "noon"];
 /// Where our executor is asked at a time.
@@ -38,21 +36,13 @@ const FENCERS: usize = 8;
 /// For a device; all of them answer at once.
 const LONG: Duration = Duration::from_secs(600);
 
-fn main() -> ExitCode {
-    let recorded = Trial::test("what_pacemaker_asked_is_asked", || {
+pub fn tests() -> Vec<Test> {
+    let recorded = Test::new("what_pacemaker_asked_is_asked", || {
         let text = std::fs::read_to_string(ANSWERS).map_err(|e| e.to_string())?;
         let known = text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
         compare(known, None)
     });
-    let (stonith_admin, missing) = match missing() {
-        Ok(program) => (program, None),
-        Err(reason) => (PathBuf::new(), Some(reason)),
-    };
-    if let Some(reason) = &missing {
-        let _ = writeln!(std::io::stderr(), "the_fencer_asks_the_same: ignored: {reason}");
-    }
-    let program = stonith_admin.clone();
-    let live = Trial::test("the_fencer_asks_the_same", move || {
+    let live = Test::needing("the_fencer_asks_the_same", stonith_admin, |program| {
         let record = std::env::var_os("FENCER_RECORD").is_some();
         let seed = number("FENCER_SEED").unwrap_or(if record { 1 } else { 2 });
         let count = number("FENCER_CASES").unwrap_or(if record { 240 } else { 40 });
@@ -64,12 +54,11 @@ fn main() -> ExitCode {
             std::fs::write(ANSWERS, lines.collect::<String>()).unwrap();
         }
         compare(known, None)
-    })
-    .with_ignored_flag(missing.is_some());
-    let program = stonith_admin;
-    let every = Trial::test("every_agent_is_asked_the_same", move || every_agent(&program))
-        .with_ignored_flag(missing.is_some());
-    libtest_mimic::run(&Arguments::from_args(), vec![recorded, live, every]).exit_code()
+    });
+    let every = Test::needing("every_agent_is_asked_the_same", stonith_admin, |program| {
+        every_agent(&program)
+    });
+    vec![recorded, live, every]
 }
 
 fn number(name: &str) -> Option<u64> {
@@ -79,7 +68,7 @@ fn number(name: &str) -> Option<u64> {
 /// Devices of every agent and plug-in that there is here, with a stand-in in its place.
 fn every_agent(stonith_admin: &Path) -> Result<(), Failed> {
     let known = tempfile::tempdir()?;
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fencer/known.sh");
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/installed/fencer/known.sh");
     Command::new("sh").arg(script).arg(known.path()).output()?;
     let entries = |part: &str| -> Vec<PathBuf> {
         let found = std::fs::read_dir(known.path().join(part)).into_iter().flatten().flatten();
@@ -119,21 +108,15 @@ fn every_agent(stonith_admin: &Path) -> Result<(), Failed> {
 }
 
 /// Pacemaker's `stonith_admin`, or why it cannot be asked. Ours may go by the same name.
-fn missing() -> Result<PathBuf, String> {
-    let program = std::env::var_os("STONITH_ADMIN").unwrap_or("/usr/sbin/stonith_admin".into());
+fn stonith_admin() -> Result<PathBuf, Skip> {
+    let program = std::env::var("STONITH_ADMIN").unwrap_or("/usr/sbin/stonith_admin".into());
+    skip::root()?;
+    skip::files(&[FENCER, &program])?;
     let program = PathBuf::from(program);
-    if !nix::unistd::geteuid().is_root() {
-        return Err("namespaces are for root only".to_owned());
-    }
-    for needed in [Path::new(FENCER), &program] {
-        if !needed.exists() {
-            return Err(format!("there is no {}", needed.display()));
-        }
-    }
-    match program.canonicalize() {
-        Ok(path) if path.file_name() == program.file_name() => Ok(program),
-        _ => Err(format!("{} is not Pacemaker's", program.display())),
-    }
+    let is_original =
+        program.canonicalize().is_ok_and(|path| path.file_name() == program.file_name());
+    skip::unless(is_original, format!("{} is not Pacemaker's", program.display()))?;
+    Ok(program)
 }
 
 /// Writes the stand-in under all its names, and under those of the agents that are `known`.

@@ -100,7 +100,7 @@ fn every_line_is_a_value() {
 
 /// The words in backticks of the row of a command: those that always apply, and the others.
 fn documented(command: &str) -> (Vec<String>, Vec<String>) {
-    let page = include_str!("../../docs/reference/json.md");
+    let page = include_str!("../../../docs/reference/json.md");
     let row = page.lines().find(|l| {
         let names = l.strip_prefix("| ").and_then(|l| l.split(" | ").next()).unwrap_or_default();
         names.split(", ").any(|n| n == format!("`{command}`"))
@@ -244,7 +244,7 @@ fn errors_have_their_place_and_advice() {
 
 #[test]
 fn the_overview_has_the_documented_fields() {
-    let page = include_str!("../../docs/reference/json.md");
+    let page = include_str!("../../../docs/reference/json.md");
     let value: serde_json::Value = serde_json::from_str(&said("status").unwrap()[0]).unwrap();
     let fields = |v: &serde_json::Value| -> Vec<String> {
         v.as_object().into_iter().flatten().map(|(k, _)| k.clone()).collect()

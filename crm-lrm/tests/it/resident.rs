@@ -1,13 +1,12 @@
 //! Agents that stay between the runs of a recurring monitor.
 
-mod common;
-
 use std::path::Path;
 use std::time::Duration;
 
-use common::{Bench, gone, kill, operation, pid_in, until};
 use crm_lrm::BuiltIn;
 use crm_lrm::operation::{ExecutionStatus, ExitCode, OperationResult};
+
+use crate::common::{Bench, gone, kill, operation, pid_in, until};
 
 const OFTEN: Duration = Duration::from_millis(5);
 const LONG: Duration = Duration::from_secs(60);

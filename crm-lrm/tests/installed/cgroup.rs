@@ -2,21 +2,16 @@
 //!
 //! Mounts a cgroup v2 hierarchy itself; where that is not allowed it says so and is ignored.
 
-// A program of tests is no test module to the linter.
-#![allow(clippy::unwrap_used)]
-
-mod common;
-
-use std::io::Write as _;
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
 use std::time::Duration;
 
-use common::{Bench, gone, kill, pid_in, until};
 use crm_lrm::operation::{ExecutionStatus, ExitCode as Exit};
-use libtest_mimic::{Arguments, Failed, Trial};
+use crm_tests::harness::Test;
+use crm_tests::skip::Skip;
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sched::{CloneFlags, unshare};
+
+use crate::common::{Bench, gone, kill, pid_in, until};
 
 const LONG: Duration = Duration::from_secs(60);
 
@@ -24,13 +19,13 @@ const LONG: Duration = Duration::from_secs(60);
 type Case = (&'static str, fn(PathBuf));
 
 /// A delegated directory in a hierarchy of our own mount namespace.
-struct Delegated {
+pub struct Delegated {
     mount: tempfile::TempDir,
     directory: PathBuf,
 }
 
 impl Delegated {
-    fn new() -> Result<Self, String> {
+    pub fn new() -> Result<Self, String> {
         let text = |error: nix::Error| error.to_string();
         unshare(CloneFlags::CLONE_NEWNS).map_err(text)?;
         let none = None::<&str>;
@@ -61,31 +56,17 @@ fn remove(cgroup: &Path) {
     let _ = std::fs::remove_dir(cgroup);
 }
 
-fn main() -> ExitCode {
-    let arguments = Arguments::from_args();
-    let delegated = Delegated::new();
-    let directory = match &delegated {
-        Ok(delegated) => Some(delegated.directory.clone()),
-        Err(reason) => {
-            let _ = writeln!(std::io::stderr(), "ignored: no cgroup can be had here: {reason}");
-            None
-        }
-    };
+pub fn tests(delegated: &Result<Delegated, String>) -> Vec<Test> {
     let cases: [Case; 2] =
         [("a_time_out_reaches_every_session", time_out), ("a_service_outlives_its_start", service)];
-    let trials = cases.map(|(name, case)| {
-        let directory = directory.clone();
-        let ignored = directory.is_none();
-        let run = move || {
-            let directory = directory.ok_or_else(|| Failed::from("there is no cgroup"))?;
-            let caught = std::panic::catch_unwind(|| case(directory));
-            caught.map_err(|_| Failed::from("see the panic above"))
+    let test = |(name, case): Case| {
+        let directory = match delegated {
+            Ok(delegated) => Ok(delegated.directory.clone()),
+            Err(reason) => Err(Skip::Missing(format!("needs to mount cgroup2: {reason}"))),
         };
-        Trial::test(name, run).with_ignored_flag(ignored)
-    });
-    let exit = libtest_mimic::run(&arguments, trials.into()).exit_code();
-    drop(delegated);
-    exit
+        Test::asserting(name, || directory, case)
+    };
+    cases.map(test).into()
 }
 
 /// Each case counts in a directory of its own.

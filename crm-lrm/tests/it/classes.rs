@@ -1,13 +1,12 @@
 //! The classes beside OCF, with scripts written for the purpose.
 
-mod common;
-
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use common::{Bench, operation};
 use crm_lrm::operation::{AgentName, ExecutionStatus, ExitCode};
 use crm_lrm::{FenceAction, FenceDevice};
+
+use crate::common::{self, Bench, operation};
 
 const LONG: Duration = Duration::from_secs(60);
 const ONCE: Duration = Duration::ZERO;

@@ -1,0 +1,6 @@
+//! The integration tests of this crate, and checks of the whole source tree.
+
+mod chains;
+mod layers;
+mod limits;
+mod rules;

@@ -1,0 +1,12 @@
+//! The executor, with agents that the tests write.
+
+#[path = "../common/mod.rs"]
+mod common;
+
+mod alerts;
+mod classes;
+mod executor_suite;
+mod nasty;
+mod resident;
+mod systemd;
+mod trial;

@@ -1,0 +1,163 @@
+//! Translates a command line into the programs to run.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+pub const USAGE: &str = "\
+usage: cargo xtask COMMAND
+
+  test quick [ARGUMENT...]   the tests that this machine can run; arguments go to cargo test
+  test ci [PATTERN...]       what a change must pass; needs root and installs packages (.ci/run)
+  test all [PATTERN...]      adds virtual machines, fresh seeds, planted bugs, fuzzing and a soak test
+  bench NAME [ARGUMENT...]   a benchmark of the release build; without NAME, lists them
+  package deb|rpm|tarball [--for-corosync] [--profile dev|release|dist]
+                             builds a package in target/; the default profile is release
+  generate                   updates the protobuf code and the generated reference pages";
+
+/// How a benchmark is started.
+pub enum Benchmark {
+    /// As a target of the crate `crm-bench`.
+    Rust,
+    /// As the Python program at this path.
+    Python(String),
+}
+
+pub type Benchmarks = BTreeMap<String, Benchmark>;
+
+/// A program to run.
+pub struct Step {
+    pub program: String,
+    pub arguments: Vec<String>,
+    pub variable: Option<(&'static str, &'static str)>,
+    /// Whether it expects the release executable in the variable `CRM`.
+    pub names_executable: bool,
+}
+
+impl Step {
+    fn new(program: &str, fixed: &[&str], more: &[&str]) -> Step {
+        let arguments = fixed.iter().chain(more).map(|&word| word.to_owned()).collect();
+        Step { program: program.to_owned(), arguments, variable: None, names_executable: false }
+    }
+}
+
+impl fmt::Display for Step {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some((name, value)) = self.variable {
+            write!(f, "{name}={value} ")?;
+        }
+        f.write_str(&self.program)?;
+        self.arguments.iter().try_for_each(|word| write!(f, " {word}"))
+    }
+}
+
+/// The steps of a command line, or what is wrong with it.
+pub fn steps(arguments: &[&str], benchmarks: &Benchmarks) -> Result<Vec<Step>, String> {
+    match arguments {
+        ["test", "quick", more @ ..] => {
+            Ok(vec![Step::new("cargo", &["test", "--workspace"], more)])
+        }
+        ["test", "ci", more @ ..] => Ok(vec![Step::new(".ci/run", &[], more)]),
+        ["test", "all", more @ ..] => Ok(vec![Step::new(".ci/run", &["--all"], more)]),
+        ["test", ..] => Err("name a tier: quick, ci or all".into()),
+        ["bench", more @ ..] => bench(more, benchmarks),
+        ["package", more @ ..] => package(more),
+        ["generate"] => Ok(generate()),
+        ["generate", extra, ..] => Err(format!("generate takes no argument, but got '{extra}'")),
+        [unknown, ..] => Err(format!("unknown command '{unknown}'\n\n{USAGE}")),
+        [] => Err(format!("name a command\n\n{USAGE}")),
+    }
+}
+
+fn bench(arguments: &[&str], benchmarks: &Benchmarks) -> Result<Vec<Step>, String> {
+    let names = || benchmarks.keys().cloned().collect::<Vec<_>>().join(", ");
+    let Some((&name, more)) = arguments.split_first() else {
+        return Err(format!("name a benchmark: {}", names()));
+    };
+    let step = match benchmarks.get(name) {
+        Some(Benchmark::Python(path)) => Step::new("python3", &["-B", path], more),
+        Some(Benchmark::Rust) => {
+            Step::new("cargo", &["bench", "--workspace", "--bench", name, "--"], more)
+        }
+        None => return Err(format!("there is no benchmark '{name}'; choose from {}", names())),
+    };
+    let build = Step::new("cargo", &["build", "--release"], &[]);
+    Ok(vec![build, Step { names_executable: true, ..step }])
+}
+
+fn package(arguments: &[&str]) -> Result<Vec<Step>, String> {
+    let (script, mut options) = match arguments {
+        ["deb", more @ ..] => ("packaging/deb", more),
+        ["rpm", more @ ..] => ("packaging/rpm/build", more),
+        ["tarball", more @ ..] => ("packaging/tarball", more),
+        _ => return Err("name a package format: deb, rpm or tarball".into()),
+    };
+    let mut profile = "release";
+    let mut variant: &[&str] = &[];
+    while let Some(option) = options.first() {
+        options = match options {
+            ["--for-corosync", ..] if arguments.starts_with(&["tarball"]) => {
+                return Err("there is no tarball for Corosync; build a deb or an rpm".into());
+            }
+            ["--for-corosync", more @ ..] => {
+                variant = &["--for-corosync"];
+                more
+            }
+            ["--profile", name @ ("dev" | "release" | "dist"), more @ ..] => {
+                profile = name;
+                more
+            }
+            ["--profile", ..] => return Err("--profile takes dev, release or dist".into()),
+            _ => return Err(format!("unknown option '{option}'; see cargo xtask help")),
+        };
+    }
+    let directory = if profile == "dev" { "debug" } else { profile };
+    let build = Step::new("cargo", &["build", "--locked", "--profile", profile], &[]);
+    Ok(vec![build, Step::new(script, variant, &[directory])])
+}
+
+fn generate() -> Vec<Step> {
+    let protobuf = ["run", "--quiet", "--manifest-path", "crm-messaging/proto/Cargo.toml"];
+    let pages = Step::new("cargo", &["test", "--workspace", "--test", "cli", "reference::"], &[]);
+    let variable = Some(("CRM_UPDATE_REFERENCE", "1"));
+    vec![Step::new("cargo", &protobuf, &[]), Step { variable, ..pages }]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn planned(line: &str) -> Result<String, String> {
+        let benchmarks = Benchmarks::from([
+            ("ring".into(), Benchmark::Rust),
+            ("gfs2".into(), Benchmark::Python("gfs2.py".into())),
+        ]);
+        let steps = steps(&line.split_whitespace().collect::<Vec<_>>(), &benchmarks)?;
+        Ok(steps.iter().map(Step::to_string).collect::<Vec<_>>().join("; "))
+    }
+
+    #[test]
+    fn arguments_reach_the_program() {
+        assert_eq!(planned("test all soak").unwrap(), ".ci/run --all soak");
+        assert_eq!(
+            planned("bench gfs2 --crashes 2").unwrap(),
+            "cargo build --release; python3 -B gfs2.py --crashes 2"
+        );
+        assert_eq!(
+            planned("package deb --profile dev --for-corosync").unwrap(),
+            "cargo build --locked --profile dev; packaging/deb --for-corosync debug"
+        );
+    }
+
+    #[test]
+    fn a_mistake_is_refused_before_anything_is_built() {
+        for (line, advice) in [
+            ("test", "quick, ci or all"),
+            ("bench rign", "gfs2, ring"),
+            ("package deb --profile", "dev, release or dist"),
+            ("package deb release", "'release'"),
+            ("package tarball --for-corosync", "a deb or an rpm"),
+        ] {
+            assert!(planned(line).unwrap_err().contains(advice), "{line}");
+        }
+    }
+}

@@ -63,8 +63,8 @@ meanwhile() {
     wait $!
 }
 
-# alongside NAME COMMAND...: starts a step in the background, as soon as a lane is free. Live clusters are sensitive to
-# timing, so no compiler may run beside one.
+# alongside NAME COMMAND...: starts a step as soon as a lane is free. Live clusters are sensitive to timing, so no
+# compiler may run beside one.
 unshown=()
 running=()
 alongside() {
@@ -84,13 +84,28 @@ alongside() {
     unshown+=("$work/step-$steps.log")
 }
 
+# background NAME COMMAND...: queues a step in one extra lane, and returns at once.
+queued=()
+background() {
+    local previous=${queued[*]: -1}
+    begin "$1" || return 0
+    echo "queued: $1"
+    {
+        [ -z "$previous" ] || tail -s 0.2 -f --pid="$previous" /dev/null
+        record $steps "$@"
+    } &
+    queued+=($!)
+    unshown+=("$work/step-$steps.log")
+}
+
 # Waits for the steps that run side by side, and shows their output.
 finish() {
     [ ${#unshown[@]} -gt 0 ] || return 0
-    wait "${running[@]}"
+    wait "${running[@]}" "${queued[@]}"
     cat "${unshown[@]}"
     unshown=()
     running=()
+    queued=()
 }
 
 # Repeats the failures, because a long log is often cut short, and prints the totals. Fails if a step has failed,
@@ -125,16 +140,11 @@ summary() {
     [ $failed = 0 ] && { [ $skipped = 0 ] || $allow_skips; }
 }
 
-# incomplete_suites FILE: the integration test programs that ignored a test, according to the output of `cargo test`.
-incomplete_suites() {
-    awk '
-        /^ *(Running|Doc-tests) / {
-            suite = ""
-            if ($1 == "Running" && $2 != "unittests" && match($NF, /[^\/]*-[0-9a-f]+\)$/)) {
-                suite = substr($NF, RSTART)
-                sub(/-[0-9a-f]+\)$/, "", suite)
-            }
-        }
-        /^test result: / && !/ 0 ignored/ && suite != "" { print suite }
-    ' "$1" | sort -u
+# passed_tests FILE EXECUTABLE: the tests of an integration test executable that passed, according to the output of
+# `cargo test` in FILE.
+passed_tests() {
+    awk -v wanted="$2" '
+        /^ *(Running|Doc-tests) / { selected = $2 != "unittests" && $NF ~ "/" wanted "-[0-9a-f]+[)]$" }
+        selected && sub(/ +[.][.][.] ok$/, "") && sub(/^test /, "") { print }
+    ' "$1"
 }

@@ -44,5 +44,5 @@ jobs:
           rustup component add clippy rustfmt
           apt-get update -qq
           apt-get install -y -qq --no-install-recommends iproute2 python3-venv
-      - name: Run .ci/run, weekly and on request with --all
-        run: .ci/run ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && '--all' || '' }}
+      - name: Run the tier ci, or weekly and on request the tier all
+        run: cargo xtask test ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && 'all' || 'ci' }}

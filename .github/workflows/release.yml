@@ -18,17 +18,17 @@ jobs:
         with:
           persist-credentials: false
       - name: Build
-        run: cargo build --release --locked
+        run: cargo build --profile dist --locked
       - name: Check that the tag names the version
-        run: test "v$(target/release/crm --version | cut -d ' ' -f 2)" = "$GITHUB_REF_NAME"
+        run: test "v$(target/dist/crm --version | cut -d ' ' -f 2)" = "$GITHUB_REF_NAME"
       - name: Build the packages
         run: |
           apt-get update -qq
           apt-get install -y -qq --no-install-recommends dpkg-dev rpm
-          packaging/deb --for-corosync
-          packaging/deb
-          packaging/tarball
-          packaging/rpm/build
+          cargo xtask package deb --for-corosync --profile dist
+          cargo xtask package deb --profile dist
+          cargo xtask package tarball --profile dist
+          cargo xtask package rpm --profile dist
           mkdir packages
           cp target/*.deb target/*.tar.gz target/*.rpm packages
           cd packages

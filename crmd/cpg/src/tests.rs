@@ -10,7 +10,7 @@ use crm_messaging::engine::MAX_MESSAGE;
 use crm_messaging::group::{Departure, Event, ListId, NodeId, SendError, View};
 use crm_messaging::quorum::{NodeList, QuorumConfig};
 use crm_sim::corosync::{Adapter, Entry, Flaw, Model, Process, Timing, cables, device, keyring};
-use crm_sim::{ms, seeds};
+use crm_sim::{Rng, ms, seeds};
 
 use crate::peers::Peers;
 use crate::seal::Seal;
@@ -99,11 +99,11 @@ impl Cluster {
             .any(|(_, event)| matches!(event, Event::Counts(id) if *id == list))
     }
 
-    fn random_fault(&mut self, list: &NodeList) {
+    fn random_fault(&mut self, rng: &mut Rng, list: &NodeList) {
         let count = list.votes.len() as u32;
-        let node = NodeId(1 + self.model.corosync.random(count.into()) as u32);
-        let time = ms(self.model.corosync.random(8000));
-        match self.model.corosync.random(12) {
+        let node = NodeId(1 + rng.below(count.into()) as u32);
+        let time = ms(rng.below(8000));
+        match rng.below(12) {
             0 | 1 => self.model.corosync.set_cut(cables(count, |a, b| (a == node) != (b == node))),
             2 | 3 => self.model.corosync.set_cut([].into()),
             4 => self.model.power_off(node),
@@ -111,7 +111,7 @@ impl Cluster {
             6 => self.model.pause_daemon(node, time),
             7 => self.model.corosync.pause(node, time),
             8 => self.model.with(node, Adapter::leave),
-            9 => self.model.corosync.loss = 10 * self.model.corosync.random(2),
+            9 => self.model.corosync.loss = 10 * rng.below(2),
             _ => self.model.start(node, list.clone()),
         }
     }
@@ -123,15 +123,16 @@ fn random_run(seed: u64, flaw: Option<Flaw>) -> Model {
     let mut list = list(count);
     list.options.device = (seed % 8 < 4 && count.is_multiple_of(2)).then(device);
     let mut cluster = Cluster::with(seed, &list, |model| model.flaw = flaw);
+    let mut rng = Rng::derive(seed, "faults");
     for round in 0..20 {
-        cluster.random_fault(&list);
+        cluster.random_fault(&mut rng, &list);
         for burst in 0..3 {
             list.votes.keys().for_each(|node| {
                 cluster.model.send(*node, &format!("{round} {burst} {node}").into())
             });
             cluster.run(2);
         }
-        let pause = cluster.model.corosync.random(4000);
+        let pause = rng.below(4000);
         cluster.run(pause);
     }
     cluster.model.corosync.set_cut([].into());

@@ -13,7 +13,7 @@ pub mod witness;
 
 use std::time::Duration;
 
-pub use random::Rng;
+pub use random::{Generators, Rng, choose};
 
 /// So many milliseconds.
 pub fn ms(millis: u64) -> Duration {

@@ -12,6 +12,8 @@ pub struct Bug {
     /// The random test that finds it, within so many seeds.
     pub test: &'static str,
     pub seeds: u64,
+    /// A part of the message of the check that must fail. Any other failure does not count.
+    pub symptom: &'static str,
 }
 
 const FAULTS: &str = "faults::rings_survive_random_faults";
@@ -28,6 +30,7 @@ pub const BUGS: &[Bug] = &[
             }",
         test: FAULTS,
         seeds: 100,
+        symptom: "waits for",
     },
     Bug {
         what: "a node that leaves goes before others have its last messages",
@@ -36,6 +39,7 @@ pub const BUGS: &[Bug] = &[
         wrong: "if self.leave_at.is_some_and(|at| safe >= at || PLANTED) {",
         test: FAULTS,
         seeds: 500,
+        symptom: "went before",
     },
     Bug {
         what: "a ring number is used before it is stored",
@@ -44,6 +48,7 @@ pub const BUGS: &[Bug] = &[
         wrong: "seq < self.reserved || PLANTED\n",
         test: FAULTS,
         seeds: 100,
+        symptom: "unstored",
     },
     Bug {
         what: "a ring is installed after one complete visit instead of two",
@@ -52,6 +57,7 @@ pub const BUGS: &[Bug] = &[
         wrong: "let installs = complete && (recovery.complete || PLANTED);",
         test: "faults::who_enters_a_ring_first_may_vanish",
         seeds: 500,
+        symptom: "without what others had",
     },
     Bug {
         what: "a minority of two or more stays quorate for ten seconds longer",
@@ -66,6 +72,7 @@ pub const BUGS: &[Bug] = &[
         }",
         test: FAULTS,
         seeds: 100,
+        symptom: "that it may act",
     },
     Bug {
         what: "packets are forgotten after one visit",
@@ -74,6 +81,7 @@ pub const BUGS: &[Bug] = &[
         wrong: "let safe = if PLANTED { token.aru } else { token.aru.min(circle.last_aru) };",
         test: FAULTS,
         seeds: 500,
+        symptom: "?",
     },
     Bug {
         what: "only one member recovers old packets",
@@ -85,6 +93,7 @@ pub const BUGS: &[Bug] = &[
         let from = if mine { low } else { complete };",
         test: FAULTS,
         seeds: 500,
+        symptom: "with other messages",
     },
     Bug {
         what: "a packet that comes again is taken again",
@@ -93,6 +102,7 @@ pub const BUGS: &[Bug] = &[
         wrong: "self.seen[index(number)] |= if PLANTED { 0 } else { bit(number) };",
         test: "links::recorded_and_changed_packets_do_nothing",
         seeds: 20,
+        symptom: "taken twice",
     },
     Bug {
         what: "a link is used because the peer is heard there, not because it hears",
@@ -102,6 +112,7 @@ pub const BUGS: &[Bug] = &[
         paths.iter().position(|path| if PLANTED { heard(path) } else { path.arrives })",
         test: "links::a_link_that_comes_and_goes_costs_nothing_while_another_stands",
         seeds: 60,
+        symptom: "is delayed",
     },
     Bug {
         what: "packets follow a shorter one in a batch",
@@ -110,6 +121,7 @@ pub const BUGS: &[Bug] = &[
         wrong: "self.packets.is_empty() || (same && room && (whole || PLANTED))",
         test: FAULTS,
         seeds: 20,
+        symptom: "does not understand others",
     },
     Bug {
         what: "the clock does not leave out pauses",
@@ -118,6 +130,7 @@ pub const BUGS: &[Bug] = &[
         wrong: "self.lost += if PLANTED { Duration::ZERO } else { pause };",
         test: "trouble::a_pause_of_any_length_is_seen_as_one_departure_and_one_return",
         seeds: 60,
+        symptom: "?",
     },
     Bug {
         what: "after a pause a node goes on in its old view unproven",
@@ -126,6 +139,7 @@ pub const BUGS: &[Bug] = &[
         wrong: "self.proof = if PLANTED { Proof::Given } else { Proof::Wanted };",
         test: "trouble::a_member_that_wakes_delivers_no_late_copy_of_what_it_has_missed",
         seeds: 3000,
+        symptom: "ended while it was stopped",
     },
     Bug {
         what: "a message that was sent in part goes on in the next ring",
@@ -136,6 +150,7 @@ pub const BUGS: &[Bug] = &[
         }",
         test: FAULTS,
         seeds: 500,
+        symptom: "got a wrong",
     },
     Bug {
         what: "after a lost message everything else is delivered, not only what survivors sent",
@@ -145,6 +160,7 @@ pub const BUGS: &[Bug] = &[
             .filter(|slot| slot.recovered.is_none())",
         test: FAULTS,
         seeds: 500,
+        symptom: " after ",
     },
     Bug {
         what: "a token that comes again is taken again",
@@ -153,6 +169,7 @@ pub const BUGS: &[Bug] = &[
         wrong: "if token.hop > self.circle.hop || PLANTED {",
         test: FAULTS,
         seeds: 100,
+        symptom: "?",
     },
     Bug {
         what: "half of the votes are a majority",
@@ -161,6 +178,7 @@ pub const BUGS: &[Bug] = &[
         wrong: "expected / 2 + u32::from(!PLANTED) };",
         test: FAULTS,
         seeds: 100,
+        symptom: "two partitions act",
     },
     Bug {
         what: "another electorate counts as soon as one member has stored it",
@@ -172,5 +190,6 @@ pub const BUGS: &[Bug] = &[
         };",
         test: "changes::two_sides_never_act_whatever_changes",
         seeds: 500,
+        symptom: "beside",
     },
 ];

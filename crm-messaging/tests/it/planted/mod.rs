@@ -1,5 +1,5 @@
 //! Does the simulation find errors? Known ones are planted into a copy of this crate, one at a time, and
-//! the random runs of `ring_sim` must fail within a stated number of seeds.
+//! the random runs of `ring_sim` must fail with its symptom within a stated number of seeds.
 //!
 //! `cargo test --workspace --test it planted:: -- --ignored --nocapture` builds the copy once, with
 //! all errors in it and none at work; `RING_PLANTED` chooses one there.
@@ -7,6 +7,7 @@
 mod bugs;
 
 use std::fs;
+use std::ops::Range;
 use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::{Command, Output};
@@ -14,6 +15,9 @@ use std::process::{Command, Output};
 use bugs::{BUGS, Bug};
 
 const CRATE: &str = env!("CARGO_MANIFEST_DIR");
+
+/// The search for an error ends with the first batch of seeds that finds it. All failures of a batch are listed.
+const BATCH: u64 = 20;
 
 /// What the copy has in addition.
 const CHOICE: &str = r#"
@@ -77,25 +81,27 @@ fn plant(field: &Path) {
     fs::write(root, text).unwrap();
 }
 
-fn run(field: &Path, arguments: &[&str], planted: usize, seeds: u64) -> Output {
+fn run(field: &Path, arguments: &[&str], planted: usize, seeds: Range<u64>) -> Output {
     Command::new(env!("CARGO"))
         .args(["test", "--package", "crm-messaging", "--test", "it"])
         .args(arguments)
         .current_dir(field)
         .env("CARGO_TARGET_DIR", field.with_file_name("planted-target"))
         .env("RING_PLANTED", planted.to_string())
-        .env("CRM_SEEDS", format!("0..{seeds}"))
+        .env("CRM_SEEDS", format!("{seeds:?}"))
         .env_remove("CRM_SECONDS")
         .output()
         .unwrap()
 }
 
-/// The seed that a failing run has named.
-fn seed(output: &Output) -> Option<u64> {
-    let text = String::from_utf8_lossy(&output.stderr) + String::from_utf8_lossy(&output.stdout);
-    let rest = text.split("seed ").skip(1);
-    let seeds = rest.filter_map(|rest| rest.split(':').next()?.parse().ok());
-    seeds.min()
+/// The seeds that a run lists as failed, with their messages.
+fn failures(output: &Output) -> Vec<(u64, String)> {
+    let text = String::from_utf8_lossy(&output.stdout);
+    let failure = |line: &str| {
+        let (seed, message) = line.strip_prefix("seed ")?.split_once(": ")?;
+        Some((seed.parse().ok()?, message.to_owned()))
+    };
+    text.lines().filter_map(failure).collect()
 }
 
 #[test]
@@ -103,17 +109,25 @@ fn seed(output: &Output) -> Option<u64> {
 fn random_runs_find_every_planted_error() {
     let field = Path::new(env!("CARGO_TARGET_TMPDIR")).join("planted");
     plant(&field);
-    let built = run(&field, &["--no-run"], 0, 0);
+    let built = run(&field, &["--no-run"], 0, 0..1);
     assert!(built.status.success(), "{}", String::from_utf8_lossy(&built.stderr));
     let mut missed: Vec<&str> = Vec::new();
     for (number, bug) in BUGS.iter().enumerate() {
-        let Bug { what, test, seeds, .. } = bug;
-        let output =
-            run(&field, &["--", "--exact", &format!("ring_sim::{test}")], number + 1, *seeds);
-        let found = seed(&output).filter(|_| !output.status.success());
-        match found {
-            Some(seed) => println!("found by seed {seed:>4} of {seeds:>4}: {what} ({test})"),
-            None => println!("NOT FOUND in {seeds} seeds: {what} ({test})"),
+        let Bug { what, test, seeds, symptom, .. } = bug;
+        let arguments = ["--", "--exact", &format!("ring_sim::{test}")];
+        let batches = (0..seeds.div_ceil(BATCH)).map(|batch| batch * BATCH..(batch + 1) * BATCH);
+        let mut others = Vec::new();
+        let found = batches
+            .flat_map(|batch| failures(&run(&field, &arguments, number + 1, batch)))
+            .inspect(|failure| others.push(failure.clone()))
+            .find(|(_, message)| message.contains(symptom));
+        match &found {
+            Some((seed, message)) => {
+                println!("found by seed {seed} of {seeds}: {what}: {message:.100}")
+            }
+            None => {
+                println!("NOT FOUND in {seeds} seeds: {what} ({test}); other failures: {others:#?}")
+            }
         }
         missed.extend(found.is_none().then_some(what));
     }

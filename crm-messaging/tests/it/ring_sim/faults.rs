@@ -234,10 +234,24 @@ fn large_rings_survive_random_faults() {
     seeds::run(0..1, 1, run_large_seed);
 }
 
-/// In this run a restarted node sends the parts of an agreement with a high number, and that ring does not come about.
+/// A restarted node sends the parts of an agreement with a high number, and that ring does not come about.
 #[test]
 fn a_large_agreement_that_fails_does_not_hide_later_ones() {
-    run_large_seed(100_764);
+    let mut world = World::new(1, 32);
+    let ids = world.ids();
+    world.until_together(&ids, Duration::from_secs(5));
+    world.crash(ids[0]);
+    world.until_together(&ids[1..], Duration::from_secs(5));
+    world.start(ids[0]);
+    let has_agreement = |world: &World, id| world.ring(id).state_name() == "commit";
+    let end = world.now + Duration::from_secs(20);
+    while !(has_agreement(&world, ids[0]) && has_agreement(&world, ids[3])) {
+        assert!(world.now < end, "the agreement never travels: {}", world.picture());
+        world.run(Duration::from_micros(100));
+    }
+    world.crash(ids[0]);
+    world.crash(ids[31]);
+    world.until_together(&ids[1..31], Duration::from_secs(10));
 }
 
 /// Members are trusted with the order, but not with this process's life.

@@ -47,7 +47,12 @@ fn a_link_that_comes_and_goes_costs_nothing_while_another_stands() {
             let wait = world.rng.below(400);
             world.run(UNNOTICED + ms(150 + wait));
             let delivered = world.record.delivered - before;
-            assert_eq!(delivered, u64::from(nodes * nodes), "{}", world.picture());
+            assert_eq!(
+                delivered,
+                u64::from(nodes * nodes),
+                "a message is delayed: {}",
+                world.picture()
+            );
         }
         assert_eq!(world.record.views_installed, views, "{}", world.picture());
     });

@@ -54,7 +54,11 @@ fn a_pause_of_any_length_is_seen_as_one_departure_and_one_return() {
             let end = world.now + pause;
             while world.now < end {
                 world.run(ms(20).min(end - world.now));
-                assert!(rest.iter().all(|id| quorate(&world, id.0)), "{}", world.picture());
+                assert!(
+                    rest.iter().all(|id| quorate(&world, id.0)),
+                    "quorum is lost: {}",
+                    world.picture()
+                );
                 for id in &rest {
                     world.submit(*id, 50);
                 }

@@ -227,10 +227,10 @@ impl Run {
 
     /// Lets one of the events happen that apply.
     fn draw(&mut self, kind: &str, events: &[Event], node: NodeId) {
+        let key = self.w.random(u64::MAX);
         let applicable = events.iter().filter(|(_, _, applies, _)| applies(self, node));
-        let lots: Vec<&Event> =
-            applicable.flat_map(|event| (0..event.1).map(move |_| event)).collect();
-        let (name, _, _, happen) = lots[usize::try_from(self.w.random(lots.len() as u64)).unwrap()];
+        let options = applicable.map(|event| (event.0, event.1, event));
+        let (name, _, _, happen) = crm_sim::choose(key, options).unwrap();
         self.w.trace(node, format_args!("{kind}: {name}"));
         self.w.seen.note(format!("{kind}: {name}"));
         happen(self, node);

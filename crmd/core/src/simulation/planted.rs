@@ -84,6 +84,38 @@ pub enum Bug {
 }
 
 impl Bug {
+    /// A part of the message of the check that must find it. Any other failure does not count.
+    fn symptom(self) -> &'static str {
+        match self {
+            Bug::NoLease
+            | Bug::LostIsOff
+            | Bug::MinorityActs
+            | Bug::NobodyAsked
+            | Bug::FailedStopsCount
+            | Bug::BlindProbes
+            | Bug::QuorumReplacesSbdDisk
+            | Bug::RemovedIsOff => "R1/R2: ",
+            Bug::StartsCountEarly | Bug::InventedSuccess | Bug::UnorderedStops => "R5: ",
+            Bug::MaintenanceForgotten => "R6: ",
+            Bug::FailedFencingCounts | Bug::UnfencingCounts => "R3: ",
+            Bug::DiskIsBehind | Bug::CleanStopForgotten => "C1: ",
+            Bug::VersionsBeginAnew => "C2: ",
+            Bug::LostMessages => "C3: ",
+            Bug::AnyBaseWillDo => "C4: ",
+            Bug::MinorityCommits => "C5: ",
+            Bug::HalfWrittenFiles => "C6: ",
+            Bug::TwoCoordinators => "D1: ",
+            Bug::ResultsCountTwice => "D2",
+            Bug::PendingForgotten => "D4: ",
+            Bug::LeavesAtOnce => " leaves with ",
+            Bug::NeverContent => "D7: ",
+            Bug::TwoNodeReadOnce => "no failover",
+            Bug::WitnessIsMissingDisk => "no commit after the failover",
+            Bug::RestartIsReboot => "lost an attribute",
+            Bug::StateTooLarge => "the nodes do not all come back",
+        }
+    }
+
     /// What a member hears instead of the truth; nothing, if it hears nothing.
     pub fn hear(self, node: NodeId, chance: u64, input: Input) -> Option<Input> {
         match (self, input) {
@@ -191,12 +223,26 @@ pub fn forget_pending(element: &mut Element) {
 
 type Run = fn(u64, Option<Bug>);
 
-/// The bug is found by one of so many runs, none of which fails without it.
+/// One of these seeds fails with the bug's symptom, and passes without the bug.
+fn finds_among(bug: Bug, mut candidates: impl Iterator<Item = u64>, run: Run) {
+    let mut others = Vec::new();
+    let found = candidates.find(|&seed| match seeds::failure(|| run(seed, Some(bug))) {
+        Some(text) if text.contains(bug.symptom()) => true,
+        other => {
+            others.extend(other);
+            false
+        }
+    });
+    let Some(seed) = found else {
+        panic!("{bug:?} never shows {:?}; other failures: {others:?}", bug.symptom())
+    };
+    println!("{bug:?} is found by seed {seed}");
+    run(seed, None);
+}
+
+/// The bug is found by one of so many runs.
 fn finds(bug: Bug, within: u64, run: Run) {
-    let found = (0..within).find_map(|seed| Some((seed, seeds::failure(|| run(seed, Some(bug)))?)));
-    let Some((seed, text)) = found else { panic!("{bug:?} is not found in {within} runs") };
-    println!("{bug:?}: run {seed}: {}", text.lines().next().unwrap_or_default());
-    (0..=seed).for_each(|seed| run(seed, None));
+    finds_among(bug, 0..within, run);
 }
 
 fn begin(seed: u64, fencing: bool, bug: Option<Bug>) -> World {
@@ -217,13 +263,13 @@ fn trouble_without_fencing(seed: u64, bug: Option<Bug>) {
 
 #[test]
 fn r1_services_that_start_before_a_lease_is_over() {
-    finds(Bug::NoLease, 10, trouble_without_fencing);
+    finds(Bug::NoLease, 40, trouble_without_fencing);
 }
 
 #[test]
 fn r2_lost_nodes_that_count_as_off() {
     // What stops at once when its quorum is lost hides this bug.
-    finds(Bug::LostIsOff, 20, |seed, bug| {
+    finds(Bug::LostIsOff, 60, |seed, bug| {
         let mut w = begin(seed, true, bug);
         w.slow_stop = Some(("a", 5_000));
         survives_trouble(w);
@@ -232,22 +278,22 @@ fn r2_lost_nodes_that_count_as_off() {
 
 #[test]
 fn r3_fencing_that_has_failed_and_counts() {
-    finds(Bug::FailedFencingCounts, 20, trouble);
+    finds(Bug::FailedFencingCounts, 60, trouble);
 }
 
 #[test]
 fn r4_a_side_without_quorum_that_goes_on() {
-    finds(Bug::MinorityActs, 10, trouble_without_fencing);
+    finds(Bug::MinorityActs, 40, trouble_without_fencing);
 }
 
 #[test]
 fn r5_starts_that_do_not_wait_for_each_other() {
-    finds(Bug::StartsCountEarly, 10, trouble);
+    finds(Bug::StartsCountEarly, 40, trouble);
 }
 
 #[test]
 fn r6_a_maintenance_mode_that_nobody_heeds() {
-    finds(Bug::MaintenanceForgotten, 10, |seed, bug| {
+    finds(Bug::MaintenanceForgotten, 40, |seed, bug| {
         let mut w = begin(seed, true, bug);
         w.set_property("maintenance-mode", "true");
         w.rest();
@@ -266,7 +312,7 @@ fn r6_a_maintenance_mode_that_nobody_heeds() {
 
 #[test]
 fn r7_a_daemon_that_goes_on_without_asking() {
-    finds(Bug::NobodyAsked, 10, |seed, bug| {
+    finds(Bug::NobodyAsked, 40, |seed, bug| {
         let mut w = begin(seed, false, bug);
         let node = w.any_up().unwrap();
         w.restart_alone(node);
@@ -278,7 +324,7 @@ fn r7_a_daemon_that_goes_on_without_asking() {
 
 #[test]
 fn r8_stops_that_have_failed_and_count() {
-    finds(Bug::FailedStopsCount, 10, |seed, bug| {
+    finds(Bug::FailedStopsCount, 40, |seed, bug| {
         let mut w = begin(seed, true, bug);
         w.broken_stop = Some("a");
         let node = w.location("a");
@@ -328,22 +374,22 @@ fn idle_power_cuts(seed: u64, bug: Option<Bug>) {
 
 #[test]
 fn c1_a_disk_that_says_written_too_early() {
-    finds(Bug::DiskIsBehind, 10, power_cuts);
+    finds(Bug::DiskIsBehind, 40, power_cuts);
 }
 
 #[test]
 fn c2_versions_that_begin_anew() {
-    finds(Bug::VersionsBeginAnew, 10, idle_power_cuts);
+    finds(Bug::VersionsBeginAnew, 40, idle_power_cuts);
 }
 
 #[test]
 fn c3_a_member_that_misses_messages() {
-    finds(Bug::LostMessages, 10, trouble);
+    finds(Bug::LostMessages, 40, trouble);
 }
 
 #[test]
 fn c4_changes_that_overwrite_others() {
-    finds(Bug::AnyBaseWillDo, 10, |seed, bug| {
+    finds(Bug::AnyBaseWillDo, 40, |seed, bug| {
         let mut w = begin(seed, true, bug);
         for i in 0..3 {
             let ids = [N1, N2].map(|node| w.commit_at(node, &format!("k{i}x{node}")));
@@ -358,7 +404,7 @@ fn c4_changes_that_overwrite_others() {
 
 #[test]
 fn c5_a_node_that_commits_alone() {
-    finds(Bug::MinorityCommits, 10, |seed, bug| {
+    finds(Bug::MinorityCommits, 40, |seed, bug| {
         let mut w = begin(seed, true, bug);
         w.fencing_works = false;
         let node = w.any_up().unwrap();
@@ -372,17 +418,17 @@ fn c5_a_node_that_commits_alone() {
 
 #[test]
 fn c6_files_that_are_half_written() {
-    finds(Bug::HalfWrittenFiles, 40, trouble);
+    finds(Bug::HalfWrittenFiles, 120, trouble);
 }
 
 #[test]
 fn d1_members_that_name_different_coordinators() {
-    finds(Bug::TwoCoordinators, 10, trouble);
+    finds(Bug::TwoCoordinators, 40, trouble);
 }
 
 #[test]
 fn d2_results_that_count_twice() {
-    finds(Bug::ResultsCountTwice, 5, |seed, bug| {
+    finds(Bug::ResultsCountTwice, 40, |seed, bug| {
         let mut w = begin(seed, true, bug);
         let node = w.location("a");
         for failures in 1..4 {
@@ -396,27 +442,27 @@ fn d2_results_that_count_twice() {
 
 #[test]
 fn d3_successes_that_are_invented() {
-    finds(Bug::InventedSuccess, 20, trouble_without_fencing);
+    finds(Bug::InventedSuccess, 60, trouble_without_fencing);
 }
 
 #[test]
 fn d4_operations_under_way_that_are_forgotten() {
-    finds(Bug::PendingForgotten, 40, trouble);
+    finds(Bug::PendingForgotten, 120, trouble);
 }
 
 #[test]
 fn d5_services_that_a_new_daemon_does_not_see() {
-    finds(Bug::BlindProbes, 60, trouble);
+    finds(Bug::BlindProbes, 180, trouble);
 }
 
 #[test]
 fn d6_a_clean_stop_that_hands_nothing_over() {
-    finds(Bug::LeavesAtOnce, 5, trouble);
+    finds(Bug::LeavesAtOnce, 40, trouble);
 }
 
 #[test]
 fn d7_plans_without_an_end() {
-    finds(Bug::NeverContent, 5, |seed, bug| {
+    finds(Bug::NeverContent, 40, |seed, bug| {
         let mut w = begin(seed, true, bug);
         w.clean_up(N1, "a", false);
         w.run_for(10_000);
@@ -426,11 +472,8 @@ fn d7_plans_without_an_end() {
 
 /// The bug is found by one of so many seeds of the random whole-cluster simulation, among those that can show it.
 fn finds_in_whole_clusters(bug: Bug, within: usize, can_show: fn(&Scenario) -> bool) {
-    let mut candidates = (0..).filter(|seed| can_show(&Scenario::draw(*seed))).take(within);
-    let found = candidates.find_map(|seed| Some((seed, seeds::failure(|| life(seed, Some(bug)))?)));
-    let Some((seed, text)) = found else { panic!("{bug:?} is not found in {within} seeds") };
-    println!("{bug:?}: seed {seed}: {}", text.lines().next().unwrap_or_default());
-    life(seed, None);
+    let candidates = (0..).filter(|seed| can_show(&Scenario::draw(*seed))).take(within);
+    finds_among(bug, candidates, |seed, bug| drop(life(seed, bug)));
 }
 
 fn is_pair(scenario: &Scenario) -> bool {

@@ -497,9 +497,26 @@ fn a_stop_before_the_others_are_met_hands_over_what_was_left_running() {
 /// one of them says nothing of the other one's target.
 #[test]
 fn a_device_that_answers_one_coordinator_tells_nothing_to_the_next() {
-    for seed in [8_100_477, 8_100_513] {
-        survives_trouble(world(size(seed), seed, true));
-    }
+    world::some_variant(0..60, |seed| {
+        let mut w = world(5, seed, true);
+        let coordinator = w.coordinator_id();
+        let target = NodeId(1 + (coordinator.0 + u32::try_from(seed % 4).unwrap()) % 5);
+        w.crash(target);
+        w.run_to("the first device runs", |w| w.fencer_of(target).is_some());
+        // It keeps its resources until it is really fenced.
+        w.freeze_machine(coordinator);
+        w.split(&[coordinator]);
+        let overlap = w.gets_to(400, |w| {
+            [target, coordinator]
+                .map(|n| w.fencer_of(n))
+                .iter()
+                .all(|on| on.is_some_and(|on| on != coordinator))
+        });
+        w.run_for(10_000);
+        assert!(w.fenced.contains(&target) && w.fenced.contains(&coordinator), "seed {seed}");
+        w.all_run_once(&["a", "b", "c", "d"]);
+        overlap
+    });
 }
 
 /// Also with disks that take nothing for a while, and daemons that hang until their guardians kill them.

@@ -5,6 +5,7 @@
 //! have exactly their documented effect.
 
 mod administration;
+mod races;
 mod scale;
 
 use std::fmt::Write as _;
@@ -17,8 +18,8 @@ use super::coverage::Coverage;
 use super::scenario::{Fencing, Quorum, Scenario};
 use super::*;
 
-/// The seeds of an ordinary test run.
-const SEEDS: std::ops::Range<u64> = 0..24;
+/// The fixed seeds. Together they draw every fault, command and final check.
+const SEEDS: std::ops::Range<u64> = 0..48;
 
 const REMOTES: [&str; 2] = ["r1", "r2"];
 const HOSTS: [&str; 3] = ["r1", "r2", "g1"];
@@ -242,10 +243,8 @@ fn pick<T: Copy>(w: &mut World, all: &[T]) -> T {
 }
 
 fn draw(w: &mut World, kind: &str, events: &[Event], member: NodeId) {
-    let mut ticket = w.random(events.iter().map(|(_, weight, _)| weight).sum());
-    let is_drawn =
-        |(_, weight, _): &&Event| ticket.checked_sub(*weight).map(|rest| ticket = rest).is_none();
-    let (name, _, happen) = events.iter().find(is_drawn).unwrap();
+    let options = events.iter().map(|event| (event.0, event.1, event));
+    let (name, _, happen) = crm_sim::choose(w.random(u64::MAX), options).unwrap();
     let host = pick(w, &HOSTS);
     w.trace(member, format_args!("{kind}: {name}, {host}"));
     w.seen.note(format!("remote {kind}: {name}"));
@@ -335,25 +334,29 @@ fn life(seed: u64) -> Coverage {
     let policy = if seed % 5 == 4 { "freeze" } else { "stop" };
     let mut w = Scenario { policy, ..Scenario::new(nodes, quorum, Fencing::Power) }.build(seed);
     let [has_monitors, has_reconnect_interval, is_sticky] =
-        [2, 4, 2].map(|odds| w.random(odds) == 0);
+        [("monitors", 2), ("reconnect interval", 4), ("stickiness", 2)]
+            .map(|(field, odds)| w.draw(field, odds) == 0);
     let layout = Layout { has_monitors, has_reconnect_interval, is_sticky };
     w.trace(NodeId(1), format_args!("{nodes} members, {policy}, {layout:?}"));
     HOSTS.into_iter().for_each(|name| w.add_host(name, (name == "g1").then_some("vm")));
     w.change(NodeId(1), |configuration| layout.configure(configuration));
     await_complete(&mut w, "at the start");
-    for _ in 0..10 {
+    for round in 0..10 {
+        w.begin_step(&format!("work {round}"));
         if let Some(member) = w.any_up() {
             draw(&mut w, "work", WORK, member);
             // Faults strike while orders are under way.
-            let pause = w.random(200);
+            let pause = w.draw("pauses after work", 200);
             w.run_for(pause);
         }
+        w.begin_step(&format!("fault {round}"));
         let members = w.listed();
         let member = pick(&mut w, &members);
         draw(&mut w, "fault", FAULTS, member);
-        let pause = w.random(4_000);
+        let pause = w.draw("pauses", 4_000);
         w.run_for(pause);
     }
+    w.begin_step("final checks");
     recover(&mut w);
     let holder = holder(&w, "r1", NodeId(1));
     match w.random(5) {
@@ -371,63 +374,12 @@ fn life(seed: u64) -> Coverage {
 }
 
 #[test]
-fn a_host_that_reboots_while_its_connection_moves_is_probed() {
-    life(50000);
-}
-
-/// The history is erased by a cleanup, by a new connection, and by the release of a guest.
-#[test]
-fn a_node_that_is_lost_before_it_is_probed_is_fenced() {
-    for seed in [50488, 50491, 50681, 50892, 50830] {
-        life(seed);
-    }
-}
-
-/// Its holder restarts during a demotion, its guest is left running in maintenance, and its guest's daemon stops.
-#[test]
-fn nothing_is_activated_while_a_node_that_cannot_be_fenced_is_unprobed() {
-    for seed in [71536, 71787, 71822, 74770] {
-        life(seed);
-    }
-}
-
-/// It has asked to shut down (two seeds), or could not be fenced.
-#[test]
-fn an_idle_node_is_connected_again() {
-    for seed in [71653, 72761, 73076] {
-        life(seed);
-    }
-}
-
-#[test]
-fn no_monitor_is_cancelled_without_a_connection() {
-    life(73154);
-}
-
-#[test]
-fn a_partition_without_quorum_fences_no_remote_node() {
-    life(50382);
-}
-
-#[test]
-fn a_guest_that_only_another_partition_has_stopped_is_connected_again() {
-    life(60680);
-}
-
-#[test]
-fn a_guest_is_probed_when_its_holder_returns_from_a_minority() {
-    for seed in [81851, 83263] {
-        life(seed);
-    }
-}
-
-#[test]
 fn remote_nodes_survive_whatever_happens() {
     let runs = seeds::run(SEEDS, 8, life);
     let (total, count) = (Coverage::sum(&runs.results), runs.results.len() as u64);
     println!("{total}");
     // Fewer seeds need not draw everything.
-    if count >= 200 {
+    if runs.is_complete || count >= 500 {
         let checks = ["holder crashes", "holder stops", "remote daemon restarts", "failover time"];
         let expected = (FAULTS.iter().map(|(name, ..)| format!("remote fault: {name}")))
             .chain(WORK.iter().map(|(name, ..)| format!("remote work: {name}")))
@@ -455,9 +407,4 @@ fn a_host_that_survives_its_fencing_is_noticed() {
     w.lies = true;
     cut_off(&mut w, "r1", (1..=3).map(NodeId).collect());
     w.run_for(2 * DETECTION);
-}
-
-#[test]
-fn a_cleanup_erases_a_failed_move_of_a_connection() {
-    life(75393);
 }

@@ -132,10 +132,12 @@ impl Scenario {
     }
 
     pub fn draw(seed: u64) -> Scenario {
-        let mut random = crm_sim::Rng::new(seed);
-        let mut index = |len: usize| usize::try_from(random.below(len as u64)).unwrap();
-        let nodes = SIZES[index(SIZES.len())];
-        let quorum = match QUORUMS[index(QUORUMS.len())] {
+        // Each field has its own generator, so a new field changes no other.
+        let index = |field: &str, len: usize| {
+            usize::try_from(crm_sim::Rng::derive(seed, field).below(len as u64)).unwrap()
+        };
+        let nodes = SIZES[index("nodes", SIZES.len())];
+        let quorum = match QUORUMS[index("quorum", QUORUMS.len())] {
             // These need a second node.
             Quorum::Ffsplit | Quorum::Lms | Quorum::Disk | Quorum::Ping | Quorum::Downscale
                 if nodes == 1 =>
@@ -146,16 +148,16 @@ impl Scenario {
         };
         Scenario {
             nodes,
-            spares: if nodes == 1 || index(3) == 0 { 2 } else { 0 },
+            spares: if nodes == 1 || index("spares", 3) == 0 { 2 } else { 0 },
             quorum,
-            fencing: FENCINGS[index(FENCINGS.len())],
-            policy: POLICIES[index(POLICIES.len())],
-            promotable: index(2) == 0,
-            clone: index(4) == 0,
-            ticket: index(3) == 0,
-            slow_stop: index(4) == 0,
-            fence_delay: index(3) == 0,
-            gated: index(3) == 0,
+            fencing: FENCINGS[index("fencing", FENCINGS.len())],
+            policy: POLICIES[index("policy", POLICIES.len())],
+            promotable: index("promotable", 2) == 0,
+            clone: index("clone", 4) == 0,
+            ticket: index("ticket", 3) == 0,
+            slow_stop: index("slow_stop", 4) == 0,
+            fence_delay: index("fence_delay", 3) == 0,
+            gated: index("gated", 3) == 0,
         }
     }
 

@@ -6,6 +6,7 @@
 //! get through a daemon restart without any change, and through the loss of a node within a bounded time.
 
 mod corosync;
+mod races;
 
 use super::chaos::{FAULTS, Run, WORK, revert, set_property};
 use super::coverage::Coverage;
@@ -192,16 +193,19 @@ pub fn life(seed: u64, bug: Option<Bug>) -> Coverage {
     let mut run = Run::new(scenario, seed);
     run.w.trace(NodeId(1), format_args!("{scenario:?}"));
     run.w.bug = bug;
-    run.w.clocks_jump = run.w.random(4) == 0;
+    run.w.clocks_jump = run.w.draw("jumping clocks", 4) == 0;
     for round in 0..10 {
+        run.w.begin_step(&format!("work {round}"));
         run.work();
+        run.w.begin_step(&format!("fault {round}"));
         run.fault();
-        let pause = run.w.random(2_500);
+        let pause = run.w.draw("pauses", 2_500);
         run.w.run_for(pause);
-        if round == 6 && run.w.random(4) == 0 {
+        if round == 6 && run.w.draw("progress check", 4) == 0 {
             run.check_progress();
         }
     }
+    run.w.begin_step("final checks");
     run.recover();
     if has_usable_fencing(scenario, &run.w) {
         run.check_restart();
@@ -261,50 +265,6 @@ fn expected() -> Vec<String> {
         .chain(outcomes.map(String::from))
         .chain(["node list: grown", "node list: shrunk"].map(String::from))
         .collect()
-}
-
-/// A probe that ends after the order to start, a late stop after a node has rejoined (two seeds), a restarted node
-/// that ignores quorum, a clean stop as maintenance mode ends, a restart during a removal, and a restart without the entry
-/// of another node.
-#[test]
-fn rare_races_stay_fixed() {
-    for seed in [11348, 11863, 13661, 13507, 14954, 42276, 43272] {
-        life(seed, None);
-    }
-}
-
-#[test]
-fn members_count_by_a_new_node_list_from_the_same_message_on() {
-    for seed in [101856, 106392, 205838] {
-        life(seed, None);
-    }
-}
-
-#[test]
-fn a_last_man_that_has_never_synchronized_does_not_act() {
-    life(202794, None);
-}
-
-#[test]
-fn a_fencing_request_does_not_outlast_the_order_that_it_waits_for() {
-    for seed in [101027, 110475] {
-        life(seed, None);
-    }
-}
-
-#[test]
-fn a_node_whose_disk_missed_the_return_of_its_peer_does_not_resume_alone() {
-    life(213323, None);
-}
-
-#[test]
-fn the_order_of_an_earlier_coordinator_does_not_repeat_a_later_fencing() {
-    life(216407, None);
-}
-
-#[test]
-fn confirming_a_node_as_off_ends_the_wait_for_an_interrupted_join() {
-    assert_eq!(life(213360, None).count("documented repair of an interrupted join"), 1);
 }
 
 #[test]

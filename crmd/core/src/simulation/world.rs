@@ -16,6 +16,7 @@ mod rings;
 mod safety;
 mod saved;
 mod self_fencing;
+mod situations;
 mod trouble;
 mod wires;
 mod witness;
@@ -31,6 +32,7 @@ use crm_core::scheduler::{Input as SchedulerInput, schedule};
 use crm_lrm::operation::{CallId, ExecutionStatus, ExitCode, Operation, OperationResult};
 use crm_lrm::secrets::Secret;
 use crm_messaging::group::{Departure, NodeId, RingId, View};
+use crm_sim::Generators;
 
 use super::coverage::Coverage;
 use super::digest::Digest;
@@ -50,6 +52,7 @@ use guardians::Guardians;
 pub use node_lists::cluster_conf;
 pub use power::Status;
 pub use self_fencing::{MSGWAIT, WATCHDOG};
+pub use situations::some_variant;
 
 /// Of an agent.
 type Parameters = BTreeMap<String, String>;
@@ -129,7 +132,7 @@ struct Ring {
 /// tests set directly, and the invariants compare the state of all its parts.
 pub struct World {
     count: u32,
-    random: u64,
+    generators: Generators,
     now: Ms,
     number: u64,
     nodes: BTreeMap<NodeId, Node>,
@@ -278,7 +281,7 @@ impl World {
     pub fn new(count: u32, seed: u64) -> World {
         World {
             count,
-            random: seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1,
+            generators: Generators::new(seed),
             now: 1_000,
             number: 0,
             nodes: BTreeMap::new(),
@@ -364,12 +367,19 @@ impl World {
         }
     }
 
-    /// A number below `bound`.
+    /// A number below `bound`, for a test's choice of faults and work. The world itself uses [`World::draw`].
     pub fn random(&mut self, bound: u64) -> u64 {
-        self.random ^= self.random << 13;
-        self.random ^= self.random >> 7;
-        self.random ^= self.random << 17;
-        self.random % bound.max(1)
+        self.draw("script", bound)
+    }
+
+    /// From here on, [`World::random`] depends only on the seed and the name of this step.
+    pub fn begin_step(&mut self, step: &str) {
+        self.generators.restart("script", step);
+    }
+
+    /// A number below `bound` from the generator for one purpose, so that it shifts no draw for another.
+    pub fn draw(&mut self, purpose: &'static str, bound: u64) -> u64 {
+        self.generators.of(purpose).below(bound)
     }
 
     /// The coordinator alone, and the time.
@@ -400,10 +410,10 @@ impl World {
             return;
         }
         if self.clocks_jump {
-            self.wall = 1_500_000_000_000 + self.random(600_000_000_000);
+            self.wall = 1_500_000_000_000 + self.draw("clocks", 600_000_000_000);
         }
         let now = self.clock();
-        let chance = if self.bug.is_some() { self.random(30) } else { 0 };
+        let chance = if self.bug.is_some() { self.draw("planted bugs", 30) } else { 0 };
         let heard = match self.bug {
             Some(bug) => bug.hear(node, chance, input),
             None => Some(input),
@@ -469,7 +479,7 @@ impl World {
             }
             Effect::Fence(task) => {
                 self.check_is_current(node, "fences");
-                let device = 50 + self.random(300) + self.device_busy_for(&task.device);
+                let device = 50 + self.draw("devices", 300) + self.device_busy_for(&task.device);
                 let delay = watchdog_wait(&task).map_or(device, guardians::ms);
                 self.fence_delays.push(task.delay);
                 let wait = guardians::ms(task.delay);
@@ -489,7 +499,7 @@ impl World {
                     content: World::name(node).into_bytes().into(),
                     ..Finding::default()
                 };
-                let delay = 1 + self.random(50);
+                let delay = 1 + self.draw("queries", 50);
                 self.schedule_at(node, delay, Later::Found(Box::new(finding)));
             }
             Effect::Store(_) | Effect::Snapshot | Effect::Mark(..) => {
@@ -498,7 +508,7 @@ impl World {
             Effect::Plan { generation, mut cib, now_s } => {
                 self.bug.iter().for_each(|bug| bug.show(&mut cib, &self.listed()));
                 self.plans += 1;
-                let delay = 1 + self.random(5) + self.slow_plan;
+                let delay = 1 + self.draw("plans", 5) + self.slow_plan;
                 self.schedule_at(node, delay, Later::Plan(generation, Box::new(cib), now_s));
             }
             Effect::Reply(id, reply) => {
@@ -648,10 +658,10 @@ impl World {
             }
             return next.is_some();
         }
-        let first = usize::try_from(self.random(ids.len() as u64)).unwrap();
+        let first = usize::try_from(self.draw("turns", ids.len() as u64)).unwrap();
         for i in 0..ids.len() {
             let node = ids[(first + i) % ids.len()];
-            let order_first = self.random(2) == 0 && self.order_one(node);
+            let order_first = self.draw("turns", 2) == 0 && self.order_one(node);
             let moved = order_first || self.take_one(node) || self.order_one(node);
             if moved {
                 self.check();

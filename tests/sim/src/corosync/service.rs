@@ -8,7 +8,7 @@ use crm_cpg::{CorosyncRing, Notice, Process, Timing};
 use crm_messaging::group::NodeId;
 use crm_messaging::quorum::NodeList;
 
-use crate::ms;
+use crate::{Rng, ms};
 
 type Nodes = BTreeSet<NodeId>;
 
@@ -72,7 +72,7 @@ pub struct Corosync {
     pub loss: u64,
     /// How often each weakness has shown.
     pub weaknesses: BTreeMap<&'static str, u64>,
-    random: u64,
+    rng: Rng,
     list: NodeList,
     cut: BTreeSet<(NodeId, NodeId)>,
     nodes: BTreeMap<NodeId, Node>,
@@ -95,7 +95,7 @@ impl Corosync {
             timing,
             loss: 0,
             weaknesses: BTreeMap::new(),
-            random: seed,
+            rng: Rng::derive(seed, "corosync"),
             list,
             cut: BTreeSet::new(),
             nodes: BTreeMap::new(),
@@ -110,11 +110,8 @@ impl Corosync {
     }
 
     /// A number below `bound`.
-    pub fn random(&mut self, bound: u64) -> u64 {
-        self.random = self.random.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let z = (self.random ^ self.random >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let z = (z ^ z >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
-        (z ^ z >> 31) % bound.max(1)
+    pub(super) fn random(&mut self, bound: u64) -> u64 {
+        self.rng.below(bound)
     }
 
     fn up_to(&mut self, time: Duration) -> Duration {

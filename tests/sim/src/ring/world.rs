@@ -19,8 +19,12 @@ use crate::{Rng, ms, seeds};
 pub struct World {
     /// The simulated time.
     pub now: Duration,
-    /// The source of all choices.
+    /// For the test's own choices. Nothing else draws from it, so its faults do not depend on what the nodes send.
     pub rng: Rng,
+    /// For the fate of packets, and for corrupting them.
+    packet_rng: Rng,
+    /// For the delays of disks.
+    pub(crate) disk_rng: Rng,
     /// Every machine, with its process if that runs.
     pub nodes: BTreeMap<NodeId, Option<Node>>,
     /// The packets in flight, and the faults that they meet.
@@ -93,6 +97,8 @@ impl World {
         let mut world = World {
             now: Duration::ZERO,
             rng: Rng::new(seed),
+            packet_rng: Rng::derive(seed, "ring packets"),
+            disk_rng: Rng::derive(seed, "ring disks"),
             nodes: (1..=nodes).map(|id| (NodeId(id), None)).collect(),
             network: Network::default(),
             links,
@@ -298,11 +304,12 @@ impl World {
         *disk = stored.iter().copied().fold(*disk, u64::max);
         let standing = |ring: &Ring| self.log.then(|| (ring.state_name(), ring.chosen()));
         let before = standing(&node.station.ring);
-        let done = node.turn(now, &mut Nonsense(self.nonsense, &mut self.rng), |ring, at| {
-            stored.iter().for_each(|upto| ring.reserved(*upto, at));
-            written.iter().for_each(|_| ring.electorates_stored(at));
-            act(ring, at);
-        });
+        let done =
+            node.turn(now, &mut Nonsense(self.nonsense, &mut self.packet_rng), |ring, at| {
+                stored.iter().for_each(|upto| ring.reserved(*upto, at));
+                written.iter().for_each(|_| ring.electorates_stored(at));
+                act(ring, at);
+            });
         let after = standing(&node.station.ring);
         self.tampered |= self.nonsense > 0 || self.network.damage > 0;
         let counts = &node.station.counts;
@@ -339,17 +346,17 @@ impl World {
             };
             if let Some(to) = to {
                 self.refuse(id, to);
-                self.network.carry(packet(to, bytes), self.now, &mut self.rng);
+                self.network.carry(packet(to, bytes), self.now, &mut self.packet_rng);
                 continue;
             }
             for to in self.nodes.keys().filter(|to| **to != id) {
-                self.network.carry(packet(*to, bytes.clone()), self.now, &mut self.rng);
+                self.network.carry(packet(*to, bytes.clone()), self.now, &mut self.packet_rng);
             }
         }
         self.record.effects(id, &effects, self.now);
         let slow = if self.slow_disk.0 == id { self.slow_disk.1 } else { Duration::ZERO };
         for text in texts {
-            let at = self.now + ms(1 + self.rng.below(20)) + slow;
+            let at = self.now + ms(1 + self.disk_rng.below(20)) + slow;
             self.on(id, |node| node.writes.push((at, text)));
         }
         for effect in effects {
@@ -358,7 +365,7 @@ impl World {
             }
             match effect {
                 Effect::Reserve(upto) => {
-                    let at = self.now + ms(1 + self.rng.below(20)) + slow;
+                    let at = self.now + ms(1 + self.disk_rng.below(20)) + slow;
                     self.on(id, |node| node.stores.push((at, upto)));
                 }
                 Effect::Stopped => self.crash(id),

@@ -98,7 +98,7 @@ impl Arbiters {
         side.arbiter.tick(now);
         if let Some(write) = side.arbiter.next_round(now) {
             let nodes = world.ids();
-            let rng = &mut world.rng;
+            let rng = &mut world.disk_rng;
             let landed = at + ms(rng.below(self.slow));
             let reads = nodes.iter().map(|node| (*node, landed + ms(rng.below(self.slow))));
             let reads = reads.collect();

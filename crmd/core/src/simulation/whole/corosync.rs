@@ -4,8 +4,12 @@ use std::time::Duration;
 
 use crm_cpg::Timing;
 
-use super::super::world::Flaw;
+use super::super::world::{Flaw, some_variant};
 use super::*;
+
+const N1: NodeId = NodeId(1);
+const N2: NodeId = NodeId(2);
+const N3: NodeId = NodeId(3);
 
 const SEEDS: std::ops::Range<u64> = 0..40;
 /// What both Corosync and the adapter's own count support.
@@ -84,15 +88,17 @@ fn life(seed: u64, flaw: Option<Flaw>) -> Coverage {
     let (scenario, token) = draw(seed);
     let mut run = start(scenario, seed, token, flaw);
     run.w.trace(NodeId(1), format_args!("{scenario:?}, token {token}"));
-    run.w.clocks_jump = run.w.random(4) == 0;
+    run.w.clocks_jump = run.w.draw("jumping clocks", 4) == 0;
     for round in 0..10 {
+        run.w.begin_step(&format!("work {round}"));
         run.work();
+        run.w.begin_step(&format!("fault {round}"));
         if run.w.random(4) == 0 {
             run.corosync_fault()
         } else {
             run.fault()
         }
-        let pause = run.w.random(3 * token);
+        let pause = run.w.draw("pauses", 3 * token);
         run.w.run_for(pause);
         // The check allows for a silence of 3 s.
         if round == 6 && run.w.engine_delay() < 3_000 {
@@ -101,6 +107,7 @@ fn life(seed: u64, flaw: Option<Flaw>) -> Coverage {
         }
     }
     run.w.await_corosync();
+    run.w.begin_step("final checks");
     run.recover();
     if has_usable_fencing(scenario, &run.w) {
         run.check_restart();
@@ -115,27 +122,88 @@ fn life(seed: u64, flaw: Option<Flaw>) -> Coverage {
 
 #[test]
 fn one_of_two_nodes_without_its_sbd_disk_resets_itself_while_its_view_is_withheld() {
-    for seed in [50465, 53360] {
-        life(seed, None);
-    }
+    let mut w = start(Scenario::new(2, Quorum::TwoNode, Fencing::Sbd), 1, 3000, None).w;
+    w.self_fencing.no_disk.insert(N2);
+    w.split(&[N2]);
+    w.run_to("the view is withheld", |w| w.withholds_view(N2));
+    w.run_to("that ends", |w| !w.withholds_view(N2));
+    assert!(!w.is_up(N2) && w.seen.count("self-fencing") == 1);
+    w.run_to("the failover", |w| SERVICES.iter().all(|id| w.runs_where(id) == [N1]));
 }
 
 #[test]
 fn a_lone_node_whose_disk_lacks_commits_does_not_act_after_a_restart() {
-    life(54806, None);
+    let run = start(Scenario::new(2, Quorum::TwoNode, Fencing::Power), 1, 1000, None);
+    races::restart_alone_with_a_failed_disk(run);
 }
 
-/// The removed node is in the view again (two seeds), has never started, or alone knows that it is removed.
+/// The node is cut off as it is removed, and is in the view again before it has learned of that.
 #[test]
-fn a_removal_survives_faults() {
-    for seed in [50062, 54533, 54332, 53474] {
-        life(seed, None);
+fn a_removal_survives_the_return_of_the_removed_node() {
+    for seed in 0..4 {
+        let mut run = start(Scenario::new(3, Quorum::TwoNode, Fencing::Power), seed, 1000, None);
+        let w = &mut run.w;
+        w.fencing_works = false;
+        w.remove_node(N1, N3);
+        w.run_to("the removal is in progress", |w| w.is_changing_list(N1));
+        w.run_for(5 * seed);
+        w.split(&[N3]);
+        w.run_to("n3 is no longer listed", |w| !w.listed().contains(&N3));
+        w.run_for(3_000);
+        w.merge_all();
+        if seed % 2 == 1 {
+            w.restart_daemon(N2);
+        }
+        w.run_for(3_000);
+        run.recover();
     }
 }
 
 #[test]
+fn a_node_that_has_never_started_can_be_removed() {
+    let scenario = Scenario { spares: 1, ..Scenario::new(2, Quorum::TwoNode, Fencing::Power) };
+    let mut run = start(scenario, 1, 1000, None);
+    let w = &mut run.w;
+    w.add_node(N1);
+    w.run_to("n3 is listed", |w| w.listed().contains(&N3));
+    w.run_for(5_000);
+    let id = w.remove_node(N1, N3);
+    w.run_to("the removal is acknowledged", |w| w.acknowledged(id));
+    let id = run.commit(N2);
+    run.w.run_to("a commit by the new list", |w| w.acknowledged(id));
+    run.recover();
+}
+
+#[test]
+fn a_removal_that_only_the_removed_node_knows_of_can_be_completed() {
+    some_variant(0..60, |after| {
+        let mut run = start(Scenario::new(2, Quorum::TwoNode, Fencing::Power), after, 1000, None);
+        let w = &mut run.w;
+        w.remove_node(N1, N2);
+        w.run_to("the removal is in progress", |w| w.is_changing_list(N1));
+        w.run_for(after);
+        w.hang(N1);
+        if !w.gets_to(500, |w| !w.listed().contains(&N2)) || !w.is_changing_list(N1) {
+            return false;
+        }
+        [N1, N2].into_iter().for_each(|node| w.crash(node));
+        run.recover();
+        true
+    });
+}
+
+#[test]
 fn a_node_that_joins_and_clears_its_sbd_slot_is_not_reported_as_fenced() {
-    life(50329, None);
+    let mut w = start(Scenario::new(3, Quorum::Majority, Fencing::Sbd), 1, 1000, None).w;
+    w.stop(N3);
+    w.run_to("n3 has left", |w| !w.is_up(N3));
+    w.run_for(3_000);
+    let id = w.request_fencing(N1, N3, "reboot");
+    w.run_to("the message is on the disk", |w| !w.fence_calls.is_empty());
+    w.boot(N3);
+    w.run_to("n3 has joined", |w| w.is_quorate(N3));
+    w.run_to("the answer", |w| w.answers.contains_key(&id));
+    assert!(!w.acknowledged(id) || w.power_losses(N3) > 0);
 }
 
 #[test]

@@ -35,7 +35,7 @@ impl World {
             let hangs = op.action == "stop"
                 && self.hanging_stop == Some(&op.resource)
                 && self.runs(node, &op.resource);
-            let delay = if slow || hangs { 60_000 } else { 1 + self.random(40) };
+            let delay = if slow || hangs { 60_000 } else { 1 + self.draw("agents", 40) };
             let delay = match self.slow_stop {
                 Some((r, ms)) if op.action == "stop" && r == op.resource && self.runs(node, r) => {
                     ms
@@ -129,7 +129,7 @@ impl World {
     }
 
     pub(super) fn recur(&mut self, node: NodeId, op: Box<Operation>, call: u64) {
-        let lies = self.lying_monitor == Some(&op.resource) && self.random(2) == 0;
+        let lies = self.lying_monitor == Some(&op.resource) && self.draw("lying monitors", 2) == 0;
         let rc = if self.sees(node, &op) && !lies { 0 } else { 7 };
         let Some(n) = self.nodes.get_mut(&node) else { return };
         let key = (op.resource.clone(), op.action.clone(), op.interval);

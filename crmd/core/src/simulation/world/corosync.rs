@@ -32,7 +32,7 @@ impl World {
         self.install(&ClusterConf::parse("cluster.conf", &text).unwrap());
         // The quorum device is Corosync's.
         self.witness = None;
-        let mut model = Model::new(self.random(u64::MAX), timing, node_list(self.conf()));
+        let mut model = Model::new(self.draw("corosync", u64::MAX), timing, node_list(self.conf()));
         model.corosync.now = self.mono();
         model.flaw = flaw;
         model.watchdog = self.self_fencing.watchdogs.then_some(ms(WATCHDOG));
@@ -44,7 +44,7 @@ impl World {
         self.corosync.as_mut().map(|engine| &mut engine.model)
     }
 
-    pub(super) fn withholds_view(&self, node: NodeId) -> bool {
+    pub fn withholds_view(&self, node: NodeId) -> bool {
         let adapter = self.corosync.as_ref().and_then(|corosync| corosync.model.adapter(node));
         adapter.is_some_and(Adapter::withholds_view)
     }

@@ -232,7 +232,7 @@ impl World {
             Effect::Mark(mark, version) => Job::Mark(mark, version, replica),
             _ => Job::Snapshot(replica),
         };
-        let delay = 1 + self.random(10);
+        let delay = 1 + self.draw("disks", 10);
         let last = self.disk_busy.get(&node).copied().unwrap_or(0).max(self.now + delay);
         self.disk_busy.insert(node, last);
         self.schedule_at(node, last - self.now, Later::Write(Box::new(job)));
@@ -269,7 +269,7 @@ impl World {
     pub(super) fn disk_loses_power(&mut self, node: NodeId) {
         self.behind.remove(&node);
         let Some(disk) = self.disks.get(&node).cloned() else { return };
-        disk.lose_power(|bound| usize::try_from(self.random(bound as u64)).unwrap());
+        disk.lose_power(|bound| usize::try_from(self.draw("power losses", bound as u64)).unwrap());
     }
 
     /// What a daemon would find on the disk of a node.

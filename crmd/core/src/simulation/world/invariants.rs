@@ -78,7 +78,7 @@ impl World {
             |e: &&&Element| e.attr("action") != Some("on") && e.attr("client") != Some("human");
         assert!(
             done.filter(is_fencing).count() as u64 <= self.fencings,
-            "recorded twice: {events:?}"
+            "R3: more fencings are recorded than have happened: {events:?}"
         );
     }
 }

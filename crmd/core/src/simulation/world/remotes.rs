@@ -99,7 +99,7 @@ impl World {
         if self.lies {
             verdict = FenceVerdict::Done;
         } else if self.fencing_works {
-            let boot_time = 1_000 + self.random(8_000);
+            let boot_time = 1_000 + self.draw("host boots", 8_000);
             self.on_host(&task.target, "it is fenced", |host, now| {
                 host.power_off();
                 host.unconfirmed.clear();

@@ -206,7 +206,7 @@ impl World {
 
     fn deliver(&mut self, member: NodeId, link: &mut Link) {
         while let Some(command) = link.to_host.pop_front() {
-            let duration = 1 + self.random(80);
+            let duration = 1 + self.draw("remote agents", 80);
             let host = self.remotes.hosts.get_mut(&link.target.node).expect("the host exists");
             host.obey((member, link.id), command, self.now, duration);
         }

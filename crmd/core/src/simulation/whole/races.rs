@@ -1,0 +1,300 @@
+//! Races that random runs have found, as scripts. Each asserts that it reaches its situation.
+
+use crm_core::cib::parse;
+
+use super::*;
+use crate::controller::hooks::inspect;
+use crate::simulation::world::some_variant;
+
+const N1: NodeId = NodeId(1);
+const N2: NodeId = NodeId(2);
+const N3: NodeId = NodeId(3);
+const N4: NodeId = NodeId(4);
+const N5: NodeId = NodeId(5);
+
+fn three(fencing: Fencing) -> Scenario {
+    Scenario::new(3, Quorum::Majority, fencing)
+}
+
+/// Adds location preferences, and waits for their effect.
+fn prefer(w: &mut World, preferences: &[(&str, NodeId, u32)]) {
+    w.change(N1, |configuration| {
+        for (id, node, score) in preferences {
+            let text = format!(
+                "<rsc_location id='{id}-on-{node}' rsc='{id}' node='n{node}' score='{score}'/>"
+            );
+            configuration.child_or_insert("constraints").push(parse(&text).unwrap());
+        }
+    });
+    w.rest();
+}
+
+fn set_maintenance(w: &mut World, node: NodeId, value: Option<&str>) -> u64 {
+    w.change(node, |configuration| set_property(configuration, "maintenance-mode", value))
+}
+
+/// The node retries a stop that failed while it had no quorum, until the coordinator takes the resource over.
+#[test]
+fn a_late_stop_is_not_retried_after_the_node_has_rejoined() {
+    let mut w = three(Fencing::Off).build(1);
+    prefer(&mut w, &[("g", N3, 100)]);
+    w.broken_stop = Some("c");
+    w.split(&[N3]);
+    w.run_to("a stop without quorum", |w| w.is_pending(N3, "stop", "c"));
+    w.run_to("its failure", |w| !w.is_pending(N3, "stop", "c"));
+    w.merge_all();
+    w.run_to("quorum", |w| w.is_quorate(N3));
+    w.rest();
+    w.clean_up(N1, "", false);
+    w.run_to("d runs on top of c again", |w| w.runs_where("d") == [N3]);
+    w.broken_stop = None;
+    w.operations.clear();
+    w.run_for(30_000);
+    assert!(!w.operations.iter().any(|(_, _, what)| what == "stop c"), "{:?}", w.operations);
+    w.all_run_once(&SERVICES);
+}
+
+/// N3 is down when N1 restarts, and joins N2 meanwhile. N1 returns alone and ignores quorum.
+#[test]
+fn a_restarted_node_that_ignores_quorum_fences_a_node_that_it_last_saw_down() {
+    for has_entry in [true, false] {
+        let mut w = Scenario { policy: "ignore", ..three(Fencing::Power) }.build(1);
+        prefer(&mut w, &[("b", N3, 100), ("b", N2, 50)]);
+        w.stop(N3);
+        w.run_to("n3 has left", |w| !w.is_up(N3));
+        w.rest();
+        if !has_entry {
+            let id = w.delete_entry(N1, N3);
+            w.run_to("the entry is deleted", |w| w.acknowledged(id));
+        }
+        w.announce_restart(N1);
+        w.run_to("n1 has left", |w| !w.is_up(N1));
+        w.split(&[N1]);
+        w.boot(N3);
+        w.run_to("b runs on n3", |w| w.runs_where("b") == [N3]);
+        w.boot(N1);
+        w.run_to("b runs on n1", |w| w.runs_where("b").contains(&N1));
+        assert!(w.fenced.contains(&N3) && w.running("b") == 1, "entry: {has_entry}");
+    }
+}
+
+/// The order to leave was planned in maintenance mode, and arrives after the commit that ends it.
+#[test]
+fn a_clean_stop_as_maintenance_mode_ends_hands_the_resources_over() {
+    some_variant(0..120, |seed| {
+        let mut w = three(Fencing::Power).build(seed);
+        prefer(&mut w, &[("b", N3, 100)]);
+        set_maintenance(&mut w, N1, Some("true"));
+        w.rest();
+        w.disturb(0, 0, 20_000);
+        let plans = w.plans;
+        w.stop(N3);
+        w.run_to("a plan for the stop", |w| w.plans > plans);
+        let requested = w.attribute(N3, "shutdown");
+        set_maintenance(&mut w, N2, None);
+        let is_repeated = w.gets_to(1_000, |w| {
+            w.attribute(N3, "shutdown").is_some_and(|now| Some(now) != requested)
+        });
+        if is_repeated {
+            w.run_to("n3 has left", |w| !w.is_up(N3));
+            w.rest();
+            assert!(w.runs_on(N3).is_empty() && w.fencings == 0);
+            w.all_run_once(&SERVICES);
+        }
+        is_repeated
+    });
+}
+
+#[test]
+fn a_restart_during_a_removal_leaves_the_remaining_node_with_quorum() {
+    for seed in 0..4 {
+        let mut w = Scenario::new(2, Quorum::TwoNode, Fencing::Power).build(seed);
+        w.remove_node(N1, N2);
+        w.run_to("the removal is in progress", |w| w.is_changing_list(N1));
+        w.run_for(3 * seed);
+        w.announce_restart(N1);
+        w.run_to("n1 has left", |w| !w.is_up(N1));
+        w.heal_and_rest();
+        assert_eq!(w.seen.count("documented repair of an interrupted removal"), 0);
+        w.all_run_once(&SERVICES);
+    }
+}
+
+/// One member learns late that the list is in effect, and commits are ordered meanwhile. The world checks C3.
+#[test]
+fn members_count_by_a_new_node_list_from_the_same_message_on() {
+    for (nodes, grows) in [(2, true), (3, true), (3, false)] {
+        some_variant(0..40, |seed| {
+            let scenario =
+                Scenario { spares: 1, ..Scenario::new(nodes, Quorum::TwoNode, Fencing::Power) };
+            let mut run = Run::new(scenario, seed);
+            run.w.disturb(0, 0, 20_000);
+            match grows {
+                true => run.w.add_node(N1),
+                false => _ = run.w.remove_node(N1, N3),
+            }
+            run.w.run_to("the change", |w| w.is_changing_list(N1) && w.is_changing_list(N2));
+            let differ = run.w.gets_to(2_000, |w| w.is_changing_list(N1) != w.is_changing_list(N2));
+            for node in [N1, N2, N1] {
+                run.commit(node);
+                run.w.run_for(10);
+            }
+            run.recover();
+            differ
+        });
+    }
+}
+
+/// N5 hangs as a member, and N4 returns with a node list that lacks it. The world checks C3.
+#[test]
+fn a_silent_member_that_not_all_node_lists_have_gets_the_same_state_everywhere() {
+    let variants = [0, 20, 2_000].map(|joined| [0, 2_000, 6_000, 9_900].map(|hung| (joined, hung)));
+    some_variant(variants.concat(), |(joined, hung)| {
+        let scenario = Scenario { spares: 1, ..Scenario::new(4, Quorum::Majority, Fencing::Power) };
+        let mut run = Run::new(scenario, 1);
+        let w = &mut run.w;
+        w.crash(N4);
+        w.run_to("n4 is fenced", |w| w.fenced.contains(&N4));
+        w.fencing_works = false;
+        w.add_node(N1);
+        w.run_to("n5 is listed", |w| w.listed().contains(&N5));
+        w.boot(N5);
+        w.run_for(joined);
+        w.hang(N5);
+        w.run_for(hung);
+        w.boot(N4);
+        let meet = w.gets_to(20_000, |w| {
+            let view = inspect(w.controller_of(N1)).view();
+            w.frozen.contains(&N5) && view.is_some_and(|view| view.members.len() == 5)
+        });
+        w.run_for(15_000);
+        run.recover();
+        meet
+    });
+}
+
+/// The ring of N1 has met the last node, and wins the tie, but its main loop has never got the configuration.
+#[test]
+fn a_last_man_that_has_never_synchronized_does_not_act() {
+    some_variant([500, 1_000, 2_000, 3_500], |together| {
+        let mut run = Run::new(Scenario::new(3, Quorum::LastManStanding, Fencing::Power), 1);
+        run.w.crash(N1);
+        run.w.run_for(12_000);
+        let id = run.commit(N2);
+        let w = &mut run.w;
+        w.run_to("a commit without n1", |w| w.acknowledged(id));
+        w.crash(N3);
+        w.run_for(12_000);
+        w.boot(N1);
+        w.hang(N1);
+        w.run_for(together);
+        w.crash(N2);
+        w.frozen.remove(&N1);
+        w.restart_daemon(N1);
+        let calls = w.fence_calls.len();
+        w.run_for(40_000);
+        let is_outdated = w.is_quorate(N1) && w.who_has("k0").is_empty();
+        assert!(!is_outdated || (w.runs_on(N1).is_empty() && w.fence_calls.len() == calls));
+        is_outdated
+    });
+}
+
+/// The coordinator's daemon is replaced while the device runs, so the order is never recorded as usual.
+#[test]
+fn a_fencing_request_does_not_outlast_the_order_that_it_waits_for() {
+    for (seed, works) in [(0, true), (1, true), (2, false), (3, false)] {
+        let mut w = Scenario { fence_delay: true, ..three(Fencing::Power) }.build(seed);
+        let coordinator = w.coordinator_id();
+        let (asker, target) = (NodeId(1 + coordinator.0 % 3), NodeId(1 + (coordinator.0 + 1) % 3));
+        w.fencing_works = works;
+        let id = w.request_fencing(asker, target, "reboot");
+        w.run_to("the device runs", |w| w.fencer_of(target).is_some());
+        w.restart_daemon(if seed % 2 == 0 { coordinator } else { target });
+        w.run_to("the request is answered", |w| w.answers.contains_key(&id));
+        w.heal_and_rest();
+        // A view change repeats the requests that are still open.
+        let fencings = w.fencings;
+        w.announce_restart(coordinator);
+        w.run_to("it has left", |w| !w.is_up(coordinator));
+        w.heal_and_rest();
+        w.run_for(5_000);
+        assert_eq!(w.fencings, fencings, "seed {seed}");
+    }
+}
+
+/// N1 is one of two nodes, and its disk fails before N2 commits. Its next daemon must not act without N2.
+pub(super) fn restart_alone_with_a_failed_disk(mut run: Run) {
+    run.w.full_disk.insert(N1);
+    run.w.start_all();
+    run.w.run_to("both are in sync", |w| {
+        let members = inspect(w.controller_of(N2)).view().map_or(0, |view| view.members.len());
+        members == 2 && w.controller_of(N2).is_in_sync()
+    });
+    run.w.run_for(2_000);
+    run.commit(N2);
+    run.w.run_to("the disk has failed", |w| inspect(w.controller_of(N1)).knows_failed_disk());
+    run.w.run_for(2_000);
+    run.commit(N2);
+    let w = &mut run.w;
+    w.run_for(2_000);
+    assert!(!w.whose_disk_has("k1").contains(&N1));
+    w.crash(N2);
+    w.full_disk.clear();
+    w.restart_daemon(N1);
+    w.operations.clear();
+    w.run_for(45_000);
+    let starts = w.operations.iter().any(|(_, _, what)| what == "start b");
+    assert!(w.fence_calls.is_empty() && !starts, "{:?}, {:?}", w.fence_calls, w.operations);
+}
+
+#[test]
+fn a_node_whose_disk_missed_the_return_of_its_peer_does_not_resume_alone() {
+    let mut run = Run::new(Scenario::new(2, Quorum::TwoNode, Fencing::Power), 1);
+    prefer(&mut run.w, &[("b", N2, 100)]);
+    run.w.stop(N2);
+    run.w.run_to("n1 is the last node", |w| w.controller_of(N1).replica().mark().alone);
+    run.w.run_to("n2 has left", |w| !w.is_up(N2));
+    run.w.rest();
+    restart_alone_with_a_failed_disk(run);
+}
+
+/// The target returns during a fencing whose coordinator then restarts. Later it is really lost.
+#[test]
+fn the_order_of_an_earlier_coordinator_does_not_repeat_a_later_fencing() {
+    for seed in 0..4 {
+        let mut w = Scenario { fence_delay: true, ..three(Fencing::Power) }.build(seed);
+        let coordinator = w.coordinator_id();
+        let (other, target) = (NodeId(1 + coordinator.0 % 3), NodeId(1 + (coordinator.0 + 1) % 3));
+        w.split(&[target]);
+        w.run_to("the first order", |w| w.fencer_of(target).is_some());
+        w.merge_all();
+        w.run_for(20 * seed);
+        w.restart_daemon(coordinator);
+        w.heal_and_rest();
+        w.run_for(5_000);
+        let fencings = w.fencings;
+        w.crash(target);
+        w.run_to("the second order", |w| w.fencer_of(target).is_some());
+        let plans = w.plans;
+        w.change(other, |configuration| set_property(configuration, "k", Some("1")));
+        w.run_to("another plan", |w| w.plans > plans);
+        w.run_for(10_000);
+        assert_eq!(w.fencings, fencings + 1, "seed {seed}");
+    }
+}
+
+/// The power fails when the ring has stored the new list, and the new machine has no cluster.conf yet.
+#[test]
+fn confirming_a_node_as_off_ends_the_wait_for_an_interrupted_join() {
+    let variants = (0..30).flat_map(|after| [(1, 3 * after), (2, 3 * after)]);
+    some_variant(variants, |(nodes, after)| {
+        let scenario = Scenario::new(nodes, Quorum::WaitForAll, Fencing::Power);
+        let mut w = Scenario { spares: 1, ..scenario }.build(after);
+        w.add_node(N1);
+        w.run_for(after);
+        (1..=nodes).for_each(|node| w.crash(NodeId(node)));
+        w.heal_and_rest();
+        w.all_run_once(&SERVICES);
+        w.seen.count("documented repair of an interrupted join") == 1
+    });
+}

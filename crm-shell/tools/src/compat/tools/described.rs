@@ -191,7 +191,7 @@ pub(super) fn device_parameters() -> Vec<Described> {
         ),
         usual("pcmk_delay_max", Kind::Time, "0s", "Wait a random time up to this before fencing"),
         usual("pcmk_delay_base", Kind::Text, "0s", "Wait at least this long before fencing"),
-        usual(
+        advanced(
             "pcmk_status_query",
             Kind::Boolean,
             "true",

@@ -161,6 +161,8 @@ fn needing_restart(old: &ClusterConf, new: &ClusterConf) -> Vec<String> {
     differs("totem.ip_version", old.totem.ip_version != new.totem.ip_version, sockets);
     let links = old.totem.every_link != new.totem.every_link;
     differs("totem.link_mode", links, "it is read only at the start");
+    let carrier = old.totem.isolates_without_carrier != new.totem.isolates_without_carrier;
+    differs("totem.isolate_without_carrier", carrier, "it is read only at the start");
     differs("the multicast address of a link", old.totem.multicast != new.totem.multicast, sockets);
     differs("totem.netmtu", old.totem.netmtu != new.totem.netmtu, sockets);
     let votes = "members that count votes differently could have two quorums";

@@ -45,6 +45,7 @@ fn rings(dir: &std::path::Path) -> Vec<(Handle, Events)> {
                 quorum_options: QuorumOptions::default(),
                 list: ListId::default(),
                 every_link: false,
+                isolates_without_carrier: false,
                 multicast: [].into(),
                 last_ring: 0,
                 timing: Timing::default(),

@@ -112,6 +112,11 @@ const TOTEM: Kind = Kind {
             "milliseconds after which a reachable node that does not agree on the membership is \
              excluded; never less than the value derived from `token`",
         ),
+        works(
+            "isolate_without_carrier",
+            "`yes`: a node whose links have all lost their carrier leaves the others after about \
+             0.5 s instead of `token`; `no` by default. Not in corosync",
+        ),
         works("netmtu", "maximum IP packet size in bytes; default 1500"),
         works("knet_mtu", "overrides `netmtu`; 0 means automatic"),
         works(

@@ -105,6 +105,8 @@ impl Reader {
             for mode in ["rrp_mode", "link_mode"].iter().filter_map(|key| section.setting(key)) {
                 totem.every_link = mode.value == "active";
             }
+            totem.isolates_without_carrier =
+                self.flag(section, "isolate_without_carrier", totem.isolates_without_carrier);
             totem.token = self.millis(section, "token", 100..=600_000).or(totem.token);
             totem.token_coefficient =
                 self.millis(section, "token_coefficient", 0..=600_000).or(totem.token_coefficient);

@@ -28,6 +28,8 @@ pub struct TotemConf {
     pub netmtu: Option<u16>,
     /// Every packet goes over all links.
     pub every_link: bool,
+    /// Silent peers are given up early while no link has a carrier.
+    pub isolates_without_carrier: bool,
     /// Which addresses a name resolves to.
     pub ip_version: IpVersion,
     /// The port of every link.

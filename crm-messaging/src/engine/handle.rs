@@ -146,6 +146,17 @@ impl Shared {
         let _ = self.wake.write(1);
     }
 
+    pub(super) fn command(&self, command: Command) {
+        let mut inbox = lock(&self.inbox);
+        inbox.leaving |= command == Command::Leave;
+        // A repeated order adds nothing: the list is as long as there are nodes.
+        if !inbox.commands.contains(&command) {
+            inbox.commands.push(command);
+        }
+        drop(inbox);
+        self.wake();
+    }
+
     /// Takes everything that waits.
     pub(super) fn take(&self) -> Work {
         let _ = self.wake.read();
@@ -308,14 +319,7 @@ impl Handle {
     }
 
     fn command(&self, command: Command) {
-        let mut inbox = lock(&self.shared.inbox);
-        inbox.leaving |= command == Command::Leave;
-        // A repeated order adds nothing: the list is as long as there are nodes.
-        if !inbox.commands.contains(&command) {
-            inbox.commands.push(command);
-        }
-        drop(inbox);
-        self.shared.wake();
+        self.shared.command(command);
     }
 
     /// Whether the newest view has quorum, also if the layer above has not taken it yet.

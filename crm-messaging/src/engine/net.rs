@@ -244,7 +244,7 @@ fn interface_with(address: Ipv6Addr) -> std::io::Result<u32> {
     Ok(nix::net::if_::if_nametoindex(name.as_str())?)
 }
 
-fn to_std(address: &SockaddrStorage) -> Option<SocketAddr> {
+pub(super) fn to_std(address: &SockaddrStorage) -> Option<SocketAddr> {
     let v4 = address.as_sockaddr_in().map(|v4| SocketAddr::from((v4.ip(), v4.port())));
     v4.or_else(|| address.as_sockaddr_in6().map(|v6| SocketAddr::from((v6.ip(), v6.port()))))
 }

@@ -52,6 +52,8 @@ pub struct EngineConfig {
     pub timing: Timing,
     /// Every packet goes over all links, not only over the first that works.
     pub every_link: bool,
+    /// Silent peers are given up early while no link has a carrier.
+    pub isolates_without_carrier: bool,
     /// The links that carry messages by multicast or broadcast.
     pub multicast: BTreeMap<usize, Multicast>,
     /// The number of a ring that this node has been in, as far as the layer above knows, or 0. It shows whether
@@ -168,6 +170,7 @@ impl EngineConfig {
             timing: Timing::from_conf(&conf.totem, nodes.len()),
             nodes,
             every_link: conf.totem.every_link,
+            isolates_without_carrier: conf.totem.isolates_without_carrier,
             multicast,
             last_ring: 0,
             mtu: conf.totem.netmtu.unwrap_or(1500),

@@ -1,6 +1,7 @@
 //! The ring's thread: waits for packets, work or time, tells the [`Station`], and does what it says.
 
 mod addresses;
+mod carrier;
 mod device;
 mod report;
 mod wires;
@@ -113,6 +114,7 @@ impl Driver {
                 disk,
                 events,
                 shared: Arc::clone(&shared),
+                isolates_without_carrier: config.isolates_without_carrier,
                 up: true,
             },
             shared,

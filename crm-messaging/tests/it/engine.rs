@@ -44,6 +44,7 @@ fn config(local: u32, addresses: &[SocketAddr], dir: &Path) -> EngineConfig {
         quorum_options: QuorumOptions::default(),
         list: ListId::default(),
         every_link: false,
+        isolates_without_carrier: false,
         multicast: [].into(),
         last_ring: 0,
         // Slow machines must not fail a test: times here are not the defaults.

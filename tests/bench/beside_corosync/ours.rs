@@ -40,6 +40,7 @@ fn config(id: u32, addresses: &[String]) -> EngineConfig {
         quorum_options: QuorumOptions::default(),
         list: ListId::default(),
         every_link: false,
+        isolates_without_carrier: false,
         multicast: [].into(),
         last_ring: 0,
         timing: Timing::default(),

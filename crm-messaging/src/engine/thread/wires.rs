@@ -15,9 +15,10 @@ use super::super::net::{Group, Link};
 use super::super::peers::Peers;
 use super::super::station::Outside;
 use super::addresses::{Own, Presence};
+use super::carrier;
 use crate::address::is_missing;
 use crate::config::Multicast;
-use crate::group::{Event, ListId, NodeId};
+use crate::group::{Event, ListId, NodeId, Silence};
 use crate::totem::Effect;
 
 /// Names a socket of the link with that number.
@@ -41,6 +42,8 @@ pub(super) struct Wires {
     pub(super) disk: Disk,
     pub(super) events: EventSender,
     pub(super) shared: Arc<Shared>,
+    /// See [`carrier`].
+    pub(super) isolates_without_carrier: bool,
     /// The thread is to go on.
     pub(super) up: bool,
 }
@@ -75,7 +78,15 @@ impl Outside for Wires {
                 self.shared.quorate.store(view.quorate, Ordering::Relaxed);
                 self.events.push(Event::View(view));
             }
-            Effect::Silence(silence) => self.events.push(Event::Silence(silence)),
+            Effect::Silence(silence) => {
+                if let Silence::Began { node, may_end_early: true, .. } = silence
+                    && self.isolates_without_carrier
+                {
+                    let own = self.own.iter().map(|own| own.address.ip()).collect();
+                    carrier::check(node, own, Arc::clone(&self.shared));
+                }
+                self.events.push(Event::Silence(silence));
+            }
             Effect::Reserve(upto) => self.disk.reserve(upto),
             Effect::Ordered { messages, bytes } => self.shared.ordered(messages, bytes),
             Effect::Stopped => self.up = false,

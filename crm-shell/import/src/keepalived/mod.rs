@@ -164,6 +164,8 @@ pub fn translate(
     }
     import.config = all;
     import.cluster.starts_alone = true;
+    // keepalived gives its addresses up as soon as its interface is down.
+    import.cluster.totem = vec![("isolate_without_carrier".into(), "yes".into())];
     import.advice.push(PARTITION.into());
     import.advice.push(
         "VRRP is still spoken, so hosts can be imported one at a time, and other routers can stay in the group. Once \

@@ -81,7 +81,7 @@ pub const BUGS: &[Bug] = &[
         wrong: "let safe = if PLANTED { token.aru } else { token.aru.min(circle.last_aru) };",
         test: FAULTS,
         seeds: 500,
-        symptom: "?",
+        symptom: "with other messages",
     },
     Bug {
         what: "only one member recovers old packets",
@@ -130,7 +130,7 @@ pub const BUGS: &[Bug] = &[
         wrong: "self.lost += if PLANTED { Duration::ZERO } else { pause };",
         test: "trouble::a_pause_of_any_length_is_seen_as_one_departure_and_one_return",
         seeds: 60,
-        symptom: "?",
+        symptom: " views for ",
     },
     Bug {
         what: "after a pause a node goes on in its old view unproven",
@@ -150,7 +150,7 @@ pub const BUGS: &[Bug] = &[
         }",
         test: FAULTS,
         seeds: 500,
-        symptom: "got a wrong",
+        symptom: "misses messages of its own",
     },
     Bug {
         what: "after a lost message everything else is delivered, not only what survivors sent",
@@ -160,7 +160,7 @@ pub const BUGS: &[Bug] = &[
             .filter(|slot| slot.recovered.is_none())",
         test: FAULTS,
         seeds: 500,
-        symptom: " after ",
+        symptom: ") after ",
     },
     Bug {
         what: "a token that comes again is taken again",
@@ -169,7 +169,7 @@ pub const BUGS: &[Bug] = &[
         wrong: "if token.hop > self.circle.hop || PLANTED {",
         test: FAULTS,
         seeds: 100,
-        symptom: "?",
+        symptom: ") after ",
     },
     Bug {
         what: "half of the votes are a majority",
@@ -190,6 +190,6 @@ pub const BUGS: &[Bug] = &[
         };",
         test: "changes::two_sides_never_act_whatever_changes",
         seeds: 500,
-        symptom: "beside",
+        symptom: "two partitions act",
     },
 ];

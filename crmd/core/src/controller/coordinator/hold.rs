@@ -14,7 +14,7 @@ use crate::controller::wire::ring_from_wire;
 const COLD_START: Duration = Duration::from_millis(1500);
 /// The same if absent nodes would be fenced: the default of `dc-deadtime`.
 const COLD_START_FENCING: Duration = Duration::from_secs(20);
-/// How long a partition that regains quorum waits for nodes that are still absent.
+/// How long a partition that regains quorum, or ignores its loss, waits for nodes that are still absent.
 const STRAGGLERS: Duration = Duration::from_millis(700);
 
 #[derive(Debug, Default)]
@@ -63,6 +63,9 @@ impl Hold {
         } else if gains_quorum {
             // Links recover one after the other, so an absent node may be only a moment behind.
             self.until = Some(now + STRAGGLERS);
+        } else if had_quorum && !cx.has_quorum() && cx.ignores_quorum() && cx.nodes().len() > 2 {
+            // The ring reports a loss of quorum with a view of this node alone, and finds the other survivors afterwards.
+            self.until = self.until.max(Some(now + STRAGGLERS));
         }
         if gains_quorum && cx.relies_on_leases() {
             // An absent node may have had quorum until a moment ago, together with some of these members.

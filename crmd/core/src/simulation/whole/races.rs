@@ -298,3 +298,21 @@ fn confirming_a_node_as_off_ends_the_wait_for_an_interrupted_join() {
         w.seen.count("documented repair of an interrupted join") == 1
     });
 }
+
+/// Each survivor first has a view of itself alone.
+#[test]
+fn survivors_that_ignore_quorum_do_not_fence_each_other() {
+    let scenario = Scenario::new(4, Quorum::Majority, Fencing::Power);
+    let timing = crm_messaging::totem::Timing::default();
+    for seed in 0..4 {
+        let mut w =
+            Scenario { policy: "ignore", ..scenario }.build_with(seed, |w| w.set_timing(timing));
+        [N1, N4].into_iter().for_each(|node| w.crash(node));
+        w.run_to("a view of n2 alone", |w| {
+            inspect(w.controller_of(N2)).view().is_some_and(|view| view.members.len() == 1)
+        });
+        w.run_for(10_000);
+        assert!(!w.fenced.contains(&N2) && !w.fenced.contains(&N3), "{:?}", w.fenced);
+        w.all_run_once(&SERVICES);
+    }
+}

@@ -6,7 +6,7 @@ use std::time::Duration;
 use crm_core::cib::Element;
 use crm_messaging::config::ClusterConf;
 pub use crm_messaging::group::NodeId;
-use crm_messaging::group::{Departure, RingId, View};
+use crm_messaging::group::{Departure, ListId, RingId, View};
 pub use crm_messaging::proto::peer::envelope::Body;
 
 pub use super::Effect;
@@ -14,7 +14,7 @@ pub use super::context::Context;
 pub use super::events::Event;
 pub use super::outbox::Outbox;
 use super::replica::{Chain, Replica, empty_cib};
-use super::{Controller, Durable, Input, Now, Reply, RequestId, Settings, wire};
+use super::{Controller, Durable, Input, Listing, Now, Reply, RequestId, Settings, wire};
 
 pub const N1: NodeId = NodeId(1);
 pub const N2: NodeId = NodeId(2);
@@ -57,6 +57,16 @@ pub fn context(properties: &[(&str, &str)]) -> Context {
 
 /// The same after all but the first `survivors` nodes were lost.
 pub fn context_after_loss(survivors: u32, properties: &[(&str, &str)]) -> Context {
+    let mut members = controllers(properties);
+    if survivors < 3 {
+        members.truncate(survivors as usize);
+        install(&mut members, &view(2, survivors));
+    }
+    members.swap_remove(0).context
+}
+
+/// The controllers of three synchronized nodes with these cluster properties.
+pub fn controllers(properties: &[(&str, &str)]) -> Vec<Controller> {
     let mut set = Element::new("cluster_property_set").with("id", "cib-bootstrap-options");
     for (name, value) in properties {
         set.push(
@@ -69,15 +79,26 @@ pub fn context_after_loss(survivors: u32, properties: &[(&str, &str)]) -> Contex
     let mut members: Vec<_> =
         (1..=3).map(|n| Controller::new(settings(3, n), replica.clone())).collect();
     install(&mut members, &view(1, 3));
-    if survivors < 3 {
-        members.truncate(survivors as usize);
-        install(&mut members, &view(2, survivors));
-    }
-    members.swap_remove(0).context
+    members
+}
+
+/// Passes one input to a controller. The messages that it sends are not delivered.
+pub fn handle(controller: &mut Controller, input: Input) -> Output {
+    Output { events: Vec::new(), effects: controller.handle(START, input) }
+}
+
+/// The delivery of a message.
+pub fn message(from: NodeId, body: Body) -> Input {
+    Input::Message { from, data: wire::encode(body) }
+}
+
+/// The first changed node list, which has the first `nodes` nodes.
+pub fn changed_list(nodes: u32) -> Listing {
+    Listing { id: ListId { ring: 1, step: 1 }, ..Listing::of(&settings(nodes, 1).conf) }
 }
 
 /// Delivers a view, and everything that follows from it on a perfect ring with perfect disks.
-fn install(members: &mut [Controller], view: &View) {
+pub fn install(members: &mut [Controller], view: &View) {
     let count = members.len();
     let mut queue: VecDeque<_> = (0..count).map(|at| (at, Input::View(view.clone()))).collect();
     while let Some((at, input)) = queue.pop_front() {

@@ -1,5 +1,10 @@
+use std::collections::VecDeque;
+
 use super::*;
+use crate::controller::Controller;
+use crate::controller::replica::{Chain, Replica, empty_cib};
 use crate::controller::testing::*;
+use crate::replication::Mark;
 
 #[test]
 fn only_a_majority_acts_and_commits() {
@@ -17,4 +22,23 @@ fn a_daemon_that_was_never_active_does_not_resume_after_a_restart() {
     authority.note_active(false, &mut Outbox::default());
     let left = output(|out| authority.note_leaving(true, false, out));
     assert!(matches!(left.effects[..], [Effect::RecordRun(LastRun::Restarting)]));
+}
+
+/// The disk names n1 as the last of two nodes. If it has failed since, n2 may have returned and committed changes.
+#[test]
+fn the_last_node_does_not_resume_alone_if_its_disk_has_failed() {
+    let may_act = [false, true].map(|has_failed_disk| {
+        let mut previous = Authority::default();
+        previous.note_active(has_failed_disk, &mut Outbox::default());
+        let mut settings = Settings { last_run: previous.recorded, ..settings(2, 1) };
+        settings.conf.quorum.two_node = true;
+        let mut replica = Replica::from_disk(empty_cib(), Chain::default(), VecDeque::new());
+        replica.set_mark(Mark { era: view(1, 1).ring, alone: true, ..Mark::default() });
+        let mut members = [Controller::new(settings, replica)];
+        let alone = View { departed: Vec::new(), quorate: true, expected_votes: 2, ..view(2, 1) };
+        install(&mut members, &alone);
+        assert!(members[0].context.has_quorum());
+        members[0].context.may_act()
+    });
+    assert_eq!(may_act, [true, false]);
 }

@@ -6,14 +6,20 @@ use crate::controller::testing::*;
 
 /// n3 is lost, and the order to fence it with the only device has been delivered.
 fn ordered() -> (Context, Fencing, FenceOrder) {
+    ordered_for("n3")
+}
+
+/// The same for a target that may also be r1, a lost remote node.
+fn ordered_for(target: &str) -> (Context, Fencing, FenceOrder) {
     let (mut cx, mut fencing) = (context_after_loss(2, &[]), Fencing::new("test"));
     let device = Element::new("primitive")
         .with("id", "pdu")
         .with("class", "stonith")
         .with("type", "fence_x");
     cx.status().update(|cib| cib.at_mut(&["configuration", "resources"]).unwrap().push(device));
+    cx.status().update(|cib| _ = remote_state::set_phase(cib, "r1", remote_state::Phase::Lost));
     fencing.take_over(&cx);
-    let ask = AskFence { node: "n3".into(), ..AskFence::default() };
+    let ask = AskFence { node: target.into(), ..AskFence::default() };
     let sent =
         output(|out| fencing.fence_for_client(&cx, &Watchdogs::default(), (N2, 1), &ask, out))
             .sent();
@@ -51,6 +57,20 @@ fn a_failed_device_is_tried_from_the_next_member_and_only_success_fences() {
     assert!(matches!(fencing.record(&mut cx.status(), record), Recorded::Duplicate));
     let sent = output(|out| fencing.close_jobs(record, out)).sent();
     assert!(matches!(&sent[..], [Body::Answer(answer)] if answer.success) && !fencing.has_jobs());
+}
+
+/// The quorum is lost while the first device runs. The majority may have connected to the node by now.
+#[test]
+fn a_partition_without_quorum_tries_no_further_device_on_a_remote_node() {
+    let (cx, mut fencing, order) = ordered_for("r1");
+    assert!(matches!(finish(&cx, &mut fencing, &order, false)[..], [Body::FenceOrder(_)]));
+    let (_, mut fencing, order) = ordered_for("r1");
+    let sent = finish(&context_after_loss(1, &[]), &mut fencing, &order, false);
+    assert!(
+        matches!(&sent[..], [Body::Answer(a)] if a.message.contains("lost quorum")),
+        "{sent:?}"
+    );
+    assert!(!fencing.has_jobs());
 }
 
 #[test]

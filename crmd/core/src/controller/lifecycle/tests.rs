@@ -13,6 +13,22 @@ fn a_restarting_daemon_leaves_when_all_others_have_stored_the_announcement() {
     assert_eq!(leaves, [false, true]);
 }
 
+/// If a removal took effect without it, it could return to wait for the removed node.
+#[test]
+fn a_restarting_daemon_leaves_only_after_a_new_node_list_is_in_effect() {
+    let (mut cx, mut lifecycle) = (context(&[]), Lifecycle::default());
+    cx.roster.adopt(changed_list(2), &mut Outbox::default());
+    lifecycle.restart(&cx, &Execution::default(), Duration::from_secs(60), &mut Outbox::default());
+    lifecycle.on_announcement(&mut cx.status(), N1, 60, &mut Outbox::default());
+    [N2, N3].into_iter().for_each(|node| lifecycle.on_stored(&cx, node, &[1]));
+    let leaves = |cx: &Context| {
+        !output(|out| lifecycle.leave_for_restart(cx, &Execution::default(), out)).is_empty()
+    };
+    assert!(!leaves(&cx));
+    cx.roster.put_into_effect(changed_list(2).id);
+    assert!(leaves(&cx));
+}
+
 #[test]
 fn a_clean_stop_is_abandoned_after_shutdown_escalation() {
     let (mut cx, mut lifecycle) =

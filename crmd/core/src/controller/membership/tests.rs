@@ -32,6 +32,33 @@ fn messages_are_held_and_a_silent_member_is_excluded_after_the_timeout() {
     assert_eq!(membership.take_held().len(), 1);
 }
 
+/// n4 hangs as a member, and only some of the others have a node list with it. All of them have the same CIB.
+#[test]
+fn a_silent_member_that_not_all_node_lists_have_gets_the_same_state_everywhere() {
+    let standing = |is_listed: bool, has_entry: bool| {
+        let mut cx = context(&[]);
+        if is_listed {
+            cx.roster.adopt(changed_list(4), &mut Outbox::default());
+        }
+        if has_entry {
+            let entry = crm_core::cib::Element::new("node").with("id", "4").with("uname", "n4");
+            cx.status().update(|cib| cib.at_mut(&["configuration", "nodes"]).unwrap().push(entry));
+        }
+        let (view, own) = (view(2, 4), hello(&cx, Introduction::default()));
+        let (membership, env) = cx.membership_mut();
+        membership.install(view.clone());
+        membership.compare(&[N1, N2, N3].map(|node| (node, own.clone())).into());
+        assert!(membership.is_silent(NodeId(4)));
+        let agreement = membership.agree_without_exchange(env);
+        write_node_states(&mut cx.status(), &view, &agreement);
+        cx.standing(NodeId(4))
+    };
+    for is_listed in [false, true] {
+        assert_eq!(standing(is_listed, true), Some(Standing::Lost), "listed: {is_listed}");
+        assert_eq!(standing(is_listed, false), None, "listed: {is_listed}");
+    }
+}
+
 #[test]
 fn capabilities_are_those_of_the_oldest_member() {
     let new = Hello {

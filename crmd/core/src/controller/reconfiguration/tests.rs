@@ -1,5 +1,6 @@
 use super::*;
 use crate::controller::testing::*;
+use crate::controller::{Controller, Input};
 
 #[test]
 fn only_one_change_is_in_progress() {
@@ -20,4 +21,24 @@ fn a_list_under_which_the_members_lose_quorum_is_refused() {
     let sent =
         output(|out| Reconfiguration::default().decide(&context(&[]), (N1, 1), &list, out)).sent();
     assert!(matches!(&sent[..], [Body::Answer(a)] if a.message.contains("3 of 6")), "{sent:?}");
+}
+
+/// Each member learns at its own time that the list is in effect, and commits may be ordered meanwhile.
+#[test]
+fn members_count_by_a_new_node_list_from_the_same_message_on() {
+    let votes = |members: &[Controller]| -> Vec<u32> {
+        members.iter().map(|member| member.context.cib.total_votes()).collect()
+    };
+    let deliver = |members: &mut [Controller], body: Body| {
+        members.iter_mut().for_each(|member| _ = handle(member, message(N1, body.clone())));
+    };
+    for nodes in [2, 4] {
+        let (mut members, list) = (controllers(&[]), changed_list(nodes));
+        deliver(&mut members, Body::Nodes((&list).into()));
+        let mut sent = handle(&mut members[0], Input::Counts(list.id)).sent().into_iter();
+        assert_eq!(votes(&members), [3; 3]);
+        let announcement = sent.find(|body| matches!(body, Body::Nodes(list) if list.in_effect));
+        deliver(&mut members, announcement.unwrap());
+        assert_eq!(votes(&members), [nodes; 3]);
+    }
 }

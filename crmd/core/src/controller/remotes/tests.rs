@@ -1,6 +1,7 @@
 mod cluster;
 
-use crm_api::proto::{AttributeUpdate, CleanupRequest, FenceRequest};
+use crm_api::proto::commit_request::Change;
+use crm_api::proto::{AttributeUpdate, CleanupRequest, CommitRequest, FenceRequest};
 
 use super::*;
 use crate::controller::testing::view;
@@ -10,6 +11,8 @@ use cluster::Cluster;
 const REMOTE: &str = "<primitive id='r1' class='ocf' provider='pacemaker' type='remote'/>";
 const WEB: &str = "<primitive id='web' class='ocf' provider='heartbeat' type='Dummy'><operations>\
                    <op id='m' name='monitor' interval='10s'/></operations></primitive>";
+/// Without a monitor, only a probe finds that it has stopped.
+const DB: &str = "<primitive id='db' class='ocf' provider='heartbeat' type='Dummy'/>";
 const GUEST: &str = "<primitive id='vm' class='ocf' provider='heartbeat' type='VirtualDomain'>\
                      <meta_attributes id='vm-meta'><nvpair id='g' name='remote-node' value='g1'/>\
                      <nvpair id='a' name='allow-migrate' value='true'/></meta_attributes></primitive>";
@@ -175,6 +178,29 @@ fn so_does_one_whose_holder_dies_even_during_an_operation() {
 }
 
 #[test]
+fn a_host_that_reboots_while_its_connection_moves_is_probed() {
+    let places = prefer(&[("r1", "n3", 100), ("r1", "n2", 50), ("db", "r1", 100)]);
+    let mut cluster = Cluster::new(&format!("{REMOTE}{DB}"), &places, "");
+    assert_eq!(cluster.settle(), ["n3 connects r1", "r1 start db"]);
+    cluster.running.remove(&("r1".into(), "db".into()));
+    cluster.uptime = Some(Duration::from_secs(1));
+    set(&mut cluster, "n3", "standby", "on");
+    assert_eq!(cluster.settle(), ["n2 connects r1", "r1 start db"]);
+    assert!(cluster.planned.contains(&"n2 migrate_from r1".into()));
+}
+
+/// The replica of the majority lacks what the holder has stopped meanwhile.
+#[test]
+fn a_guest_is_probed_when_its_holder_returns_from_a_minority() {
+    let places = prefer(&[("vm", "n3", 100), ("db", "g1", 100)]);
+    let mut cluster = Cluster::new(&format!("{GUEST}{DB}"), &places, "");
+    cluster.settle();
+    assert!(cluster.running.remove(&("g1".into(), "db".into())));
+    cluster.partition_briefly();
+    assert_eq!(cluster.settle(), ["g1 start db"]);
+}
+
+#[test]
 fn a_holder_without_quorum_lets_go_and_touches_nothing() {
     let mut cluster = usual("n1");
     cluster.install(&view(2, 1));
@@ -237,6 +263,35 @@ fn a_guest_may_pause_while_it_migrates() {
     assert_eq!(cluster.monitors.last().unwrap(), "web through n2");
 }
 
+/// The guest is unmanaged, so it can be neither probed nor restarted.
+#[test]
+fn nothing_is_activated_while_a_running_guest_has_never_been_reached() {
+    let unmanaged = GUEST.replace("'allow-migrate' value='true'", "'is-managed' value='false'");
+    let mut cluster = Cluster::new(&format!("{unmanaged}{WEB}"), "", "");
+    cluster.running.extend([("n3".into(), "vm".into()), ("g1".into(), "web".into())]);
+    cluster.failing.insert("g1".into(), Failure::Unreachable);
+    assert_eq!(cluster.settle(), NOTHING);
+    assert_eq!(remote_state::phase(cluster.cib(), "g1"), Phase::Unseen);
+}
+
+/// Its holder restarts or is lost before the shutdown has finished. Without a connection it would have to be fenced.
+#[test]
+fn a_node_that_has_asked_to_shut_down_is_connected_again() {
+    let leaving = || {
+        let mut cluster = usual("n3");
+        cluster.hanging.insert("r1 stop web".into());
+        cluster.event(3, "r1", Event::ShutdownRequested);
+        assert_eq!(cluster.settle(), ["r1 stop web"]);
+        cluster
+    };
+    let mut cluster = leaving();
+    cluster.restart(3);
+    assert_eq!(cluster.settle(), ["n3 connects r1"]);
+    let mut cluster = leaving();
+    cluster.install(&view(2, 2));
+    assert_eq!(cluster.settle(), ["n2 connects r1", "fence n3"]);
+}
+
 #[test]
 fn a_lost_guest_is_restarted_once() {
     let mut cluster = guest();
@@ -245,6 +300,26 @@ fn a_lost_guest_is_restarted_once() {
     cluster.event(3, "g1", Event::Silent);
     assert_eq!(cluster.settle(), ["n3 stop vm", "n3 start vm"]);
     assert_eq!(remote_state::phase(cluster.cib(), "g1"), Phase::Fenced);
+}
+
+/// Maintenance mode cancels monitors. An order for a node without a connection would fail, and be planned again.
+#[test]
+fn no_monitor_is_cancelled_without_a_connection() {
+    let mut cluster = guest();
+    cluster.hanging.extend(["n3 stop g1".into(), "n3 stop vm".into()]);
+    cluster.event(3, "g1", Event::Silent);
+    cluster.settle();
+    cluster.planned.clear();
+    let patch = "<diff format='2'><change operation='create' path='/cib/configuration/crm_config' position='0'>\
+                 <cluster_property_set id='more'><nvpair id='mm' name='maintenance-mode' value='true'/>\
+                 </cluster_property_set></change></diff>";
+    let commit = CommitRequest { change: Some(Change::Patch(patch.into())), ..Default::default() };
+    cluster.request(Request::Commit(Box::new(commit)));
+    cluster.settle();
+    assert_eq!(status::property(cluster.cib(), "maintenance-mode"), Some("true"));
+    assert_eq!(remote_state::phase(cluster.cib(), "g1"), Phase::Lost);
+    assert!(cluster.cib().find_id("web_monitor_10000").is_some());
+    assert!(!cluster.planned.contains(&"g1 cancel web".into()), "{:?}", cluster.planned);
 }
 
 #[test]

@@ -4,7 +4,6 @@
 use super::*;
 use crate::controller::history;
 use crate::controller::hooks::inspect;
-use crate::simulation::world::some_variant;
 use crm_core::cib::remote::phase::Phase;
 
 const N1: NodeId = NodeId(1);
@@ -46,28 +45,6 @@ fn other_than(node: NodeId) -> NodeId {
 
 fn set_maintenance(w: &mut World, value: Option<&str>) {
     w.change(w.coordinator_id(), |c| set_property(c, "maintenance-mode", value));
-}
-
-/// `db` has no monitor, so only a probe finds that it has stopped.
-#[test]
-fn a_host_that_reboots_while_its_connection_moves_is_probed() {
-    some_variant((0..20).map(|step| 25 * step), |after| {
-        let mut w = healthy_cluster();
-        w.run_for(15_000);
-        let target = other_than(holder(&w, "r1", N1));
-        cut_off(&mut w, "r1", vec![target]);
-        toggle_move(&mut w, N1, "r1", &format!("n{target}"));
-        w.run_for(after);
-        w.on_host("r1", "it reboots", |host, now| {
-            host.crash();
-            host.repair(now);
-        });
-        let is_moved = w.gets_to(1_000, |w| w.remotes.holders("r1") == [target]);
-        let is_unnoticed = is_moved && w.remotes.fencings == 0;
-        await_complete(&mut w, "after the reboot");
-        w.run_to("db runs on r1 again", |w| w.places("db").contains(&"r1".into()));
-        is_unnoticed
-    });
 }
 
 #[test]
@@ -157,41 +134,6 @@ fn a_guest_whose_daemon_stops_is_probed_before_its_connection_stops() {
     recover(&mut w);
 }
 
-/// All daemons restart, so the status is lost. The guest does not answer, and cannot be stopped.
-#[test]
-fn nothing_is_activated_while_a_running_guest_has_never_been_reached() {
-    let mut w = healthy_cluster();
-    (w.fencing_works, w.broken_stop) = (false, Some("vm"));
-    isolate(&mut w, "g1");
-    MEMBERS.into_iter().for_each(|node| w.remove_saved(node));
-    MEMBERS.into_iter().for_each(|node| w.restart_daemon(node));
-    w.run_to("a quorum that has not seen g1", |w| {
-        w.is_quorate(N1) && w.controller_of(N1).is_in_sync() && phase(w, "g1") == Phase::Unseen
-    });
-    w.run_for(20_000);
-    assert_eq!(w.places("s3"), ["g1"]);
-}
-
-#[test]
-fn a_node_that_has_asked_to_shut_down_is_connected_again() {
-    for restarts in [false, true] {
-        let mut w = healthy_cluster();
-        let holder = holder(&w, "r1", N1);
-        w.on_host("r1", "its daemon stops", |host, _| host.is_leaving = true);
-        w.run_to("the request is recorded", |w| {
-            let is_request = |pair: &Element| pair.attr("name") == Some("shutdown");
-            state(w, "r1").is_some_and(|state| state.descendants().any(is_request))
-        });
-        if restarts {
-            w.restart_daemon(holder)
-        } else {
-            w.crash(holder)
-        }
-        w.run_for(10_000);
-        recover(&mut w);
-    }
-}
-
 #[test]
 fn an_idle_node_that_could_not_be_fenced_is_connected_again() {
     let mut w = healthy_cluster();
@@ -205,23 +147,6 @@ fn an_idle_node_that_could_not_be_fenced_is_connected_again() {
     w.on_host("r1", "it is repaired", |host, now| host.repair(now));
     w.run_to("r1 is connected", |w| phase(w, "r1") == Phase::Up);
     assert_eq!(w.remotes.fencings, 0);
-}
-
-/// Maintenance mode cancels monitors. An order for a node without a connection would fail, and be planned again.
-#[test]
-fn no_monitor_is_cancelled_without_a_connection() {
-    let mut w = healthy_cluster();
-    w.fencing_works = false;
-    isolate(&mut w, "r1");
-    w.crash(holder(&w, "r1", N1));
-    w.run_for(10_000);
-    let is_recurring = |op: &Element| op.attr("interval") != Some("0");
-    assert!(w.remotes.holders("r1").is_empty() && operations(&w, "r1", "s1").any(is_recurring));
-    set_maintenance(&mut w, Some("true"));
-    w.rest();
-    let plans = w.plans;
-    w.run_for(5_000);
-    assert!(w.plans - plans < 10, "{} plans", w.plans - plans);
 }
 
 #[test]
@@ -253,13 +178,6 @@ fn return_from_a_minority(resource: &str) -> World {
 #[test]
 fn a_guest_that_only_another_partition_has_stopped_is_connected_again() {
     await_complete(&mut return_from_a_minority("vm"), "after the partition");
-}
-
-#[test]
-fn a_guest_is_probed_when_its_holder_returns_from_a_minority() {
-    let mut w = return_from_a_minority("s3");
-    await_complete(&mut w, "after the partition");
-    assert!(w.places("db").contains(&"g1".into()));
 }
 
 #[test]

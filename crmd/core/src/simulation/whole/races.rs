@@ -10,7 +10,6 @@ const N1: NodeId = NodeId(1);
 const N2: NodeId = NodeId(2);
 const N3: NodeId = NodeId(3);
 const N4: NodeId = NodeId(4);
-const N5: NodeId = NodeId(5);
 
 fn three(fencing: Fencing) -> Scenario {
     Scenario::new(3, Quorum::Majority, fencing)
@@ -41,7 +40,9 @@ fn a_late_stop_is_not_retried_after_the_node_has_rejoined() {
     w.broken_stop = Some("c");
     w.split(&[N3]);
     w.run_to("a stop without quorum", |w| w.is_pending(N3, "stop", "c"));
-    w.run_to("its failure", |w| !w.is_pending(N3, "stop", "c"));
+    w.run_to("the end of the lease", |w| {
+        w.troubles_of(N3).iter().any(|text| text.contains("should have been stopped here"))
+    });
     w.merge_all();
     w.run_to("quorum", |w| w.is_quorate(N3));
     w.rest();
@@ -105,74 +106,6 @@ fn a_clean_stop_as_maintenance_mode_ends_hands_the_resources_over() {
     });
 }
 
-#[test]
-fn a_restart_during_a_removal_leaves_the_remaining_node_with_quorum() {
-    for seed in 0..4 {
-        let mut w = Scenario::new(2, Quorum::TwoNode, Fencing::Power).build(seed);
-        w.remove_node(N1, N2);
-        w.run_to("the removal is in progress", |w| w.is_changing_list(N1));
-        w.run_for(3 * seed);
-        w.announce_restart(N1);
-        w.run_to("n1 has left", |w| !w.is_up(N1));
-        w.heal_and_rest();
-        assert_eq!(w.seen.count("documented repair of an interrupted removal"), 0);
-        w.all_run_once(&SERVICES);
-    }
-}
-
-/// One member learns late that the list is in effect, and commits are ordered meanwhile. The world checks C3.
-#[test]
-fn members_count_by_a_new_node_list_from_the_same_message_on() {
-    for (nodes, grows) in [(2, true), (3, true), (3, false)] {
-        some_variant(0..40, |seed| {
-            let scenario =
-                Scenario { spares: 1, ..Scenario::new(nodes, Quorum::TwoNode, Fencing::Power) };
-            let mut run = Run::new(scenario, seed);
-            run.w.disturb(0, 0, 20_000);
-            match grows {
-                true => run.w.add_node(N1),
-                false => _ = run.w.remove_node(N1, N3),
-            }
-            run.w.run_to("the change", |w| w.is_changing_list(N1) && w.is_changing_list(N2));
-            let differ = run.w.gets_to(2_000, |w| w.is_changing_list(N1) != w.is_changing_list(N2));
-            for node in [N1, N2, N1] {
-                run.commit(node);
-                run.w.run_for(10);
-            }
-            run.recover();
-            differ
-        });
-    }
-}
-
-/// N5 hangs as a member, and N4 returns with a node list that lacks it. The world checks C3.
-#[test]
-fn a_silent_member_that_not_all_node_lists_have_gets_the_same_state_everywhere() {
-    let variants = [0, 20, 2_000].map(|joined| [0, 2_000, 6_000, 9_900].map(|hung| (joined, hung)));
-    some_variant(variants.concat(), |(joined, hung)| {
-        let scenario = Scenario { spares: 1, ..Scenario::new(4, Quorum::Majority, Fencing::Power) };
-        let mut run = Run::new(scenario, 1);
-        let w = &mut run.w;
-        w.crash(N4);
-        w.run_to("n4 is fenced", |w| w.fenced.contains(&N4));
-        w.fencing_works = false;
-        w.add_node(N1);
-        w.run_to("n5 is listed", |w| w.listed().contains(&N5));
-        w.boot(N5);
-        w.run_for(joined);
-        w.hang(N5);
-        w.run_for(hung);
-        w.boot(N4);
-        let meet = w.gets_to(20_000, |w| {
-            let view = inspect(w.controller_of(N1)).view();
-            w.frozen.contains(&N5) && view.is_some_and(|view| view.members.len() == 5)
-        });
-        w.run_for(15_000);
-        run.recover();
-        meet
-    });
-}
-
 /// The ring of N1 has met the last node, and wins the tie, but its main loop has never got the configuration.
 #[test]
 fn a_last_man_that_has_never_synchronized_does_not_act() {
@@ -197,29 +130,6 @@ fn a_last_man_that_has_never_synchronized_does_not_act() {
         assert!(!is_outdated || (w.runs_on(N1).is_empty() && w.fence_calls.len() == calls));
         is_outdated
     });
-}
-
-/// The coordinator's daemon is replaced while the device runs, so the order is never recorded as usual.
-#[test]
-fn a_fencing_request_does_not_outlast_the_order_that_it_waits_for() {
-    for (seed, works) in [(0, true), (1, true), (2, false), (3, false)] {
-        let mut w = Scenario { fence_delay: true, ..three(Fencing::Power) }.build(seed);
-        let coordinator = w.coordinator_id();
-        let (asker, target) = (NodeId(1 + coordinator.0 % 3), NodeId(1 + (coordinator.0 + 1) % 3));
-        w.fencing_works = works;
-        let id = w.request_fencing(asker, target, "reboot");
-        w.run_to("the device runs", |w| w.fencer_of(target).is_some());
-        w.restart_daemon(if seed % 2 == 0 { coordinator } else { target });
-        w.run_to("the request is answered", |w| w.answers.contains_key(&id));
-        w.heal_and_rest();
-        // A view change repeats the requests that are still open.
-        let fencings = w.fencings;
-        w.announce_restart(coordinator);
-        w.run_to("it has left", |w| !w.is_up(coordinator));
-        w.heal_and_rest();
-        w.run_for(5_000);
-        assert_eq!(w.fencings, fencings, "seed {seed}");
-    }
 }
 
 /// N1 is one of two nodes, and its disk fails before N2 commits. Its next daemon must not act without N2.

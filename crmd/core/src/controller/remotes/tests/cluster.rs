@@ -7,7 +7,7 @@ use crm_core::cib::{Element, parse};
 use crm_core::rules::Moment;
 use crm_core::scheduler::{Input as SchedulerInput, schedule};
 use crm_lrm::operation::{CallId, ExecutionStatus, ExitCode, Operation, OperationResult};
-use crm_messaging::group::{NodeId, View};
+use crm_messaging::group::{Departure, NodeId, RingId, View};
 use crm_remote::link::{Command, Event, Failure, Target};
 
 use crate::controller::replica::{Chain, Replica, empty_cib};
@@ -34,6 +34,10 @@ pub struct Cluster {
     journal: Vec<String>,
     /// The recurring operations that have been started on remote nodes, with their holders.
     pub monitors: Vec<String>,
+    /// What the daemons of remote nodes report when they are connected to.
+    pub uptime: Option<Duration>,
+    /// The actions of all plans, as in the journal.
+    pub planned: Vec<String>,
     calls: u64,
 }
 
@@ -60,6 +64,8 @@ impl Cluster {
             hanging: BTreeSet::new(),
             journal: Vec::new(),
             monitors: Vec::new(),
+            uptime: None,
+            planned: Vec::new(),
             calls: 0,
         }
     }
@@ -73,6 +79,24 @@ impl Cluster {
         self.members.retain(|n, _| view.members.contains(&NodeId(*n)));
         self.links.retain(|(n, _), _| view.members.contains(&NodeId(*n)));
         self.queue.extend(self.members.keys().map(|n| (*n, Input::View(view.clone()))));
+    }
+
+    /// Cuts n3 off, and lets it return before the others have fenced it.
+    pub fn partition_briefly(&mut self) {
+        let alone = View {
+            ring: RingId { seq: 2, representative: NodeId(3) },
+            members: [NodeId(3)].into(),
+            departed: [1, 2].map(|n| (NodeId(n), Departure::Lost)).into(),
+            ..view(2, 1)
+        };
+        let joined = |nodes: &[u32]| View {
+            joined: nodes.iter().copied().map(NodeId).collect(),
+            ..view(3, 3)
+        };
+        let apart = [(1, view(2, 2)), (2, view(2, 2)), (3, alone)];
+        let together = [(1, joined(&[3])), (2, joined(&[3])), (3, joined(&[1, 2]))];
+        self.queue
+            .extend(apart.into_iter().chain(together).map(|(n, view)| (n, Input::View(view))));
     }
 
     /// Replaces a member's daemon by a new one.
@@ -128,7 +152,7 @@ impl Cluster {
     fn answer(&mut self, at: u32, node: &str) {
         let event = match self.failing.get(node) {
             Some(&kind) => Event::Failed { kind, reason: format!("{kind:?}") },
-            None => Event::Connected { uptime: None },
+            None => Event::Connected { uptime: self.uptime },
         };
         self.event(at, node, event);
     }
@@ -147,8 +171,12 @@ impl Cluster {
             }
             Effect::Plan { generation, cib, now_s } => {
                 let now = Moment { epoch: now_s.try_into().unwrap(), offset: 0 };
-                let graph = Ok(schedule(&SchedulerInput::new(&cib, now)).graph);
-                Input::Planned(Planned { generation, graph })
+                let graph = schedule(&SchedulerInput::new(&cib, now)).graph;
+                self.planned.extend(graph.included().filter_map(|(_, action)| {
+                    let (node, resource) = (action.node.as_ref()?, action.resource.as_ref()?);
+                    Some(format!("{} {} {}", node.name, action.operation, resource.id))
+                }));
+                Input::Planned(Planned { generation, graph: Ok(graph) })
             }
             Effect::Fence(task) => {
                 self.journal.push(format!("fence {}", task.target));
@@ -205,7 +233,8 @@ impl Cluster {
         match action {
             "start" | "migrate_from" => {
                 let elsewhere = self.running.iter().find(|p| p.1 == *resource && **p != place);
-                assert!(elsewhere.is_none() || resource == "switch", "{line} beside {elsewhere:?}");
+                let is_safe = elsewhere.is_none() || resource == "switch";
+                assert!(is_safe, "{line} beside {elsewhere:?}: {:?}", self.journal);
                 self.running.insert(place);
             }
             "stop" | "migrate_to" => _ = self.running.remove(&place),

@@ -11,6 +11,7 @@ pub mod edit;
 pub mod explain;
 mod interner;
 pub mod lease;
+pub mod model;
 pub mod redact;
 pub mod rules;
 pub mod scheduler;

@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 
 use crm_core::acl::{self, Policy};
 use crm_core::cib::Element;
-use crm_core::scalar::is_true;
+use crm_core::model::properties::Properties;
 use nix::unistd::{Gid, Group, Uid, User, getgrouplist};
 use tonic::{Request, Status};
 
@@ -236,10 +236,7 @@ impl Gate {
 
 /// Whether everybody on a node may see the status.
 pub fn is_open(cib: &Element) -> bool {
-    let sets = cib.at(&["configuration", "crm_config"]);
-    let pairs = sets.into_iter().flat_map(Element::children).flat_map(Element::children);
-    let mut values = pairs.filter(|p| p.attr("name") == Some("status-for-everyone"));
-    is_true(values.next().and_then(|p| p.attr("value")))
+    Properties::in_force(cib).is_on("status-for-everyone")
 }
 
 /// What everybody may see: not what resources, devices and alerts are called with, nor who may do what.

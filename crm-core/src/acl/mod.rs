@@ -15,7 +15,7 @@ mod tests;
 
 use crate::cib::Element;
 use crate::cib::renew_permissions;
-use crate::scalar::is_true;
+use crate::model::properties::Properties;
 use crate::xpath::{Index, XPath};
 
 pub use change::Denied;
@@ -54,10 +54,7 @@ pub fn is_exempt(user: &str) -> bool {
 
 /// Whether a document has its lists in force: the property `enable-acl`.
 pub fn are_enabled(cib: &Element) -> bool {
-    let sets = cib.at(&["configuration", "crm_config"]);
-    let pairs = sets.into_iter().flat_map(Element::children).flat_map(Element::children);
-    let mut values = pairs.filter(|p| p.attr("name") == Some("enable-acl"));
-    is_true(values.next().and_then(|p| p.attr("value")))
+    Properties::in_force(cib).is_on("enable-acl")
 }
 
 impl Policy {

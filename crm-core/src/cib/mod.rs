@@ -12,6 +12,7 @@ mod objects;
 mod parse;
 mod patch;
 pub mod planning;
+mod references;
 pub mod remote;
 pub mod requests;
 pub mod restart;
@@ -27,6 +28,7 @@ pub use merge::{impose, merge};
 pub use objects::{changed_objects, is_container};
 pub use parse::{Aside, ParseError, ParseLimits, ReadError, parse, parse_with_limits, read};
 pub use patch::{Change, Patch, PatchError, Path};
+pub(crate) use references::References;
 pub use tag::Tag;
 pub(crate) use upgrade::permissions::renew as renew_permissions;
 pub use upgrade::{

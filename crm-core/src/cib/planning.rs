@@ -2,22 +2,21 @@
 
 use super::Element;
 
-/// Replaces every value of a property by one in a new set.
-pub fn override_property(input: &mut Element, set_id: &str, name: &str, value: &str) {
-    let config = input.child_or_insert("configuration").child_or_insert("crm_config");
-    config.children_mut().for_each(|set| set.retain(|pair| pair.attr("name") != Some(name)));
-    let pair = Element::new("nvpair")
-        .with("id", format!("{set_id}-policy"))
-        .with("name", name)
-        .with("value", value);
-    let mut set = Element::new("cluster_property_set").with("id", set_id);
-    set.push(pair);
-    config.push(set);
-}
+/// The attribute of a remote node's `node_state` that makes the scheduler take its history for current although the node
+/// is offline, and leave those resources alone. Only the scheduler's input has it.
+pub(crate) const HELD: &str = "holds_resources";
 
-/// Makes every resource unmanaged, for an engine on which that is the only safe state without fencing.
-pub fn manage_nothing(input: &mut Element) {
-    override_property(input, "unfenced", "maintenance-mode", "true");
+/// Shows the selected resources as still running, unmanaged, on a remote node that is not connected.
+pub fn hold_on_remote_node(input: &mut Element, node: &str, is_held: impl Fn(&str) -> bool) {
+    let is_meant =
+        |state: &Element| state.id() == Some(node) && state.attr("remote_node").is_some();
+    let Some(state) = input.child_mut("status").and_then(|all| all.find_child_mut(is_meant)) else {
+        return;
+    };
+    state.set_attr(HELD, "true");
+    if let Some(histories) = state.at_mut(&["lrm", "lrm_resources"]) {
+        histories.retain(|history| history.id().is_some_and(&is_held));
+    }
 }
 
 /// Erases the history of fence devices on nodes that have left cleanly.

@@ -288,6 +288,11 @@ fn demoted(plan: &Plan, rsc: RscIx) -> Step {
     if plan.run.journal.of_resource(rsc, Fact::NextRole).is_some() || r.goal.is_some() {
         return (None, Some(Reason::Resource(rsc, Fact::NextRole)));
     }
+    if std::iter::successors(Some(rsc), |&r| plan[r].parent).any(|r| plan[r].yields_promotion) {
+        let text =
+            format!("{name} exceeds promoted-max, because an unmanaged instance is promoted");
+        return (Some(Clause::new(text, named(plan, rsc))), None);
+    }
     let whole = plan.outermost(rsc);
     let others = plan.leaves(whole).into_iter();
     let instead = others

@@ -5,12 +5,12 @@ use std::cmp::Reverse;
 
 use crm_core::cib::Element;
 use crm_core::lease;
+use crm_core::model::properties::{Properties, override_value};
 use crm_core::scheduler::input::op_config;
-use crm_core::scheduler::model::{NodeKind, OnFail, QuorumPolicy, Role, RscIx, Task};
+use crm_core::scheduler::model::{NodeKind, OnFail, QuorumPolicy, Requires, Role, RscIx, Task};
 use crm_core::scheduler::{self, Input, Plan};
 use crm_core::transition::{AgentRef, Missing, Outcome, StatusEditor, Subject};
 use crmd_core::controller::rules::LEASE_MARGIN;
-use crmd_core::controller::status::{property, relies_on_leases};
 
 use crate::baseline::{Baseline, monitor_interval};
 use crate::cause::{INJECTED, explain};
@@ -223,7 +223,8 @@ impl Baseline {
     ) -> Result<Side<'a>, Error> {
         let (cluster, voting) = (&self.cluster, &self.rules.voting);
         let mut cib = self.cib.clone();
-        let has_leases = relies_on_leases(&cib);
+        let options = &cluster.options;
+        let has_leases = !options.fencing && options.quorum_policy != QuorumPolicy::Ignore;
         let lost: Vec<&Name> = self.members.difference(&partition.members).collect();
         let mut start = if lost.is_empty() { 0 } else { voting.decision_time(&partition.members) };
         let node = |name: &str| cluster.node_named(name).map(|ix| &cluster[ix]);
@@ -232,10 +233,12 @@ impl Baseline {
         };
         let held: Nodes = lost.iter().copied().filter(|name| is_held(name)).cloned().collect();
         if has_leases && partition.has_quorum && held.len() < lost.len() {
-            start += ms(lease::duration(property(&cib, lease::PROPERTY)) + LEASE_MARGIN);
+            let properties = Properties::at(&cib, self.rules.now, cluster.release);
+            start += ms(lease::duration(properties.get(lease::PROPERTY)) + LEASE_MARGIN);
         }
         if has_leases && !partition.has_quorum {
-            stop_without_quorum(&mut cib);
+            // Without fencing, a partition without quorum stops its resources under every policy but `ignore`.
+            override_value(&mut cib, "no-quorum-policy", "stop");
         }
         cib.set_attr("have-quorum", if partition.has_quorum { "1" } else { "0" });
         if lost.iter().any(|name| node(name).is_some_and(|node| node.is_dc))
@@ -385,14 +388,20 @@ impl Baseline {
 
     fn why_twice(&self) -> Cause {
         let remedy = "enable fencing, and use no-quorum-policy=stop";
+        let needs_no_quorum = self.cluster.resources.iter().any(|resource| {
+            resource.is_primitive()
+                && !resource.is_fence_device
+                && resource.requires == Requires::Nothing
+        });
         match self.cluster.options.quorum_policy {
             QuorumPolicy::Ignore => {
                 Cause::new("no-quorum-policy is ignore, and nothing fences the other side", remedy)
             }
-            _ => Cause::new(
+            _ if needs_no_quorum => Cause::new(
                 "it starts without quorum or fencing (meta attribute requires)",
                 "remove 'requires'",
             ),
+            _ => Cause::new("it starts while the other side may still run it", remedy),
         }
     }
 
@@ -479,14 +488,5 @@ impl Baseline {
         let is_instance =
             |&rsc: &RscIx| plan[rsc].is_primitive() && part.keys.contains(key(&plan[rsc]));
         explain(plan, plan.all_resources().filter(is_instance).collect(), part.is_promoted)
-    }
-}
-
-/// Without fencing, a partition without quorum stops its resources under every policy but `ignore`.
-fn stop_without_quorum(cib: &mut Element) {
-    for set in
-        cib.at_mut(&["configuration", "crm_config"]).into_iter().flat_map(Element::children_mut)
-    {
-        set.retain(|pair| pair.attr("name") != Some("no-quorum-policy"));
     }
 }

@@ -5,7 +5,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use crm_api::proto::{AttributeUpdate, StateReply};
-use crm_core::cib::planning::manage_nothing;
+use crm_core::model::properties::override_value;
 use crm_core::scheduler::model::Cluster;
 use crm_language::message::Message;
 use crm_messaging::config::{ClusterConf, NodeConf, find_local, local_addresses};
@@ -128,7 +128,7 @@ fn stop_resources(session: &mut Session, nodes: &[String]) -> Outcome {
 fn as_planned(session: &mut Session) -> Result<Cluster, Failure> {
     let mut cib = session.access.cib()?;
     if manages_nothing(&session.access.state(None)?) {
-        manage_nothing(&mut cib);
+        override_value(&mut cib, "maintenance-mode", "true");
     }
     as_it_is(&cib)
 }

@@ -13,6 +13,7 @@ use std::fmt;
 
 use crm_api::proto::{Revision, StateReply};
 use crm_core::cib::Element;
+use crm_core::model::properties::Properties;
 use crm_core::rules::Moment;
 use crm_core::scheduler;
 use crm_core::scheduler::model::{Cluster, History, NodeIx, Role, RscIx, Task, Variant, View as _};
@@ -217,11 +218,7 @@ pub fn overview(cib: &Element, seen: &Seen, now: i64) -> Overview {
     let assessment = Assessment::new(cib, seen.daemon.as_ref(), now);
     let Assessment { cib, schedule, problems, quorate, .. } = &assessment;
     let cluster = &*assessment.cluster;
-    let property = |name: &str| {
-        let sets = cib.at(&["configuration", "crm_config"])?;
-        let pairs = sets.children().flat_map(Element::children);
-        pairs.filter(|p| p.attr("name") == Some(name)).find_map(|p| p.attr("value"))
-    };
+    let property = |name: &str| Properties::in_force(cib).text(name);
     let named = state.map(|s| s.cluster_name.clone()).filter(|n| !n.is_empty());
     let coordinator = match state {
         Some(state) => Some(state.dc.clone()).filter(|dc| !dc.is_empty()),

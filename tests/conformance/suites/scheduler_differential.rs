@@ -5,6 +5,9 @@
 //! they differ, and printed with the command line, the document and the differences. The test
 //! fails on a seed that `tests/conformance/differential.known` does not list.
 //!
+//! One difference is intended: we withhold a promotion that would exceed `promoted-max` beside an unmanaged instance
+//! (P-192). It excuses a seed only if our plan has done so, and only for one seed in a hundred.
+//!
 //! If `CRM_REFERENCE` names a `crm_simulate` of Pacemaker 3, decisions, scores and graphs are compared by the
 //! newer rules. What 3.0.2 says of some random clusters is recorded in `tests/conformance/release-3.answers`, so that it
 //! need not be there: a seed and the fingerprint of the answer in each line.
@@ -13,8 +16,12 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::UNIX_EPOCH;
 
-use crm_core::cib::Element;
+use crm_core::cib::{Element, parse};
+use crm_core::rules::Moment;
+use crm_core::scheduler::model::Release;
+use crm_core::scheduler::{Input, schedule};
 use crm_sim::seeds::Selection;
 use crm_tests::conformance::{
     Answer, GAVE_UP, Question, Reference, Sample, Stock, Suite, disagreements, fingerprint,
@@ -28,6 +35,9 @@ const SHRINK_BUDGET: usize = 600;
 /// Disagreements that are made smaller and shown, unless `CRM_SHOWN` says otherwise; the rest is
 /// counted.
 const SHOWN: usize = 3;
+
+/// The recorded answers of Pacemaker 3.0.2 that promote too many instances.
+const WITHHELD: [&str; 1] = ["510"];
 
 fn shown() -> usize {
     std::env::var("CRM_SHOWN").ok().and_then(|n| n.parse().ok()).unwrap_or(SHOWN)
@@ -61,14 +71,21 @@ pub fn tests() -> Vec<Test> {
 
 fn recorded_answers() -> Result<(), Failed> {
     let directory = tempfile::tempdir()?;
-    let mut differ = Vec::new();
+    let (mut differ, mut intended) = (Vec::new(), Vec::new());
     for line in include_str!("../release-3.answers").lines() {
         let (seed, wanted) = line.split_once(' ').ok_or("a line is a seed and a fingerprint")?;
         let cib = sample_of_release_3(seed.parse()?).cib.to_pretty();
-        let answer = plain_question(Some("3")).ask_ours(&cib, directory.path())?;
+        let question = plain_question(Some("3"));
+        let answer = question.ask_ours(&cib, directory.path())?;
         if format!("{:016x}", fingerprint(&answer)?) != wanted {
-            differ.push(seed);
+            match withholds_promotion(&cib, &question, directory.path())? {
+                true => intended.push(seed),
+                false => differ.push(seed),
+            }
         }
+    }
+    if intended != WITHHELD {
+        return Err(format!("a promotion is withheld on {intended:?}, not on {WITHHELD:?}").into());
     }
     if differ.is_empty() {
         return Ok(());
@@ -83,7 +100,35 @@ enum Outcome {
     Refused(String),
     /// Pacemaker never ends on it, or crashes: nothing can be said either. How.
     Broken(&'static str),
+    /// The two differ where we do not exceed `promoted-max`.
+    Intended,
     Differ(Vec<String>),
+}
+
+/// Whether our plan withholds a promotion that Pacemaker's rules allow, after the events that the question injects.
+fn withholds_promotion(
+    document: &str,
+    question: &Question,
+    directory: &Path,
+) -> std::io::Result<bool> {
+    let argument = |option: &str| question.words.iter().skip_while(|word| *word != option).nth(1);
+    let mut saving = question.clone();
+    let file = argument("-I").map_or("@input.xml", String::as_str);
+    if argument("-I").is_none() {
+        saving.words.extend(["-I".into(), file.into()]);
+    }
+    let answer = saving.ask_ours(document, directory)?;
+    let Some(cib) = answer.files.get(&file[1..]).and_then(|text| parse(text).ok()) else {
+        return Ok(false);
+    };
+    let epoch = cib.attr("execution-date").and_then(|date| date.parse().ok());
+    let clock = UNIX_EPOCH.elapsed().map_or(0, |time| time.as_secs().cast_signed());
+    let now = Moment { epoch: epoch.unwrap_or(clock), offset: 0 };
+    let now = argument("-t").and_then(|text| Moment::parse(text, now)).unwrap_or(now);
+    let release = argument("--release").and_then(|text| Release::parse(text));
+    let input = Input::new(&cib, now);
+    let plan = schedule(&Input { release: release.unwrap_or(input.release), ..input }).plan;
+    Ok(plan.all_resources().any(|rsc| plan[rsc].yields_promotion))
 }
 
 fn compare(reference: &Reference, cib: &Element, question: &Question) -> Outcome {
@@ -111,7 +156,13 @@ fn compare(reference: &Reference, cib: &Element, question: &Question) -> Outcome
         } else {
             disagreements(&want, &question.ask_ours(&document, directory.path())?)
         };
-        Ok(if found.is_empty() { Outcome::Agree } else { Outcome::Differ(found) })
+        Ok(if found.is_empty() {
+            Outcome::Agree
+        } else if withholds_promotion(&document, question, directory.path())? {
+            Outcome::Intended
+        } else {
+            Outcome::Differ(found)
+        })
     };
     run().unwrap_or_else(|error| Outcome::Refused(error.to_string()))
 }
@@ -125,6 +176,7 @@ struct Tally {
     count: usize,
     features: BTreeMap<&'static str, usize>,
     differ: Vec<u64>,
+    intended: Vec<u64>,
     broken: BTreeMap<&'static str, Vec<u64>>,
     refused: Vec<(u64, String)>,
     shown: Vec<String>,
@@ -157,6 +209,7 @@ fn one(reference: &Reference, seed: u64, sample: &Sample, tally: &Mutex<Tally>) 
     }
     match compare(reference, &sample.cib, &sample.question) {
         Outcome::Agree => {}
+        Outcome::Intended => lock().intended.push(seed),
         Outcome::Broken(how) => {
             keep(seed, "breaks", sample, &[how.to_string()]);
             lock().broken.entry(how).or_default().push(seed);
@@ -210,7 +263,7 @@ fn smaller(
             found = differences;
             true
         }
-        Outcome::Differ(_) | Outcome::Agree | Outcome::Refused(_) | Outcome::Broken(_) => false,
+        _ => false,
     });
     format!(
         "=== seed {seed}: crm_simulate {}\n{}\n{}",
@@ -243,6 +296,8 @@ impl Tally {
             self.differ.len(),
             self.refused.len(),
         );
+        let good = good && self.intended.len() <= self.count.div_ceil(100);
+        text.push_str(&format!("a promotion is withheld on {:?}\n", self.intended));
         for (how, seeds) in &self.broken {
             text.push_str(&format!("Pacemaker {how} on {}: {seeds:?}\n", seeds.len()));
         }

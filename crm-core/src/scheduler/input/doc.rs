@@ -1,10 +1,7 @@
 //! The document: its sections and its references.
 
-use std::cell::OnceCell;
-use std::collections::BTreeMap;
-
 use super::history::parse::Recorded;
-use crate::cib::Element;
+use crate::cib::{Element, References};
 use crate::rules::Rule;
 use crate::scheduler::model::{Block, Blocks, Options};
 
@@ -14,13 +11,13 @@ pub struct Document<'a> {
     pub root: &'a Element,
     /// Histories that were read before.
     pub recorded: Option<&'a Recorded>,
-    ids: OnceCell<BTreeMap<(&'a str, &'a str), &'a Element>>,
+    references: References<'a>,
 }
 
 impl<'a> Document<'a> {
     /// Wraps a document.
     pub fn new(root: &'a Element, recorded: Option<&'a Recorded>) -> Document<'a> {
-        Document { root, recorded, ids: OnceCell::new() }
+        Document { root, recorded, references: References::new(root) }
     }
 
     /// A section by element name, wherever it is (I-14). The status is not searched for parts
@@ -36,17 +33,7 @@ impl<'a> Document<'a> {
     /// The element itself, or the first one of the same tag with the id its `id-ref` names;
     /// `None` if there is none (I-17).
     pub fn resolve(&self, element: &'a Element) -> Option<&'a Element> {
-        let Some(id) = element.attr("id-ref") else { return Some(element) };
-        let ids = self.ids.get_or_init(|| {
-            let mut ids = BTreeMap::new();
-            for e in self.root.descendants().filter(|e| e.name() != "lrm_rsc_op") {
-                if let Some(id) = e.id() {
-                    ids.entry((e.name(), id)).or_insert(e);
-                }
-            }
-            ids
-        });
-        ids.get(&(element.name(), id)).copied()
+        self.references.resolve(element)
     }
 
     /// The blocks named `tag` under some elements, in the order in which they are combined
@@ -73,12 +60,7 @@ impl<'a> Document<'a> {
             .children_named("rule")
             .map(|rule| Rule::parse(rule, &|e| self.resolve(e)))
             .collect();
-        let holder = element.child("attributes").unwrap_or(element);
-        let pairs = holder.children_named("nvpair").filter_map(|pair| {
-            let target = self.resolve(pair)?;
-            let name = pair.attr("name").or_else(|| target.attr("name"))?;
-            Some((name.into(), target.attr("value")?.into()))
-        });
+        let pairs = self.references.pairs(element).map(|(name, value)| (name.into(), value.into()));
         Block {
             id: element.id().unwrap_or_default().into(),
             score: element.attr("score").map_or(crate::Score::ZERO, |s| options.score(s)),

@@ -2,31 +2,25 @@
 
 use crate::Score;
 use crate::cib::Element;
+use crate::model::properties::{self, Properties};
 use crate::scalar::{is_true, parse_bool, parse_int, parse_interval, parse_interval_checked};
 use crate::scheduler::model::{
     Cluster, HealthStrategy, Options, PlacementStrategy, QuorumPolicy, Release, Severity, Subject,
-    Table, combine, newer_name,
 };
 
 use super::doc::Document;
 
 /// Reads `crm_config` and the root's attributes into `cluster.options`.
 pub fn load(cluster: &mut Cluster, doc: &Document<'_>) {
-    let mut table = Table::default();
-    if let Some(config) = doc.section("crm_config") {
-        let blocks = doc.blocks(std::iter::once(config), "cluster_property_set", &cluster.options);
-        let mut blocks = blocks.to_vec();
-        blocks.sort_by_key(|b| &*b.id != "cib-bootstrap-options");
-        let context = cluster.rule_context();
-        if let Some(at) = combine(&blocks, &context, false, &mut table) {
-            cluster.run.recheck(at);
-        }
-    }
     let release = cluster.release;
-    let mut reader = Reader { release, table, complaints: Vec::new() };
+    let values = Properties::of_section(doc.root, doc.section("crm_config"), cluster.now, release);
+    if let Some(at) = values.next_change() {
+        cluster.run.recheck(at);
+    }
+    let mut reader = Reader { release, values, complaints: Vec::new() };
     cluster.options = reader.options(doc.root);
     cluster.options.unfencing_in_use = unfencing_in_use(doc);
-    let off = reader.table.get("stonith-action") == Some("poweroff");
+    let off = reader.values.text("stonith-action") == Some("poweroff");
     for text in reader.complaints {
         cluster.run.say(Severity::ConfigError, Subject::Cluster, text);
     }
@@ -36,13 +30,17 @@ pub fn load(cluster: &mut Cluster, doc: &Document<'_>) {
     }
 }
 
-struct Reader {
+struct Reader<'a> {
     release: Release,
-    table: Table,
+    values: Properties<'a>,
     complaints: Vec<String>,
 }
 
-impl Reader {
+fn default_of(name: &str) -> &'static str {
+    properties::find(name).map_or("", |property| property.default)
+}
+
+impl Reader<'_> {
     /// The value if it passes `valid`, else none and a complaint (I-25).
     fn checked<T>(
         &mut self,
@@ -50,8 +48,7 @@ impl Reader {
         default: &str,
         valid: impl Fn(&str) -> Option<T>,
     ) -> Option<T> {
-        let newer = newer_name(name).and_then(|name| self.table.get(name));
-        let text = newer.or_else(|| self.table.get(name))?;
+        let text = self.values.get(name)?;
         let value = valid(text);
         if value.is_none() {
             self.complaints.push(format!(
@@ -62,21 +59,22 @@ impl Reader {
         value
     }
 
-    fn bool(&mut self, name: &str, default: bool) -> bool {
-        let text = if default { "true" } else { "false" };
-        self.checked(name, text, parse_bool).unwrap_or(default)
+    fn bool(&mut self, name: &str) -> bool {
+        self.checked(name, default_of(name), parse_bool).unwrap_or_else(|| self.values.is_on(name))
     }
 
-    fn interval_text(&mut self, name: &str, default: &str) -> std::sync::Arc<str> {
+    fn interval_text(&mut self, name: &str) -> std::sync::Arc<str> {
+        let default = default_of(name);
         let valid = |text: &str| parse_interval_checked(Some(text)).1.then(|| text.into());
         self.checked(name, default, valid).unwrap_or_else(|| default.into())
     }
 
     fn seconds(&mut self, name: &str) -> i64 {
-        i64::from(parse_interval(Some(&self.interval_text(name, "0"))) / 1000)
+        i64::from(parse_interval(Some(&self.interval_text(name))) / 1000)
     }
 
-    fn integer_text(&mut self, name: &str, default: &str) -> std::sync::Arc<str> {
+    fn integer_text(&mut self, name: &str) -> std::sync::Arc<str> {
+        let default = default_of(name);
         let valid = |text: &str| parse_int(text).map(|_| text.into());
         self.checked(name, default, valid).unwrap_or_else(|| default.into())
     }
@@ -90,35 +88,36 @@ impl Reader {
             feature_set: attribute("crm_feature_set"),
             ..Options::default()
         };
-        o.symmetric = self.bool("symmetric-cluster", true);
-        o.maintenance = self.bool("maintenance-mode", false);
-        o.start_failure_fatal = self.bool("start-failure-is-fatal", true);
-        o.startup_probes = self.bool("enable-startup-probes", true);
-        o.shutdown_lock = self.bool("shutdown-lock", false);
+        o.symmetric = self.bool("symmetric-cluster");
+        o.maintenance = self.bool("maintenance-mode");
+        o.start_failure_fatal = self.bool("start-failure-is-fatal");
+        o.startup_probes = self.bool("enable-startup-probes");
+        o.shutdown_lock = self.bool("shutdown-lock");
         o.shutdown_lock_limit = self.seconds("shutdown-lock-limit");
-        o.fencing = self.bool("stonith-enabled", true);
+        o.fencing = self.bool("stonith-enabled");
         o.fence_action = self.fence_action();
-        o.fence_timeout_text = self.interval_text("stonith-timeout", "60s");
+        o.fence_timeout_text = self.interval_text("stonith-timeout");
         o.fence_timeout = u64::from(parse_interval(Some(&o.fence_timeout_text)));
-        o.have_watchdog = self.bool("have-watchdog", false);
+        o.have_watchdog = self.bool("have-watchdog");
         o.have_fence_device = o.have_watchdog;
-        o.concurrent_fencing = self.bool("concurrent-fencing", self.release.fences_at_once());
-        o.startup_fencing = o.fencing && self.bool("startup-fencing", true);
+        let at_once = self.release.fences_at_once();
+        o.concurrent_fencing =
+            self.checked("concurrent-fencing", &at_once.to_string(), parse_bool).unwrap_or(at_once);
+        o.startup_fencing = o.fencing && self.bool("startup-fencing");
         o.priority_fencing_delay = self.seconds("priority-fencing-delay");
         if self.release.joining_may_time_out() {
             o.node_pending_timeout = self.seconds("node-pending-timeout");
-            o.fence_remote_without_quorum = self.bool("fence-remote-without-quorum", false);
+            o.fence_remote_without_quorum = self.bool("fence-remote-without-quorum");
         }
-        o.cluster_delay = self.interval_text("cluster-delay", "60s");
-        o.batch_limit = self.integer_text("batch-limit", "0");
-        let limit = self.integer_text("migration-limit", "-1");
+        o.cluster_delay = self.interval_text("cluster-delay");
+        o.batch_limit = self.integer_text("batch-limit");
+        let limit = self.integer_text("migration-limit");
         o.migration_limit = parse_int(&limit).is_some_and(|n| n > -1).then_some(limit);
-        o.stop_all = self.bool("stop-all-resources", false);
-        o.stop_orphans = self.bool("stop-orphan-resources", true);
-        o.stop_orphan_actions = self.bool("stop-orphan-actions", true);
-        o.remove_after_stop =
-            !self.release.forgets_old_options() && self.bool("remove-after-stop", false);
-        o.cluster_name = self.table.get("cluster-name").map(Into::into);
+        o.stop_all = self.bool("stop-all-resources");
+        o.stop_orphans = self.bool("stop-orphan-resources");
+        o.stop_orphan_actions = self.bool("stop-orphan-actions");
+        o.remove_after_stop = !self.release.forgets_old_options() && self.bool("remove-after-stop");
+        o.cluster_name = self.values.text("cluster-name").map(Into::into);
         o.placement = self.placement();
         self.health(&mut o);
         o.quorum_policy = self.quorum_policy(&o, root);
@@ -135,7 +134,7 @@ impl Reader {
     }
 
     fn placement(&mut self) -> PlacementStrategy {
-        let known = |text: &str| match text.to_ascii_lowercase().as_str() {
+        let known = |text: &str| match text {
             "default" => Some(PlacementStrategy::Default),
             "utilization" => Some(PlacementStrategy::Utilization),
             "minimal" => Some(PlacementStrategy::Minimal),
@@ -157,7 +156,8 @@ impl Reader {
         };
         o.health = self.checked("node-health-strategy", "none", known).unwrap_or_default();
         let scoreless = Options::default();
-        let mut score = |name: &str, default: &str| {
+        let mut score = |name: &str| {
+            let default = default_of(name);
             let valid = |text: &str| {
                 let word = matches!(text, "INFINITY" | "+INFINITY" | "-INFINITY");
                 (word || parse_int(text).is_some()).then(|| scoreless.score(text))
@@ -172,13 +172,13 @@ impl Reader {
                 o.health_yellow = Score::MINUS_INFINITY;
             }
             HealthStrategy::Progressive | HealthStrategy::Custom => {
-                o.health_red = score("node-health-red", "-INFINITY");
-                o.health_yellow = score("node-health-yellow", "0");
-                o.health_green = score("node-health-green", "0");
+                o.health_red = score("node-health-red");
+                o.health_yellow = score("node-health-yellow");
+                o.health_green = score("node-health-green");
             }
         }
         if o.health == HealthStrategy::Progressive {
-            o.health_base = score("node-health-base", "0");
+            o.health_base = score("node-health-base");
         }
     }
 
@@ -186,7 +186,7 @@ impl Reader {
     /// (I-29, I-30).
     fn quorum_policy(&mut self, o: &Options, root: &Element) -> QuorumPolicy {
         let new = self.release == Release::V3;
-        let known = |text: &str| match text.to_ascii_lowercase().as_str() {
+        let known = |text: &str| match text {
             "stop" => Some(QuorumPolicy::Stop),
             "freeze" => Some(QuorumPolicy::Freeze),
             "ignore" => Some(QuorumPolicy::Ignore),

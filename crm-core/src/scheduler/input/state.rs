@@ -2,6 +2,7 @@
 
 use crate::Score;
 use crate::cib::Element;
+use crate::cib::planning::HELD;
 use crate::cib::remote::phase::Phase;
 use crate::scalar::{is_true, parse_bool, parse_count, parse_int};
 use crate::scheduler::model::{
@@ -248,7 +249,7 @@ pub fn remote_attributes<'a>(
         cluster[node].shutdown = true;
     }
     nodes::derive_flags(cluster, node);
-    if connection.is_some_and(|c| !cluster[c].managed) {
+    if connection.is_some_and(|c| !cluster[c].managed) || state.attr(HELD).is_some() {
         cluster[node].maintenance = true;
     }
 }

@@ -10,36 +10,6 @@ pub const FEATURE_SET: &str = "3.20.5";
 /// The feature set from which on a document or a daemon knows the rules of 3.0.2.
 const NEW_FEATURES: &str = "3.20.0";
 
-/// Cluster options that have a newer name, which wins if both are set (N-1). Both are understood
-/// under all rules.
-const RENAMED: [(&str, &str); 8] = [
-    ("fence-reaction", "fencing-reaction"),
-    ("stonith-action", "fencing-action"),
-    ("stonith-enabled", "fencing-enabled"),
-    ("stonith-max-attempts", "fencing-max-attempts"),
-    ("stonith-timeout", "fencing-timeout"),
-    ("stonith-watchdog-timeout", "fencing-watchdog-timeout"),
-    ("stop-orphan-actions", "cancel-removed-actions"),
-    ("stop-orphan-resources", "stop-removed-resources"),
-];
-
-/// The newer name of a cluster option that has one.
-pub fn newer_name(name: &str) -> Option<&'static str> {
-    RENAMED.iter().find(|(old, _)| *old == name).map(|(_, new)| *new)
-}
-
-/// The older name of a cluster option that has one.
-pub fn older_name(name: &str) -> Option<&'static str> {
-    RENAMED.iter().find(|(_, new)| *new == name).map(|(old, _)| *old)
-}
-
-/// The names that a cluster option may have, the one that counts first (N-1).
-pub fn names_of(name: &str) -> impl Iterator<Item = &str> {
-    let pair = RENAMED.iter().find(|(old, new)| *old == name || *new == name);
-    let (first, second) = pair.map_or((name, None), |(old, new)| (*new, Some(*old)));
-    std::iter::once(first).chain(second)
-}
-
 /// The rules in force. A cluster in which members of an older release take part plans as they do, so
 /// the caller says which these are. Each rule that differs has a method.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]

@@ -108,6 +108,8 @@ pub struct Placed {
     pub decided: bool,
     /// At some time there was no node for it.
     pub left_out: bool,
+    /// This instance would be promoted, if an unmanaged one were not (P-192).
+    pub yields_promotion: bool,
     /// Assignment is in progress (loop guard).
     in_progress: bool,
     /// Its preferences are being merged (loop guard).
@@ -133,6 +135,7 @@ impl Placed {
             assigned: None,
             decided: false,
             left_out: false,
+            yields_promotion: false,
             in_progress: false,
             merging: false,
             promotion_index: ScoreSum::ZERO,

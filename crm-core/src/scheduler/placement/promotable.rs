@@ -40,16 +40,25 @@ impl Placing<'_> {
             self.set_promotion_index(clone, instance);
         }
         self.sort_for_promotion(clone);
+        let instances = self.c[clone].children.clone();
+        // Pacemaker overlooks these if they are groups on a node in maintenance (P-192).
+        let is_fixed: Vec<bool> =
+            instances.iter().map(|&instance| !self.fixed_promoted(instance).is_empty()).collect();
+        let mut taken = is_fixed.iter().map(|&is_fixed| u32::from(is_fixed)).sum();
         let mut promoted = 0;
-        for instance in self.c[clone].children.clone() {
+        for (&instance, is_fixed) in instances.iter().zip(is_fixed) {
             let node = self.location_of(instance);
             if self.c.show_scores {
                 let score = self.c[instance].promotion_index.clamped();
                 self.lines.push(ScoreLine::Promotion { rsc: instance, node, score });
             }
             self.record_promotion(instance, node);
-            if self.is_promoted(clone, instance, promoted) {
+            let is_chosen = self.is_promoted(clone, instance, promoted);
+            let yields = is_chosen && !is_fixed && !self.has_room(clone, taken);
+            self.c[instance].yields_promotion = yields;
+            if is_chosen && !yields {
                 promoted += 1;
+                taken += u32::from(!is_fixed);
                 self.promote(instance);
                 if let Some(node) = node {
                     self.c[clone].allowed.count_instance(node);
@@ -58,6 +67,30 @@ impl Placing<'_> {
                 self.leave_unpromoted(instance);
             }
         }
+        if instances.iter().any(|&instance| self.c[instance].yields_promotion) {
+            // What depends on the Promoted role keeps running.
+            for instance in instances {
+                for leaf in self.fixed_promoted(instance) {
+                    self.set_next_role(leaf, Role::Promoted);
+                    self.set_next_role(instance, Role::Promoted);
+                }
+            }
+        }
+    }
+
+    /// The leaves of an instance that are promoted, and that no plan can demote because they are unmanaged.
+    fn fixed_promoted(&self, instance: RscIx) -> Vec<RscIx> {
+        let is_fixed = |&leaf: &RscIx| {
+            let r = &self.c[leaf];
+            !r.managed && r.role == Role::Promoted && !r.active_on.is_empty()
+        };
+        self.c.leaves(instance).into_iter().filter(is_fixed).collect()
+    }
+
+    /// Whether `promoted-max` allows one more instance.
+    fn has_room(&self, clone: RscIx, promoted: u32) -> bool {
+        let clone = &self.c[clone];
+        clone.clone_data().is_some_and(|data| promoted < data.promoted_max || !clone.managed)
     }
 
     /// Keeps the score that decides about an instance, for the explanation.
@@ -236,10 +269,8 @@ impl Placing<'_> {
 
     /// Whether an instance, in its turn, is promoted (P-123).
     fn is_promoted(&self, clone: RscIx, instance: RscIx, promoted: u32) -> bool {
-        let Some(data) = self.c[clone].clone_data() else { return false };
-        let room = promoted < data.promoted_max || !self.c[clone].managed;
         self.c[instance].promotion_index >= ScoreSum::ZERO
-            && room
+            && self.has_room(clone, promoted)
             && self.can_promote(clone, instance)
             // Its own: that of a group is the role of its first member.
             && (self.c[instance].role == Role::Promoted || !self.frozen())
@@ -342,6 +373,28 @@ mod tests {
         format!("<nvpair id='s-{member}' name='master-{member}' value='INFINITY'/>")
     }
 
+    fn history(id: &str, last: &str) -> String {
+        format!(
+            "<lrm_resource id='{id}' class='ocf' provider='pacemaker' type='Stateful'>\
+             <lrm_rsc_op id='{id}_last_0' operation='{last}' operation_key='{id}_{last}_0' \
+             call-id='9' rc-code='0' op-status='0' interval='0' \
+             transition-key='1:1:0:00000000-0000-0000-0000-000000000001'/></lrm_resource>"
+        )
+    }
+
+    /// If the other instance is promoted already, it is demoted.
+    #[test]
+    fn a_promoted_group_on_a_node_in_maintenance_counts_towards_promoted_max() {
+        let maintenance = "<nvpair id='off' name='maintenance' value='true'/>";
+        let group = |last| history("a", last) + &history("b", last);
+        for other in ["start", "promote"] {
+            let nodes = [(score("a") + maintenance, group("promote")), (score("b"), group(other))];
+            let plan = scheduled("have-quorum='1'", "", &nodes);
+            assert_eq!(next_roles(&plan, ["a:0", "b:0"]), [Role::Promoted; 2], "P-192");
+            assert_eq!(next_roles(&plan, ["a:1", "b:1"]), [Role::Unpromoted; 2], "{other}");
+        }
+    }
+
     /// Agents may say INFINITY for each member of a group. The sums are the same score, so the index
     /// decides nothing; the priorities are compared as they are.
     #[test]
@@ -355,14 +408,6 @@ mod tests {
     /// Whether an instance is promoted already is asked of its first member (P-123).
     #[test]
     fn without_quorum_freeze_keeps_a_cloned_group_as_its_first_member_is() {
-        let history = |id: &str, last: &str| {
-            format!(
-                "<lrm_resource id='{id}' class='ocf' provider='pacemaker' type='Stateful'>\
-                 <lrm_rsc_op id='{id}_last_0' operation='{last}' operation_key='{id}_{last}_0' \
-                 call-id='9' rc-code='0' op-status='0' interval='0' \
-                 transition-key='1:1:0:00000000-0000-0000-0000-000000000001'/></lrm_resource>"
-            )
-        };
         let freeze = "<nvpair id='q' name='no-quorum-policy' value='freeze'/>";
         for (quorum, first, second, role) in [
             ("0", "promote", "start", Role::Promoted),

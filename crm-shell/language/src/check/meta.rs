@@ -47,7 +47,7 @@ fn wrong_value(property: &Property, value: &str) -> Option<String> {
         Kind::OneOf(words) => words.iter().any(|word| word.eq_ignore_ascii_case(value)),
         Kind::Text | Kind::Internal => true,
     };
-    let wrong = property.wrong_value(value).filter(|_| !is_valid)?;
+    let wrong = crate::properties::wrong_value(property, value).filter(|_| !is_valid)?;
     let words: &[&str] = match property.kind {
         Kind::OneOf(words) => words,
         Kind::Boolean => &["true", "false"],

@@ -73,7 +73,7 @@ pub fn unknown_properties(id: &str, set: &Element) -> Vec<Finding> {
         match properties::find(name) {
             Some(property) => {
                 let value = pair.attr("value").unwrap_or_default();
-                if let Some(wrong) = property.wrong_value(value) {
+                if let Some(wrong) = properties::wrong_value(property, value) {
                     out.push(
                         Finding::warning(format!("{id}: {name}='{value}': {wrong}"))
                             .about_attribute(name),

@@ -1,8 +1,8 @@
 //! Statements that add or replace objects.
 
 use crm_core::cib::{Child, Element};
+use crm_core::model::properties::names_of;
 use crm_core::scalar::milliseconds;
-use crm_core::scheduler::model::names_of;
 
 use crate::vocabulary::nearest;
 use crate::{Kind, Reference, Statement, assign, automatic, is_member, is_object_id};

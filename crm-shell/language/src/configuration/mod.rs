@@ -1,7 +1,7 @@
 //! The configuration that is being edited: objects of the language over one `configuration`
 //! element, and the changes that statements and commands make to it.
 //!
-//! Pure. Nothing is written anywhere; a change that fails leaves the configuration as it was.
+//! Nothing is written anywhere; a change that fails leaves the configuration as it was.
 
 mod add;
 mod index;
@@ -13,11 +13,13 @@ mod values;
 mod tests;
 
 use std::sync::Arc;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use crm_core::cib::remote::names_connection;
 use crm_core::cib::{Child, Element, UpgradeError, upgrade_fully};
+use crm_core::model::properties::Properties;
 use crm_core::rules::Moment;
-use crm_core::scheduler::model::names_of;
+use crm_core::scheduler::model::Release;
 
 use crate::{IdStore, Kind, SchemaVersion, Style, World, is_member, text, text_noting};
 
@@ -96,6 +98,8 @@ pub struct Configuration {
     index: Index,
     /// `validate-with` of the document.
     schema: String,
+    /// Whose rules the document asks for.
+    release: Release,
 }
 
 impl Configuration {
@@ -104,7 +108,13 @@ impl Configuration {
         let root = cib.child("configuration").cloned();
         let root = root.unwrap_or_else(|| Element::new("configuration"));
         let schema = cib.attr("validate-with").unwrap_or("pacemaker-3.9").to_string();
-        Configuration { ids: IdStore::of(&root), index: Index::default(), root, schema }
+        Configuration {
+            ids: IdStore::of(&root),
+            index: Index::default(),
+            root,
+            schema,
+            release: Release::of(cib),
+        }
     }
 
     /// The `configuration` element as it is now.
@@ -232,14 +242,16 @@ impl Configuration {
             || crm_core::cib::remote::nodes(&self.root).iter().any(|node| node.name == name)
     }
 
-    /// The value of a cluster property, whichever of its names it is set by.
+    /// The cluster properties that would be in force after a commit now.
+    pub fn properties(&self) -> Properties<'_> {
+        let seconds = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+        let now = Moment { epoch: i64::try_from(seconds).unwrap_or(i64::MAX), offset: 0 };
+        Properties::at(&self.root, now, self.release)
+    }
+
+    /// The value of one of them, in its standard spelling.
     pub fn property(&self, name: &str) -> Option<&str> {
-        let value = |name: &str| {
-            let sets = self.root.child("crm_config").into_iter().flat_map(Element::children);
-            let mut pairs = sets.flat_map(Element::children);
-            pairs.find(|p| p.name() == "nvpair" && p.attr("name") == Some(name))?.attr("value")
-        };
-        names_of(name).find_map(value)
+        self.properties().get(name)
     }
 
     /// The primitive with what its template adds to it; `None` if the template is missing.

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use crm_core::cib::Element;
-use crm_core::scheduler::model::{Release, older_name};
+use crm_core::model::properties::older_name;
+use crm_core::scheduler::model::Release;
 use crm_remote::credentials::{AUTHKEY, KEPT_AUTHKEY};
 use crm_tools::cluster_conf::entries;
 use crm_tools::paths;

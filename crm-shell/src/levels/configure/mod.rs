@@ -412,24 +412,25 @@ fn get_property(session: &mut Session, call: &Call<'_>) -> Outcome {
     let truth = words.iter().any(|w| w == "-t" || w == "--true");
     let names: Vec<&String> = words.iter().filter(|w| !w.starts_with('-')).collect();
     let json = session.printer.json;
-    let editor = open(session)?;
+    let configuration = open(session)?.now.clone();
+    let properties = configuration.properties();
     if json && !truth {
         let wanted = |name: &str| names.is_empty() || names.iter().any(|n| *n == name);
-        let unknown = names.iter().find(|n| {
-            editor.now.property(n).is_none() && crm_language::properties::find(n).is_none()
-        });
+        let unknown = names
+            .iter()
+            .find(|n| properties.text(n).is_none() && crm_language::properties::find(n).is_none());
         if let Some(name) = unknown {
             return Err(format!("get_property: {name} not found: it is not set").into());
         }
         let known =
             crm_language::properties::PROPERTIES.iter().filter(|p| wanted(p.name)).map(|p| {
-                let set = editor.now.property(p.name);
+                let set = properties.text(p.name);
                 serde_json::json!({ "name": p.name, "value": set.unwrap_or(p.default),
                 "default": p.default, "set": set.is_some(), "about": p.about })
             });
         let own =
             names.iter().filter(|n| crm_language::properties::find(n).is_none()).map(|name| {
-                serde_json::json!({ "name": name, "value": editor.now.property(name),
+                serde_json::json!({ "name": name, "value": properties.text(name),
                 "default": null, "set": true, "about": null })
             });
         let all: Vec<serde_json::Value> = known.chain(own).collect();
@@ -438,7 +439,7 @@ fn get_property(session: &mut Session, call: &Call<'_>) -> Outcome {
     let mut out = String::new();
     if names.is_empty() {
         for p in crm_language::properties::PROPERTIES {
-            let value = editor.now.property(p.name);
+            let value = properties.text(p.name);
             let shown = value.unwrap_or(p.default);
             let from = if value.is_some() { "set" } else { "default" };
             out.push_str(&format!("{:27} {:12} ({from}) {}\n", p.name, shown, p.about));
@@ -447,7 +448,7 @@ fn get_property(session: &mut Session, call: &Call<'_>) -> Outcome {
     for name in names {
         let known =
             crm_language::properties::find(name).map(|p| p.default).filter(|d| !d.is_empty());
-        match editor.now.property(name).or(known) {
+        match properties.text(name).or(known) {
             Some(value) if truth => {
                 let yes = crm_language::vocabulary::boolean(value) == Some(true);
                 out.push_str(if yes { "true\n" } else { "false\n" });

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use crm_core::cib::Element;
 use crm_core::cib::attributes::{PairName, set_pair};
+use crm_core::model::properties::{Properties, names_of};
 use crm_language::message::Message;
 use crm_sbd::settings::{self, MOST_DISKS};
 use crm_sbd::{Disk, Settings, Timeouts, Trials, Tried, watchdogs};
@@ -83,9 +84,7 @@ pub fn is_command(word: &str) -> bool {
 }
 
 fn property(cib: &Element, name: &str) -> Option<String> {
-    let sets = cib.at(&["configuration", "crm_config"]).into_iter().flat_map(Element::children);
-    let mut pairs = sets.flat_map(Element::children).filter(|p| p.attr("name") == Some(name));
-    pairs.next().and_then(|p| p.attr("value")).map(str::to_string)
+    Properties::in_force(cib).text(name).map(str::to_string)
 }
 
 fn in_force(session: &mut Session) -> Result<Vec<(&'static str, String)>, Failure> {
@@ -363,14 +362,16 @@ fn purge(session: &mut Session, call: &Call<'_>) -> Outcome {
     if property(&base, "stonith-watchdog-timeout").is_some() {
         let mut configuration =
             base.child("configuration").cloned().unwrap_or_else(|| Element::new("configuration"));
-        let timeout = PairName {
-            tag: "cluster_property_set",
-            set: None,
-            default_set: "cib-bootstrap-options",
-            id: None,
-            name: "stonith-watchdog-timeout",
-        };
-        set_pair(configuration.child_or_insert("crm_config"), &timeout, None);
+        for name in names_of("stonith-watchdog-timeout") {
+            let timeout = PairName {
+                tag: "cluster_property_set",
+                set: None,
+                default_set: "cib-bootstrap-options",
+                id: None,
+                name,
+            };
+            set_pair(configuration.child_or_insert("crm_config"), &timeout, None);
+        }
         session.access.commit(&base, &configuration, "crm sbd purge")?;
     }
     store(session, &path, &text)

@@ -82,7 +82,7 @@ codes! {
     ResourceNotPromoted "resource-not-promoted" Critical Resource
         "A promotable clone runs, but no instance can be promoted.";
     ResourceMultipleActive "resource-multiple-active" Critical Resource
-        "The resource is, or may be, active on more than one node.";
+        "The resource is, or may be, active on more than one node, or a clone has too many active or promoted instances.";
     ResourceStarting "resource-starting" Warning Resource
         "The resource is down, and the cluster is starting, recovering or promoting it.";
     ResourceProbing "resource-probing" Warning Resource

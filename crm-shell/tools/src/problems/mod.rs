@@ -18,14 +18,13 @@ use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use crm_core::cib::attributes::{AttributeChange, set_attribute};
-use crm_core::cib::planning::{forget_devices_of_stopped_nodes, manage_nothing, override_property};
+use crm_core::cib::planning::{forget_devices_of_stopped_nodes, hold_on_remote_node};
 use crm_core::cib::remote::{awaited, remove_remote_nodes};
 use crm_core::cib::{Element, upgrade};
+use crm_core::model::properties::{Properties, clock, override_value};
 use crm_core::rules::Moment;
 use crm_core::scheduler::model::Cluster;
 use crm_core::scheduler::{self, Input, Schedule};
-use crm_language::configuration::Configuration;
-use crm_language::vocabulary::boolean;
 use serde::Serialize;
 
 use crate::access::{Access, AccessError};
@@ -159,20 +158,18 @@ impl Assessment {
 /// The document with the adjustments that the coordinator makes before it plans.
 fn as_planned(cib: &Element, daemon: &Daemon) -> Element {
     let mut planned = cib.clone();
+    clock::pin(cib, &mut planned);
     forget_devices_of_stopped_nodes(&mut planned);
     if daemon.manages_nothing() {
-        manage_nothing(&mut planned);
+        override_value(&mut planned, "maintenance-mode", "true");
         // Without fencing the scheduler takes the resources of an offline node for stopped.
-        for name in ["stonith-enabled", "fencing-enabled"] {
-            override_property(&mut planned, name, name, "true");
-        }
+        override_value(&mut planned, "stonith-enabled", "true");
     }
-    for (node, _) in daemon.holds() {
-        let configuration = Configuration::new(cib);
-        let property = |name| configuration.property(name).and_then(boolean);
+    let properties = Properties::in_force(cib);
+    for (node, resources) in daemon.holds() {
+        hold_on_remote_node(&mut planned, node, |id| resources.split(", ").any(|held| held == id));
         // The scheduler would fence it for the resources that it has left running.
-        if property("stonith-enabled") != Some(false) && property("maintenance-mode") != Some(true)
-        {
+        if properties.is_on("fencing-enabled") && !properties.is_on("maintenance-mode") {
             let (name, value) = ("maintenance", Some("true"));
             let change =
                 AttributeChange { node, name, value, delta: None, transient: false, set: "" };

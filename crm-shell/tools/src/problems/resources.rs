@@ -46,6 +46,7 @@ pub(super) fn check(it: &Assessment, daemon: Option<&Daemon>, all: &mut Vec<Prob
                 |p: &Problem| p.code == Code::ResourceUnmanaged && held.contains(service.name);
             all.extend(service.problem(&probes).filter(|problem| !is_known(problem)));
         }
+        all.extend(cluster.descendants(top).into_iter().filter_map(|rsc| excess(it, rsc)));
         // A clone that runs nowhere has been reported already.
         if all[before..].iter().all(|problem| problem.code == Code::CloneDegraded) {
             all.extend(promotion(it, top));
@@ -272,6 +273,34 @@ impl Service<'_> {
     }
 }
 
+/// A clone with more promoted instances than `promoted-max`, or more active ones than `clone-max`, managed or not.
+fn excess(it: &Assessment, rsc: RscIx) -> Option<Problem> {
+    let cluster = &*it.cluster;
+    let clone = cluster[rsc].clone_data().filter(|_| !cluster[rsc].orphan)?;
+    let name = printable_id(&cluster[rsc]);
+    let exceeds = |state: &str, option: &str, limit: u32, counts: fn(Role) -> bool| {
+        // One node for each instance.
+        let places = cluster[rsc].children.iter().filter_map(|&instance| {
+            let leaves = cluster.leaves(instance).into_iter().filter(|&l| counts(cluster[l].role));
+            leaves.flat_map(|leaf| working_on(it, leaf)).next()
+        });
+        let places: Vec<NodeIx> = places.collect();
+        let count = places.len();
+        u32::try_from(count).is_ok_and(|count| count > limit).then(|| {
+            let nodes = names(it, places);
+            format!("{name} has {count} {state} instances, on {nodes}, but {option} is {limit}")
+        })
+    };
+    let promoted =
+        || exceeds("promoted", "promoted-max", clone.promoted_max, |r| r == Role::Promoted);
+    let text = clone.promotable.then(promoted).flatten();
+    let text = text.or_else(|| exceeds("active", "clone-max", clone.max, |_| true))?;
+    let help = format!(
+        "the cluster corrects this only where {name} is managed; 'crm why {name}' has the details"
+    );
+    Some(Problem::new(Code::ResourceMultipleActive, name, text, help))
+}
+
 /// A promotable clone whose instances run, with none promoted: for a database that is an outage.
 fn promotion(it: &Assessment, top: RscIx) -> Option<Problem> {
     let cluster = &*it.cluster;
@@ -349,5 +378,53 @@ fn failed_operations(it: &Assessment, all: &mut Vec<Problem>) {
         );
         let text = text.trim().trim_start_matches("* ");
         all.push(Problem::new(Code::OperationFailed, name, text, help));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crm_core::cib::parse;
+
+    use super::super::{Assessment, Code, Severity};
+
+    /// The critical problems of a cloned group whose instances on n1 and n2 have last run these operations.
+    fn critical(meta: &str, operations: [&str; 2]) -> Vec<(Code, String)> {
+        let state = |(n, last): (u32, &str)| {
+            format!(
+                "<node_state id='{n}' uname='n{n}' in_ccm='true' crmd='online' join='member' expected='member'>\
+                 <lrm id='{n}'><lrm_resources><lrm_resource id='db' class='ocf' provider='x' type='y'>\
+                 <lrm_rsc_op id='db_last_0' operation='{last}' operation_key='db_{last}_0' call-id='9' rc-code='0' \
+                 op-status='0' interval='0' transition-key='1:1:0:00000000-0000-0000-0000-000000000001'/>\
+                 </lrm_resource></lrm_resources></lrm></node_state>"
+            )
+        };
+        let states: String = (1..).zip(operations).map(state).collect();
+        let cib = parse(&format!(
+            "<cib validate-with='pacemaker-3.9' have-quorum='1' dc-uuid='1'><configuration><crm_config>\
+             <cluster_property_set id='o'><nvpair id='f' name='stonith-enabled' value='false'/></cluster_property_set>\
+             </crm_config><nodes><node id='1' uname='n1'/><node id='2' uname='n2'/></nodes><resources><clone id='c'>\
+             <meta_attributes id='m'><nvpair id='p' name='promotable' value='true'/>{meta}</meta_attributes>\
+             <group id='g'><primitive id='db' class='ocf' provider='x' type='y'/></group></clone></resources>\
+             <constraints/></configuration><status>{states}</status></cib>"
+        ));
+        let all = Assessment::new(&cib.unwrap(), None, 10).problems.into_iter();
+        all.filter(|p| p.severity == Severity::Critical).map(|p| (p.code, p.text)).collect()
+    }
+
+    #[test]
+    fn too_many_instances_are_critical_whether_managed_or_not() {
+        let problem = |text: &str| [(Code::ResourceMultipleActive, text.to_string())];
+        for meta in ["", "<nvpair id='u' name='maintenance' value='true'/>"] {
+            assert_eq!(critical(meta, ["promote", "start"]), []);
+            assert_eq!(
+                critical(meta, ["promote", "promote"]),
+                problem("c has 2 promoted instances, on n1, n2, but promoted-max is 1")
+            );
+            let one = format!("{meta}<nvpair id='x' name='clone-max' value='1'/>");
+            assert_eq!(
+                critical(&one, ["promote", "start"]),
+                problem("c has 2 active instances, on n1, n2, but clone-max is 1")
+            );
+        }
     }
 }

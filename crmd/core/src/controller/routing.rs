@@ -406,6 +406,7 @@ impl Controller {
     }
 
     fn on_commit(&mut self, from: NodeId, mut commit: Commit) {
+        let before = self.context.document().clone();
         let (cib, env) = self.context.cib_mut();
         let outcome = cib.apply_commit(env, from, &mut commit, &mut self.out);
         if let Ok(version) = outcome {
@@ -413,6 +414,7 @@ impl Controller {
         }
         let others = self.pending_beside_commits();
         self.commits.on_delivered(&self.context, from, commit, outcome, others, &mut self.out);
+        remotes::on_commit(&mut self.context.status(), &before);
     }
 
     fn on_stored(&mut self, from: NodeId, stored: &Stored) {

@@ -14,6 +14,7 @@ mod leases;
 mod planted;
 mod predictions;
 mod properties;
+mod property_rules;
 mod recovery;
 mod releases;
 mod remote;

@@ -5,8 +5,11 @@
 //! have exactly their documented effect.
 
 mod administration;
+mod minority;
 mod races;
 mod scale;
+mod unfenced;
+mod watchdogs;
 
 use std::fmt::Write as _;
 
@@ -28,7 +31,7 @@ const SERVICES: [&str; 3] = ["s1", "s2", "s3"];
 const DUMMY: &str = "class='ocf' provider='heartbeat' type='Dummy'";
 const CONNECTION: &str = "class='ocf' provider='pacemaker' type='remote'";
 /// The default of `remote-failure-timeout`.
-const DETECTION: u64 = 3_000;
+const DETECTION: u64 = 6_000;
 
 /// Appends the elements in `text` to a section of the configuration.
 fn add(configuration: &mut Element, section: &str, text: &str) {
@@ -47,6 +50,8 @@ struct Layout {
     has_monitors: bool,
     has_reconnect_interval: bool,
     is_sticky: bool,
+    /// The instances of the promotable clone are groups.
+    clones_group: bool,
 }
 
 impl Layout {
@@ -82,13 +87,18 @@ impl Layout {
             )
             .unwrap();
         }
+        let mut db =
+            "<primitive id='db' class='ocf' provider='heartbeat' type='Stateful'/>".to_string();
+        if self.clones_group {
+            db = format!("<group id='db-group'>{db}</group>");
+        }
         write!(
             resources,
             "<primitive id='vm' {DUMMY}><meta_attributes id='vm-m'><nvpair id='vm-n' name='remote-node' value='g1'/>\
              <nvpair id='vm-t' name='remote-connect-timeout' value='5s'/></meta_attributes>\
              <operations>{}</operations></primitive>\
              <clone id='dbs'><meta_attributes id='dbs-m'><nvpair id='dbs-p' name='promotable' value='true'/>\
-             </meta_attributes><primitive id='db' class='ocf' provider='heartbeat' type='Stateful'/></clone>",
+             </meta_attributes>{db}</clone>",
             monitor("vm", 2)
         )
         .unwrap();
@@ -183,6 +193,7 @@ const FAULTS: &[Event] = &[
         let time = 1 + w.random(8_000);
         w.stop_process(holder(w, h, n), time);
     }),
+    ("holder and its hosts cut off", 3, |w, n, h| cut_off_rack(w, holder(w, h, n))),
     ("all members cut off", 1, |w, _, _| w.scatter()),
     ("all members lose power", 1, |w, _, _| w.listed().into_iter().for_each(|node| w.crash(node))),
     ("members repaired", 14, |w, _, _| {
@@ -206,11 +217,12 @@ fn toggle_move(w: &mut World, member: NodeId, resource: &str, to: &str) {
 }
 
 fn set_standby(configuration: &mut Element, node: &str, value: Option<&str>) {
+    set_node_attribute(configuration, node, "standby", value);
+}
+
+fn set_node_attribute(configuration: &mut Element, node: &str, name: &str, value: Option<&str>) {
     let mut cib = Element::new("cib").with_child(configuration.clone());
-    set_attribute(
-        &mut cib,
-        &AttributeChange { node, name: "standby", value, ..AttributeChange::default() },
-    );
+    set_attribute(&mut cib, &AttributeChange { node, name, value, ..AttributeChange::default() });
     configuration.clone_from(cib.child("configuration").unwrap());
 }
 
@@ -227,6 +239,10 @@ const WORK: &[Event] = &[
     ("remote standby", 3, |w, n, h| {
         let value = (w.random(2) == 0).then_some("on");
         w.change(n, |configuration| set_standby(configuration, h, value));
+    }),
+    ("remote maintenance", 2, |w, n, h| {
+        let value = (w.random(2) == 0).then_some("true");
+        w.change(n, |configuration| set_node_attribute(configuration, h, "maintenance", value));
     }),
     ("maintenance mode", 2, |w, n, _| {
         let value = (w.random(2) == 0).then_some("true");
@@ -251,12 +267,17 @@ fn draw(w: &mut World, kind: &str, events: &[Event], member: NodeId) {
     happen(w, member, host);
 }
 
+/// The hosts on which the clone is promoted.
+fn promoted(w: &World) -> Vec<String> {
+    let hosts = w.remotes.hosts.iter().filter(|(_, host)| host.services.get("db") == Some(&true));
+    hosts.map(|(name, _)| name.clone()).collect()
+}
+
 /// Every host has one holder, every service runs on its own host, and one instance is promoted.
 fn is_complete(w: &World) -> bool {
-    let promoted = w.remotes.hosts.values().filter(|host| host.services.get("db") == Some(&true));
     HOSTS.iter().all(|host| w.remotes.holders(host).len() == 1)
         && SERVICES.into_iter().zip(HOSTS).all(|(service, host)| w.places(service) == [host])
-        && promoted.count() == 1
+        && promoted(w).len() == 1
 }
 
 fn await_complete(w: &mut World, what: &str) {
@@ -288,7 +309,10 @@ fn recover(w: &mut World) {
     repair(w);
     let id = w.change(w.coordinator_id(), |configuration| {
         set_property(configuration, "maintenance-mode", None);
-        HOSTS.into_iter().for_each(|host| set_standby(configuration, host, None));
+        for host in HOSTS {
+            set_standby(configuration, host, None);
+            set_node_attribute(configuration, host, "maintenance", None);
+        }
         let is_move =
             |constraint: &Element| constraint.id().is_some_and(|id| id.starts_with("cli-"));
         configuration.child_or_insert("constraints").retain(|constraint| !is_move(constraint));
@@ -325,39 +349,58 @@ fn check_failover(w: &mut World) {
     w.seen.note("remote checked: failover time");
 }
 
-fn life(seed: u64) -> Coverage {
-    let (nodes, quorum) = match seed % 8 {
-        0..=2 => (2, Quorum::TwoNode),
-        3..=6 => (3, Quorum::Majority),
-        _ => (5, Quorum::Majority),
-    };
-    let policy = if seed % 5 == 4 { "freeze" } else { "stop" };
-    let mut w = Scenario { policy, ..Scenario::new(nodes, quorum, Fencing::Power) }.build(seed);
-    let [has_monitors, has_reconnect_interval, is_sticky] =
-        [("monitors", 2), ("reconnect interval", 4), ("stickiness", 2)]
-            .map(|(field, odds)| w.draw(field, odds) == 0);
-    let layout = Layout { has_monitors, has_reconnect_interval, is_sticky };
-    w.trace(NodeId(1), format_args!("{nodes} members, {policy}, {layout:?}"));
+/// A cluster with every service on its own host.
+fn build(scenario: &Scenario, seed: u64, layout: impl FnOnce(&mut World) -> Layout) -> World {
+    let mut w = scenario.build(seed);
+    let layout = layout(&mut w);
+    w.trace(NodeId(1), format_args!("{scenario:?}, {layout:?}"));
     HOSTS.into_iter().for_each(|name| w.add_host(name, (name == "g1").then_some("vm")));
+    w.remotes.is_unfenced = scenario.fencing == Fencing::Off;
     w.change(NodeId(1), |configuration| layout.configure(configuration));
     await_complete(&mut w, "at the start");
+    w
+}
+
+fn drawn_cluster(seed: u64, nodes: u32, fencing: Fencing) -> World {
+    let quorum = if nodes == 2 { Quorum::TwoNode } else { Quorum::Majority };
+    let policy = if seed % 5 == 4 { "freeze" } else { "stop" };
+    build(&Scenario { policy, ..Scenario::new(nodes, quorum, fencing) }, seed, |w| {
+        let [has_monitors, has_reconnect_interval, is_sticky] =
+            [("monitors", 2), ("reconnect interval", 4), ("stickiness", 2)]
+                .map(|(field, odds)| w.draw(field, odds) == 0);
+        Layout { has_monitors, has_reconnect_interval, is_sticky, clones_group: seed % 3 == 1 }
+    })
+}
+
+/// Overlapping faults and commands, and then the repair.
+fn endure(w: &mut World) {
     for round in 0..10 {
         w.begin_step(&format!("work {round}"));
         if let Some(member) = w.any_up() {
-            draw(&mut w, "work", WORK, member);
+            draw(w, "work", WORK, member);
             // Faults strike while orders are under way.
             let pause = w.draw("pauses after work", 200);
             w.run_for(pause);
         }
         w.begin_step(&format!("fault {round}"));
         let members = w.listed();
-        let member = pick(&mut w, &members);
-        draw(&mut w, "fault", FAULTS, member);
+        let member = pick(w, &members);
+        draw(w, "fault", FAULTS, member);
         let pause = w.draw("pauses", 4_000);
         w.run_for(pause);
     }
     w.begin_step("final checks");
-    recover(&mut w);
+    recover(w);
+}
+
+fn life(seed: u64) -> Coverage {
+    let nodes = match seed % 8 {
+        0..=2 => 2,
+        3..=6 => 3,
+        _ => 5,
+    };
+    let mut w = drawn_cluster(seed, nodes, Fencing::Power);
+    endure(&mut w);
     let holder = holder(&w, "r1", NodeId(1));
     match w.random(5) {
         0 => check_undisturbed(&mut w, "holder crashes", |w| w.crash(holder)),
@@ -389,14 +432,48 @@ fn remote_nodes_survive_whatever_happens() {
     }
 }
 
-/// Three members, with every service on its own host.
+const PLAIN: Layout = Layout {
+    has_monitors: true,
+    has_reconnect_interval: false,
+    is_sticky: false,
+    clones_group: false,
+};
+
+fn plain_cluster(nodes: u32, fencing: Fencing) -> World {
+    build(&Scenario::new(nodes, Quorum::Majority, fencing), 1, |_| PLAIN)
+}
+
 fn healthy_cluster() -> World {
-    let mut w = Scenario::new(3, Quorum::Majority, Fencing::Power).build(1);
-    HOSTS.into_iter().for_each(|name| w.add_host(name, (name == "g1").then_some("vm")));
-    let layout = Layout { has_monitors: true, has_reconnect_interval: false, is_sticky: false };
-    w.change(NodeId(1), |configuration| layout.configure(configuration));
-    await_complete(&mut w, "at the start");
-    w
+    plain_cluster(3, Fencing::Power)
+}
+
+/// Commits a change, and waits for its effects.
+fn administer(w: &mut World, edit: impl FnOnce(&mut Element)) {
+    let id = w.change(w.coordinator_id(), edit);
+    w.rest();
+    assert!(w.acknowledged(id), "{:?}", w.troubles());
+}
+
+/// Sets a meta attribute of a top-level resource.
+fn set_meta(configuration: &mut Element, id: &str, name: &str, value: &str) {
+    let set = format!("{id}-{name}");
+    let text = format!(
+        "<meta_attributes id='{set}'><nvpair id='{set}-v' name='{name}' value='{value}'/></meta_attributes>"
+    );
+    let resources = configuration.child_or_insert("resources");
+    let resource = resources.find_child_mut(|r| r.id() == Some(id)).unwrap();
+    resource.retain(|part| part.id() != Some(&set));
+    resource.push(parse(&text).unwrap());
+}
+
+/// A member and the remote hosts that it holds lose their uplink.
+fn cut_off_rack(w: &mut World, member: NodeId) {
+    let others: Vec<NodeId> = w.listed().into_iter().filter(|node| *node != member).collect();
+    for host in REMOTES {
+        let is_inside = w.remotes.holders(host) == [member];
+        cut_off(w, host, if is_inside { others.clone() } else { vec![member] });
+    }
+    w.split(&[member]);
 }
 
 /// The check itself works: a device that reports success without acting leaves the service running twice.

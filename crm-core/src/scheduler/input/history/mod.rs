@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::cib::Element;
+use crate::cib::planning::HELD;
 use crate::scheduler::model::{
     ById, Cluster, Fact, History, HistoryIx, HistoryOp, NodeIx, OnFail, Reason, Record, Remark,
     Role, RscIx, Task, View,
@@ -93,9 +94,9 @@ pub fn load<'a>(cluster: &mut Cluster, doc: &Document<'a>, states: &[&'a Element
         recorded: doc.recorded,
         recorder: Recorder::default(),
     };
-    while reader.pass(cluster, doc, false) {}
+    while reader.pass(cluster, doc, |_| false) {}
     let all = cluster.options.fencing;
-    reader.pass(cluster, doc, all);
+    reader.pass(cluster, doc, |state| all || state.attr(HELD).is_some());
     for (container, reason) in std::mem::take(&mut reader.stop_later).into_iter().rev() {
         if let Some(node) = cluster.current_node(container) {
             demands::require(cluster, container, Task::Stop, node, reason);
@@ -123,15 +124,23 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// One pass over the node states; true if something was read.
-    fn pass(&mut self, cluster: &mut Cluster, doc: &Document<'a>, all: bool) -> bool {
+    /// One pass over the node states that are ready or `is_forced`; true if something was read.
+    fn pass(
+        &mut self,
+        cluster: &mut Cluster,
+        doc: &Document<'a>,
+        is_forced: impl Fn(&Element) -> bool,
+    ) -> bool {
         let mut any = false;
         for at in 0..self.states.len() {
             self.look(cluster);
             let (element, Some(node)) = self.states[at] else { continue };
             // A node whose name is not known yet has not run anything (N-23).
             let nameless = element.attr("uname").is_none() && cluster.release.states_need_no_name();
-            if cluster[node].history_read || nameless || !(all || ready(cluster, node)) {
+            if cluster[node].history_read
+                || nameless
+                || !(is_forced(element) || ready(cluster, node))
+            {
                 continue;
             }
             any = true;

@@ -4,6 +4,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use crm_core::cib::{self, Element};
+use crm_language::configuration::Configuration;
 use crm_tools::files;
 
 use crate::session::{Failure, Outcome};
@@ -57,10 +58,7 @@ pub fn read_cib(path: &Path) -> Result<Element, Failure> {
 }
 
 pub fn is_in_maintenance(document: &Element) -> bool {
-    let sets =
-        document.at(&["configuration", "crm_config"]).into_iter().flat_map(Element::children);
-    let mut pairs = sets.flat_map(Element::children);
-    pairs.any(|p| p.attr("name") == Some("maintenance-mode") && p.attr("value") == Some("true"))
+    Configuration::new(document).properties().is_on("maintenance-mode")
 }
 
 /// Writes a file in place of what is there. The usual place of corosync.conf may have a link to our own file.

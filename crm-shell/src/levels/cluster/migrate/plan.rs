@@ -141,7 +141,7 @@ impl Plan {
             "the remote and guest nodes ({names}) need no change. They are shown as offline until 'crm maintenance \
              off' reconnects them; their services keep running"
         ));
-        self.add(Level::Difference, "a silent remote node is fenced after 3 s, where Pacemaker usually waits for 30 s")
+        self.add(Level::Difference, "a silent remote node is fenced after 6 s, where Pacemaker usually waits for 30 s")
             .help("if hosts or guests can stall, raise remote-failure-timeout before you end maintenance mode");
         if let Some(problem) = facts.machine.as_ref().and_then(|it| it.remote_problem.as_ref()) {
             self.add(

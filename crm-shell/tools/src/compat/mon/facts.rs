@@ -2,6 +2,7 @@
 
 use crm_api::proto::StateReply;
 use crm_core::cib::Element;
+use crm_core::model::properties::Properties;
 
 use crate::access::Access;
 
@@ -19,8 +20,7 @@ pub(super) fn add_missing(cib: &mut Element, access: &mut dyn Access) {
 }
 
 fn has(cib: &Element, name: &str) -> bool {
-    let sets = cib.at(&["configuration", "crm_config"]).into_iter().flat_map(Element::children);
-    sets.flat_map(Element::children).any(|pair| pair.attr("name") == Some(name))
+    Properties::in_force(cib).text(name).is_some()
 }
 
 fn add(cib: &mut Element, state: &StateReply) {

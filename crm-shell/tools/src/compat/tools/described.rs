@@ -2,7 +2,8 @@
 //! Pacemaker's daemons, and for `--list-options`.
 
 use crm_core::cib::Element;
-use crm_core::scheduler::model::{Release, newer_name};
+use crm_core::model::properties::newer_name;
+use crm_core::scheduler::model::Release;
 use crm_language::meta;
 use crm_language::properties::{Kind, PROPERTIES, Property, find};
 

@@ -1,6 +1,7 @@
 //! The Cluster Summary (O-124), tickets (O-132) and bans (O-133).
 
 use crm_core::cib::Element;
+use crm_core::model::properties::Properties;
 use crm_core::scheduler::model::{
     Cluster, Location, NodeIx, NodeKind, QuorumPolicy, Release, Role,
 };
@@ -26,11 +27,7 @@ pub struct Headline {
 
 /// A cluster option as configured.
 fn option<'a>(cib: &'a Element, name: &str) -> Option<&'a str> {
-    let sets = cib.at(&["configuration", "crm_config"])?;
-    sets.children()
-        .flat_map(Element::children)
-        .find(|pair| pair.name() == "nvpair" && pair.attr("name") == Some(name))?
-        .attr("value")
+    Properties::in_force(cib).text(name)
 }
 
 /// An attribute about the last change. The client is the first word of a command, such as `crmd: REASON`.

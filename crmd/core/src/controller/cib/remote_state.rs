@@ -150,12 +150,16 @@ fn newest_unless_stopped(recorded: &Element) -> Option<&Element> {
     (!is_stopped && !recorded.children().any(history::is_pending_once)).then_some(newest)
 }
 
-/// Whether the history of a node shows a resource that is active, or on which an operation is pending.
-pub fn has_active_resources(cib: &Element, name: &str) -> bool {
-    history::resources(cib, name).any(|recorded| {
+/// The histories of a node that show a resource as active, or an operation as pending.
+pub fn active_resources<'a>(cib: &'a Element, name: &'a str) -> impl Iterator<Item = &'a Element> {
+    history::resources(cib, name).filter(|recorded| {
         newest_unless_stopped(recorded).is_some()
             || recorded.children().any(history::is_pending_once)
     })
+}
+
+pub fn has_active_resources(cib: &Element, name: &str) -> bool {
+    active_resources(cib, name).next().is_some()
 }
 
 /// Whether the history of a member shows a connection as running.

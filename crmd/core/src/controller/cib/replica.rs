@@ -5,7 +5,9 @@ use std::fmt::Write as _;
 
 use crm_core::cib::schema::{Schema, stays_valid, validate};
 use crm_core::cib::{Element, Patch, Version, changed_objects, parse};
-use crm_core::scheduler::model::{Release, older_name};
+use crm_core::model::properties::clock::COMMIT_TIME_FORMAT;
+use crm_core::model::properties::older_name;
+use crm_core::scheduler::model::Release;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer;
 use sha2::{Digest, Sha256};
@@ -564,7 +566,7 @@ fn wall_clock(time_ms: u64) -> String {
     let time = jiff::Timestamp::from_second(seconds).unwrap_or_default();
     let mut out = String::new();
     // Writing to a String cannot fail.
-    let _ = write!(out, "{}", time.strftime("%a %b %e %H:%M:%S %Y"));
+    let _ = write!(out, "{}", time.strftime(COMMIT_TIME_FORMAT));
     out
 }
 

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use crm_core::cib::attributes::{AttributeChange, set_attribute, value_of};
 use crm_core::cib::{Child, Element};
+use crm_core::model::properties::{Properties, clock};
 use crm_core::scalar::{milliseconds, parse_bool};
-use crm_core::scheduler::model::names_of;
 use crm_messaging::group::NodeId;
 
 /// A node's membership state, which summarizes the attributes of its `node_state`.
@@ -123,7 +123,11 @@ pub fn standing(cib: &Element, id: NodeId) -> Option<Standing> {
 /// `shutdown` request would otherwise keep the crashed node from being fenced. The operation history ends only when the
 /// node is known to be off.
 pub fn set_standing(cib: &mut Element, id: NodeId, name: &str, standing: Standing) {
+    let may_run =
+        standing == Standing::Away || (standing == Standing::Lost && is_expected(cib, id));
+    let departure = may_run.then(|| clock::time_of_departure(cib)).flatten();
     let state = node_state_mut(cib, id, name);
+    clock::record_departure(state, departure);
     state.set_attr("uname", name);
     let expected_before = state.attr("expected").unwrap_or("down").to_string();
     let (in_ccm, crmd, origin, join, expected) = match standing {
@@ -253,32 +257,9 @@ pub fn set_transient(cib: &mut Element, node: &str, name: &str, value: Option<&s
     set_attribute(cib, &change)
 }
 
-/// The value of a cluster property. `cib-bootstrap-options` comes first, then the other sets in their order. Sets with
-/// rules are for the scheduler alone, because members would reach a date at different moments.
+/// The value of a cluster property that is in force, in its standard spelling.
 pub fn property<'a>(cib: &'a Element, name: &str) -> Option<&'a str> {
-    let older = match name {
-        "join-finalization-timeout" => Some("crmd-finalization-timeout"),
-        "join-integration-timeout" => Some("crmd-integration-timeout"),
-        "transition-delay" => Some("crmd-transition-delay"),
-        _ => None,
-    };
-    // Options of fencing have a newer name since Pacemaker 3, which counts if both are there.
-    names_of(name).find_map(|name| value(cib, name)).or_else(|| value(cib, older?))
-}
-
-fn value<'a>(cib: &'a Element, name: &str) -> Option<&'a str> {
-    let sets = || {
-        let config = cib.at(&["configuration", "crm_config"]).into_iter();
-        config.flat_map(|config| config.children_named("cluster_property_set"))
-    };
-    let is_first = |set: &&Element| set.id() == Some("cib-bootstrap-options");
-    sets()
-        .filter(is_first)
-        .chain(sets().filter(|set| !is_first(set)))
-        .filter(|set| set.child("rule").is_none())
-        .flat_map(Element::children)
-        .find(|p| p.attr("name") == Some(name))
-        .and_then(|p| p.attr("value"))
+    Properties::in_force(cib).get(name)
 }
 
 /// A boolean cluster property.
@@ -335,25 +316,6 @@ mod tests {
         set_standing(&mut cib, N, "n1", Standing::Fenced);
         assert!(node_state(&cib, N).unwrap().child("lrm").is_none());
         assert!(!is_expected(&cib, N));
-    }
-
-    #[test]
-    fn a_property_is_the_one_that_the_scheduler_would_take() {
-        let set = |id: &str, rule: &str, value: &str| {
-            let pair = format!("<nvpair id='{id}-x' name='x' value='{value}'/>");
-            format!("<cluster_property_set id='{id}'>{rule}{pair}</cluster_property_set>")
-        };
-        let value = |sets: String| {
-            let text = format!(
-                "<cib><configuration><crm_config>{sets}</crm_config></configuration></cib>"
-            );
-            property(&parse(&text).unwrap(), "x").map(str::to_string)
-        };
-        let (own, at_night) = (set("own", "", "1"), set("night", "<rule id='r'/>", "2"));
-        let main = set("cib-bootstrap-options", "", "3");
-        assert_eq!(value(format!("{own}{main}")).as_deref(), Some("3"));
-        assert_eq!(value(format!("{at_night}{own}")).as_deref(), Some("1"));
-        assert_eq!(value(at_night), None);
     }
 
     #[test]

@@ -23,6 +23,7 @@ use super::overdue::{self, Overdue};
 use super::planner::{Planner, Urgency};
 use super::related::Related;
 use super::remote;
+use super::rule_clock::RuleClock;
 use super::transitions::Transitions;
 use super::{Activity, Counters};
 use crate::controller::cib::remote_state::{self, Host};
@@ -46,6 +47,7 @@ pub(super) struct Coordinator {
     planner: Planner,
     transitions: Transitions,
     overdue: Overdue,
+    rule_clock: RuleClock,
     /// The value of `have-watchdog` and the configuration for which the cluster facts were last checked.
     checked_facts: Option<(bool, (Chain, ListId))>,
     /// Members that had no history when this coordinator began and remote nodes that have connected since, and until when
@@ -62,6 +64,7 @@ impl Coordinator {
             planner: Planner::new(reason),
             transitions: Transitions::default(),
             overdue: Overdue::default(),
+            rule_clock: RuleClock::default(),
             checked_facts: None,
             newcomers: Default::default(),
             has_fenced_ahead: false,
@@ -111,6 +114,7 @@ impl Coordinator {
             self.planner.wake_at(),
             self.transitions.wake_at(),
             interrupt,
+            self.rule_clock.wake_at(),
             Some(self.overdue.wake_at()),
         ]
         .into_iter()
@@ -272,6 +276,7 @@ impl Coordinator {
     }
 
     pub(super) fn check_timers(&mut self, cx: &Context, out: &mut Outbox) {
+        self.rule_clock.advance(cx, out);
         if self.planner.is_recheck_due(cx) {
             self.replan(cx, "time has passed");
         }

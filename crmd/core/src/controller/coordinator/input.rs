@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use crm_core::cib::Element;
-use crm_core::cib::planning::{forget_devices_of_stopped_nodes, manage_nothing, override_property};
+use crm_core::cib::planning::forget_devices_of_stopped_nodes;
+use crm_core::model::properties::{clock, override_value};
 use crm_messaging::group::NodeId;
 
 use super::remote;
@@ -60,7 +61,7 @@ pub(super) fn scheduler_input(cx: &Context) -> Element {
         freeze(&mut input);
     }
     if cx.lacks_required_fencing() {
-        manage_nothing(&mut input);
+        override_value(&mut input, "maintenance-mode", "true");
     }
     input
 }
@@ -68,7 +69,7 @@ pub(super) fn scheduler_input(cx: &Context) -> Element {
 /// Makes the scheduler keep what runs, and do nothing else.
 fn freeze(input: &mut Element) {
     input.set_attr("have-quorum", "0");
-    override_property(input, "outdated", "no-quorum-policy", "freeze");
+    override_value(input, "no-quorum-policy", "freeze");
 }
 
 /// The document with the adjustments for leases, restarts and holds.
@@ -78,6 +79,7 @@ fn freeze(input: &mut Element) {
 /// node whose daemon restarts, and an offline node on which resources are held. Their monitors cannot be cancelled.
 fn planning_view(cib: &Element, quorate: bool, nodes: &BTreeMap<NodeId, String>) -> Element {
     let mut view = private::published(cib);
+    clock::pin(cib, &mut view);
     forget_devices_of_stopped_nodes(&mut view);
     for (&node, name) in nodes {
         let held = holds::in_force(cib, node);
@@ -92,15 +94,8 @@ fn planning_view(cib: &Element, quorate: bool, nodes: &BTreeMap<NodeId, String>)
     }
     let fencing = property_is_on(cib, "stonith-enabled", true);
     let policy = property(cib, "no-quorum-policy").unwrap_or("stop");
-    if quorate || fencing || matches!(policy, "ignore" | "stop") {
-        return view;
-    }
-    if let Some(config) = view.at_mut(&["configuration", "crm_config"]) {
-        for set in config.children_mut() {
-            if let Some(p) = set.find_child_mut(|p| p.attr("name") == Some("no-quorum-policy")) {
-                p.set_attr("value", "stop");
-            }
-        }
+    if !(quorate || fencing || matches!(policy, "ignore" | "stop")) {
+        override_value(&mut view, "no-quorum-policy", "stop");
     }
     view
 }

@@ -14,7 +14,9 @@ mod overdue;
 mod planner;
 mod related;
 mod remote;
+mod rule_clock;
 mod transitions;
+mod unseen;
 
 use std::collections::BTreeMap;
 use std::time::Duration;

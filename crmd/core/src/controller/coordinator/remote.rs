@@ -13,7 +13,7 @@ use crm_messaging::proto::peer::remote_change::Kind;
 use crate::controller::cib::remote_state::{self, Phase, RemoteState};
 use crate::controller::context::Context;
 use crate::controller::outbox::Outbox;
-use crate::controller::{history, status};
+use crate::controller::{history, remotes, status};
 
 /// The operation of the actions that [`add_announcements`] adds.
 pub(super) const ANNOUNCE: &str = "announce";
@@ -57,7 +57,9 @@ pub(super) fn adjust_input(
             status::set_transient(input, name, "shutdown", None);
         }
     }
+    remotes::holds::show(cx, input, is_left_alone);
     add_unseen_guests(cib, input);
+    super::unseen::spare_remote_nodes(cx, input);
     awaited::keep_stopped(input);
 }
 

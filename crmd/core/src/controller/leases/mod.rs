@@ -4,6 +4,7 @@
 //! This file has the side that loses quorum; `expiry.rs` has the side that waits.
 
 mod expiry;
+mod guests;
 pub(crate) mod holds;
 mod terms;
 
@@ -57,6 +58,7 @@ pub struct Leases {
     due: Option<Duration>,
     /// The resources that this node is stopping by itself.
     sequence: Sequence,
+    guests: guests::Guests,
     /// Resources that were still running when the lease expired and have not stopped since. Other nodes may run them.
     overrun: BTreeSet<String>,
     terms: terms::Terms,
@@ -92,7 +94,7 @@ impl Leases {
     }
 
     pub fn wake_at(&self) -> Option<Duration> {
-        let own = [self.join_by, self.take_over_at, self.expires_at];
+        let own = [self.join_by, self.take_over_at, self.expires_at, self.guests.wake_at()];
         let parts = [self.sequence.wake_at(), self.terms.wake_at(), self.expiry.wake_at()];
         own.into_iter().chain(parts).flatten().min()
     }
@@ -198,6 +200,7 @@ impl Leases {
                 out.log_failure("quorum", &cx.local_name(), "", text);
             }
         }
+        self.guests.update(cx, self.expires_at.is_some());
         self.continue_stopping(cx, execution, out);
     }
 
@@ -224,9 +227,8 @@ impl Leases {
         self.overrun.retain(|id| is_owed(id));
         let busy: BTreeSet<&str> =
             execution.in_progress().map(|order| order.resource.as_str()).collect();
-        for operation in
-            self.sequence.ready(&rules.order, running, |id| busy.contains(id), cx.now.mono)
-        {
+        let is_busy = |id: &str| busy.contains(id) || self.guests.is_awaited(id);
+        for operation in self.sequence.ready(&rules.order, running, is_busy, cx.now.mono) {
             out.raise(Event::StopDue(Box::new(operation)));
         }
     }

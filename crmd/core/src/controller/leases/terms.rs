@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use crm_core::cib::{Element, Version, parse};
 use crm_core::lease::StopOrder;
+use crm_core::model::properties::clock;
 use crm_core::scheduler;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::envelope::Body;
@@ -271,6 +272,7 @@ fn analysis_input(cib: &Element, node: NodeId, name: &str) -> Element {
         }
     }
     configuration.into_iter().for_each(|configuration| input.push(configuration));
+    clock::pin(cib, &mut input);
     status::set_standing(&mut input, node, name, status::Standing::Member);
     if let Some(value) = status::transient(cib, node, "maintenance") {
         status::set_transient(&mut input, name, "maintenance", Some(value));

@@ -10,9 +10,10 @@ use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::Hello;
 
 /// The feature level that this release announces in its `Hello`.
-pub(super) const LEVEL: u32 = REMOTE_NODES;
+pub(super) const LEVEL: u32 = RELEASE_03;
 const RELEASE_02: u32 = 1;
 const REMOTE_NODES: u32 = 2;
+const RELEASE_03: u32 = 3;
 
 /// Replicated behavior that some release lacks. Those from before feature levels are recognized by a field of `Hello`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,6 +28,8 @@ pub enum Capability {
     Release02,
     /// Feature level 2: orders, results and states of remote and guest nodes.
     RemoteNodes,
+    /// Feature level 3: what came after release 0.2.
+    Release03,
 }
 
 /// What one member has announced.
@@ -60,6 +63,7 @@ impl Capabilities {
             Capability::UniformStatus => self.uniform_status,
             Capability::Release02 => self.lowest_level() >= Some(RELEASE_02),
             Capability::RemoteNodes => self.lowest_level() >= Some(REMOTE_NODES),
+            Capability::Release03 => self.lowest_level() >= Some(RELEASE_03),
         }
     }
 

@@ -10,6 +10,7 @@ use crm_messaging::proto::peer::remote_change::Kind;
 use crm_messaging::proto::peer::{Order, RemoteChange, Result as OpResult};
 use crm_remote::link::{Command, Target};
 
+use super::minority::Minority;
 use crate::controller::context::Context;
 use crate::controller::execution::orders::{
     ACTIVATING, aim_at, cancelled_operation, finds_running, is_probe, operation_of, result_message,
@@ -39,6 +40,10 @@ pub(super) enum Stage {
 pub(super) struct Link {
     pub(super) target: Target,
     pub(super) stage: Stage,
+    /// The name under which this member has announced the link.
+    pub(super) holder: String,
+    /// This member has no quorum, and keeps the link only to stop the node's services.
+    pub(super) minority: Option<Minority>,
     /// The resource that runs a guest.
     pub(super) container: Option<String>,
     /// The order of the connection's recurring monitor, under which a loss is reported.
@@ -59,6 +64,8 @@ impl Link {
             target,
             container: order.params.get("CRM_meta_container").cloned(),
             stage: Stage::Deferred(Box::new(order)),
+            holder: String::new(),
+            minority: None,
             monitor: None,
             expects_takeover: false,
             migrates_until: None,
@@ -74,7 +81,18 @@ impl Link {
 
     /// Whether a non-recurring operation is in progress on the node.
     pub(super) fn is_busy(&self) -> bool {
-        self.orders.values().any(|order| order.interval_ms == 0)
+        self.busy_resources().next().is_some()
+    }
+
+    /// The resources of those operations.
+    pub(super) fn busy_resources(&self) -> impl Iterator<Item = &str> {
+        let once = self.orders.values().filter(|order| order.interval_ms == 0);
+        once.map(|order| order.resource.as_str())
+    }
+
+    /// Records what a resource was started with, possibly through another holder.
+    pub(super) fn note_running(&mut self, resource: &str, service: Service) {
+        self.running.insert(resource.to_string(), service);
     }
 
     pub(super) fn command(&self, wanted: Command, out: &mut Outbox) {
@@ -108,6 +126,10 @@ impl Link {
             "stop" => self.running.get(&resource).into_iter().for_each(|s| aim_at(&mut order, s)),
             operation if ACTIVATING.contains(&operation) => {
                 self.running.insert(resource.clone(), service_of(&order));
+            }
+            // After a move of the connection, this may be the first order for a resource that runs.
+            "monitor" if order.interval_ms > 0 => {
+                self.running.entry(resource.clone()).or_insert_with(|| service_of(&order));
             }
             _ => {}
         }

@@ -4,19 +4,23 @@
 //! that the status does not confirm is closed. When a link ends, its pending operations get no result: the node is
 //! either fenced or probed again. `docs/design/remote.md` has the design.
 
+pub(super) mod holds;
 mod link;
+mod minority;
 mod probes;
 mod records;
 mod settings;
+mod started;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crm_lrm::operation::{ExecutionStatus, ExitCode};
+use crm_messaging::group::ListId;
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::remote_change::Kind;
 use crm_messaging::proto::peer::{
-    AttributeChange, Failure as Reported, Order, RemoteChange, Result as OpResult,
+    AttributeChange, Failure as Reported, Forget, Order, RemoteChange, Result as OpResult,
 };
 use crm_remote::link::{Command, Event, Failure};
 
@@ -26,9 +30,9 @@ use super::execution::orders::{cancelled_operation, service_of};
 use super::history::{self, TransitionKey};
 use super::outbox::Outbox;
 use super::replica::Chain;
-use super::status::Standing;
 use link::{Link, Stage, announce, command, done};
-pub use records::{forget_diverged, on_change, on_fenced, release_forgotten};
+use minority::Minority;
+pub use records::{forget_diverged, on_change, on_commit, on_fenced, release_forgotten};
 use settings::FailureTimeouts;
 
 /// The links of this member.
@@ -39,14 +43,19 @@ pub struct Remotes {
     probes: probes::Probes,
     last_link: u64,
     timeouts: FailureTimeouts,
-    /// The configuration with which the links were last compared; none if the status has changed since.
-    compared: Option<Chain>,
+    started: started::Started,
+    /// Nodes and resources for which orders were given without quorum and not answered. They may have arrived after
+    /// another member had taken over, so those resources are probed when this member has quorum again.
+    doubtful: BTreeSet<(String, String)>,
+    /// The configuration and the node list with which the links were last compared; none if the status has changed since.
+    compared: Option<(Chain, ListId)>,
 }
 
 impl Remotes {
     pub fn wake_at(&self) -> Option<Duration> {
         let migrations = self.links.values().filter_map(|link| link.migrates_until);
-        migrations.chain(self.probes.wake_at()).min()
+        let takeovers = self.links.values().filter_map(|link| link.minority.as_ref()?.wake_at());
+        migrations.chain(takeovers).chain(self.probes.wake_at()).min()
     }
 
     pub fn warnings(&self, cx: &Context) -> Vec<String> {
@@ -54,7 +63,7 @@ impl Remotes {
             let error = state.0.attr("fence-trouble")?;
             Some(crm_core::trouble::Kind::CannotBeFenced.text(&[state.name(), error]))
         });
-        unfenced.chain(self.probes.warnings()).collect()
+        unfenced.chain(self.probes.warnings()).chain(holds::warnings(cx)).collect()
     }
 
     /// The status has changed in a way that may concern links or probes.
@@ -71,7 +80,10 @@ impl Remotes {
         if let Some(link) = self.links.get_mut(&order.remote)
             && matches!(link.stage, Stage::Up)
         {
-            link.execute(cx, order, out);
+            match link.minority.as_mut().filter(|minority| minority.awaits_takeover()) {
+                Some(minority) => minority.defer(order),
+                None => link.execute(cx, order, out),
+            }
         }
     }
 
@@ -90,6 +102,10 @@ impl Remotes {
             ("stop", _) => match self.close(&node, out) {
                 Some(link) if link.expects_takeover => {
                     out.send(released(cx, &node, "no other member has taken it over"));
+                }
+                // Another partition may use the node from now on, so its history is no proof of what runs there.
+                Some(link) if link.minority.is_some() => {
+                    out.send(released(cx, &node, &no_quorum(cx)))
                 }
                 Some(_) => out.send(announce(cx, &node, Kind::Stopped, |_| {})),
                 None => {}
@@ -132,6 +148,10 @@ impl Remotes {
     fn close(&mut self, node: &str, out: &mut Outbox) -> Option<Link> {
         let link = self.links.remove(node)?;
         command(node, Command::Disconnect, out);
+        if link.minority.is_some() {
+            self.doubtful
+                .extend(link.busy_resources().map(|id| (node.to_string(), id.to_string())));
+        }
         Some(link)
     }
 
@@ -165,6 +185,7 @@ impl Remotes {
                 if link.container.is_none()
                     && !link.is_busy()
                     && !link.expects_takeover
+                    && link.minority.is_none()
                     && !is_in_maintenance()
                     && !remote_state::has_reconnect_interval(&link.target.params) =>
             {
@@ -198,9 +219,12 @@ impl Remotes {
         }
     }
 
-    /// Reports the failure of a connection, with or without a monitor. In maintenance it only counts as stopped.
+    /// Reports the failure of a connection, with or without a monitor. In maintenance or without quorum it only counts
+    /// as stopped.
     fn lose(&mut self, cx: &Context, node: &str, reason: String, out: &mut Outbox) {
-        if remote_state::find(cx.document(), node).is_some_and(|s| s.is_in_maintenance()) {
+        if remote_state::find(cx.document(), node).is_some_and(|s| s.is_in_maintenance())
+            || self.links.get(node).is_some_and(|link| link.minority.is_some())
+        {
             return self.release(cx, node, &reason, out);
         }
         let Some(link) = self.close(node, out) else { return };
@@ -261,6 +285,11 @@ impl Remotes {
 
     /// An order for any node has been delivered. A guest pauses while it is migrated, which is no failure.
     pub fn on_order(&mut self, cx: &Context, order: &Order) {
+        if let Some(service) = self.started.on_order(cx.document(), order)
+            && let Some(link) = self.links.get_mut(&order.remote)
+        {
+            link.note_running(&order.resource, service);
+        }
         if remote_state::is_connection(order.agent.as_ref()) {
             self.invalidate();
         } else if order.operation == "migrate_to" {
@@ -299,8 +328,8 @@ impl Remotes {
             }
         }
         if cx.is_in_sync() {
-            let chain = cx.replica().chain();
-            if self.compared.replace(chain) != Some(chain) {
+            let basis = (cx.replica().chain(), cx.roster.newest().id);
+            if self.compared.replace(basis) != Some(basis) {
                 self.follow_status(cx, out);
             }
             for (node, link) in &mut self.links {
@@ -321,11 +350,15 @@ impl Remotes {
                 }
             }
         }
+        for link in self.links.values_mut() {
+            let due = link.minority.as_mut().map(|minority| minority.take_due(cx.now.mono));
+            due.into_iter().flatten().for_each(|order| link.execute(cx, order, out));
+        }
         self.probes.start_due(cx, &mut self.last_link, out);
     }
 
     fn follow_status(&mut self, cx: &Context, out: &mut Outbox) {
-        let (local, may_hold) = (cx.local_name(), may_hold_connections(cx));
+        let (local, may_hold) = (cx.local_name(), minority::has_no_rival(cx));
         self.probes.follow_status(cx, cx.supports_remote_nodes() && cx.may_act(), out);
         if !cx.supports_remote_nodes() {
             // An older member would misread every message about them. They are released when it has left or is upgraded.
@@ -344,27 +377,45 @@ impl Remotes {
             let Some(link) = self.links.get_mut(&node) else { continue };
             let state = states.get(node.as_str());
             let is_confirmed = state.is_some_and(|state| state.holder() == Some(&local));
-            if !may_hold && link.container.is_none() {
-                self.release(cx, &node, &format!("{local} has no quorum"), out);
+            let is_up = matches!(link.stage, Stage::Up);
+            if is_up && !is_confirmed && state.is_some_and(|s| s.holder() == Some(&link.holder)) {
+                // This member has been renamed.
+                announce_link(cx, link, Kind::Moved, None, out);
+            } else if !may_hold && link.container.is_none() {
+                // Guests stay with their hosts in any case.
+                if is_up && is_confirmed && minority::must_stop_services(cx, &link.target) {
+                    link.minority.get_or_insert_with(|| Minority::new(cx, &link.target));
+                } else {
+                    self.release(cx, &node, &no_quorum(cx), out);
+                }
             } else if matches!(link.stage, Stage::Up | Stage::Reconnecting(_)) && !is_confirmed {
                 // After a takeover the plan stops the connection here, and fencing in this partition has recorded that.
                 let is_fenced = state.is_some_and(|state| state.phase() == Phase::Fenced)
                     && !remote_state::is_started_on(cx.document(), &node, cx.local());
                 if !link.expects_takeover && !is_fenced {
-                    out.send(superseded(cx, &node));
+                    // This member's history may still show it as running.
+                    out.send(probe_again(node.clone(), local.clone()));
                 }
                 self.close(&node, out);
-            } else if matches!(link.stage, Stage::Up) {
+            } else if cx.may_act() && link.minority.as_ref().is_some_and(Minority::has_deferred) {
+                self.release(
+                    cx,
+                    &node,
+                    "quorum has returned before its services were stopped",
+                    out,
+                );
+            } else if is_up {
+                let deferred = link.minority.take().map(Minority::into_deferred);
+                deferred.into_iter().flatten().for_each(|order| link.execute(cx, order, out));
                 follow_settings(cx, &mut self.timeouts, link, out);
             }
         }
+        if cx.may_act() {
+            for (node, resource) in std::mem::take(&mut self.doubtful) {
+                out.send(probe_again(resource, node));
+            }
+        }
     }
-}
-
-/// Whether no other partition can be taking over this one's remote nodes. Guests stay with their hosts in any case.
-fn may_hold_connections(cx: &Context) -> bool {
-    let is_harmless = |node: &_| cx.is_member(*node) || cx.standing(*node) == Some(Standing::Left);
-    cx.may_act() || cx.ignores_quorum() || cx.nodes().keys().all(is_harmless)
 }
 
 fn on_connected(cx: &Context, link: &mut Link, uptime: Option<Duration>, out: &mut Outbox) {
@@ -374,15 +425,27 @@ fn on_connected(cx: &Context, link: &mut Link, uptime: Option<Duration>, out: &m
     };
     let has_moved = order.as_ref().is_some_and(|order| order.operation == "migrate_from");
     let kind = if has_moved { Kind::Moved } else { Kind::Connected };
-    out.send(announce(cx, &link.target.node, kind, |change| {
-        change.container = link.container.clone().unwrap_or_default();
-        change.watchdog = link.target.watchdog.clone().unwrap_or_default();
-        // A daemon that is back within moments has restarted without its host, whose attributes still hold.
-        change.uptime_s = uptime.filter(|_| order.is_some()).map(|uptime| uptime.as_secs());
-    }));
+    // A daemon that is back within moments has restarted without its host, whose attributes still hold.
+    announce_link(cx, link, kind, uptime.filter(|_| order.is_some()), out);
     if let Some(order) = order {
         out.send(Body::Result(done(cx, &order)));
     }
+}
+
+/// Has the status name this member as the holder.
+fn announce_link(
+    cx: &Context,
+    link: &mut Link,
+    kind: Kind,
+    uptime: Option<Duration>,
+    out: &mut Outbox,
+) {
+    (link.stage, link.holder) = (Stage::Announced, cx.local_name());
+    out.send(announce(cx, &link.target.node, kind, |change| {
+        change.container = link.container.clone().unwrap_or_default();
+        change.watchdog = link.target.watchdog.clone().unwrap_or_default();
+        change.uptime_s = uptime.map(|uptime| uptime.as_secs());
+    }));
 }
 
 /// Passes changed settings to a link that is up.
@@ -409,14 +472,12 @@ fn released(cx: &Context, node: &str, reason: &str) -> Body {
     announce(cx, node, Kind::Released, |change| change.reason = reason.into())
 }
 
-/// Has a connection probed on this member, whose history may still show it as running.
-fn superseded(cx: &Context, node: &str) -> Body {
-    Body::Forget(crm_messaging::proto::peer::Forget {
-        resource: node.into(),
-        node: cx.local_name(),
-        history_only: true,
-        ..Default::default()
-    })
+fn no_quorum(cx: &Context) -> String {
+    format!("{} has no quorum", cx.local_name())
+}
+
+fn probe_again(resource: String, node: String) -> Body {
+    Body::Forget(Forget { resource, node, history_only: true, ..Forget::default() })
 }
 
 fn failed(

@@ -1,17 +1,19 @@
 //! What every member writes into the status when the state of a remote node changes.
 
 use crm_core::cib::Element;
+use crm_core::cib::remote::names_connection;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::remote_change::Kind;
 use crm_messaging::proto::peer::{Forget, RemoteChange};
 
+use super::holds;
 use crate::controller::cib::remote_state::{
     self, AWAITED, CONNECTED_AT, CONTAINER, HOLDER, Host, MAINTENANCE, Phase, RemoteState,
     WATCHDOG, set_phase, state_mut,
 };
 use crate::controller::context::StatusWriter;
 use crate::controller::events::Change;
-use crate::controller::membership::Exchange;
+use crate::controller::membership::{Capability, Exchange};
 use crate::controller::outbox::Outbox;
 use crate::controller::{alerts, history, status};
 
@@ -28,6 +30,13 @@ pub fn on_change(cx: &mut StatusWriter<'_>, from: NodeId, change: &RemoteChange,
     let is_up = state.is_some_and(|state| state.phase() == Phase::Up);
     let is_holder = state.and_then(RemoteState::holder) == Some(&sender);
     let is_coordinator = state.is_some() && cx.is_from_coordinator(from, change.ring.as_ref());
+    match change.kind() {
+        Kind::Connected | Kind::Moved => holds::release(cx, name, out),
+        Kind::Stopped | Kind::Released | Kind::Lost if is_holder => {
+            holds::record(cx, &[name], change.time_s, out)
+        }
+        _ => {}
+    }
     match change.kind() {
         // A host that has rebooted during the move is probed. Clocks that differ cause no more than that.
         Kind::Moved if is_up && !has_restarted(cx.document(), change, 0) => {
@@ -175,7 +184,11 @@ fn stopped(cx: &mut StatusWriter<'_>, name: &str, out: &mut Outbox) {
 /// active resources and no connection, so a guest's history is erased instead.
 fn release(cx: &mut StatusWriter<'_>, name: &str, reason: &str, time_s: u64, out: &mut Outbox) {
     let Some(state) = remote_state::find(cx.document(), name) else { return };
-    let (holder, is_guest) = (state.holder().map(str::to_string), state.container().is_some());
+    let is_guest = state.container().is_some();
+    // After a rename, the state of the holder has the old name until the next view.
+    let member = state.holder().and_then(|holder| cx.node_named(holder));
+    let member = member.and_then(|member| status::node_state(cx.document(), member));
+    let holder = member.and_then(|member| member.attr("uname")).map(str::to_string);
     let mut stopped_on = Vec::new();
     cx.update(|cib| {
         let state = set_phase(cib, name, Phase::Released);
@@ -247,6 +260,7 @@ pub fn on_fenced(cx: &mut StatusWriter<'_>, name: &str, time_s: u64, out: &mut O
         }
         stopped_on = remote_state::record_stop(cib, name, |_| true, time_s);
     });
+    holds::release(cx, name, out);
     if was_up {
         alerts::remote_node(cx, name, "lost", out);
     }
@@ -271,16 +285,48 @@ pub fn forget_diverged(cx: &mut StatusWriter<'_>, exchange: &Exchange) {
 
 /// The members are in sync. A holder without a history of its connection has a new daemon, which has no link.
 pub fn release_forgotten(cx: &mut StatusWriter<'_>, out: &mut Outbox) {
+    holds::follow_holders(cx, out);
     let is_forgotten = |state: &RemoteState<'_>| {
         state.holder().is_some_and(|holder| {
             let mut known = remote_state::histories(cx.document(), state.name());
-            cx.is_member_named(holder) && !known.any(|(_, member, _)| member == holder)
+            // Its daemon may have ended before it could announce its new name.
+            let is_renamed =
+                cx.all_support(Capability::Release03) && cx.node_named(holder).is_none();
+            is_renamed
+                || (cx.is_member_named(holder) && !known.any(|(_, member, _)| member == holder))
         })
     };
     let states = remote_state::all(cx.document()).filter(|_| cx.supports_remote_nodes());
     let names: Vec<String> = states.filter(is_forgotten).map(|s| s.name().to_string()).collect();
+    holds::record(cx, &Vec::from_iter(names.iter().map(String::as_str)), 0, out);
     for name in names {
         // No stop is recorded without a history, so no time is needed.
         release(cx, &name, "the daemon that held it has restarted", 0, out);
+    }
+}
+
+/// A commit has replaced the configuration `before`. A node that it has added with a disabled connection has never run
+/// anything for this cluster, so it needs no startup fencing.
+pub fn on_commit(cx: &mut StatusWriter<'_>, before: &Element) {
+    const RESOURCES: &[&str] = &["configuration", "resources"];
+    let cib = cx.document().clone();
+    if cib.at(RESOURCES) == before.at(RESOURCES) || !cx.all_support(Capability::Release03) {
+        return;
+    }
+    let is_disabled = |connection: &Element| {
+        let mut pairs = connection.children_named("meta_attributes").flat_map(Element::children);
+        pairs.any(|pair| {
+            pair.attr("name") == Some("target-role")
+                && pair.attr("value").is_some_and(|role| role.eq_ignore_ascii_case("Stopped"))
+        })
+    };
+    let primitives = cib.at(RESOURCES).into_iter().flat_map(|all| all.children_named("primitive"));
+    let disabled = primitives.filter(|it| names_connection(it) && is_disabled(it));
+    for name in disabled.filter_map(Element::id) {
+        if remote_state::connection(before, name).is_none()
+            && status::node_state(&cib, name).is_none()
+        {
+            cx.update(|cib| _ = set_phase(cib, name, Phase::Stopped));
+        }
     }
 }

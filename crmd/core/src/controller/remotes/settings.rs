@@ -14,11 +14,12 @@ use crate::controller::watchdogs;
 
 /// The cluster property and the meta attribute with the time after which a silent node counts as lost.
 const FAILURE_TIMEOUT: &str = "remote-failure-timeout";
-const DEFAULT_FAILURE_TIMEOUT: Duration = Duration::from_secs(3);
+/// Long enough for a network interruption of 3 s, which members tolerate too.
+const DEFAULT_FAILURE_TIMEOUT: Duration = Duration::from_secs(6);
 const MIN_FAILURE_TIMEOUT: Duration = Duration::from_millis(300);
 const MAX_FAILURE_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 /// The value of `stonith-watchdog-timeout` for a node that is not fenced by its watchdog.
-const NO_WATCHDOG: &str = "0";
+pub(super) const NO_WATCHDOG: &str = "0";
 
 /// The address of a node, from the parameters of its connection.
 pub(super) fn target(node: &str, params: BTreeMap<String, String>) -> Result<Target, String> {

@@ -201,11 +201,40 @@ fn a_guest_is_probed_when_its_holder_returns_from_a_minority() {
 }
 
 #[test]
-fn a_holder_without_quorum_lets_go_and_touches_nothing() {
-    let mut cluster = usual("n1");
-    cluster.install(&view(2, 1));
-    assert_eq!(cluster.settle(), NOTHING);
-    assert!(cluster.links.is_empty());
+fn a_holder_without_quorum_stops_the_services_unless_another_member_connects() {
+    for (is_taken_over, expected) in [(true, &NOTHING[..]), (false, &["r1 stop web"])] {
+        let mut cluster = usual("n1");
+        cluster.install(&view(2, 1));
+        assert_eq!(cluster.settle(), NOTHING);
+        if is_taken_over {
+            cluster.event(1, "r1", Event::NewClient);
+        }
+        assert_eq!([cluster.settle(), cluster.settle()].concat(), expected);
+        assert!(cluster.links.is_empty());
+        assert_eq!(remote_state::phase(cluster.cib(), "r1"), Phase::Released);
+    }
+}
+
+#[test]
+fn a_service_is_stopped_with_its_old_parameters_after_its_connection_has_moved() {
+    let port = "<instance_attributes id='own'><nvpair id='port' name='port' value='80'/></instance_attributes>";
+    let unmonitored =
+        "<primitive id='web' class='ocf' provider='heartbeat' type='Dummy'></primitive>";
+    for (web, is_newcomer) in [(unmonitored, false), (WEB, true)] {
+        let web = web.replace("</primitive>", &format!("{port}</primitive>"));
+        let places = prefer(&[("r1", "n3", 100), ("r1", "n2", 50), ("web", "r1", 100)]);
+        let mut cluster = Cluster::new(&format!("{REMOTE}{web}"), &places, "");
+        cluster.settle();
+        if is_newcomer {
+            cluster.restart(2);
+            cluster.settle();
+        }
+        set(&mut cluster, "n3", "standby", "on");
+        assert_eq!(cluster.settle(), ["n2 connects r1"]);
+        cluster.commit(|it| it.find_id_mut("port").unwrap().set_attr("value", "81"));
+        assert_eq!(cluster.settle(), ["r1 stop web", "r1 start web"]);
+        assert_eq!(cluster.parameters["r1 stop web"]["port"], "80");
+    }
 }
 
 #[test]

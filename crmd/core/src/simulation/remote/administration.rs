@@ -4,14 +4,6 @@ use super::*;
 
 const N1: NodeId = NodeId(1);
 
-fn set_meta(configuration: &mut Element, id: &str, name: &str, value: &str) {
-    let text = format!(
-        "<meta_attributes id='{id}-{name}'><nvpair id='{id}-{name}-v' name='{name}' value='{value}'/></meta_attributes>"
-    );
-    let resources = configuration.child_or_insert("resources");
-    resources.find_child_mut(|r| r.id() == Some(id)).unwrap().push(parse(&text).unwrap());
-}
-
 /// A constraint that moves a connection away from its holder.
 fn moved_away(w: &World, host: &str) -> String {
     let holder = holder(w, host, N1);
@@ -96,4 +88,63 @@ fn a_new_connection_moves_at_once_although_probes_are_due() {
     });
     w.run_for(2_000);
     assert_eq!(w.places("new").len(), 1);
+}
+
+#[test]
+fn maintenance_of_its_node_promotes_no_second_instance_of_a_cloned_group() {
+    for fencing in [Fencing::Power, Fencing::Off] {
+        let scenario = Scenario::new(3, Quorum::Majority, fencing);
+        let mut w = build(&scenario, 1, |_| Layout { clones_group: true, ..PLAIN });
+        let before = promoted(&w);
+        administer(&mut w, |it| set_node_attribute(it, &before[0], "maintenance", Some("true")));
+        assert_eq!(promoted(&w), before);
+    }
+}
+
+fn restart_all_members(w: &mut World) {
+    w.listed().into_iter().for_each(|node| w.crash(node));
+    w.heal_and_rest();
+}
+
+#[test]
+fn a_healthy_host_is_not_fenced_at_a_cold_start_although_its_connection_does_not_start() {
+    let edits: [fn(&mut Element); 3] = [
+        |it| set_meta(it, "r1", "target-role", "Stopped"),
+        |it| set_meta(it, "r1", "maintenance", "true"),
+        |it| ["n1", "n2", "n3"].into_iter().for_each(|node| set_standby(it, node, Some("on"))),
+    ];
+    for (edit, places) in edits.into_iter().zip([1, 1, 0]) {
+        let mut w = healthy_cluster();
+        administer(&mut w, edit);
+        restart_all_members(&mut w);
+        assert_eq!((w.remotes.fencings, w.places("s1").len()), (0, places));
+    }
+}
+
+#[test]
+fn a_service_behind_a_disabled_connection_is_found_or_fenced_at_a_cold_start() {
+    for is_reachable in [true, false] {
+        let mut w = healthy_cluster();
+        administer(&mut w, |it| set_meta(it, "r1", "target-role", "Stopped"));
+        w.listed().into_iter().for_each(|node| w.crash(node));
+        w.on_host("r1", "s1 starts", |host, _| _ = host.services.insert("s1".into(), false));
+        if !is_reachable {
+            cut_off(&mut w, "r1", (1..=3).map(NodeId).collect());
+        }
+        w.heal_and_rest();
+        assert_eq!((w.remotes.fencings, w.places("s1").len()), (u64::from(!is_reachable), 1));
+        assert_ne!(w.places("s1"), ["r1"]);
+    }
+}
+
+#[test]
+fn a_host_that_is_added_with_a_disabled_connection_is_not_fenced() {
+    let mut w = healthy_cluster();
+    w.add_host("r3", None);
+    cut_off(&mut w, "r3", (1..=3).map(NodeId).collect());
+    administer(&mut w, |configuration| {
+        add(configuration, "resources", &format!("<primitive id='r3' {CONNECTION}/>"));
+        set_meta(configuration, "r3", "target-role", "Stopped");
+    });
+    assert_eq!(w.remotes.fencings, 0);
 }

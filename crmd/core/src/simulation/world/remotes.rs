@@ -27,6 +27,8 @@ pub struct Remotes {
     pub operations: u64,
     /// How often a host has been fenced.
     pub fencings: u64,
+    /// There is no fencing, so nothing confirms the crash of a host.
+    pub is_unfenced: bool,
 }
 
 impl World {
@@ -84,7 +86,7 @@ impl World {
         for (name, host) in self.remotes.hosts.iter().filter(|(name, _)| *name != on) {
             assert!(!conflicts(&host.services), "R1: {resource} {verb} on {on} and runs on {name}");
             assert!(
-                !conflicts(&host.unconfirmed),
+                self.remotes.is_unfenced || !conflicts(&host.unconfirmed),
                 "R2: {resource} {verb} on {on} before {name} is fenced or probed"
             );
         }

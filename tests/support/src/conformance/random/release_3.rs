@@ -2,7 +2,7 @@
 //! otherwise on purpose (`docs/reference/scheduler/release-3.md`).
 
 use crm_core::cib::Element;
-use crm_core::scheduler::model::newer_name;
+use crm_core::model::properties::newer_name;
 
 use super::{Draft, NOW, Sample, sample};
 

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
+use crm_api::proto::{CommitRequest, commit_request};
 use crm_core::cib::{Element, parse};
 use crm_core::rules::Moment;
 use crm_core::scheduler::{Input as SchedulerInput, schedule};
@@ -38,6 +39,8 @@ pub struct Cluster {
     pub uptime: Option<Duration>,
     /// The actions of all plans, as in the journal.
     pub planned: Vec<String>,
+    /// What each operation in the journal was last called with.
+    pub parameters: BTreeMap<String, BTreeMap<String, String>>,
     calls: u64,
 }
 
@@ -66,6 +69,7 @@ impl Cluster {
             monitors: Vec::new(),
             uptime: None,
             planned: Vec::new(),
+            parameters: BTreeMap::new(),
             calls: 0,
         }
     }
@@ -116,6 +120,16 @@ impl Cluster {
 
     pub fn request(&mut self, request: Request) {
         self.queue.push_back((1, Input::Client { id: RequestId(1), request }));
+    }
+
+    pub fn commit(&mut self, edit: impl FnOnce(&mut Element)) {
+        let mut configuration = self.cib().child("configuration").unwrap().clone();
+        edit(&mut configuration);
+        let change = Some(commit_request::Change::Configuration(configuration.to_string()));
+        self.request(Request::Commit(Box::new(CommitRequest {
+            change,
+            ..CommitRequest::default()
+        })));
     }
 
     /// Lets something happen on a member's link.
@@ -225,6 +239,7 @@ impl Cluster {
             (format!("{node} {action} {resource}"), (node.into(), resource.clone()));
         if action != "monitor" && resource != "switch" {
             self.journal.push(line.clone());
+            self.parameters.insert(line.clone(), operation.params.clone());
         }
         if self.hanging.remove(&line) {
             return None;

@@ -3,12 +3,13 @@
 use crm_remote::link::{Command, Event};
 
 use super::*;
+use crate::simulation::world::WATCHDOG;
 
 /// The link that has ordered an operation: its member, and a number that is unique in the world.
 pub(super) type Client = (NodeId, u64);
 
-/// How long a start takes on a slow host.
-const SLOW_START: Ms = 4_000;
+/// How long a slow start or stop takes.
+const SLOW: Ms = 4_000;
 
 struct Job {
     op: Box<Operation>,
@@ -41,7 +42,16 @@ pub struct Host {
     pub cut: BTreeSet<NodeId>,
     pub has_wrong_key: bool,
     pub is_slow: bool,
+    pub stops_slowly: bool,
     pub cannot_stop: bool,
+    /// What was running when the host last lost its power.
+    pub killed: BTreeMap<String, bool>,
+    /// How long the host may be without a holder, if it has a watchdog to enforce that.
+    lease: Option<Ms>,
+    /// When a holder was last heard.
+    pub(super) renewed: Ms,
+    /// The watchdog is no longer fed.
+    resets_at: Option<Ms>,
     /// What runs, and whether it is promoted.
     pub services: BTreeMap<String, bool>,
     /// What ran when the host crashed. The cluster cannot know that it has stopped.
@@ -61,7 +71,9 @@ impl Host {
 
     pub(super) fn power_off(&mut self) {
         self.kill_daemon();
-        self.services.clear();
+        if self.is_on {
+            self.killed = std::mem::take(&mut self.services);
+        }
         self.jobs.clear();
         (self.is_on, self.boots_at, self.frozen_until) = (false, None, 0);
     }
@@ -95,6 +107,22 @@ impl Host {
         }
     }
 
+    /// Applies a value of `stonith-watchdog-timeout`, as `crm remoted` does.
+    pub(super) fn arm(&mut self, value: &str) {
+        let within = crm_core::scalar::milliseconds(value).filter(|ms| *ms > 0);
+        self.lease = within.map(|ms| ms - WATCHDOG - 1_000);
+    }
+
+    /// Returns whether the watchdog resets the host now. A host that has crashed counts as reset at the same time.
+    fn is_reset(&mut self, now: Ms) -> bool {
+        let is_starting = self.jobs.iter().any(|job| job.op.action == "start");
+        let is_active = is_starting || !(self.services.is_empty() && self.unconfirmed.is_empty());
+        if is_active && self.lease.is_some_and(|lease| now >= self.renewed + lease) {
+            self.resets_at.get_or_insert(now + WATCHDOG);
+        }
+        self.resets_at.take_if(|at| now >= *at).is_some()
+    }
+
     /// Ends every fault.
     pub fn repair(&mut self, now: Ms) {
         (self.frozen_until, self.has_wrong_key, self.is_slow, self.cannot_stop) =
@@ -121,8 +149,11 @@ impl Host {
                         && job.op.interval.is_zero()
                         && job.daemon == self.daemon
                 });
-                let duration =
-                    if self.is_slow && op.action == "start" { SLOW_START } else { duration };
+                let is_slow = match op.action.as_str() {
+                    "start" => self.is_slow,
+                    action => action == "stop" && self.stops_slowly,
+                };
+                let duration = if is_slow { SLOW } else { duration };
                 let due = earlier.map(|job| job.due).fold(now, Ms::max) + duration;
                 self.jobs.push(Job { op, client, daemon: self.daemon, due, last: None });
             }
@@ -134,6 +165,7 @@ impl Host {
             Command::CancelAll { resource } | Command::Forget { resource } => {
                 self.cancel(|op| op.resource == resource);
             }
+            Command::CheckWatchdog(value) => self.arm(&value),
             Command::AnswerShutdown { accepted: false } => self.exit(now),
             _ => {}
         }
@@ -167,6 +199,13 @@ impl World {
     pub(super) fn run_hosts(&mut self) {
         let (now, mut due) = (self.now, Vec::new());
         for (name, host) in &mut self.remotes.hosts {
+            if host.is_reset(now) {
+                let boots_at = if host.is_on { Some(now + 3_000) } else { host.boots_at };
+                host.power_off();
+                host.unconfirmed.clear();
+                (host.lease, host.boots_at) = (None, boots_at);
+                self.seen.note("remote: host reset by its watchdog");
+            }
             if host.boots_at.is_some_and(|at| at <= now) {
                 host.start(now);
             }

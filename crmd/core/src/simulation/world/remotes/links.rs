@@ -172,7 +172,9 @@ impl World {
         if link.is_probe {
             return Some(Event::Connected { uptime: None });
         }
-        self.on_host(name, &format!("{member} connects"), |host, _| {
+        self.on_host(name, &format!("{member} connects"), |host, now| {
+            host.renewed = now;
+            link.target.watchdog.iter().for_each(|value| host.arm(value));
             host.cancel(|_| true);
             host.unconfirmed.clear();
         });
@@ -200,6 +202,7 @@ impl World {
             events.push(Event::ShutdownRequested);
         }
         link.deadline = self.now + guardians::ms(link.target.dead_after);
+        self.remotes.hosts.get_mut(&link.target.node).expect("the host exists").renewed = self.now;
         self.deliver(member, link);
         None
     }
@@ -208,6 +211,9 @@ impl World {
         while let Some(command) = link.to_host.pop_front() {
             let duration = 1 + self.draw("remote agents", 80);
             let host = self.remotes.hosts.get_mut(&link.target.node).expect("the host exists");
+            if let Command::CheckWatchdog(value) = &command {
+                link.from_host.push_back(Event::WatchdogChecked(value.clone()));
+            }
             host.obey((member, link.id), command, self.now, duration);
         }
     }

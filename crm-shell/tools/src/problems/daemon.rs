@@ -235,8 +235,12 @@ fn unconfirmed(trial: &CommitTrial) -> Problem {
         admin => format!("{admin}.{}", version.epoch),
     };
     let left = duration(i64::try_from(trial.left_ms / 1000 * 1000).unwrap_or(i64::MAX));
+    let when = match trial.left_ms {
+        0 => "as soon as the configuration can be changed".to_string(),
+        _ => format!("in {left}"),
+    };
     let text = format!(
-        "revision {revision} of the configuration, by {} on {}, awaits confirmation: it is rolled back in {left}",
+        "revision {revision} of the configuration, by {} on {}, awaits confirmation: it is rolled back {when}",
         trial.author, trial.node
     );
     let help = "'crm configure confirm' keeps it, 'crm configure undo' rolls it back now";

@@ -20,7 +20,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use crm_core::cib::attributes::{AttributeChange, set_attribute};
 use crm_core::cib::planning::{forget_devices_of_stopped_nodes, hold_on_remote_node};
 use crm_core::cib::remote::{awaited, remove_remote_nodes};
-use crm_core::cib::{Element, upgrade};
+use crm_core::cib::{Element, restart, upgrade};
 use crm_core::model::properties::{Properties, clock, override_value};
 use crm_core::rules::Moment;
 use crm_core::scheduler::model::Cluster;
@@ -159,6 +159,7 @@ impl Assessment {
 fn as_planned(cib: &Element, daemon: &Daemon) -> Element {
     let mut planned = cib.clone();
     clock::pin(cib, &mut planned);
+    restart::remove_abandoned(&mut planned);
     forget_devices_of_stopped_nodes(&mut planned);
     if daemon.manages_nothing() {
         override_value(&mut planned, "maintenance-mode", "true");

@@ -125,7 +125,8 @@ fn last_operation(cib: &Element, node: &str, name: &str) -> Option<String> {
 pub fn are_over(access: &mut dyn Access) -> Result<bool> {
     let end = Instant::now() + COORDINATOR_TIMEOUT;
     loop {
-        let is_pending = !restart::pending_in(&access.cib()?).is_empty();
+        let cib = access.cib()?;
+        let is_pending = !restart::pending_in(&cib).is_empty() && !restart::are_abandoned(&cib);
         let is_idle = access.state(None)?.idle;
         if !is_pending || !is_idle {
             return Ok(is_idle);

@@ -415,6 +415,7 @@ impl Controller {
         let others = self.pending_beside_commits();
         self.commits.on_delivered(&self.context, from, commit, outcome, others, &mut self.out);
         remotes::on_commit(&mut self.context.status(), &before);
+        housekeeping::forget_abandoned(&mut self.context.status());
     }
 
     fn on_stored(&mut self, from: NodeId, stored: &Stored) {

@@ -182,6 +182,7 @@ impl Controller {
         });
         let (cib, env) = self.context.cib_mut();
         cib.begin_era(env, &view, agreement.is_adopted, &mut self.out);
+        super::housekeeping::abandon_if_read_only(&mut self.context.status());
 
         self.step_down();
         self.step(|c| remotes::release_forgotten(&mut c.context.status(), &mut c.out));

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use crm_core::cib::Element;
 use crm_core::cib::planning::forget_devices_of_stopped_nodes;
+use crm_core::cib::{Element, restart};
 use crm_core::model::properties::{clock, override_value};
 use crm_messaging::group::NodeId;
 
@@ -52,6 +52,7 @@ pub(super) fn misses_a_member(cx: &Context) -> bool {
 /// The document that the scheduler gets.
 pub(super) fn scheduler_input(cx: &Context) -> Element {
     let mut input = planning_view(cx.document(), cx.has_quorum(), cx.nodes());
+    restart::remove_abandoned(&mut input);
     remote::adjust_input(cx, &mut input, |member| {
         cx.node_named(member).is_some_and(|node| is_left_alone(cx.document(), node))
     });

@@ -4,6 +4,8 @@
 //! Every member derives what is due from its own replica, and the coordinator does it. An unconfirmed commit is
 //! therefore reverted even if the node on which it was made has failed.
 
+mod restarts;
+
 use std::time::Duration;
 
 use crm_api::proto::{CommitRequest, CommitTrial};
@@ -17,6 +19,7 @@ use super::membership::Capability;
 use super::outbox::Outbox;
 use super::replica::Chain;
 use crate::revisions::{name, shown_trial, version_of};
+pub use restarts::{abandon_if_read_only, forget_abandoned};
 
 /// How long a commit of the cluster may be in flight before it is made again.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
@@ -77,7 +80,8 @@ impl Housekeeping {
             // The wall clock may be set meanwhile.
             cx.now.mono + Duration::from_secs(left.clamp(1, 60))
         });
-        let restart = (self.has_restart && is_idle()).then_some(cx.now.mono);
+        let is_due = self.has_restart && !restarts::due(cx.document(), is_idle()).is_empty();
+        let restart = is_due.then_some(cx.now.mono);
         [revert, expiry, restart].into_iter().flatten().min().map(|at| at.max(self.not_before))
     }
 
@@ -119,7 +123,9 @@ impl Housekeeping {
             .find(|(_, deadline)| *deadline <= now)
             .map(|(version, _)| *version);
         let has_expired = self.next_expiry.is_some_and(|at| at <= cx.moment().epoch);
-        if !(overdue.is_some() || has_expired || (self.has_restart && is_idle)) {
+        let stopped =
+            if self.has_restart { restarts::due(cx.document(), is_idle) } else { Vec::new() };
+        if overdue.is_none() && !has_expired && stopped.is_empty() {
             return;
         }
         self.not_before = now + RETRY_INTERVAL;
@@ -129,7 +135,7 @@ impl Housekeeping {
         let (new, note) = match overdue {
             Some(version) => revert(cx, version),
             None if has_expired => remove_expired(cx),
-            None => finish_restarts(cx),
+            None => finish_restarts(cx, &stopped),
         };
         out.raise(Event::ClusterCommit {
             patch: Patch::between(cx.document(), &new),
@@ -176,13 +182,14 @@ pub fn check_confirmation(cx: &Context, request: &CommitRequest) -> Result<(), S
     }
 }
 
-fn finish_restarts(cx: &Context) -> (Element, Commit) {
+fn finish_restarts(cx: &Context, ids: &[&str]) -> (Element, Commit) {
     let mut new = cx.document().clone();
-    let command = format!("crmd: finish the restart of {}", restart::pending_in(&new).join(", "));
     if let Some(resources) = new.at_mut(&["configuration", "resources"]) {
-        restart::remove(resources);
+        for id in ids {
+            resources.find_id_mut(id).into_iter().for_each(restart::remove);
+        }
     }
-    (new, by_cluster(command))
+    (new, by_cluster(format!("crmd: finish the restart of {}", ids.join(", "))))
 }
 
 /// Reverts a commit, and keeps later ones. Objects that both have changed return to their state before the reverted

@@ -14,7 +14,7 @@ use crm_language::message::{Message, Place, Severity, Source};
 use crm_language::vocabulary::boolean;
 use crm_language::{Notes, Reference, SchemaVersion, Statement, Word, World, legacy, parse};
 use crm_tools::access::AccessError;
-use crm_tools::problems::manages_nothing;
+use crm_tools::problems::{Daemon, failover_advice, manages_nothing};
 use crm_tools::render::status::duration;
 
 use crate::conflict;
@@ -395,10 +395,19 @@ pub fn flush(session: &mut Session) -> Outcome {
     let Some(pending) = editor.pending.take() else { return Ok(()) };
     let schema = pending.schema_name() != editor.start.schema_name();
     if schema || pending.root() != editor.start.root() {
+        let is_changed = |name: &str| pending.property(name) != editor.start.property(name);
+        let affects_failover = is_changed("stonith-enabled") || is_changed("no-quorum-policy");
         // If this fails, what was typed is still in `now`: the user may look, and try again.
         write(session, &pending)?;
         if pending.property("stonith-enabled").and_then(boolean) == Some(false) {
             warn_if_unmanaged(session);
+        }
+        if affects_failover
+            && let Some(daemon) = Daemon::ask(session.access.as_mut())
+            && let Ok(cib) = session.access.cib()
+            && let Some(advice) = failover_advice(&cib, &daemon)
+        {
+            session.note(advice);
         }
     }
     let Some(editor) = &session.editor else { return Ok(()) };

@@ -17,7 +17,9 @@ use crm_core::model::properties::Properties;
 use crm_core::rules::Moment;
 use crm_core::scheduler;
 use crm_core::scheduler::model::{Cluster, History, NodeIx, Role, RscIx, Task, Variant, View as _};
-use crm_tools::problems::{Assessment, Attachment, Code, Daemon, Problem, Scope, Severity};
+use crm_tools::problems::{
+    Assessment, Attachment, Code, Daemon, Problem, Scope, Severity, failover_advice,
+};
 use serde::Serialize;
 
 pub use plan::{Plan, Step, StepState};
@@ -176,6 +178,9 @@ pub struct Overview {
     pub busy: Option<bool>,
     /// What is wrong, worst first.
     pub troubles: Vec<Problem>,
+    /// Why this healthy cluster will not fail over, and the choices.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub no_failover: Option<String>,
     /// The nodes.
     pub nodes: Vec<NodeRow>,
     /// The resources.
@@ -239,6 +244,7 @@ pub fn overview(cib: &Element, seen: &Seen, now: i64) -> Overview {
         time: now,
         cluster: named.or_else(|| property("cluster-name").map(str::to_string)).unwrap_or_default(),
         troubles: problems.clone(),
+        no_failover: seen.daemon.as_ref().and_then(|daemon| failover_advice(cib, daemon)),
         nodes: nodes::rows(&assessment, coordinator.as_deref(), seen),
         resources,
         tickets: tickets(cluster),

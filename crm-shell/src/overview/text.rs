@@ -30,6 +30,9 @@ pub fn text(overview: &Overview, look: Look) -> String {
         out.push_str(&format!("Quorum device {says}, since {}\n", ctime(*since)));
     }
     troubles(overview, look, &mut out);
+    if let Some(advice) = &overview.no_failover {
+        out.push_str(&format!("Note: {advice}.\n"));
+    }
     if !overview.plan.steps.is_empty() && overview.busy != Some(false) {
         section("Under way or due", look, &mut out);
         let room = if remote::is_crowded(overview) { FEW } else { usize::MAX };

@@ -61,6 +61,8 @@ fn assess_after_probes(session: &mut Session) -> Result<Assessment, Failure> {
 /// Lists every problem, and fails if one has at least the severity `lowest`.
 fn report(session: &mut Session, lowest: Severity) -> Outcome {
     let assessment = assess_after_probes(session)?;
+    let daemon = problems::Daemon::ask(session.access.as_mut());
+    let failover = daemon.as_ref().and_then(|it| problems::failover_advice(&assessment.cib, it));
     let survey = units::survey(&assessment, session.access.as_mut());
     let mut all = [assessment.problems, survey.problems].concat();
     all.sort_by_key(|problem| std::cmp::Reverse(problem.severity));
@@ -78,9 +80,9 @@ fn report(session: &mut Session, lowest: Severity) -> Outcome {
         let text = format!("{text} [{}: {code}]", severity.as_str());
         session.printer.say(&Message::warning(text).help(help));
     }
-    survey.notes.into_iter().for_each(|text| session.note(text));
-    let state = session.access.is_live().then(|| session.access.state(None).ok()).flatten();
-    if let Some(advice) = state.as_ref().and_then(problems::realtime_advice) {
+    survey.notes.into_iter().chain(failover).for_each(|text| session.note(text));
+    let state = daemon.as_ref().and_then(problems::Daemon::state);
+    if let Some(advice) = state.and_then(problems::realtime_advice) {
         session.note(advice);
     }
     let is_member = state.is_some() && !crate::setup::remote::is_joined();

@@ -47,6 +47,7 @@ fn overview() -> Overview {
         cluster: "shop".into(),
         coordinator: Some("n1".into()),
         device: None,
+        no_failover: None,
         quorate: Some(true),
         busy: Some(true),
         troubles: vec![Problem::new(Code::NodeUnclean, "n3", "n3 is lost and not yet fenced", "")],

@@ -6,6 +6,7 @@
 
 mod code;
 mod daemon;
+mod failover;
 mod fencing;
 mod nodes;
 mod remote;
@@ -31,6 +32,7 @@ use crate::access::{Access, AccessError};
 
 pub use code::{Code, Scope, Severity};
 pub use daemon::{Daemon, manages_nothing, realtime_advice, runs_only_corosync};
+pub use failover::failover_advice;
 pub use remote::Attachment;
 
 /// Something that is not as it should be.

@@ -1,0 +1,85 @@
+//! Healthy two-node clusters that will not fail over.
+
+use crm_core::cib::Element;
+use crm_core::model::properties::Properties;
+use crm_messaging::config::ClusterConf;
+
+use super::Daemon;
+
+const WITNESS: &str = "add a witness (a quorum device) or a third node";
+
+/// Says why the loss of one node will stop the services until an administrator acts, and what the choices are.
+/// That may be intended, so it is not a problem that fails a health check.
+pub fn failover_advice(cib: &Element, daemon: &Daemon) -> Option<String> {
+    let members = &daemon.state()?.members;
+    if members.len() != 2 || members.iter().any(|member| !member.online) || daemon.manages_nothing()
+    {
+        return None;
+    }
+    let conf = ClusterConf::parse("cluster.conf", &daemon.conf).ok()?;
+    // The file of this machine says nothing about another cluster that the socket leads to.
+    let is_own = conf.nodes.iter().all(|node| members.iter().any(|m| m.name == node.name));
+    is_own.then(|| for_pair(cib, &conf))?
+}
+
+fn for_pair(cib: &Element, conf: &ClusterConf) -> Option<String> {
+    let (properties, options) = (Properties::in_force(cib), &conf.quorum_options);
+    let [first, second] = &conf.nodes[..] else { return None };
+    if options.device.is_some() || properties.get("no-quorum-policy") == Some("ignore") {
+        return None;
+    }
+    if conf.quorum.two_node {
+        return (!properties.is_on("fencing-enabled")).then(|| {
+            format!(
+                "this cluster does not fail over by itself: without fencing, the surviving node waits for 'crm \
+                 node clearstate'. For automatic failover, enable fencing, or {WITNESS}"
+            )
+        });
+    }
+    let which = match options.tie_breaker.is_some() || first.votes != second.votes {
+        true => "the node that decides the quorum",
+        false => "either node",
+    };
+    Some(format!(
+        "this cluster does not fail over if {which} is lost: the other one has no quorum. For automatic \
+         failover, set 'two_node: 1' in cluster.conf and use fencing, or {WITNESS}"
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use crm_api::proto::{Member, StateReply};
+
+    use super::*;
+
+    fn advice(nodes: u32, quorum: &str, (name, value): (&str, &str)) -> Option<String> {
+        let entry =
+            |n| format!("node {{\n name: n{n}\n nodeid: {n}\n ring0_addr: 127.0.0.{n}\n}}\n");
+        let conf = format!(
+            "totem {{\n version: 2\n cluster_name: t\n}}\nquorum {{\n provider: corosync_votequorum\n{quorum}\n}}\n\
+             nodelist {{\n{}}}\n",
+            (1..=nodes).map(entry).collect::<String>()
+        );
+        ClusterConf::parse("cluster.conf", &conf).unwrap();
+        let member = |id| Member { id, name: format!("n{id}"), online: true, ..Member::default() };
+        let state = StateReply { members: (1..=nodes).map(member).collect(), ..Default::default() };
+        let cib = crm_core::cib::parse(&format!(
+            "<cib><configuration><crm_config><cluster_property_set id='s'><nvpair id='p' name='{name}' \
+             value='{value}'/></cluster_property_set></crm_config></configuration></cib>"
+        ));
+        failover_advice(&cib.unwrap(), &Daemon { reply: Ok(state), conf })
+    }
+
+    #[test]
+    fn only_a_pair_that_will_wait_gets_advice() {
+        let (fenced, unfenced) = (("stonith-enabled", "true"), ("stonith-enabled", "false"));
+        let witness = "device {\n model: net\n votes: 1\n net {\n host: 127.0.0.9\n}\n}";
+        assert!(advice(2, "two_node: 1", unfenced).unwrap().contains("clearstate"));
+        assert!(advice(2, "", fenced).unwrap().contains("either node"));
+        assert!(advice(2, "auto_tie_breaker: 1", fenced).unwrap().contains("decides the quorum"));
+        assert_eq!(advice(2, "two_node: 1", fenced), None);
+        assert_eq!(advice(2, witness, unfenced), None);
+        assert_eq!(advice(2, "", ("no-quorum-policy", "ignore")), None);
+        assert_eq!(advice(3, "", unfenced), None);
+    }
+}

@@ -17,8 +17,10 @@ macro_rules! kinds {
     };
 }
 
-const START_OTHERS: Option<&str> =
-    Some("start the offline nodes: 'crm cluster start' on each of them");
+const START_OTHERS: Option<&str> = Some(
+    "start the offline nodes: 'crm cluster start' on each of them. If they are all powered off, \
+          'crm cluster continue' continues without them",
+);
 const MAKE_ROOM: Option<&str> =
     Some("free space on that disk; check it with 'df /var/lib/crm' on that node");
 const DEFINE_DEVICE: Option<&str> =

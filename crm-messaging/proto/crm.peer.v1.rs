@@ -897,6 +897,9 @@ pub struct AskFence {
     pub client: ::prost::alloc::string::String,
     #[prost(sint32, tag = "6")]
     pub delay_s: i32,
+    /// As in FenceRequest. Every member acts on this; the coordinator answers.
+    #[prost(bool, tag = "70")]
+    pub continue_without_absent: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Answer {

@@ -271,6 +271,7 @@ impl Driver {
             Effect::DeclareDead(node) => parts.group.engine().declare_dead(node),
             Effect::PresumeDead(node) => parts.group.engine().presume_dead(node),
             Effect::StopWaiting => parts.group.engine().stop_waiting(),
+            Effect::ContinueWithout(nodes) => parts.group.engine().continue_without(nodes),
             Effect::SetNodes(list) => parts.configuration.prepare_node_list(list),
 
             Effect::Execute(operation) => parts.executor.execute(*operation),

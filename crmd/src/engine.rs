@@ -9,7 +9,7 @@ pub mod corosync;
 pub mod corosync_api;
 pub mod ring;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -65,6 +65,9 @@ pub trait Engine: Send + Sync {
 
     /// Ends `wait_for_all`: an operator has confirmed that the absent nodes are off.
     fn stop_waiting(&self);
+
+    /// Lets all other nodes together have quorum without these, which an operator has confirmed as off.
+    fn continue_without(&self, nodes: BTreeSet<NodeId>);
 
     /// Applies new failure detection timeouts.
     fn set_timing(&self, timing: Timing);

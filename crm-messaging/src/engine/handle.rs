@@ -1,6 +1,6 @@
 //! The way from the layer above to the ring's thread.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::os::fd::{AsFd, BorrowedFd};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -21,11 +21,12 @@ const MAX_QUEUED_BYTES: usize = MAX_MESSAGE + (32 << 20);
 const MAX_QUEUED: usize = 65_536;
 
 /// What the layer above asks for, beside messages.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Command {
     Leave,
     DeclareDead(NodeId),
     StopWaiting,
+    ContinueWithout(BTreeSet<NodeId>),
     SetTiming(Timing),
 }
 
@@ -286,6 +287,11 @@ impl Handle {
     /// Ends `wait_for_all`: an operator has confirmed that the missing nodes are off.
     pub fn stop_waiting(&self) {
         self.command(Command::StopWaiting);
+    }
+
+    /// Lets all other nodes together have quorum without these, which an operator has confirmed as off.
+    pub fn continue_without(&self, nodes: BTreeSet<NodeId>) {
+        self.command(Command::ContinueWithout(nodes));
     }
 
     /// Takes other times while the ring goes on; the other nodes are to do the same within a few

@@ -303,6 +303,7 @@ impl Driver {
                 Command::Leave => ring.leave(now),
                 Command::DeclareDead(node) => ring.declare_dead(node),
                 Command::StopWaiting => ring.stop_waiting(),
+                Command::ContinueWithout(nodes) => ring.continue_without(nodes),
                 Command::SetTiming(timing) => ring.set_timing(timing, now),
             }
         }

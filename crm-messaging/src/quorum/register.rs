@@ -66,6 +66,9 @@ pub struct Register {
     /// All votes were seen together since this start. It is not kept over a restart: a node that
     /// was fenced and starts alone must wait for the others (`wait_for_all`).
     seen_all: bool,
+    /// Nodes that an operator has confirmed as off, and that have not been in a view since. All others together may
+    /// act without them. This is not stored: a new daemon does not know whether they are still off.
+    off: BTreeSet<NodeId>,
     view: Option<Current>,
     /// Another electorate came into force since that view was formed.
     news: bool,
@@ -114,6 +117,7 @@ impl Register {
             on_disk: on_disk.unwrap_or_default(),
             ordered: None,
             seen_all: false,
+            off: BTreeSet::new(),
             view: None,
             news: false,
             others: BTreeMap::new(),
@@ -176,6 +180,19 @@ impl Register {
         self.seen_all = true;
     }
 
+    /// Lets all other nodes together act without these, which an operator has confirmed as off.
+    pub fn continue_without(&mut self, nodes: BTreeSet<NodeId>) {
+        self.off = nodes;
+        (self.seen_all, self.news) = (true, true);
+    }
+
+    /// Whether these nodes win an electorate, or lack only voters that are confirmed as off.
+    fn wins(&self, electorate: &Electorate, members: &BTreeSet<NodeId>, claimed: bool) -> bool {
+        let is_accounted_for = |node| members.contains(node) || self.off.contains(node);
+        electorate.is_won_by(members, claimed)
+            || (!self.off.is_empty() && electorate.voters.keys().all(is_accounted_for))
+    }
+
     /// This node's ballot for a view of these members. What it depends on must not change from
     /// here until that view is installed or given up; see [`Register::told`].
     pub fn ballot(&mut self, members: &BTreeSet<NodeId>) -> Ballot {
@@ -186,7 +203,8 @@ impl Register {
             let config = QuorumConfig { expected_votes: 1, ..config };
             return Ballot { votes: 0, config, seen_all: self.seen_all };
         }
-        if self.is_plain() && !self.has_device() {
+        let needs_assent = !self.off.is_empty() && self.allows(members, false);
+        if self.is_plain() && !self.has_device() && !needs_assent {
             return Ballot { votes, config, seen_all: self.seen_all };
         }
         let ready = self.seen_all || !config.wait_for_all;
@@ -217,7 +235,7 @@ impl Register {
         let is_premature = |e: &Electorate| {
             e.either && members.len() == 1 && e.list > self.list && !self.config.two_node
         };
-        let wins = |e: Cow<'_, Electorate>| e.is_won_by(members, claimed) && !is_premature(&e);
+        let wins = |e: Cow<'_, Electorate>| self.wins(&e, members, claimed) && !is_premature(&e);
         !self.is_new() && self.may_be_in_force().all(wins)
     }
 
@@ -281,6 +299,7 @@ impl Register {
         let left = view.departed.iter().filter(|(_, why)| *why == Departure::Left);
         self.left.extend(left.map(|(node, _)| *node));
         self.left.retain(|node| !view.members.contains(node));
+        self.off.retain(|node| !view.members.contains(node));
         self.news = false;
         self.view = Some(Current {
             ring: view.ring,
@@ -343,7 +362,7 @@ impl Register {
         // Whoever has missed the last change of the node list does not undo it.
         let latest = latest && self.known.in_force.as_ref().is_none_or(|e| choice.list >= e.list);
         let claimed = self.has_claim(members);
-        let wins = self.allows(members, claimed) && choice.is_won_by(members, claimed);
+        let wins = self.allows(members, claimed) && self.wins(&choice, members, claimed);
         if latest && room && wins && self.binds_all(&choice, members) {
             self.known.chosen.push(choice);
         }
@@ -355,7 +374,8 @@ impl Register {
     /// says; and with `two_node` the others are fenced.
     fn binds_all(&self, choice: &Electorate, members: &BTreeSet<NodeId>) -> bool {
         self.may_be_in_force().all(|e| {
-            let others = e.voters.keys().filter(|node| !members.contains(node));
+            let others =
+                e.voters.keys().filter(|node| !members.contains(node) && !self.off.contains(node));
             let others = others.filter(|node| self.listed.contains_key(node)).copied().collect();
             e.either || choice.counts_like(&e) || !e.is_won_by(&others, true)
         })
@@ -490,5 +510,48 @@ impl Register {
             self.on_disk = stored;
             self.settle();
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::quorum::count;
+
+    fn nodes(ids: &[u32]) -> BTreeSet<NodeId> {
+        ids.iter().copied().map(NodeId).collect()
+    }
+
+    /// The verdict on a view, if only this member has been told of nodes that are off.
+    fn is_quorate(register: &mut Register, members: &[u32]) -> bool {
+        let members = nodes(members);
+        let mut ballots = BTreeMap::from([(register.me, register.ballot(&members))]);
+        for &node in &members {
+            let mut other = Register::plain(node, register.listed.clone(), register.config);
+            ballots.entry(node).or_insert_with(|| other.ballot(&members));
+        }
+        count(&ballots).quorate
+    }
+
+    #[test]
+    fn a_minority_acts_only_while_all_other_nodes_are_confirmed_as_off() {
+        let config = QuorumConfig { expected_votes: 5, two_node: false, wait_for_all: true };
+        let listed = (1..=5).map(|node| (NodeId(node), 1)).collect();
+        let mut register = Register::plain(NodeId(1), listed, config);
+        assert!(!is_quorate(&mut register, &[1]));
+        register.continue_without(nodes(&[2, 3, 4, 5]));
+        assert!(is_quorate(&mut register, &[1]) && is_quorate(&mut register, &[1, 2]));
+        let view = View {
+            ring: RingId { seq: 2, representative: NodeId(1) },
+            members: nodes(&[1, 2]),
+            joined: nodes(&[2]),
+            departed: Default::default(),
+            quorate: true,
+            votes: 2,
+            expected_votes: 5,
+        };
+        register.installed(&view, true, Time::default());
+        assert!(is_quorate(&mut register, &[1, 2]));
+        assert!(!is_quorate(&mut register, &[1]), "node 2 has returned, so it counts again");
     }
 }

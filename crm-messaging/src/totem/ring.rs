@@ -345,6 +345,11 @@ impl Ring {
         self.register.stop_waiting();
     }
 
+    /// Takes these nodes for off until they return; the ring is formed again if that gives it quorum.
+    pub fn continue_without(&mut self, nodes: BTreeSet<NodeId>) {
+        self.register.continue_without(nodes);
+    }
+
     /// This process did not run for so long, which `now` leaves out. `true`: what has come in
     /// meanwhile is out of date and must not be handed over.
     pub fn resumed(&mut self, pause: Duration, now: Time) -> bool {

@@ -253,7 +253,10 @@ pub fn remove(session: &mut Session, call: &Call<'_>) -> Outcome {
     // The daemon refuses to remove a node that is unreachable and may still run resources.
     conf_file::set_nodes(session, &conf, &kept)?;
     wait_until_gone(session, name)?;
-    node::delete(session, call)?;
+    // A node that has never joined may have no entry.
+    if crm_language::configuration::Configuration::new(&session.access.cib()?).has_node(name) {
+        node::delete(session, call)?;
+    }
     session.note(format!("{name} still has the cluster key; 'crm cluster rotate-key' replaces it"));
     Ok(())
 }

@@ -10,6 +10,7 @@ pub mod files;
 pub mod neighbours;
 pub mod paths;
 pub mod problems;
+pub mod quorum;
 pub mod render;
 pub mod resources;
 pub mod sys;

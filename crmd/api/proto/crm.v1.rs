@@ -263,6 +263,9 @@ pub struct FenceRequest {
     /// To wait before a device acts, beside what the device says; -1: not even that.
     #[prost(sint32, tag = "6")]
     pub delay_s: i32,
+    /// With `confirm` and no node: the members are to have quorum without the absent nodes, which are all confirmed as off.
+    #[prost(bool, tag = "70")]
+    pub continue_without_absent: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FenceReply {

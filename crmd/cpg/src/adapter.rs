@@ -185,6 +185,12 @@ impl Adapter {
         self.candidacy.wants_round |= self.votes.stop_waiting();
     }
 
+    /// No longer requires the daemons of these nodes, which are confirmed as off. Corosync's verdict is still required.
+    pub fn continue_without(&mut self, nodes: BTreeSet<NodeId>) {
+        self.votes.continue_without(nodes);
+        self.candidacy.wants_round = true;
+    }
+
     /// Begins a change to a node list that is on this node's disk.
     pub fn set_list(&mut self, list: NodeList) {
         self.candidacy.wants_round |= self.votes.add_list(list);

@@ -26,6 +26,8 @@ pub struct Votes {
     /// As when the daemon started; see `Controller::initial_quorum`.
     wait_for_all: bool,
     seen_all: bool,
+    /// Nodes that an operator has confirmed as off, and that have not been in a view since.
+    off: BTreeSet<NodeId>,
 }
 
 fn votes_of(list: &NodeList, members: &BTreeSet<NodeId>) -> u32 {
@@ -57,6 +59,7 @@ impl Votes {
             in_effect: list,
             pending: Vec::new(),
             seen_all: false,
+            off: BTreeSet::new(),
         }
     }
 
@@ -85,11 +88,19 @@ impl Votes {
         !std::mem::replace(&mut self.seen_all, true) && self.wait_for_all
     }
 
+    /// All other nodes together have enough votes without these.
+    pub fn continue_without(&mut self, nodes: BTreeSet<NodeId>) {
+        (self.off, self.seen_all) = (nodes, true);
+    }
+
     pub fn ballot(&self, members: &BTreeSet<NodeId>) -> Ballot {
+        let is_accounted_for = |node: &NodeId| members.contains(node) || self.off.contains(node);
+        let lacks_none =
+            |list: &NodeList| !self.off.is_empty() && list.votes.keys().all(is_accounted_for);
         Ballot {
             newest: self.newest().id.into(),
             in_effect: self.in_effect.id.into(),
-            has_votes: self.lists().all(|list| is_enough(list, members)),
+            has_votes: self.lists().all(|list| is_enough(list, members) || lacks_none(list)),
             votes: votes_of(&self.in_effect, members),
             expected_votes: expected_votes(&self.in_effect),
             wait_for_all: self.wait_for_all,
@@ -99,6 +110,7 @@ impl Votes {
 
     /// Counts the ballots of a view. A member that has missed a change of the node list does not decide.
     pub fn count(&mut self, entered: &BTreeMap<NodeId, Enter>) -> Count {
+        self.off.retain(|node| !entered.contains_key(node));
         let ballots = || entered.values().map(|enter| enter.ballot);
         let current = ballots()
             .max_by_key(|ballot| (ballot.in_effect, ballot.expected_votes))
@@ -122,5 +134,21 @@ impl Votes {
             self.in_effect = list;
         }
         Count { quorate, votes: current.votes, expected_votes: current.expected_votes, in_effect }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_minority_has_enough_votes_once_all_other_nodes_are_confirmed_as_off() {
+        let listed = (1..=3).map(|node| (NodeId(node), 1)).collect();
+        let mut votes = Votes::new(NodeList { votes: listed, ..NodeList::default() });
+        let alone = BTreeSet::from([NodeId(1)]);
+        votes.continue_without([NodeId(2)].into());
+        assert!(!votes.ballot(&alone).has_votes);
+        votes.continue_without([NodeId(2), NodeId(3)].into());
+        assert!(votes.ballot(&alone).has_votes);
     }
 }

@@ -94,6 +94,7 @@ async fn fence(host: &Host, data: &Element, confirm: bool) -> Result<(), Failure
         timeout_ms: u64::from(number::<u32>(data, "st_timeout")) * 1000,
         client: format!("stonith_admin on {}", host.node),
         delay_s: number(data, "st_delay"),
+        ..FenceRequest::default()
     };
     let reply = host.cluster.fence(request).await?;
     if reply.success { Ok(()) } else { Err(Failure::new(rc::GENERIC, reply.message)) }

@@ -258,6 +258,10 @@ impl Engine for Shared {
         self.update(|adapter, _| adapter.stop_waiting());
     }
 
+    fn continue_without(&self, nodes: BTreeSet<NodeId>) {
+        self.update(|adapter, _| adapter.continue_without(nodes));
+    }
+
     /// The timeouts are those of the running Corosync, not of cluster.conf.
     fn set_timing(&self, _timing: Timing) {}
 

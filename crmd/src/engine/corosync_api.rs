@@ -196,6 +196,10 @@ impl Engine for Layer {
         self.inner.stop_waiting();
     }
 
+    fn continue_without(&self, nodes: BTreeSet<NodeId>) {
+        self.inner.continue_without(nodes);
+    }
+
     fn set_timing(&self, timing: Timing) {
         self.inner.set_timing(timing);
     }

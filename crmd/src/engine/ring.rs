@@ -1,6 +1,6 @@
 //! Our Totem ring as the group communication engine, with the client of its quorum device.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::future::pending;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
@@ -61,6 +61,10 @@ impl Engine for Handle {
 
     fn stop_waiting(&self) {
         Handle::stop_waiting(self);
+    }
+
+    fn continue_without(&self, nodes: BTreeSet<NodeId>) {
+        Handle::continue_without(self, nodes);
     }
 
     fn set_timing(&self, timing: Timing) {

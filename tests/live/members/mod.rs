@@ -1,5 +1,6 @@
 //! Nodes join, get other votes and leave while a service runs that must not notice.
 
+mod minority;
 mod remote;
 
 use libtest_mimic::Failed;
@@ -15,6 +16,8 @@ const SCENES: &[Scene] = &[
     scene("a_cluster_grows_and_shrinks_while_its_service_runs", grows),
     scene("machines_names_and_addresses_change_while_a_service_runs", changes),
     scene("a_remote_node_joins_fails_and_is_revoked", remote::life_cycle),
+    scene("the_last_of_four_continues_and_removes_the_others", minority::last_of_four),
+    scene("a_backup_of_two_nodes_is_restored_on_one_machine", minority::restore),
 ];
 
 /// Keeps a record of its starts and stops on the disk.

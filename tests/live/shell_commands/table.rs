@@ -219,6 +219,7 @@ pub const TABLE: &[Try] = &[
     bad("node rename c1 c2", "already a node"),
     bad("cluster start c2", "only on this node"),
     good("cluster start", "runs here already"),
+    good("cluster continue", "all nodes are online"),
     good("cluster wait_for_startup", ""),
     good("cluster wait 100", ""),
     bad("cluster health", "fencing is off"),

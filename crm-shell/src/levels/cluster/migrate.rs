@@ -27,6 +27,7 @@ use serde_json::json;
 
 use self::facts::Facts;
 use self::findings::{Finding, Level, Plan, Step};
+pub use self::load::resume;
 use self::pacemaker::{Files, failed, write};
 use crate::daemon;
 use crate::levels::cluster::adopted_dlm;

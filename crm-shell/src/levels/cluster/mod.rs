@@ -2,6 +2,7 @@
 
 mod adopted_dlm;
 pub mod compare;
+mod continuation;
 pub mod crash_test;
 mod differences;
 mod export;
@@ -73,6 +74,15 @@ pub const COMMANDS: &[Command] = &[
         Action::Run(restart),
     )
     .help(HERE),
+    Command::new(
+        "continue",
+        "continue",
+        "confirm that all offline nodes are powered off, and continue without them",
+        (0, Some(0)),
+        &[],
+        Action::Run(continuation::continue_here),
+    )
+    .help("The online nodes get quorum, start the resources and accept commits, even if they are a minority."),
     Command::new(
         "wait_for_startup",
         "wait_for_startup [<seconds>]",

@@ -404,7 +404,9 @@ fn clearstate(session: &mut Session, call: &Call<'_>) -> Outcome {
         );
         return Err(Message::error(text).help(help).into());
     }
-    check_node(session, &node, "clearstate")?;
+    if !is_listed(session, &node) {
+        check_node(session, &node, "clearstate")?;
+    }
     let question =
         format!("Are you sure that {node} is powered off? Its resources may be started elsewhere");
     if !session.ask(&question) {
@@ -414,7 +416,12 @@ fn clearstate(session: &mut Session, call: &Call<'_>) -> Outcome {
         FenceRequest { node, action: "off".into(), confirm: true, ..FenceRequest::default() };
     let said = session.access.fence(&request)?;
     session.printer.print(&said);
-    Ok(())
+    super::cluster::migrate::resume(session)
+}
+
+/// Whether the daemon has a node in its node list. The CIB lacks it until the cluster has first had quorum.
+fn is_listed(session: &mut Session, name: &str) -> bool {
+    session.access.state(None).is_ok_and(|state| state.members.iter().any(|m| m.name == name))
 }
 
 /// `node delete <node>`.

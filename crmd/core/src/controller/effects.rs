@@ -369,6 +369,8 @@ pub enum Effect {
     DeclareDead(NodeId),
     /// An operator has confirmed that all missing nodes are off: the ring no longer waits for them (`wait_for_all`).
     StopWaiting,
+    /// An operator wants the members to have quorum without these nodes, which are confirmed as off.
+    ContinueWithout(BTreeSet<NodeId>),
     /// Record this where the next daemon finds it, until the machine reboots.
     RecordRun(LastRun),
     /// Write a secret to the disk, or remove it.

@@ -19,6 +19,7 @@ mod roster;
 // Components that work on that state.
 mod attributes;
 mod commits;
+mod continuation;
 mod coordinator;
 mod execution;
 mod fencing;

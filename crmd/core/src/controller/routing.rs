@@ -7,6 +7,7 @@ use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Answer, Ask, AskState, Commit, Fenced, Stored, ask};
 
 use super::cib::remote_state::{self, Host};
+use super::continuation;
 use super::coordinator::Round;
 use super::events::{Change, Event};
 use super::fencing::Recorded;
@@ -470,6 +471,7 @@ impl Controller {
                     cx.cib.rule_out(cx.now.mono, target.node, word, out);
                     if word == Word::Operator && cx.cib.absent_nodes().is_empty() {
                         cx.authority.stop_waiting(cx.membership.has_quorum(), out);
+                        continuation::on_all_confirmed(cx, out);
                     }
                     leases::on_node_down(
                         &mut cx.status(),
@@ -496,6 +498,13 @@ impl Controller {
     /// A client of some member has a request for the coordinator.
     fn on_ask(&mut self, from: NodeId, ask: Ask) {
         let (cx, out, asker) = (&self.context, &mut self.out, (from, ask.request));
+        if matches!(&ask.what, Some(ask::What::Fence(fence)) if fence.continue_without_absent) {
+            let refusal = continuation::grant(cx, out).err();
+            if self.coordination.is_active() {
+                requests::answer(asker, refusal.is_none(), refusal.unwrap_or_default(), out);
+            }
+            return;
+        }
         match ask.what.filter(|_| self.coordination.is_active()) {
             Some(ask::What::Fence(fence)) => {
                 self.fencing.fence_for_client(cx, &self.watchdogs, asker, &fence, out)

@@ -281,6 +281,11 @@ impl Member {
         self.votes.keys().copied().filter(missed).collect()
     }
 
+    /// Whether an operator wants to continue without this node.
+    pub fn is_given_up(&self, node: NodeId) -> bool {
+        self.given_up.contains(&node)
+    }
+
     /// All of `view.members` have the same copy now. Returns the mark if an era begins.
     pub fn settle(&mut self, view: Electorate, mark: &Mark) -> Option<Mark> {
         self.view = Some(view);

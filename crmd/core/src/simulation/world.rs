@@ -589,6 +589,7 @@ impl World {
             Effect::Guard(instruction) => self.instruct_guardian(node, instruction),
             Effect::SetNodes(list) => self.set_nodes(node, &list),
             Effect::StopWaiting => self.stop_waiting(node),
+            Effect::ContinueWithout(off) => self.continue_without(node, off),
             Effect::RecordRun(LastRun::Left) if self.bug == Some(Bug::CleanStopForgotten) => {}
             Effect::RecordRun(run) => self.files.get_mut(&node).unwrap().last_run = run,
             // Records for people: nothing that the cluster decides depends on them.

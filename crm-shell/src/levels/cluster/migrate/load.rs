@@ -1,5 +1,7 @@
 //! Loads Pacemaker's configuration into the cluster, once enough nodes have migrated.
 
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -7,9 +9,9 @@ use crm_api::proto::{SecretUpdate, StateReply};
 use crm_core::cib::attributes::{PairName, set_pair};
 use crm_core::cib::{Element, needs_upgrade, upgrade};
 use crm_core::trouble::Kind as Trouble;
-use crm_tools::access::AccessError;
+use crm_tools::access::{AccessError, socket_path};
 
-use super::pacemaker::{failed, primitives};
+use super::pacemaker::{failed, primitives, read_cib, write};
 use crate::daemon;
 use crate::levels::cluster::differences;
 use crate::progress::Progress;
@@ -21,6 +23,28 @@ const SECRETS: &str = "/var/lib/pacemaker/lrm/secrets/cib";
 const MEET_WITHIN: Duration = Duration::from_secs(10);
 /// How often the configuration is read again if somebody else commits meanwhile.
 const ATTEMPTS: usize = 5;
+
+/// The file that names the CIB of an import that waits for other nodes. It ends with a reboot.
+fn postponed() -> PathBuf {
+    socket_path().with_file_name("postponed-import")
+}
+
+/// Completes a postponed import, if the cluster has no resources yet and a confirmation has let it commit.
+pub fn resume(session: &mut Session) -> Outcome {
+    let note = postponed();
+    let Ok(path) = std::fs::read(&note) else { return Ok(()) };
+    if primitives(&session.access.cib()?) == 0 {
+        let from = PathBuf::from(OsString::from_vec(path));
+        if !may_commit(&meet(session)?) {
+            let from = from.display();
+            session.note(format!("{from} is loaded by 'crm cluster continue'"));
+            return Ok(());
+        }
+        daemon::wait_idle(session)?;
+        bring(session, read_cib(&from)?, &from, false)?;
+    }
+    std::fs::remove_file(&note).map_err(failed(&note))
+}
 
 /// Waits briefly for the other nodes, and loads the document if they are there.
 pub(super) fn when_possible(
@@ -42,10 +66,14 @@ pub(super) fn when_possible(
     if !may_commit(&state) {
         session.note(format!(
             "{} is a node of the cluster {}. Run this on the other nodes, too: the last one of a majority brings \
-             the configuration",
+             the configuration. If they are lost, run 'crm cluster continue' here",
             state.local_node, state.cluster_name
         ));
-        return Ok(());
+        if document.is_err() {
+            return Ok(());
+        }
+        let from = std::path::absolute(from).map_err(failed(from))?;
+        return write(&postponed(), &from.into_os_string().into_vec(), 0o600);
     }
     bring(session, document?, from, replaces)
 }

@@ -101,6 +101,11 @@ impl Cib {
         self.protocol.absent()
     }
 
+    /// Whether an operator has confirmed a node as off since the members last synchronized.
+    pub fn is_confirmed_off(&self, node: NodeId) -> bool {
+        self.protocol.is_given_up(node)
+    }
+
     /// The nodes that cannot have newer commits until they meet this one.
     pub fn ruled_out(&self) -> &BTreeSet<NodeId> {
         self.protocol.excluded()

@@ -47,7 +47,8 @@ impl Hold {
 
     pub(super) fn after_view(&mut self, cx: &Context, had_quorum: bool, is_cold_start: bool) {
         let now = cx.now.mono;
-        let absent = || cx.nodes().keys().filter(|node| !cx.is_member(**node));
+        let may_run = |node: &&_| !cx.is_member(**node) && !cx.cib.is_confirmed_off(**node);
+        let absent = || cx.nodes().keys().filter(may_run);
         let gains_quorum = cx.has_quorum() && !had_quorum;
         if is_cold_start {
             let wait = match cx.property("dc-deadtime").and_then(milliseconds) {

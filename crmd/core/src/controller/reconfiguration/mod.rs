@@ -110,6 +110,13 @@ impl Reconfiguration {
         {
             return check_absent_nodes(cx, wanted);
         }
+        // A minority that an operator has let continue removes the other nodes one by one.
+        let is_minority = 2 * present < votes(&newest.nodes) && cx.cib.absent_nodes().is_empty();
+        let removes_absent = nodes.iter().all(|node| newest.nodes.contains(node))
+            && cx.members().iter().all(|member| wanted.contains(*member));
+        if is_minority && removes_absent && expected == all {
+            return Ok(());
+        }
         if expected > all {
             return Err(format!(
                 "with that node list the members would have no quorum ({present} votes, and `expected_votes` is \

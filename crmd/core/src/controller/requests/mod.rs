@@ -176,6 +176,7 @@ impl Requests {
             timeout_ms: request.timeout_ms,
             client: request.client,
             delay_s: request.delay_s,
+            continue_without_absent: request.continue_without_absent,
         };
         self.ask(client, ask::What::Fence(fence), out);
     }

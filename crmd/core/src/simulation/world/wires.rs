@@ -52,6 +52,15 @@ impl World {
         }
     }
 
+    /// The ring of a node counts without these nodes. The ideal ring has a fixed quorum, so it stays as it is.
+    pub(super) fn continue_without(&mut self, node: NodeId, off: BTreeSet<NodeId>) {
+        if let Some(model) = self.model() {
+            model.with(node, |adapter| adapter.continue_without(off));
+        } else if let Some(rings) = &mut self.wires {
+            rings.with(node, |ring, _| ring.continue_without(off));
+        }
+    }
+
     pub(super) fn end_ring(&mut self, node: NodeId) {
         if let Some(model) = self.model() {
             model.kill(node);

@@ -9,6 +9,7 @@ use super::super::super::options::{Group, Value, opt};
 use super::super::{Done, Failure, Run, Tool, now};
 use super::{Node, Ring, VERSION};
 use crate::exit::Exit;
+use crate::quorum::continue_without_absent;
 use crate::render::report::Style;
 use crate::render::status::ctime;
 
@@ -30,7 +31,12 @@ const QUORUMTOOL: Tool = Tool {
             opt('m', "monitor", Value::None, ""),
             opt('v', "votes", Value::Required("VOTES"), ""),
             opt('n', "nodeid", Value::Required("ID"), ""),
-            opt('e', "expected", Value::Required("VOTES"), ""),
+            opt(
+                'e',
+                "expected",
+                Value::Required("VOTES"),
+                "Continue without the absent nodes, once they are confirmed as off",
+            ),
             opt('f', "forget-device", Value::None, ""),
         ],
     }],
@@ -52,7 +58,7 @@ fn work(run: &mut Run<'_>) -> Done {
         run.say(&format!("corosync-quorumtool version: {VERSION}"));
         return Ok(Exit::OK);
     }
-    if ["votes", "expected", "forget-device"].into_iter().any(has) {
+    if ["votes", "forget-device"].into_iter().any(has) {
         let text = "corosync-quorumtool: votes are set in cluster.conf, on every node alike \
                     ('crm corosync set'), and hold after a restart of the daemons";
         return Err(Failure::new(Exit::ERROR, text));
@@ -63,6 +69,9 @@ fn work(run: &mut Run<'_>) -> Done {
     }
     // Tools compare the whole of it to find out that a node is off.
     let ring = Ring::ask(run, "Cannot initialize CMAP service")?;
+    if let Some(votes) = run.options.last("expected").map(str::to_string) {
+        return lower_expected_votes(run, &ring, &votes);
+    }
     if run.options.has("list") && !run.options.has("status") {
         let table = members(run, &ring);
         run.say(&format!("\n{table}"));
@@ -71,6 +80,21 @@ fn work(run: &mut Run<'_>) -> Done {
     let text = format!("{}{}", quorum(run, &ring), members(run, &ring));
     run.say(&text);
     Ok(if ring.state.quorate { Exit::OK } else { NOT_QUORATE })
+}
+
+/// `-e`. Votes are not changed: the members get quorum if they would have it by that number.
+fn lower_expected_votes(run: &mut Run<'_>, ring: &Ring, votes: &str) -> Done {
+    let refuse = |why: String| Failure::new(Exit::ERROR, format!("corosync-quorumtool: {why}"));
+    let nodes = ring.nodes();
+    let present: u64 = nodes.iter().filter(|n| n.online).map(|n| u64::from(n.votes)).sum();
+    if !votes.parse().is_ok_and(|votes: u64| (1..2 * present).contains(&votes)) {
+        return Err(refuse(format!(
+            "-e takes a number of votes of which the members have a majority, such as {present}, not '{votes}'. \
+             Other changes are made in cluster.conf ('crm corosync set')"
+        )));
+    }
+    continue_without_absent(run.access.as_mut()).map_err(|error| refuse(error.to_string()))?;
+    Ok(Exit::OK)
 }
 
 fn number(run: &Run<'_>, id: u32) -> String {

@@ -27,6 +27,7 @@ pub(super) fn fence(run: &mut Run<'_>, node: &str, action: &str) -> Done {
         timeout_ms: u64::try_from((limit + wait).as_millis()).unwrap_or(u64::MAX),
         client: client.unwrap_or_default(),
         delay_s: i32::try_from(delay).unwrap_or(i32::MAX),
+        ..proto::FenceRequest::default()
     };
     let message = run.access.fence(&request).map_err(|error| refused(node, action, &error))?;
     if !message.is_empty() && !run.quiet() {

@@ -316,7 +316,9 @@ fn start(carried: Carried, link: Guardian) -> Result<End, String> {
         let controller = Controller::new(settings, replica);
         ring.quorum = controller.initial_quorum();
         // Left by `cluster start --wait-for-all`, for this start only.
-        ring.quorum.wait_for_all |= std::fs::remove_file(places.run.join("wait-for-all")).is_ok();
+        let waits_for_all = std::fs::remove_file(places.run.join("wait-for-all")).is_ok();
+        ring.quorum.wait_for_all |= waits_for_all;
+        let controller = if waits_for_all { controller.waiting_for_all() } else { controller };
         let controller = match &next_nodes {
             Some(next) => controller.with_next_nodes(next),
             None => controller,

@@ -11,8 +11,7 @@ use crm_core::rules::Moment;
 use crm_messaging::group::{NodeId, RingId, View};
 use crm_messaging::proto::peer::Ring;
 
-use super::LastRun;
-use super::authority::Authority;
+use super::authority::{Authority, forfeits_last_place};
 use super::cib::remote_state::{self, Host, RemoteState};
 use super::cib::replica::Replica;
 use super::cib::status::{self, Standing};
@@ -36,8 +35,7 @@ pub struct Context {
 
 impl Context {
     pub fn new(settings: Settings, mut replica: Replica) -> Context {
-        // A failed disk still says that this node is the last one after another node has joined it.
-        if settings.last_run == LastRun::Restarting {
+        if forfeits_last_place(&settings, replica.cib()) {
             replica.set_mark(Mark { alone: false, ..replica.mark() });
         }
         let roster = Roster::new(settings);
@@ -234,7 +232,7 @@ impl StatusWriter<'_> {
         self.0.cib.forget_node_state(node);
     }
 
-    /// Writes the durable parts of the status to disk: announced restarts, leases and ticket revocations.
+    /// Writes the durable parts of the status to disk: announced restarts, leases, facts and ticket revocations.
     pub fn persist(&mut self, out: &mut Outbox) {
         self.0.cib.write_mark(self.0.now.mono, out);
     }

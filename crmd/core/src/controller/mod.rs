@@ -22,6 +22,7 @@ mod commits;
 mod continuation;
 mod coordinator;
 mod execution;
+pub(crate) mod facts;
 mod fencing;
 mod housekeeping;
 mod leases;
@@ -99,6 +100,7 @@ pub struct Controller {
     housekeeping: housekeeping::Housekeeping,
     leases: leases::Leases,
     lifecycle: lifecycle::Lifecycle,
+    listening: authority::Listening,
     notices: report::Notices,
     reconfiguration: reconfiguration::Reconfiguration,
     remotes: remotes::Remotes,
@@ -125,6 +127,7 @@ impl Controller {
             housekeeping: Default::default(),
             leases: Default::default(),
             lifecycle: Default::default(),
+            listening: Default::default(),
             notices: Default::default(),
             reconfiguration: Default::default(),
             remotes: Default::default(),
@@ -184,6 +187,13 @@ impl Controller {
         self
     }
 
+    /// Keeps `wait_for_all` in force even if this node was the last one in the cluster.
+    #[must_use]
+    pub fn waiting_for_all(mut self) -> Controller {
+        self.listening.cancel();
+        self
+    }
+
     /// Sets the state in which this node joins.
     #[must_use]
     pub fn with_start_state(mut self, state: Option<StartState>) -> Controller {
@@ -219,6 +229,7 @@ impl Controller {
             self.housekeeping.wake_at(cx, || self.is_idle()),
             self.leases.wake_at(),
             self.lifecycle.wake_at(cx),
+            self.listening.wake_at(),
             self.remotes.wake_at(),
             self.requests.wake_at(cx, readers_wait),
             self.saved_status.wake_at(),

@@ -88,6 +88,7 @@ impl Controller {
     /// Whether this member coordinates, and has no transition, due plan, pending operation, fencing job or running lease.
     pub(super) fn is_idle(&self) -> bool {
         self.coordination.activity(&self.context) == Some(Activity::Idle)
+            && !self.listening.is_active()
             && !self.fencing.has_jobs()
             && !self.leases.awaits_expiry(&self.context)
     }

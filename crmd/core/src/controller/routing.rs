@@ -15,8 +15,8 @@ use super::membership::Capability;
 use super::requests::{self, Answered};
 use super::roster::removed;
 use super::{
-    Controller, Effect, Input, LastRun, Listing, Refusal, Reply, Request, RequestId, fencing,
-    housekeeping, leases, operations, remotes, wire,
+    Controller, Effect, Input, LastRun, Listing, Refusal, Reply, Request, RequestId, facts,
+    fencing, housekeeping, leases, operations, remotes, wire,
 };
 use crate::replication::Word;
 
@@ -88,6 +88,9 @@ impl Controller {
             let (membership, env) = c.context.membership_mut();
             membership.check_timeout(env, &mut c.out);
         });
+        for (id, request) in self.listening.advance(&self.context, &mut self.out) {
+            self.step(|c| c.route_request(id, request));
+        }
         self.step(|c| c.leases.enforce(&c.context, &c.lifecycle, &c.execution, &mut c.out));
         self.step(|c| c.saved_status.save(&c.context, &c.lifecycle, &mut c.out));
         self.step(|c| {
@@ -255,6 +258,7 @@ impl Controller {
         if others + self.commits.pending() + self.requests.deferred_reads() >= MAX_WAITING {
             return out.refuse(id, Refusal::NotNow, "too many requests are waiting");
         }
+        let Some(request) = self.listening.defer(id, request) else { return };
         if let Err(why) = self.commits.admit_status_change(cx, &request, others) {
             return out.refuse(id, Refusal::Invalid, why);
         }
@@ -317,7 +321,10 @@ impl Controller {
 
     /// How many requests of local clients are waiting for the cluster, apart from commits and tickets.
     fn pending_beside_commits(&self) -> usize {
-        self.requests.pending() + self.attributes.pending() + self.secrets.pending()
+        self.requests.pending()
+            + self.attributes.pending()
+            + self.secrets.pending()
+            + self.listening.pending()
     }
 
     /// Applies one ordered message. Every member does the same at the same position.
@@ -351,6 +358,7 @@ impl Controller {
             }
             Body::Remote(change) => {
                 remotes::on_change(&mut cx.status(), from, &change, out);
+                facts::nodes::on_remote_change(&mut cx.status(), &change.node, out);
                 self.remotes.on_recorded(from == cx.local(), &change);
             }
             Body::Forget(forget) if forget.fencing => {
@@ -396,14 +404,21 @@ impl Controller {
             Body::Finding(reply) => self.requests.on_node_reply(cx, from, reply, out),
             Body::Step(step) => self.coordination.on_step(cx, from, step, out),
             Body::Load(load) => self.coordination.on_load(from, &load),
-            Body::Nodes(list) if list.in_effect => self.on_list_announced(Listing::from(&list)),
-            Body::Nodes(list) => self.adopt_node_list(Listing::from(&list)),
+            Body::Nodes(message) => {
+                let list = Listing::from(&message);
+                facts::nodes::on_node_list(&mut cx.status(), &list, out);
+                match message.in_effect {
+                    true => self.on_list_announced(list),
+                    false => self.adopt_node_list(list),
+                }
+            }
             Body::HandOver(order) => self.on_hand_over(from, &order),
             // The membership component has consumed these.
             Body::Hello(_) | Body::State(_) | Body::Rejoin(_) | Body::Part(_) | Body::Silent(_) => {
             }
         }
         self.dispatch();
+        self.step(|c| facts::follow(&mut c.context.status(), &mut c.out));
     }
 
     fn on_commit(&mut self, from: NodeId, mut commit: Commit) {
@@ -468,6 +483,7 @@ impl Controller {
             }
             Recorded::Node(target) => {
                 if let Some(word) = target.confirmed_down {
+                    facts::nodes::on_node_off(&mut cx.status(), target.node, out);
                     cx.cib.rule_out(cx.now.mono, target.node, word, out);
                     if word == Word::Operator && cx.cib.absent_nodes().is_empty() {
                         cx.authority.stop_waiting(cx.membership.has_quorum(), out);

@@ -12,7 +12,7 @@ use crm_messaging::proto::peer::{HandOver, Hello};
 
 use super::membership::{self, Agreement, Exchange, Held, Introduction, Next};
 use super::roster::removed;
-use super::{Controller, Listing, cib, coordinator, lifecycle, remotes};
+use super::{Controller, Listing, cib, coordinator, facts, lifecycle, remotes};
 use crate::replication::Word;
 
 impl Controller {
@@ -33,7 +33,7 @@ impl Controller {
 
         let (cx, out) = (&mut self.context, &mut self.out);
         cx.membership.drop_departed(&view);
-        self.leases.begin_view();
+        self.leases.begin_view(&view);
         self.commits.begin_view();
         cx.cib.end_era(&view.members, &view.joined);
         for (node, how) in &view.departed {
@@ -130,6 +130,7 @@ impl Controller {
         }
         let cx = &mut self.context;
         cx.cib.compare(&hellos);
+        facts::on_releases_known(&mut cx.status());
         self.coordination.forget_loads();
         self.reconfiguration.on_hellos(&hellos);
         if resolution.excluded.contains(&cx.local()) {
@@ -174,7 +175,9 @@ impl Controller {
         let Some(view) = self.context.view().cloned() else { return };
         let (cx, out) = (&mut self.context, &mut self.out);
         let had_quorum = cx.has_quorum();
-        membership::write_node_states(&mut cx.status(), &view, agreement);
+        // The last node gains its first quorum only after it has listened for the others.
+        let is_resumed = cx.membership.last_quorate() == 0 && cx.replica().mark().is_last();
+        let left = membership::write_node_states(&mut cx.status(), &view, agreement);
         cx.membership.enter_sync(&cx.roster, &view, agreement.coordinator, out);
         self.coordination.hold_after_view(cx, had_quorum, agreement.is_cold_start);
         self.step(|c| {
@@ -185,9 +188,14 @@ impl Controller {
         super::housekeeping::abandon_if_read_only(&mut self.context.status());
 
         self.step_down();
+        self.step(|c| {
+            facts::nodes::on_view(&mut c.context.status(), &left, &mut c.out);
+            facts::follow(&mut c.context.status(), &mut c.out);
+        });
         self.step(|c| remotes::release_forgotten(&mut c.context.status(), &mut c.out));
         self.remotes.invalidate();
-        self.coordination.take_over_after_view(&self.context, agreement.is_cold_start);
+        self.coordination
+            .take_over_after_view(&self.context, agreement.is_cold_start || is_resumed);
         self.fencing.take_over(&self.context);
 
         for held in self.context.membership.take_held() {

@@ -130,6 +130,17 @@ pub const WORK: &[Event] = &[
         let to = r.any_name();
         r.w.change(n, |configuration| prefer(configuration, &to));
     }),
+    (
+        "live migration",
+        25,
+        |r, _| r.scenario.migration.is_some(),
+        |r, n| {
+            let to = r.any_node();
+            r.w.change(n, |configuration| migrations::send_to(configuration, to));
+            // The next fault may come in any phase.
+            r.wait(2_000);
+        },
+    ),
     ("standby", 3, always, |r, n| {
         let name = r.any_name();
         r.w.change(n, |configuration| standby(configuration, &name));

@@ -5,12 +5,14 @@
 //! cluster must come to rest with every resource running once.
 
 mod chaos;
+mod cold_starts;
 mod coverage;
 mod digest;
 mod durability;
 mod interruptions;
 mod large;
 mod leases;
+mod migrations;
 mod planted;
 mod predictions;
 mod properties;

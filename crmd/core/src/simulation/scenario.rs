@@ -34,6 +34,23 @@ pub enum Fencing {
     Off,
 }
 
+/// When during `migrate_to` a virtual machine begins to run on the target.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Arrival {
+    Early,
+    Late,
+}
+
+fn machine(arrival: Arrival) -> String {
+    let parameter = if arrival == Arrival::Early { "moves_early" } else { "moves_late" };
+    format!(
+        "<primitive id='vm' class='ocf' provider='heartbeat' type='Dummy'>\
+         <instance_attributes id='vm-i'><nvpair id='vm-moves' name='{parameter}' value='1'/></instance_attributes>\
+         <meta_attributes id='vm-m'><nvpair id='vm-migrate' name='allow-migrate' value='true'/></meta_attributes>\
+         <operations><op id='vm-monitor' name='monitor' interval='1s'/></operations></primitive>"
+    )
+}
+
 /// Each as often as it is to be drawn.
 const SIZES: [u32; 40] = [
     1, 1, 2, 2, 2, 2, 2, 2, 2, 2, 2, 2, 2, 2, 2, 2, 2, 2, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 4, 4,
@@ -111,6 +128,8 @@ pub struct Scenario {
     pub gated: bool,
     /// The power switch has `pcmk_delay_base`.
     pub fence_delay: bool,
+    /// A virtual machine, `vm`, that can migrate.
+    pub migration: Option<Arrival>,
 }
 
 impl Scenario {
@@ -128,6 +147,7 @@ impl Scenario {
             slow_stop: false,
             fence_delay: false,
             gated: false,
+            migration: None,
         }
     }
 
@@ -158,6 +178,8 @@ impl Scenario {
             slow_stop: index("slow_stop", 4) == 0,
             fence_delay: index("fence_delay", 3) == 0,
             gated: index("gated", 3) == 0,
+            migration: [None, None, Some(Arrival::Early), Some(Arrival::Late)]
+                [index("migration", 4)],
         }
     }
 
@@ -175,6 +197,7 @@ impl Scenario {
             (self.ticket, "ticket"),
             (self.slow_stop, "slow stop"),
             (self.gated, "location rule"),
+            (self.migration.is_some(), "virtual machine"),
             (self.fence_delay() > 0, "fence device with a delay"),
         ];
         facts.extend(
@@ -250,6 +273,7 @@ impl Scenario {
             part(self.promotable, DISK),
             part(self.ticket, WITH_TICKET),
             part(self.gated, GATED),
+            &self.migration.map(machine).unwrap_or_default(),
         ];
         let constraints =
             [part(self.promotable, ON_DISK), part(self.ticket, TICKET), part(self.gated, GATE)];

@@ -80,6 +80,9 @@ impl Run {
             true => w.all_run_once(&SERVICES),
             false => assert_eq!(w.running("a"), 0),
         }
+        if self.scenario.migration.is_some() && has_usable_fencing(self.scenario, w) {
+            w.all_run_once(&["vm"]);
+        }
         w.fencing_is_recorded_once();
         assert!(w.coordinator().state_reply().idle, "D7");
         let is_lost = |(id, name): &&(u64, String)| {
@@ -242,6 +245,7 @@ fn expected() -> Vec<String> {
         slow_stop: true,
         fence_delay: true,
         gated: true,
+        migration: Some(scenario::Arrival::Early),
         fencing: Fencing::Power,
         ..Scenario::draw(0)
     };
@@ -257,6 +261,7 @@ fn expected() -> Vec<String> {
         "checked: failover time",
         "self-fencing",
         "fencing canceled",
+        "live migration",
     ];
     scenarios
         .flat_map(|scenario| scenario.facts())

@@ -1,27 +1,26 @@
-//! What is known of nodes whose daemons restart as announced, in a file beside the configuration.
+//! The parts of the status that probes cannot rebuild after a cold start, in a file beside the configuration.
 //!
-//! All of the status but this is made new by probes after a start. What runs on such a node goes on and cannot be
-//! probed, so a cluster that starts anew has to remember it. The same holds for the resources that an offline node may
-//! still run, and for ticket revocations. Older releases ignore these two sections.
+//! These are the states of nodes in an announced restart, the holds, the facts, and ticket revocations. A release
+//! ignores the sections that it does not know.
 
 use crm_core::cib::{Element, parse};
 
 use super::files::Files;
-use crate::controller::{holds, status, ticket_records};
+use crate::controller::{facts, holds, status, ticket_records};
 
 pub(super) const FILE: &str = "away.xml";
 /// A larger file is not ours.
 const MAX_BYTES: usize = 64 << 20;
 
+/// The sections that are stored whole.
+const SECTIONS: [&str; 2] = [holds::SECTION, facts::SECTION];
+
 /// The file's text; empty if there is nothing to remember.
 pub(super) fn text(cib: &Element) -> String {
     let mut status = Element::new("status");
     status::away(cib).for_each(|state| status.push(state.clone()));
-    let leases = cib.at(&["status", holds::SECTION]).cloned();
-    leases
-        .into_iter()
-        .chain(ticket_records::revocations(cib))
-        .for_each(|section| status.push(section));
+    let whole = SECTIONS.into_iter().filter_map(|name| cib.at(&["status", name]).cloned());
+    whole.chain(ticket_records::revocations(cib)).for_each(|section| status.push(section));
     if status.children().next().is_none() { String::new() } else { status.to_pretty() }
 }
 
@@ -50,7 +49,8 @@ pub(super) fn read(files: &(impl Files + ?Sized)) -> Result<Vec<Element>, String
     }
     let text = std::str::from_utf8(&bytes).map_err(|e| e.to_string())?;
     let status = parse(text).map_err(|e| e.to_string())?;
-    let is_known =
-        |e: &&Element| ["node_state", holds::SECTION, ticket_records::SECTION].contains(&e.name());
+    let is_known = |e: &&Element| {
+        SECTIONS.contains(&e.name()) || matches!(e.name(), "node_state" | ticket_records::SECTION)
+    };
     Ok(status.children().filter(is_known).cloned().collect())
 }

@@ -14,9 +14,10 @@ const UNWRITTEN: &str = "unwritten";
 /// The document as clients and the scheduler see it.
 pub fn published(cib: &Element) -> Element {
     let mut cib = cib.clone();
-    if cib.at(&["status", crate::controller::status::TICKET_CHANGES]).is_some() {
-        cib.child_or_insert("status")
-            .retain(|c| c.name() != crate::controller::status::TICKET_CHANGES);
+    for section in [crate::controller::status::TICKET_CHANGES, crate::controller::facts::SECTION] {
+        if cib.at(&["status", section]).is_some() {
+            cib.child_or_insert("status").retain(|c| c.name() != section);
+        }
     }
     let has = |state: &Element| state.at(&[TRANSIENT, UNWRITTEN]).is_some();
     while let Some(transient) = cib

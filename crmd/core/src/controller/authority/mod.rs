@@ -6,6 +6,8 @@
 //! - With `two_node` or a quorum device, a node that starts alone can get quorum although the other node has committed
 //!   changes without it. It is *outdated* until it meets that node: it neither fences nor starts anything.
 
+mod listening;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use crm_core::cib::Element;
@@ -21,6 +23,7 @@ use super::membership::Capability;
 use super::outbox::Outbox;
 use super::{Effect, LastRun, Settings};
 use crate::replication::Closed;
+pub use listening::{Listening, forfeits_last_place};
 
 /// What this daemon knows about how current it is.
 #[derive(Debug, Default)]
@@ -232,9 +235,9 @@ impl Context {
     /// The quorum settings with which this daemon starts its ring.
     ///
     /// `wait_for_all` does not apply to a daemon that replaces one whose resources still run, which would have to be
-    /// stopped without quorum, nor to the last node that was in the cluster, for which the others wait.
+    /// stopped without quorum. The last node that was in the cluster ends it after [`Listening`].
     pub fn initial_quorum(&self) -> QuorumConfig {
-        let resumes = self.authority.recorded != LastRun::Left || self.replica().mark().is_last();
+        let resumes = self.authority.recorded != LastRun::Left;
         let configured = self.settings().conf.quorum;
         QuorumConfig { wait_for_all: configured.wait_for_all && !resumes, ..configured }
     }

@@ -267,18 +267,13 @@ pub fn is_last_failure(op: &Element) -> bool {
 
 /// Erases the entry of a recurring operation that has been cancelled.
 pub fn forget_recurring(cib: &mut Element, node: impl StateId, resource: &str, key: &str) {
-    let Some(resources) = resources_if_any(cib, node) else { return };
-    if let Some(r) = resources.find_child_mut(|r| r.id() == Some(resource)) {
-        r.retain(|op| is_last_failure(op) || op.attr("operation_key") != Some(key));
-    }
+    let is_cancelled = |op: &Element| !is_last_failure(op) && op.attr("operation_key") == Some(key);
+    forget_entries(cib, node, resource, is_cancelled);
 }
 
 /// Erases the entries of all recurring operations of a resource on a node.
 pub fn forget_recurring_of(cib: &mut Element, node: impl StateId, resource: &str) {
-    let Some(resources) = resources_if_any(cib, node) else { return };
-    if let Some(r) = resources.find_child_mut(|r| r.id() == Some(resource)) {
-        r.retain(|op| !recurs(op));
-    }
+    forget_entries(cib, node, resource, recurs);
 }
 
 /// Erases the entries of all recurring operations of a node.
@@ -286,6 +281,19 @@ pub fn forget_all_recurring(cib: &mut Element, node: impl StateId) {
     let Some(resources) = resources_if_any(cib, node) else { return };
     for r in resources.children_mut() {
         r.retain(|op| !recurs(op));
+    }
+}
+
+/// Erases the selected entries of a resource on a node.
+pub fn forget_entries(
+    cib: &mut Element,
+    node: impl StateId,
+    resource: &str,
+    is_selected: impl Fn(&Element) -> bool,
+) {
+    let Some(resources) = resources_if_any(cib, node) else { return };
+    if let Some(r) = resources.find_child_mut(|r| r.id() == Some(resource)) {
+        r.retain(|op| !is_selected(op));
     }
 }
 

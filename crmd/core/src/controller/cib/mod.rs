@@ -19,6 +19,7 @@ use crm_core::trouble::Kind as Trouble;
 use crm_messaging::group::{NodeId, View};
 use crm_messaging::proto::peer::{Commit, Hello, State, Stored};
 
+use super::commits::CLUSTER_USER;
 use super::events::Change;
 use super::membership::{Capability, Exchange, Membership, claims};
 use super::outbox::Outbox;
@@ -26,6 +27,7 @@ use super::roster::Roster;
 use super::wire::ring_from_wire;
 use super::{Durable, Effect, Listing};
 use crate::replication::{Closed, Electorate, Index, Mark, Member, NO_ERA, Word};
+use crate::revisions::version_of;
 use disk::Disk;
 pub use dropped::log_dropped_commits;
 use replica::{CommitError, LogEntry, Replica, head, links_from_wire, version_at};
@@ -358,7 +360,18 @@ impl Cib {
         }
         let durable = self.acknowledged()?;
         let mut mark = self.replica.mark();
-        if let Some(&link) = self.replica.links().iter().find(|link| link.0 <= durable)
+        // Nothing is lost with the commit of a cold start, so it is no reason to exclude a node as forked.
+        let is_empty = |version: Version| {
+            let mut revisions = self.replica.revisions().iter();
+            let revision = revisions.find(|r| version_of(r.made.as_ref()) <= version);
+            revision.is_some_and(|r| {
+                version_of(r.made.as_ref()) == version
+                    && r.objects.is_empty()
+                    && r.commit.as_ref().is_some_and(|commit| commit.author == CLUSTER_USER)
+            })
+        };
+        if let Some(&link) =
+            self.replica.links().iter().find(|link| link.0 <= durable && !is_empty(link.0))
             && std::mem::replace(&mut mark.acknowledged, head(link)) != head(link)
         {
             self.disk.note_acknowledged(env.now);

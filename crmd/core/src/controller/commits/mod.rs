@@ -33,7 +33,7 @@ pub const COMMIT_TIMEOUT: Duration = Duration::from_secs(15);
 /// How often a change without a base is rebuilt because another commit came first.
 const MAX_TRIES: u32 = 16;
 /// The author of the cluster's own commits, as Pacemaker calls its user.
-const CLUSTER_USER: &str = "hacluster";
+pub(super) const CLUSTER_USER: &str = "hacluster";
 
 /// A remote node whose entry has the ID of its connection. Releases without remote nodes reject that as a duplicate.
 fn entry_beside_connection(cib: &Element) -> Option<&str> {

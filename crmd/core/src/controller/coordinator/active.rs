@@ -19,6 +19,7 @@ use super::describe::{describe, multiply_active};
 use super::graph::{limits, probe_before_leaving, probe_before_promoting};
 use super::hold::Hold;
 use super::input::{self, has_lost_node, is_left_alone, misses_a_member, pending};
+use super::migrations;
 use super::overdue::{self, Overdue};
 use super::planner::{Planner, Urgency};
 use super::related::Related;
@@ -450,6 +451,7 @@ impl Coordinator {
         let is_reduced = self.withhold_busy(cx, &mut executor)
             | withhold_absent(cx, &mut executor)
             | remote::unsupported(cx).map(|is_remote| executor.withhold(is_remote)).is_some()
+            | self.withhold_for_migrations(cx, &mut executor)
             | self.withhold_stops(cx, &mut executor);
         // If nothing is left, the outstanding results lead to the next plan.
         if !is_reduced || executor.has_work() {
@@ -490,6 +492,15 @@ impl Coordinator {
             }
         });
         true
+    }
+
+    /// Omits what has to wait until a migrating resource is located. Returns whether there is any such thing.
+    fn withhold_for_migrations(&mut self, cx: &Context, executor: &mut Executor) -> bool {
+        let is_reduced = migrations::withhold(cx, executor);
+        if is_reduced {
+            self.planner.await_probes(cx);
+        }
+        is_reduced
     }
 
     /// Omits stops while members that have just joined are probed. Their daemons may only have restarted, and a plan

@@ -2,18 +2,12 @@
 
 use std::time::Duration;
 
-use crm_core::scalar::milliseconds;
-
 use crate::controller::context::Context;
 use crate::controller::leases::{HUNG_MARGIN, MARGIN, longest_lease};
 use crate::controller::membership::Exchange;
-use crate::controller::status::{self, Standing};
+use crate::controller::status::Standing;
 use crate::controller::wire::ring_from_wire;
 
-/// How long a cold start without fencing waits for absent nodes.
-const COLD_START: Duration = Duration::from_millis(1500);
-/// The same if absent nodes would be fenced: the default of `dc-deadtime`.
-const COLD_START_FENCING: Duration = Duration::from_secs(20);
 /// How long a partition that regains quorum, or ignores its loss, waits for nodes that are still absent.
 const STRAGGLERS: Duration = Duration::from_millis(700);
 
@@ -51,19 +45,15 @@ impl Hold {
         let absent = || cx.nodes().keys().filter(may_run);
         let gains_quorum = cx.has_quorum() && !had_quorum;
         if is_cold_start {
-            let wait = match cx.property("dc-deadtime").and_then(milliseconds) {
-                Some(ms) => Duration::from_millis(ms),
-                None if cx.fences_unknown_nodes() && status::has_resources(cx.document()) => {
-                    COLD_START_FENCING
-                }
-                None => COLD_START,
-            };
             // Nodes that were down before this daemon restarted are not about to start.
             let is_waiting = absent().any(|node| cx.standing(*node) != Some(Standing::Left));
-            self.until = is_waiting.then_some(now + wait);
+            self.until = is_waiting.then_some(now + cx.cold_start_wait());
         } else if gains_quorum {
+            // The last node may stop listening early. An unknown node still gets the whole time before it is fenced.
+            let is_cold =
+                cx.replica().mark().is_last() && absent().any(|node| cx.standing(*node).is_none());
             // Links recover one after the other, so an absent node may be only a moment behind.
-            self.until = Some(now + STRAGGLERS);
+            self.until = self.until.filter(|_| is_cold).max(Some(now + STRAGGLERS));
         } else if had_quorum && !cx.has_quorum() && cx.ignores_quorum() && cx.nodes().len() > 2 {
             // The ring reports a loss of quorum with a view of this node alone, and finds the other survivors afterwards.
             self.until = self.until.max(Some(now + STRAGGLERS));

@@ -76,6 +76,11 @@ impl Execution {
     pub fn execute(&mut self, cx: &Context, order: Order, out: &mut Outbox) {
         match order.operation.as_str() {
             "do_shutdown" => out.raise(Event::ShutdownOrdered),
+            // The source executes it, and the resource may run here from now on.
+            "migrate_to" if order.node != cx.local().0 => {
+                out.raise(Event::Resource(ResourceEvent::Settled(order.resource.clone())));
+                self.set_running(&order.resource, Some(service_of(&order)), out);
+            }
             "cancel" => {
                 let (action, interval, operation_key) = cancelled_operation(&order);
                 out.push(Effect::Cancel { resource: order.resource.clone(), action, interval });

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crm_core::trouble::Kind as Trouble;
-use crm_messaging::group::NodeId;
+use crm_messaging::group::{Departure, NodeId, View};
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Forget, LeaseOver};
 
@@ -21,18 +21,26 @@ pub const MARGIN: Duration = Duration::from_millis(500);
 pub const HUNG_MARGIN: Duration = Duration::from_millis(26_500);
 /// Added while it is uncertain that a majority is in the view. Also the interval at which an expiry is repeated.
 const UNCERTAINTY: Duration = Duration::from_secs(1);
+/// The time left for an announced restart if the node was lost instead of leaving, and can be fenced. It has probably
+/// failed, but only its leave message may be missing.
+const LOST_RESTART: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Default)]
 pub(super) struct Expiry {
     /// Members that have sent a message in the current view, and so are known to be in it.
     heard: BTreeSet<NodeId>,
+    /// Absent nodes that were lost, as opposed to having left the ring.
+    lost: BTreeSet<NodeId>,
     /// On the coordinator: when the lease or the announced restart of each absent node expires.
     timers: BTreeMap<NodeId, Duration>,
 }
 
 impl Expiry {
-    pub(super) fn begin_view(&mut self) {
+    pub(super) fn begin_view(&mut self, view: &View) {
         self.heard.clear();
+        let lost = view.departed.iter().filter(|(_, how)| *how == Departure::Lost);
+        self.lost.extend(lost.map(|(node, _)| *node));
+        self.lost.retain(|node| !view.members.contains(node));
     }
 
     pub(super) fn note_heard(&mut self, from: NodeId) {
@@ -64,8 +72,8 @@ impl Expiry {
         if cx.needs_confirmation() {
             return self.stop_timers();
         }
-        let waits: BTreeMap<NodeId, Duration> =
-            cx.nodes().keys().filter_map(|&node| Some((node, wait_for(cx, node)?))).collect();
+        let wait = |&node| Some((node, wait_for(cx, node, self.lost.contains(&node))?));
+        let waits: BTreeMap<NodeId, Duration> = cx.nodes().keys().filter_map(wait).collect();
         self.timers.retain(|node, _| waits.contains_key(node));
         let now = cx.now.mono;
         for (node, wait) in waits {
@@ -85,13 +93,16 @@ impl Expiry {
 }
 
 /// How long it takes until a node has stopped its resources, if the coordinator is waiting for that.
-fn wait_for(cx: &Context, node: NodeId) -> Option<Duration> {
+fn wait_for(cx: &Context, node: NodeId, is_lost: bool) -> Option<Duration> {
     let (is_silent, lease) = (cx.membership.is_silent(node), || longest_lease(cx, [&node]));
     match cx.standing(node)? {
         Standing::Leased if is_silent => Some(lease() + HUNG_MARGIN),
         // Under `no-quorum-policy=ignore` an unreachable node stops nothing, so there is nothing to wait for.
         Standing::Leased if !cx.is_member(node) && cx.ignores_quorum() => Some(Duration::ZERO),
         Standing::Leased if !cx.membership.is_active(node) => Some(lease() + MARGIN),
+        Standing::Away if is_lost && cx.is_fencing_enabled() => {
+            Some(Duration::from_secs(status::away_seconds(cx.document(), node)?).min(LOST_RESTART))
+        }
         // While its daemon is still a member, it finishes its operations and monitors its resources.
         Standing::Away if is_silent || !cx.membership.is_active(node) => {
             // If the daemon does not return, its supervisor begins to stop the resources at the announced time.

@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crm_core::trouble::Kind as Trouble;
-use crm_messaging::group::NodeId;
+use crm_messaging::group::{NodeId, View};
 use crm_messaging::proto::peer::{Order, Receipt};
 
 use super::context::Context;
@@ -267,8 +267,8 @@ impl Leases {
     }
 
     /// A view begins, in which no member has spoken yet.
-    pub fn begin_view(&mut self) {
-        self.expiry.begin_view();
+    pub fn begin_view(&mut self, view: &View) {
+        self.expiry.begin_view(view);
     }
 
     /// A message of a member has been delivered in the current view.

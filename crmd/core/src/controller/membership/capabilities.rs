@@ -32,6 +32,11 @@ pub enum Capability {
     Release03,
 }
 
+/// Whether a member supports [`Capability::Release03`], for decisions that precede the comparison of the `Hello`s.
+pub(super) fn is_release_03(hello: &Hello) -> bool {
+    hello.feature_level >= RELEASE_03
+}
+
 /// What one member has announced.
 #[derive(Debug)]
 struct Peer {

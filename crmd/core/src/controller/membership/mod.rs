@@ -86,6 +86,8 @@ pub struct Agreement {
     left: BTreeSet<NodeId>,
     /// Nodes whose daemon is still the one that announced a restart, if it did.
     same_daemon: BTreeSet<NodeId>,
+    /// Members with a forked history whose daemon has had quorum, so that they may run resources.
+    active_forks: BTreeSet<NodeId>,
 }
 
 /// This member's place in the group.
@@ -255,6 +257,7 @@ impl Membership {
             is_adopted: false,
             left: std::mem::take(&mut self.left),
             same_daemon: env.roster.settings().nodes.keys().copied().collect(),
+            active_forks: BTreeSet::new(),
         }
     }
 

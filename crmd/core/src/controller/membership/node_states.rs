@@ -38,8 +38,13 @@ pub fn merge_node_states(cx: &mut StatusWriter<'_>, exchange: &Exchange) {
     });
 }
 
-/// Writes quorum, the coordinator and the standing of every node for a view.
-pub fn write_node_states(cx: &mut StatusWriter<'_>, view: &View, agreement: &Agreement) {
+/// Writes quorum, the coordinator and the standing of every node for a view. Returns the nodes that have just left cleanly.
+pub fn write_node_states(
+    cx: &mut StatusWriter<'_>,
+    view: &View,
+    agreement: &Agreement,
+) -> Vec<NodeId> {
+    let mut left = Vec::new();
     let mut nodes = cx.nodes().clone();
     // A silent member may be in a node list that only some of the others have. All of them have the CIB.
     let goes_by_cib = cx.all_support(Capability::Release02);
@@ -70,6 +75,13 @@ pub fn write_node_states(cx: &mut StatusWriter<'_>, view: &View, agreement: &Agr
                     status::set_standing(cib, node, name, Standing::Member);
                     gone
                 }
+                // It has acted on its own since it was last seen, and takes no orders.
+                None | Some(Standing::Left | Standing::Pending)
+                    if agreement.active_forks.contains(&node) =>
+                {
+                    status::set_standing(cib, node, name, Standing::Member);
+                    gone
+                }
                 // Its lease had expired before it reappeared.
                 Some(Standing::Lost)
                     if uniform && is_excluded && !status::is_known_to_run(cib, node) =>
@@ -84,6 +96,7 @@ pub fn write_node_states(cx: &mut StatusWriter<'_>, view: &View, agreement: &Agr
                 Some(Standing::Away) if agreement.same_daemon.contains(&node) => continue,
                 _ if view.members.contains(&node) => Standing::Member,
                 Some(Standing::Member | Standing::Pending) if agreement.left.contains(&node) => {
+                    left.push(node);
                     Standing::Left
                 }
                 Some(Standing::Member) => gone,
@@ -98,4 +111,5 @@ pub fn write_node_states(cx: &mut StatusWriter<'_>, view: &View, agreement: &Agr
             status::set_standing(cib, node, name, standing);
         }
     });
+    left
 }

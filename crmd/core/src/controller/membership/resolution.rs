@@ -10,6 +10,7 @@ use crm_core::cib::Version;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::{Hello, Position};
 
+use super::capabilities;
 use crate::controller::cib::replica::{Chain, head, links_from_wire, mark_from_wire};
 use crate::replication::{Claim as Copy, NO_ERA, best};
 
@@ -58,10 +59,24 @@ fn winner(
     copies: Option<&BTreeMap<NodeId, Copy>>,
 ) -> Option<NodeId> {
     if let Some(copies) = copies.filter(|c| c.values().any(|copy| copy.mark.era != NO_ERA)) {
-        return best(copies);
+        return best(copies).map(|best| active_rival(hellos, copies, best).unwrap_or(best));
     }
     let best = hellos.values().map(claim).max();
     hellos.iter().find(|(_, h)| Some(claim(h)) == best).map(|(&node, _)| node)
+}
+
+/// The member that wins instead of `newest`, if that one has just started and lacks a commit that the running cluster has
+/// acknowledged. An operator has then continued without it, and its era says only how often it had formed a ring.
+fn active_rival(
+    hellos: &BTreeMap<NodeId, Hello>,
+    copies: &BTreeMap<NodeId, Copy>,
+    newest: NodeId,
+) -> Option<NodeId> {
+    let mut active = copies.clone();
+    active.retain(|_, copy| copy.preference > 0);
+    let rival = best(&active)?;
+    let all_agree = hellos.values().all(capabilities::is_release_03);
+    (all_agree && copies[&newest].excludes(&copies[&rival])).then_some(rival)
 }
 
 /// Decides whose replica wins. Nothing is merged: a member with an acknowledged commit that is not in the winner's
@@ -263,6 +278,19 @@ mod tests {
         let r = decide(all);
         assert_eq!(r, decide(without));
         assert_eq!(ids(&r.holders), [1]);
+    }
+
+    #[test]
+    fn in_a_fork_the_running_node_wins_over_one_that_has_just_started() {
+        let mut running = Hello { last_quorate: 4, ..new(4, &[(1, 1), (2, 8)]) };
+        running.copy.as_mut().unwrap().acknowledged = Some(running.links[0].clone());
+        let both = [running, new(7, &[(1, 1)])];
+        let at_level = |feature_level| {
+            decide(both.iter().map(|hello| Hello { feature_level, ..hello.clone() }).collect())
+        };
+        let r = at_level(capabilities::LEVEL);
+        assert_eq!((ids(&r.holders), ids(&r.receivers)), (vec![1], vec![2]));
+        assert_eq!(ids(&at_level(2).excluded), [1], "as release 0.2 decides");
     }
 
     #[test]

@@ -9,7 +9,7 @@ use crm_messaging::proto::peer::{Hello, Rejoin, Secret, State};
 
 use super::resolution::{Resolution, resolve};
 use super::transfer::Sending;
-use super::{Agreement, Env, Held, Membership, Phase};
+use super::{Agreement, Capability, Env, Held, Membership, Phase};
 use crate::controller::cib::status;
 use crate::controller::events::Event;
 use crate::controller::outbox::Outbox;
@@ -227,6 +227,11 @@ impl Membership {
         self.left.clear();
         let restarts =
             |(_, hello): &(&NodeId, &Hello)| hello.leaving && hello.restarts.unwrap_or(true);
+        let is_active_fork = |node: &NodeId| {
+            self.capabilities.all_support(Capability::Release03)
+                && !self.is_unreached(*node)
+                && exchange.hellos.get(node).is_some_and(|hello| hello.last_quorate > 0)
+        };
         Agreement {
             coordinator: exchange.resolution.coordinator,
             is_cold_start: exchange.resolution.is_cold_start,
@@ -237,6 +242,13 @@ impl Membership {
                 .map(|&node| NodeId(node))
                 .collect(),
             same_daemon: exchange.hellos.iter().filter(restarts).map(|(&node, _)| node).collect(),
+            active_forks: exchange
+                .resolution
+                .excluded
+                .iter()
+                .copied()
+                .filter(is_active_fork)
+                .collect(),
         }
     }
 }

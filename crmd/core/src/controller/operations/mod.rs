@@ -13,6 +13,7 @@ use crm_messaging::proto::peer::{Agent, Failure, Forget, Order, Result as OpResu
 use super::cib::remote_state::{self, Host, Phase};
 use super::context::{Context, StatusWriter};
 use super::events::{Change, Event};
+use super::facts::migrations;
 use super::membership::Capability;
 use super::outbox::Outbox;
 use super::roster::removed;
@@ -46,6 +47,7 @@ pub fn on_order(cx: &mut StatusWriter<'_>, from: NodeId, order: Order, out: &mut
         let keep_monitors = cx.all_support(Capability::UniformStatus);
         // No two orders have the same key, so this always changes the status.
         cx.change(|cib| history::record_order(cib, &node, &name, &order, keep_monitors));
+        migrations::on_order(cx, &node, &order, out);
     }
     if history::ends_recurring(&order) {
         let reason = format!("{} cancels the recurring operations", order.operation_key);
@@ -53,9 +55,17 @@ pub fn on_order(cx: &mut StatusWriter<'_>, from: NodeId, order: Order, out: &mut
     }
     if is_cut_off {
         record(cx, executor, not_connected(order), out);
-    } else if executor == cx.local() {
+    } else if executor == cx.local() || must_stop_arrival(cx, &order) {
         out.raise(Event::Ordered(Box::new(order)));
     }
+}
+
+/// Whether an order for another member migrates a resource to this one, which has to stop it if it loses quorum.
+fn must_stop_arrival(cx: &Context, order: &Order) -> bool {
+    migrations::target_of(cx, order) == Some(Host::Member(cx.local()))
+        && order.remote.is_empty()
+        && !remote_state::is_connection(order.agent.as_ref())
+        && cx.relies_on_leases()
 }
 
 /// The result of an order for a lost remote node. From it the scheduler learns that the connection has failed, even if
@@ -116,6 +126,9 @@ fn record(cx: &mut StatusWriter<'_>, from: NodeId, mut result: OpResult, out: &m
             }
         }
     });
+    if result.operation == "stop" && !failed {
+        migrations::on_stopped(cx, node, &result.resource);
+    }
     if is_current {
         log_result(cx, &name, from == cx.local(), &result, failed, out);
         out.changed(Change::Result { result: Box::new(result), failed });

@@ -12,11 +12,11 @@ use crm_messaging::proto::peer::Hello;
 
 use crate::controller::cib::status::{self, Standing, has_entry, node_entries, property_is_on};
 use crate::controller::context::Context;
-use crate::controller::holds;
 use crate::controller::membership::Capability;
+use crate::controller::{facts, holds};
 
 /// Whether, by the status, resources may be running on a node.
-fn may_run_resources(cib: &Element, node: NodeId) -> bool {
+pub fn may_run_resources(cib: &Element, node: NodeId) -> bool {
     match status::standing(cib, node) {
         _ if !holds::in_force(cib, node).is_empty() => true,
         Some(Standing::Member | Standing::Pending | Standing::Leased | Standing::Away) => true,
@@ -60,13 +60,15 @@ pub fn must_keep(cx: &Context, node: NodeId) -> bool {
     cx.all_support(Capability::Release02) && may_run_resources(cx.document(), node)
 }
 
-/// The removed nodes that the roster lacks, and that have to stay known: by the status, or as members of the view.
+/// The removed nodes that the roster lacks, and that have to stay known: by the status, by its stored facts, or as members
+/// of the view.
 pub fn still_active(cx: &Context, hellos: &BTreeMap<NodeId, Hello>) -> BTreeMap<NodeId, String> {
     let members = hellos.iter().map(|(node, hello)| (*node, hello.name.as_str()));
     let members = members.filter(|_| cx.all_support(Capability::Release02));
     let running = in_status(cx.document()).filter(|(node, _)| must_keep(cx, *node));
-    let unknown = members.chain(running).filter(|(node, _)| !cx.nodes().contains_key(node));
-    unknown.map(|(node, name)| (node, name.to_string())).collect()
+    let known = members.chain(running).map(|(node, name)| (node, name.to_string()));
+    let all = facts::nodes::forgotten(cx, hellos).into_iter().chain(known);
+    all.filter(|(node, _)| !cx.nodes().contains_key(node)).collect()
 }
 
 /// Why a node cannot be removed now: it is not available to hand over what it may run.

@@ -18,7 +18,7 @@ use super::membership::{Capability, Exchange, fits_hello};
 use super::outbox::Outbox;
 use super::status::{self, Standing};
 use super::wire::ring_from_wire;
-use super::{Effect, Saved, history, holds, ticket_records};
+use super::{Effect, Saved, facts, history, holds, ticket_records};
 
 /// The name of the saved file.
 pub const FILE: &str = "status";
@@ -71,8 +71,9 @@ impl SavedStatus {
         if is_same && !is_due && !has_left {
             return;
         }
-        // Holds are on disk, too, but that disk may be full.
-        let mut shared = sections(cx, &["tickets", ticket_records::SECTION, holds::SECTION]);
+        // Holds and facts are on disk, too, but that disk may be full.
+        let mut shared =
+            sections(cx, &["tickets", ticket_records::SECTION, holds::SECTION, facts::SECTION]);
         let is_down =
             |node: &&NodeId| **node != cx.local() && cx.standing(**node) == Some(Standing::Left);
         let down = cx
@@ -152,7 +153,7 @@ impl SavedStatus {
 
     /// What this member contributes to the status, whichever replica wins.
     pub fn for_hello(&self, cx: &Context) -> String {
-        let mut memory = sections(cx, &[ticket_records::SECTION, holds::SECTION]);
+        let mut memory = sections(cx, &[ticket_records::SECTION, holds::SECTION, facts::SECTION]);
         if let Some(attributes) =
             own_attributes(cx).filter(|a| self.is_fresh(cx) && fits_hello(cx, a))
         {
@@ -202,6 +203,7 @@ pub fn merge(cx: &mut StatusWriter<'_>, exchange: &Exchange, out: &mut Outbox) {
             }
         });
     }
+    facts::on_exchange(cx, hellos);
     for ticket in changed {
         out.log(
             "ticket",

@@ -20,8 +20,8 @@ use crm_messaging::proto::peer::{AttributeChange, FenceOutcome};
 
 use super::Watchdog;
 use super::attributes::private;
-use super::cib::remote_state;
 use super::context::Context;
+use super::facts;
 use super::fencing::WATCHDOG;
 use super::fencing::devices::is_for_other_nodes;
 use super::outbox::Outbox;
@@ -132,9 +132,8 @@ impl Watchdogs {
         let Some(node) = cx.node_named(target) else {
             // The node has confirmed a watchdog of at most this time, and needs up to as long to miss its connection. A
             // timeout that the cluster derives from the members says nothing about it.
-            let accepted =
-                remote_state::find(cx.document(), target)?.0.attr(remote_state::WATCHDOG)?;
-            let is_checked = timeout_for_remote(cx, target) == Some(accepted);
+            let accepted = facts::nodes::watchdog_timeout(cx.document(), target)?;
+            let is_checked = timeout_for_remote(cx, target) == Some(accepted.as_str());
             return (is_checked && !configured.is_zero()).then(|| 2 * configured);
         };
         // A member has quorum, and keeps running unless its release understands the order.

@@ -2,6 +2,9 @@
 
 use super::*;
 
+/// The parameter of a resource that arrives when `migrate_to` begins, and not when it ends.
+const MOVES_EARLY: &str = "moves_early";
+
 impl World {
     pub(super) fn execute(&mut self, node: NodeId, op: Box<Operation>) {
         let Some(n) = self.nodes.get_mut(&node) else { return };
@@ -42,6 +45,10 @@ impl World {
                 }
                 _ => delay,
             };
+            let delay = match op.action.as_str() {
+                "migrate_to" => self.begin_migration(node, &op),
+                _ => delay,
+            };
             if op.action == "start" && self.lost_result == Some(&op.resource) {
                 return;
             }
@@ -61,6 +68,34 @@ impl World {
         }
         n.recurring.insert((op.resource.clone(), op.action.clone(), op.interval), (call, None));
         self.schedule_at(node, 1, Later::Recur(op, call));
+    }
+
+    /// Returns how long the agent takes.
+    fn begin_migration(&mut self, source: NodeId, op: &Operation) -> Ms {
+        if op.params.contains_key(MOVES_EARLY) {
+            self.migrate(source, op);
+        }
+        1_000 + self.random(1_000)
+    }
+
+    /// Moves a resource as a hypervisor does, without any operation on the target. Returns whether it has moved.
+    fn migrate(&mut self, source: NodeId, op: &Operation) -> bool {
+        let target = NodeId(op.params["CRM_meta_migrate_target"][1..].parse().unwrap());
+        let ring = |node| self.nodes.get(&node).map(|n| n.inspect().ring());
+        let is_cut_off = |node| self.isolated.contains(&node) || self.frozen.contains(&node);
+        let is_reachable =
+            ring(target) == ring(source) && !is_cut_off(source) && !is_cut_off(target);
+        if !is_reachable || !self.sees(source, op) {
+            return false;
+        }
+        self.active.remove(&(source, op.resource.clone()));
+        for other in self.runs_where(&op.resource) {
+            self.check_overlap(target, other, &op.resource);
+        }
+        self.works_with.insert((target, op.resource.clone()), own_parameters(op));
+        self.active.insert((target, op.resource.clone()));
+        self.seen.note("live migration");
+        true
     }
 
     /// The init system has started it at boot.
@@ -102,6 +137,11 @@ impl World {
                 self.safety.stop_ended(place, true);
                 0
             }
+            "migrate_to" if op.params.contains_key(MOVES_EARLY) => {
+                i32::from(self.active.contains(&place))
+            }
+            "migrate_to" => i32::from(!self.migrate(node, &op)),
+            "migrate_from" => i32::from(!self.sees(node, &op)),
             "promote" => {
                 let others: Vec<NodeId> =
                     self.safety.promoted.iter().copied().filter(|n| *n != node).collect();

@@ -132,11 +132,7 @@ impl World {
         if self.isolated.contains(&node) || self.isolated.contains(&other) {
             return;
         }
-        // Only the status, which is not stored, has a removed node that has not been fenced yet.
         let is_removed = self.safety.checks_stack && !self.listed().contains(&other);
-        if is_removed && status::standing(self.cib_of(node), other).is_none() {
-            return self.seen.note("documented overlap with a removed node after a restart");
-        }
         // A node that was removed while it was off keeps its cluster.conf, and `wait_for_all: 0` gives it quorum.
         let is_unaware = is_removed || !self.listed().contains(&node);
         let starts_alone = |node: &NodeId| self.files[node].conf.starts_alone;

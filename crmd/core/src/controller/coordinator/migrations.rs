@@ -1,0 +1,62 @@
+//! What a plan has to omit while it is not known where a migrating resource is.
+
+use crm_core::cib::remote;
+use crm_core::transition::{Action, ActionKind, Executor};
+
+use super::input::pending;
+use super::remote::{ANNOUNCE, is_on_connection};
+use crate::controller::context::Context;
+use crate::controller::facts::{self, Migration};
+
+/// Omits the departure of the target, where the resource would run unnoticed. While a guest's virtual machine is being
+/// probed, the scheduler takes the guest for stopped, so nothing is started or promoted either. Returns whether it omits
+/// any action.
+pub(super) fn withhold(cx: &Context, executor: &mut Executor) -> bool {
+    let mut is_reduced = false;
+    for migration in facts::migrations::all(cx.document()) {
+        let operations = operations(cx, executor, &migration);
+        let is_guest_unknown =
+            operations.iter().any(|name| name == "monitor") && runs_guest(cx, &migration.resource);
+        let target = cx.name_of_host(&migration.target);
+        let must_wait = |action: &Action| match action.operation.as_str() {
+            "do_shutdown" => {
+                !operations.is_empty() && action.node.as_ref().is_some_and(|n| n.name == target)
+            }
+            "start" | "promote" => {
+                is_guest_unknown && action.kind == ActionKind::RscOp && !is_on_connection(action)
+            }
+            ANNOUNCE => is_guest_unknown && action.maintenance.is_empty(),
+            _ => false,
+        };
+        if executor.graph().included().any(|(_, action)| must_wait(action)) {
+            executor.withhold(must_wait);
+            is_reduced = true;
+        }
+    }
+    is_reduced
+}
+
+/// The operations that will show where the resource is: those that are pending, and planned probes and stops.
+fn operations(cx: &Context, executor: &Executor, migration: &Migration) -> Vec<String> {
+    let ends = [&migration.source, &migration.target];
+    let pending = pending(cx)
+        .filter(|(node, resource, _)| ends.contains(&node) && *resource == migration.resource)
+        .filter_map(|(_, _, op)| op.attr("operation"));
+    let is_planned = |action: &&Action| {
+        let node = || action.node.as_ref().and_then(|node| cx.host_named(&node.name));
+        action.kind == ActionKind::RscOp
+            && matches!((action.operation.as_str(), action.interval_ms()), ("monitor" | "stop", 0))
+            && action.resource.as_ref().is_some_and(|resource| resource.id == migration.resource)
+            && node().is_some_and(|node| ends.contains(&&node))
+    };
+    let planned = executor.graph().included().map(|(_, action)| action).filter(is_planned);
+    let planned = planned.map(|action| action.operation.clone());
+    pending.map(str::to_string).chain(planned).collect()
+}
+
+fn runs_guest(cx: &Context, resource: &str) -> bool {
+    let nodes = cx.document().child("configuration").map(remote::nodes).unwrap_or_default();
+    nodes
+        .iter()
+        .any(|node| node.kind == remote::Kind::Guest && node.resource.id() == Some(resource))
+}

@@ -1,0 +1,175 @@
+//! A live migration in progress.
+//!
+//! `migrate_to` starts a resource on the target, but is recorded only in the history of the source, which a new daemon,
+//! fencing or a cleanup erases. And until the source has let go of the resource, a probe or a stop on the target may come
+//! before its arrival. So unless `migrate_from` takes over, the target is probed once the resource has left the source.
+
+use crm_core::cib::Element;
+use crm_messaging::proto::peer::Order;
+
+use super::{Fact, Migration, edit, edit_in_memory};
+use crate::controller::cib::remote_state::{self, Host, Phase};
+use crate::controller::context::{Context, StatusWriter};
+use crate::controller::events::Event;
+use crate::controller::history;
+use crate::controller::outbox::Outbox;
+use crate::controller::status::{self, Standing};
+
+/// The migrations in progress.
+pub fn all(cib: &Element) -> impl Iterator<Item = Migration> + '_ {
+    super::all(cib).filter_map(|fact| match fact {
+        Fact::Migration(migration) => Some(migration),
+        _ => None,
+    })
+}
+
+/// The node to which an order migrates its resource.
+pub fn target_of(cx: &Context, order: &Order) -> Option<Host> {
+    let name = order.params.get("CRM_meta_migrate_target")?;
+    cx.host_named(name).filter(|_| order.operation == "migrate_to")
+}
+
+/// An order for `source` has been recorded.
+pub fn on_order(cx: &mut StatusWriter<'_>, source: &Host, order: &Order, out: &mut Outbox) {
+    let Some(target) = target_of(cx, order).filter(|_| super::are_kept(cx)) else { return };
+    // The scheduler would take that of an earlier migration for the end of this one.
+    cx.update(|cib| history::forget_entries(cib, &target, &order.resource, is_arrival));
+    // Only its `migrate_from` moves a connection.
+    if remote_state::is_connection(order.agent.as_ref()) {
+        return;
+    }
+    let (resource, source) = (order.resource.clone(), source.clone());
+    let begun = Migration { resource, source, target, has_left_source: false };
+    let earlier = Fact::Migration(Migration { has_left_source: true, ..begun.clone() });
+    let begun = Fact::Migration(begun);
+    edit(cx, out, |facts| {
+        facts.retain(|fact| *fact != earlier && *fact != begun);
+        facts.push(begun);
+    });
+}
+
+/// A resource has been stopped, which ends its migrations from and to that node. The scheduler would take a remaining
+/// `migrate_to` for an unfinished migration as soon as the history of the target is erased.
+pub fn on_stopped(cx: &mut StatusWriter<'_>, node: &Host, resource: &str) {
+    let is_paired = |op: &Element| {
+        let source = op.attr("migrate_source").and_then(|name| cx.host_named(name));
+        source.is_some_and(|source| {
+            record(cx, &source, resource).is_some_and(|r| r.children().any(is_departure))
+        })
+    };
+    let is_over = |op: &&Element| {
+        (is_departure(op) || (is_arrival(op) && !is_paired(op)))
+            && (op.attr("op-status"), op.attr("rc-code")) == (Some("0"), Some("0"))
+    };
+    let entries = record(cx, node, resource).into_iter().flat_map(Element::children);
+    let over: Vec<Element> = entries.filter(is_over).cloned().collect();
+    if !over.is_empty() && super::are_kept(cx) {
+        cx.change(|cib| history::forget_entries(cib, node, resource, |op| over.contains(op)));
+    }
+}
+
+/// A target that has rejoined has brought back the history that was erased in its absence.
+pub(super) fn distrust_targets(cx: &mut StatusWriter<'_>) {
+    edit_in_memory(cx, |facts| {
+        for fact in facts {
+            if let Fact::Migration(migration) = fact {
+                migration.has_left_source = false;
+            }
+        }
+    });
+}
+
+/// What follows from the histories for a migration.
+#[derive(Debug, PartialEq, Eq)]
+enum Step {
+    Wait,
+    ProbeTarget,
+    End,
+}
+
+pub(super) fn follow(cx: &mut StatusWriter<'_>, out: &mut Outbox) {
+    for migration in all(cx.document()).collect::<Vec<_>>() {
+        let step = next_step(cx, &migration);
+        if step == Step::Wait {
+            continue;
+        }
+        let Migration { resource, target, has_left_source, .. } = &migration;
+        let mut next = None;
+        if step == Step::ProbeTarget {
+            cx.update(|cib| _ = history::forget_resource(cib, target, resource));
+            out.replan(format!("{resource} may have arrived on {}", cx.name_of_host(target)));
+            out.raise(Event::HistoryErased { node: target.clone(), resource: resource.clone() });
+            next = Some(Fact::Migration(Migration { has_left_source: true, ..migration.clone() }));
+        } else if *has_left_source {
+            out.replan(format!("the migration of {resource} has ended"));
+        }
+        let previous = Fact::Migration(migration);
+        edit(cx, out, |facts| {
+            facts.retain(|fact| *fact != previous);
+            facts.extend(next);
+        });
+    }
+}
+
+fn next_step(cx: &Context, migration: &Migration) -> Step {
+    let Migration { resource, source, target, has_left_source } = migration;
+    let (on_source, on_target) = (record(cx, source, resource), record(cx, target, resource));
+    let has_on_target = |is: fn(&Element) -> bool| on_target.is_some_and(|r| r.children().any(is));
+    let is_deleted = || {
+        let resources = cx.document().at(&["configuration", "resources"]);
+        on_source.is_none() && resources.and_then(|r| r.find_id(history::base(resource))).is_none()
+    };
+    let is_gone = || match on_source {
+        Some(_) => !is_active(cx, source, resource),
+        None => is_down(cx, source),
+    };
+    if has_on_target(is_arrival) || is_deleted() {
+        Step::End
+    } else if has_on_target(history::is_pending_once) || !(*has_left_source || is_gone()) {
+        // An operation that is pending on the target may have run before the arrival.
+        Step::Wait
+    } else if is_down(cx, target) || is_active(cx, target, resource) {
+        Step::End
+    } else if !has_left_source {
+        Step::ProbeTarget
+    } else if on_target.is_some() {
+        Step::End
+    } else {
+        Step::Wait
+    }
+}
+
+fn is_departure(op: &Element) -> bool {
+    op.attr("operation") == Some("migrate_to")
+}
+
+fn is_arrival(op: &Element) -> bool {
+    op.attr("operation") == Some("migrate_from")
+}
+
+fn record<'a>(cx: &'a Context, node: &'a Host, resource: &str) -> Option<&'a Element> {
+    history::resources(cx.document(), node).find(|record| record.id() == Some(resource))
+}
+
+/// Whether the history of a node shows the resource as active, or an operation as pending.
+fn is_active(cx: &Context, node: &Host, resource: &str) -> bool {
+    let id = node.to_string();
+    remote_state::active_resources(cx.document(), &id).any(|record| record.id() == Some(resource))
+}
+
+/// Whether a node runs nothing: it has stopped or was fenced, or without fencing, it has been given up.
+fn is_down(cx: &Context, node: &Host) -> bool {
+    match node {
+        Host::Member(node) => match cx.standing(*node) {
+            Some(Standing::Left | Standing::Fenced) => true,
+            Some(Standing::Lost) => {
+                !cx.is_fencing_enabled() && !status::is_known_to_run(cx.document(), *node)
+            }
+            Some(_) => false,
+            None => !cx.is_fencing_enabled(),
+        },
+        Host::Remote(name) => {
+            matches!(remote_state::phase(cx.document(), name), Phase::Stopped | Phase::Fenced)
+        }
+    }
+}

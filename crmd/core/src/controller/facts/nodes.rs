@@ -1,0 +1,143 @@
+//! Facts about nodes: a removal, a clean departure, and the watchdog of a remote node.
+
+use std::collections::BTreeMap;
+
+use crm_core::cib::{Element, parse, remote};
+use crm_messaging::group::NodeId;
+use crm_messaging::proto::peer::Hello;
+
+use super::{Fact, all, edit, edit_in_memory};
+use crate::controller::Listing;
+use crate::controller::cib::remote_state::{self, RemoteState, WATCHDOG};
+use crate::controller::context::{Context, StatusWriter};
+use crate::controller::outbox::Outbox;
+use crate::controller::roster::removed::{in_status, may_run_resources};
+use crate::controller::status::{self, Standing};
+use crate::controller::wire::ring_from_wire;
+
+/// A node list has been delivered. The nodes that it removes are recorded before it can take effect.
+pub fn on_node_list(cx: &mut StatusWriter<'_>, list: &Listing, out: &mut Outbox) {
+    if list.id < cx.roster.agreed() {
+        return;
+    }
+    let cib = cx.document();
+    let removed: Vec<Fact> = in_status(cib)
+        .filter(|(node, _)| !list.contains(*node) && may_run_resources(cib, *node))
+        .map(|(node, name)| Fact::Removed { node, name: name.into() })
+        .collect();
+    edit(cx, out, |facts| {
+        facts.retain(|fact| match fact {
+            Fact::Removed { node, .. } => !list.contains(*node) && !removed.contains(fact),
+            Fact::Departed { node } => list.contains(*node),
+            _ => true,
+        });
+        facts.extend(removed);
+    });
+}
+
+/// Forgets the removed nodes that run nothing any more.
+pub(super) fn forget_stopped(cx: &mut StatusWriter<'_>, out: &mut Outbox) {
+    let is_stopped = |fact: &Fact| matches!(fact, Fact::Removed { node, .. } if !may_run_resources(cx.document(), *node));
+    let stopped: Vec<Fact> = all(cx.document()).filter(is_stopped).collect();
+    edit(cx, out, |facts| facts.retain(|fact| !stopped.contains(fact)));
+}
+
+/// The removed nodes of which the replica has no state, because all daemons have restarted. A power loss may have come
+/// before a member stored the fact, so those of all members in the latest era count.
+pub fn forgotten(cx: &Context, hellos: &BTreeMap<NodeId, Hello>) -> BTreeMap<NodeId, String> {
+    let era = |hello: &Hello| Some(ring_from_wire(hello.copy.as_ref()?.era.as_ref()));
+    let latest = hellos.values().map(era).max();
+    let current = hellos.values().filter(|hello| Some(era(hello)) == latest);
+    let memories: Vec<Element> = current.filter_map(|hello| parse(&hello.memory).ok()).collect();
+    let facts = all(cx.document()).chain(memories.iter().flat_map(super::within));
+    let forgotten = |fact| match fact {
+        Fact::Removed { node, name } if cx.standing(node).is_none() => Some((node, name)),
+        _ => None,
+    };
+    facts.filter(|_| super::are_kept(cx)).filter_map(forgotten).collect()
+}
+
+/// Gives those nodes the state of members. The view then shows them as lost, unless they are present.
+pub(super) fn recall_removed(cx: &mut StatusWriter<'_>, hellos: &BTreeMap<NodeId, Hello>) {
+    for (node, name) in forgotten(cx, hellos) {
+        cx.update(|cib| {
+            status::set_standing(cib, node, &name, Standing::Member);
+            // Without fencing, only a node that has a history is given a lease.
+            status::node_state_mut(cib, node, &name)
+                .push(Element::new("lrm").with("id", node.to_string()));
+        });
+        let fact = Fact::Removed { node, name };
+        edit_in_memory(cx, |facts| facts.extend((!facts.contains(&fact)).then_some(fact)));
+    }
+}
+
+/// The status has been written for a view, in which the nodes `left` are missing after a clean stop.
+pub fn on_view(cx: &mut StatusWriter<'_>, left: &[NodeId], out: &mut Outbox) {
+    let cib = cx.document();
+    let has_watchdogs = all(cib).any(|fact| matches!(fact, Fact::Watchdog { .. }));
+    let remotes = cib.child("configuration").filter(|_| has_watchdogs).map(remote::nodes);
+    let remotes: Vec<String> = remotes.into_iter().flatten().map(|node| node.name).collect();
+    let is_obsolete = |fact: &Fact| match fact {
+        Fact::Departed { node } => cx.is_member(*node) || left.contains(node),
+        Fact::Watchdog { node, .. } => {
+            !remotes.contains(node) && remote_state::find(cib, node).is_none()
+        }
+        _ => false,
+    };
+    let obsolete: Vec<Fact> = all(cib).filter(is_obsolete).collect();
+    // The links may be older than the upgrade of the last member.
+    let accepted: Vec<_> = remote_state::all(cib).filter_map(accepted_timeout).collect();
+    let departed = left.iter().filter(|node| status::has_entry(cib, **node));
+    let departed: Vec<Fact> = departed.map(|&node| Fact::Departed { node }).collect();
+    edit(cx, out, |facts| {
+        facts.retain(|fact| !obsolete.contains(fact));
+        facts.extend(departed);
+        accepted.into_iter().for_each(|(node, timeout)| set_watchdog(facts, node, timeout));
+    });
+}
+
+/// A node has been fenced or confirmed as off.
+pub fn on_node_off(cx: &mut StatusWriter<'_>, node: NodeId, out: &mut Outbox) {
+    edit(cx, out, |facts| facts.retain(|fact| *fact != Fact::Departed { node }));
+}
+
+/// Whether a node has stopped cleanly, and may be up without its daemon.
+pub fn has_departed(cib: &Element, node: NodeId) -> bool {
+    all(cib).any(|fact| fact == Fact::Departed { node })
+}
+
+/// The state of a remote node has changed.
+pub fn on_remote_change(cx: &mut StatusWriter<'_>, name: &str, out: &mut Outbox) {
+    if let Some((node, timeout)) =
+        remote_state::find(cx.document(), name).and_then(accepted_timeout)
+    {
+        edit(cx, out, |facts| set_watchdog(facts, node, timeout));
+    }
+}
+
+fn accepted_timeout(state: RemoteState<'_>) -> Option<(String, String)> {
+    Some((state.name().into(), state.0.attr(WATCHDOG)?.into()))
+}
+
+fn set_watchdog(facts: &mut Vec<Fact>, node: String, timeout: String) {
+    let is_about = |fact: &Fact| matches!(fact, Fact::Watchdog { node: n, .. } if *n == node);
+    let (at, is_armed) = (facts.iter().position(is_about), !matches!(&*timeout, "" | "0"));
+    let fact = Fact::Watchdog { node, timeout };
+    match (at, is_armed) {
+        (Some(at), true) => facts[at] = fact,
+        (Some(at), false) => _ = facts.remove(at),
+        (None, true) => facts.push(fact),
+        (None, false) => {}
+    }
+}
+
+/// The value of `stonith-watchdog-timeout` that a remote node last accepted, even before a cold start.
+pub fn watchdog_timeout(cib: &Element, name: &str) -> Option<String> {
+    let current = remote_state::find(cib, name).and_then(accepted_timeout);
+    current.map(|(_, timeout)| timeout).or_else(|| {
+        all(cib).find_map(|fact| match fact {
+            Fact::Watchdog { node, timeout } if node == name => Some(timeout),
+            _ => None,
+        })
+    })
+}

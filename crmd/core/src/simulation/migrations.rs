@@ -1,0 +1,128 @@
+//! Live migrations that a commit, a restart or a fault interrupts. The world checks throughout that nothing runs twice.
+
+use crm_core::cib::{Element, parse};
+
+use super::chaos::set_property;
+use super::scenario::{Arrival, Fencing, Quorum, Scenario};
+use super::*;
+use crate::controller::{facts, history};
+
+const N1: NodeId = NodeId(1);
+const N2: NodeId = NodeId(2);
+const N3: NodeId = NodeId(3);
+
+/// Makes `vm` prefer this node.
+pub fn send_to(configuration: &mut Element, node: NodeId) {
+    // A daemon that has just joined for the first time has no configuration yet.
+    if configuration.find_id("vm").is_none() {
+        return;
+    }
+    let constraints = configuration.child_or_insert("constraints");
+    constraints.retain(|constraint| constraint.id() != Some("vm-home"));
+    let text = format!("<rsc_location id='vm-home' rsc='vm' node='n{node}' score='100'/>");
+    constraints.push(parse(&text).unwrap());
+}
+
+fn migrate(w: &mut World, target: NodeId) {
+    let starts = w.starts("vm");
+    w.change(target, |configuration| send_to(configuration, target));
+    w.rest();
+    assert_eq!((w.runs_where("vm"), w.starts("vm")), (vec![target], starts));
+}
+
+/// A cluster in which `vm` runs on `home`.
+fn cluster(nodes: u32, fencing: Fencing, arrival: Arrival, home: NodeId) -> World {
+    let scenario = Scenario::new(nodes, Quorum::TwoNode, fencing);
+    let mut w = Scenario { migration: Some(arrival), ..scenario }.build(1);
+    migrate(&mut w, home);
+    w
+}
+
+/// Returns while `migrate_to` runs. The machine prefers its source again, as after `crm resource clear`.
+fn begin_and_revert(w: &mut World, source: NodeId, target: NodeId) {
+    w.change(source, |configuration| send_to(configuration, target));
+    w.run_for(400);
+    let mut pending = history::pending(w.coordinator().replica().cib(), source);
+    assert!(pending.any(|(_, op)| op.attr("operation") == Some("migrate_to")));
+    drop(pending);
+    w.change(source, |configuration| send_to(configuration, source));
+    w.run_for(100);
+}
+
+/// Something that happens to a migration from the first node to the second.
+type Interruption = (&'static str, fn(&mut World, NodeId, NodeId));
+
+const INTERRUPTIONS: &[Interruption] = &[
+    ("only the commit", |_, _, _| {}),
+    ("the source restarts", |w, source, _| w.announce_restart(source)),
+    ("the target restarts", |w, _, target| w.announce_restart(target)),
+    ("the source's daemon crashes", |w, source, _| w.restart_daemon(source)),
+    ("the target's daemon crashes", |w, _, target| w.restart_daemon(target)),
+    ("all daemons crash", |w, _, _| w.listed().into_iter().for_each(|n| w.restart_daemon(n))),
+    ("the source stops", |w, source, _| w.stop(source)),
+    ("the target stops", |w, _, target| w.stop(target)),
+    ("the source crashes", |w, source, _| w.crash(source)),
+    ("the target crashes", |w, _, target| w.crash(target)),
+    ("the source is cut off", |w, source, _| w.split(&[source])),
+    ("the target is cut off", |w, _, target| w.split(&[target])),
+    ("a cleanup", |w, source, _| w.clean_up(source, "vm", false)),
+];
+
+#[test]
+fn an_interrupted_migration_ends_with_one_copy() {
+    let layouts =
+        [(2, Fencing::Power, N1, N2), (3, Fencing::Power, N3, N1), (3, Fencing::Off, N2, N3)];
+    for (nodes, fencing, source, target) in layouts {
+        for arrival in [Arrival::Early, Arrival::Late] {
+            for (name, interrupt) in INTERRUPTIONS {
+                println!("{nodes} nodes, {fencing:?}, {arrival:?}: {name}");
+                // The machine has been on the target before.
+                let mut w = cluster(nodes, fencing, arrival, source);
+                [target, source].into_iter().for_each(|node| migrate(&mut w, node));
+                begin_and_revert(&mut w, source, target);
+                interrupt(&mut w, source, target);
+                w.run_for(8_000);
+                w.heal_and_rest();
+                assert_eq!(w.runs_where("vm"), [source]);
+            }
+        }
+    }
+}
+
+#[test]
+fn a_restart_or_a_cleanup_after_a_migration_leaves_the_machine_running() {
+    let events: [fn(&mut World, NodeId); 4] = [
+        World::announce_restart,
+        World::restart_daemon,
+        |w, node| w.clean_up(node, "vm", false),
+        |w, node| {
+            w.change(node, |c| set_property(c, "maintenance-mode", Some("true")));
+            w.rest();
+            w.stop(node);
+            w.run_for(2_000);
+            w.heal_and_rest();
+            w.change(node, |c| set_property(c, "maintenance-mode", None));
+        },
+    ];
+    for (event, node) in events.into_iter().flat_map(|event| [(event, N1), (event, N2)]) {
+        let mut w = cluster(2, Fencing::Power, Arrival::Late, N1);
+        let starts = w.starts("vm");
+        migrate(&mut w, N2);
+        assert_eq!(facts::all(w.coordinator().replica().cib()).next(), None);
+        event(&mut w, node);
+        w.run_for(2_000);
+        w.heal_and_rest();
+        assert_eq!((w.runs_where("vm"), w.starts("vm")), (vec![N2], starts));
+    }
+}
+
+#[test]
+fn a_machine_that_has_arrived_keeps_running_when_its_source_restarts() {
+    let mut w = cluster(2, Fencing::Power, Arrival::Late, N1);
+    let starts = w.starts("vm");
+    begin_and_revert(&mut w, N1, N2);
+    w.announce_restart(N1);
+    w.run_while(5_000, |w| w.is_up(N1));
+    w.heal_and_rest();
+    assert_eq!((w.runs_where("vm"), w.starts("vm")), (vec![N1], starts));
+}

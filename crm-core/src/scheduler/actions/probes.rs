@@ -346,6 +346,8 @@ fn guest_is_down(plan: &mut Plan, top: RscIx, node: NodeIx) -> bool {
         return true;
     }
     let moves = k.assigned.is_some_and(|n| !k.active_on.contains(&n));
+    // A live migration stops nothing inside the guest.
+    let moves = moves && !(may_run && k.allow_migrate);
     let guest = &plan[node];
     let stops = guest.remote_requires_reset || guest.unclean || k.failed;
     if stops || k.next_role == Role::Stopped || moves {

@@ -303,6 +303,16 @@ fn nothing_is_activated_while_a_running_guest_has_never_been_reached() {
     assert_eq!(remote_state::phase(cluster.cib(), "g1"), Phase::Unseen);
 }
 
+#[test]
+fn the_migration_of_an_unprobed_guest_does_not_count_as_its_stop() {
+    let places = prefer(&[("vm", "n3", 100), ("web", "n2", 100)]);
+    let mut cluster = Cluster::new(&format!("{GUEST}{WEB}"), &places, "");
+    cluster.running.extend([("n3".into(), "vm".into()), ("g1".into(), "web".into())]);
+    cluster.failing.insert("g1".into(), Failure::Unreachable);
+    let done = cluster.settle();
+    assert!(done.ends_with(&["n2 stop vm".into(), "n2 start web".into()]), "{done:?}");
+}
+
 /// Its holder restarts or is lost before the shutdown has finished. Without a connection it would have to be fenced.
 #[test]
 fn a_node_that_has_asked_to_shut_down_is_connected_again() {

@@ -252,6 +252,9 @@ impl Cluster {
                 assert!(is_safe, "{line} beside {elsewhere:?}: {:?}", self.journal);
                 self.running.insert(place);
             }
+            "stop" if resource == "vm" && self.running.contains(&place) => {
+                self.running.retain(|other| *other != place && other.0 != "g1");
+            }
             "stop" | "migrate_to" => _ = self.running.remove(&place),
             _ if !self.running.contains(&place) => exit = ExitCode::NOT_RUNNING,
             _ => {}

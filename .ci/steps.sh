@@ -114,7 +114,6 @@ summary() {
     local number file passed=0 failed=0 skipped=0 absent=0
     ! $listing || return 0
     finish
-    [ $steps -gt 0 ] || { echo "no step matches '$selected'; --list names them" >&2; return 2; }
     for ((number = 1; number <= steps; number++)); do
         file=$work/step-$number
         if [ -e "$file.passed" ]; then

@@ -3,6 +3,7 @@ name: CI
 on:
   push:
     branches: [main]
+    tags: ["v*"]
   pull_request:
   schedule:
     - cron: "17 2 * * 0"
@@ -44,5 +45,10 @@ jobs:
           rustup component add clippy rustfmt
           apt-get update -qq
           apt-get install -y -qq --no-install-recommends iproute2 python3-venv
+      - name: Fetch the scheduler suite of Pacemaker
+        run: |
+          git clone --depth 1 --branch Pacemaker-2.1.5 https://github.com/ClusterLabs/pacemaker /opt/pacemaker
+          tests/tools/conformance-data /opt/pacemaker /opt/conformance
+          echo CRM_CONFORMANCE=/opt/conformance >> "$GITHUB_ENV"
       - name: Run the tier ci, or weekly and on request the tier all
         run: cargo xtask test ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && 'all' || 'ci' }}

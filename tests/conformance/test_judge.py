@@ -10,12 +10,12 @@ KNOWN = 'cases: 3\n\n# A reason.\nslow\n'
 
 
 class Judge(unittest.TestCase):
-    def judge(self, output, status, known=KNOWN):
+    def judge(self, output, status, known=KNOWN, options=()):
         """The judge's objections to a referee with this output and exit status."""
         with tempfile.NamedTemporaryFile('w') as file:
             file.write(known)
             file.flush()
-            referee = ['sh', '-c', f'echo "$0"; exit {status}', output]
+            referee = ['sh', '-c', f'echo "$0"; exit {status}', output, *options]
             done = subprocess.run([sys.executable, JUDGE, file.name, *referee], capture_output=True, text=True, check=False)
         errors = [line for line in done.stdout.splitlines() if line.startswith('error: ')]
         self.assertEqual((done.returncode, done.stderr), (int(bool(errors)), ''))
@@ -24,7 +24,11 @@ class Judge(unittest.TestCase):
     def test_a_known_failure_may_fail_pass_or_be_left_out(self):
         self.assertEqual(self.judge('FAIL slow (3 s): a reason\n2 passed, 1 failed', 1), '')
         self.assertEqual(self.judge('ok   slow (3 s)\n3 passed, 0 failed', 0), '')
-        self.assertEqual(self.judge('2 passed, 0 failed', 0), '')
+        self.assertEqual(self.judge('2 passed, 0 failed', 0, options=['--skip=slow']), '')
+
+    def test_a_known_name_excuses_neither_a_missing_verdict_nor_a_broken_setup(self):
+        self.assertIn('verdicts are missing', self.judge('2 passed, 0 failed', 0))
+        self.assertIn('not the known failure', self.judge('FAIL slow (1 s): could not be set up: n1\n2 passed, 1 failed', 1))
 
     def test_a_new_pass_does_not_hide_a_regression(self):
         self.assertIn('unexpected failure: slow-start', self.judge('ok   slow\nFAIL slow-start\n2 passed, 1 failed', 1))

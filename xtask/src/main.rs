@@ -14,11 +14,16 @@ fn main() -> ExitCode {
     let arguments: Vec<String> =
         std::env::args_os().skip(1).map(|word| word.to_string_lossy().into_owned()).collect();
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
-    if matches!(arguments[..], ["help" | "--help" | "-h"]) {
+    if matches!(arguments[..], ["help" | "--help" | "-h", ..]) {
         println!("{USAGE}");
         return ExitCode::SUCCESS;
     }
-    match plan::steps(&arguments, &benchmarks(&root.join("tests/bench"))) {
+    let benchmarks = benchmarks(&root.join("tests/bench"));
+    if arguments == ["bench"] {
+        benchmarks.keys().for_each(|name| println!("{name}"));
+        return ExitCode::SUCCESS;
+    }
+    match plan::steps(&arguments, &benchmarks) {
         Ok(steps) => {
             steps.iter().try_for_each(|step| run(root, step)).err().unwrap_or(ExitCode::SUCCESS)
         }

@@ -44,7 +44,7 @@ struct Writer {
 }
 
 impl Writer {
-    fn start(cluster: &Cluster, node: &str, round: usize) -> Result<Writer, String> {
+    fn start(cluster: &Cluster, node: &str, round: u64) -> Result<Writer, String> {
         let acknowledged = NamedTempFile::new().map_err(|e| e.to_string())?;
         let output = acknowledged.reopen().map_err(|e| e.to_string())?;
         let mut command =
@@ -94,7 +94,7 @@ fn follow_guide(cluster: &Cluster, setup: &str) -> Result<(), String> {
 fn fail_under_writes(
     cluster: &Cluster,
     survivor: &Writer,
-    round: usize,
+    round: u64,
     fault: &[&str],
 ) -> Result<(), String> {
     let victim = Writer::start(cluster, VICTIM, round)?;
@@ -138,10 +138,9 @@ pub fn gfs2_on_lvm(cluster: &Cluster) -> Result<(), String> {
         cluster.must(VICTIM, "! crm -F cluster restart 2>&1 && ! crm unit-stop --check")?;
     same("the refusal names the lockspace", refusal.contains("dlm:ls:data"), true)?;
     let writer = Writer::start(cluster, SURVIVOR, 0)?;
-    let rounds =
-        std::env::var("CRM_ROUNDS").ok().and_then(|rounds| rounds.parse().ok()).unwrap_or(1);
+    let rounds = crm_sim::seeds::count("CRM_ROUNDS").unwrap_or(1);
     let faults: [&[&str]; 2] = [&["off", VICTIM], &["cut", VICTIM, "1"]];
-    for (round, fault) in faults.into_iter().cycle().take(2 * rounds).enumerate() {
+    for (round, fault) in (0..2 * rounds).zip(faults.into_iter().cycle()) {
         if round > 0 {
             cluster.hosts.lab.run("ctl", &["join", VICTIM, "1"])?;
             cluster.hosts.power(VICTIM, true)?;

@@ -106,7 +106,7 @@ fn moves(cluster: &Cluster, writer: &Writer, from: &str) -> Result<(), String> {
 }
 
 fn crashes_and_moves(cluster: &Cluster, writer: &Writer) -> Result<(), String> {
-    let rounds = std::env::var("CRM_ROUNDS").ok().and_then(|text| text.parse().ok()).unwrap_or(1);
+    let rounds = crm_sim::seeds::count("CRM_ROUNDS").unwrap_or(1);
     let mut active = place(cluster, "db")?;
     replicates(cluster, active)?;
     writer.check(cluster, active, Instant::now(), "no trouble")?;

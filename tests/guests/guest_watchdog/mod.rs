@@ -230,7 +230,7 @@ fn number(node: &str) -> &str {
 fn rounds(kind: &'static Kind) -> Result<(), Failed> {
     let lab = Lab::new(kind)?;
     lab.until("the service is heard", || lab.beats.last().is_some())?;
-    let minutes: Option<u64> = std::env::var("CRM_MINUTES").ok().and_then(|text| text.parse().ok());
+    let minutes = crm_sim::seeds::count("CRM_MINUTES");
     let (begin, mut count) = (Instant::now(), 0);
     let goes_on = |count| match minutes {
         Some(minutes) => begin.elapsed() < Duration::from_secs(60 * minutes),

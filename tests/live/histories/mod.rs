@@ -155,7 +155,7 @@ fn play(stage: &Stage, hosts: &'static [&'static str]) -> Result<(), Failed> {
     let text = format!("primitive fence {device} pcmk_delay_max=3s\n{STACK}");
     stage.sh(hosts[0], &format!("crm configure <<'END'\n{}\nEND", text.replace("\n    ", "\n")))?;
     stage.rest(hosts)?;
-    let rounds = number("CRM_ROUNDS").unwrap_or(ROUNDS);
+    let rounds = crm_sim::seeds::count("CRM_ROUNDS").unwrap_or(ROUNDS);
     let mut done = Vec::new();
     for round in 1..=rounds {
         done.push(play.fault()?);

@@ -89,6 +89,14 @@ pub fn is_set(name: &str) -> bool {
     }
 }
 
+/// The count in an environment variable such as `CRM_ROUNDS`. Panics if it is set to anything but a positive number.
+pub fn count(name: &str) -> Option<u64> {
+    variable(name).map(|text| match text.parse() {
+        Ok(count @ 1..) => count,
+        _ => panic!("{name}={text}: expected a positive number"),
+    })
+}
+
 /// Whether `CRM_LONG` asks for all fixed seeds and the largest cases.
 pub fn is_long() -> bool {
     is_set("CRM_LONG")

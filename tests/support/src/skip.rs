@@ -112,8 +112,12 @@ pub fn data(directory: &str) -> Result<PathBuf, Skip> {
         let checkout = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2);
         checkout.unwrap_or(Path::new(".")).join("../shared/conformance")
     };
-    let path =
-        std::env::var_os("CRM_CONFORMANCE").map_or_else(beside, PathBuf::from).join(directory);
+    let chosen = std::env::var_os("CRM_CONFORMANCE").map(PathBuf::from);
+    if let Some(chosen) = chosen.as_ref().filter(|chosen| !chosen.is_dir()) {
+        // A mistyped path must not pass for absent data under `CRM_NO_SKIPS`.
+        files(&[&chosen.to_string_lossy()])?;
+    }
+    let path = chosen.unwrap_or_else(beside).join(directory);
     if path.is_dir() { Ok(path) } else { Err(Skip::NoData(path)) }
 }
 

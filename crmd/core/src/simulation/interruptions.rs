@@ -64,23 +64,34 @@ fn interrupt(w: &mut World, time: u64) {
 }
 
 /// R9, in every configuration, and whatever a device answers other than "off".
+fn ride_out_interruptions(seed: u64, timing: Timing) {
+    let scenario = Scenario { spares: 0, ..Scenario::draw(seed) };
+    let mut w = cluster(scenario, seed, timing);
+    w.power.status = STATUSES[seed as usize % 4];
+    let before = w.disturbances();
+    for round in 0..8 {
+        let time = if round % 2 == 0 { TOLERATED } else { 1 + w.random(TOLERATED) };
+        let commit = w.set_permanent(w.coordinator_id(), &format!("round{round}"));
+        interrupt(&mut w, time);
+        let calm = 1_000 + w.random(2_000);
+        w.run_for(calm);
+        assert_eq!(w.disturbances(), before, "R9: after {time} ms in {scenario:?}");
+        assert!(w.acknowledged(commit), "a commit waits for the end of the interruption");
+    }
+}
+
 #[test]
 fn a_healthy_node_is_not_fenced() {
-    seeds::run(0..100, 12, |seed| {
-        let scenario = Scenario { spares: 0, ..Scenario::draw(seed) };
-        let mut w = cluster(scenario, seed, Timing::default());
-        w.power.status = STATUSES[seed as usize % 4];
-        let before = w.disturbances();
-        for round in 0..8 {
-            let time = if round % 2 == 0 { TOLERATED } else { 1 + w.random(TOLERATED) };
-            let commit = w.set_permanent(w.coordinator_id(), &format!("round{round}"));
-            interrupt(&mut w, time);
-            let calm = 1_000 + w.random(2_000);
-            w.run_for(calm);
-            assert_eq!(w.disturbances(), before, "R9: after {time} ms in {scenario:?}");
-            assert!(w.acknowledged(commit), "a commit waits for the end of the interruption");
-        }
-    });
+    seeds::run(0..100, 12, |seed| ride_out_interruptions(seed, Timing::default()));
+}
+
+/// The planted bug for R9.
+#[test]
+fn a_timeout_that_expires_early_is_found() {
+    let timing = Timing::tolerating(Duration::from_millis(TOLERATED - 500));
+    let mut failures =
+        (0..12).filter_map(|seed| seeds::failure(|| ride_out_interruptions(seed, timing)));
+    assert!(failures.any(|text| text.contains("R9: ")));
 }
 
 /// The time until `a` runs on another node after its node has had a fault.

@@ -15,7 +15,7 @@ const CRATES: [(&str, Layers); 4] = [
         &[
             &["score", "interner"],
             &["scalar", "rules", "cib"],
-            &["scheduler::digest", "scheduler::model"],
+            &["scheduler::digest", "scheduler::model", "model::properties"],
             &["transition"],
             &["scheduler::input"],
             &["scheduler::constraints"],
@@ -33,7 +33,7 @@ const CRATES: [(&str, Layers); 4] = [
             &["exit", "paths", "sys", "files", "cluster_conf", "neighbours"],
             &["access"],
             &["render"],
-            &["problems", "resources"],
+            &["problems", "quorum", "resources"],
             &["compat"],
             &[""],
         ],

@@ -108,11 +108,14 @@ pub fn variable(name: &str, what: &str) -> Result<String, Skip> {
 /// # Errors
 /// It does not exist.
 pub fn data(directory: &str) -> Result<PathBuf, Skip> {
+    data_in(std::env::var_os("CRM_CONFORMANCE").map(PathBuf::from), directory)
+}
+
+fn data_in(chosen: Option<PathBuf>, directory: &str) -> Result<PathBuf, Skip> {
     let beside = || {
         let checkout = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2);
         checkout.unwrap_or(Path::new(".")).join("../shared/conformance")
     };
-    let chosen = std::env::var_os("CRM_CONFORMANCE").map(PathBuf::from);
     if let Some(chosen) = chosen.as_ref().filter(|chosen| !chosen.is_dir()) {
         // A mistyped path must not pass for absent data under `CRM_NO_SKIPS`.
         files(&[&chosen.to_string_lossy()])?;
@@ -141,7 +144,9 @@ mod tests {
             package.permitted_if(false),
             Err("CRM_NO_SKIPS is set: needs /nonexistent".into())
         );
-        let data = data("nonexistent").unwrap_err();
+        let mistyped = data_in(Some("/nonexistent".into()), "scheduler").unwrap_err();
+        assert!(mistyped.permitted_if(false).is_err());
+        let data = data_in(None, "nonexistent").unwrap_err();
         assert!(data.to_string().contains("CRM_CONFORMANCE"), "{data}");
         assert_eq!((data.permitted_if(false), Skip::Long.permitted_if(false)), (Ok(()), Ok(())));
     }

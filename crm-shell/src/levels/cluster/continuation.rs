@@ -45,5 +45,5 @@ pub fn continue_here(session: &mut Session, _: &Call<'_>) -> Outcome {
         "the cluster continues without {names}. Connect each to the cluster network before you power it on, or \
          remove it with 'crm cluster remove'. Until then, repeat this command if a daemon restarts"
     ));
-    migrate::resume(session)
+    migrate::load::resume(session)
 }

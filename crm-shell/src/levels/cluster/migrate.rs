@@ -10,7 +10,7 @@ mod agents;
 pub(super) mod environment;
 mod facts;
 mod findings;
-mod load;
+pub mod load;
 pub(super) mod pacemaker;
 mod plan;
 pub mod units;
@@ -27,7 +27,6 @@ use serde_json::json;
 
 use self::facts::Facts;
 use self::findings::{Finding, Level, Plan, Step};
-pub use self::load::resume;
 use self::pacemaker::{Files, failed, write};
 use crate::daemon;
 use crate::levels::cluster::adopted_dlm;

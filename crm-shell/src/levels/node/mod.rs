@@ -1,5 +1,7 @@
 //! Nodes.
 
+mod clearstate;
+
 use crm_api::proto::{AttributeUpdate, CleanupRequest, FenceRequest};
 use crm_core::cib::attributes::{AttributeChange, set_attribute, set_utilization};
 use crm_core::cib::{Element, remote};
@@ -7,7 +9,6 @@ use crm_core::scalar::is_true;
 use crm_language::message::Message;
 use crm_language::{Style, pair};
 use crm_tools::access::AccessError;
-use crm_tools::problems::runs_only_corosync;
 use serde_json::{Map, Value, json};
 
 use crate::change::change;
@@ -96,7 +97,7 @@ pub const COMMANDS: &[Command] = &[
         "confirm that a node is off, after you have made sure",
         (1, Some(1)),
         NODE,
-        Action::Run(clearstate),
+        Action::Run(clearstate::run),
     ),
     Command::new(
         "delete",
@@ -390,38 +391,6 @@ fn fence(session: &mut Session, call: &Call<'_>) -> Outcome {
     })?;
     session.printer.print(&said);
     Ok(())
-}
-
-fn clearstate(session: &mut Session, call: &Call<'_>) -> Outcome {
-    editor::settle(session)?;
-    let node = call.arguments[0].text.clone();
-    if session.access.is_live()
-        && session.access.state(None).is_ok_and(|state| runs_only_corosync(&state, &node))
-    {
-        let text = format!("clearstate: {node} is not off: it is a member of Corosync's ring");
-        let help = format!(
-            "run 'crm cluster start' on {node}, or power it off and wait until Corosync has noticed"
-        );
-        return Err(Message::error(text).help(help).into());
-    }
-    if !is_listed(session, &node) {
-        check_node(session, &node, "clearstate")?;
-    }
-    let question =
-        format!("Are you sure that {node} is powered off? Its resources may be started elsewhere");
-    if !session.ask(&question) {
-        return Err("clearstate: not done without a confirmation (-F or -y)".into());
-    }
-    let request =
-        FenceRequest { node, action: "off".into(), confirm: true, ..FenceRequest::default() };
-    let said = session.access.fence(&request)?;
-    session.printer.print(&said);
-    super::cluster::migrate::resume(session)
-}
-
-/// Whether the daemon has a node in its node list. The CIB lacks it until the cluster has first had quorum.
-fn is_listed(session: &mut Session, name: &str) -> bool {
-    session.access.state(None).is_ok_and(|state| state.members.iter().any(|m| m.name == name))
 }
 
 /// `node delete <node>`.

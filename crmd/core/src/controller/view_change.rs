@@ -157,7 +157,8 @@ impl Controller {
         cib::log_dropped_commits(cx, &before, out);
         self.commits.note_dropped(cx, &before);
         cx.authority.note_synchronized(&exchange.hellos);
-        let kept = removed::still_active(cx, &exchange.hellos);
+        let forgotten = facts::nodes::forgotten(cx, &exchange.hellos);
+        let kept = removed::still_active(cx, &exchange.hellos, forgotten);
         cx.roster.keep_without_vote(kept);
         let agreement = cx.membership.finish_exchange(exchange, is_receiver);
         cx.cib.finish_exchange(exchange, &cx.membership);

@@ -7,13 +7,11 @@
 
 use std::time::Duration;
 
-use crm_core::cib::Element;
 use crm_core::scalar::milliseconds;
 
-use super::fences_unknown_nodes;
 use crate::controller::context::Context;
 use crate::controller::outbox::Outbox;
-use crate::controller::{Effect, LastRun, Request, RequestId, Settings, facts, status};
+use crate::controller::{Effect, Request, RequestId, status};
 
 /// How long a cold start without fencing waits for absent nodes.
 const COLD_START: Duration = Duration::from_millis(1500);
@@ -110,25 +108,6 @@ impl Listening {
             Phase::Ending(_) => Phase::Over,
         };
         if self.phase == Phase::Over { std::mem::take(&mut self.deferred) } else { Vec::new() }
-    }
-}
-
-/// Whether a node whose disk says that it was the last one has to wait like any other.
-///
-/// After a failed disk, that may be out of date. And a node that has stopped cleanly is neither fenced (D6) nor assumed to
-/// be still down: it may have been started since, behind a broken link.
-pub fn forfeits_last_place(settings: &Settings, cib: &Element) -> bool {
-    let acts_alone =
-        settings.conf.starts_alone || status::property(cib, "no-quorum-policy") == Some("ignore");
-    let would_fence_departed = || {
-        fences_unknown_nodes(cib)
-            && status::has_resources(cib)
-            && settings.nodes.keys().any(|node| facts::nodes::has_departed(cib, *node))
-    };
-    match settings.last_run {
-        LastRun::Restarting => true,
-        LastRun::Active => false,
-        LastRun::Left => !acts_alone && would_fence_departed(),
     }
 }
 

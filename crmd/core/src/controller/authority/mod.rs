@@ -17,13 +17,14 @@ use crm_messaging::group::{NodeId, View};
 use crm_messaging::proto::peer::Hello;
 use crm_messaging::quorum::QuorumConfig;
 
+use super::cib::facts;
 use super::cib::status::{self, Standing, property_is_on};
 use super::context::Context;
 use super::membership::Capability;
 use super::outbox::Outbox;
 use super::{Effect, LastRun, Settings};
 use crate::replication::Closed;
-pub use listening::{Listening, forfeits_last_place};
+pub use listening::Listening;
 
 /// What this daemon knows about how current it is.
 #[derive(Debug, Default)]
@@ -100,6 +101,25 @@ impl Authority {
 
 fn fences_unknown_nodes(cib: &Element) -> bool {
     property_is_on(cib, "stonith-enabled", true) && property_is_on(cib, "startup-fencing", true)
+}
+
+/// Whether a node whose disk says that it was the last one has to wait like any other.
+///
+/// After a failed disk, that may be out of date. And a node that has stopped cleanly is neither fenced (D6) nor assumed to
+/// be still down: it may have been started since, behind a broken link.
+pub fn forfeits_last_place(settings: &Settings, cib: &Element) -> bool {
+    let acts_alone =
+        settings.conf.starts_alone || status::property(cib, "no-quorum-policy") == Some("ignore");
+    let would_fence_departed = || {
+        fences_unknown_nodes(cib)
+            && status::has_resources(cib)
+            && settings.nodes.keys().any(|node| facts::has_departed(cib, *node))
+    };
+    match settings.last_run {
+        LastRun::Restarting => true,
+        LastRun::Active => false,
+        LastRun::Left => !acts_alone && would_fence_departed(),
+    }
 }
 
 /// The decisions, which combine all shared facts.

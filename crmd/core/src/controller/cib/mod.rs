@@ -5,6 +5,7 @@
 
 mod disk;
 mod dropped;
+pub mod facts;
 pub mod history;
 pub(crate) mod remote_state;
 pub mod replica;
@@ -19,7 +20,6 @@ use crm_core::trouble::Kind as Trouble;
 use crm_messaging::group::{NodeId, View};
 use crm_messaging::proto::peer::{Commit, Hello, State, Stored};
 
-use super::commits::CLUSTER_USER;
 use super::events::Change;
 use super::membership::{Capability, Exchange, Membership, claims};
 use super::outbox::Outbox;
@@ -31,6 +31,9 @@ use crate::revisions::version_of;
 use disk::Disk;
 pub use dropped::log_dropped_commits;
 use replica::{CommitError, LogEntry, Replica, head, links_from_wire, version_at};
+
+/// The author of the cluster's own commits, as Pacemaker calls its user.
+pub(super) const CLUSTER_USER: &str = "hacluster";
 
 /// The facts of other components that this one reads.
 #[derive(Clone, Copy, Debug)]

@@ -18,6 +18,7 @@ use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{self, Commit};
 
+use super::cib::CLUSTER_USER;
 use super::cib::{Rejection, remote_state, status};
 use super::context::Context;
 use super::events::Event;
@@ -32,8 +33,6 @@ use super::{Refusal, Reply, Request, RequestId};
 pub const COMMIT_TIMEOUT: Duration = Duration::from_secs(15);
 /// How often a change without a base is rebuilt because another commit came first.
 const MAX_TRIES: u32 = 16;
-/// The author of the cluster's own commits, as Pacemaker calls its user.
-pub(super) const CLUSTER_USER: &str = "hacluster";
 
 /// A remote node whose entry has the ID of its connection. Releases without remote nodes reject that as a duplicate.
 fn entry_beside_connection(cib: &Element) -> Option<&str> {

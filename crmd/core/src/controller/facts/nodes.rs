@@ -101,11 +101,6 @@ pub fn on_node_off(cx: &mut StatusWriter<'_>, node: NodeId, out: &mut Outbox) {
     edit(cx, out, |facts| facts.retain(|fact| *fact != Fact::Departed { node }));
 }
 
-/// Whether a node has stopped cleanly, and may be up without its daemon.
-pub fn has_departed(cib: &Element, node: NodeId) -> bool {
-    all(cib).any(|fact| fact == Fact::Departed { node })
-}
-
 /// The state of a remote node has changed.
 pub fn on_remote_change(cx: &mut StatusWriter<'_>, name: &str, out: &mut Outbox) {
     if let Some((node, timeout)) =

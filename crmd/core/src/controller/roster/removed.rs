@@ -12,8 +12,8 @@ use crm_messaging::proto::peer::Hello;
 
 use crate::controller::cib::status::{self, Standing, has_entry, node_entries, property_is_on};
 use crate::controller::context::Context;
+use crate::controller::holds;
 use crate::controller::membership::Capability;
-use crate::controller::{facts, holds};
 
 /// Whether, by the status, resources may be running on a node.
 pub fn may_run_resources(cib: &Element, node: NodeId) -> bool {
@@ -62,12 +62,16 @@ pub fn must_keep(cx: &Context, node: NodeId) -> bool {
 
 /// The removed nodes that the roster lacks, and that have to stay known: by the status, by its stored facts, or as members
 /// of the view.
-pub fn still_active(cx: &Context, hellos: &BTreeMap<NodeId, Hello>) -> BTreeMap<NodeId, String> {
+pub fn still_active(
+    cx: &Context,
+    hellos: &BTreeMap<NodeId, Hello>,
+    forgotten: BTreeMap<NodeId, String>,
+) -> BTreeMap<NodeId, String> {
     let members = hellos.iter().map(|(node, hello)| (*node, hello.name.as_str()));
     let members = members.filter(|_| cx.all_support(Capability::Release02));
     let running = in_status(cx.document()).filter(|(node, _)| must_keep(cx, *node));
     let known = members.chain(running).map(|(node, name)| (node, name.to_string()));
-    let all = facts::nodes::forgotten(cx, hellos).into_iter().chain(known);
+    let all = forgotten.into_iter().chain(known);
     all.filter(|(node, _)| !cx.nodes().contains_key(node)).collect()
 }
 

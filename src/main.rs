@@ -116,7 +116,7 @@ fn remoted(arguments: &[String]) -> ExitCode {
 
 fn links_for_agents(directory: &Path) -> Result<(), String> {
     let executable = std::env::current_exe().map_err(|e| e.to_string())?;
-    crm_tools::neighbours::provide(&executable);
+    crm_client::neighbours::provide(&executable);
     // Agents ask about this cluster, whatever else is installed.
     make_links(&executable, directory, |_| true)
         .map_err(|(path, error)| format!("{}: {error}", path.display()))
@@ -154,7 +154,7 @@ fn links(arguments: &[String]) -> ExitCode {
 
 /// Whether corosync itself is set up on this machine, with a configuration that is not ours.
 fn uses_corosync() -> bool {
-    let own = crm_tools::paths::cluster_conf().canonicalize().ok();
+    let own = crm_client::paths::cluster_conf().canonicalize().ok();
     let conf = Path::new(COROSYNC_CONF).canonicalize().ok();
     Path::new(COROSYNC).exists() && conf.is_some() && conf != own
 }

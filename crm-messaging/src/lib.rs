@@ -1,12 +1,12 @@
 //! Everything between nodes: ring membership, total order, quorum, and the messages that daemons exchange.
 
+pub mod accept_queue;
 pub mod address;
 pub mod config;
-pub mod door;
 pub mod engine;
 pub mod group;
+pub mod join;
 pub mod link;
-pub mod lobby;
 pub mod proto;
 pub mod quorum;
 pub mod tasks;

@@ -1,8 +1,8 @@
 //! Changes that are in force at once, without `commit`.
 
+use crm_client::resources::validation::new_findings;
 use crm_language::configuration::Configuration;
 use crm_language::message::Message;
-use crm_tools::resources::validation::new_findings;
 
 use crate::command::Call;
 use crate::editor;

@@ -3,9 +3,9 @@
 
 use std::process::ExitCode;
 
+use crm_client::access;
 use crm_language::agents::Installed;
 use crm_language::message::Message;
-use crm_tools::access;
 
 use crate::level::Level;
 use crate::printer::Printer;

@@ -5,10 +5,10 @@ pub mod on_corosync;
 use std::time::{Duration, Instant};
 
 use crm_api::proto::{FileCopy, FileQuery};
+use crm_client::cluster_conf::entries;
+use crm_client::paths;
 use crm_language::message::Message;
 use crm_messaging::config::{ClusterConf, NodeConf, syntax, with_nodes};
-use crm_tools::cluster_conf::entries;
-use crm_tools::paths;
 
 use crate::session::{Failure, Outcome, Session};
 
@@ -21,7 +21,7 @@ pub fn read_config() -> Result<String, Failure> {
     if paths::is_remote_node() && !path.exists() {
         return Err("a remote node has no cluster.conf: run this command on a member".into());
     }
-    crm_tools::files::read_cluster_conf(&path)
+    crm_client::files::read_cluster_conf(&path)
         .map_err(|e| format!("could not open {}: {e}", path.display()).into())
 }
 
@@ -71,8 +71,8 @@ pub fn write(session: &mut Session, text: &str, after: &str) -> Outcome {
             .help("'corosync edit' opens the file")
             .into());
     }
-    crm_tools::files::encode_edited(&path, text)
-        .and_then(|bytes| crm_tools::files::replace(&path, &bytes, false))
+    crm_client::files::encode_edited(&path, text)
+        .and_then(|bytes| crm_client::files::replace(&path, &bytes, false))
         .map_err(|e| Failure::from(format!("could not open {}: {e}", path.display())))?;
     match wrong {
         Some(wrong) => session.warn(format!("written, but not complete yet: {wrong}")),

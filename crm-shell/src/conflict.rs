@@ -1,10 +1,10 @@
 //! Two people changed the same objects: who, and what each of them did.
 
 use crm_api::proto::Revision;
+use crm_client::access::Access;
 use crm_core::cib::{Element, Version};
 use crm_language::configuration::Configuration;
 use crm_language::diff::changes;
-use crm_tools::access::Access;
 
 /// Who has committed since `base` was read, as far as the cluster remembers.
 pub fn others(access: &mut dyn Access, base: &Element) -> String {

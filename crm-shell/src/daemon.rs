@@ -5,9 +5,9 @@ use std::process::{Command as Process, Stdio};
 use std::time::{Duration, Instant};
 
 use crm_api::proto::StateReply;
+use crm_client::access::{AccessError, socket_path};
 use crm_language::message::Message;
 use crm_lrm::neighbors;
-use crm_tools::access::{AccessError, socket_path};
 
 use crate::progress::Progress;
 use crate::session::{Failure, Outcome, Session};
@@ -38,7 +38,7 @@ pub fn idle_within(session: &mut Session, limit: Duration) -> Outcome {
     loop {
         let left = limit.saturating_sub(begin.elapsed());
         match session.access.state(Some(left.min(Duration::from_millis(300)))) {
-            Err(AccessError::TimedOut(_)) if crm_tools::sys::interrupted() => {
+            Err(AccessError::TimedOut(_)) if crm_client::sys::interrupted() => {
                 let text = "stopped waiting; the cluster is still working on it";
                 return Err(Message::error(text).help("'status' shows the progress").into());
             }
@@ -60,7 +60,7 @@ pub fn start_local(session: &mut Session, wait_for_all: bool) -> Outcome {
         return start_here(session);
     }
     // The service manager would skip the unit without an error. The daemon adopts the file of Corosync.
-    let conf = crm_tools::paths::cluster_conf();
+    let conf = crm_client::paths::cluster_conf();
     if matches!(conf.try_exists(), Ok(false))
         && !std::path::Path::new("/etc/corosync/corosync.conf").exists()
     {
@@ -86,7 +86,7 @@ pub fn start_here(session: &mut Session) -> Outcome {
         session.note("the cluster runs here already");
         return Ok(());
     }
-    if neighbors::conflicts_with_pacemaker(&crm_tools::paths::cluster_conf()) {
+    if neighbors::conflicts_with_pacemaker(&crm_client::paths::cluster_conf()) {
         let text = format!("not started: {}", neighbors::PACEMAKER_RUNS);
         return Err(Message::error(text).help(neighbors::PACEMAKER_HELP).into());
     }
@@ -165,7 +165,7 @@ pub fn has_ended(session: &mut Session, incarnation: &str, limit: Duration) -> b
         Err(error) => !matches!(error, AccessError::NoDaemon { .. }),
     };
     while is_there() {
-        if Instant::now() >= end || crm_tools::sys::interrupted() {
+        if Instant::now() >= end || crm_client::sys::interrupted() {
             return false;
         }
         std::thread::sleep(Duration::from_millis(100));
@@ -236,7 +236,7 @@ pub fn wait_for_members(session: &mut Session, names: &[String]) -> Outcome {
         if missing.is_empty() {
             return Ok(());
         }
-        if Instant::now() >= end || crm_tools::sys::interrupted() {
+        if Instant::now() >= end || crm_client::sys::interrupted() {
             let text = format!("the daemon runs, but not yet with {}", missing.join(", "));
             return Err(Message::error(text).help("'crm status' shows the reason").into());
         }
@@ -256,7 +256,7 @@ pub fn wait_until_up(
         match session.access.state(None) {
             Ok(_) => return Ok(()),
             Err(AccessError::NoDaemon { .. })
-                if Instant::now() < end && !crm_tools::sys::interrupted() =>
+                if Instant::now() < end && !crm_client::sys::interrupted() =>
             {
                 still()?;
                 std::thread::sleep(Duration::from_millis(50));

@@ -6,6 +6,9 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
+use crm_client::access::AccessError;
+use crm_client::problems::{Daemon, failover_advice, manages_nothing};
+use crm_client::render::status::duration;
 use crm_core::cib::Element;
 use crm_core::rules::Moment;
 use crm_language::check::{self, About, Finding};
@@ -13,16 +16,13 @@ use crm_language::configuration::{Configuration, Consequence, merge};
 use crm_language::message::{Message, Place, Severity, Source};
 use crm_language::vocabulary::boolean;
 use crm_language::{Notes, Reference, SchemaVersion, Statement, Word, World, legacy, parse};
-use crm_tools::access::AccessError;
-use crm_tools::problems::{Daemon, failover_advice, manages_nothing};
-use crm_tools::render::status::duration;
 
 use crate::conflict;
 use crate::failure::{Failure, Outcome};
 use crate::level::Level;
 use crate::session::Session;
 use crate::settings::Checks;
-use crate::what_if::{self, now};
+use crm_client::predict::{self, now};
 
 pub use state::Editor;
 
@@ -629,10 +629,10 @@ pub fn announce(session: &mut Session) -> Result<bool, Failure> {
     let hidden = session.options.hidden();
     let editor = open(session)?;
     let mut out = crm_language::diff::configurations(&editor.start, &editor.now, &hidden);
-    let effects = what_if::of_change(&editor.base, &editor.now)?;
+    let effects = predict::of_change(&editor.base, &editor.now)?;
     if !effects.is_empty() {
         out.push_str("\nThis will cause:\n");
-        what_if::write(&effects, &mut out);
+        predict::write(&effects, &mut out);
     }
     session.printer.print(&out);
     Ok(effects.iter().any(|e| e.disturbs))

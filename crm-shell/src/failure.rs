@@ -1,9 +1,9 @@
 //! How a command ends.
 
+use crm_client::access::AccessError;
 use crm_language::configuration::EditError;
 use crm_language::message::Message;
 use crm_messaging::config::{ClusterConf, EngineKind};
-use crm_tools::access::AccessError;
 
 /// Why a command failed.
 #[derive(Debug)]
@@ -47,9 +47,15 @@ impl From<AccessError> for Failure {
 
 /// Whether cluster.conf selects Corosync, and that does not run.
 fn lacks_corosync() -> bool {
-    let conf = ClusterConf::load(&crm_tools::paths::cluster_conf());
+    let conf = ClusterConf::load(&crm_client::paths::cluster_conf());
     conf.is_ok_and(|conf| conf.engine == EngineKind::Corosync)
         && crm_lrm::neighbors::find("corosync").is_none()
+}
+
+impl From<crm_client::predict::Error> for Failure {
+    fn from(error: crm_client::predict::Error) -> Failure {
+        Message::error(error.to_string()).into()
+    }
 }
 
 impl From<EditError> for Failure {

@@ -13,7 +13,6 @@ pub mod demo;
 mod dispatch;
 pub mod editor;
 pub mod failure;
-mod forecast;
 pub mod help;
 pub mod history;
 mod import;
@@ -40,6 +39,6 @@ mod skill;
 pub mod status;
 pub mod table;
 pub mod unit;
-pub mod what_if;
+mod what_if;
 
 pub use run::run;

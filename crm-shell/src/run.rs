@@ -3,12 +3,12 @@
 use std::io::IsTerminal;
 use std::process::ExitCode;
 
+use crm_client::access;
+use crm_client::files::read_text;
 use crm_language::agents::Installed;
 use crm_language::message::{Message, Source};
 use crm_language::{Word, quote_word, words};
 use crm_lrm::BuiltIn;
-use crm_tools::access;
-use crm_tools::files::read_text;
 
 use crate::levels::{cib, options};
 use crate::printer::Printer;

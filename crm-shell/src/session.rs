@@ -3,10 +3,10 @@
 use std::io::{IsTerminal as _, Write as _};
 use std::os::fd::AsFd as _;
 
+use crm_client::access::Access;
 use crm_language::agents::Agents;
 use crm_language::message::{Message, Place};
 use crm_language::visible::visible;
-use crm_tools::access::Access;
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
@@ -14,8 +14,8 @@ use crate::editor::Editor;
 use crate::history::History;
 use crate::level::Level;
 use crate::printer::Printer;
-use crate::what_if::Snapshot;
-use crate::what_if::Trial;
+use crm_client::predict::Snapshot;
+use crm_client::predict::Trial;
 
 pub use crate::command::Call;
 pub use crate::failure::{Failure, Outcome};
@@ -37,7 +37,7 @@ fn typed() -> Typed {
     // Byte by byte: what follows the line is for the next reader. A Ctrl-C that comes just before
     // the read would not end it, so the read waits for something to read.
     loop {
-        if crm_tools::sys::interrupted() {
+        if crm_client::sys::interrupted() {
             return Typed::Interrupt;
         }
         let stdin = std::io::stdin();

@@ -4,11 +4,11 @@ use std::io::{IsTerminal as _, Write};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use crm_api::proto::{Event, EventQuery};
+use crm_client::access::Access;
+use crm_client::problems::{self, Daemon};
 use crm_core::cib::{Element, parse};
-use crm_tools::access::Access;
 use crm_tools::compat::console::Collected;
 use crm_tools::compat::{mon, simulate};
-use crm_tools::problems::{self, Daemon};
 
 use crate::failure::{Failure, Outcome};
 use crate::overview::{self, Happening, Look, Overview, Seen};
@@ -205,7 +205,7 @@ fn finish(session: &mut Session, sink: &Collected, code: u8) -> Outcome {
 /// The document in use as a file of its own, which goes with the value, where `crm_mon` would look at
 /// another one.
 fn shadow_file(session: &mut Session) -> Result<Option<tempfile::NamedTempFile>, Failure> {
-    if session.shadow.is_none() && crm_tools::access::shadow::in_use().is_none() {
+    if session.shadow.is_none() && crm_client::access::shadow::in_use().is_none() {
         return Ok(None);
     }
     let cib: Element = session.access.cib()?;

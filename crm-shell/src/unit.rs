@@ -3,8 +3,8 @@
 use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
 
+use crm_client::access::{self, Access, AccessError};
 use crm_language::message::Message;
-use crm_tools::access::{self, Access, AccessError};
 
 use crate::printer::Printer;
 

@@ -8,7 +8,7 @@ use crm_api::proto::{CommitRequest, SecretUpdate, Version};
 use crm_core::cib::Element;
 use crm_core::cib::remote::awaited::connection;
 use crm_lrm::secrets::REFERENCE;
-use crm_messaging::door::{Door, DoorError};
+use crm_messaging::join::{Channel, JoinError};
 use crm_remoted::enrollment::{self, DEFAULT_PORT, FINGERPRINT, IDENTITY, check_name};
 use crm_remoted::pinned::{Identity, parse_fingerprint};
 use crmd_core::controller::{Refusal, Reply, Request};
@@ -41,19 +41,19 @@ impl Admission<'_> {
     /// The connection has failed. A refusal is sent to the host, and is no error.
     pub fn run(
         mut self,
-        door: &mut Door<&TcpStream>,
+        channel: &mut Channel<&TcpStream>,
         spend_token: impl FnOnce() -> bool,
-    ) -> Result<(), DoorError> {
+    ) -> Result<(), JoinError> {
         let mut reply = enrollment::Reply { cluster: self.cluster.clone(), ..Default::default() };
         let identity = match self.check().and_then(|()| Identity::generate("cluster")) {
             Ok(identity) => identity,
             Err(refusal) => {
-                return door.send(&enrollment::Reply { refusal, ..reply }.encode_to_vec());
+                return channel.send(&enrollment::Reply { refusal, ..reply }.encode_to_vec());
             }
         };
         reply.fingerprint = identity.fingerprint;
-        door.send(&reply.encode_to_vec())?;
-        door.receive()?;
+        channel.send(&reply.encode_to_vec())?;
+        channel.receive()?;
         let admitted = self.reach().and_then(|()| match spend_token() {
             true => self.configure(identity.pem),
             false => Err("the token was used by another machine meanwhile".into()),
@@ -62,7 +62,7 @@ impl Admission<'_> {
             Ok(()) => tracing::info!("{} joins the cluster as a remote node", self.request.name),
             Err(refusal) => reply.refusal = refusal,
         }
-        door.send(&reply.encode_to_vec())
+        channel.send(&reply.encode_to_vec())
     }
 
     fn check(&mut self) -> Result<(), String> {

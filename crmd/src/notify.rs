@@ -1,4 +1,4 @@
-//! What the service manager is told (sd_notify): that the node is ready, and that its guardian lives.
+//! What the service manager is told (sd_notify): that the node is ready, and that its supervisor lives.
 //! Without one nobody listens, and that is no fault.
 
 use std::time::Duration;

@@ -14,7 +14,7 @@ use crm_messaging::proto::peer::Agent;
 use crmd_core::controller::{LastRun, Saved, Service};
 use serde::{Deserialize, Serialize};
 
-use crate::guardian::uptime;
+use crate::supervisor::uptime;
 
 const QUORUM: &str = crm_api::MEMBER_FILE;
 /// Follows the boot id there during an announced restart.

@@ -16,8 +16,8 @@ use crm_messaging::config::{
     AuthKey, ClusterConf, EngineKind, LoggingConf, Severity, local_addresses, recall_local,
     remember_local,
 };
-use crm_messaging::door::Tokens;
 use crm_messaging::engine::EngineConfig;
+use crm_messaging::join::Tokens;
 use crm_witness::Follower;
 use crmd_core::controller::{Controller, LastRun, Settings};
 use crmd_core::storage;
@@ -25,13 +25,12 @@ use tokio::sync::mpsc;
 
 use self::environment::Environment;
 use crate::adopt::Own;
-use crate::doorman::Doorman;
 use crate::driver::{
     self, Background, Clients, Configuration, Disk, End, EventLog, Fencer, Group, NodeQueries,
     Parts, Planner, Supervision,
 };
 use crate::engine::corosync_api;
-use crate::guardian::{self, GUARDED, Guardian, RELEASE};
+use crate::join_service::JoinService;
 use crate::journal::Journal;
 use crate::keys::Keys;
 use crate::logging::say;
@@ -39,6 +38,7 @@ use crate::reload::InForce;
 use crate::remote_hosts::RemoteHosts;
 use crate::running::Running;
 use crate::scores::ScoreFile;
+use crate::supervisor::{self, GUARDED, RELEASE, Supervisor};
 use crate::{adopt, engine, gate, logging, modes, nodelist, notify, server};
 
 /// The exit status beside a running Pacemaker. The unit does not retry after it, or the daemon would start unnoticed as
@@ -105,9 +105,9 @@ pub fn run(arguments: &[String], carried: Carried) -> ExitCode {
             }
             take_over(&places);
             let node = node_name(&places).unwrap_or_default();
-            return guardian::run(&places.run, &node);
+            return supervisor::run(&places.run, &node);
         }
-        [word, parent, score] if word == GUARDED => match guardian::attach(parent, score) {
+        [word, parent, score] if word == GUARDED => match supervisor::attach(parent, score) {
             Ok(link) => link,
             Err(error) => {
                 say(&format!("crmd: {error}"));
@@ -163,7 +163,7 @@ fn take_over(places: &Places) {
 
 /// Stops what a daemon has left running. After a time, unless there is another daemon by then.
 fn release(after: &[String], carried: Carried) -> ExitCode {
-    guardian::unblock_signals();
+    supervisor::unblock_signals();
     let places = Places::from_environment();
     if let Some(ms) = after.first().and_then(|ms| ms.parse().ok()) {
         std::thread::sleep(Duration::from_millis(ms));
@@ -183,7 +183,7 @@ fn release(after: &[String], carried: Carried) -> ExitCode {
             let variables = places.environment().for_agents;
             let lrm = Lrm::new(executor(&places, node, carried.agents, log, variables), done);
             let lrm = lrm.map_err(|e| format!("cannot run agents: {e}"))?;
-            Ok(guardian::release(&lrm, results, &running).await)
+            Ok(supervisor::release(&lrm, results, &running).await)
         })
     };
     run().unwrap_or_else(|error| {
@@ -231,7 +231,7 @@ fn executor(
     }
 }
 
-fn start(carried: Carried, link: Guardian) -> Result<End, String> {
+fn start(carried: Carried, link: Supervisor) -> Result<End, String> {
     let places = Places::from_environment();
     let next_nodes = nodelist::recover(&places.config, &places.state)?;
     let conf = ClusterConf::load(&places.config)?;
@@ -312,7 +312,7 @@ fn start(carried: Carried, link: Guardian) -> Result<End, String> {
         .map_err(|e| e.to_string())?;
     let end = runtime.block_on(async {
         let secrets = crm_lrm::secrets::all(&places.state.join("secrets"));
-        let lease = guardian::take_lease(&places.run).unwrap_or(LEAST_LEASE);
+        let lease = supervisor::take_lease(&places.run).unwrap_or(LEAST_LEASE);
         let controller = Controller::new(settings, replica);
         ring.quorum = controller.initial_quorum();
         // Left by `cluster start --wait-for-all`, for this start only.
@@ -330,7 +330,7 @@ fn start(carried: Carried, link: Guardian) -> Result<End, String> {
             .with_unprotected(unprotected)
             .with_start_state(start_state)
             .with_lease(lease);
-        let kept = Kept { running, journal, guardian: link, device, api };
+        let kept = Kept { running, journal, supervisor: link, device, api };
         let lrm = executor(&places, &local.name, carried.agents, Some(&agents_log), for_agents);
         serve(&places, &local.name, controller, ring, kept, in_force, lrm).await
     });
@@ -343,9 +343,9 @@ fn start(carried: Carried, link: Guardian) -> Result<End, String> {
 struct Kept {
     running: Running,
     journal: Journal,
-    guardian: Guardian,
+    supervisor: Supervisor,
     device: Option<Follower>,
-    api: Option<crm_corosync::ipc::Server>,
+    api: Option<crm_corosync_api::ipc::Server>,
 }
 
 async fn serve(
@@ -353,11 +353,11 @@ async fn serve(
     node: &str,
     controller: Controller,
     ring: EngineConfig,
-    Kept { running, journal, guardian, device, api }: Kept,
+    Kept { running, journal, supervisor, device, api }: Kept,
     in_force: InForce,
     lrm: LrmConfig,
 ) -> Result<End, String> {
-    let supervision = Supervision::new(guardian.clone(), controller.health())?;
+    let supervision = Supervision::new(supervisor.clone(), controller.health())?;
     let cib_directory = places.state.join("cib");
     let disk = Disk::start(&cib_directory, places.state.join("secrets"))?;
     let (key, peers) = (ring.key.clone(), ring.nodes.clone());
@@ -379,7 +379,7 @@ async fn serve(
     let (done, results) = mpsc::channel(QUEUE);
     let lrm = Lrm::new(lrm, done).map_err(|e| format!("cannot run agents: {e}"))?;
     let (ask, requests) = mpsc::channel(QUEUE);
-    let doorman = Doorman {
+    let join_service = JoinService {
         config: places.config.clone(),
         authkey: places.authkey.clone(),
         tokens: Tokens::new(&places.state),
@@ -387,7 +387,7 @@ async fn serve(
         requests: ask.clone(),
     };
     if let Some(address) = join_address
-        && let Err(error) = doorman.start(address)
+        && let Err(error) = join_service.start(address)
     {
         tracing::warn!("no machine can join through this node: TCP on {address}: {error}");
     }
@@ -404,7 +404,7 @@ async fn serve(
     let hosts = RemoteHosts::new(places.state.join("secrets"), api, Arc::new(proxy));
     logging::notice(&format!("crmd: {node} is ready"));
     notify::ready(node);
-    tokio::spawn(guardian.beat(Arc::clone(&engine)));
+    tokio::spawn(supervisor.beat(Arc::clone(&engine)));
     let (background, completions) = Background::channel();
     let state = places.state.clone();
     let parts = Parts {

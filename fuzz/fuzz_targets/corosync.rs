@@ -4,9 +4,9 @@
 //! and two bytes of length.
 
 use bytes::Bytes;
-use crm_corosync::Cluster;
-use crm_corosync::service::{Client, ClientId, Output, Service};
-use crm_corosync::wire::{Api, handshake};
+use crm_corosync_api::Cluster;
+use crm_corosync_api::service::{Client, ClientId, Output, Service};
+use crm_corosync_api::wire::{Api, handshake};
 use crm_messaging::config::ClusterConf;
 use crm_messaging::group::{NodeId, RingId, View};
 

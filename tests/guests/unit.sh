@@ -48,7 +48,7 @@ untouched "a crash of the daemon"
 before=$(incarnation)
 kill -KILL "$(main)"
 another "$before"
-untouched "a crash of the daemon and its guardian"
+untouched "a crash of the daemon and its supervisor"
 
 # An upgrade, as packages do it.
 before=$(incarnation)
@@ -73,7 +73,7 @@ crm cluster wait_for_startup 60
 before=$(incarnation)
 kill -STOP "$(main)"
 another "$before"
-untouched "a guardian that hangs"
+untouched "a supervisor that hangs"
 
 systemctl stop crm
 [ "$(tail -n 1 /srv/record)" = stop ] || { echo "a stop of the unit has not stopped the service"; exit 1; }

@@ -32,7 +32,7 @@ fn pauses(stage: &Stage) -> Result<(), Failed> {
     }
     let losses =
         |host| stage.sh(host, "crm history events | grep -o 'contact with . is lost'; true");
-    // The guardian comes first.
+    // The supervisor comes first.
     let daemon = *stage.processes("e", "crmd").last().ok_or("e has no daemon")?;
     for seconds in ["0.001", "0.1", "2.3"] {
         stage.sh("e", &format!("kill -STOP {daemon}; sleep {seconds}; kill -CONT {daemon}"))?;

@@ -189,11 +189,11 @@ fn dies(stage: &Stage) -> Result<(), Failed> {
 
 fn hangs(stage: &Stage) -> Result<(), Failed> {
     solo(stage)?;
-    // The guardian would end a daemon that stands still before the shell has waited long enough.
-    let [guardian, ..] = stage.processes("solo", "crmd")[..] else {
-        return Err("solo has no guardian".into());
+    // The supervisor would end a daemon that stands still before the shell has waited long enough.
+    let [supervisor, ..] = stage.processes("solo", "crmd")[..] else {
+        return Err("solo has no supervisor".into());
     };
-    stage.sh("solo", &format!("kill -{} {guardian}", Signal::SIGSTOP as i32))?;
+    stage.sh("solo", &format!("kill -{} {supervisor}", Signal::SIGSTOP as i32))?;
     let mut t = editing(stage, "unheard")?;
     daemon(stage, "solo", Signal::SIGSTOP)?;
     t.line("commit")?;
@@ -203,7 +203,7 @@ fn hangs(stage: &Stage) -> Result<(), Failed> {
         return Err(said.into());
     }
     daemon(stage, "solo", Signal::SIGCONT)?;
-    stage.sh("solo", &format!("kill -{} {guardian}", Signal::SIGCONT as i32))?;
+    stage.sh("solo", &format!("kill -{} {supervisor}", Signal::SIGCONT as i32))?;
     // It reads the commit now; whether or not, once more puts it in force exactly once.
     stage.rest(&["solo"])?;
     t.line("commit")?;

@@ -28,13 +28,12 @@ const CRATES: [(&str, Layers); 4] = [
     ),
     ("crm-shell/language", &[&["token", "message", "visible"], &[""]]),
     (
-        "crm-shell/tools",
+        "crm-shell/client",
         &[
             &["exit", "paths", "sys", "files", "cluster_conf", "neighbours"],
             &["access"],
             &["render"],
             &["problems", "quorum", "resources"],
-            &["compat"],
             &[""],
         ],
     ),

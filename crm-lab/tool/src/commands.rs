@@ -162,7 +162,7 @@ fn configure(
     let production = match source {
         Source::Nothing => Production::parse("", "")?,
         Source::Example => Production::parse("mysql-drbd.crm", EXAMPLE)?,
-        Source::File(file) => match crm_tools::files::read_text(file)? {
+        Source::File(file) => match crm_client::files::read_text(file)? {
             text if text.trim().is_empty() => return Err(format!("{file} is empty").into()),
             text => Production::parse(file, &text)?,
         },

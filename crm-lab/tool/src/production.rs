@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use crm_client::access::FileAccess;
+use crm_client::files::read_text;
 use crm_core::cib::{Element, needs_upgrade, parse, upgrade};
 use crm_language::agents::Installed;
 use crm_language::message::Source;
@@ -9,8 +11,6 @@ use crm_language::quote_word;
 use crm_lrm::AgentPaths;
 use crm_shell::editor;
 use crm_shell::session::{Options, Session};
-use crm_tools::access::FileAccess;
-use crm_tools::files::read_text;
 
 use crate::Result;
 

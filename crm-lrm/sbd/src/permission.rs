@@ -86,7 +86,7 @@ mod tests {
 
     const T: Duration = Duration::from_secs(5);
 
-    /// Asks as often as a guardian does; when the machine is reset, if nothing proves anything after
+    /// Asks as often as a supervisor does; when the machine is reset, if nothing proves anything after
     /// `until`.
     fn reset_at(
         mut permission: Permission,

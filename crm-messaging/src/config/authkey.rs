@@ -120,7 +120,7 @@ impl AuthKey {
 
     /// Identifies the key without revealing it.
     pub fn id(&self) -> Vec<u8> {
-        crate::door::name_of(&self.0).to_vec()
+        crate::join::name_of(&self.0).to_vec()
     }
 
     /// The secret itself.

@@ -7,7 +7,7 @@ use crm_assess::{headline, regressions};
 use crm_language::message::Message;
 
 use crate::session::{Failure, Session};
-use crate::what_if::document;
+use crm_client::predict::document;
 
 /// The longest that the check may delay a commit.
 pub const BUDGET: Duration = Duration::from_millis(500);
@@ -28,7 +28,7 @@ pub fn check(session: &Session, budget: Duration) -> Result<Vec<Message>, Failur
     }
     let before = document(&editor.base, editor.start.root())?;
     let after = document(&editor.base, editor.now.root())?;
-    let settings = super::environment::local_settings(&before);
+    let settings = crm_client::predict::environment::local_settings(&before);
     // One run of the scheduler cannot be interrupted, so the commit does not wait for the thread to end.
     let (sender, receiver) = mpsc::sync_channel(1);
     let check = move || {

@@ -1,22 +1,21 @@
 //! `crm assess`: the command line around `crm_assess`.
 
 pub mod commit;
-mod environment;
 
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use crm_assess::{Baseline, Scope, Settings};
+use crm_client::access::{Access, FileAccess};
+use crm_client::sys::{Interrupts, interrupted};
 use crm_core::cib::Element;
 use crm_language::message::Message;
 use crm_messaging::config::ClusterConf;
-use crm_tools::access::{Access, FileAccess};
-use crm_tools::sys::{Interrupts, interrupted};
 use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::session::{Call, Failure, Outcome, Session};
-use crate::what_if::commands::current;
-pub use environment::settings;
+use crate::what_if::current;
+use crm_client::predict::environment::settings;
 
 /// The text of `help assess`.
 pub const HELP: &str = "\
@@ -99,7 +98,7 @@ fn baseline(session: &mut Session, options: &Options) -> Result<Baseline, Failur
     }
     let mut settings = Settings { fence_time: options.fence_time, ..settings(access, &cib) };
     if let Some(path) = &options.conf {
-        let text = crm_tools::files::read_cluster_conf(Path::new(path))
+        let text = crm_client::files::read_cluster_conf(Path::new(path))
             .map_err(|error| format!("{path}: {error}"))?;
         let conf = ClusterConf::parse(path, &text)
             .map_err(|error| error.to_string().trim_start_matches("error: ").to_string())?;

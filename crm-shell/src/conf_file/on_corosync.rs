@@ -1,11 +1,11 @@
 //! What differs in the shell when Corosync is the engine: Corosync owns the addresses, links, timeouts and quorum device.
 
+use crm_client::cluster_conf::entries;
 use crm_language::configuration::Configuration;
 use crm_language::lint::Finding;
 use crm_language::message::Message;
 use crm_language::vocabulary::boolean;
 use crm_messaging::config::{ClusterConf, EngineKind, with_nodes};
-use crm_tools::cluster_conf::entries;
 
 use crate::conf_file::read_nodes;
 use crate::session::{Failure, Outcome};
@@ -88,7 +88,7 @@ pub fn setting(path: &str) -> Result<Option<Vec<String>>, Failure> {
     if !matches!(section, Some("totem" | "nodelist")) || !is_selected() {
         return Ok(None);
     }
-    let all = entries(&crm_tools::files::read_text(COROSYNC_CONF)?);
+    let all = entries(&crm_client::files::read_text(COROSYNC_CONF)?);
     let values: Vec<String> = all.into_iter().filter(|e| e.path == path).map(|e| e.value).collect();
     if values.is_empty() {
         let prefix = if section == Some("totem") { "runtime.config.totem" } else { "nodelist" };
@@ -120,7 +120,7 @@ pub fn wanted_conf(own: String) -> Result<String, Failure> {
     if !is_selected() {
         return Ok(own);
     }
-    let text = for_cluster_conf(&crm_tools::files::read_text(COROSYNC_CONF)?);
+    let text = for_cluster_conf(&crm_client::files::read_text(COROSYNC_CONF)?);
     let theirs = ClusterConf::parse(COROSYNC_CONF, &text).map_err(|error| error.to_string())?;
     Ok(with_nodes(&own, &theirs.nodes, read_nodes()?.list)?)
 }

@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
+use crm_client::access::Note;
 use crm_core::cib::Element;
 use crm_language::configuration::{Configuration, Object};
 use crm_language::definitions::Definitions;
 use crm_language::message::Source;
 use crm_language::{Kind, Word, is_member};
-use crm_tools::access::Note;
 
-use crate::what_if::Snapshot;
+use crm_client::predict::Snapshot;
 
 /// A configuration that is being edited.
 pub struct Editor {

@@ -22,8 +22,8 @@ pub fn show(session: &mut Session, call: &Call<'_>) -> Outcome {
                 .into(),
         );
     }
-    let path = crm_tools::paths::cluster_conf();
-    let conf = crm_tools::files::read_cluster_conf(&path)
+    let path = crm_client::paths::cluster_conf();
+    let conf = crm_client::files::read_cluster_conf(&path)
         .map_err(|e| format!("{}: {e}", path.display()))?;
     let log = log_with(&conf, &["--facility=daemon"])?;
     let wanted = call.texts();

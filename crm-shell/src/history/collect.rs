@@ -69,7 +69,7 @@ pub fn collect(
         Err(e) => remarks.push(format!("no configuration: {e}")),
     }
     past(session, &writer, wanted, &mut remarks)?;
-    match crm_tools::files::read_cluster_conf(&wanted.config) {
+    match crm_client::files::read_cluster_conf(&wanted.config) {
         Ok(text) => {
             writer.write("cluster.conf", &without_key(&text))?;
             log(&writer, &text, &mut remarks)?;
@@ -153,7 +153,7 @@ impl Writer {
     /// Writes a text that is masked already.
     fn write_masked(&self, name: &str, text: &str) -> Result<(), Failure> {
         let path = self.place.join(name);
-        crm_tools::files::write_private(&path, text.as_bytes())
+        crm_client::files::write_private(&path, text.as_bytes())
             .map_err(|e| format!("cannot write {}: {e}", path.display()).into())
     }
 }

@@ -22,7 +22,7 @@ pub use period::instant;
 pub use transitions::Transition;
 
 use crate::failure::Failure;
-use crm_tools::access::Access;
+use crm_client::access::Access;
 
 /// Lines of events that one file of a report may have.
 const MAX_EVENTS: usize = 200_000;

@@ -80,7 +80,7 @@ pub(super) fn log_with(config: &str, in_journal: &[&str]) -> Result<String, Stri
     let Some(file) = file else {
         // Without systemd, 'cluster start' sends the daemon's output to this file.
         if !Path::new("/run/systemd/system").is_dir()
-            && let Ok(text) = end_of(&crm_tools::access::socket_path().with_file_name("crmd.err"))
+            && let Ok(text) = end_of(&crm_client::access::socket_path().with_file_name("crmd.err"))
         {
             return Ok(text);
         }

@@ -14,10 +14,10 @@ use super::{History, Source, report};
 /// There is no past: a file has none.
 pub fn past<T>(
     session: &mut Session,
-    ask: impl FnOnce(&mut History, &mut dyn crm_tools::access::Access) -> Result<T, Failure>,
+    ask: impl FnOnce(&mut History, &mut dyn crm_client::access::Access) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
     let hidden = session.options.hidden();
-    let mut live = session.shadow.is_some().then(crm_tools::access::origin);
+    let mut live = session.shadow.is_some().then(crm_client::access::origin);
     let Session { history, access, .. } = session;
     history.secrets = report::secrets(&hidden)?;
     // A copy of the configuration has no past; the cluster it was made of has.

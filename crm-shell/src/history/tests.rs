@@ -1,6 +1,6 @@
 use crm_api::proto::{self, AttributeUpdate, CleanupRequest, EventQuery, FailRequest};
+use crm_client::access::{AccessError, Result as Answer};
 use crm_core::cib::Element;
-use crm_tools::access::{AccessError, Result as Answer};
 
 use super::*;
 

@@ -165,7 +165,7 @@ fn commit(
         };
         match session.access.commit(&editor.base, editor.now.root(), "crm import --apply") {
             Ok(()) => return Ok(()),
-            Err(error) if Instant::now() >= end || crm_tools::sys::interrupted() => {
+            Err(error) if Instant::now() >= end || crm_client::sys::interrupted() => {
                 return Err(Message::error(error.to_string())
                     .help("this host is a member; run the same import again")
                     .into());
@@ -255,7 +255,7 @@ fn await_routers(session: &mut Session, import: &Import, node: &str, takes_over:
             let states = session.access.transient(&format!("{name}-state"))?;
             match states.iter().find(|it| it.node == node) {
                 Some(state) if takes_over || !state.value.starts_with("LISTENING") => break,
-                _ if Instant::now() < end && !crm_tools::sys::interrupted() => sleep(POLL),
+                _ if Instant::now() < end && !crm_client::sys::interrupted() => sleep(POLL),
                 _ => {
                     let rest = if takes_over { "; keepalived is still running" } else { "" };
                     let text = format!(

@@ -11,13 +11,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::sleep;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use crm_client::paths;
 use crm_import::Import;
 use crm_import::cluster::{Node, is_same_host};
 use crm_language::message::Message;
 use crm_messaging::config::{AuthKey, ClusterConf, DEFAULT_PORT};
-use crm_messaging::door::{self, DoorError};
+use crm_messaging::join::{GREETING, JoinError, call};
 use crm_messaging::proto::peer::{DoorReply, DoorRequest};
-use crm_tools::paths;
 
 use super::{Request, machine};
 use crate::progress::Progress;
@@ -169,17 +169,17 @@ fn ask(
     secret: &[u8],
     own: &Node,
     limit: Duration,
-) -> Result<DoorReply, DoorError> {
+) -> Result<DoorReply, JoinError> {
     // An absent host must not take long, but a member needs time to change the node list.
     let stream = std::net::TcpStream::connect_timeout(&member, limit)?;
     stream.set_read_timeout(Some(WAIT))?;
-    let mut door = door::call(stream, secret)?;
+    let mut channel = call(stream, secret)?;
     let time_ms = SystemTime::now()
         .duration_since(UNIX_EPOCH)
         .ok()
         .and_then(|now| now.as_millis().try_into().ok());
     let (name, addresses) = (own.name.clone(), own.addresses.clone());
-    door.ask(&DoorRequest {
+    channel.ask(&DoorRequest {
         name,
         addresses,
         time_ms: time_ms.unwrap_or(0),
@@ -211,7 +211,7 @@ fn search(session: &mut Session, import: &Import, own: &Node) -> Result<Search, 
     })
 }
 
-/// Answers with something that a member never says, which callers see as [`DoorError::Foreign`].
+/// Answers with something that a member never says, which callers see as [`JoinError::Foreign`].
 fn answer_as_importer(listener: &TcpListener, is_over: &AtomicBool) {
     while !is_over.load(Ordering::Relaxed) {
         let Ok((mut stream, _)) = listener.accept() else {
@@ -220,8 +220,8 @@ fn answer_as_importer(listener: &TcpListener, is_over: &AtomicBool) {
         };
         let _ = stream.set_read_timeout(Some(POLL * 5));
         let _ = stream
-            .read_exact(&mut [0; door::GREETING])
-            .and_then(|()| stream.write_all(&[0xff; door::GREETING]));
+            .read_exact(&mut [0; GREETING])
+            .and_then(|()| stream.write_all(&[0xff; GREETING]));
     }
 }
 
@@ -243,16 +243,16 @@ fn poll_peers(
                     "its release admits hosts only with a token".to_owned()
                 }
                 Ok(reply) => reply.trouble,
-                Err(DoorError::Foreign) => {
+                Err(JoinError::Foreign) => {
                     importing.insert(*peer);
                     if *peer > address {
                         continue;
                     }
                     "it has not founded the cluster yet".to_owned()
                 }
-                Err(DoorError::Connection(_)) if !importing.contains(peer) => continue,
-                Err(DoorError::Connection(_)) => "its daemon has not started".to_owned(),
-                Err(DoorError::Unknown) => {
+                Err(JoinError::Connection(_)) if !importing.contains(peer) => continue,
+                Err(JoinError::Connection(_)) => "its daemon has not started".to_owned(),
+                Err(JoinError::Unknown) => {
                     return Err(format!(
                         "{peer} is in a cluster with another key; nothing was changed"
                     )
@@ -263,7 +263,7 @@ fn poll_peers(
             obstacle = Some(format!("cannot join the cluster on {peer}: {reason}"));
         }
         match obstacle {
-            Some(text) if begin.elapsed() >= WAIT || crm_tools::sys::interrupted() => {
+            Some(text) if begin.elapsed() >= WAIT || crm_client::sys::interrupted() => {
                 return Err(text.into());
             }
             None if peers.is_empty() || begin.elapsed() >= LOOK => {

@@ -8,7 +8,7 @@ use crm_import::account::Fate;
 use crm_import::cluster::is_host_name;
 use crm_import::{Import, Input, Options};
 use crm_language::message::Message;
-use crm_messaging::door::Token;
+use crm_messaging::join::Token;
 
 use crate::session::{Call, Failure, Outcome, Session};
 

@@ -2,10 +2,10 @@
 
 mod files;
 
+use crm_client::access::FileAccess;
 use crm_language::agents::Installed;
 use crm_language::agents::fake::Described;
 use crm_language::message::Source;
-use crm_tools::access::FileAccess;
 
 use crate::session::Session;
 use crate::settings::Options;

@@ -1,11 +1,11 @@
 //! `cluster rotate-key`, which drives the steps of [`crm_messaging::link::rotation`].
 
 use crm_api::proto::{FileCopy, FileGift};
+use crm_client::access::AccessError;
+use crm_client::sys::Hangups;
 use crm_language::message::Message;
 use crm_messaging::config::AuthKey;
 use crm_messaging::link::rotation::{Envelope, PATH, Request, Status, Step};
-use crm_tools::access::AccessError;
-use crm_tools::sys::Hangups;
 
 use super::{absent, advise, quorate_state};
 use crate::command::Call;
@@ -34,7 +34,7 @@ pub fn rotate(session: &mut Session, _call: &Call<'_>) -> Outcome {
         nodes.join(", ")
     ));
     if !missing.is_empty() {
-        let path = crm_tools::paths::authkey();
+        let path = crm_client::paths::authkey();
         let missing = missing.join(", ");
         session
             .warn(format!("copy {} to {missing} before the cluster starts there", path.display()));

@@ -10,9 +10,9 @@ pub mod roll;
 use std::time::{Duration, Instant};
 
 use crm_api::proto::{CommandRequest, StateReply};
+use crm_client::access::AccessError;
 use crm_core::cib::Element;
 use crm_language::message::Message;
-use crm_tools::access::AccessError;
 
 use crate::failure::{Failure, Outcome};
 use crate::progress::Progress;
@@ -62,7 +62,7 @@ fn wait_for<T>(
         if let Some(result) = check(session)? {
             return Ok(result);
         }
-        if crm_tools::sys::interrupted() {
+        if crm_client::sys::interrupted() {
             return Err(format!("interrupted while waiting for {what}").into());
         }
         if begin.elapsed() >= timeout {
@@ -105,7 +105,7 @@ fn command_request(command: &str, nodes: Vec<String>) -> CommandRequest {
 /// Commits a change of the CIB in the name of the current command.
 pub(crate) fn commit(session: &mut Session, change: impl FnMut(&mut Element)) -> Outcome {
     session.editor = None;
-    Ok(crm_tools::resources::edit(session.access.as_mut(), &session.line, change)?)
+    Ok(crm_client::resources::edit(session.access.as_mut(), &session.line, change)?)
 }
 
 /// Adds advice to a failure that has none.

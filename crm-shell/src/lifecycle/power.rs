@@ -5,22 +5,22 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use crm_api::proto::{AttributeUpdate, StateReply};
+use crm_client::access::AccessError;
+use crm_client::problems::manages_nothing;
+use crm_client::sys::{Hangups, Interrupts};
 use crm_core::model::properties::override_value;
 use crm_core::scheduler::model::Cluster;
 use crm_language::message::Message;
 use crm_messaging::config::{ClusterConf, NodeConf, find_local, local_addresses};
 use crm_messaging::engine::Nodes;
 use crm_messaging::tasks::STOP_DAEMON;
-use crm_tools::access::AccessError;
-use crm_tools::problems::manages_nothing;
-use crm_tools::sys::{Hangups, Interrupts};
 
 use super::{advise, command_request, wait_for, wait_until_idle};
 use crate::failure::{Failure, Outcome};
 use crate::progress::Progress;
 use crate::session::Session;
-use crate::what_if::as_it_is;
 use crate::{conf_file, daemon};
+use crm_client::predict::as_it_is;
 
 /// How long resources may take to stop.
 const STOP_TIMEOUT: Duration = Duration::from_secs(30 * 60);
@@ -130,7 +130,7 @@ fn as_planned(session: &mut Session) -> Result<Cluster, Failure> {
     if manages_nothing(&session.access.state(None)?) {
         override_value(&mut cib, "maintenance-mode", "true");
     }
-    as_it_is(&cib)
+    Ok(as_it_is(&cib)?)
 }
 
 /// The services that a stop of this node's daemon leaves running. A user who may not read the status gets none.

@@ -6,12 +6,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crm_api::proto::{AttributeUpdate, StateReply};
+use crm_client::sys::Hangups;
 use crm_core::cib::Element;
 use crm_core::cib::attributes::{PairName, set_pair};
 use crm_language::configuration::Configuration;
 use crm_language::message::Message;
 use crm_messaging::tasks::{DAEMON_PID, RESTART_DAEMON};
-use crm_tools::sys::Hangups;
 
 use super::{absent, advise, commit, quorate_state, record, run_on, wait_for, wait_until_idle};
 use crate::command::Call;
@@ -20,7 +20,7 @@ use crate::failure::{Failure, Outcome};
 use crate::levels::cluster::remote;
 use crate::session::Session;
 
-const RECORD: &str = crm_tools::problems::unfinished::RENAME;
+const RECORD: &str = crm_client::problems::unfinished::RENAME;
 const MAINTENANCE: &str = "maintenance-mode";
 const TIMEOUT: Duration = Duration::from_secs(300);
 

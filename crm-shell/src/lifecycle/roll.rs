@@ -6,22 +6,23 @@ mod load;
 use std::time::Duration;
 
 use crm_api::proto::StateReply;
+use crm_client::render::names::node_list;
 use crm_core::cib::attributes::{AttributeChange, set_attribute};
 use crm_core::cib::{Element, remote};
 use crm_language::message::Message;
-use crm_tools::render::names::node_list;
 
 use self::job::{Job, quote};
 use self::load::{Load, Shortfall};
 use super::{absent, advise, commit, quorate_state, record, run_on, wait_for, wait_until_idle};
 use crate::command::Call;
+use crate::conf_file;
 use crate::failure::{Failure, Outcome};
 use crate::session::Session;
 use crate::setup::init;
-use crate::what_if::as_it_is;
-use crate::{conf_file, forecast};
+use crm_client::predict::as_it_is;
+use crm_client::predict::forecast;
 
-const RECORD: &str = crm_tools::problems::unfinished::ROLL;
+const RECORD: &str = crm_client::problems::unfinished::ROLL;
 /// How long each step may take unless `--timeout` is given.
 const TIMEOUT: Duration = Duration::from_secs(30 * 60);
 
@@ -126,7 +127,7 @@ pub fn roll(session: &mut Session, call: &Call<'_>) -> Outcome {
     let roll = parse(call)?;
     let state = quorate_state(session)?;
     let digest = format!("{} {}", roll.reboot, roll.command);
-    let digest = hex(&crm_messaging::door::name_of(digest.as_bytes()));
+    let digest = hex(&crm_messaging::join::name_of(digest.as_bytes()));
     let mut position = match Position::read(&session.access.cib()?) {
         Some(open) if open.digest != digest => {
             return Err(Message::error("a roll with another command is unfinished")

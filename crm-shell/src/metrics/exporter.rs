@@ -7,7 +7,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use crm_messaging::lobby::Lobby;
+use crm_messaging::accept_queue::AcceptQueue;
 
 use crate::failure::{Failure, Outcome};
 use crate::metrics;
@@ -35,11 +35,11 @@ pub(crate) fn listen(session: &mut Session, place: &str) -> Outcome {
         session.warn(warning);
     }
     session.note(format!("metrics are at http://{address}/metrics"));
-    let mut lobby = Lobby::new(listener, LONGEST, is_complete)
+    let mut queue = AcceptQueue::new(listener, LONGEST, is_complete)
         .map_err(|e| format!("cannot listen on {address}: {e}"))?;
     let mut sending: Vec<JoinHandle<std::io::Result<()>>> = Vec::new();
     loop {
-        let client = lobby.wait();
+        let client = queue.wait();
         sending.retain(|thread| !thread.is_finished());
         if sending.len() < MAX_SENDING {
             let response = respond(session, &client.received);
@@ -104,7 +104,7 @@ mod tests {
     #[test]
     fn a_reader_gets_its_page_or_the_reason() {
         let file = tempfile::NamedTempFile::new().unwrap();
-        let access = Box::new(crm_tools::access::FileAccess::new(file.path().into()));
+        let access = Box::new(crm_client::access::FileAccess::new(file.path().into()));
         let agents = Box::new(crm_language::agents::Installed::new(&[]));
         let mut session = Session::new(access, agents, crate::session::Options::default());
         let mut ask = |request: &str| respond(&mut session, request.as_bytes());

@@ -7,8 +7,8 @@ mod prometheus;
 use std::collections::BTreeMap;
 
 use crm_api::proto::{LinkState, PeerState, RingState, StateReply};
+use crm_client::problems::{Problem, Severity};
 use crm_core::cib::Element;
-use crm_tools::problems::{Problem, Severity};
 
 use crate::command::Call;
 use crate::failure::{Failure, Outcome};

@@ -4,7 +4,6 @@
 //! `crm status` prints it, `crm status --watch` keeps it on the screen, `--json` writes it out.
 
 mod nodes;
-pub(crate) mod plan;
 mod remote;
 mod text;
 pub mod watch;
@@ -12,21 +11,21 @@ pub mod watch;
 use std::fmt;
 
 use crm_api::proto::{Revision, StateReply};
+use crm_client::problems::{
+    Assessment, Attachment, Code, Daemon, Problem, Scope, Severity, failover_advice,
+};
 use crm_core::cib::Element;
 use crm_core::model::properties::Properties;
 use crm_core::rules::Moment;
 use crm_core::scheduler;
 use crm_core::scheduler::model::{Cluster, History, NodeIx, Role, RscIx, Task, Variant, View as _};
-use crm_tools::problems::{
-    Assessment, Attachment, Code, Daemon, Problem, Scope, Severity, failover_advice,
-};
 use serde::Serialize;
 
-pub use plan::{Plan, Step, StepState};
+pub use crm_client::plan::{Plan, Step, StepState};
 pub use text::{Look, text};
 
 use crate::since::{self, Cause, Since};
-use crm_tools::render::status::{
+use crm_client::render::status::{
     agent_name, configured_role, is_active, offset_time, printable_id, result_text,
 };
 
@@ -249,7 +248,7 @@ pub fn overview(cib: &Element, seen: &Seen, now: i64) -> Overview {
         resources,
         tickets: tickets(cluster),
         leftovers,
-        plan: plan::plan(cluster, &schedule.graph, is_probing),
+        plan: crm_client::plan::plan(cluster, &schedule.graph, is_probing),
         recent: if events.is_empty() {
             recent_operations(cluster)
         } else {
@@ -471,7 +470,7 @@ fn recent_operations(cluster: &Cluster) -> Vec<Happening> {
             }
             let took = op.exec_time.filter(|ms| *ms > 0);
             let took = took.map_or(String::new(), |ms| {
-                format!(" ({})", crm_tools::render::status::duration(ms))
+                format!(" ({})", crm_client::render::status::duration(ms))
             });
             let result = if failed { result_text(op.rc) } else { "ok" };
             let id = history.rsc.map_or(&*history.id, |r| printable_id(&cluster[r]));

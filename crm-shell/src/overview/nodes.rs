@@ -1,8 +1,8 @@
 //! The overview's table of nodes.
 
+use crm_client::problems::{Assessment, Attachment};
+use crm_client::render::status::{node_state_words, printable_id};
 use crm_core::scheduler::model::{Node, NodeIx};
-use crm_tools::problems::{Assessment, Attachment};
-use crm_tools::render::status::{node_state_words, printable_id};
 
 use super::{NodeRow, Seen};
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crm_tools::render::names::{FEW, node_list};
+use crm_client::render::names::{FEW, node_list};
 
 use super::{NodeRow, Overview, ResourceRow};
 

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use comfy_table::{
     Attribute, Cell, Color, ColumnConstraint, ContentArrangement, LineStyle, Table, Width, presets,
 };
-use crm_tools::problems::{Code, Problem, Severity};
-use crm_tools::render::names::{FEW, node_list};
-use crm_tools::render::status::{ago, ctime};
+use crm_client::problems::{Code, Problem, Severity};
+use crm_client::render::names::{FEW, node_list};
+use crm_client::render::status::{ago, ctime};
 
 use super::{Happening, NodeRow, Overview, ResourceRow, StepState, remote};
 

@@ -69,7 +69,7 @@ impl Facts {
         } else if let Ok(cib) = session.access.cib() {
             self.take(&Configuration::new(&cib));
         }
-        self.shadows = crm_tools::access::shadow::names();
+        self.shadows = crm_client::access::shadow::names();
     }
 
     /// Names of resources, tags included.

@@ -6,9 +6,9 @@ mod helper;
 
 use std::path::PathBuf;
 
+use crm_client::sys::Interrupts;
 use crm_language::matches_glob;
 use crm_language::message::{Message, Source};
-use crm_tools::sys::Interrupts;
 use rustyline::error::ReadlineError;
 use rustyline::history::FileHistory;
 use rustyline::{Config, Editor as LineEditor};
@@ -96,7 +96,7 @@ fn carry_out(session: &mut Session, line: String) {
     let guard = session.editor.as_ref().is_some_and(Editor::is_changed);
     let noted = Interrupts::noted(guard);
     session.run_text(Source { name: None, text: line });
-    let pressed = crm_tools::sys::interrupted();
+    let pressed = crm_client::sys::interrupted();
     drop(noted);
     if pressed {
         interrupted(session);

@@ -10,11 +10,11 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use crm_api::proto::StateReply;
+use crm_client::access::{LiveAccess, socket_path};
+use crm_client::paths;
 use crm_core::cib::Element;
 use crm_language::agents::Installed;
 use crm_messaging::config::NodeConf;
-use crm_tools::access::{LiveAccess, socket_path};
-use crm_tools::paths;
 use nix::fcntl::{Flock, FlockArg};
 
 use crate::failure::Outcome;

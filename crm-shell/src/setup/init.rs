@@ -6,9 +6,9 @@ use std::net::IpAddr;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
+use crm_client::paths;
 use crm_core::rules::Moment;
 use crm_language::message::Message;
-use crm_tools::paths;
 
 use crate::command::Call;
 use crate::daemon;
@@ -17,7 +17,7 @@ use crate::failure::{Failure, Outcome};
 use crate::session::Session;
 use crate::setup::cluster_fs::{self, ClusterFs};
 use crate::setup::{join, leftovers};
-use crate::what_if::now;
+use crm_client::predict::now;
 
 /// Bytes in a new key: as many as corosync-keygen makes, so that Corosync takes it, too ('cluster export').
 pub(crate) const KEY_BYTES: usize = 256;
@@ -39,7 +39,7 @@ fn wanted(call: &Call<'_>) -> Result<Wanted, Failure> {
         node: host.to_string_lossy().into_owned(),
         address: None,
         transport: None,
-        is_newest: !crm_tools::neighbours::has_leftover_schemas(),
+        is_newest: !crm_client::neighbours::has_leftover_schemas(),
         file_system: None,
     };
     let mut mount_point = None;
@@ -212,7 +212,7 @@ pub fn init(session: &mut Session, call: &Call<'_>) -> Outcome {
     daemon::start_at_boot(session);
     if wanted.is_newest {
         use_newest_schema(session)?;
-    } else if crm_tools::neighbours::has_leftover_schemas() {
+    } else if crm_client::neighbours::has_leftover_schemas() {
         session.note(
             "the cluster uses schema pacemaker-3.9: pcs and crmsh validate against the schemas of Pacemaker 2 in \
              /usr/share/pacemaker. For 4.0, remove the package pacemaker-common, then run 'crm cluster restart' and \

@@ -5,12 +5,12 @@ use std::path::Path;
 use std::process::{Command, Output, Stdio};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use crm_client::paths;
 use crm_language::message::Message;
 use crm_messaging::config::{ClusterConf, DEFAULT_PORT, NodeConf};
-use crm_messaging::door::{self, DoorError, LIFE, Token, Tokens};
+use crm_messaging::join::{self, JoinError, LIFE, Token, Tokens};
 use crm_messaging::proto::peer::DoorRequest;
 use crm_remoted::enrollment;
-use crm_tools::paths;
 
 use crate::command::Call;
 use crate::conf_file::on_corosync::{self, RingOnly};
@@ -169,7 +169,7 @@ pub fn join(session: &mut Session, call: &Call<'_>) -> Outcome {
     let address = resolve(&member)?;
     let token = token.map_or_else(|| token_by_ssh(&member, remote_port.is_some()), Ok)?;
     let line = Progress::begin(&session.printer, format!("asking {member}"));
-    let failed = |error: DoorError| {
+    let failed = |error: JoinError| {
         let text = format!("{member} did not admit this machine: {error}");
         let text = text
             .split_once('\n')
@@ -179,19 +179,19 @@ pub fn join(session: &mut Session, call: &Call<'_>) -> Outcome {
         });
         Failure::from(Message::error(text.0).help(help))
     };
-    let mut door = door::connect(address, token.secret(), PATIENCE).map_err(failed)?;
-    let seen = door.own_address().map(|ip| ip.to_string());
+    let mut channel = join::connect(address, token.secret(), PATIENCE).map_err(failed)?;
+    let seen = channel.own_address().map(|ip| ip.to_string());
     let addresses: Vec<String> =
         if addresses.is_empty() { seen.into_iter().collect() } else { addresses };
     if let Some(port) = remote_port {
         drop(line);
         let server = addresses.concat();
         let request = enrollment::Request { name, server, port: port.into(), ..Default::default() };
-        return remote::join(session, door, request, &member, failed);
+        return remote::join(session, channel, request, &member, failed);
     }
     let time_ms = u64::try_from(now().as_millis()).unwrap_or(u64::MAX);
     let request = DoorRequest { name: name.clone(), addresses, time_ms, ..DoorRequest::default() };
-    let reply = door.ask(&request).map_err(failed)?;
+    let reply = channel.ask(&request).map_err(failed)?;
     drop(line);
     if !reply.trouble.is_empty() {
         return Err(format!("{member} did not admit this machine: {}", reply.trouble).into());
@@ -221,7 +221,7 @@ pub(crate) fn in_the_ring(session: &mut Session, conf: &ClusterConf) -> Outcome 
         if others.count() > 0 && state.quorate || conf.nodes.len() == 1 {
             return Ok(());
         }
-        if std::time::Instant::now() >= end || crm_tools::sys::interrupted() {
+        if std::time::Instant::now() >= end || crm_client::sys::interrupted() {
             let why = state.troubles.join("; ");
             let text = format!("the daemon runs, but not yet with the other members: {why}");
             return Err(Message::error(text)
@@ -271,7 +271,7 @@ fn wait_until_gone(session: &mut Session, name: &str) -> Outcome {
             return Ok(());
         };
         let is_stuck = !member.online && state.idle;
-        if is_stuck || std::time::Instant::now() >= end || crm_tools::sys::interrupted() {
+        if is_stuck || std::time::Instant::now() >= end || crm_client::sys::interrupted() {
             let text = format!("{name} has no vote any more, but may still run resources");
             return Err(Message::error(text)
                 .help(format!(

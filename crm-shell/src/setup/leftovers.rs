@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::path::Path;
 
-use crm_tools::cluster_conf::entries;
+use crm_client::cluster_conf::entries;
 
 use crate::levels::cluster::migrate::units;
 use crate::session::{Outcome, Session};
@@ -24,7 +24,7 @@ pub(crate) fn clear(session: &mut Session) -> Outcome {
     if conf.is_symlink() || Path::new(COROSYNC).exists() {
         return Ok(());
     }
-    let Ok(text) = crm_tools::files::read_text(COROSYNC_CONF) else { return Ok(()) };
+    let Ok(text) = crm_client::files::read_text(COROSYNC_CONF) else { return Ok(()) };
     let aside = conf.with_added_extension("sample");
     // The daemon puts a link to cluster.conf in its place.
     if is_sample(&text) && std::fs::rename(conf, &aside).is_ok() {

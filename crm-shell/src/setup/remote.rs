@@ -8,19 +8,19 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use crm_api::proto::{CleanupRequest, SecretUpdate};
+use crm_client::access::socket_path;
+use crm_client::problems::{self, Code};
+use crm_client::{files, paths};
 use crm_core::cib::Element;
 use crm_core::cib::remote::{self, names_connection};
 use crm_core::scalar::is_true;
 use crm_language::message::Message;
 use crm_language::vocabulary::nearest;
 use crm_messaging::config::ClusterConf;
-use crm_messaging::door::{Door, DoorError};
+use crm_messaging::join::{Channel, JoinError};
 use crm_remoted::enrollment::{self, Enrollment, FINGERPRINT, IDENTITY, Reply, Request};
 use crm_remoted::instance;
 use crm_remoted::pinned::{Identity, parse_fingerprint};
-use crm_tools::access::socket_path;
-use crm_tools::problems::{self, Code};
-use crm_tools::{files, paths};
 use nix::sys::signal::{Signal, kill};
 use prost::Message as _;
 
@@ -65,14 +65,14 @@ pub(super) fn check_may_join(session: &Session, name: &str) -> Outcome {
 /// The host's side of [`enrollment`]. `refused` describes an error of the connection to `member`.
 pub(super) fn join(
     session: &mut Session,
-    mut door: Door<TcpStream>,
+    mut channel: Channel<TcpStream>,
     mut request: Request,
     member: &str,
-    refused: impl Fn(DoorError) -> Failure,
+    refused: impl Fn(JoinError) -> Failure,
 ) -> Outcome {
     let mut exchange = |message: &[u8]| -> Result<Reply, Failure> {
-        let reply = door.send(message).and_then(|()| door.receive()).map_err(&refused)?;
-        let reply = Reply::decode(&*reply).map_err(|_| refused(DoorError::Foreign))?;
+        let reply = channel.send(message).and_then(|()| channel.receive()).map_err(&refused)?;
+        let reply = Reply::decode(&*reply).map_err(|_| refused(JoinError::Foreign))?;
         match (reply.unsupported.is_empty(), reply.refusal.is_empty()) {
             (true, true) => Ok(reply),
             (true, false) => {
@@ -223,7 +223,7 @@ fn wait(
     let _line = Progress::begin(&session.printer, what);
     let end = Instant::now() + limit;
     while !is_done(session)? {
-        if Instant::now() >= end || crm_tools::sys::interrupted() {
+        if Instant::now() >= end || crm_client::sys::interrupted() {
             return Ok(false);
         }
         std::thread::sleep(Duration::from_millis(50));

@@ -4,12 +4,12 @@ use std::path::Path;
 use std::rc::Rc;
 
 use crm_api::proto;
+use crm_client::access::{Access, AccessError, FileAccess};
 use crm_core::cib::Element;
 use crm_language::agents::Installed;
 use crm_language::message::Source;
 use crm_language::words;
 use crm_shell::session::{Options, Session};
-use crm_tools::access::{Access, AccessError, FileAccess};
 
 const CIB: &str = "<cib validate-with='pacemaker-3.9' epoch='1' num_updates='0' admin_epoch='0'>\
     <configuration><crm_config/><nodes/><resources>\

@@ -2,12 +2,12 @@
 
 use std::rc::Rc;
 
+use crm_client::access::FileAccess;
 use crm_language::agents::fake::Described;
 use crm_language::agents::{Agents, Installed};
 use crm_language::message::Source;
 use crm_language::words;
 use crm_shell::session::{Options, Session};
-use crm_tools::access::FileAccess;
 
 const CIB: &str = r#"<cib validate-with="pacemaker-3.9" have-quorum="1" epoch="1" num_updates="0" admin_epoch="0">
 <configuration><crm_config><cluster_property_set id="o">

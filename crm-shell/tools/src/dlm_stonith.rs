@@ -11,7 +11,7 @@ use crm_api::proto::{FenceRequest, StateReply};
 use crm_core::cib::Element;
 use crm_language::configuration::Configuration;
 
-use crate::access::{self, Access};
+use crm_client::access::{self, Access};
 
 const USAGE: &str = "Usage: dlm_stonith -n NODEID [-t FAIL_TIME]\n\n\
     Exits with 0 once the node is fenced. Without options, the line node=NODEID is read from standard input.";

@@ -7,11 +7,11 @@ use std::process::ExitCode;
 use std::sync::{Arc, Mutex};
 
 use clap::{Parser, Subcommand};
+use crm_client::access;
 use crm_lrm::BuiltIn;
 use crm_messaging::address;
 use crm_service::journal::{self, Priority};
 use crm_service::manager::{self, NotifyState};
-use crm_tools::access;
 
 use crate::app::App;
 use crate::auth::control::{self, Request};

@@ -2,11 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
+use crm_client::access::{Access, FileAccess, LiveAccess};
 use crm_language::agents::{Agents, Installed};
 use crm_lrm::{AgentPaths, BuiltIn};
 use crm_shell::demo::Controls;
 use crm_shell::history::report;
-use crm_tools::access::{Access, FileAccess, LiveAccess};
 use tempfile::TempDir;
 
 use crate::auth::users;

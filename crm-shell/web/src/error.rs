@@ -1,8 +1,8 @@
 //! Failed requests.
 
 use axum::http::StatusCode;
+use crm_client::access::AccessError;
 use crm_shell::failure::Failure;
-use crm_tools::access::AccessError;
 use serde_json::Value;
 
 /// The result of a handler.
@@ -74,6 +74,12 @@ impl From<Failure> for Error {
             Failure::Message(m) => Error { messages: vec![m.to_json()], ..Error::invalid(m.text) },
             Failure::Said => Error::invalid("the command failed"),
         }
+    }
+}
+
+impl From<crm_client::predict::Error> for Error {
+    fn from(error: crm_client::predict::Error) -> Error {
+        Failure::from(error).into()
     }
 }
 

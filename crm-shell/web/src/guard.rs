@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use axum::http::StatusCode;
 use crm_api::proto;
+use crm_client::access::{Access, AccessError, Note, Result};
 use crm_core::cib::attributes::{AttributeChange, set_attribute};
 use crm_core::cib::{Element, Version};
 use crm_shell::revision;
-use crm_tools::access::{Access, AccessError, Note, Result};
 
 use crate::error::status_of;
 
@@ -141,6 +141,7 @@ impl Access for Guard {
     forward! {
         confirm(version: proto::Version, note: &Note) -> ();
         bump() -> ();
+        sight() -> crm_client::access::Sight;
         transient(name: &str) -> Vec<proto::Attribute>;
         update_ticket(update: &proto::TicketUpdate) -> ();
         update_secret(update: &proto::SecretUpdate) -> ();

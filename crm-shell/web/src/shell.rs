@@ -3,12 +3,12 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
+use crm_client::access::Access;
 use crm_core::cib::Element;
 use crm_language::message::Source;
 use crm_language::{Word, quote_word};
 use crm_shell::failure::Failure;
 use crm_shell::session::{Options, Session};
-use crm_tools::access::Access;
 use serde_json::Value;
 
 use crate::app::App;

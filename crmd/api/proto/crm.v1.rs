@@ -28,6 +28,9 @@ pub struct CibReply {
     pub version: ::core::option::Option<Version>,
     #[prost(bool, tag = "3")]
     pub quorate: bool,
+    /// Access control lists hide a part of the CIB from the caller.
+    #[prost(bool, tag = "100")]
+    pub partial: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CommitRequest {

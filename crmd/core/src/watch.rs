@@ -1,4 +1,4 @@
-//! What the guardian decides: a state machine without clock and processes.
+//! What the supervisor decides: a state machine without clock and processes.
 
 use std::time::Duration;
 
@@ -7,13 +7,13 @@ use std::time::Duration;
 const HUNG: Duration = Duration::from_secs(20);
 /// The same before its first sign of life: it may have much to read.
 const HUNG_AT_START: Duration = Duration::from_secs(60);
-/// How often the guardian looks. When it comes late itself the machine stood still, and the silence of
+/// How often the supervisor looks. When it comes late itself the machine stood still, and the silence of
 /// the daemon means nothing.
 const LOOK: Duration = Duration::from_secs(5);
 /// Where the others start the services of a lost node after a lease, the daemon's pulse is felt so often.
 pub const PULSES: Duration = Duration::from_millis(100);
 /// Without a pulse for so long the daemon's process stands still: the others have missed it, or will in a moment.
-/// If they are more patient, so is the guardian.
+/// If they are more patient, so is the supervisor.
 const STILL: Duration = Duration::from_millis(600);
 /// The main loop has not noticed for so long that the quorum is lost.
 const UNAWARE: Duration = Duration::from_millis(400);
@@ -116,7 +116,7 @@ impl Watch {
         Watch { start_at: Some(now), looked: now, ..Watch::default() }
     }
 
-    /// What a daemon under an earlier guardian has left running has to be stopped by then, unless the new one takes
+    /// What a daemon under an earlier supervisor has left running has to be stopped by then, unless the new one takes
     /// it over.
     pub fn inherit(&mut self, release_at: Duration) {
         self.release_at = Some(release_at);
@@ -127,7 +127,7 @@ impl Watch {
         self.watchdog = watchdog;
     }
 
-    /// How long a daemon may be silent, and how often the guardian looks.
+    /// How long a daemon may be silent, and how often the supervisor looks.
     fn times(&self) -> (Duration, Duration) {
         self.watchdog.map_or((HUNG, LOOK), |t| ((t * 3 / 5).min(HUNG), (t / 5).min(LOOK)))
     }
@@ -500,7 +500,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_left_under_another_guardian_is_stopped_unless_the_daemon_takes_it_over() {
+    fn what_was_left_under_another_supervisor_is_stopped_unless_the_daemon_takes_it_over() {
         let mut watch = started();
         watch.inherit(MS(3_000));
         let mut taken_over = watch.clone();

@@ -13,8 +13,8 @@ use crm_messaging::proto::peer::Finding;
 use crmd_core::controller::Listing;
 
 use super::background::{Background, Completion};
-use crate::doorman;
 use crate::engine::Engine;
+use crate::join_service;
 use crate::keys::Keys;
 use crate::nodelist::{self, Prepared};
 use crate::reload::{InForce, Read};
@@ -152,7 +152,7 @@ impl Configuration {
         let (key, list) = (self.keys.current(), self.in_force.list());
         let peers = self.join_services.clone();
         self.background.spawn_blocking(move || {
-            let text = doorman::ask_for_news(&peers, &key, list)?;
+            let text = join_service::ask_for_news(&peers, &key, list)?;
             let conf = ClusterConf::parse("cluster.conf", &text).ok()?;
             Some(Completion::NewerNodeList(Box::new(conf)))
         });

@@ -8,7 +8,7 @@ use crmd_core::watch::{Instruction, PULSES};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::{Interval, MissedTickBehavior, interval};
 
-use crate::guardian::{Guardian, Words, reported};
+use crate::supervisor::{Supervisor, Words, reported};
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -28,7 +28,7 @@ pub struct Supervision {
 
 /// Shows the supervisor that the main loop is running.
 pub(super) struct Heartbeat {
-    supervisor: Guardian,
+    supervisor: Supervisor,
     health: Health,
     regular: Interval,
     fast: Interval,
@@ -48,7 +48,7 @@ impl Supervision {
     ///
     /// # Errors
     /// The handlers or the supervisor's socket cannot be registered with the runtime.
-    pub fn new(supervisor: Guardian, health: Health) -> Result<Supervision, String> {
+    pub fn new(supervisor: Supervisor, health: Health) -> Result<Supervision, String> {
         let catch = |kind| signal(kind).map_err(|e| e.to_string());
         let unreadable = |e: io::Error| format!("cannot read from the supervisor process: {e}");
         let notices = Notices {

@@ -1,4 +1,4 @@
-//! A running Corosync as the group communication engine: the threads around [`crm_cpg::Adapter`].
+//! A running Corosync as the group communication engine: the threads around [`crm_corosync_engine::Adapter`].
 //!
 //! One thread calls Corosync's libraries, one stores ring numbers, and one keeps the adapter's time. The first two may
 //! block indefinitely, so neither holds the lock meanwhile, and the lease expires on time whatever they do.
@@ -14,8 +14,8 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use crm_api::proto::StateReply;
-use crm_cpg::library::Settings;
-use crm_cpg::{Adapter, Config, Output};
+use crm_corosync_engine::library::Settings;
+use crm_corosync_engine::{Adapter, Config, Output};
 use crm_messaging::config::Keyring;
 use crm_messaging::engine::{EngineConfig, Nodes, reserve_ring_numbers, store_ring_number};
 use crm_messaging::group::{Event, NodeId, SendError};

@@ -13,9 +13,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use crm_api::proto::{self, StateReply};
-use crm_corosync::Cluster;
-use crm_corosync::ipc::{Server, Sockets};
-use crm_corosync::service::{GroupMember, Notice, Service, is_peer_message};
+use crm_corosync_api::Cluster;
+use crm_corosync_api::ipc::{Server, Sockets};
+use crm_corosync_api::service::{GroupMember, Notice, Service, is_peer_message};
 use crm_messaging::config::{ClusterConf, Keyring};
 use crm_messaging::engine::{Nodes, Peer};
 use crm_messaging::group::{Event, NodeId, RingId, SendError, View};

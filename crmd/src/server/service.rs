@@ -70,6 +70,7 @@ impl Cluster for Service {
             xml: cib.to_string(),
             version: Some(wire_version(version)),
             quorate,
+            partial: false,
         };
         if caller.is_exempt() {
             return match self.controller.ask(Wanted::QueryCib { section }, REQUEST_TIMEOUT).await? {
@@ -81,7 +82,8 @@ impl Cluster for Service {
         }
         let CurrentCib { cib, version, quorate } = self.controller.current_cib().await?;
         let seen = run_blocking(move || {
-            let cib = seen_by(&caller, &cib)?;
+            let seen = seen_by(&caller, &cib)?;
+            let (partial, cib) = (seen != cib, seen);
             let part = match section.as_str() {
                 "" | "all" | "cib" => Some(&cib),
                 "status" | "configuration" => cib.child(&section),
@@ -90,7 +92,7 @@ impl Cluster for Service {
             let part = part.ok_or_else(|| {
                 Status::not_found(format!("there is no section '{section}' to see"))
             })?;
-            Ok::<_, Status>(reply(part, version, quorate))
+            Ok::<_, Status>(proto::CibReply { partial, ..reply(part, version, quorate) })
         });
         seen.await?.map(Response::new)
     }

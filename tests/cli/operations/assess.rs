@@ -3,12 +3,12 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use crm_client::access::FileAccess;
 use crm_language::agents::Installed;
 use crm_language::message::Source;
 use crm_language::words;
 use crm_shell::assess::commit;
 use crm_shell::session::{Options, Session};
-use crm_tools::access::FileAccess;
 use tempfile::NamedTempFile;
 
 const CIB: &str = "<cib validate-with='pacemaker-3.9' epoch='1' num_updates='0' admin_epoch='0' have-quorum='1'>\

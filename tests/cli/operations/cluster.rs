@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use crm_api::proto::{self, StateReply};
+use crm_client::access::{Access, AccessError, Result};
 use crm_core::cib::{Element, parse};
 use crm_language::agents::Installed;
 use crm_language::message::Source;
 use crm_shell::session::{Options, Session};
-use crm_tools::access::{Access, AccessError, Result};
 use serde_json::Value;
 
 /// What a simulated daemon answers. It refuses every change.

@@ -1,9 +1,9 @@
 //! The problems of particular clusters, and the documents that depend on the catalog of codes.
 
 use crm_api::proto::{LinkState, PeerState, RingState};
+use crm_client::problems::{Code, Severity};
 use crm_core::trouble::Kind;
 use crm_tools::compat::console::Collected;
-use crm_tools::problems::{Code, Severity};
 
 use super::cluster::Found::{MonitorFailed, NotProbed, Promoted, StartFailed, Started, Stopped};
 use super::cluster::{Layout, Node, Running, pairs, primitive};
@@ -192,7 +192,7 @@ fn denied_real_time_priority_is_advice_for_a_short_timeout_and_no_problem() {
     for (failure_timeout_ms, is_advised) in [(600, true), (3000, false)] {
         let ring = RingState { priority_denied: true, failure_timeout_ms, ..RingState::default() };
         cluster.state().ring = Some(ring);
-        assert_eq!(crm_tools::problems::realtime_advice(cluster.state()).is_some(), is_advised);
+        assert_eq!(crm_client::problems::realtime_advice(cluster.state()).is_some(), is_advised);
         assert_eq!(codes(&cluster), [""; 0]);
     }
 }

@@ -1,6 +1,6 @@
 //! Configurations in older notation on the newest schema, and mistakes that must not pass.
 
-use crm_tools::access::FileAccess;
+use crm_client::access::FileAccess;
 
 use super::cluster::{self, Said};
 

@@ -2,9 +2,9 @@
 //! keys of cluster.conf. The suite `surface` does the same for the other programs and the agents.
 
 use crm_api::proto::{Deaf, LinkState, PeerState, QuorumDevice, Refused, RingState};
+use crm_client::problems::Code;
 use crm_shell::level::Level;
 use crm_shell::table::{Found, available, find};
-use crm_tools::problems::Code;
 use serde_json::Value;
 
 use super::cluster::{self, Layout, Running, pairs, primitive};

@@ -7,7 +7,7 @@ use std::time::Duration;
 pub enum Trouble {
     /// It loses the others.
     Alone,
-    /// Its daemon and its guardian hang.
+    /// Its daemon and its supervisor hang.
     Hung,
     /// Its shared disk does not answer any more, and it loses the others.
     SilentDisk,

@@ -3,7 +3,7 @@
 //!
 //! Two guests of the guest lab (see tests/README.md) and a witness. A service says ten times a second over the control
 //! network, which is never cut, where it runs. Again and again its node loses the others, or its disk, or its daemon
-//! and guardian hang. The node has to end by itself within the bound that the documentation states, and only then may
+//! and supervisor hang. The node has to end by itself within the bound that the documentation states, and only then may
 //! the service be heard from the other one.
 //!
 //! Needs root and the lab's image, like `guest_cluster`. `CRM_MINUTES=N` lets each test go on for so long; the default

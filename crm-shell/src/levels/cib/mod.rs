@@ -2,10 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
+use crm_client::access::{FileAccess, origin, shadow};
 use crm_core::cib::{self, Element};
 use crm_language::configuration::Configuration;
 use crm_language::message::Message;
-use crm_tools::access::{FileAccess, origin, shadow};
 
 use crate::command::{Action, Argument, Call, Command};
 use crate::editor;
@@ -109,7 +109,7 @@ fn write(file: &Path, cib: &Element) -> Outcome {
         std::fs::create_dir_all(dir)
             .map_err(|e| Failure::from(format!("could not open {}: {e}", dir.display())))?;
     }
-    crm_tools::files::replace(file, cib.to_pretty().as_bytes(), true)
+    crm_client::files::replace(file, cib.to_pretty().as_bytes(), true)
         .map_err(|e| format!("could not open {}: {e}", file.display()).into())
 }
 
@@ -119,7 +119,7 @@ fn write(file: &Path, cib: &Element) -> Outcome {
 /// There is none, or it cannot be read.
 pub fn stored(name: &str) -> Result<Element, Failure> {
     let file = path(name)?;
-    let text = crm_tools::files::read_saved(&file)
+    let text = crm_client::files::read_saved(&file)
         .map_err(|e| Failure::from(format!("could not open {}: {e}", file.display())))?;
     cib::parse(&text).map_err(|e| format!("{}: {e}", file.display()).into())
 }
@@ -211,7 +211,7 @@ fn commit(session: &mut Session, call: &Call<'_>) -> Outcome {
     };
     let file = existing(call, &name)?;
     editor::settle(session)?;
-    let text = crm_tools::files::read_saved(&file)
+    let text = crm_client::files::read_saved(&file)
         .map_err(|e| Failure::from(format!("could not open {}: {e}", file.display())))?;
     let shadow =
         cib::parse(&text).map_err(|e| Failure::from(format!("{}: {e}", file.display())))?;
@@ -260,7 +260,7 @@ fn import(session: &mut Session, call: &Call<'_>) -> Outcome {
         let name = store(call.get(1).unwrap_or(&transition), &cib)?;
         return switch(session, Some(&name));
     }
-    let text = crm_tools::files::read_saved(source)
+    let text = crm_client::files::read_saved(source)
         .map_err(|e| Message::error(format!("could not open {source}: {e}")).at(call.place(0)))?;
     let cib = cib::parse(&text).map_err(|e| Failure::from(format!("{source}: {e}")))?;
     let stem = Path::new(source).file_stem().and_then(|s| s.to_str()).unwrap_or("import");

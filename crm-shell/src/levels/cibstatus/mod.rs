@@ -11,7 +11,7 @@ use crate::editor::open;
 use crate::failure::{Failure, Outcome};
 use crate::places::Places;
 use crate::session::Session;
-use crate::what_if::{self, Trial};
+use crm_client::predict::{self, Trial};
 
 const VIEW: &[Argument] = &[Argument::OneOf(&["nograph", "scores", "utilization", "actions"])];
 
@@ -59,7 +59,7 @@ fn trial(session: &mut Session) -> Result<&mut Trial, Failure> {
 fn document(session: &mut Session) -> Result<Element, Failure> {
     let editor = open(session)?;
     let (base, configuration) = (editor.base.clone(), editor.now.root().clone());
-    let mut cib = what_if::document(&base, &configuration)?;
+    let mut cib = predict::document(&base, &configuration)?;
     let trial = trial(session)?;
     cib.retain(|c| c.name() != "status");
     cib.push(trial.cib.child("status").cloned().unwrap_or_else(|| Element::new("status")));
@@ -74,12 +74,13 @@ fn document(session: &mut Session) -> Result<Element, Failure> {
 fn load(session: &mut Session, call: &Call<'_>) -> Outcome {
     let source = call.arguments[0].text.clone();
     let cib = match source.as_str() {
-        "live" => crm_tools::access::origin().cib()?,
+        "live" => crm_client::access::origin().cib()?,
         other => match other.strip_prefix("shadow:") {
             Some(name) => crate::levels::cib::stored(name)?,
             None => {
                 let wrong = |e: String| Failure::from(format!("could not open {other}: {e}"));
-                let text = crm_tools::files::read_saved(other).map_err(|e| wrong(e.to_string()))?;
+                let text =
+                    crm_client::files::read_saved(other).map_err(|e| wrong(e.to_string()))?;
                 parse(&text).map_err(|e| wrong(e.to_string()))?
             }
         },
@@ -93,7 +94,7 @@ fn save(session: &mut Session, call: &Call<'_>) -> Outcome {
     let cib = document(session)?;
     match target.strip_prefix("shadow:") {
         Some(name) => crate::levels::cib::store(name, &cib).map(drop),
-        None => crm_tools::files::replace(
+        None => crm_client::files::replace(
             std::path::Path::new(&target),
             cib.to_pretty().as_bytes(),
             true,
@@ -131,7 +132,7 @@ fn change(
     what: String,
 ) -> Outcome {
     let mut cib = document(session)?;
-    let agents = what_if::agents(&cib);
+    let agents = predict::agents(&cib);
     let agent_of = |id: &str| agents.iter().find(|(n, _)| n == id).map(|(_, a)| a.clone());
     let now = jiff::Timestamp::now().as_second();
     inject(&mut cib, injections, &agent_of, now)

@@ -1,9 +1,9 @@
 //! `cluster continue`: the nodes that are left continue without the others.
 
 use crm_api::proto::FenceRequest;
+use crm_client::problems::runs_only_corosync;
+use crm_client::quorum::continue_without_absent;
 use crm_language::message::Message;
-use crm_tools::problems::runs_only_corosync;
-use crm_tools::quorum::continue_without_absent;
 
 use super::migrate;
 use crate::command::Call;

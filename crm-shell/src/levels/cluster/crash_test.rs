@@ -7,9 +7,9 @@ use std::process::{Child, Command as Process, Stdio};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use crm_api::proto::{EventQuery, StateReply};
+use crm_client::access::socket_path;
 use crm_core::cib::Element;
 use crm_language::message::Message;
-use crm_tools::access::socket_path;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
@@ -158,7 +158,9 @@ fn back(session: &mut Session, before: &str) -> Result<String, Failure> {
     loop {
         match session.access.state(None) {
             Ok(state) if state.incarnation != before => return Ok(state.incarnation),
-            _ if Instant::now() < end && !crm_tools::sys::interrupted() => std::thread::sleep(LOOK),
+            _ if Instant::now() < end && !crm_client::sys::interrupted() => {
+                std::thread::sleep(LOOK)
+            }
             _ => {
                 let text = format!("the daemon is not back after {} s", BACK.as_secs());
                 return Err(Message::error(text).help("'crm cluster start' starts it").into());
@@ -239,7 +241,7 @@ fn cut_off(session: &mut Session) -> Outcome {
         if others(&state).is_empty() {
             break state;
         }
-        if begun.elapsed() > SEEN || crm_tools::sys::interrupted() {
+        if begun.elapsed() > SEEN || crm_client::sys::interrupted() {
             return Err("the cluster has not noticed that the ring is cut".into());
         }
         std::thread::sleep(LOOK);

@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use crm_client::cluster_conf::entries;
+use crm_client::paths;
 use crm_core::cib::Element;
 use crm_core::model::properties::older_name;
 use crm_core::scheduler::model::Release;
 use crm_remote::credentials::{AUTHKEY, KEPT_AUTHKEY};
-use crm_tools::cluster_conf::entries;
-use crm_tools::paths;
 use nix::unistd::{Gid, Group, Uid, User, chown};
 
 use super::adopted_dlm;

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
+use crm_client::problems::{self, Assessment, Code, Problem, Severity, units};
 use crm_core::cib::upgrade_fully;
 use crm_core::rules::Moment;
 use crm_language::message::Message;
-use crm_tools::problems::{self, Assessment, Code, Problem, Severity, units};
 use serde_json::json;
 
 use crate::session::{Call, Failure, Outcome, Session};
-use crate::what_if::now;
+use crm_client::predict::now;
 
 /// How long the check waits for probes.
 const PROBE_LIMIT: Duration = Duration::from_secs(15);

@@ -17,12 +17,12 @@ pub mod units;
 
 use std::path::Path;
 
+use crm_client::access::socket_path;
+use crm_client::paths;
 use crm_language::message::Message;
 use crm_lrm::calls::settings::{IMPORT_FLAG, saved_by_rpm};
 use crm_lrm::neighbors;
 use crm_remote::credentials::{AUTHKEY, KEPT_AUTHKEY, read_key};
-use crm_tools::access::socket_path;
-use crm_tools::paths;
 use serde_json::json;
 
 use self::facts::Facts;

@@ -16,11 +16,11 @@ mod state_disk;
 use std::time::Duration;
 
 use crm_api::proto::{Deaf, StateReply};
+use crm_client::access::AccessError;
+use crm_client::render::status::ctime;
 use crm_language::configuration::Configuration;
 use crm_language::message::Message;
 use crm_messaging::config::ClusterConf;
-use crm_tools::access::AccessError;
-use crm_tools::render::status::ctime;
 use serde::Serialize;
 use serde_json::json;
 
@@ -487,7 +487,7 @@ fn takes_the_quorum(session: &mut Session, state: &StateReply) -> Result<bool, F
     // In maintenance mode nothing is stopped, whoever has the quorum.
     Ok(configuration.property("no-quorum-policy") != Some("ignore")
         && configuration.property("maintenance-mode") != Some("true")
-        && !crm_tools::problems::manages_nothing(state))
+        && !crm_client::problems::manages_nothing(state))
 }
 
 fn restart(session: &mut Session, call: &Call<'_>) -> Outcome {

@@ -5,9 +5,9 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::time::Duration;
 
 use crm_api::proto::{CommandRequest, FileCopy, FileGift};
+use crm_client::paths;
 use crm_language::message::Message;
 use crm_messaging::config::{ClusterConf, NodeConf, with_name};
-use crm_tools::paths;
 use serde_json::json;
 
 use crate::command::Call;
@@ -81,7 +81,7 @@ pub fn push(session: &mut Session, call: &Call<'_>) -> Outcome {
 pub fn give(session: &mut Session, path: String, nodes: Vec<String>) -> Outcome {
     let wrong = |e: std::io::Error| Failure::from(format!("could not open {path}: {e}"));
     let mode = std::fs::metadata(&path).map_err(wrong)?.permissions().mode();
-    let content = crm_tools::files::open_bounded(path.as_ref()).map_err(wrong)?.into();
+    let content = crm_client::files::open_bounded(path.as_ref()).map_err(wrong)?.into();
     let gift = FileGift { path: path.clone(), content, mode: mode & 0o777, nodes };
     let answers = session.access.give_file(&gift)?;
     let done = answers.iter().filter(|answer| answer.trouble.is_empty());

@@ -9,7 +9,7 @@ use crm_language::message::Message;
 /// Refuses a restart, unless it is forced or confirmed, while the state directory cannot be written. A daemon must
 /// store its ring number before it joins; if it cannot, the services of its node are stopped.
 pub(crate) fn allows_restart(session: &mut Session) -> Outcome {
-    let directory = crm_tools::paths::state();
+    let directory = crm_client::paths::state();
     let Some(error) = write_error(&directory) else { return Ok(()) };
     let problem = format!(
         "{} cannot be written ({error}), so the new daemon may be unable to join the cluster",

@@ -5,6 +5,7 @@ use std::io::Write as _;
 use std::process::{Command as Process, Stdio};
 use std::rc::Rc;
 
+use crm_client::files::read_text;
 use crm_core::cib::{self, Child, Element, needs_upgrade, upgrade};
 use crm_language::configuration::{Configuration, Object, references};
 use crm_language::legacy;
@@ -13,7 +14,6 @@ use crm_language::{
     Content, Kind, Reference, SchemaVersion, Statement, Style, Word, World as _, is_member,
     is_reference, lines, xml_lines,
 };
-use crm_tools::files::read_text;
 
 use crate::command::Call;
 use crate::editor::{self, open, say_consequences, say_gone};
@@ -390,7 +390,7 @@ pub fn save(session: &mut Session, call: &Call<'_>) -> Outcome {
         session.printer.print(&text);
         return Ok(());
     }
-    crm_tools::files::replace(std::path::Path::new(&file), text.as_bytes(), true)
+    crm_client::files::replace(std::path::Path::new(&file), text.as_bytes(), true)
         .map_err(|e| Failure::from(format!("could not open {file}: {e}")))
 }
 

@@ -18,7 +18,7 @@ use crate::failure::{Failure, Outcome};
 use crate::level::Level;
 use crate::places::Places;
 use crate::session::Session;
-use crate::what_if::now;
+use crm_client::predict::now;
 
 const fn statement(
     kind: Kind,
@@ -96,8 +96,8 @@ pub const COMMANDS: &[Command] = &[
     Command::new("rollback", "rollback <revision> [--reason <text>] [--dry-run]", "restore the configuration of a \
                         revision", (1, Some(4)), &[Argument::Any, Argument::OneOf(&["--reason", "--dry-run"])], Action::Run(revisions::rollback))
         .help("All later commits are reverted. 'configure history' lists the revisions."),
-    Command::new("simulate", "simulate [nograph] [scores] [utilization] [actions]", "what the changes would cause, without committing them", (0, None), &[Argument::OneOf(&["scores", "utilization", "actions", "nograph"])], Action::Run(crate::what_if::commands::uncommitted)).aliases(&["ptest"]),
-    Command::new("lint", "lint", "look for common mistakes", (0, Some(0)), &[], Action::Run(crate::what_if::commands::lint)),
+    Command::new("simulate", "simulate [nograph] [scores] [utilization] [actions]", "what the changes would cause, without committing them", (0, None), &[Argument::OneOf(&["scores", "utilization", "actions", "nograph"])], Action::Run(crate::what_if::uncommitted)).aliases(&["ptest"]),
+    Command::new("lint", "lint", "look for common mistakes", (0, Some(0)), &[], Action::Run(crate::what_if::lint)),
     Command::new("schema", "schema [<name>]", "print or set the schema", (0, Some(1)), &[], Action::Run(schema)),
     Command::new("upgrade", "upgrade [force]", "move to the newest schema", (0, Some(1)), &[Argument::OneOf(&["force"])], Action::Run(upgrade)),
     Command::new("graph", "graph [dot|svg [<file>]]", "the configuration as a graph", (0, Some(3)), &[Argument::OneOf(&["dot", "svg"]), Argument::File], Action::Run(graph)),
@@ -568,7 +568,7 @@ fn do_commit(session: &mut Session, call: &Call<'_>) -> Outcome {
         }
     }
     if dry {
-        return crate::what_if::commands::preview(session);
+        return crate::what_if::preview(session);
     }
     let editor = open(session)?;
     editor.replaces = replaces;
@@ -637,8 +637,10 @@ fn graph(session: &mut Session, call: &Call<'_>) -> Outcome {
     }
     match call.get(1) {
         None => session.printer.print(&text),
-        Some(file) => crm_tools::files::replace(std::path::Path::new(file), text.as_bytes(), false)
-            .map_err(|e| Failure::from(format!("could not open {file}: {e}")))?,
+        Some(file) => {
+            crm_client::files::replace(std::path::Path::new(file), text.as_bytes(), false)
+                .map_err(|e| Failure::from(format!("could not open {file}: {e}")))?
+        }
     }
     Ok(())
 }

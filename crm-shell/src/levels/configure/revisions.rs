@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use crm_api::proto::{Revision, Version};
+use crm_client::access::Note;
+use crm_client::render::status::offset_time;
 use crm_core::cib::{Element, merge, parse};
 use crm_core::scalar::milliseconds;
 use crm_language::configuration::Configuration;
 use crm_language::message::Message;
-use crm_tools::access::Note;
-use crm_tools::render::status::offset_time;
 use serde_json::json;
 
 use crate::command::Call;
@@ -17,7 +17,7 @@ use crate::editor::{self, Editor, open};
 use crate::failure::{Failure, Outcome};
 use crate::revision::{number, version};
 use crate::session::Session;
-use crate::what_if::commands::preview;
+use crate::what_if::preview;
 
 /// Revisions that are listed if nobody asks for all.
 const SHOWN: usize = 20;

@@ -6,17 +6,17 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use crm_client::render::status::{configured_role, result_text};
 use crm_core::scheduler::model::{Cluster, NodeIx, Role, RscIx, View as _};
 use crm_language::message::Message;
 use crm_lrm::operation::{AgentName, ExecutionStatus, Operation};
-use crm_tools::render::status::{configured_role, result_text};
 
 use crate::command::Call;
 use crate::editor::open;
 use crate::failure::{Failure, Outcome};
 use crate::levels::ra;
 use crate::session::Session;
-use crate::what_if;
+use crm_client::predict;
 
 /// How long an agent may take: as long as somebody who asked by hand may wait.
 const TIMEOUT: Duration = Duration::from_secs(120);
@@ -66,8 +66,8 @@ pub(crate) fn operation(
 pub fn rsctest(session: &mut Session, call: &Call<'_>) -> Outcome {
     let own = local_node(session)?;
     let editor = open(session)?;
-    let document = what_if::document(&editor.base, editor.now.root())?;
-    let (before, after) = (what_if::as_it_is(&editor.base)?, what_if::as_it_is(&document)?);
+    let document = predict::document(&editor.base, editor.now.root())?;
+    let (before, after) = (predict::as_it_is(&editor.base)?, predict::as_it_is(&document)?);
     let mut wanted = Vec::new();
     for (at, word) in call.texts().iter().enumerate() {
         let wrong = |text: String, help: &str| {

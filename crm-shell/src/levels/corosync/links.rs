@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crm_client::cluster_conf::{Entry, entries};
 use crm_language::message::Message;
-use crm_tools::cluster_conf::{Entry, entries};
 use serde_json::json;
 
 use super::after_edit;

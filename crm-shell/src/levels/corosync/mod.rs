@@ -5,12 +5,12 @@ pub mod links;
 use std::path::PathBuf;
 
 use crm_api::proto::{EventQuery, FileQuery, Member};
+use crm_client::cluster_conf::{Entry, entries};
+use crm_client::paths;
+use crm_client::render::status::ctime;
 use crm_language::message::Message;
 use crm_messaging::config::{ClusterConf, NodeConf, with_nodes};
 use crm_messaging::group::{ListId, NodeId};
-use crm_tools::cluster_conf::{Entry, entries};
-use crm_tools::paths;
-use crm_tools::render::status::ctime;
 use serde_json::{Value, json};
 
 use crate::conf_file::on_corosync::{self, RingOnly};
@@ -317,7 +317,7 @@ fn pull(session: &mut Session, call: &Call<'_>) -> Outcome {
     let (path, mut kept) = (paths::cluster_conf(), paths::cluster_conf().into_os_string());
     kept.push(".before-pull");
     let kept = PathBuf::from(kept);
-    crm_tools::files::replace(&kept, own.as_bytes(), true)
+    crm_client::files::replace(&kept, own.as_bytes(), true)
         .map_err(|e| Failure::from(format!("could not open {}: {e}", kept.display())))?;
     let after = format!(
         "{} was copied from {node}, and the previous file is saved as {}; run 'corosync reload' when all nodes have \

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use crm_api::proto::Event;
+use crm_client::access::AccessError;
 use crm_language::message::Message;
-use crm_tools::access::AccessError;
 use serde_json::{Value, json};
 
 use crate::command::Call;

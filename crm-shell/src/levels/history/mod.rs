@@ -329,7 +329,7 @@ fn graph(session: &mut Session, call: &Call<'_>) -> Outcome {
     let text = if form == "svg" { crm_language::graph::svg(&dot)? } else { dot };
     match call.get(2) {
         None => session.printer.print(&text),
-        Some(file) => crm_tools::files::replace(Path::new(file), text.as_bytes(), false)
+        Some(file) => crm_client::files::replace(Path::new(file), text.as_bytes(), false)
             .map_err(|e| Failure::from(format!("could not open {file}: {e}")))?,
     }
     Ok(())
@@ -588,7 +588,7 @@ fn save_session(history: &History, file: &Path) -> Outcome {
     });
     let parent = file.parent().map(Path::to_path_buf).unwrap_or_default();
     std::fs::create_dir_all(parent)
-        .and_then(|()| crm_tools::files::replace(file, text.to_string().as_bytes(), false))
+        .and_then(|()| crm_client::files::replace(file, text.to_string().as_bytes(), false))
         .map_err(|e| format!("could not open {}: {e}", file.display()).into())
 }
 

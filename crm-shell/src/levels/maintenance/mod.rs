@@ -1,12 +1,12 @@
 //! Maintenance mode.
 
+use crm_client::render::status::result_text;
 use crm_core::cib::Element;
 use crm_language::Kind;
 use crm_language::configuration::Configuration;
 use crm_language::message::Message;
 use crm_language::vocabulary::boolean;
 use crm_lrm::operation::ExecutionStatus;
-use crm_tools::render::status::result_text;
 
 use crate::change::change;
 use crate::command::{Action, Argument, Call, Command};
@@ -147,7 +147,7 @@ fn action(session: &mut Session, call: &Call<'_>) -> Outcome {
     session.editor = None;
     let own = rsctest::local_node(session)?;
     let (force, base) = (session.options.force, open(session)?.base.clone());
-    let cluster = crate::what_if::as_it_is(&base)?;
+    let cluster = crm_client::predict::as_it_is(&base)?;
     let found = cluster.resource(&id);
     let Some(rsc) = found.filter(|&rsc| cluster[rsc].is_primitive()) else {
         let what = if found.is_some() { "is not a primitive" } else { "does not exist" };

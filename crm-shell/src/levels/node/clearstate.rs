@@ -1,8 +1,8 @@
 //! `node clearstate`: an administrator confirms that a node is off.
 
 use crm_api::proto::FenceRequest;
+use crm_client::problems::runs_only_corosync;
 use crm_language::message::Message;
-use crm_tools::problems::runs_only_corosync;
 
 use super::check_node;
 use crate::command::Call;

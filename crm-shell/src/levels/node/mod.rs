@@ -3,12 +3,12 @@
 mod clearstate;
 
 use crm_api::proto::{AttributeUpdate, CleanupRequest, FenceRequest};
+use crm_client::access::AccessError;
 use crm_core::cib::attributes::{AttributeChange, set_attribute, set_utilization};
 use crm_core::cib::{Element, remote};
 use crm_core::scalar::is_true;
 use crm_language::message::Message;
 use crm_language::{Style, pair};
-use crm_tools::access::AccessError;
 use serde_json::{Map, Value, json};
 
 use crate::change::change;
@@ -137,7 +137,7 @@ pub const COMMANDS: &[Command] = &[
         "why a node is in its state, and what its fencing waits for",
         (1, Some(1)),
         NODE,
-        Action::Run(crate::what_if::commands::why_node),
+        Action::Run(crate::what_if::why_node),
     ),
     Command::new(
         "server",
@@ -432,7 +432,7 @@ pub fn delete(session: &mut Session, call: &Call<'_>) -> Outcome {
     }
     // Daemons make the nodes of their cluster.conf known, and count their votes.
     let config = crate::conf_file::read_config().unwrap_or_default();
-    if session.access.is_live() && crm_tools::cluster_conf::node_names(&config).contains(&node) {
+    if session.access.is_live() && crm_client::cluster_conf::node_names(&config).contains(&node) {
         session.note(format!(
             "{node} is still in cluster.conf: it keeps its vote, and is listed again once a daemon restarts. 'crm \
              cluster remove {node}' removes it permanently"
@@ -543,7 +543,7 @@ fn server(session: &mut Session, call: &Call<'_>) -> Outcome {
     let names = if wanted.is_empty() { open(session)?.now.node_names() } else { wanted };
     let config = crate::conf_file::read_config()?;
     let address = |name: &String| {
-        crm_tools::cluster_conf::address_of(&config, name).unwrap_or_else(|| name.clone())
+        crm_client::cluster_conf::address_of(&config, name).unwrap_or_else(|| name.clone())
     };
     if session.printer.json {
         let all = names.iter().map(|n| json!({ "name": n, "address": address(n) }));

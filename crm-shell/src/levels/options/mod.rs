@@ -293,7 +293,7 @@ fn save(session: &mut Session, _call: &Call<'_>) -> Outcome {
     }
     let parent = file.parent().map(std::path::Path::to_path_buf).unwrap_or_default();
     std::fs::create_dir_all(parent)
-        .and_then(|()| crm_tools::files::replace(&file, text.as_bytes(), false))
+        .and_then(|()| crm_client::files::replace(&file, text.as_bytes(), false))
         .map_err(|e| format!("could not open {}: {e}", file.display()))?;
     Ok(())
 }

@@ -317,7 +317,7 @@ fn block_on<T>(work: impl Future<Output = T>) -> Result<T, Failure> {
 /// Agents cannot be run at all.
 pub fn run_here(session: &mut Session, operation: &Operation) -> Result<RunEnd, Failure> {
     let standalone = session.agents.standalone();
-    block_on(standalone.run(operation, &crm_tools::paths::secrets()))
+    block_on(standalone.run(operation, &crm_client::paths::secrets()))
 }
 
 fn test(session: &mut Session, call: &Call<'_>) -> Outcome {

@@ -1,9 +1,9 @@
 //! `resource cleanup`, `refresh` and `failcount`
 
 use crm_api::proto::{AttributeUpdate, CleanupRequest};
+use crm_client::resources;
 use crm_core::cib::Element;
 use crm_language::message::Message;
-use crm_tools::resources;
 use serde_json::json;
 
 use super::{named, primitives, targets};

@@ -60,7 +60,7 @@ pub const COMMANDS: &[Command] = &[
     Command::new("utilization", "utilization <rsc> {set <name> <value> | delete <name> | show <name>}", "the node \
                         capacity that a resource requires", (3, Some(4)), VALUE, Action::Run(utilization)),
     Command::new("constraints", "constraints <rsc>", "the constraints that apply to a resource", (1, Some(1)), RSC, Action::Run(constraints)),
-    Command::new("why", "why <rsc> [<node>]", "why a resource is where it is, or does not run", (1, Some(2)), RSC_NODE, Action::Run(crate::what_if::commands::why)),
+    Command::new("why", "why <rsc> [<node>]", "why a resource is where it is, or does not run", (1, Some(2)), RSC_NODE, Action::Run(crate::what_if::why)),
     Command::new("operations", "operations [<rsc>] [<node>]", "the operation history of resources", (0, Some(2)), RSC_NODE, Action::Run(operations)),
     Command::new("scores", "scores", "the scores that decide placement", (0, Some(0)), &[], Action::Run(scores)),
     Command::new("trace", "trace <rsc> [<op>] [<interval>] [<directory>]", "let the agent write a trace of what it does", (1, Some(4)), OPERATION, Action::Run(trace::trace)),
@@ -116,7 +116,7 @@ fn primitives(editor: &Editor, id: &str) -> Vec<String> {
     let ids = Some(named(&editor.now, id))
         .filter(|ids| !ids.is_empty())
         .unwrap_or_else(|| vec![id.into()]);
-    ids.iter().flat_map(|id| crm_tools::resources::primitives(&editor.base, id)).collect()
+    ids.iter().flat_map(|id| crm_client::resources::primitives(&editor.base, id)).collect()
 }
 
 fn is_promotable(configuration: &Configuration, id: &str) -> bool {

@@ -12,9 +12,9 @@ use crate::change::change;
 use crate::command::Call;
 use crate::editor::{self, open};
 use crate::failure::{Failure, Outcome};
-use crate::forecast;
 use crate::places::Places;
 use crate::session::Session;
+use crm_client::predict::forecast;
 
 struct Moving {
     id: String,
@@ -167,7 +167,7 @@ fn arrive(session: &mut Session, id: &str, node: &str, role: &str) -> Outcome {
     let editor = open(session)?;
     let mut without = editor.now.clone();
     without.delete(&[format!("cli-prefer-{id}")])?;
-    let away = crate::what_if::of_change(&editor.base, &without)?;
+    let away = crm_client::predict::of_change(&editor.base, &without)?;
     if let Some(effect) = away.iter().find(|e| e.disturbs) {
         session.warn(format!(
             "{id} runs on {node} and stays there only with the constraint cli-prefer-{id} (else: {} {} {}); \

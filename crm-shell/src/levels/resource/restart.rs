@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use crm_client::resources::restart::{Restart, are_over};
 use crm_language::message::Message;
-use crm_tools::resources::restart::{Restart, are_over};
 
 use super::{at_least_one, owner, set_meta, targets};
 use crate::command::Call;
@@ -21,7 +21,7 @@ pub(super) fn restart(session: &mut Session, call: &Call<'_>) -> Outcome {
         return set_meta(session, call, &call.texts(), "target-role", "Started");
     }
     editor::settle(session)?;
-    crm_tools::problems::require_status(&session.access.cib()?)?;
+    crm_client::problems::require_status(&session.access.cib()?)?;
     session.editor = None;
     let editor = open(session)?;
     let mut restarts = Vec::new();
@@ -49,7 +49,7 @@ pub(super) fn restart(session: &mut Session, call: &Call<'_>) -> Outcome {
     let stopped: Vec<String> = stopped.iter().map(|restart| restart.id().to_owned()).collect();
     set_meta(session, call, &stopped, "target-role", "Started")?;
     session.editor = None;
-    crm_tools::resources::edit(session.access.as_mut(), &session.line, |cib| {
+    crm_client::resources::edit(session.access.as_mut(), &session.line, |cib| {
         running.iter().for_each(|restart| restart.request(cib.child_or_insert("configuration")));
     })?;
     loop {

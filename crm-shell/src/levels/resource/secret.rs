@@ -6,10 +6,10 @@
 use std::io::{BufRead as _, IsTerminal as _, Read as _, Write as _};
 
 use crm_api::proto::SecretUpdate;
+use crm_client::paths;
 use crm_language::MASK;
 use crm_language::message::Message;
 use crm_lrm::secrets::{self, REFERENCE};
-use crm_tools::paths;
 use nix::sys::termios::{LocalFlags, SetArg, tcgetattr, tcsetattr};
 
 use crate::change::{change, check_value, not_found};

@@ -5,7 +5,7 @@ use crate::failure::Outcome;
 use crate::level::Level;
 use crate::report;
 use crate::session::Session;
-use crate::what_if::commands;
+use crate::what_if;
 
 /// Its commands.
 pub const COMMANDS: &[Command] = &[
@@ -160,7 +160,7 @@ pub const COMMANDS: &[Command] = &[
         "explain the placement of a resource or the state of a node, and the pending actions",
         (1, Some(2)),
         &[Argument::Resource, Argument::Node],
-        Action::Run(commands::why),
+        Action::Run(what_if::why),
     ),
     Command::new(
         "simulate",
@@ -168,7 +168,7 @@ pub const COMMANDS: &[Command] = &[
         "predict the actions and the resource placement after an event",
         (1, None),
         &[Argument::OneOf(&["node-loss", "node-up", "failure", "quorum-loss"]), Argument::Node],
-        Action::Run(commands::simulate),
+        Action::Run(what_if::simulate),
     ),
     Command::new(
         "assess",
@@ -185,7 +185,7 @@ pub const COMMANDS: &[Command] = &[
         "look for common mistakes in the configuration",
         (0, Some(0)),
         &[],
-        Action::Run(commands::lint),
+        Action::Run(what_if::lint),
     ),
     Command::new(
         "verify",

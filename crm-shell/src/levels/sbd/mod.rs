@@ -197,8 +197,8 @@ fn store(session: &mut Session, path: &Path, text: &str) -> Outcome {
     if let Some(directory) = path.parent() {
         std::fs::create_dir_all(directory).map_err(wrong)?;
     }
-    let bytes = crm_tools::files::encode_edited(path, text).map_err(wrong)?;
-    crm_tools::files::rewrite(path, &bytes).map_err(wrong)?;
+    let bytes = crm_client::files::encode_edited(path, text).map_err(wrong)?;
+    crm_client::files::rewrite(path, &bytes).map_err(wrong)?;
     let others = session.access.is_live() && session.access.state(None)?.members.len() > 1;
     if others {
         remote::give(session, path.display().to_string(), Vec::new())?;

@@ -1,9 +1,9 @@
 //! Tickets.
 
 use crm_api::proto::TicketUpdate;
+use crm_client::render::status::ctime;
 use crm_core::cib::Element;
 use crm_language::message::Message;
-use crm_tools::render::status::ctime;
 use serde_json::json;
 
 use crate::command::{Action, Argument, Call, Command};

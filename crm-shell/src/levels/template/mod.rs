@@ -84,7 +84,7 @@ fn new(session: &mut Session, call: &Call<'_>) -> Outcome {
         return Err(format!("no wizard of these has a parameter '{stray}'").into());
     }
     let write = std::fs::create_dir_all(directory()?)
-        .and_then(|()| crm_tools::files::replace(&path, text.as_bytes(), true));
+        .and_then(|()| crm_client::files::replace(&path, text.as_bytes(), true));
     write.map_err(|e| Failure::from(format!("could not open {}: {e}", path.display())))?;
     session.template = Some(name);
     Ok(())
@@ -165,7 +165,7 @@ fn list(session: &mut Session, call: &Call<'_>) -> Outcome {
 
 /// What comes of a configuration: every wizard in it with its values.
 fn process(session: &mut Session, name: &str) -> Result<String, Failure> {
-    let text = crm_tools::files::read_saved(file(name)?).map_err(|_| missing(name))?;
+    let text = crm_client::files::read_saved(file(name)?).map_err(|_| missing(name))?;
     let mut parts: Vec<(String, BTreeMap<String, String>)> = Vec::new();
     for (at, line) in text.lines().enumerate() {
         let line = line.trim();

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use crm_client::resources::base_name;
 use crm_core::scheduler::model::{Cluster, Role};
-use crm_tools::resources::base_name;
 
 /// The running primitives, each with its number of promoted instances. An anonymous clone counts once: it keeps
 /// serving with fewer instances.

@@ -1,6 +1,6 @@
 //! The screen of a model.
 
-use crm_tools::render::status::{ago, ctime};
+use crm_client::render::status::{ago, ctime};
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::style::{Color, Modifier, Style};

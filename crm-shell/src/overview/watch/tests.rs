@@ -1,4 +1,4 @@
-use crm_tools::problems::{Code, Problem};
+use crm_client::problems::{Code, Problem};
 use ratatui::Terminal;
 use ratatui::backend::TestBackend;
 

@@ -2,7 +2,7 @@
 
 use crm_core::cib::Element;
 
-use crate::render::status::offset_time;
+use crm_client::render::status::offset_time;
 
 /// The line for people.
 pub(super) fn line(now: i64) -> String {

@@ -10,17 +10,8 @@ pub mod output;
 pub mod simulate;
 pub mod tools;
 
-use std::process::ExitCode;
-
-use crate::exit::Exit;
 use crm_core::cib::Element;
 use crm_core::scheduler::model::Release;
-
-impl From<Exit> for ExitCode {
-    fn from(exit: Exit) -> ExitCode {
-        ExitCode::from(exit.0)
-    }
-}
 
 /// The notice about a document that nobody checks (O-31).
 const NOT_VALIDATED: &str = "Schema validation of configuration is disabled (enabling is \

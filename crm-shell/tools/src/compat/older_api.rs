@@ -2,7 +2,7 @@
 
 use crm_core::cib::Element;
 
-use crate::neighbours::leftover_api_version;
+use crm_client::neighbours::leftover_api_version;
 
 /// The minor version of the API that Pacemaker 3.0.2 prints.
 const NEWEST: u32 = 42;

@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use axum::http::StatusCode;
-use crm_shell::what_if::now;
+use crm_client::predict::now;
 use serde_json::{Value, json};
 
 use super::{Call, Reply};

@@ -4,13 +4,13 @@
 use std::collections::BTreeSet;
 use std::io::Write as _;
 
+use crm_client::access::FileAccess;
+use crm_client::predict::outlook::Outlook;
+use crm_client::predict::{document, now};
 use crm_core::cib::Element;
 use crm_core::transition::Injections;
 use crm_language::configuration::Configuration;
 use crm_lvs::director::Selector;
-use crm_shell::what_if::outlook::Outlook;
-use crm_shell::what_if::{document, now};
-use crm_tools::access::FileAccess;
 use serde_json::{Value, json};
 
 use super::{Call, Reply, forecast, objects, written};

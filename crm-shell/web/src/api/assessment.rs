@@ -19,7 +19,7 @@ pub fn assess(call: &Call) -> Result<Reply> {
     let _running = crate::lock(&RUNNING);
     let (cib, _) = call.reading().cib()?;
     let mut access = call.app.cluster.access(&call.identity.user);
-    let mut settings = crm_shell::assess::settings(access.as_mut(), &cib);
+    let mut settings = crm_client::predict::environment::settings(access.as_mut(), &cib);
     if let Cluster::Report { cib, .. } = &call.app.cluster {
         settings.conf = ClusterConf::load(&cib.with_file_name("cluster.conf")).ok();
     }

@@ -1,13 +1,13 @@
 //! Drafts. The client keeps a draft as a list of edits on top of a revision, and the server replays it.
 
+use crm_client::predict::outlook::Outlook;
+use crm_client::predict::{document, now};
 use crm_core::cib::{Element, parse};
 use crm_language::configuration::{Configuration, merge};
 use crm_language::diff::{self, Change};
 use crm_shell::failure::Failure;
 use crm_shell::levels::configure::{load, rename_object, revisions};
 use crm_shell::session::Session;
-use crm_shell::what_if::outlook::Outlook;
-use crm_shell::what_if::{document, now};
 use crm_shell::{conflict, editor, revision};
 use serde_json::{Value, json};
 

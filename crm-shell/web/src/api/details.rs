@@ -1,10 +1,10 @@
 //! One resource or node.
 
+use crm_client::predict::{self, Snapshot};
+use crm_client::render::status::result_text;
 use crm_core::cib::Element;
 use crm_core::redact::attribute_value;
 use crm_language::configuration::Configuration;
-use crm_shell::what_if::{self, Snapshot};
-use crm_tools::render::status::result_text;
 use serde_json::{Value, json};
 
 use super::{Call, Reply, items, objects};
@@ -14,7 +14,7 @@ use crate::shell::{self, Shell};
 /// The explanation as text and as JSON.
 fn why(cib: &Element, name: &str, of_node: bool) -> Result<(String, Value)> {
     let kind = if of_node { "node" } else { "resource" };
-    let report = what_if::why(&Snapshot::new(cib.clone()), name, None, of_node).ok();
+    let report = predict::why(&Snapshot::new(cib.clone()), name, None, of_node).ok();
     let report = report.filter(|(_, report)| report.get(kind).is_some());
     report.ok_or_else(|| Error::not_found(format!("there is no {kind} {name}")))
 }

@@ -1,9 +1,9 @@
 //! Ties a write to its preview. The revision covers only the configuration; what a change does also depends on
 //! the state of the nodes and resources.
 
+use crm_client::predict::Effect;
+use crm_client::predict::outlook::Outlook;
 use crm_core::cib::Element;
-use crm_shell::what_if::Effect;
-use crm_shell::what_if::outlook::Outlook;
 use serde_json::{Value, json};
 
 use super::Call;

@@ -3,8 +3,8 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use crm_api::proto::EventQuery;
+use crm_client::predict::outlook::Outlook;
 use crm_shell::history::Source;
-use crm_shell::what_if::outlook::Outlook;
 use serde_json::json;
 
 use super::{Call, Reply};

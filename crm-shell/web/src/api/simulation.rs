@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use crm_client::predict::now;
+use crm_client::predict::outlook::{Outlook, failure};
 use crm_core::transition::Injections;
 use crm_language::configuration::Configuration;
 use crm_shell::demo::Controls;
-use crm_shell::what_if::now;
-use crm_shell::what_if::outlook::{Outlook, failure};
 use serde_json::json;
 
 use super::{Call, Reply, items, strings};

@@ -41,7 +41,7 @@ impl Tokens {
 
     fn store(&mut self, all: Vec<Token>) -> Result<()> {
         if let Some(file) = &self.file {
-            crm_tools::files::replace(file, &serde_json::to_vec_pretty(&all)?, true)
+            crm_client::files::replace(file, &serde_json::to_vec_pretty(&all)?, true)
                 .map_err(|error| Error::internal(format!("{}: {error}", file.display())))?;
         }
         self.all = all;

@@ -29,7 +29,7 @@ pub fn acceptor(
                 for (file, content, is_private) in
                     [(key_file, &key, true), (chain_file, &chain, false)]
                 {
-                    crm_tools::files::replace(&file, content, is_private)
+                    crm_client::files::replace(&file, content, is_private)
                         .map_err(|e| format!("{}: {e}", file.display()))?;
                 }
             }

@@ -4,8 +4,8 @@ use std::os::fd::AsFd as _;
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
-use crm_cpg::library::{Connection, Error, STACK_SIZE, Settings};
-use crm_cpg::{Notice, Process};
+use crm_corosync_engine::library::{Connection, Error, STACK_SIZE, Settings};
+use crm_corosync_engine::{Notice, Process};
 use crm_messaging::group::NodeId;
 
 use super::Shared;

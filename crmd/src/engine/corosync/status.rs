@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crm_api::proto::{Refused, RingState, StateReply};
 use crm_core::trouble::Kind;
-use crm_cpg::library::Settings;
+use crm_corosync_engine::library::Settings;
 use crm_messaging::group::NodeId;
 use crm_messaging::quorum::NodeList;
 

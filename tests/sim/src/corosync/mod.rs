@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use bytes::Bytes;
-pub use crm_cpg::{Adapter, Process, Timing};
-use crm_cpg::{Config, CorosyncRing, Notice, Output};
+pub use crm_corosync_engine::{Adapter, Process, Timing};
+use crm_corosync_engine::{Config, CorosyncRing, Notice, Output};
 use crm_messaging::config::{AuthKey, Keyring};
 use crm_messaging::group::{Event, NodeId, RingId};
 use crm_messaging::quorum::{DeviceVotes, NodeList};

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use bytes::Bytes;
-use crm_cpg::{CorosyncRing, Notice, Process, Timing};
+use crm_corosync_engine::{CorosyncRing, Notice, Process, Timing};
 use crm_messaging::group::NodeId;
 use crm_messaging::quorum::NodeList;
 

@@ -227,7 +227,7 @@ pub const ROWS: &[Row] = &[
                  config=/srv/mysql.cnf datadir=/srv/mysql pid=/run/lab-mysql/pid \
                  socket=/run/lab-mysql/socket log=/run/lab-mysql/log op monitor interval=5s",
         serves: "mysql -N -S /run/lab-mysql/socket -e 'select 6*7' | grep -q 42",
-        // Its guardian would start it again.
+        // Its supervisor would start it again.
         breaks: "pkill -9 -f 'mysqld_saf[e].*/srv/mysql.cnf'; kill -9 $(cat /run/lab-mysql/pid)",
         ..plain("mysql")
     },

@@ -3,10 +3,10 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use crm_client::files;
 use crm_lrm::calls::settings::{self, START_STATE, Variables, is_for_agents};
 use crm_remote::credentials;
 use crm_text::environment::{read, with_variable};
-use crm_tools::files;
 
 use super::findings::{Level, Plan, Step, list};
 use super::pacemaker::failed;

@@ -3,13 +3,13 @@
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
+use crm_client::{files, paths};
 use crm_core::cib::Element;
 use crm_language::message::Message;
 use crm_lrm::calls::settings::{self, saved_by_rpm};
 use crm_lrm::neighbors;
 use crm_messaging::config::ClusterConf;
 use crm_remote::credentials;
-use crm_tools::{files, paths};
 
 use super::pacemaker::{Files, is_in_maintenance, primitives, read_cib};
 use super::{agents, environment, units};

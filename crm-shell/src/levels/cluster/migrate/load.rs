@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use crm_api::proto::{SecretUpdate, StateReply};
+use crm_client::access::{AccessError, socket_path};
 use crm_core::cib::attributes::{PairName, set_pair};
 use crm_core::cib::{Element, needs_upgrade, upgrade};
 use crm_core::trouble::Kind as Trouble;
-use crm_tools::access::{AccessError, socket_path};
 
 use super::pacemaker::{failed, primitives, read_cib, write};
 use crate::daemon;
@@ -97,7 +97,7 @@ fn meet(session: &mut Session) -> Result<StateReply, Failure> {
     let end = Instant::now() + MEET_WITHIN;
     loop {
         let state = session.access.state(None)?;
-        if may_commit(&state) || Instant::now() >= end || crm_tools::sys::interrupted() {
+        if may_commit(&state) || Instant::now() >= end || crm_client::sys::interrupted() {
             return Ok(state);
         }
         std::thread::sleep(Duration::from_millis(100));

@@ -3,9 +3,9 @@
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
+use crm_client::files;
 use crm_core::cib::{self, Element};
 use crm_language::configuration::Configuration;
-use crm_tools::files;
 
 use crate::session::{Failure, Outcome};
 

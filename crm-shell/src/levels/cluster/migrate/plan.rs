@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use crm_client::render::names::node_list;
 use crm_core::cib::{self, Element};
 use crm_language::configuration::Configuration;
 use crm_language::legacy;
 use crm_messaging::config::{Severity, TotemConf};
 use crm_messaging::totem::Timing;
-use crm_tools::render::names::node_list;
 
 use super::facts::{Facts, Machine, Sbd};
 use super::findings::{DAEMONS, Level, Plan, Step, list};

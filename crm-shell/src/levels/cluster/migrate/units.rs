@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
+use crm_client::paths;
 use crm_language::message::Message;
 use crm_lrm::neighbors;
-use crm_tools::paths;
 
 use super::findings::{DAEMONS, Level, Plan, Step, list};
 use super::pacemaker::{failed, write};
@@ -216,7 +216,7 @@ fn disable_one(unit: &str) -> Outcome {
     while stopped.is_ok()
         && is_active(unit)
         && Instant::now() < end
-        && !crm_tools::sys::interrupted()
+        && !crm_client::sys::interrupted()
     {
         std::thread::sleep(Duration::from_millis(100));
     }

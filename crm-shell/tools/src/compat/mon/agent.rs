@@ -11,7 +11,7 @@ use crm_core::transition::OpKey;
 
 use super::fencing::{State, attempts};
 use super::options::Options;
-use crate::render::status::{result_text, status_text};
+use crm_client::render::status::{result_text, status_text};
 
 /// How many programs may be at work at once; then the next ones wait.
 const MOST: usize = 32;

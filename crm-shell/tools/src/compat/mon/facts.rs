@@ -4,7 +4,7 @@ use crm_api::proto::StateReply;
 use crm_core::cib::Element;
 use crm_core::model::properties::Properties;
 
-use crate::access::Access;
+use crm_client::access::Access;
 
 const STACK: &str = "cluster-infrastructure";
 const VERSION: &str = "dc-version";

@@ -4,9 +4,9 @@ use crm_core::cib::Element;
 
 use super::Scene;
 use super::sections::Section;
-use crate::access::Access;
-use crate::render::report::Part;
-use crate::render::status::offset_time;
+use crm_client::access::Access;
+use crm_client::render::report::Part;
+use crm_client::render::status::offset_time;
 
 /// How far an attempt has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -24,11 +24,11 @@ use super::console::{Console, Process, Sink};
 use super::health;
 use super::output::{ToFile, request};
 use super::{is_unchecked, not_validated};
-use crate::access::{self, Access, FileAccess};
-use crate::exit::Exit;
-use crate::problems;
-use crate::render::report::{Style, write_text};
-use crate::render::status::{Counts, View, counts};
+use crm_client::access::{self, Access, FileAccess};
+use crm_client::exit::Exit;
+use crm_client::problems;
+use crm_client::render::report::{Style, write_text};
+use crm_client::render::status::{Counts, View, counts};
 use options::{Form, Options, Request};
 use sections::Section;
 

@@ -3,9 +3,9 @@
 use crm_core::scheduler::model::NodeKind;
 
 use super::Scene;
-use crate::exit::Exit;
-use crate::problems::{Code, Problem, Severity, worst};
-use crate::render::status::display_name;
+use crm_client::exit::Exit;
+use crm_client::problems::{Code, Problem, Severity, worst};
+use crm_client::render::status::display_name;
 
 /// How many problems the line names.
 const NAMED: usize = 5;

@@ -5,8 +5,8 @@ use crm_core::scheduler::model::RscIx;
 use super::Scene;
 use super::fencing::State;
 use super::sections::Section;
-use crate::render::report::Part;
-use crate::render::status::{
+use crm_client::render::report::Part;
+use crm_client::render::status::{
     Detail, Headline, attribute_items, ban_items, brief_node_items, failure_items, has_history,
     headline_items, is_active, maintenance_notice, node_items, node_line, operation_items,
     resource_items, resource_line, single_items, ticket_items,
@@ -164,7 +164,7 @@ fn grouped(scene: &Scene<'_>) -> Vec<Part> {
 #[cfg(test)]
 mod tests {
     use crate::compat::mon::cluster_of;
-    use crate::render::status::{View, node_items};
+    use crm_client::render::status::{View, node_items};
 
     #[test]
     fn a_cluster_without_nodes_has_no_node_list() {

@@ -12,9 +12,9 @@ use crm_core::scheduler::model::Release;
 use crm_core::scheduler::{Recorded, Recorder};
 
 use super::options::Source;
-use crate::access;
-use crate::exit::Exit;
-use crate::sys;
+use crm_client::access;
+use crm_client::exit::Exit;
+use crm_client::sys;
 
 /// Why there is no input: the line for standard error and the exit code.
 pub type Refusal = (String, Exit);
@@ -54,8 +54,8 @@ pub fn read(source: &Source, whole: bool, release: Option<Release>) -> Result<Sn
             let mut first = [0];
             if file.read_exact_at(&mut first, 0).is_ok() && first[0] >= 0xfe {
                 // The byte order mark of UTF-16.
-                let text =
-                    crate::files::read_saved(path).map_err(|error| unreadable(path, &error))?;
+                let text = crm_client::files::read_saved(path)
+                    .map_err(|error| unreadable(path, &error))?;
                 document(path, text.as_bytes(), whole, release)?
             } else {
                 document(path, file, whole, release)?

@@ -10,7 +10,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use super::console::{Console, Process, Sink};
 use super::output::{Output, ToFile, request};
-use crate::exit::Exit;
+use crm_client::exit::Exit;
 use options::Request;
 use run::Remains;
 

@@ -13,16 +13,16 @@ use crm_core::transition::{
 use super::input::{self, Clock};
 use super::options::{Options, Source};
 use super::{NAME, wall_clock};
-use crate::access;
 use crate::compat::output::Output;
 use crate::compat::{is_unchecked, not_validated};
-use crate::exit::Exit;
-use crate::render::report::Part;
-use crate::render::status::{
+use crm_client::access;
+use crm_client::exit::Exit;
+use crm_client::render::report::Part;
+use crm_client::render::status::{
     Detail, View, attribute_items, attributes_element, counts, failure_items, failures_element,
     history_element, nodes_element, operation_items, resources_element, status_part,
 };
-use crate::render::transition::{
+use crm_client::render::transition::{
     change_element, change_items, note_lines, score_element, score_text, step_element, step_part,
     summary,
 };
@@ -152,7 +152,7 @@ fn target(options: &Options) -> Result<Option<String>, input::Refusal> {
 fn save(path: &str, cib: &Element, release: Release, now: Moment) -> Result<(), input::Refusal> {
     let upgraded = (release == Release::V3).then(|| upgrade_fully(cib, now).ok()).flatten();
     let cib = upgraded.as_ref().map_or(cib, |upgraded| &upgraded.document);
-    crate::files::write_private(path.as_ref(), cib.to_pretty().as_bytes())
+    crm_client::files::write_private(path.as_ref(), cib.to_pretty().as_bytes())
         .map_err(|error| (format!("Could not create '{path}': {error}"), Exit::NO_SUCH))
 }
 
@@ -379,7 +379,7 @@ fn explanation(tag: &'static str, id: &str, text: &str) -> Element {
 fn write_graph(graph: &Graph, options: &Options, output: &mut Output<'_>) -> bool {
     let mut write = |path: &Option<String>, text: &dyn Fn() -> String| {
         let Some(path) = path else { return true };
-        match crate::files::write_private(path.as_ref(), text().as_bytes()) {
+        match crm_client::files::write_private(path.as_ref(), text().as_bytes()) {
             Ok(()) => true,
             Err(error) => {
                 output.error(&format!("{NAME}: Could not write '{path}': {error}"));

@@ -12,9 +12,9 @@ use regex::Regex;
 use super::super::options::{COMMON, Group, Parsed, Value, opt};
 use super::attribute::{Target, arithmetic};
 use super::{Done, Failure, Run, Tool, WAIT, check_wait, usage};
-use crate::access::AccessError;
-use crate::exit::Exit;
-use crate::render::report::Style;
+use crm_client::access::AccessError;
+use crm_client::exit::Exit;
+use crm_client::render::report::Style;
 
 const NAME: &str = "attrd_updater";
 /// The longest line of `--from-stdin`, in bytes.

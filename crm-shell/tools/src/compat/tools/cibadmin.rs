@@ -19,10 +19,10 @@ use super::super::options::{Group, NEWER_FORMS, PLAIN, Value, long, opt};
 use super::access_marks::{Form, marked};
 use super::mended::mended;
 use super::{Done, Failure, IGNORED, Run, Tool, now, patchset, usage};
-use crate::access::is_in_group;
-use crate::exit::Exit;
-use crate::files::read_document;
-use crate::render::report::Style;
+use crm_client::access::is_in_group;
+use crm_client::exit::Exit;
+use crm_client::files::read_document;
+use crm_client::render::report::Style;
 
 const CIBADMIN: Tool = Tool {
     name: "cibadmin",

@@ -9,9 +9,9 @@ use crm_lrm::BuiltIn;
 use super::super::options::{Group, NEWER_FORMS, PLAIN, Value, opt};
 use super::cibadmin::{digest, escaped};
 use super::{Done, Failure, Run, Tool, patchset};
-use crate::exit::Exit;
-use crate::files::read_text;
-use crate::render::report::Style;
+use crm_client::exit::Exit;
+use crm_client::files::read_text;
+use crm_client::render::report::Style;
 
 const CRM_DIFF: Tool = Tool {
     name: "crm_diff",

@@ -10,8 +10,8 @@ use super::super::options::{Group, PLAIN, Value, old, opt};
 use super::attribute::{OLD, Target};
 use super::resource::{configured, not_found};
 use super::{Done, Failure, Run, Tool, usage};
-use crate::exit::Exit;
-use crate::render::report::Style;
+use crm_client::exit::Exit;
+use crm_client::render::report::Style;
 
 const CRM_FAILCOUNT: Tool = Tool {
     name: "crm_failcount",
@@ -74,7 +74,7 @@ fn failcount(run: &mut Run<'_>) -> Done {
             interval_ms,
             fencing: false,
         };
-        crate::resources::cleanup(run.access.as_mut(), &cib, &request)?;
+        crm_client::resources::cleanup(run.access.as_mut(), &cib, &request)?;
         run.say(&format!("Cleaned up {resource} on {node}"));
         return Ok(Exit::OK);
     }

@@ -35,9 +35,9 @@ use super::VERSION;
 use super::console::{Console, Process, Sink};
 use super::options::{Group, Opt, Parsed, Value, help, long, opt, parse};
 use super::output::{Format, Output, ToFile, request};
-use crate::access::{self, Access, AccessError};
-use crate::exit::Exit;
-use crate::render::report::{Part, Style};
+use crm_client::access::{self, Access, AccessError};
+use crm_client::exit::Exit;
+use crm_client::render::report::{Part, Style};
 
 use admin::{crm_node, crmadmin};
 use attrd::attrd_updater;

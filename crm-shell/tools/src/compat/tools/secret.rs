@@ -12,9 +12,9 @@ use crm_lrm::secrets::{self, REFERENCE};
 use super::super::options::{Group, PLAIN, Value, opt};
 use super::resource::{configured, edit};
 use super::{Done, Failure, Run, Tool};
-use crate::exit::Exit;
-use crate::paths;
-use crate::render::report::Style;
+use crm_client::exit::Exit;
+use crm_client::paths;
+use crm_client::render::report::Style;
 
 const CIBSECRET: Tool = Tool {
     name: "cibsecret",

@@ -11,10 +11,10 @@ use crm_lrm::BuiltIn;
 use super::super::console::Process;
 use super::super::options::{Group, NEWER_FORMS, PLAIN, Value, opt};
 use super::{Done, Failure, Run, Surroundings, Tool, cibadmin, patchset};
-use crate::access::{self, shadow};
-use crate::exit::Exit;
-use crate::files;
-use crate::render::report::Style;
+use crm_client::access::{self, shadow};
+use crm_client::exit::Exit;
+use crm_client::files;
+use crm_client::render::report::Style;
 
 const CRM_SHADOW: Tool = Tool {
     name: "crm_shadow",

@@ -10,9 +10,9 @@ use crm_lrm::BuiltIn;
 
 use super::super::options::{Group, NEWER_FORMS, PLAIN, Value, opt};
 use super::{Done, Failure, IGNORED, Run, Tool, usage};
-use crate::exit::Exit;
-use crate::render::report::Style;
-use crate::render::status::ctime;
+use crm_client::exit::Exit;
+use crm_client::render::report::Style;
+use crm_client::render::status::ctime;
 
 const NAME: &str = "crm_ticket";
 

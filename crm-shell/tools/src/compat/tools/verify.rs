@@ -14,10 +14,10 @@ use crm_lrm::BuiltIn;
 use super::super::options::{COMMON, Group, Value, opt};
 use super::super::{is_unchecked, not_validated};
 use super::{Done, Failure, Run, Tool};
-use crate::exit::Exit;
-use crate::files::read_document;
-use crate::render::report::Style;
-use crate::render::transition::note_lines;
+use crm_client::exit::Exit;
+use crm_client::files::read_document;
+use crm_client::render::report::Style;
+use crm_client::render::transition::note_lines;
 
 const CRM_VERIFY: Tool = Tool {
     name: "crm_verify",
@@ -106,7 +106,7 @@ fn verify(run: &mut Run<'_>) -> Done {
     let configured_only = cib.child("status").is_none() && !run.options.has("live-check");
     cib.child_or_insert("status");
     if let Some(path) = run.options.last("save-xml") {
-        crate::files::write_private(path.as_ref(), cib.to_pretty().as_bytes())
+        crm_client::files::write_private(path.as_ref(), cib.to_pretty().as_bytes())
             .map_err(|e| Failure::new(Exit::CANNOT_CREATE, format!("crm_verify: {path}: {e}")))?;
     }
     let release = Release::of(&cib);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crm_cpg::Timing;
+use crm_corosync_engine::Timing;
 
 use super::super::world::{Flaw, some_variant};
 use super::*;

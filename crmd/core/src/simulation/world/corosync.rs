@@ -2,7 +2,7 @@
 //!
 //! The ring's simulation stays in place with all its nodes off, and only describes the network.
 
-use crm_cpg::{Adapter, Timing};
+use crm_corosync_engine::{Adapter, Timing};
 use crm_messaging::config::ClusterConf;
 use crm_messaging::engine::Nodes;
 use crm_messaging::group::{Event, ListId};

@@ -11,9 +11,9 @@ use crm_lrm::BuiltIn;
 use super::super::super::options::{Group, Value, opt};
 use super::super::{Done, Failure, IGNORED, Run, Tool};
 use super::Ring;
-use crate::exit::Exit;
-use crate::render::report::Style;
-use crate::{cluster_conf, paths};
+use crm_client::exit::Exit;
+use crm_client::render::report::Style;
+use crm_client::{cluster_conf, paths};
 
 const CMAPCTL: Tool = Tool {
     name: "corosync-cmapctl",
@@ -84,7 +84,7 @@ fn show(run: &mut Run<'_>) -> Done {
 fn keys(run: &mut Run<'_>) -> Result<BTreeMap<String, Entry>, Failure> {
     let path = paths::cluster_conf();
     let wrong = |e| Failure::new(Exit::NO_INPUT, format!("{}: {e}", path.display()));
-    let text = crate::files::read_cluster_conf(&path).map_err(wrong)?;
+    let text = crm_client::files::read_cluster_conf(&path).map_err(wrong)?;
     let kind = |value: &str| if value.parse::<u32>().is_ok() { "u32" } else { "str" };
     let typed = |(key, value): (String, String)| match key.rsplit('.').next() {
         Some("name" | "cluster_name") => (key, ("str", value)),

@@ -9,9 +9,9 @@ use crm_lrm::BuiltIn;
 
 use super::super::super::options::{Group, Value, opt};
 use super::super::{Done, Failure, IGNORED, Run, Tool};
-use crate::exit::Exit;
-use crate::render::report::Style;
-use crate::{files, paths};
+use crm_client::exit::Exit;
+use crm_client::render::report::Style;
+use crm_client::{files, paths};
 
 const KEYGEN: Tool = Tool {
     name: "corosync-keygen",

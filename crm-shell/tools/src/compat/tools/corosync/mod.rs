@@ -14,8 +14,8 @@ use crm_messaging::config::ClusterConf;
 
 use super::super::console::Process;
 use super::{Failure, Run, Surroundings, Tool};
-use crate::exit::Exit;
-use crate::{access, paths};
+use crm_client::exit::Exit;
+use crm_client::{access, paths};
 
 pub(super) use cfgtool::cfgtool;
 pub(super) use cmapctl::cmapctl;

@@ -8,10 +8,10 @@ use crm_lrm::BuiltIn;
 use super::super::super::options::{Group, Value, opt};
 use super::super::{Done, Failure, Run, Tool, now};
 use super::{Node, Ring, VERSION};
-use crate::exit::Exit;
-use crate::quorum::continue_without_absent;
-use crate::render::report::Style;
-use crate::render::status::ctime;
+use crm_client::exit::Exit;
+use crm_client::quorum::continue_without_absent;
+use crm_client::render::report::Style;
+use crm_client::render::status::ctime;
 
 const QUORUMTOOL: Tool = Tool {
     name: "corosync-quorumtool",

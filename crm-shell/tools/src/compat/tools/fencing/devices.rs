@@ -11,7 +11,7 @@ use crm_lrm::{FenceDevice, Lrm, LrmConfig};
 
 use super::super::{Done, Failure, Run, now, usage};
 use super::{NAME, list, no_such, timeout};
-use crate::exit::Exit;
+use crm_client::exit::Exit;
 
 /// The description of what `--register` adds, by which `--deregister` knows it.
 const REGISTERED: &str = "registered by stonith_admin";
@@ -171,7 +171,7 @@ pub(super) fn asking<T>(run: &Run<'_>, ask: impl AsyncFnOnce(&Lrm) -> T) -> Resu
         node_name: installed.around.node_name.clone(),
         paths: installed.catalog.paths.clone(),
         built_in: run.carried.to_vec(),
-        secrets: crate::paths::secrets(),
+        secrets: crm_client::paths::secrets(),
         kill_grace: Duration::from_millis(500),
         ..LrmConfig::default()
     };

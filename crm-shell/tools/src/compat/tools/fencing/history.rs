@@ -6,8 +6,8 @@ use crm_core::cib::Element;
 use super::super::{Done, Run};
 use super::found;
 use crate::compat::mon::fencing::{self, Attempt, State};
-use crate::exit::Exit;
-use crate::render::status::{ctime, offset_time};
+use crm_client::exit::Exit;
+use crm_client::render::status::{ctime, offset_time};
 
 /// `--history`.
 pub(super) fn show(run: &mut Run<'_>, node: &str) -> Done {

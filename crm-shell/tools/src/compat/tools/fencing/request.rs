@@ -7,9 +7,9 @@ use crm_core::scalar::milliseconds;
 
 use super::super::{Done, Failure, Run, now, usage};
 use super::{NAME, number, timeout};
-use crate::access::AccessError;
 use crate::compat::mon::fencing::{self, State};
-use crate::exit::Exit;
+use crm_client::access::AccessError;
+use crm_client::exit::Exit;
 
 /// `--fence`, `--reboot` and `--unfence`.
 pub(super) fn fence(run: &mut Run<'_>, node: &str, action: &str) -> Done {

@@ -13,8 +13,8 @@ use crm_lrm::schedule::RunEnd;
 use super::super::{Done, Failure, Run, usage};
 use super::show::{names, performing};
 use super::{NAME, asked, resource};
-use crate::exit::Exit;
-use crate::render::status::{exit_text, status_words};
+use crm_client::exit::Exit;
+use crm_client::render::status::{exit_text, status_words};
 
 /// How long an agent may take where nothing is said.
 const TIMEOUT: Duration = Duration::from_secs(20);

@@ -9,8 +9,8 @@ use crm_language::configuration::Configuration;
 
 use super::super::{Done, Failure, MULTIPLE, Run, choices, now, usage};
 use super::{KINDS, NAME, configured, edit, named, not_found, resource, set_tag};
-use crate::exit::Exit;
-use crate::resources::validation::new_findings;
+use crm_client::exit::Exit;
+use crm_client::resources::validation::new_findings;
 
 /// `--set-parameter` and `--delete-parameter`.
 pub(super) fn parameter(run: &mut Run<'_>) -> Done {

@@ -12,7 +12,7 @@ use super::super::attribute::Target;
 use super::super::{Done, Failure, Run, cluster, now, usage};
 use super::show::{active, performing};
 use super::{NAME, asked, configured, instances, named, node, not_found, resource, why};
-use crate::exit::Exit;
+use crm_client::exit::Exit;
 
 /// `--cleanup` and `--refresh`.
 pub(super) fn cleanup(run: &mut Run<'_>) -> Done {
@@ -31,7 +31,7 @@ pub(super) fn cleanup(run: &mut Run<'_>) -> Done {
         interval_ms,
         fencing: false,
     };
-    let cleaned = crate::resources::cleanup(run.access.as_mut(), &cib, &request)?;
+    let cleaned = crm_client::resources::cleanup(run.access.as_mut(), &cib, &request)?;
     if run.access.is_live() {
         return tell(run, &cib, node.as_deref(), cleaned.len());
     }

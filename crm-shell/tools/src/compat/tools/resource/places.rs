@@ -5,7 +5,7 @@ use crm_core::cib::Element;
 use super::super::{Done, Failure, Run, cluster, usage};
 use super::show::{active, performing};
 use super::{NAME, configured, edit, node, not_found, resource};
-use crate::exit::Exit;
+use crm_client::exit::Exit;
 
 /// When a constraint ends, as `--lifetime` says.
 fn lifetime(run: &mut Run<'_>) -> Result<Option<String>, Failure> {

@@ -8,8 +8,8 @@ use crm_core::scalar::milliseconds;
 use super::super::{Done, Run};
 use super::show::{active, performing};
 use super::{NAME, asked, edit, resource};
-use crate::exit::Exit;
-use crate::resources::restart::{Restart, are_over};
+use crm_client::exit::Exit;
+use crm_client::resources::restart::{Restart, are_over};
 
 /// How long to wait where nothing is said.
 const PATIENCE: Duration = Duration::from_secs(3600);

@@ -6,9 +6,9 @@ use crm_core::scheduler::model::{Agent, Cluster, HistoryOp, NodeIx, Release, Rol
 
 use super::super::{Done, Failure, Run, cluster};
 use super::{NAME, asked, configured, instances, named, node, not_found, resource, set_tag};
-use crate::exit::Exit;
-use crate::render::report::Part;
-use crate::render::status::{
+use crm_client::exit::Exit;
+use crm_client::render::report::Part;
+use crm_client::render::status::{
     View, agent_name, ctime, printable_id, resource_items, resource_line, resources_element,
     status_words,
 };

@@ -8,8 +8,8 @@ use crm_core::scheduler::model::{Cluster, HealthStrategy, NodeIx, Role, RscIx};
 
 use super::super::{Done, Run, cluster};
 use super::{asked, node};
-use crate::exit::Exit;
-use crate::render::status::{Health, configured_role, health};
+use crm_client::exit::Exit;
+use crm_client::render::status::{Health, configured_role, health};
 
 /// Runs the command.
 pub(super) fn show(run: &mut Run<'_>) -> Done {

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use ring::rand::{SecureRandom, SystemRandom};
 
-use super::{DoorError, SecretName, name_of};
+use super::{JoinError, SecretName, name_of};
 
 /// How long a token is good.
 pub const LIFE: Duration = Duration::from_secs(30 * 60);
@@ -111,12 +111,12 @@ impl Tokens {
     ///
     /// # Errors
     /// There is none, or its time is over.
-    pub fn find(&self, name: &SecretName, now: Duration) -> Result<Token, DoorError> {
-        let text = fs::read_to_string(self.file(name)).map_err(|_| DoorError::Unknown)?;
-        let (token, expires) = read(&text).ok_or(DoorError::Unknown)?;
+    pub fn find(&self, name: &SecretName, now: Duration) -> Result<Token, JoinError> {
+        let text = fs::read_to_string(self.file(name)).map_err(|_| JoinError::Unknown)?;
+        let (token, expires) = read(&text).ok_or(JoinError::Unknown)?;
         // A clock that was set back must not make it last.
         if now >= expires || now + LIFE < expires {
-            return Err(DoorError::Expired);
+            return Err(JoinError::Expired);
         }
         Ok(token)
     }
@@ -145,10 +145,10 @@ mod tests {
         assert_eq!(token.to_string().parse(), Ok(token));
         let name = name_of(token.secret());
         assert_eq!(tokens.find(&name, at(29)).unwrap(), token);
-        assert!(matches!(tokens.find(&name, at(30)), Err(DoorError::Expired)));
-        assert!(matches!(tokens.find(&[0; 8], at(1)), Err(DoorError::Unknown)));
+        assert!(matches!(tokens.find(&name, at(30)), Err(JoinError::Expired)));
+        assert!(matches!(tokens.find(&[0; 8], at(1)), Err(JoinError::Unknown)));
         assert!(tokens.spend(&token) && !tokens.spend(&token));
-        assert!(matches!(tokens.find(&name, at(1)), Err(DoorError::Unknown)));
+        assert!(matches!(tokens.find(&name, at(1)), Err(JoinError::Unknown)));
         let old = tokens.make(at(0)).unwrap();
         tokens.make(at(60 * 30)).unwrap();
         assert!(!tokens.spend(&old), "it was cleared away");

@@ -1,17 +1,17 @@
 //! Lets new machines into the cluster, and tells members that have missed a change of the node list.
 //!
 //! It listens on TCP, on the address and the port number of the first link. Nobody is heard who does
-//! not have a one-time token or the cluster's key; see [`crm_messaging::door`].
+//! not have a one-time token or the cluster's key; see [`crm_messaging::join`].
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use crm_messaging::accept_queue::{AcceptQueue, Arrival};
 use crm_messaging::config::{AuthKey, ClusterConf, NodeConf, with_nodes};
-use crm_messaging::door::{self, DoorError, Token, Tokens};
 use crm_messaging::group::{ListId, NodeId};
-use crm_messaging::lobby::{Arrival, Lobby};
+use crm_messaging::join::{self, JoinError, Token, Tokens};
 use crm_messaging::proto::peer::{DoorReply, DoorRequest};
 use crm_remoted::enrollment;
 use crmd_core::controller::{Reply, Request};
@@ -33,7 +33,7 @@ const SKEW: Duration = Duration::from_secs(30);
 
 /// What a caller may get.
 #[derive(Debug)]
-pub struct Doorman {
+pub struct JoinService {
     /// cluster.conf.
     pub config: PathBuf,
     /// The cluster's key.
@@ -57,7 +57,7 @@ enum Caller {
 struct RefusalLog(Mutex<Option<(Instant, u32)>>);
 
 impl RefusalLog {
-    fn record(&self, caller: &Arrival, error: &DoorError) {
+    fn record(&self, caller: &Arrival, error: &JoinError) {
         let mut window = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         window.take_if(|(start, _)| start.elapsed() >= Duration::from_secs(60));
         let (_, count) = window.get_or_insert_with(|| (Instant::now(), 0));
@@ -66,10 +66,10 @@ impl RefusalLog {
             return;
         }
         let reason = match error {
-            DoorError::Unknown => "unknown or already used token".into(),
-            DoorError::Expired => "expired token".into(),
-            DoorError::Foreign => "not a join request".into(),
-            DoorError::Busy => format!("{MOST} other requests are in progress"),
+            JoinError::Unknown => "unknown or already used token".into(),
+            JoinError::Expired => "expired token".into(),
+            JoinError::Foreign => "not a join request".into(),
+            JoinError::Busy => format!("{MOST} other requests are in progress"),
             other => other.to_string(),
         };
         let peer = caller.stream.peer_addr().map_or("an unknown address".into(), |a| a.to_string());
@@ -84,27 +84,27 @@ fn wall() -> Duration {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
 }
 
-impl Doorman {
+impl JoinService {
     /// Answers callers on this address, which may appear later, until the daemon ends.
     ///
     /// # Errors
     /// The address cannot be used; the cluster works without it.
     pub fn start(self, address: SocketAddr) -> std::io::Result<()> {
-        let mut lobby =
-            Lobby::new(crm_messaging::address::listen(address)?, door::GREETING, |_| false)?;
+        let mut queue =
+            AcceptQueue::new(crm_messaging::address::listen(address)?, join::GREETING, |_| false)?;
         let (own, log) = (Arc::new(self), Arc::new(RefusalLog::default()));
         let slots = Arc::new(Semaphore::new(MOST));
         let serve = move || {
             loop {
-                let caller = lobby.wait();
+                let caller = queue.wait();
                 let Ok(slot) = Arc::clone(&slots).try_acquire_owned() else {
-                    log.record(&caller, &DoorError::Busy);
+                    log.record(&caller, &JoinError::Busy);
                     // The caller may be gone already.
-                    let _ = door::refuse_busy(&caller.stream);
+                    let _ = join::refuse_busy(&caller.stream);
                     continue;
                 };
                 let (own, log) = (Arc::clone(&own), Arc::clone(&log));
-                let started = std::thread::Builder::new().name("door".into()).spawn(move || {
+                let started = std::thread::Builder::new().name("join".into()).spawn(move || {
                     if let Err(error) = own.serve(&caller) {
                         log.record(&caller, &error);
                     }
@@ -115,29 +115,29 @@ impl Doorman {
                 }
             }
         };
-        std::thread::Builder::new().name("doorman".into()).spawn(serve).map(drop)
+        std::thread::Builder::new().name("join_service".into()).spawn(serve).map(drop)
     }
 
-    fn serve(&self, Arrival { stream, received }: &Arrival) -> Result<(), DoorError> {
-        let greeting = received.first_chunk().ok_or(DoorError::Foreign)?;
+    fn serve(&self, Arrival { stream, received }: &Arrival) -> Result<(), JoinError> {
+        let greeting = received.first_chunk().ok_or(JoinError::Foreign)?;
         stream.set_read_timeout(Some(PATIENCE))?;
         stream.set_write_timeout(Some(PATIENCE))?;
         let key = AuthKey::load(&self.authkey).map_err(std::io::Error::other)?;
         let mut caller = Caller::Member;
-        let mut door = door::answer_greeting(stream, greeting, |name| {
-            if *name == door::name_of(key.bytes()) {
+        let mut channel = join::answer_greeting(stream, greeting, |name| {
+            if *name == join::name_of(key.bytes()) {
                 return Ok(key.bytes().to_vec());
             }
             let token;
             (token, caller) = match self.tokens.find(name, wall()) {
-                Err(DoorError::Unknown) => {
+                Err(JoinError::Unknown) => {
                     self.remote_tokens.find(name, wall()).map(|t| (t, Caller::Remote(t)))?
                 }
                 found => found.map(|token| (token, Caller::New(token)))?,
             };
             Ok(token.secret().to_vec())
         })?;
-        let request = door.receive()?;
+        let request = channel.receive()?;
         let as_remote = enrollment::Request::decode(&*request).ok();
         if let Some(request) = as_remote.filter(|request| !request.name.is_empty()) {
             stream.set_read_timeout(Some(enroll::START_TIMEOUT))?;
@@ -148,9 +148,9 @@ impl Doorman {
                 Caller::Remote(token) => self.remote_tokens.spend(token),
             };
             return Admission { requests: &self.requests, cluster, request }
-                .run(&mut door, spend_token);
+                .run(&mut channel, spend_token);
         }
-        let Ok(request) = DoorRequest::decode(&*request) else { return Err(DoorError::Foreign) };
+        let Ok(request) = DoorRequest::decode(&*request) else { return Err(JoinError::Foreign) };
         let reply = match caller {
             Caller::Member if request.addresses.is_empty() => self.catch_up(&request),
             // A machine that was given the key in advance needs no token.
@@ -159,7 +159,7 @@ impl Doorman {
             Caller::Remote(_) => Err("the token admits only a remote node: add --remote".into()),
         };
         let trouble = |trouble| DoorReply { trouble, ..DoorReply::default() };
-        door.send(&reply.unwrap_or_else(trouble).encode_to_vec())
+        channel.send(&reply.unwrap_or_else(trouble).encode_to_vec())
     }
 
     fn conf(&self) -> Result<ClusterConf, String> {
@@ -294,7 +294,7 @@ pub fn ask_for_news(others: &[SocketAddr], key: &AuthKey, list: ListId) -> Optio
     let request =
         DoorRequest { list_ring: list.ring, list_step: list.step, ..DoorRequest::default() };
     let ask = |address: &SocketAddr| {
-        door::connect(*address, key.bytes(), Duration::from_secs(2))
+        join::connect(*address, key.bytes(), Duration::from_secs(2))
             .and_then(|mut d| d.ask(&request))
     };
     let replies = others.iter().filter_map(|address| ask(address).ok());

@@ -1,7 +1,7 @@
 //! Holds new TCP connections until they have sent their first message, so that idle ones delay nobody.
 //!
 //! One thread polls the listener and all waiting connections. A connection is closed when it times out, or when it is
-//! the oldest one and the lobby is full.
+//! the oldest one and the queue is full.
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind, Read as _};
@@ -23,7 +23,7 @@ const RETRY: Duration = Duration::from_millis(100);
 /// A connection and what it has sent so far.
 #[derive(Debug)]
 pub struct Arrival {
-    /// The connection; in blocking mode once it has left the lobby.
+    /// The connection; in blocking mode once it has left the queue.
     pub stream: TcpStream,
     /// The bytes that were read from it.
     pub received: Vec<u8>,
@@ -31,7 +31,7 @@ pub struct Arrival {
 
 /// A listener that yields only connections that have sent a message.
 #[derive(Debug)]
-pub struct Lobby {
+pub struct AcceptQueue {
     listener: TcpListener,
     max_bytes: usize,
     is_complete: fn(&[u8]) -> bool,
@@ -40,7 +40,7 @@ pub struct Lobby {
     ready: VecDeque<Arrival>,
 }
 
-impl Lobby {
+impl AcceptQueue {
     /// The first message ends when `is_complete` accepts it, or after `max_bytes`.
     ///
     /// # Errors
@@ -49,10 +49,10 @@ impl Lobby {
         listener: TcpListener,
         max_bytes: usize,
         is_complete: fn(&[u8]) -> bool,
-    ) -> io::Result<Lobby> {
+    ) -> io::Result<AcceptQueue> {
         listener.set_nonblocking(true)?;
         let (waiting, ready) = (VecDeque::new(), VecDeque::new());
-        Ok(Lobby { listener, max_bytes, is_complete, waiting, ready })
+        Ok(AcceptQueue { listener, max_bytes, is_complete, waiting, ready })
     }
 
     /// Blocks until a connection has sent its first message.
@@ -140,10 +140,10 @@ mod tests {
     fn idle_connections_are_evicted_and_never_returned() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
-        let mut lobby = Lobby::new(listener, 8, |bytes| bytes.ends_with(b"\n")).unwrap();
+        let mut queue = AcceptQueue::new(listener, 8, |bytes| bytes.ends_with(b"\n")).unwrap();
         let server = std::thread::spawn(move || {
-            let received = [lobby.wait().received, lobby.wait().received];
-            (received, lobby.waiting.len())
+            let received = [queue.wait().received, queue.wait().received];
+            (received, queue.waiting.len())
         });
         let connect = |bytes: &[u8]| {
             let mut stream = TcpStream::connect(address).unwrap();

@@ -1,8 +1,8 @@
-//! The guardian: the small process that `crm crmd` is for the init system. The daemon is its child.
+//! The supervisor: the small process that `crm crmd` is for the init system. The daemon is its child.
 //!
 //! It passes signals on and ends with the daemon's exit status. A daemon that dies or hangs it starts
 //! again at once, so that the new one takes over what runs. Where there is no fencing, the others start
-//! the services of a node whose daemon is gone after a lease; if no daemon is back by then, the guardian
+//! the services of a node whose daemon is gone after a lease; if no daemon is back by then, the supervisor
 //! has them stopped. It allocates next to nothing and the kernel does not choose it when memory is
 //! short; should it be killed itself, the daemon ends with it, and the init system starts both again.
 //! It also feeds the watchdog and reads the disks of sbd ([`life`]).
@@ -29,8 +29,8 @@ use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::{Pid, getpid, getppid};
 
 use life::Life;
-pub(crate) use link::{Guardian, Words, reported};
 use link::{Said, hear, report};
+pub(crate) use link::{Supervisor, Words, reported};
 pub(crate) use release::release;
 
 use crate::notify::Heartbeat;
@@ -88,7 +88,7 @@ fn guard(run_directory: &Path, node: &str) -> std::io::Result<u8> {
         crate::notify::start_is_delayed(delay);
     }
     let score = fs::read_to_string(SCORE).unwrap_or_default();
-    // Without the right to it the guardian is as likely to be chosen as any small process.
+    // Without the right to it the supervisor is as likely to be chosen as any small process.
     let _ = fs::write(SCORE, "-1000");
     let clock = Instant::now();
     let mut watch = Watch::new(delay);
@@ -249,23 +249,23 @@ fn release_after(after: Option<Duration>) {
     }
 }
 
-/// The guardian takes its signals from a descriptor and has them blocked; its children inherit that.
+/// The supervisor takes its signals from a descriptor and has them blocked; its children inherit that.
 pub(crate) fn unblock_signals() {
     // It cannot fail with a set that is valid.
     let _ = SigSet::all().thread_unblock();
 }
 
-/// Begins the life of the daemon as a child of its guardian.
-pub(crate) fn attach(guardian: &str, score: &str) -> Result<Guardian, String> {
+/// Begins the life of the daemon as a child of its supervisor.
+pub(crate) fn attach(supervisor: &str, score: &str) -> Result<Supervisor, String> {
     manager::detach_from_environment();
     let only = "only the daemon's own supervisor starts it in this way; use 'crmd'";
-    let link = Guardian::take().map_err(|_| only.to_string())?;
+    let link = Supervisor::take().map_err(|_| only.to_string())?;
     unblock_signals();
     nix::sys::prctl::set_pdeathsig(Signal::SIGKILL).map_err(|e| e.to_string())?;
-    if getppid().to_string() != guardian {
+    if getppid().to_string() != supervisor {
         return Err("the supervisor has exited".into());
     }
-    // The guardian's own is not meant for the daemon, and even less for its agents.
+    // The supervisor's own is not meant for the daemon, and even less for its agents.
     let _ = fs::write(SCORE, score);
     Ok(link)
 }

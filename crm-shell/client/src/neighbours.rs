@@ -71,7 +71,7 @@ fn leftover_schemas(root: &Path, executable: &Path) -> Option<PathBuf> {
 }
 
 /// The minor version of the API schema against which pcs checks our output, if Pacemaker has left one.
-pub(crate) fn leftover_api_version() -> Option<u32> {
+pub fn leftover_api_version() -> Option<u32> {
     api_version(&leftover_schemas(Path::new("/"), &std::env::current_exe().ok()?)?)
 }
 

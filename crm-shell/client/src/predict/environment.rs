@@ -2,18 +2,18 @@
 
 use std::collections::BTreeSet;
 
+use crate::access::Access;
 use crm_api::proto::FileQuery;
 use crm_assess::Settings;
 use crm_core::cib::Element;
 use crm_core::rules::Moment;
 use crm_messaging::config::ClusterConf;
-use crm_tools::access::Access;
 
-use crate::what_if::now;
+use super::now;
 
 /// This machine's cluster.conf, if it lists exactly the cluster nodes of the CIB.
 fn local_conf(cib: &Element) -> Option<ClusterConf> {
-    let conf = ClusterConf::load(&crm_tools::paths::cluster_conf()).ok()?;
+    let conf = ClusterConf::load(&crate::paths::cluster_conf()).ok()?;
     let nodes = cib.at(&["configuration", "nodes"])?.children_named("node");
     let members =
         nodes.filter(|node| matches!(node.attr("type"), None | Some("member" | "normal")));

@@ -13,7 +13,7 @@ use crm_core::cib::tickets::{TicketChange, change_ticket};
 use crm_core::cib::{Element, Version, parse};
 use nix::unistd::{Group, User};
 
-use super::{Access, AccessError, Result, refuse_unfit, user_in_use};
+use super::{Access, AccessError, Result, Sight, refuse_unfit, user_in_use};
 
 /// A CIB that lives in a file. Each change is written whole, or not at all.
 pub struct FileAccess {
@@ -101,7 +101,7 @@ impl FileAccess {
 }
 
 /// Whether a user of this machine is in a group.
-pub(crate) fn is_in_group(user: &str, group: &str) -> bool {
+pub fn is_in_group(user: &str, group: &str) -> bool {
     let Ok(Some(group)) = Group::from_name(group) else { return false };
     let primary = User::from_name(user).ok().flatten().is_some_and(|user| user.gid == group.gid);
     primary || group.mem.iter().any(|member| member == user)
@@ -140,6 +140,15 @@ impl Access for FileAccess {
                 policy.visible(&cib).ok_or_else(|| AccessError::Denied("Permission denied".into()))
             }
         }
+    }
+
+    fn sight(&mut self) -> Result<Sight> {
+        if self.user.is_none() {
+            return Ok(Sight::Whole);
+        }
+        let cib = self.read()?;
+        let is_partial = self.policy(&cib).is_some_and(|policy| !policy.sees_all(&cib));
+        Ok(if is_partial { Sight::PartOf(cib) } else { Sight::Whole })
     }
 
     fn commit(&mut self, base: &Element, configuration: &Element, _command: &str) -> Result<()> {

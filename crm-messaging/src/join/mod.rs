@@ -43,7 +43,7 @@ pub type SecretName = [u8; 8];
 
 /// Why a conversation did not come about, or has ended.
 #[derive(Debug, thiserror::Error)]
-pub enum DoorError {
+pub enum JoinError {
     /// The connection broke, or nothing came in time.
     #[error("the connection broke: {0}")]
     Connection(#[from] std::io::Error),
@@ -85,15 +85,15 @@ impl Direction {
 }
 
 /// A conversation.
-pub struct Door<S> {
+pub struct Channel<S> {
     stream: S,
     send: Direction,
     receive: Direction,
 }
 
-impl<S> std::fmt::Debug for Door<S> {
+impl<S> std::fmt::Debug for Channel<S> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Door(..)")
+        f.write_str("Channel(..)")
     }
 }
 
@@ -122,15 +122,15 @@ fn expand(secret: &[u8], salt: &[u8], purpose: &[u8]) -> Option<[u8; 32]> {
     Some(bytes)
 }
 
-fn direction(secret: &[u8], salt: &[u8], purpose: &[u8]) -> Result<Direction, DoorError> {
+fn direction(secret: &[u8], salt: &[u8], purpose: &[u8]) -> Result<Direction, JoinError> {
     let key = expand(secret, salt, purpose).and_then(|k| UnboundKey::new(&AES_256_GCM, &k).ok());
-    Ok(Direction { key: LessSafeKey::new(key.ok_or(DoorError::Unauthentic)?), count: 0 })
+    Ok(Direction { key: LessSafeKey::new(key.ok_or(JoinError::Unauthentic)?), count: 0 })
 }
 
-fn draw() -> Result<[u8; NONCE], DoorError> {
+fn draw() -> Result<[u8; NONCE], JoinError> {
     let mut nonce = [0; NONCE];
     let drawn = SystemRandom::new().fill(&mut nonce);
-    drawn.map_err(|_| DoorError::Connection(std::io::Error::other("no random bytes")))?;
+    drawn.map_err(|_| JoinError::Connection(std::io::Error::other("no random bytes")))?;
     Ok(nonce)
 }
 
@@ -138,22 +138,22 @@ fn draw() -> Result<[u8; NONCE], DoorError> {
 ///
 /// # Errors
 /// Nobody has learnt the secret.
-pub fn call<S: Read + Write>(mut stream: S, secret: &[u8]) -> Result<Door<S>, DoorError> {
+pub fn call<S: Read + Write>(mut stream: S, secret: &[u8]) -> Result<Channel<S>, JoinError> {
     let own = draw()?;
     stream.write_all(&[&MAGIC[..], &name_of(secret), &own].concat())?;
     let mut answer = [0; 1 + NONCE];
     stream.read_exact(&mut answer)?;
     match answer[0] {
         0 => {}
-        1 => return Err(DoorError::Unknown),
-        2 => return Err(DoorError::Expired),
-        3 => return Err(DoorError::Busy),
-        _ => return Err(DoorError::Foreign),
+        1 => return Err(JoinError::Unknown),
+        2 => return Err(JoinError::Expired),
+        3 => return Err(JoinError::Busy),
+        _ => return Err(JoinError::Foreign),
     }
     let salt = [&own, &answer[1..]].concat();
     let (send, receive) =
         (direction(secret, &salt, b"caller")?, direction(secret, &salt, b"member")?);
-    Ok(Door { stream, send, receive })
+    Ok(Channel { stream, send, receive })
 }
 
 /// Answers a caller. `find` gives the secret of a name.
@@ -162,8 +162,8 @@ pub fn call<S: Read + Write>(mut stream: S, secret: &[u8]) -> Result<Door<S>, Do
 /// The caller is told if it names no secret.
 pub fn answer<S: Read + Write, B: AsRef<[u8]>>(
     mut stream: S,
-    find: impl FnOnce(&SecretName) -> Result<B, DoorError>,
-) -> Result<Door<S>, DoorError> {
+    find: impl FnOnce(&SecretName) -> Result<B, JoinError>,
+) -> Result<Channel<S>, JoinError> {
     let mut greeting = [0; GREETING];
     stream.read_exact(&mut greeting)?;
     answer_greeting(stream, &greeting, find)
@@ -184,12 +184,12 @@ pub fn refuse_busy(mut stream: impl Write) -> std::io::Result<()> {
 pub fn answer_greeting<S: Read + Write, B: AsRef<[u8]>>(
     mut stream: S,
     call: &[u8; GREETING],
-    find: impl FnOnce(&SecretName) -> Result<B, DoorError>,
-) -> Result<Door<S>, DoorError> {
+    find: impl FnOnce(&SecretName) -> Result<B, JoinError>,
+) -> Result<Channel<S>, JoinError> {
     let (magic, rest) = call.split_at(MAGIC.len());
     let (name, theirs) = rest.split_at(8);
     if magic != MAGIC {
-        return Err(DoorError::Foreign);
+        return Err(JoinError::Foreign);
     }
     let mut named = SecretName::default();
     named.copy_from_slice(name);
@@ -197,7 +197,7 @@ pub fn answer_greeting<S: Read + Write, B: AsRef<[u8]>>(
     let secret = match find(&named) {
         Ok(secret) => secret,
         Err(error) => {
-            let code = if matches!(error, DoorError::Expired) { 2 } else { 1 };
+            let code = if matches!(error, JoinError::Expired) { 2 } else { 1 };
             stream.write_all(&[&[code], &own[..]].concat())?;
             return Err(error);
         }
@@ -206,7 +206,7 @@ pub fn answer_greeting<S: Read + Write, B: AsRef<[u8]>>(
     let (secret, salt) = (secret.as_ref(), [theirs, &own].concat());
     let (receive, send) =
         (direction(secret, &salt, b"caller")?, direction(secret, &salt, b"member")?);
-    Ok(Door { stream, send, receive })
+    Ok(Channel { stream, send, receive })
 }
 
 /// Begins a conversation with the member at an address. `patience` is for each of its answers.
@@ -217,41 +217,41 @@ pub fn connect(
     address: SocketAddr,
     secret: &[u8],
     patience: Duration,
-) -> Result<Door<TcpStream>, DoorError> {
+) -> Result<Channel<TcpStream>, JoinError> {
     let stream = TcpStream::connect_timeout(&address, patience.min(CONNECT_WITHIN))?;
     stream.set_read_timeout(Some(patience))?;
     stream.set_write_timeout(Some(patience))?;
     call(stream, secret)
 }
 
-impl Door<TcpStream> {
+impl Channel<TcpStream> {
     /// The address of this machine that the member sees.
     pub fn own_address(&self) -> Option<IpAddr> {
         self.stream.local_addr().ok().map(|address| address.ip())
     }
 }
 
-impl<S: Read + Write> Door<S> {
+impl<S: Read + Write> Channel<S> {
     /// Asks a member something.
     ///
     /// # Errors
     /// It has another secret, or the connection broke.
-    pub fn ask(&mut self, request: &DoorRequest) -> Result<DoorReply, DoorError> {
+    pub fn ask(&mut self, request: &DoorRequest) -> Result<DoorReply, JoinError> {
         self.send(&request.encode_to_vec())?;
-        DoorReply::decode(&*self.receive()?).map_err(|_| DoorError::Foreign)
+        DoorReply::decode(&*self.receive()?).map_err(|_| JoinError::Foreign)
     }
 
     /// Sends something.
     ///
     /// # Errors
     /// The connection broke, or it is too large.
-    pub fn send(&mut self, content: &[u8]) -> Result<(), DoorError> {
+    pub fn send(&mut self, content: &[u8]) -> Result<(), JoinError> {
         let length = u32::try_from(content.len()).ok().filter(|_| content.len() <= LARGEST);
-        let length = length.ok_or(DoorError::TooLarge)?.to_le_bytes();
+        let length = length.ok_or(JoinError::TooLarge)?.to_le_bytes();
         let mut sealed = content.to_vec();
         let nonce = self.send.nonce();
         let done = self.send.key.seal_in_place_append_tag(nonce, Aad::from(length), &mut sealed);
-        done.map_err(|_| DoorError::TooLarge)?;
+        done.map_err(|_| JoinError::TooLarge)?;
         self.stream.write_all(&[&length[..], &sealed].concat())?;
         Ok(self.stream.flush()?)
     }
@@ -260,12 +260,12 @@ impl<S: Read + Write> Door<S> {
     ///
     /// # Errors
     /// It has another secret, or the connection broke.
-    pub fn receive(&mut self) -> Result<Vec<u8>, DoorError> {
+    pub fn receive(&mut self) -> Result<Vec<u8>, JoinError> {
         let mut length = [0; 4];
         self.stream.read_exact(&mut length)?;
         let size = u32::from_le_bytes(length) as usize;
         if size > LARGEST {
-            return Err(DoorError::TooLarge);
+            return Err(JoinError::TooLarge);
         }
         // Grows with what comes, not with what is announced.
         let mut sealed = Vec::new();
@@ -275,7 +275,7 @@ impl<S: Read + Write> Door<S> {
         }
         let nonce = self.receive.nonce();
         let opened = self.receive.key.open_in_place(nonce, Aad::from(length), &mut sealed);
-        Ok(opened.map_err(|_| DoorError::Unauthentic)?.to_vec())
+        Ok(opened.map_err(|_| JoinError::Unauthentic)?.to_vec())
     }
 }
 
@@ -285,17 +285,17 @@ mod tests {
     use std::os::unix::net::UnixStream;
 
     /// What both sides make of each other's first content.
-    fn talk(caller: &[u8], member: &'static [u8]) -> [Result<Vec<u8>, DoorError>; 2] {
+    fn talk(caller: &[u8], member: &'static [u8]) -> [Result<Vec<u8>, JoinError>; 2] {
         let (a, b) = UnixStream::pair().unwrap();
         let other = std::thread::spawn(move || {
-            let mut door = answer(b, |_| Ok(member))?;
-            let heard = door.receive()?;
-            door.send(b"welcome")?;
+            let mut channel = answer(b, |_| Ok(member))?;
+            let heard = channel.receive()?;
+            channel.send(b"welcome")?;
             Ok(heard)
         });
-        let heard = call(a, caller).and_then(|mut door| {
-            door.send(b"hello")?;
-            door.receive()
+        let heard = call(a, caller).and_then(|mut channel| {
+            channel.send(b"hello")?;
+            channel.receive()
         });
         [heard, other.join().unwrap()]
     }
@@ -305,13 +305,13 @@ mod tests {
         let [welcome, hello] = talk(b"secret", b"secret");
         assert_eq!((welcome.unwrap(), hello.unwrap()), (b"welcome".to_vec(), b"hello".to_vec()));
         let [welcome, hello] = talk(b"secret", b"another");
-        assert!(matches!(hello, Err(DoorError::Unauthentic)), "{hello:?}");
-        assert!(matches!(welcome, Err(DoorError::Connection(_))), "{welcome:?}");
+        assert!(matches!(hello, Err(JoinError::Unauthentic)), "{hello:?}");
+        assert!(matches!(welcome, Err(JoinError::Connection(_))), "{welcome:?}");
     }
 
     #[test]
     fn a_refusal_says_why() {
-        for (why, told) in [(DoorError::Expired, "has expired"), (DoorError::Unknown, "mistyped")] {
+        for (why, told) in [(JoinError::Expired, "has expired"), (JoinError::Unknown, "mistyped")] {
             let (a, b) = UnixStream::pair().unwrap();
             let member = std::thread::spawn(move || answer(b, |_| Err::<Vec<u8>, _>(why)).is_err());
             assert!(call(a, b"x").unwrap_err().to_string().contains(told));
@@ -323,7 +323,7 @@ mod tests {
     fn a_full_member_reports_that_it_is_busy() {
         let (a, b) = UnixStream::pair().unwrap();
         refuse_busy(&b).unwrap();
-        assert!(matches!(call(a, b"x"), Err(DoorError::Busy)));
+        assert!(matches!(call(a, b"x"), Err(JoinError::Busy)));
     }
 
     #[test]
@@ -331,11 +331,11 @@ mod tests {
         let (mut a, b) = UnixStream::pair().unwrap();
         let member = std::thread::spawn(move || answer(b, |_| Ok(b"s")).map(drop));
         a.write_all(&[7; 48]).unwrap();
-        assert!(matches!(member.join().unwrap(), Err(DoorError::Foreign)));
+        assert!(matches!(member.join().unwrap(), Err(JoinError::Foreign)));
         let (a, b) = UnixStream::pair().unwrap();
         let member = std::thread::spawn(move || answer(b, |_| Ok(b"s"))?.receive());
-        let mut door = call(a, b"s").unwrap();
-        door.stream.write_all(&u32::MAX.to_le_bytes()).unwrap();
-        assert!(matches!(member.join().unwrap(), Err(DoorError::TooLarge)));
+        let mut channel = call(a, b"s").unwrap();
+        channel.stream.write_all(&u32::MAX.to_le_bytes()).unwrap();
+        assert!(matches!(member.join().unwrap(), Err(JoinError::TooLarge)));
     }
 }

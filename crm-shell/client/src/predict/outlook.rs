@@ -9,9 +9,9 @@ use crm_core::scheduler::{self, Input};
 use crm_core::transition::{ActionIx, Graph, Injections, Mark, inject, simulate};
 use serde::Serialize;
 
+use super::Error;
 use super::{Effect, agents, document, effects, end_waiting, monitor_interval, without_awaited};
-use crate::failure::Failure;
-use crate::overview::plan::{is_step, words};
+use crate::plan::{is_step, words};
 
 /// The most steps of a graph; the others are counted.
 const MAX_STEPS: usize = 300;
@@ -74,7 +74,7 @@ fn input(cib: &Element, time: i64) -> Input<'_> {
     Input { record: true, show_scores: false, ..Input::new(cib, Moment { epoch: time, offset: 0 }) }
 }
 
-fn upgraded(cib: &Element) -> Result<Element, Failure> {
+fn upgraded(cib: &Element) -> Result<Element, Error> {
     let empty = Element::new("configuration");
     document(cib, cib.child("configuration").unwrap_or(&empty))
 }
@@ -88,8 +88,8 @@ impl Outlook {
         cib: &Element,
         injections: &Injections,
         time: i64,
-    ) -> Result<(Outlook, Element), Failure> {
-        let failed = |error: String| Failure::from(format!("simulate: {error}"));
+    ) -> Result<(Outlook, Element), Error> {
+        let failed = Error::Simulation;
         let mut cib = upgraded(cib)?;
         let mut before = instances(&scheduler::status(&input(&cib, time)));
         let injections = &end_waiting(&mut cib, injections);
@@ -117,7 +117,7 @@ impl Outlook {
     ///
     /// # Errors
     /// The schema is unknown.
-    pub fn separate(&mut self, unchanged: &Element, time: i64) -> Result<(), Failure> {
+    pub fn separate(&mut self, unchanged: &Element, time: i64) -> Result<(), Error> {
         if self.effects.is_empty() {
             return Ok(());
         }

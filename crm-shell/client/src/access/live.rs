@@ -16,7 +16,7 @@ use tokio::runtime::Runtime;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Status};
 
-use super::{Access, AccessError, Note, Result, Updates, refuse_unfit, user_in_use};
+use super::{Access, AccessError, Note, Result, Sight, Updates, refuse_unfit, user_in_use};
 
 /// How long a request may take that does not wait for the cluster.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
@@ -35,6 +35,8 @@ pub struct LiveAccess {
     user: Option<String>,
     /// The configuration that was read last, in its `cib` element.
     last_read: Option<Element>,
+    /// Access control lists have hidden a part of that CIB.
+    is_partial: bool,
 }
 
 struct Connection {
@@ -56,7 +58,13 @@ impl Connection {
 impl LiveAccess {
     /// Nothing is connected before the first request.
     pub fn new(socket: PathBuf) -> LiveAccess {
-        LiveAccess { socket, connection: None, user: user_in_use(), last_read: None }
+        LiveAccess {
+            socket,
+            connection: None,
+            user: user_in_use(),
+            last_read: None,
+            is_partial: false,
+        }
     }
 
     fn no_daemon(&self, reason: impl ToString) -> AccessError {
@@ -107,6 +115,7 @@ impl LiveAccess {
             self.call(REQUEST_TIMEOUT, async |c| Ok(c.query_cib(query).await?.into_inner()))?;
         let cib = parse(&reply.xml)
             .map_err(|source| AccessError::Malformed { path: self.socket.clone(), source })?;
+        self.is_partial = reply.partial;
         Ok((cib, reply.version))
     }
 
@@ -259,6 +268,18 @@ impl Access for LiveAccess {
         let (cib, _) = self.query()?;
         self.last_read.insert(cib.clone()).retain(|section| section.name() == "configuration");
         Ok(cib)
+    }
+
+    fn sight(&mut self) -> Result<Sight> {
+        match (self.is_partial, &self.user) {
+            (false, _) => Ok(Sight::Whole),
+            (true, None) => Ok(Sight::Part),
+            (true, Some(_)) => {
+                let mut own = LiveAccess { user: None, ..LiveAccess::new(self.socket.clone()) };
+                let (cib, _) = own.query()?;
+                Ok(if own.is_partial { Sight::Part } else { Sight::PartOf(cib) })
+            }
+        }
     }
 
     fn commit(&mut self, base: &Element, configuration: &Element, command: &str) -> Result<()> {

@@ -36,7 +36,7 @@ const BY_DISKS: &str = "with SBD_DEVICE this node keeps running as long as it ca
 const STARVING: &str = "crmd: the watchdog is no longer fed: the daemon reports no quorum, or does not respond. \
                         Unless that changes, this machine is reset within the watchdog's timeout";
 
-/// All that the guardian has to do with watchdogs and disks.
+/// All that the supervisor has to do with watchdogs and disks.
 pub(super) struct Life {
     settings: Settings,
     trials: Trials,
@@ -426,7 +426,7 @@ mod tests {
     }
 
     #[test]
-    fn a_restart_that_was_announced_leaves_it_armed_for_the_next_guardian() {
+    fn a_restart_that_was_announced_leaves_it_armed_for_the_next_supervisor() {
         let directory = tempfile::tempdir().unwrap();
         let (mut life, mut reader) = machine(directory.path());
         life.heard(MS(0), WELL);

@@ -1,6 +1,6 @@
-//! What the daemon and its guardian tell each other, on a socket that is the daemon's standard input.
+//! What the daemon and its supervisor tell each other, on a socket that is the daemon's standard input.
 //!
-//! The daemon sends records of twelve bytes: what it says, and two numbers. The guardian answers with lines
+//! The daemon sends records of twelve bytes: what it says, and two numbers. The supervisor answers with lines
 //! about the watchdog.
 //!
 //! Two voices speak for the daemon: its main loop, and a small task that only says that the process runs and
@@ -35,27 +35,27 @@ const LONGEST: usize = 1000;
 
 /// The daemon's end.
 #[derive(Clone, Debug)]
-pub(crate) struct Guardian {
+pub(crate) struct Supervisor {
     socket: Arc<UnixStream>,
-    /// The services are to be stopped should this daemon end: the guardian feels its pulse.
+    /// The services are to be stopped should this daemon end: the supervisor feels its pulse.
     is_leased: Arc<watch::Sender<bool>>,
 }
 
-/// What the guardian says, as it comes.
+/// What the supervisor says, as it comes.
 pub(crate) type Words = Lines<BufReader<tokio::net::UnixStream>>;
 
-impl Guardian {
+impl Supervisor {
     /// Takes the socket from the standard input, where nobody else is to find it.
-    pub(super) fn take() -> std::io::Result<Guardian> {
+    pub(super) fn take() -> std::io::Result<Supervisor> {
         let socket = UnixStream::from(std::io::stdin().as_fd().try_clone_to_owned()?);
         // Anything but a socket says so here.
         socket.local_addr()?;
         socket.set_nonblocking(true)?;
         nix::unistd::dup2_stdin(std::fs::File::open("/dev/null")?)?;
-        Ok(Guardian { socket: Arc::new(socket), is_leased: Arc::default() })
+        Ok(Supervisor { socket: Arc::new(socket), is_leased: Arc::default() })
     }
 
-    /// Has the guardian feel the pulse of this process, beside its main loop.
+    /// Has the supervisor feel the pulse of this process, beside its main loop.
     pub(crate) async fn beat(self, engine: Arc<dyn Engine>) {
         let mut beats = tokio::time::interval(PULSES);
         beats.set_missed_tick_behavior(MissedTickBehavior::Skip);
@@ -90,12 +90,12 @@ impl Guardian {
         self.say([LEAVE, number(back_within), 0]);
     }
 
-    /// A guardian that does not listen has the next record, or none.
+    /// A supervisor that does not listen has the next record, or none.
     fn say(&self, record: [u32; 3]) {
         let _ = (&*self.socket).write(record.map(u32::to_le_bytes).as_flattened());
     }
 
-    /// What the guardian says from now on.
+    /// What the supervisor says from now on.
     pub(crate) fn words(&self) -> std::io::Result<Words> {
         let socket = tokio::net::UnixStream::from_std(self.socket.try_clone()?)?;
         Ok(BufReader::new(socket).lines())
@@ -106,7 +106,7 @@ fn number(time: Option<Duration>) -> u32 {
     time.map_or(NEVER, |time| u32::try_from(time.as_millis()).unwrap_or(NEVER))
 }
 
-/// One record, as the guardian takes it.
+/// One record, as the supervisor takes it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Said {
     Alive(Health),
@@ -169,17 +169,17 @@ mod tests {
         let (mine, other) = UnixStream::pair().unwrap();
         mine.set_nonblocking(true).unwrap();
         other.set_nonblocking(true).unwrap();
-        let guardian = Guardian { socket: Arc::new(other), is_leased: Arc::default() };
+        let supervisor = Supervisor { socket: Arc::new(other), is_leased: Arc::default() };
         let health = Health { quorate: true, guarded: false, contested: true };
-        guardian.alive(health);
+        supervisor.alive(health);
         let leased = Instruction {
             stop_after: Some(Duration::from_millis(500)),
             lease: Some(Duration::from_millis(120)),
         };
-        guardian.instruct(Instruction::default());
-        guardian.instruct(leased);
-        guardian.instruct(Instruction { stop_after: Some(Duration::MAX), lease: None });
-        guardian.leaves(Some(Duration::from_secs(120)));
+        supervisor.instruct(Instruction::default());
+        supervisor.instruct(leased);
+        supervisor.instruct(Instruction { stop_after: Some(Duration::MAX), lease: None });
+        supervisor.leaves(Some(Duration::from_secs(120)));
         assert_eq!(hear(&mine), Some(Said::Alive(health)));
         assert_eq!(hear(&mine), Some(Said::Instructed(Instruction::default())));
         assert_eq!(hear(&mine), Some(Said::Instructed(leased)));

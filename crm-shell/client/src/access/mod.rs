@@ -14,7 +14,7 @@ use crm_core::cib::attributes::value_of;
 use crm_core::cib::{Element, ParseError};
 
 pub use file::FileAccess;
-pub(crate) use file::is_in_group;
+pub use file::is_in_group;
 pub use live::LiveAccess;
 
 /// On a remote node the socket exists only while a member is connected.
@@ -111,6 +111,17 @@ pub struct Note {
     pub settles: Option<proto::Version>,
 }
 
+/// How much of the CIB the user may read.
+#[derive(Clone, Debug)]
+pub enum Sight {
+    /// All of it.
+    Whole,
+    /// A part. The process acts for that user, and has this whole CIB.
+    PartOf(Element),
+    /// A part, and the process may not read more.
+    Part,
+}
+
 /// A CIB that can be read and changed, and the cluster behind it where there is one.
 pub trait Access {
     /// True for a running cluster, false for a file.
@@ -125,6 +136,14 @@ pub trait Access {
     /// # Errors
     /// See [`AccessError`].
     fn cib(&mut self) -> Result<Element>;
+
+    /// Whether access control lists have hidden anything from the last [`cib`](Access::cib). A prediction needs all of it.
+    ///
+    /// # Errors
+    /// See [`AccessError`].
+    fn sight(&mut self) -> Result<Sight> {
+        Ok(Sight::Whole)
+    }
 
     /// Replaces the configuration, provided that the one in force is still that of `base`.
     ///

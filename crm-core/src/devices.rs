@@ -5,10 +5,10 @@
 //! that hold for the node that runs it.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use crate::Score;
-use crate::cib::{Child, Element};
+use crate::cib::Element;
+use crate::model::status::planning::erase_histories;
 use crate::rules::Moment;
 use crate::scheduler::model::{Role, RscIx};
 use crate::scheduler::{Constraints, Input, check};
@@ -103,11 +103,7 @@ impl<'a> Device<'a> {
 /// failed there.
 fn without_histories(cib: &Element) -> Element {
     let mut cib = cib.clone();
-    for child in cib.child_mut("status").into_iter().flat_map(|status| status.nodes_mut()) {
-        if let Child::Element(state) = child {
-            Arc::make_mut(state).retain(|part| part.name() != "lrm");
-        }
-    }
+    erase_histories(&mut cib);
     cib
 }
 

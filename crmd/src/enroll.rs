@@ -6,7 +6,7 @@ use std::time::Duration;
 use crm_api::proto::commit_request::Change;
 use crm_api::proto::{CommitRequest, SecretUpdate, Version};
 use crm_core::cib::Element;
-use crm_core::cib::remote::awaited::connection;
+use crm_core::cib::remote::connection;
 use crm_lrm::secrets::REFERENCE;
 use crm_messaging::join::{Channel, JoinError};
 use crm_remoted::enrollment::{self, DEFAULT_PORT, FINGERPRINT, IDENTITY, check_name};

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use super::{Policy, Rights};
 use crate::cib::{Child, Element};
+use crate::model::status;
 use crate::xpath::Index;
 
 /// What every commit changes at the root, whoever makes it.
-const BOOKKEEPING: [&str; 9] = [
+const BOOKKEEPING: [&str; 7] = [
     "admin_epoch",
     "epoch",
     "num_updates",
@@ -15,8 +16,6 @@ const BOOKKEEPING: [&str; 9] = [
     "update-origin",
     "update-client",
     "update-user",
-    "have-quorum",
-    "dc-uuid",
 ];
 
 /// Elements whose id refers to another object. Creating one is a change in itself.
@@ -83,7 +82,9 @@ impl Change<'_> {
         if before == after {
             return Ok(());
         }
-        let counts = |name: &str| old > 0 || !BOOKKEEPING.contains(&name);
+        let counts = |name: &str| {
+            old > 0 || !(BOOKKEEPING.contains(&name) || status::is_root_attribute(name))
+        };
         let own = |e: &Element| -> BTreeMap<String, String> {
             let all = e.attrs().filter(|(name, _)| counts(name));
             all.map(|(name, value)| (name.to_string(), value.to_string())).collect()

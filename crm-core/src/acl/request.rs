@@ -7,7 +7,9 @@
 use super::{Denied, Policy, Rights};
 use crate::cib::Element;
 use crate::cib::attributes::{AttributeChange, set_attribute, set_utilization};
-use crate::cib::tickets::{TicketChange, change_ticket};
+use crate::model::status::StatusMut;
+use crate::model::status::planning::with_and_without_histories;
+use crate::model::status::tickets::TicketChange;
 use crate::xpath::Index;
 
 impl Policy {
@@ -71,12 +73,10 @@ impl Policy {
     pub fn allows_ticket(&self, cib: &Element, ticket: &str) -> Result<(), Denied> {
         let change = TicketChange { ticket, ..TicketChange::default() };
         let mut present = cib.clone();
-        change_ticket(&mut present, &TicketChange { set: vec![("id", ticket)], ..change });
+        StatusMut::new(&mut present)
+            .change_ticket(&TicketChange { set: vec![("id", ticket)], ..change.clone() });
         let mut absent = present.clone();
-        change_ticket(
-            &mut absent,
-            &TicketChange { ticket, forget: true, ..TicketChange::default() },
-        );
+        StatusMut::new(&mut absent).change_ticket(&TicketChange { forget: true, ..change });
         self.allows(&present, &absent)
     }
 
@@ -85,16 +85,7 @@ impl Policy {
     /// # Errors
     /// The history of some node is not writable.
     pub fn allows_cleanup(&self, cib: &Element) -> Result<(), Denied> {
-        let mut present = cib.clone();
-        let status = present.child_or_insert("status");
-        status.child_or_insert("node_state");
-        for state in status.children_mut().filter(|state| state.name() == "node_state") {
-            state.child_or_insert("lrm");
-        }
-        let mut absent = present.clone();
-        for state in absent.child_or_insert("status").children_mut() {
-            state.retain(|part| part.name() != "lrm");
-        }
+        let (present, absent) = with_and_without_histories(cib);
         self.allows(&present, &absent)
     }
 }

@@ -148,8 +148,17 @@ impl Element {
 
     /// The first nested element with this tag, made at the end if there is none.
     pub fn child_or_insert(&mut self, name: &str) -> &mut Element {
-        let at = self.position(|c| c.name() == name).unwrap_or_else(|| {
-            self.push(Element::new(name));
+        self.find_child_or_push(|c| c.name() == name, || Element::new(name))
+    }
+
+    /// The first nested element that satisfies `wanted`. If there is none, the `new` one is appended.
+    pub fn find_child_or_push(
+        &mut self,
+        wanted: impl Fn(&Element) -> bool,
+        new: impl FnOnce() -> Element,
+    ) -> &mut Element {
+        let at = self.position(wanted).unwrap_or_else(|| {
+            self.push(new());
             self.children.len() - 1
         });
         match &mut self.children[at] {

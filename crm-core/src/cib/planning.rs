@@ -4,7 +4,7 @@ use super::Element;
 
 /// The attribute of a remote node's `node_state` that makes the scheduler take its history for current although the node
 /// is offline, and leave those resources alone. Only the scheduler's input has it.
-pub(crate) const HELD: &str = "holds_resources";
+const HELD: &str = "holds_resources";
 
 /// Shows the selected resources as still running, unmanaged, on a remote node that is not connected.
 pub fn hold_on_remote_node(input: &mut Element, node: &str, is_held: impl Fn(&str) -> bool) {

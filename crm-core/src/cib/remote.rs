@@ -3,8 +3,10 @@
 pub mod awaited;
 pub mod phase;
 
+use std::collections::BTreeMap;
+
 use super::Element;
-use crate::scalar::is_true;
+use crate::scalar::{is_true, milliseconds};
 
 /// The meta attribute that makes a virtual machine a guest node.
 const GUEST: &str = "remote-node";
@@ -130,6 +132,33 @@ pub fn is_node(cib: &Element, name: &str) -> bool {
         || cib.child("configuration").is_some_and(|all| nodes(all).iter().any(|n| n.name == name))
 }
 
+/// The `<primitive>` of a remote node's connection.
+pub fn connection<'a>(cib: &'a Element, name: &str) -> Option<&'a Element> {
+    let mut primitives = cib.at(&["configuration", "resources"])?.children_named("primitive");
+    primitives.find(|primitive| primitive.id() == Some(name)).filter(|p| names_connection(p))
+}
+
+/// The parameters with which members probe an offline node. There are none, and the scheduler alone decides when to
+/// try again, if the connection has a `reconnect_interval` or its parameters depend on rules or references.
+pub fn probe_parameters(cib: &Element, name: &str) -> Option<BTreeMap<String, String>> {
+    let mut parameters = BTreeMap::new();
+    for set in connection(cib, name)?.children_named("instance_attributes") {
+        if set.attr("id-ref").is_some() || set.attr("score").is_some() {
+            return None;
+        }
+        for pair in set.children() {
+            let (name, value) = (pair.attr("name")?, pair.attr("value")?);
+            parameters.entry(name.to_string()).or_insert_with(|| value.to_string());
+        }
+    }
+    (!has_reconnect_interval(&parameters)).then_some(parameters)
+}
+
+/// Whether the parameters of a connection have a `reconnect_interval` other than zero.
+pub fn has_reconnect_interval(parameters: &BTreeMap<String, String>) -> bool {
+    parameters.get("reconnect_interval").is_some_and(|text| milliseconds(text) != Some(0))
+}
+
 /// Adds the entry in `nodes` that holds the permanent attributes of a remote node, if the node has none yet.
 pub fn add_entry(configuration: &mut Element, name: &str) {
     let entries = configuration.child_or_insert("nodes");
@@ -159,17 +188,21 @@ fn remove_from(parent: &mut Element, resources: &Element) {
     }
 }
 
-/// Takes remote and guest nodes out of a `cib` element, with their connections and the histories of these. The virtual
-/// machine of a guest node stays, as an ordinary resource.
-pub fn remove_remote_nodes(cib: &mut Element) {
-    if cib.child("configuration").is_some_and(|all| !remote_resources(all).is_empty())
-        && let Some(resources) = cib.at_mut(&["configuration", "resources"])
+/// Takes remote and guest nodes out of a `configuration` element, with their connections.
+pub(crate) fn remove_nodes(configuration: &mut Element) {
+    if !remote_resources(configuration).is_empty()
+        && let Some(resources) = configuration.child_mut("resources")
     {
         remove_from(resources, &resources.clone());
     }
-    if let Some(nodes) = cib.at_mut(&["configuration", "nodes"]) {
+    if let Some(nodes) = configuration.child_mut("nodes") {
         nodes.retain(|node| node.attr("type") != Some("remote"));
     }
+}
+
+/// The same for a `cib` element.
+pub fn remove_remote_nodes(cib: &mut Element) {
+    cib.child_mut("configuration").into_iter().for_each(remove_nodes);
     let Some(status) = cib.child_mut("status") else { return };
     status.retain(|state| state.attr("remote_node").is_none());
     // Searched first and changed then, so that all other histories stay shared with the original.

@@ -1,3 +1,12 @@
-//! Typed facts of a cluster, read from its CIB. The scheduler, the daemon and the shell share these readers.
+//! Typed facts of a cluster, read from its CIB. The scheduler, the daemon and the shell share them, and no other code
+//! knows the names in `crm_config` and the status section.
+//!
+//! | module | subject |
+//! | --- | --- |
+//! | [`properties`] | cluster properties |
+//! | [`status`] | the status section: nodes, operation history, fail counts, tickets, fencing |
+//! | [`instances`] | the state of each resource instance, as the scheduler derives it from the history |
 
+pub mod instances;
 pub mod properties;
+pub mod status;

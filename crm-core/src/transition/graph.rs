@@ -7,6 +7,7 @@ use petgraph::Direction;
 use petgraph::stable_graph::{NodeIndex, StableDiGraph};
 use petgraph::visit::EdgeRef;
 
+use crate::model::status::history::Agent;
 use crate::scheduler::model::Release;
 
 /// The number that names an action within one transition, from 1 in order of creation.
@@ -87,6 +88,13 @@ pub struct AgentRef {
     pub provider: Option<String>,
     /// The agent's name.
     pub kind: String,
+}
+
+impl<'a> From<&'a AgentRef> for Agent<'a> {
+    fn from(agent: &'a AgentRef) -> Agent<'a> {
+        let provider = agent.provider.as_deref().unwrap_or_default();
+        Agent { class: &agent.class, provider, kind: &agent.kind }
+    }
 }
 
 /// The resource an action works on, as the executor and the history know it.

@@ -1,11 +1,13 @@
 //! Events that a user asks to pretend before scheduling: nodes coming and going, tickets, results.
 
 use crate::cib::Element;
+use crate::model::properties::written;
+use crate::model::status::tickets::Switch;
 use crate::scheduler::model::Release;
 
 use super::graph::AgentRef;
-use super::history::{Missing, Outcome, StatusEditor, Subject, UnknownNode};
 use super::opspec::OpSpec;
+use crate::model::status::simulated::{Missing, Outcome, StatusEditor, Subject, UnknownNode};
 
 /// What to pretend (O-29).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -70,7 +72,7 @@ pub enum Change {
     /// A node changed.
     Node(NodeChange, String),
     /// A ticket changed.
-    Ticket(TicketChange, String),
+    Ticket(Switch, String),
     /// The result of an operation is being injected.
     Operation(String),
     /// A transient attribute was set.
@@ -88,19 +90,6 @@ pub enum NodeChange {
     Offline,
     /// It failed.
     Failing,
-}
-
-/// How a ticket changed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum TicketChange {
-    /// `granted="true"`.
-    Granting,
-    /// `granted="false"`.
-    Revoking,
-    /// `standby="true"`.
-    Standby,
-    /// `standby="false"`.
-    Activating,
 }
 
 /// A transient attribute that was set.
@@ -130,10 +119,7 @@ pub fn inject(
     let mut editor = StatusEditor::new(cib).like(injections.release);
     if let Some(value) = &injections.quorum {
         changes.push(Change::Quorum(value.clone()));
-        if editor.cib().attr("have-quorum") != Some(value) {
-            editor.cib().set_attr("have-quorum", value);
-            editor.status_changed();
-        }
+        editor.set_quorum(value);
     }
     if let Some(value) = &injections.watchdog {
         changes.push(Change::Watchdog(value.clone()));
@@ -152,15 +138,15 @@ pub fn inject(
         editor.node_up(name, missing, true)?;
     }
     let tickets = [
-        (TicketChange::Granting, &injections.tickets_grant),
-        (TicketChange::Revoking, &injections.tickets_revoke),
-        (TicketChange::Standby, &injections.tickets_standby),
-        (TicketChange::Activating, &injections.tickets_activate),
+        (Switch::Grant, &injections.tickets_grant),
+        (Switch::Revoke, &injections.tickets_revoke),
+        (Switch::Standby, &injections.tickets_standby),
+        (Switch::Activate, &injections.tickets_activate),
     ];
     for (change, names) in tickets {
         for name in names {
             changes.push(Change::Ticket(change, name.clone()));
-            set_ticket(&mut editor, change, name);
+            editor.switch_ticket(name, change);
         }
     }
     for spec in &injections.operations {
@@ -171,49 +157,14 @@ pub fn inject(
 }
 
 fn set_watchdog(editor: &mut StatusEditor<'_>, value: &str) {
-    let options = editor.cib().child_or_insert("configuration").child_or_insert("crm_config");
-    let is_it = |e: &Element| e.name() == "nvpair" && e.attr("name") == Some("have-watchdog");
-    let found = options.children_mut().find_map(|set| set.find_child_mut(is_it));
-    if let Some(pair) = found {
-        if pair.attr("value") == Some(value) {
-            return;
-        }
-        pair.set_attr("value", value);
-    } else {
-        if options.child("cluster_property_set").is_none() {
-            options.push(Element::new("cluster_property_set").with("id", "cib-bootstrap-options"));
-        }
-        let set = options.child_or_insert("cluster_property_set");
-        let id = format!("{}-have-watchdog", set.id().unwrap_or("cib-bootstrap-options"));
-        set.push(
-            Element::new("nvpair")
-                .with("id", id)
-                .with("name", "have-watchdog")
-                .with("value", value),
-        );
+    const NAME: &str = "have-watchdog";
+    let old = written::pairs(editor.cib()).find(|(name, _)| *name == NAME);
+    match old.map(|(_, old)| old == value) {
+        Some(true) => return,
+        Some(false) => written::set(editor.cib(), NAME, Some(value)),
+        None => written::maintain(editor.cib(), NAME, value, true),
     }
     editor.configuration_changed();
-}
-
-fn set_ticket(editor: &mut StatusEditor<'_>, change: TicketChange, name: &str) {
-    let tickets = editor.status().child_or_insert("tickets");
-    let is_it = |e: &Element| e.name() == "ticket_state" && e.id() == Some(name);
-    if tickets.position(is_it).is_none() {
-        tickets.push(Element::new("ticket_state").with("id", name));
-    }
-    if let Some(state) = tickets.find_child_mut(is_it) {
-        let (attribute, value) = match change {
-            TicketChange::Granting => ("granted", "true"),
-            TicketChange::Revoking => ("granted", "false"),
-            TicketChange::Standby => ("standby", "true"),
-            TicketChange::Activating => ("standby", "false"),
-        };
-        if state.attr(attribute) == Some(value) {
-            return;
-        }
-        state.set_attr(attribute, value);
-    }
-    editor.status_changed();
 }
 
 fn inject_operation(
@@ -253,7 +204,7 @@ fn inject_operation(
         time,
     };
     let subject =
-        Subject { id: key.resource, shown: key.resource, operations: None, agent: &agent };
+        Subject { id: key.resource, shown: key.resource, operations: None, agent: (&agent).into() };
     editor.record(spec.node, missing, subject, &outcome)
 }
 
@@ -283,31 +234,13 @@ pub(super) fn count_failure(
     if spec.rc == 0 || (spec.rc == 7 && key.interval_ms == 0) {
         return Ok(());
     }
-    let release = editor.release();
-    let state = editor.node_state(spec.node, missing)?;
-    let node_id = state.id().unwrap_or(spec.node).to_string();
-    let suffix = format!("{resource}#{}_{}", key.task, key.interval_ms);
-    let name = format!("fail-count-{suffix}");
+    let node_id = editor.node_state(spec.node, missing)?.id().unwrap_or(spec.node).to_string();
     let is_fatal = key.task == "stop" || (key.task == "start" && !start_may_fail);
-    let count = match release {
-        Release::V2 => "value++".to_string(),
-        Release::V3 if is_fatal => "INFINITY".to_string(),
-        Release::V3 => counted(state, &name).saturating_add(1).to_string(),
-    };
-    let attributes = [(name, count), (format!("last-failure-{suffix}"), time.to_string())];
-    for (name, value) in attributes {
-        editor.set_transient(spec.node, missing, &name, &value)?;
+    let operation = (resource, (key.task, key.interval_ms));
+    for (name, value) in editor.count_failure(spec.node, missing, operation, is_fatal, time)? {
         changes.push(Change::Attribute(AttributeChange { name, value, node_id: node_id.clone() }));
     }
     Ok(())
-}
-
-/// The number that the state of a node has under a name; 0 unless there is exactly one.
-fn counted(state: &Element, name: &str) -> i32 {
-    let sets = state.child("transient_attributes").into_iter().flat_map(Element::children);
-    let mut pairs = sets.flat_map(Element::children).filter(|pair| pair.attr("name") == Some(name));
-    let only = pairs.next().filter(|_| pairs.next().is_none());
-    only.and_then(|pair| pair.attr("value")?.parse().ok()).unwrap_or(0)
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@
 mod dot;
 mod executor;
 mod graph;
-mod history;
+
 mod inject;
 mod opspec;
 mod simulate;
@@ -17,7 +17,6 @@ pub use graph::{
     Action, ActionId, ActionIx, ActionKind, AgentRef, Graph, GraphSettings, Mark, NodeRef,
     Presence, ResourceRef,
 };
-pub use history::{Missing, Outcome, StatusEditor, Subject, UnknownNode};
-pub use inject::{AttributeChange, Change, Injections, NodeChange, TicketChange, inject};
+pub use inject::{AttributeChange, Change, Injections, NodeChange, inject};
 pub use opspec::{OpKey, OpSpec};
 pub use simulate::{Simulation, Step, simulate};

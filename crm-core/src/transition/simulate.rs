@@ -7,9 +7,9 @@ use crate::scheduler::digest;
 use crate::scheduler::model::Table;
 
 use super::graph::{Action, ActionIx, ActionKind, Graph};
-use super::history::{Missing, Outcome, StatusEditor, Subject, UnknownNode};
 use super::inject::{AttributeChange, Change, Failure, count_failure};
 use super::opspec::OpSpec;
+use crate::model::status::simulated::{Missing, Outcome, StatusEditor, Subject, UnknownNode};
 
 /// One line of what was done, in order.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -224,10 +224,14 @@ impl Run<'_> {
         let missing = Missing { id: Some(id.as_str()), ..self.missing };
         let shown = shown.clone();
         let operations = Some(resource.id.as_str());
-        let subject =
-            Subject { id: &resource.id, shown: &shown, operations, agent: &resource.agent };
+        let subject = Subject {
+            id: &resource.id,
+            shown: &shown,
+            operations,
+            agent: (&resource.agent).into(),
+        };
         // A record comes before the attributes that count its failures.
-        self.editor.record_of(&node.name, missing, subject)?;
+        self.editor.add_history(&node.name, missing, subject)?;
         let pretended = self.pretended_failure(action, [&shown, &resource.id], &node.name);
         let expected = action.expected_rc();
         let (rc, end) = match pretended {

@@ -15,7 +15,7 @@ const CRATES: [(&str, Layers); 4] = [
         &[
             &["score", "interner"],
             &["scalar", "rules", "cib"],
-            &["scheduler::digest", "scheduler::model", "model::properties"],
+            &["scheduler::digest", "scheduler::model", "model"],
             &["transition"],
             &["scheduler::input"],
             &["scheduler::constraints"],

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crm_core::cib::{Element, upgrade};
+use crm_core::model::status::simulated::{Missing, StatusEditor};
 use crm_core::rules::Moment;
 use crm_core::scheduler::model::{Cluster, NodeKind, Resource, Role, RscIx, Task};
 use crm_core::scheduler::{self, Input, Recorded};
-use crm_core::transition::{Missing, StatusEditor};
 use crm_messaging::config::{ClusterConf, Severity};
 
 use crate::attributes::of_healthy_network;

@@ -47,7 +47,7 @@ pub enum Error {
     Schema(#[from] crm_core::cib::UpgradeError),
     /// The status or the plan names a node that the configuration lacks.
     #[error("the CIB is inconsistent: node {} is not configured", .0.0)]
-    UnknownNode(#[from] crm_core::transition::UnknownNode),
+    UnknownNode(#[from] crm_core::model::status::simulated::UnknownNode),
     /// The cluster.conf belongs to another cluster.
     #[error("cluster.conf does not list node {0}, which is online in the CIB")]
     Unlisted(String),

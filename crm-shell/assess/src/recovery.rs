@@ -4,11 +4,10 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crm_core::Score;
 use crm_core::cib::Element;
+use crm_core::model::status::simulated::{Missing, StatusEditor};
 use crm_core::rules::Moment;
 use crm_core::scheduler::{self, Input, Plan, Recorded, Schedule};
-use crm_core::transition::{
-    Action, ActionIx, ActionKind, Graph, Missing, Presence, StatusEditor, simulate,
-};
+use crm_core::transition::{Action, ActionIx, ActionKind, Graph, Presence, simulate};
 
 use crate::durations::Durations;
 use crate::fencing::{Fencing, Request};
@@ -314,16 +313,6 @@ pub fn set_attribute(
     name: &str,
     value: impl FnOnce(&str) -> String,
 ) -> Result<(), Error> {
-    let sets = status.node_state(node, Missing::default())?.child_mut("transient_attributes");
-    let mut sets = sets.into_iter().flat_map(Element::children_mut);
-    let pair = sets.find_map(|set| set.find_child_mut(|pair| pair.attr("name") == Some(name)));
-    drop(sets);
-    match pair {
-        Some(pair) => {
-            let new = value(pair.attr("value").unwrap_or_default());
-            pair.set_attr("value", new);
-        }
-        None => status.set_transient(node, Missing::default(), name, &value(""))?,
-    }
+    status.update_transient(node, name, value)?;
     Ok(())
 }

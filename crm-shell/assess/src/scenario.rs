@@ -6,10 +6,12 @@ use std::cmp::Reverse;
 use crm_core::cib::Element;
 use crm_core::lease;
 use crm_core::model::properties::{Properties, override_value};
+use crm_core::model::status::simulated::{Missing, Outcome, StatusEditor, Subject};
+use crm_core::model::status::{Standing, StatusMut};
 use crm_core::scheduler::input::op_config;
 use crm_core::scheduler::model::{NodeKind, OnFail, QuorumPolicy, Requires, Role, RscIx, Task};
 use crm_core::scheduler::{self, Input, Plan};
-use crm_core::transition::{AgentRef, Missing, Outcome, StatusEditor, Subject};
+use crm_core::transition::AgentRef;
 use crmd_core::controller::rules::LEASE_MARGIN;
 
 use crate::baseline::{Baseline, monitor_interval};
@@ -251,16 +253,7 @@ impl Baseline {
             if held.contains(*name) {
                 set_attribute(&mut status, name, "maintenance", |_| "true".into())?;
             } else if cluster.options.fencing {
-                let state = status.node_state(name, Missing::default())?;
-                for (field, value) in [
-                    ("in_ccm", "false"),
-                    ("crmd", "offline"),
-                    ("join", "down"),
-                    ("expected", "member"),
-                ] {
-                    state.set_attr(field, value);
-                }
-                state.retain(|part| part.name() != "transient_attributes");
+                StatusMut::new(status.cib()).set_standing_of(name, Standing::Lost);
             } else {
                 status.node_down(name, Missing::default())?;
             }
@@ -302,7 +295,7 @@ impl Baseline {
             id: resource.history_id(),
             shown: resource.history_id(),
             operations: None,
-            agent: &agent,
+            agent: (&agent).into(),
         };
         let monitor = Outcome {
             task: "monitor",
@@ -316,8 +309,7 @@ impl Baseline {
             time: self.rules.now.epoch,
         };
         // An earlier failure would leave its digest in the entry.
-        let (history, _) = status.record_of(node, Missing::default(), subject)?;
-        history.retain(|op| !op.id().is_some_and(|id| id.ends_with("_last_failure_0")));
+        status.forget_last_failure(node, subject.id);
         status.record(node, Missing::default(), subject, &monitor)?;
         self.count_failure(status, failure.rsc, node, &format!("monitor_{interval}"), false)?;
         if failure.is_permanent {

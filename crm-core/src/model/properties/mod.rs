@@ -10,6 +10,7 @@ pub mod clock;
 mod table;
 #[cfg(test)]
 mod tests;
+pub mod written;
 
 use std::cmp::Reverse;
 
@@ -23,6 +24,7 @@ use clock::Reading;
 pub use table::{Kind, PROPERTIES, Property, find, names, names_of, newer_name, older_name};
 
 const BOOTSTRAP: &str = "cib-bootstrap-options";
+pub(crate) const SECTION: &str = "crm_config";
 const SET: &str = "cluster_property_set";
 const FENCING: &str = "fencing-enabled";
 
@@ -143,7 +145,7 @@ impl<'a> Properties<'a> {
 }
 
 fn section(root: &Element) -> Option<&Element> {
-    root.child("configuration").unwrap_or(root).child("crm_config")
+    root.child("configuration").unwrap_or(root).child(SECTION)
 }
 
 fn score(set: &Element) -> Score {
@@ -152,7 +154,7 @@ fn score(set: &Element) -> Score {
 
 /// Gives a property this value in a document that is only used for planning, whatever its sets say.
 pub fn override_value(input: &mut Element, name: &str, value: &str) {
-    let config = input.child_or_insert("configuration").child_or_insert("crm_config");
+    let config = input.child_or_insert("configuration").child_or_insert(SECTION);
     let is_meant = |pair: &Element| names_of(name).any(|name| pair.attr("name") == Some(name));
     config.children_mut().for_each(|set| set.retain(|pair| !is_meant(pair)));
     let id = xml_id(&format!("crm-override-{name}"));

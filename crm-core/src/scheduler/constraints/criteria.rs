@@ -1,6 +1,7 @@
 //! What the state of nodes and resources does to tables before placement (P-61 to P-65).
 
 use crate::Score;
+use crate::model::status::failures;
 use crate::scheduler::input::failcount;
 use crate::scheduler::model::{Cause, Discovery, NodeIx, RscIx, Scoring, Task, View};
 
@@ -34,7 +35,7 @@ pub(super) fn apply_stickiness(configured: &mut Configured) {
 pub(super) fn apply_failures_and_discovery(configured: &mut Configured) {
     let counted = |n: &NodeIx| {
         let names = configured[*n].attributes.keys();
-        names.into_iter().any(|name| name.starts_with("fail-count-"))
+        names.into_iter().any(|name| failures::Name::parse_count(name).is_some())
     };
     let nodes: Vec<NodeIx> = configured.node_order.iter().copied().filter(counted).collect();
     for rsc in configured.all_resources() {

@@ -4,6 +4,8 @@ use std::cmp::Ordering;
 use std::ops::Bound;
 
 use crate::Score;
+use crate::model::status::failures::{Kind, Name};
+use crate::model::status::history;
 use crate::scalar::{compare_versions, parse_int};
 use crate::scheduler::model::{
     Cluster, HistoryIx, HistoryOp, NodeIx, RscIx, Severity, Subject, View,
@@ -27,19 +29,17 @@ pub fn recorded(cluster: &Cluster, rsc: RscIx, node: NodeIx) -> FailCount {
         || compare_versions(old, Some("3.0.13")) != Ordering::Less;
     let name = fail_name(cluster, rsc);
     let loose = !cluster[rsc].unique;
-    let is_mine = |attribute: &str, prefix: &str| {
-        attribute.strip_prefix(prefix).is_some_and(|rest| fits(rest, name, loose, by_operation))
+    let values = |kind: Kind| {
+        let from = (Bound::Included(kind.prefix()), Bound::Unbounded);
+        let named = attributes.range::<str, _>(from).map_while(move |(attribute, value)| {
+            Some((Name::parse(attribute).filter(|name| name.kind == kind)?, value))
+        });
+        named.filter(|(it, _)| it.counts_for(name, loose, by_operation)).map(|(_, value)| value)
     };
-    let starting = |prefix: &'static str| {
-        attributes
-            .range::<str, _>((Bound::Included(prefix), Bound::Unbounded))
-            .take_while(move |(n, _)| n.starts_with(prefix))
-            .filter(move |(n, _)| is_mine(n, prefix))
-    };
-    for (_, value) in starting("fail-count-") {
+    for value in values(Kind::Count) {
         sum.count = sum.count + cluster.options.score(value);
     }
-    for (_, value) in starting("last-failure-") {
+    for value in values(Kind::Time) {
         sum.last_failure = sum.last_failure.max(parse_int(value).unwrap_or(0));
     }
     sum
@@ -48,40 +48,7 @@ pub fn recorded(cluster: &Cluster, rsc: RscIx, node: NodeIx) -> FailCount {
 /// The resource's name in the attributes: without instance number if that means nothing.
 fn fail_name(cluster: &Cluster, rsc: RscIx) -> &str {
     let name = cluster[rsc].history_id();
-    if cluster[rsc].unique { name } else { without_number(name) }
-}
-
-/// A name without a `:N` at its end.
-pub fn without_number(name: &str) -> &str {
-    match name.rsplit_once(':') {
-        Some((base, n)) if !n.is_empty() && n.bytes().all(|b| b.is_ascii_digit()) => base,
-        Some(_) | None => name,
-    }
-}
-
-/// True if `rest` is `NAME[:digits]#OP_MS`, or without the operation in old documents. A dot in the
-/// name matches any character, as in Pacemaker's regular expression.
-fn fits(rest: &str, name: &str, loose: bool, by_operation: bool) -> bool {
-    let Some((head, tail)) = rest.split_at_checked(name.len()) else { return false };
-    if !head.bytes().zip(name.bytes()).all(|(a, b)| a == b || b == b'.') {
-        return false;
-    }
-    let mut tail = tail;
-    if loose && let Some(number) = tail.strip_prefix(':') {
-        let digits = number.bytes().take_while(u8::is_ascii_digit).count();
-        if digits > 0 {
-            tail = &number[digits..];
-        }
-    }
-    if !by_operation {
-        return tail.is_empty();
-    }
-    let Some((operation, interval)) = tail.strip_prefix('#').and_then(|t| t.rsplit_once('_'))
-    else {
-        return false;
-    };
-    let digits = !interval.is_empty() && interval.bytes().all(|b| b.is_ascii_digit());
-    !operation.is_empty() && digits
+    if cluster[rsc].unique { name } else { history::base(name) }
 }
 
 /// The count in force: 0 once expired (I-174). `entry` is the entry being examined, if any; a
@@ -167,26 +134,5 @@ fn blocks(cluster: &Cluster, rsc: RscIx, node: NodeIx, entry: Option<(HistoryIx,
             .iter()
             .filter(|h| h.node == node && *h.id == *history_id)
             .any(|h| h.ops.iter().any(blocking)),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn names_of_fail_counts() {
-        // Names of attributes contain the operation since feature set 3.0.13, and may contain the
-        // number of an instance (I-170, I-171).
-        assert!(fits("A#monitor_10000", "A", false, true));
-        assert!(fits("A:3#start_0", "A", true, true));
-        assert!(!fits("A:3#start_0", "A", false, true));
-        assert!(!fits("AB#start_0", "A", false, true));
-        assert!(!fits("A", "A", false, true));
-        assert!(fits("A", "A", false, false));
-        assert!(!fits("A#start_0", "A", false, false));
-        assert!(!fits("A#start_x", "A", false, true));
-        assert_eq!(without_number("a:b:12"), "a:b");
-        assert_eq!(without_number("a:"), "a:");
     }
 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use crate::Score;
 use crate::cib::Element;
+use crate::model::status::NodeState;
 use crate::scalar::{compare_names, is_true, parse_bool};
 use crate::scheduler::model::{
     Attributes, Cluster, Node, NodeIx, NodeKind, Severity, Subject, combine,
@@ -103,10 +104,10 @@ pub fn transient_attributes<'a>(
     cluster: &mut Cluster,
     doc: &Document<'a>,
     node: NodeIx,
-    state: &'a Element,
+    state: NodeState<'a>,
 ) {
     built_in(cluster, node);
-    for part in state.children_named("transient_attributes").take(1) {
+    if let Some(part) = state.attribute_owner() {
         attributes(cluster, doc, node, part, true);
         if cluster.release.capacities_may_be_transient() {
             utilization(cluster, doc, node, part);

@@ -3,7 +3,8 @@
 use crate::Score;
 use crate::cib::Element;
 use crate::model::properties::{self, Properties};
-use crate::scalar::{is_true, parse_bool, parse_int, parse_interval, parse_interval_checked};
+use crate::model::status;
+use crate::scalar::{parse_bool, parse_int, parse_interval, parse_interval_checked};
 use crate::scheduler::model::{
     Cluster, HealthStrategy, Options, PlacementStrategy, QuorumPolicy, Release, Severity, Subject,
 };
@@ -13,7 +14,8 @@ use super::doc::Document;
 /// Reads `crm_config` and the root's attributes into `cluster.options`.
 pub fn load(cluster: &mut Cluster, doc: &Document<'_>) {
     let release = cluster.release;
-    let values = Properties::of_section(doc.root, doc.section("crm_config"), cluster.now, release);
+    let values =
+        Properties::of_section(doc.root, doc.section(properties::SECTION), cluster.now, release);
     if let Some(at) = values.next_change() {
         cluster.run.recheck(at);
     }
@@ -82,9 +84,9 @@ impl Reader<'_> {
     fn options(&mut self, root: &Element) -> Options {
         let attribute = |name: &str| root.attr(name).map(Into::into);
         let mut o = Options {
-            have_quorum: is_true(root.attr("have-quorum")),
+            have_quorum: status::has_quorum(root) == Some(true),
             validate_with: attribute("validate-with"),
-            dc_uuid: attribute("dc-uuid"),
+            dc_uuid: status::coordinator(root).map(Into::into),
             feature_set: attribute("crm_feature_set"),
             ..Options::default()
         };

@@ -1,10 +1,7 @@
 //! Node states and tickets (I-47 to I-62, I-63).
 
 use crate::Score;
-use crate::cib::Element;
-use crate::cib::planning::HELD;
-use crate::cib::remote::phase::Phase;
-use crate::scalar::{is_true, parse_bool, parse_count, parse_int};
+use crate::model::status::{self, Join, Membership, NodeState};
 use crate::scheduler::model::{
     Cluster, Fact, NO_QUORUM, NodeFact, NodeIx, NodeKind, QuorumPolicy, Reason, Role, RscIx,
     Severity, Subject, Ticket, TicketIx,
@@ -16,34 +13,28 @@ use super::nodes;
 
 /// Reads the `status` section but for histories. Returns the node states, in document order, or
 /// nothing if there is no such section.
-pub fn load<'a>(cluster: &mut Cluster, doc: &Document<'a>) -> Option<Vec<&'a Element>> {
-    let status = doc.root.child("status")?;
-    let mut states: Vec<&'a Element> = Vec::new();
-    for element in status.children() {
-        match element.name() {
-            "tickets" => tickets(cluster, element),
-            "node_state" => {
-                states.push(element);
-                match find_node(cluster, element) {
-                    Some(node) => first_pass(cluster, doc, node, element),
-                    None => unknown_node(cluster, element),
-                }
-            }
-            _ => {}
+pub fn load<'a>(cluster: &mut Cluster, doc: &Document<'a>) -> Option<Vec<NodeState<'a>>> {
+    status::section(doc.root)?;
+    status::tickets::all(doc.root).for_each(|state| ticket_state(cluster, state));
+    let states: Vec<NodeState<'a>> = status::node_states(doc.root).collect();
+    for &state in &states {
+        match find_node(cluster, state) {
+            Some(node) => first_pass(cluster, doc, node, state),
+            None => unknown_node(cluster, state),
         }
     }
     Some(states)
 }
 
 /// The node a state is about: by id, then by name (I-47).
-pub fn find_node(cluster: &Cluster, state: &Element) -> Option<NodeIx> {
+pub fn find_node(cluster: &Cluster, state: NodeState<'_>) -> Option<NodeIx> {
     let id = state.id()?;
-    let name = state.attr("uname").or(cluster.release.states_need_no_name().then_some(""))?;
+    let name = state.name().or(cluster.release.states_need_no_name().then_some(""))?;
     cluster.node_ids.get(id).or_else(|| cluster.node_named(name))
 }
 
-fn unknown_node(cluster: &mut Cluster, state: &Element) {
-    let name = state.attr("uname").or_else(|| state.id()).unwrap_or("?");
+fn unknown_node(cluster: &mut Cluster, state: NodeState<'_>) {
+    let name = state.name().or_else(|| state.id()).unwrap_or("?");
     let text = format!(
         "Ignoring recorded node state for '{name}' because it is no longer in the configuration"
     );
@@ -51,11 +42,11 @@ fn unknown_node(cluster: &mut Cluster, state: &Element) {
 }
 
 /// Reads what does not depend on histories: attributes, and whether a member is online (I-48).
-fn first_pass<'a>(cluster: &mut Cluster, doc: &Document<'a>, node: NodeIx, state: &'a Element) {
+fn first_pass<'a>(cluster: &mut Cluster, doc: &Document<'a>, node: NodeIx, state: NodeState<'a>) {
     cluster[node].has_state = true;
     if cluster[node].is_remote() {
-        cluster[node].remote_was_fenced = parse_count(state.attr("node_fenced"), 0) > 0;
-        cluster[node].remote_accounted_for = Phase::of(state).is_accounted_for();
+        cluster[node].remote_was_fenced = state.as_remote().is_fenced();
+        cluster[node].remote_accounted_for = state.as_remote().phase().is_accounted_for();
         return;
     }
     cluster[node].unclean = false;
@@ -71,35 +62,11 @@ fn first_pass<'a>(cluster: &mut Cluster, doc: &Document<'a>, node: NodeIx, state
     }
 }
 
-/// What a member's state says, as far as it matters (I-49).
-struct Peer {
-    in_ccm: Option<bool>,
-    /// Since when it is in the membership, if that is known.
-    member_since: Option<i64>,
-    crmd: bool,
-    join: String,
-    expected: Option<String>,
-}
-
-fn member_state(cluster: &mut Cluster, node: NodeIx, state: &Element) {
-    let word = |name: &str| state.attr(name).map(str::to_ascii_lowercase);
-    // Daemons since Pacemaker 2.1.7 write since when a node is a member, whatever rules are in force (N-20).
-    let is_since = |text: &str| parse_int(text).is_some_and(|time| time > 0);
-    // What only says that it is a member counts from now on.
-    let since = |text: &str| match parse_bool(text) {
-        Some(member) => member.then_some(cluster.now.epoch),
-        None => parse_int(text).filter(|time| *time > 0),
-    };
-    let peer = Peer {
-        member_since: state.attr("in_ccm").and_then(since),
-        in_ccm: state.attr("in_ccm").map(|v| parse_bool(v) == Some(true) || is_since(v)),
-        crmd: word("crmd").is_some_and(|v| v == "online" || is_since(&v)),
-        join: word("join").unwrap_or_default(),
-        expected: word("expected"),
-    };
+fn member_state(cluster: &mut Cluster, node: NodeIx, state: NodeState<'_>) {
+    let peer = state.membership();
     let shutdown = nodes::shutdown_requested(&cluster[node]);
     cluster[node].shutdown = shutdown;
-    cluster[node].expected_up = !shutdown && peer.expected.as_deref() == Some("member");
+    cluster[node].expected_up = !shutdown && peer.expected == Some(Join::Member);
     // The node counts as online only from here on, so what is decided about its fencing on the way
     // is decided about a node that is not in the membership.
     let online = if cluster[node].kind == NodeKind::Ping {
@@ -118,55 +85,56 @@ fn member_state(cluster: &mut Cluster, node: NodeIx, state: &Element) {
 
 /// Whether a member is online where lost nodes are fenced, and whether it has to be: the first case
 /// that matches decides (I-53).
-fn with_fencing(cluster: &mut Cluster, node: NodeIx, peer: &Peer) -> bool {
-    let in_ccm = peer.in_ccm == Some(true);
+fn with_fencing(cluster: &mut Cluster, node: NodeIx, peer: &Membership) -> bool {
+    let is_present = peer.is_present == Some(true);
     let terminate = nodes::termination_requested(&cluster[node]);
-    let expects_down = matches!(peer.expected.as_deref(), None | Some("down"));
+    let expects_down = matches!(peer.expected, None | Some(Join::Down));
     let new = cluster.release.joining_may_time_out();
-    let is_gone = peer.join == "down" && !in_ccm && !peer.crmd;
+    let is_gone = peer.join == Join::Down && !is_present && !peer.has_daemon;
     let (text, delay) = if cluster[node].shutdown {
-        return peer.crmd;
-    } else if peer.in_ccm.is_none() {
+        return peer.has_daemon;
+    } else if peer.is_present.is_none() {
         ("peer has not been seen by the cluster", false)
-    } else if peer.join == "banned" {
+    } else if peer.join == Join::Banned {
         ("peer failed Pacemaker membership criteria", false)
     } else if new && terminate && !is_gone {
         (cluster.release.termination(), false)
     } else if new && !terminate && expects_down && joins_too_long(cluster, peer) {
         ("peer pending timed out on joining the process group", false)
     } else if !terminate && expects_down {
-        if in_ccm || peer.crmd {
+        if is_present || peer.has_daemon {
             set_pending(cluster, node);
         }
-        return in_ccm;
+        return is_present;
     } else if terminate && is_gone {
         return false;
-    } else if !in_ccm {
+    } else if !is_present {
         ("peer is no longer part of the cluster", true)
-    } else if !peer.crmd {
+    } else if !peer.has_daemon {
         ("peer process is no longer available", false)
     } else if terminate {
         (cluster.release.termination(), false)
-    } else if peer.join == "member" {
-        return in_ccm;
-    } else if peer.join == "pending" || peer.join == "down" {
+    } else if peer.join == Join::Member {
+        return is_present;
+    } else if peer.join == Join::Pending || peer.join == Join::Down {
         set_pending(cluster, node);
-        return in_ccm;
+        return is_present;
     } else {
         ("peer was in an unknown state", false)
     };
     let reason = Reason::Membership(node, text);
     mark_for_fencing(cluster, node, reason, text, delay);
-    in_ccm
+    is_present
 }
 
 /// Whether a member has been without a running daemon for longer than `node-pending-timeout` (N-21).
-fn joins_too_long(cluster: &mut Cluster, peer: &Peer) -> bool {
-    let patience = cluster.options.node_pending_timeout;
-    let Some(since) = peer.member_since.filter(|_| patience > 0 && !peer.crmd) else {
+fn joins_too_long(cluster: &mut Cluster, peer: &Membership) -> bool {
+    let timeout = cluster.options.node_pending_timeout;
+    if timeout <= 0 || peer.has_daemon || peer.is_present != Some(true) {
         return false;
-    };
-    let end = since.saturating_add(patience);
+    }
+    // A membership without a time counts from now on.
+    let end = peer.since.unwrap_or(cluster.now.epoch).saturating_add(timeout);
     let is_over = cluster.now.epoch >= end;
     if !is_over {
         cluster.run.recheck(end);
@@ -181,12 +149,12 @@ fn set_pending(cluster: &mut Cluster, node: NodeIx) {
 }
 
 /// Whether a member is online where there is no fencing (I-55).
-fn without_fencing(cluster: &mut Cluster, node: NodeIx, peer: &Peer) -> bool {
-    if peer.in_ccm != Some(true) {
+fn without_fencing(cluster: &mut Cluster, node: NodeIx, peer: &Membership) -> bool {
+    if peer.is_present != Some(true) {
         return false;
     }
-    if peer.crmd {
-        return peer.join == "member";
+    if peer.has_daemon {
+        return peer.join == Join::Member;
     }
     if cluster[node].expected_up {
         let text = "peer is unexpectedly down";
@@ -235,10 +203,9 @@ pub fn remote_attributes<'a>(
     cluster: &mut Cluster,
     doc: &Document<'a>,
     node: NodeIx,
-    state: &'a Element,
+    state: NodeState<'a>,
 ) {
-    let maintenance = state.attr("node_in_maintenance").and_then(parse_int).unwrap_or(0);
-    cluster[node].remote_maintenance = maintenance > 0;
+    cluster[node].remote_maintenance = state.as_remote().is_in_maintenance();
     let connection = cluster[node].connection;
     if !cluster[node].remote_requires_reset {
         cluster[node].unclean = false;
@@ -249,7 +216,7 @@ pub fn remote_attributes<'a>(
         cluster[node].shutdown = true;
     }
     nodes::derive_flags(cluster, node);
-    if connection.is_some_and(|c| !cluster[c].managed) || state.attr(HELD).is_some() {
+    if connection.is_some_and(|c| !cluster[c].managed) || state.holds_resources() {
         cluster[node].maintenance = true;
     }
 }
@@ -275,19 +242,17 @@ pub fn after_histories(cluster: &mut Cluster) {
     }
 }
 
-/// Reads which tickets are granted or in standby (I-63).
-fn tickets(cluster: &mut Cluster, section: &Element) {
-    for element in section.children_named("ticket_state") {
-        let Some(id) = element.id().filter(|id| !id.is_empty()) else { continue };
-        let ticket = ticket(cluster, id);
-        let t = &mut cluster[ticket];
-        t.granted = is_true(element.attr("granted"));
-        t.standby = is_true(element.attr("standby"));
-        t.last_granted = element.attr("last-granted").and_then(parse_int).unwrap_or(0);
-        for (name, value) in element.attrs().filter(|(n, _)| *n != "id") {
-            t.state.insert(name.into(), value.into());
-        }
+/// Reads whether a ticket is granted or in standby (I-63).
+fn ticket_state(cluster: &mut Cluster, state: status::tickets::Ticket<'_>) {
+    if state.id().is_empty() {
+        return;
     }
+    let ticket = ticket(cluster, state.id());
+    let t = &mut cluster[ticket];
+    t.granted = state.is_granted();
+    t.standby = state.is_standby();
+    t.last_granted = state.last_granted().unwrap_or(0);
+    t.state.extend(state.attributes().map(|(name, value)| (name.into(), value.into())));
 }
 
 /// The ticket of this id, made not granted if it is new (I-63).

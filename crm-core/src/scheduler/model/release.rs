@@ -2,6 +2,7 @@
 
 use crate::cib::Element;
 use crate::cib::schema::Schema;
+use crate::model::status::{self, NodeState};
 use crate::scalar::compare_versions;
 
 /// The feature set of Pacemaker 3.0.2: what our daemon says of itself, and new documents of theirs.
@@ -38,8 +39,7 @@ impl Release {
     /// Whether no member of the cluster has said that it has an older daemon, which knows neither the
     /// newer rules nor their schemas.
     pub fn is_known_to_all(cib: &Element) -> bool {
-        let states = cib.child("status").into_iter().flat_map(|s| s.children_named("node_state"));
-        states.into_iter().filter_map(daemon_features).all(is_new)
+        status::node_states(cib).filter_map(daemon_features).all(is_new)
     }
 
     /// The release whose number begins so: `2` or `3`.
@@ -424,10 +424,8 @@ fn is_new(set: &str) -> bool {
 }
 
 /// The feature set of the daemon on a node, if it has said so.
-fn daemon_features(state: &Element) -> Option<&str> {
-    let sets = state.child("transient_attributes")?.children_named("instance_attributes");
-    let mut pairs = sets.flat_map(|set| set.children_named("nvpair"));
-    pairs.find(|pair| pair.attr("name") == Some("#feature-set"))?.attr("value")
+fn daemon_features(state: NodeState<'_>) -> Option<&str> {
+    state.attribute("#feature-set")
 }
 
 #[cfg(test)]

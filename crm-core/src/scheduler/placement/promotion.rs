@@ -1,6 +1,6 @@
 //! Promotion scores, as agents set them in node attributes (P-117 to P-119).
 
-use crate::scheduler::input::failcount::without_number;
+use crate::model::status::history;
 use crate::scheduler::model::{NodeIx, RscIx, View, attribute_source, takes_from_host};
 use crate::{Score, ScoreSum};
 
@@ -32,7 +32,7 @@ fn leaf_promotion_score(placement: &Placement, leaf: RscIx, node: NodeIx) -> Opt
     };
     let value = |name: &str| placement[source].attr(&format!("master-{name}"));
     let text = value(r.history_id()).or_else(|| {
-        let base = without_number(&r.id);
+        let base = history::base(&r.id);
         (!r.unique).then(|| value(base)).flatten()
     })?;
     score_applies(placement, leaf, node).then(|| placement.options.score(text))
@@ -60,7 +60,7 @@ fn score_applies(placement: &Placement, leaf: RscIx, node: NodeIx) -> bool {
 
 /// The leaves with the same base id in all instances of the clone.
 fn twins_of(placement: &Placement, leaf: RscIx) -> Vec<RscIx> {
-    let base = without_number(&placement[leaf].id);
+    let base = history::base(&placement[leaf].id);
     let leaves = placement.leaves(placement.top_of(leaf));
-    leaves.into_iter().filter(|&l| without_number(&placement[l].id) == base).collect()
+    leaves.into_iter().filter(|&l| history::base(&placement[l].id) == base).collect()
 }

@@ -7,10 +7,11 @@ use crm_client::render::report::{Part, Style, write_text};
 use crm_client::render::status::{View, status_part};
 use crm_client::render::transition::step_part;
 use crm_core::cib::{Element, parse};
+use crm_core::model::status::simulated::Missing;
 use crm_core::rules::Moment;
 use crm_core::scheduler::{self, Input};
 use crm_core::transition::{
-    Action, ActionId, ActionKind, AgentRef, Graph, GraphSettings, Mark, Missing, NodeRef, Presence,
+    Action, ActionId, ActionKind, AgentRef, Graph, GraphSettings, Mark, NodeRef, Presence,
     ResourceRef, simulate,
 };
 

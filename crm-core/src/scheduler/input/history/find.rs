@@ -1,7 +1,7 @@
 //! Which resource a recorded history belongs to (I-130 to I-134).
 
 use crate::Score;
-use crate::scheduler::input::failcount::without_number;
+use crate::model::status::history;
 use crate::scheduler::input::resources;
 use crate::scheduler::model::{
     Cause, Cluster, HistoryIx, NodeIx, Requires, RscIx, Scoring, Severity, Subject, Variant, View,
@@ -33,7 +33,7 @@ impl Reader<'_> {
             Some(rsc) if !cluster[rsc].is_primitive() => return Found::Nothing,
             Some(_) => {}
             None => {
-                let zero = format!("{}:0", without_number(id));
+                let zero = format!("{}:0", history::base(id));
                 found = cluster.resource(&zero).filter(|r| !cluster[*r].unique);
             }
         }
@@ -80,7 +80,7 @@ fn replica_child(cluster: &Cluster, bundle: RscIx, node: NodeIx) -> Option<RscIx
 
 /// The member of an instance that a history belongs to.
 fn member(cluster: &Cluster, instance: RscIx, history: HistoryIx) -> Option<RscIx> {
-    let base = without_number(&cluster[history].id);
+    let base = history::base(&cluster[history].id);
     if cluster[instance].is_primitive() {
         return (*cluster[instance].xml_id == *base).then_some(instance);
     }

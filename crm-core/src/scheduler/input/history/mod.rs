@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::cib::Element;
-use crate::cib::planning::HELD;
+use crate::model::status::NodeState;
 use crate::scheduler::model::{
     ById, Cluster, Fact, History, HistoryIx, HistoryOp, NodeIx, OnFail, Reason, Record, Remark,
     Role, RscIx, Task, View,
@@ -32,7 +32,7 @@ pub(super) struct Reader<'a> {
     /// Containers of bundles to be stopped once all nodes are read (I-159).
     stop_later: Vec<(RscIx, Reason)>,
     /// Node states in document order, with their node once it is known.
-    states: Vec<(&'a Element, Option<NodeIx>)>,
+    states: Vec<(NodeState<'a>, Option<NodeIx>)>,
     /// How many nodes there were when the states were last matched with them.
     nodes_seen: usize,
     /// Histories that were read before.
@@ -49,8 +49,8 @@ impl Reader<'_> {
             let mut recorded = self.by_node.get(&node)?.iter().map(|h| &cluster[*h].record);
             return recorded.find(|record| *record.id == *id).cloned();
         }
-        let at = self.states.iter().position(|(state, _)| state.attr("uname") == Some(node))?;
-        let records = records(self.recorded, &mut Recorder::default(), self.states[at].0, at);
+        let at = self.states.iter().position(|(state, _)| state.name() == Some(node))?;
+        let records = records(self.recorded, &mut Recorder::default(), self.states[at].0.xml(), at);
         records.into_iter().find(|record| *record.id == *id)
     }
 }
@@ -83,7 +83,7 @@ impl Entry {
 
 /// Reads all histories, in passes (I-122). An orphaned connection makes a node known (I-61), so
 /// each pass looks again at the states of nodes that were not.
-pub fn load<'a>(cluster: &mut Cluster, doc: &Document<'a>, states: &[&'a Element]) {
+pub fn load<'a>(cluster: &mut Cluster, doc: &Document<'a>, states: &[NodeState<'a>]) {
     let mut reader = Reader {
         by_node: BTreeMap::new(),
         names: ById::default(),
@@ -96,7 +96,7 @@ pub fn load<'a>(cluster: &mut Cluster, doc: &Document<'a>, states: &[&'a Element
     };
     while reader.pass(cluster, doc, |_| false) {}
     let all = cluster.options.fencing;
-    reader.pass(cluster, doc, |state| all || state.attr(HELD).is_some());
+    reader.pass(cluster, doc, |state| all || state.holds_resources());
     for (container, reason) in std::mem::take(&mut reader.stop_later).into_iter().rev() {
         if let Some(node) = cluster.current_node(container) {
             demands::require(cluster, container, Task::Stop, node, reason);
@@ -114,9 +114,9 @@ impl<'a> Reader<'a> {
             if node.is_some() {
                 continue;
             }
-            let Some(found) = state::find_node(cluster, element) else { continue };
+            let Some(found) = state::find_node(cluster, *element) else { continue };
             *node = Some(found);
-            for record in records(self.recorded, &mut self.recorder, element, at) {
+            for record in records(self.recorded, &mut self.recorder, element.xml(), at) {
                 let ix = HistoryIx::next(cluster.histories.len());
                 cluster.histories.push(History { node: found, rsc: None, record });
                 self.by_node.entry(found).or_default().push(ix);
@@ -129,14 +129,14 @@ impl<'a> Reader<'a> {
         &mut self,
         cluster: &mut Cluster,
         doc: &Document<'a>,
-        is_forced: impl Fn(&Element) -> bool,
+        is_forced: impl Fn(NodeState<'_>) -> bool,
     ) -> bool {
         let mut any = false;
         for at in 0..self.states.len() {
             self.look(cluster);
             let (element, Some(node)) = self.states[at] else { continue };
             // A node whose name is not known yet has not run anything (N-23).
-            let nameless = element.attr("uname").is_none() && cluster.release.states_need_no_name();
+            let nameless = element.name().is_none() && cluster.release.states_need_no_name();
             if cluster[node].history_read
                 || nameless
                 || !(is_forced(element) || ready(cluster, node))

@@ -1,7 +1,8 @@
 //! What a simulation did (O-48, O-54) and what was injected before it (O-29).
 
 use crm_core::cib::Element;
-use crm_core::transition::{AttributeChange, Change, NodeChange, Step, TicketChange};
+use crm_core::model::status::tickets::Switch;
+use crm_core::transition::{AttributeChange, Change, NodeChange, Step};
 
 use crate::render::report::Part;
 
@@ -77,10 +78,10 @@ pub fn change_items(changes: &[Change]) -> Vec<Part> {
             Change::Node(NodeChange::Online, node) => format!("Bringing node {node} online"),
             Change::Node(NodeChange::Offline, node) => format!("Taking node {node} offline"),
             Change::Node(NodeChange::Failing, node) => format!("Failing node {node}"),
-            Change::Ticket(TicketChange::Granting, id) => format!("Granting ticket {id}"),
-            Change::Ticket(TicketChange::Revoking, id) => format!("Revoking ticket {id}"),
-            Change::Ticket(TicketChange::Standby, id) => format!("Making ticket {id} standby"),
-            Change::Ticket(TicketChange::Activating, id) => format!("Activating ticket {id}"),
+            Change::Ticket(Switch::Grant, id) => format!("Granting ticket {id}"),
+            Change::Ticket(Switch::Revoke, id) => format!("Revoking ticket {id}"),
+            Change::Ticket(Switch::Standby, id) => format!("Making ticket {id} standby"),
+            Change::Ticket(Switch::Activate, id) => format!("Activating ticket {id}"),
             Change::Operation(spec) => format!("Injecting {spec} into the configuration"),
             Change::Attribute(attribute) => attribute_text(attribute),
             Change::Refused(_) => return None,
@@ -102,10 +103,10 @@ pub fn change_element(change: &Change) -> Option<Element> {
         }
         Change::Ticket(how, ticket) => {
             let action = match how {
-                TicketChange::Granting => "Granting",
-                TicketChange::Revoking => "Revoking",
-                TicketChange::Standby => "Standby",
-                TicketChange::Activating => "Activating",
+                Switch::Grant => "Granting",
+                Switch::Revoke => "Revoking",
+                Switch::Standby => "Standby",
+                Switch::Activate => "Activating",
             };
             Element::new("modify_ticket").with("action", action).with("ticket", ticket)
         }

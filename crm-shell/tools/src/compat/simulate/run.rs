@@ -3,11 +3,12 @@
 use crm_core::cib::upgrade_fully;
 use crm_core::cib::{Child, Element};
 use crm_core::explain;
+use crm_core::model::status::simulated::Missing;
 use crm_core::rules::Moment;
 use crm_core::scheduler::model::{Cluster, Release};
 use crm_core::scheduler::{self, Input, Plan, Recorded, Schedule, ScoreLine};
 use crm_core::transition::{
-    AgentRef, Change, Graph, Injections, Missing, Simulation, Step, inject, simulate,
+    AgentRef, Change, Graph, Injections, Simulation, Step, inject, simulate,
 };
 
 use super::input::{self, Clock};

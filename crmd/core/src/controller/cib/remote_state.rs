@@ -3,11 +3,10 @@
 use std::fmt;
 
 use crm_core::cib::Element;
-pub use crm_core::cib::remote::awaited::{
-    AWAITED, connection, has_reconnect_interval, probe_parameters,
-};
+pub use crm_core::cib::remote::awaited::AWAITED;
 use crm_core::cib::remote::is_connection_agent;
 pub use crm_core::cib::remote::phase::Phase;
+pub use crm_core::cib::remote::{connection, has_reconnect_interval, probe_parameters};
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::{Agent, Result as OpResult};
 

@@ -1,13 +1,17 @@
-//! Changes to the status section as the cluster's own daemons would make them.
+//! Simulated changes to the status, written as Pacemaker's `crm_simulate` writes them (O-30 to O-37, O-56).
 //!
-//! The simulator and the injections share this: both pretend that something happened and leave
-//! behind what would then stand in the CIB (O-30 to O-37, O-56).
+//! They differ from a daemon's in their attribute order, their IDs and their count of status updates, all of which
+//! appear in that tool's output. Nodes are addressed by name.
 
+use super::failures::Kind;
+use super::history::{self, Agent, entry_ids, recorded_name};
+use super::nodes::{self, NodeState, NodeStateMut, Standing};
+use super::tickets::{self, Switch};
+use super::{QUORUM, SECTION, StatusMut, remote_state, transient, transitions};
 use crate::cib::Element;
+use crate::cib::attributes::xml_id;
 use crate::cib::remote::names_connection;
 use crate::scheduler::model::Release;
-
-use super::graph::AgentRef;
 
 /// Who made a simulated entry.
 const ORIGIN: &str = "crm_simulate";
@@ -54,7 +58,7 @@ pub struct Subject<'a> {
     /// The name that its operations bear; that of the record if there is none.
     pub operations: Option<&'a str>,
     /// Its agent.
-    pub agent: &'a AgentRef,
+    pub agent: Agent<'a>,
 }
 
 /// What happens to a node that is not there yet.
@@ -107,12 +111,27 @@ impl<'a> StatusEditor<'a> {
         bump(self.cib, "num_updates");
     }
 
-    /// The section `status`.
-    pub fn status(&mut self) -> &mut Element {
-        self.cib.child_or_insert("status")
+    fn status(&mut self) -> &mut Element {
+        self.cib.child_or_insert(SECTION)
     }
 
-    /// The entry of the node `name`, made if it has none (O-32).
+    /// Records the quorum in the user's spelling.
+    pub fn set_quorum(&mut self, value: &str) {
+        if set_all(self.cib, &[(QUORUM, value)]) {
+            self.status_changed();
+        }
+    }
+
+    /// Changes a ticket, without recording the time of a grant.
+    pub fn switch_ticket(&mut self, id: &str, switch: Switch) {
+        let (name, value) = switch.pair();
+        if tickets::find(self.cib, id).and_then(|ticket| ticket.attribute(name)) != Some(value) {
+            StatusMut::new(self.cib).ticket(id).set_attr(name, value);
+            self.status_changed();
+        }
+    }
+
+    /// The state of the node `name`, which is created if it is missing (O-32).
     ///
     /// # Errors
     /// The name is unknown; the document is unchanged.
@@ -120,25 +139,29 @@ impl<'a> StatusEditor<'a> {
         &mut self,
         name: &str,
         missing: Missing<'_>,
-    ) -> Result<&mut Element, UnknownNode> {
+    ) -> Result<NodeState<'_>, UnknownNode> {
+        self.state_mut(name, missing).map(|state| NodeState(state))
+    }
+
+    fn state_mut(&mut self, name: &str, missing: Missing<'_>) -> Result<&mut Element, UnknownNode> {
         let is_node = |e: &Element| e.name() == "node" && e.attr("uname") == Some(name);
         if missing.configure && !self.cib.descendants().any(is_node) {
             let node = Element::new("node").with("id", name).with("uname", name);
             self.cib.child_or_insert("configuration").child_or_insert("nodes").push(node);
             self.configuration_changed();
         }
-        let is_it = |e: &Element| e.name() == "node_state" && e.attr("uname") == Some(name);
+        let is_it = |e: &Element| e.name() == nodes::TAG && e.attr("uname") == Some(name);
         if self.status().position(is_it).is_none() {
             let id = missing.id.map(String::from).or_else(|| self.known_id(name));
             let id = id.ok_or_else(|| UnknownNode(name.to_string()))?;
             // The state of a node whose controller has never joined has no name yet.
             let is_nameless = |e: &Element| {
-                e.name() == "node_state" && e.id() == Some(&id) && e.attr("uname").is_none()
+                e.name() == nodes::TAG && e.id() == Some(&id) && e.attr("uname").is_none()
             };
             match self.status().find_child_mut(is_nameless) {
                 Some(state) => state.set_attr("uname", name),
                 None => {
-                    let state = Element::new("node_state").with("id", &id).with("uname", name);
+                    let state = Element::new(nodes::TAG).with("id", &id).with("uname", name);
                     self.status().push(state);
                 }
             }
@@ -176,10 +199,8 @@ impl<'a> StatusEditor<'a> {
                 return Some(guest);
             }
         }
-        let states = self.cib.child("status").into_iter();
-        let mut states = states.flat_map(|status| status.children_named("node_state"));
-        let state = states.find(|e| e.attr("remote_node") == Some("true") && is_it(e.id()))?;
-        state.attr("uname").map(String::from)
+        let state = remote_state::all(self.cib).find(|state| is_it(Some(state.name())))?;
+        state.node().name().map(String::from)
     }
 
     /// Marks the node as a member (O-30). With `fail`, its membership is lost all the same.
@@ -192,14 +213,11 @@ impl<'a> StatusEditor<'a> {
         missing: Missing<'_>,
         fail: bool,
     ) -> Result<(), UnknownNode> {
-        let values = [
-            ("in_ccm", if fail { "false" } else { "true" }),
-            ("crmd", "online"),
-            ("join", "member"),
-            ("expected", "member"),
-            ("crm-debug-origin", ORIGIN),
-        ];
-        if set_all(self.node_state(name, missing)?, &values) {
+        let mut values = transitions::attributes(Standing::Member, "");
+        if fail {
+            values[0] = transitions::attributes(Standing::Lost, "")[0];
+        }
+        if set_membership(self.state_mut(name, missing)?, values, ORIGIN) {
             self.status_changed();
         }
         Ok(())
@@ -229,19 +247,12 @@ impl<'a> StatusEditor<'a> {
         origin: &str,
         replaced: bool,
     ) -> Result<(), UnknownNode> {
-        let state = self.node_state(name, missing)?;
-        let values = [
-            ("in_ccm", "false"),
-            ("crmd", "offline"),
-            ("join", "down"),
-            ("expected", "down"),
-            ("crm-debug-origin", origin),
-        ];
-        let mut changes = usize::from(set_all(state, &values) || replaced);
-        for section in ["lrm", "transient_attributes"] {
-            changes += usize::from(state.child(section).is_some());
-            state.retain(|e| e.name() != section);
-        }
+        let state = self.state_mut(name, missing)?;
+        let values = transitions::attributes(Standing::Fenced, "");
+        let changes = usize::from(set_membership(state, values, origin) || replaced)
+            + usize::from(NodeState(state).has_history())
+            + usize::from(NodeState(state).attribute_owner().is_some());
+        NodeStateMut(state).erase_contents();
         for _ in 0..changes {
             self.status_changed();
         }
@@ -261,16 +272,10 @@ impl<'a> StatusEditor<'a> {
         value: &str,
     ) -> Result<(), UnknownNode> {
         let release = self.release;
-        let state = self.node_state(node, missing)?;
+        let state = self.state_mut(node, missing)?;
         let node_id = state.id().unwrap_or(node).to_string();
-        if state.child("transient_attributes").is_none() {
-            state.push(Element::new("transient_attributes").with("id", &node_id));
-        }
-        let section = state.child_or_insert("transient_attributes");
-        if section.child("instance_attributes").is_none() {
-            section.push(Element::new("instance_attributes").with("id", &node_id));
-        }
-        let set = section.child_or_insert("instance_attributes");
+        let section = part_with_id(state, transient::TAG, &node_id);
+        let set = part_with_id(section, "instance_attributes", &node_id);
         // The pair is known by its id: one of the same name under another id stays as it is.
         let mut id = xml_id(&format!("{}-{name}", set.id().unwrap_or(&node_id)));
         // Pacemaker 3 makes a valid XML id of one that begins with a digit.
@@ -285,14 +290,84 @@ impl<'a> StatusEditor<'a> {
         } else {
             value.to_string()
         };
-        if set.position(known).is_none() {
-            set.push(Element::new("nvpair").with("id", &id));
-        }
-        if let Some(pair) = set.find_child_mut(known) {
-            pair.set_attr("name", name);
-            pair.set_attr("value", value);
-        }
+        let pair = set.find_child_or_push(known, || Element::new("nvpair").with("id", &id));
+        pair.set_attr("name", name);
+        pair.set_attr("value", value);
         Ok(())
+    }
+
+    /// Sets a transient attribute to what `value` makes of its present value, which is empty if there is none.
+    ///
+    /// # Errors
+    /// As [`node_state`](StatusEditor::node_state).
+    pub fn update_transient(
+        &mut self,
+        node: &str,
+        name: &str,
+        value: impl FnOnce(&str) -> String,
+    ) -> Result<(), UnknownNode> {
+        let owner = self.state_mut(node, Missing::default())?.child_mut(transient::TAG);
+        let mut sets = owner.into_iter().flat_map(Element::children_mut);
+        let pair = sets.find_map(|set| set.find_child_mut(|pair| pair.attr("name") == Some(name)));
+        drop(sets);
+        let Some(pair) = pair else {
+            return self.set_transient(node, Missing::default(), name, &value(""));
+        };
+        pair.set_attr("value", value(pair.attr("value").unwrap_or_default()));
+        Ok(())
+    }
+
+    /// Counts the failure of an operation (O-36). Pacemaker 3 sets the count to infinity if the failure `is_fatal`.
+    /// Returns the attributes with the values that were requested.
+    ///
+    /// # Errors
+    /// As [`node_state`](StatusEditor::node_state).
+    pub fn count_failure(
+        &mut self,
+        node: &str,
+        missing: Missing<'_>,
+        (resource, operation): (&str, (&str, u64)),
+        is_fatal: bool,
+        time: i64,
+    ) -> Result<[(String, String); 2], UnknownNode> {
+        let [count, last] = [Kind::Count, Kind::Time].map(|it| it.name(resource, Some(operation)));
+        let release = self.release;
+        let all = self.node_state(node, missing)?.attributes();
+        let before = match Vec::from_iter(all.filter(|(name, _)| *name == count))[..] {
+            [(_, only)] => only.parse().unwrap_or(0i32),
+            _ => 0,
+        };
+        let value = match release {
+            Release::V2 => "value++".to_string(),
+            Release::V3 if is_fatal => "INFINITY".to_string(),
+            Release::V3 => before.saturating_add(1).to_string(),
+        };
+        let attributes = [(count, value), (last, time.to_string())];
+        for (name, value) in &attributes {
+            self.set_transient(node, missing, name, value)?;
+        }
+        Ok(attributes)
+    }
+
+    /// Erases the last failure of a resource. A new one would otherwise inherit attributes of that entry.
+    pub fn forget_last_failure(&mut self, node: &str, resource: &str) {
+        if let Some(id) = nodes::node_named(self.cib, node).and_then(NodeState::id) {
+            let id = id.to_string();
+            StatusMut::new(self.cib).forget_last_failure(&id, resource, "", None);
+        }
+    }
+
+    /// Gives a resource an empty history on a node, unless it has one.
+    ///
+    /// # Errors
+    /// As [`node_state`](StatusEditor::node_state).
+    pub fn add_history(
+        &mut self,
+        node: &str,
+        missing: Missing<'_>,
+        subject: Subject<'_>,
+    ) -> Result<(), UnknownNode> {
+        self.record_of(node, missing, subject).map(drop)
     }
 
     /// Records `outcome` in the history of the node (O-37, O-53, O-56).
@@ -316,44 +391,38 @@ impl<'a> StatusEditor<'a> {
         Ok(())
     }
 
-    /// The record of a resource on a node, made if there is none; and whether its name stands
-    /// there more than once: such a name is not found by those who look it up, so that they count
-    /// its calls anew, but what they write goes to the first one all the same.
-    ///
-    /// # Errors
-    /// As [`node_state`](StatusEditor::node_state).
-    pub fn record_of(
+    /// The history of a resource on a node, which is created if it is missing, and whether its name is ambiguous.
+    /// Pacemaker does not find an ambiguous name and counts its calls anew, but writes to the first history of that name.
+    fn record_of(
         &mut self,
         node: &str,
         missing: Missing<'_>,
         subject: Subject<'_>,
     ) -> Result<(&mut Element, bool), UnknownNode> {
-        let state = self.node_state(node, missing)?;
+        let state = self.state_mut(node, missing)?;
         let node_id = state.id().unwrap_or(node).to_string();
-        if state.child("lrm").is_none() {
-            state.push(Element::new("lrm").with("id", node_id));
-        }
-        let resources = state.child_or_insert("lrm").child_or_insert("lrm_resources");
-        let is_of = |e: &Element, id: &str| e.name() == "lrm_resource" && e.id() == Some(id);
+        let resources =
+            part_with_id(state, history::TAG, &node_id).child_or_insert(history::LIST[1]);
+        let is_of = |e: &Element, id: &str| e.name() == history::RESOURCE && e.id() == Some(id);
         let count = |id: &str| resources.children().filter(|e| is_of(e, id)).count();
         let name = if count(subject.shown) == 1 { subject.shown } else { subject.id };
-        let copies = count(name);
-        if copies == 0 {
-            resources.push(entry(name, subject.agent));
-        }
-        let record = resources.find_child_mut(|e| is_of(e, name));
-        let record = record.ok_or_else(|| UnknownNode(node.to_string()))?;
-        Ok((record, copies > 1))
+        let is_ambiguous = count(name) > 1;
+        let new = || {
+            let mut new = Element::new(history::RESOURCE).with("id", name);
+            subject.agent.write(&mut new);
+            new
+        };
+        Ok((resources.find_child_or_push(|e| is_of(e, name), new), is_ambiguous))
     }
 }
 
-fn entry(id: &str, agent: &AgentRef) -> Element {
-    let mut entry = Element::new("lrm_resource").with("id", id).with("class", &agent.class);
-    if let Some(provider) = &agent.provider {
-        entry.set_attr("provider", provider);
-    }
-    entry.set_attr("type", &agent.kind);
-    entry
+/// The child with this tag, which is created with this ID if it is missing.
+fn part_with_id<'a>(parent: &'a mut Element, tag: &str, id: &str) -> &'a mut Element {
+    parent.find_child_or_push(|child| child.name() == tag, || Element::new(tag).with("id", id))
+}
+
+fn set_membership(state: &mut Element, values: [(&str, &str); 4], origin: &str) -> bool {
+    set_all(state, &values) | set_all(state, &[(nodes::ORIGIN, origin)])
 }
 
 fn record_in(
@@ -363,35 +432,20 @@ fn record_in(
     outcome: &Outcome<'_>,
     origin: Vec<(&str, String)>,
 ) {
-    let call_id = 1 + record
-        .children_named("lrm_rsc_op")
-        .filter(|_| !anew)
-        .filter_map(|op| op.attr("call-id")?.parse::<i64>().ok())
-        .max()
-        .unwrap_or(0)
-        .max(0);
+    let earlier = history::ResourceHistory(record).operations().filter(|_| !anew);
+    let call_id = 1 + earlier.filter_map(history::Operation::call_id).max().unwrap_or(0);
     let (rc, expected) =
         if outcome.notify.is_some() { (0, 0) } else { (outcome.rc, outcome.expected_rc) };
     let interval = outcome.interval_ms;
-    let task = match outcome.task {
-        "reload" | "reload-agent" => "start",
-        other => other,
-    };
-    let last = format!("{name}_last_0");
-    let ids = match (outcome.notify, task) {
-        (Some((kind, announced)), _) => vec![format!("{name}_{kind}_notify_{announced}_0")],
-        (None, "migrate_to" | "migrate_from") => vec![format!("{name}_{task}_0")],
-        (None, _) if rc != expected && interval == 0 => {
-            vec![format!("{name}_last_failure_0"), last]
-        }
-        (None, _) if rc != expected => vec![format!("{name}_last_failure_0")],
-        (None, _) if interval > 0 => vec![format!("{name}_{task}_{interval}")],
-        (None, _) => vec![last],
+    let task = recorded_name(outcome.task);
+    let ids = match outcome.notify {
+        Some((kind, announced)) => vec![format!("{name}_{kind}_notify_{announced}_0")],
+        None => entry_ids(name, task, interval, rc != expected),
     };
     let key = format!("{call_id}:-1:{expected}:{NOBODY}");
-    let failed = ids[0].ends_with("_last_failure_0");
+    let failed = rc != expected && !matches!(task, "migrate_to" | "migrate_from");
     let mut values = vec![
-        ("operation_key", format!("{name}_{task}_{interval}")),
+        ("operation_key", history::operation_key(name, task, interval)),
         ("operation", task.to_string()),
         ("crm-debug-origin", ORIGIN.to_string()),
         ("transition-key", key.clone()),
@@ -414,15 +468,11 @@ fn record_in(
         values.push(("op-digest", digest.clone()));
     }
     for id in ids {
-        let same = |e: &Element| e.name() == "lrm_rsc_op" && e.id() == Some(&id);
-        if record.position(same).is_none() {
-            record.push(Element::new("lrm_rsc_op").with("id", &id));
-        }
-        if let Some(op) = record.find_child_mut(same) {
-            for (attribute, value) in &values {
-                op.set_attr(attribute, value);
-            }
-        }
+        let op = record.find_child_or_push(
+            |op| op.name() == history::OPERATION && op.id() == Some(&id),
+            || Element::new(history::OPERATION).with("id", &id),
+        );
+        values.iter().for_each(|(attribute, value)| op.set_attr(attribute, value));
     }
 }
 
@@ -441,16 +491,9 @@ fn bump(cib: &mut Element, counter: &str) {
     cib.set_attr(counter, old.saturating_add(1).to_string());
 }
 
-/// `text` with everything replaced by dots that an XML id must not have.
-fn xml_id(text: &str) -> String {
-    text.chars()
-        .map(|c| if c.is_alphanumeric() || matches!(c, '_' | '-' | '.') { c } else { '.' })
-        .collect()
-}
-
 #[cfg(test)]
 mod tests {
-    use super::{AgentRef, Missing, Outcome, StatusEditor, Subject, UnknownNode};
+    use super::{Agent, Missing, Outcome, StatusEditor, Subject, UnknownNode};
     use crate::cib::parse;
 
     const CIB: &str = "<cib epoch='1' num_updates='2'><configuration><nodes>\
@@ -473,8 +516,8 @@ mod tests {
     #[test]
     fn records_of_one_resource_count_their_calls_and_overwrite_in_place() {
         let mut cib = parse(CIB).unwrap();
-        let agent = AgentRef { class: "ocf".into(), provider: None, kind: "Dummy".into() };
-        let subject = Subject { id: "a", shown: "a:0", operations: None, agent: &agent };
+        let agent = Agent { class: "ocf", provider: "", kind: "Dummy" };
+        let subject = Subject { id: "a", shown: "a:0", operations: None, agent };
         let mut editor = StatusEditor::new(&mut cib);
         for step in [outcome("monitor", 0, 0), outcome("start", 0, 0), outcome("monitor", 10, 7)] {
             editor.record("n1", Missing::default(), subject, &step).unwrap();
@@ -491,10 +534,10 @@ mod tests {
     #[test]
     fn a_record_of_the_name_that_is_shown_is_continued() {
         let mut cib = parse(CIB).unwrap();
-        let agent = AgentRef { class: "ocf".into(), provider: None, kind: "Dummy".into() };
+        let agent = Agent { class: "ocf", provider: "", kind: "Dummy" };
         let mut editor = StatusEditor::new(&mut cib);
-        let injected = Subject { id: "a:0", shown: "a:0", operations: None, agent: &agent };
-        let done = Subject { id: "a", shown: "a:0", operations: Some("a"), agent: &agent };
+        let injected = Subject { id: "a:0", shown: "a:0", operations: None, agent };
+        let done = Subject { id: "a", shown: "a:0", operations: Some("a"), agent };
         for subject in [injected, done] {
             editor.record("n1", Missing::default(), subject, &outcome("start", 0, 0)).unwrap();
         }

@@ -7,9 +7,8 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use crm_tools::compat::tools;
-
 use built_in::{DEVICE, built_in};
+use crm_tools::compat::tools;
 
 /// A program that this executable carries: its name, and what runs it with its arguments.
 type Program = (&'static str, fn(&[String]) -> ExitCode);
@@ -24,11 +23,11 @@ const PROGRAMS: &[Program] = &[
     ("crm_report", crm_shell::pacemaker_report::main),
     ("crm_simulate", crm_tools::compat::simulate::main),
     ("crmd", crmd),
-    ("demo", |arguments| crm_web::demo(arguments, built_in())),
+    ("demo", |arguments| crm_lab_tool::demo::run(arguments, &mut crm_web::lab_console(built_in()))),
     (DEVICE, crm_lrm::carried::main),
     (DLM_STONITH, crm_tools::dlm_stonith::main),
     ("lab", |arguments| crm_lab_tool::main(arguments, &mut crm_web::lab_console(built_in()))),
-    ("lab-stage", crm_shell::demo::stage),
+    ("lab-stage", crm_lab_tool::demo::stage),
     ("links", links),
     ("lvs", crm_lvs::command::main),
     ("man", crm_shell::help::write_manual),

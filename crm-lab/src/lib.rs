@@ -10,6 +10,7 @@
 
 mod client;
 pub mod cluster;
+pub mod console;
 mod host;
 mod isolate;
 mod netlink;

@@ -158,6 +158,12 @@ impl Call<'_> {
         Some(Place { source: self.source.clone(), span })
     }
 
+    /// An error about a resource, at the argument that names it.
+    pub fn locate(&self, error: crm_client::Error) -> Failure {
+        let at = self.arguments.iter().position(|word| Some(&*word.text) == error.resource());
+        error.to_message().at(self.place(at.unwrap_or(0))).into()
+    }
+
     /// An argument, if it is there.
     pub fn get(&self, index: usize) -> Option<&str> {
         self.arguments.get(index).map(|w| w.text.as_str())

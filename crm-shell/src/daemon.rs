@@ -5,15 +5,14 @@ use std::process::{Command as Process, Stdio};
 use std::time::{Duration, Instant};
 
 use crm_api::proto::StateReply;
-use crm_client::access::{AccessError, socket_path};
+use crm_client::access::{Access, AccessError, socket_path};
+use crm_client::{Client, Error, WAIT};
 use crm_language::message::Message;
 use crm_lrm::neighbors;
 
+use crate::printer::Printer;
 use crate::progress::Progress;
 use crate::session::{Failure, Outcome, Session};
-
-/// How long a change may take to be carried out.
-const WAIT: Duration = Duration::from_secs(120);
 
 /// How long a supervisor may take to restart a daemon that has crashed.
 const SUCCESSOR_WITHIN: Duration = Duration::from_secs(10);
@@ -28,25 +27,31 @@ pub fn wait_idle(session: &mut Session) -> Outcome {
 
 /// Waits until the running cluster is idle.
 pub fn idle_within(session: &mut Session, limit: Duration) -> Outcome {
-    let line = Progress::begin(&session.printer, "waiting for the cluster");
+    Ok(wait_with_progress(&session.printer, session.access.as_mut(), limit)?)
+}
+
+/// The same; a terminal shows what is left to do, and Ctrl-C ends the wait.
+pub(crate) fn wait_with_progress(
+    printer: &Printer,
+    access: &mut dyn Access,
+    limit: Duration,
+) -> crm_client::Result<()> {
+    let line = Progress::begin(printer, "waiting for the cluster");
     if !line.is_shown() {
-        session.access.state(Some(limit))?;
-        return Ok(());
+        return Ok(access.state(Some(limit)).map(drop)?);
     }
-    // On a terminal the wait is cut into looks, so that something can be said meanwhile.
     let begin = Instant::now();
     loop {
         let left = limit.saturating_sub(begin.elapsed());
-        match session.access.state(Some(left.min(Duration::from_millis(300)))) {
+        match access.state(Some(left.min(Duration::from_millis(300)))) {
             Err(AccessError::TimedOut(_)) if crm_client::sys::interrupted() => {
-                let text = "stopped waiting; the cluster is still working on it";
-                return Err(Message::error(text).help("'status' shows the progress").into());
+                return Err(Error::Interrupted);
             }
             Err(AccessError::TimedOut(_)) if begin.elapsed() < limit => {}
             outcome => return Ok(outcome.map(drop)?),
         }
         // A user who may not read the status can still wait.
-        let Ok(overview) = crate::status::look_at(session) else { continue };
+        let Ok(overview) = Client::new(access).overview() else { continue };
         let steps = overview.plan.steps;
         let next = steps.first().map_or(String::new(), |s| format!(", now: {}", s.text));
         line.say(format!("waiting for the cluster: {} steps left{next}", steps.len()));

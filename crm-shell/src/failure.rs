@@ -1,7 +1,9 @@
 //! How a command ends.
 
+use crm_client::Error;
 use crm_client::access::AccessError;
 use crm_language::configuration::EditError;
+use crm_language::draft::Rejected;
 use crm_language::message::Message;
 use crm_messaging::config::{ClusterConf, EngineKind};
 
@@ -42,6 +44,25 @@ impl From<AccessError> for Failure {
             .into();
         }
         Message::error(error.to_string()).into()
+    }
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Failure {
+        match error {
+            Error::Unreadable(error) | Error::Commit(error) | Error::Access(error) => error.into(),
+            Error::Rejected(_) => Failure::Said,
+            other => other.to_message().into(),
+        }
+    }
+}
+
+impl From<Rejected> for Failure {
+    fn from(rejected: Rejected) -> Failure {
+        match rejected {
+            Rejected::Reported => Failure::Said,
+            Rejected::Because(message) => Failure::Message(message),
+        }
     }
 }
 

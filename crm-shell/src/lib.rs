@@ -1,4 +1,4 @@
-//! The `crm` command: its levels and commands, the prompt, the overview, and the demo.
+//! The `crm` command: its levels and commands, the prompt, and the overview as text.
 
 mod abbreviations;
 mod advice;
@@ -7,9 +7,7 @@ pub mod change;
 pub mod command;
 pub mod completion;
 pub mod conf_file;
-pub mod conflict;
 pub mod daemon;
-pub mod demo;
 mod dispatch;
 pub mod editor;
 pub mod failure;
@@ -20,21 +18,18 @@ pub mod level;
 pub mod levels;
 mod lifecycle;
 pub mod metrics;
-mod notation;
 pub mod overview;
 pub mod pacemaker_report;
-pub mod places;
 pub mod printer;
 pub mod programs;
 pub mod progress;
 pub mod repl;
 pub mod report;
-pub mod revision;
+mod request;
 mod run;
 pub mod session;
 pub mod settings;
 pub mod setup;
-pub mod since;
 mod skill;
 pub mod status;
 pub mod table;

@@ -2,11 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
+use crm_client::history::{self, report};
 use crm_language::message::Message;
 
 use crate::command::Call;
 use crate::failure::{Failure, Outcome};
-use crate::history::{self, collect, report};
+use crate::history::collect;
 use crate::session::Session;
 
 /// `report [<name>]`

@@ -81,7 +81,7 @@ pub fn run(arguments: &[String], carried: &[BuiltIn]) -> ExitCode {
     if let Some(source) = &line.history
         && let Err(failure) = session.history.set_source(source)
     {
-        session.report(failure, None);
+        session.report(failure.into(), None);
         return ExitCode::from(1);
     }
     ExitCode::from(go(&mut session, &line))

@@ -4,6 +4,9 @@ use std::io::{IsTerminal as _, Write as _};
 use std::os::fd::AsFd as _;
 
 use crm_client::access::Access;
+use crm_client::history::History;
+use crm_client::predict::Snapshot;
+use crm_client::predict::Trial;
 use crm_language::agents::Agents;
 use crm_language::message::{Message, Place};
 use crm_language::visible::visible;
@@ -11,15 +14,12 @@ use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
 use crate::editor::Editor;
-use crate::history::History;
 use crate::level::Level;
 use crate::printer::Printer;
-use crm_client::predict::Snapshot;
-use crm_client::predict::Trial;
 
 pub use crate::command::Call;
 pub use crate::failure::{Failure, Outcome};
-pub use crate::settings::{Checks, Options};
+pub use crate::settings::Options;
 
 /// What came from the terminal.
 enum Typed {
@@ -197,28 +197,33 @@ impl Session {
 
     /// Asks a question to which a no has consequences, too: `None` is neither, for Ctrl-C.
     pub fn decide(&mut self, question: &str) -> Option<bool> {
-        if let Some(answer) = self.options.answer {
-            return Some(answer);
-        }
-        if self.options.force {
-            return Some(true);
-        }
-        if !self.attended {
-            return Some(false);
-        }
-        loop {
-            let mut out = std::io::stdout().lock();
-            let _ = write!(out, "{question} (y/n)? ").and_then(|()| out.flush());
-            let line = match typed() {
-                Typed::Line(line) => line,
-                Typed::End => return Some(false),
-                Typed::Interrupt => return None,
-            };
-            match line.trim().to_ascii_lowercase().as_str() {
-                "y" | "yes" => return Some(true),
-                "n" | "no" => return Some(false),
-                _ => {}
-            }
+        decide(&self.options, self.attended, question)
+    }
+}
+
+/// [`Session::decide`] for callers that have borrowed other parts of the session.
+pub(crate) fn decide(options: &Options, attended: bool, question: &str) -> Option<bool> {
+    if let Some(answer) = options.answer {
+        return Some(answer);
+    }
+    if options.force {
+        return Some(true);
+    }
+    if !attended {
+        return Some(false);
+    }
+    loop {
+        let mut out = std::io::stdout().lock();
+        let _ = write!(out, "{question} (y/n)? ").and_then(|()| out.flush());
+        let line = match typed() {
+            Typed::Line(line) => line,
+            Typed::End => return Some(false),
+            Typed::Interrupt => return None,
+        };
+        match line.trim().to_ascii_lowercase().as_str() {
+            "y" | "yes" => return Some(true),
+            "n" | "no" => return Some(false),
+            _ => {}
         }
     }
 }

@@ -2,16 +2,7 @@
 
 use std::collections::BTreeMap;
 
-/// How careful checks are.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Checks {
-    /// What agents say is not looked at.
-    Never,
-    /// Findings are said, and errors do not stop a commit.
-    Relaxed,
-    /// Errors stop a commit.
-    Strict,
-}
+use crm_language::draft::Checks;
 
 /// What the command line and the user's settings ask for.
 #[derive(Clone, Debug)]

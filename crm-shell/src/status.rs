@@ -1,17 +1,16 @@
 //! `status`: the cluster at a glance, and with options the forms of `crm_mon`.
 
 use std::io::{IsTerminal as _, Write};
-use std::time::{SystemTime, UNIX_EPOCH};
 
-use crm_api::proto::{Event, EventQuery};
-use crm_client::access::Access;
-use crm_client::problems::{self, Daemon};
+use crm_client::overview::{Overview, take};
+use crm_client::predict::now;
+use crm_client::problems;
 use crm_core::cib::{Element, parse};
 use crm_tools::compat::console::Collected;
 use crm_tools::compat::{mon, simulate};
 
 use crate::failure::{Failure, Outcome};
-use crate::overview::{self, Happening, Look, Overview, Seen};
+use crate::overview::{self, Look};
 use crate::session::Session;
 
 /// `crm status`: without options the overview; with crmsh's words for options, what `crm_mon`
@@ -82,70 +81,12 @@ pub fn print(session: &mut Session, words: &[String]) -> Outcome {
 /// The CIB cannot be read, or its schema is not known.
 pub fn look_at(session: &mut Session) -> Result<Overview, Failure> {
     let cib = session.access.cib()?;
-    let live = session.shadow.is_none() && session.access.is_live();
-    if live {
-        problems::require_status(&cib)?;
-    }
-    let cib = crm_core::cib::upgrade(&cib).map_err(|e| Failure::from(e.to_string()))?;
-    let seen = if live { ask(session.access.as_mut()) } else { Seen::default() };
-    Ok(overview::overview(&cib, &seen, now()))
-}
-
-fn now() -> i64 {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-    i64::try_from(now).unwrap_or(i64::MAX)
-}
-
-/// What the daemon adds to the CIB. Events are optional; a missing state is reported as a problem.
-fn ask(access: &mut dyn Access) -> Seen {
-    let mut events = |kinds: &[&str], limit: u32| -> Vec<Event> {
-        let kinds = kinds.iter().map(|k| k.to_string()).collect();
-        let query = EventQuery { kinds, limit, ..EventQuery::default() };
-        access.events(&query).unwrap_or_default()
-    };
-    let kinds = ["membership", "quorum", "dc", "transition", "operation", "fencing", "commit"];
-    Seen {
-        events: worth_seeing(events(&kinds, 200)).into_iter().map(happening).collect(),
-        joined: events(&["membership"], 100).into_iter().map(happening).collect(),
-        attributes: events(&["attribute"], 100).into_iter().map(happening).collect(),
-        revisions: access.revisions(None).map(|reply| reply.revisions).unwrap_or_default(),
-        daemon: Daemon::ask(access),
-    }
-}
-
-/// The newest events; half of the places are for those that mattered, which what happens all day would
-/// push out of sight.
-fn worth_seeing(events: Vec<Event>) -> Vec<Event> {
-    let most = overview::RECENT as usize;
-    let matters =
-        |e: &Event| e.failed || matches!(e.kind.as_str(), "fencing" | "quorum" | "membership");
-    let total = events.len();
-    let weighty: Vec<usize> =
-        (0..total).rev().filter(|at| matters(&events[*at])).take(most / 2).collect();
-    let others = (0..total).rev().filter(|at| !weighty.contains(at));
-    let mut chosen: Vec<usize> = others.take(most - weighty.len()).chain(weighty.clone()).collect();
-    chosen.sort_unstable();
-    let mut at = 0;
-    let mut events = events;
-    events.retain(|_| {
-        at += 1;
-        chosen.contains(&(at - 1))
-    });
-    events
-}
-
-fn happening(event: Event) -> Happening {
-    Happening {
-        time: i64::try_from(event.time_ms / 1000).unwrap_or(i64::MAX),
-        node: event.node,
-        text: event.text,
-        failed: event.failed,
-    }
+    Ok(take(session.access.as_mut(), &cib)?)
 }
 
 /// Constraints that moves and bans left; they are easily forgotten.
 fn leftovers(session: &mut Session) -> Outcome {
-    let left = overview::leftovers(&session.access.cib()?, now());
+    let left = crm_client::overview::leftovers(&session.access.cib()?, now());
     if !left.is_empty() {
         session.printer.print("\nLeft by 'resource move' and 'ban':\n");
         for line in left {
@@ -299,23 +240,4 @@ pub fn run_simulate(session: &mut Session, cib: &Element, mut arguments: Vec<Str
     let mut sink = Collected::default();
     let exit = simulate::run(&arguments, &mut sink);
     finish(session, &sink, exit.0)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_failure_stays_in_sight_behind_daily_work() {
-        let event = |seq: u64| Event {
-            seq,
-            kind: if seq == 3 { "fencing" } else { "operation" }.into(),
-            failed: seq == 5,
-            ..Event::default()
-        };
-        let seen = worth_seeing((0..100).map(event).collect());
-        let seen: Vec<u64> = seen.into_iter().map(|e| e.seq).collect();
-        assert_eq!(seen, [3, 5, 96, 97, 98, 99]);
-        assert_eq!(worth_seeing((0..2).map(event).collect()).len(), 2);
-    }
 }

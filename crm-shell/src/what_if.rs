@@ -1,6 +1,8 @@
 //! Commands about what would happen, and why things are as they are.
 
+use crm_client::predict::{self, Event, Outcome as Foreseen, Snapshot};
 use crm_client::problems::Daemon;
+use crm_client::resources::places::Places;
 use crm_core::cib::remote::{remote_resources, remove_remote_nodes};
 use crm_core::trouble::Kind as Trouble;
 use crm_language::is_member;
@@ -10,9 +12,7 @@ use crate::command::Call;
 use crate::conf_file::on_corosync;
 use crate::editor::{self, open};
 use crate::failure::{Failure, Outcome};
-use crate::places::Places;
 use crate::session::Session;
-use crm_client::predict::{self, Event, Outcome as Foreseen, Snapshot};
 
 /// `why`
 pub fn why(session: &mut Session, call: &Call<'_>) -> Outcome {

@@ -33,11 +33,14 @@ const CRATES: [(&str, Layers); 4] = [
             &["exit", "paths", "sys", "files", "cluster_conf", "neighbours"],
             &["access"],
             &["render"],
-            &["problems", "quorum", "resources"],
+            &["problems", "quorum", "plan"],
+            &["predict"],
+            &["question", "error", "conflict"],
+            &["resources", "revisions", "history", "overview"],
             &[""],
         ],
     ),
-    ("crm-shell", &[&["since"], &[""], &["completion", "demo"]]),
+    ("crm-shell", &[&[""], &["completion"]]),
 ];
 
 #[test]

@@ -7,7 +7,7 @@ use std::process::{ExitCode, Stdio};
 
 use clap::Parser;
 use crm_lab::LabError;
-use crm_shell::demo::Console;
+use crm_lab::console::Console;
 
 use crate::arguments::{
     Arguments, CANNOT_RUN, ChaosArguments, Command, Creation, Loading, NodeList, check_nodes,

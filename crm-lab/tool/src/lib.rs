@@ -9,6 +9,7 @@ pub mod chaos;
 mod cluster;
 mod commands;
 mod connection;
+pub mod demo;
 mod failures;
 mod node;
 mod production;

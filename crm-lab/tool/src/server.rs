@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, mpsc};
 
 use crm_lab::Isolation;
-use crm_shell::demo::{Console, Controls};
+use crm_lab::console::{Console, Controls};
 use nix::sys::socket::{MsgFlags, recv};
 use serde_json::{Value, json};
 

@@ -5,10 +5,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crm_client::resources::places::Places;
 use crm_core::cib::Element;
 use crm_core::cib::remote::names_connection;
 use crm_core::redact::is_secret_name;
-use crm_shell::places::Places;
 
 use crate::Result;
 use crate::production::{Production, value};

@@ -1,15 +1,72 @@
-//! The client library: a cluster's state and problems, and predictions of what it would do.
+//! The client library: a cluster's state and problems, actions, and their predicted effects.
+//!
+//! The `crm` shell and the web console are front ends of this crate. It prints nothing: failures are an [`Error`], and
+//! notes and warnings are returned by [`Client::take_messages`].
+//!
+//! | to | call |
+//! | --- | --- |
+//! | connect to the local daemon, or to the file in `CIB_file` | [`access::open`], [`Client::new`] |
+//! | read the state | [`Client::overview`], [`Client::cib`], [`history`], [`revisions`] |
+//! | predict or carry out an [`Action`] | [`Client::preview`], [`Client::apply`] |
+//! | edit the configuration | [`Client::changeset`], [`Client::preview_changeset`], [`Client::commit_changeset`] |
+//! | wait until the cluster is idle | [`Client::wait`] |
+//!
+//! ```
+//! use crm_client::access::FileAccess;
+//! use crm_client::{Action, Client, Error, Terms};
+//!
+//! # let cib = crm_core::cib::parse(
+//! #     "<cib validate-with='pacemaker-3.9' admin_epoch='0' epoch='7' num_updates='0'><configuration><crm_config/>\
+//! #      <nodes/><resources><primitive id='db' class='systemd' type='db'/></resources><constraints/>\
+//! #      </configuration><status/></cib>",
+//! # )?;
+//! let mut access = FileAccess::in_memory(cib);
+//! let mut client = Client::new(&mut access);
+//! let stop = Action::Stop(vec!["db".into()]);
+//!
+//! let cib = client.cib()?;
+//! assert_eq!(client.preview(&cib, &stop)?.changes[0].id, "db");
+//!
+//! // Apply it only if nobody has committed since the preview.
+//! let terms = Terms { expected: Some(client.revision(&cib)?), ..Terms::default() };
+//! client.apply(&stop, terms.clone())?;
+//! assert!(matches!(client.apply(&stop, terms), Err(Error::Outdated { .. })));
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
 
 pub mod access;
+mod action;
+mod apply;
+mod changeset;
+mod client;
 pub mod cluster_conf;
+mod commit;
+mod conflict;
+mod error;
 pub mod exit;
 pub mod files;
+pub mod history;
 pub mod neighbours;
+pub mod overview;
 pub mod paths;
 pub mod plan;
 pub mod predict;
+mod preview;
 pub mod problems;
+mod question;
 pub mod quorum;
 pub mod render;
 pub mod resources;
+pub mod revisions;
 pub mod sys;
+#[cfg(test)]
+mod tests;
+
+pub use action::{Action, Scope, TicketChange, ValueSet};
+pub use apply::{Applied, Reversion, value_owner};
+pub use changeset::{Changeset, Edit};
+pub use client::{Client, Observer, Settings, WAIT};
+pub use commit::{Commit, Terms};
+pub use error::{Error, Reason, Result};
+pub use preview::Preview;
+pub use question::Question;

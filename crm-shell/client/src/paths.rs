@@ -27,3 +27,13 @@ pub fn state() -> PathBuf {
 pub fn secrets() -> PathBuf {
     state().join("secrets")
 }
+
+/// The daemon's runtime directory: `CRM_RUN_DIR` or `/run/crm`.
+pub fn run() -> PathBuf {
+    std::env::var_os("CRM_RUN_DIR").map_or_else(|| PathBuf::from("/run/crm"), PathBuf::from)
+}
+
+/// The file that names the CIB of an import that waits for other nodes. It ends with a reboot.
+pub fn postponed_import() -> PathBuf {
+    run().join("postponed-import")
+}

@@ -166,6 +166,13 @@ pub trait Agents {
     fn duplicate(&self) -> Box<dyn Agents>;
 }
 
+/// The provider that an OCF agent without one means.
+pub fn default_provider(agents: &mut dyn Agents, kind: &str) -> String {
+    let all = agents.providers(kind);
+    let usual = ["heartbeat", "pacemaker"].into_iter().find(|name| all.iter().any(|p| p == name));
+    usual.or(all.first().map(String::as_str)).unwrap_or("heartbeat").into()
+}
+
 /// The agents of this node: those in files, and those that this executable carries.
 ///
 /// Which file answers to a name is the executor's rule ([`crm_lrm::Catalog`]), so that what is

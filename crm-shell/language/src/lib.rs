@@ -8,11 +8,13 @@
 mod acl;
 pub mod agents;
 mod attributes;
+pub mod catalog;
 pub mod check;
 pub mod configuration;
 mod constraint;
 pub mod definitions;
 pub mod diff;
+pub mod draft;
 mod grammar;
 pub mod graph;
 mod ids;

@@ -1,25 +1,21 @@
 //! The configuration that is being edited, and what was done to it.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::rc::Rc;
+use std::collections::BTreeMap;
+use std::ops::{Deref, DerefMut};
 
 use crm_client::access::Note;
+use crm_client::predict::Snapshot;
 use crm_core::cib::Element;
 use crm_language::configuration::{Configuration, Object};
-use crm_language::definitions::Definitions;
-use crm_language::message::Source;
-use crm_language::{Kind, Word, is_member};
-
-use crm_client::predict::Snapshot;
+use crm_language::draft::Draft;
+use crm_language::{Kind, is_member};
 
 /// A configuration that is being edited.
 pub struct Editor {
     /// The `cib` element that was read.
     pub base: Snapshot,
-    /// Its configuration.
-    pub start: Configuration,
-    /// The configuration as it is now.
-    pub now: Configuration,
+    /// Its configuration, without and with the changes.
+    pub(super) draft: Draft,
     /// A batch has committed it, and it is written when the batch ends well.
     pub pending: Option<Configuration>,
     /// What others commit meanwhile is replaced instead of kept: `commit replace`.
@@ -30,26 +26,33 @@ pub struct Editor {
     typed: Vec<String>,
     /// The configuration when the line began that is carried out now.
     begun: Element,
-    /// Where each object was defined in this session.
-    pub(super) definitions: Definitions,
-    /// Findings that have been said.
-    pub(super) said: BTreeSet<String>,
+}
+
+impl Deref for Editor {
+    type Target = Draft;
+
+    fn deref(&self) -> &Draft {
+        &self.draft
+    }
+}
+
+impl DerefMut for Editor {
+    fn deref_mut(&mut self) -> &mut Draft {
+        &mut self.draft
+    }
 }
 
 impl Editor {
     pub(super) fn new(base: Element) -> Editor {
         let start = Configuration::new(&base);
         Editor {
-            now: start.clone(),
             begun: start.root().clone(),
-            start,
+            draft: Draft::new(start),
             base: Snapshot::new(base),
             pending: None,
             replaces: false,
             note: Note::default(),
             typed: Vec::new(),
-            definitions: Definitions::default(),
-            said: BTreeSet::new(),
         }
     }
 
@@ -92,17 +95,6 @@ impl Editor {
             (true, _) => "crm configure".to_string(),
             (false, 0) => format!("crm {}", lines.join("; ")),
             (false, more) => format!("crm {}; and {more} more", lines.join("; ")),
-        }
-    }
-
-    /// Remembers where an object was defined.
-    pub fn remember(&mut self, id: &str, words: &[Word], source: &Rc<Source>) {
-        self.definitions.remember(id, words, source);
-        // What was said of the object before may be said again.
-        let begin = format!("{id}: ");
-        let of_it = self.said.range(begin.clone()..).take_while(|s| s.starts_with(&begin));
-        for said in of_it.cloned().collect::<Vec<String>>() {
-            self.said.remove(&said);
         }
     }
 }

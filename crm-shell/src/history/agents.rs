@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use crm_client::history::report::{conceal, log_with};
 use crm_language::configuration::Configuration;
 
-use super::report::{conceal, log_with};
 use super::units;
 use crate::command::Call;
 use crate::failure::Outcome;
@@ -15,7 +15,7 @@ use crate::session::Session;
 /// # Errors
 /// The log cannot be read.
 pub fn show(session: &mut Session, call: &Call<'_>) -> Outcome {
-    if session.history.source != super::Source::Live {
+    if session.history.source != crm_client::history::Source::Live {
         return Err(
             "this command reads the local node's log; in a report, open the log file instead"
                 .to_owned()

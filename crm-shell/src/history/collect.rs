@@ -5,13 +5,15 @@ use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
 use crm_api::proto::{Event, EventQuery, InputInfo};
+use crm_client::history::report::{
+    EVENTS, INPUTS, conceal, log_of, masked, output, secrets, without_key,
+};
 use crm_core::cib::Element;
 use crm_language::agents::Agents;
 use crm_language::configuration::Configuration;
 use crm_language::{Kind, agent};
 use regex::Regex;
 
-use super::report::{EVENTS, INPUTS, conceal, log_of, masked, output, secrets, without_key};
 use super::units;
 use crate::failure::Failure;
 use crate::session::Session;
@@ -213,7 +215,7 @@ fn past(
         EventQuery { since_ms: wanted.from_ms, until_ms: wanted.to_ms, ..EventQuery::default() };
     match session.access.events(&query) {
         Ok(mut events) => {
-            if events.len() >= super::MAX_ANSWER {
+            if events.len() >= crm_client::history::MAX_ANSWER {
                 remarks
                     .push(format!("events older than the newest {}; use -f and -t", events.len()));
             }

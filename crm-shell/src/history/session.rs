@@ -1,12 +1,11 @@
 //! The past as a session sees it: of its cluster, and without its secrets.
 
+use crm_client::history::{History, Source, report};
 use crm_core::cib::Element;
 use crm_language::message::Message;
 
 use crate::failure::{Failure, Outcome};
 use crate::session::Session;
-
-use super::{History, Source, report};
 
 /// Asks the history of the session.
 ///
@@ -14,7 +13,7 @@ use super::{History, Source, report};
 /// There is no past: a file has none.
 pub fn past<T>(
     session: &mut Session,
-    ask: impl FnOnce(&mut History, &mut dyn crm_client::access::Access) -> Result<T, Failure>,
+    ask: impl FnOnce(&mut History, &mut dyn crm_client::access::Access) -> crm_client::Result<T>,
 ) -> Result<T, Failure> {
     let hidden = session.options.hidden();
     let mut live = session.shadow.is_some().then(crm_client::access::origin);
@@ -29,7 +28,7 @@ pub fn past<T>(
         .help("'history source DIRECTORY' reads what 'crm report' has collected")
         .into());
     }
-    ask(history, access.as_mut())
+    Ok(ask(history, access.as_mut())?)
 }
 
 /// Sets out to look at events as they come from the daemon: secrets are left out of them.

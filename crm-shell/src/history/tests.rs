@@ -1,6 +1,10 @@
+use crm_api::proto::Event;
 use crm_api::proto::{self, AttributeUpdate, CleanupRequest, EventQuery, FailRequest};
+use crm_client::access::Access;
 use crm_client::access::{AccessError, Result as Answer};
-use crm_core::cib::Element;
+use crm_client::history::*;
+use crm_core::cib::{Element, parse};
+use regex::Regex;
 
 use super::*;
 

@@ -1,10 +1,9 @@
 //! The journal of the systemd units that resources manage. No agent logs for them.
 
+use crm_client::history::report::output;
 use crm_language::Kind;
 use crm_language::configuration::Configuration;
 use crm_language::units::Unit;
-
-use super::report::output;
 
 /// The newest lines of a unit that are read.
 const MAX_LINES: &str = "--lines=5000";

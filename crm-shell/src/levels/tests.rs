@@ -30,7 +30,7 @@ impl Shell {
     fn checking(agent: &'static str) -> Shell {
         let mut shell = Shell::new();
         shell.session.agents = Box::new(Described(agent));
-        shell.session.options.checks = crate::session::Checks::Strict;
+        shell.session.options.checks = crm_language::draft::Checks::Strict;
         shell
     }
 
@@ -40,7 +40,7 @@ impl Shell {
         std::fs::write(&file, CIB).unwrap();
         let access = Box::new(FileAccess::new(file));
         // Which agents are installed is no matter of these tests.
-        let options = Options { checks: crate::session::Checks::Never, ..Options::default() };
+        let options = Options { checks: crm_language::draft::Checks::Never, ..Options::default() };
         let session = Session::new(access, Box::new(Installed::new(&[])), options);
         Shell { session, directory }
     }

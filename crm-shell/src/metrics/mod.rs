@@ -7,15 +7,15 @@ mod prometheus;
 use std::collections::BTreeMap;
 
 use crm_api::proto::{LinkState, PeerState, RingState, StateReply};
+use crm_client::overview::Overview;
 use crm_client::problems::{Problem, Severity};
 use crm_core::cib::Element;
+use prometheus::Page;
 
 use crate::command::Call;
 use crate::failure::{Failure, Outcome};
-use crate::overview::Overview;
 use crate::session::Session;
 use crate::status;
-use prometheus::Page;
 
 /// `metrics [listen [<address>:]<port>]`
 pub fn metrics(session: &mut Session, call: &Call<'_>) -> Outcome {
@@ -288,7 +288,8 @@ mod tests {
              </node_state></status></cib>",
         );
         let cib = cib.unwrap();
-        let overview = crate::overview::overview(&cib, &crate::overview::Seen::default(), 0);
+        let overview =
+            crm_client::overview::overview(&cib, &crm_client::overview::Seen::default(), 0);
         services(&overview, &cib)
     }
 

@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use crm_client::overview::{NodeRow, Overview, ResourceRow};
 use crm_client::render::names::{FEW, node_list};
-
-use super::{NodeRow, Overview, ResourceRow};
 
 /// Nodes that share one line of the status.
 pub(super) struct Group<'a> {
@@ -65,7 +64,9 @@ pub(super) fn groups(overview: &Overview) -> Vec<Group<'_>> {
 
 #[cfg(test)]
 mod tests {
-    use crate::overview::{Look, Seen, overview, text};
+    use crm_client::overview::{Seen, overview};
+
+    use crate::overview::{Look, text};
 
     /// One member that is connected to `count` remote nodes, except r2, whose key is wrong.
     fn status(count: usize) -> String {

@@ -1,5 +1,10 @@
-use super::*;
+use crm_api::proto::{Revision, StateReply};
+use crm_client::overview::*;
+use crm_client::plan::{Step, StepState};
+use crm_client::problems::{Code, Daemon};
 use crm_core::cib::parse;
+
+use super::*;
 
 const CIB: &str = r#"<cib validate-with="pacemaker-3.9" have-quorum="1" dc-uuid="1" epoch="1" num_updates="0" admin_epoch="0">
 <configuration>

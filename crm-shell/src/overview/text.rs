@@ -5,11 +5,13 @@ use std::collections::BTreeMap;
 use comfy_table::{
     Attribute, Cell, Color, ColumnConstraint, ContentArrangement, LineStyle, Table, Width, presets,
 };
+use crm_client::overview::{Happening, NodeRow, Overview, Place, ResourceRow, UNCLEAN};
+use crm_client::plan::StepState;
 use crm_client::problems::{Code, Problem, Severity};
 use crm_client::render::names::{FEW, node_list};
 use crm_client::render::status::{ago, ctime};
 
-use super::{Happening, NodeRow, Overview, ResourceRow, StepState, remote};
+use super::remote;
 
 /// Problems of one code that are shown in full when there are many remote nodes.
 const ALIKE: usize = 3;
@@ -245,8 +247,8 @@ pub fn places(row: &ResourceRow) -> String {
     if row.places.is_empty() {
         return "-".into();
     }
-    let place = |p: &super::Place| match p.role {
-        _ if p.unclean && row.state != super::UNCLEAN => format!("{} (UNCLEAN)", p.node),
+    let place = |p: &Place| match p.role {
+        _ if p.unclean && row.state != UNCLEAN => format!("{} (UNCLEAN)", p.node),
         "Promoted" if row.state != "Promoted" => format!("{} (promoted)", p.node),
         _ => p.node.clone(),
     };

@@ -209,7 +209,7 @@ fn a_preview_says_what_changes_and_why_things_happen() {
     std::fs::write(&path, CIB).unwrap();
     let access = Box::new(FileAccess::new(path));
     let mut session = Session::new(access, Box::new(Described(AGENT)), Options::default());
-    session.options.checks = crm_shell::session::Checks::Never;
+    session.options.checks = crm_language::draft::Checks::Never;
     session.printer.json = true;
     session.printer.captured = Some(String::new());
     session.run_text(Source {

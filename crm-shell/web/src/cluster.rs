@@ -3,14 +3,13 @@
 use std::path::{Path, PathBuf};
 
 use crm_client::access::{Access, FileAccess, LiveAccess};
+use crm_client::history::report;
+use crm_lab::console::Controls;
 use crm_language::agents::{Agents, Installed};
 use crm_lrm::{AgentPaths, BuiltIn};
-use crm_shell::demo::Controls;
-use crm_shell::history::report;
 use tempfile::TempDir;
 
 use crate::auth::users;
-use crate::error::Error;
 
 /// The source of all data.
 pub enum Cluster {
@@ -30,7 +29,7 @@ impl Cluster {
     /// Opens an archive or directory that `crm report` made.
     pub fn report(path: &Path) -> Result<Cluster, String> {
         let unpacked = (!path.is_dir()).then(|| report::unpack(path));
-        let unpacked = unpacked.transpose().map_err(|failure| Error::from(failure).text)?;
+        let unpacked = unpacked.transpose().map_err(|error| error.to_string())?;
         let directory = unpacked.as_ref().map_or(path, TempDir::path).to_path_buf();
         let mut files =
             report::node_directories(&directory).into_iter().map(|(_, d)| d.join("cib.xml"));

@@ -1,11 +1,10 @@
-//! `crm demo` with the console on its cluster.
+//! The console on the cluster of `crm demo` or `crm lab`.
 
 use std::net::TcpListener;
-use std::process::ExitCode;
 use std::sync::Arc;
 
+use crm_lab::console::{Console, Controls};
 use crm_lrm::BuiltIn;
-use crm_shell::demo::{Console, Controls};
 
 use crate::app::App;
 use crate::auth::users;
@@ -42,9 +41,4 @@ impl Console for DemoConsole {
 /// The console for a cluster in namespaces; `built_in` are the agents in this executable.
 pub fn lab_console(built_in: Vec<BuiltIn>) -> impl Console {
     DemoConsole { built_in, listener: None }
-}
-
-/// Runs `crm demo`; `built_in` are the agents in this executable.
-pub fn demo(arguments: &[String], built_in: Vec<BuiltIn>) -> ExitCode {
-    crm_shell::demo::run(arguments, &mut lab_console(built_in))
 }

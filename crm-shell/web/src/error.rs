@@ -2,7 +2,7 @@
 
 use axum::http::StatusCode;
 use crm_client::access::AccessError;
-use crm_shell::failure::Failure;
+use crm_language::message::Message;
 use serde_json::Value;
 
 /// The result of a handler.
@@ -13,7 +13,7 @@ pub type Result<T> = std::result::Result<T, Error>;
 pub struct Error {
     pub status: StatusCode,
     pub text: String,
-    /// The shell's diagnostics.
+    /// The diagnostics of the request.
     pub messages: Vec<Value>,
 }
 
@@ -45,7 +45,7 @@ impl Error {
 }
 
 /// The HTTP status for an error of the daemon or the file.
-pub fn status_of(error: &AccessError) -> StatusCode {
+fn status_of(error: &AccessError) -> StatusCode {
     match error {
         AccessError::Denied(_) => StatusCode::FORBIDDEN,
         AccessError::NotFound(_) => StatusCode::NOT_FOUND,
@@ -68,18 +68,38 @@ impl From<AccessError> for Error {
     }
 }
 
-impl From<Failure> for Error {
-    fn from(failure: Failure) -> Error {
-        match failure {
-            Failure::Message(m) => Error { messages: vec![m.to_json()], ..Error::invalid(m.text) },
-            Failure::Said => Error::invalid("the command failed"),
-        }
+impl From<Message> for Error {
+    fn from(message: Message) -> Error {
+        Error { messages: vec![message.to_json()], ..Error::invalid(message.text) }
+    }
+}
+
+impl From<crm_client::Error> for Error {
+    fn from(error: crm_client::Error) -> Error {
+        use crm_client::Error as E;
+        let status = match &error {
+            E::Unreadable(cause) | E::Commit(cause) | E::Undecided(cause) | E::Access(cause) => {
+                status_of(cause)
+            }
+            E::Outdated { .. } | E::Conflict(_) => return Error::conflict(error.to_string()),
+            // Its diagnostics have been reported.
+            E::Rejected(_) => return Error::invalid(error.to_string()),
+            E::NoSuchResource(_)
+            | E::NoSuchNode { .. }
+            | E::Prediction(_)
+            | E::Invalid(_)
+            | E::Declined(_)
+            | E::NotFenced { .. }
+            | E::Failed(_)
+            | E::Interrupted => StatusCode::UNPROCESSABLE_ENTITY,
+        };
+        Error { status, ..error.to_message().into() }
     }
 }
 
 impl From<crm_client::predict::Error> for Error {
     fn from(error: crm_client::predict::Error) -> Error {
-        Failure::from(error).into()
+        crm_client::Error::from(error).into()
     }
 }
 

@@ -1,4 +1,4 @@
-//! The web console and HTTP API: a client of the daemon's socket that runs the shell's commands for logged-in users.
+//! The web console and HTTP API: a front end of the client library for logged-in users.
 //!
 //! `docs/design/web.md` describes the structure.
 
@@ -8,21 +8,20 @@ mod auth;
 mod changes;
 mod cli;
 mod cluster;
+mod connection;
 mod demo;
 mod drbd;
 mod error;
-mod guard;
 mod http;
 mod overviews;
 mod schema;
-mod shell;
 mod sys;
 #[cfg(test)]
 mod tests;
 mod watch;
 
 pub use cli::main;
-pub use demo::{demo, lab_console};
+pub use demo::lab_console;
 
 /// Locks a mutex. A request that panicked must not take the other requests with it.
 fn lock<T>(mutex: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {

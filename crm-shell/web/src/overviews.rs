@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use axum::body::Bytes;
-use crm_shell::overview::Overview;
+use crm_client::overview::Overview;
 
 use crate::error::Result;
 use crate::lock;

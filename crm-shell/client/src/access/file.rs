@@ -20,6 +20,8 @@ pub struct FileAccess {
     path: PathBuf,
     /// What standard input had, where that is the file (`-`): it can be read once.
     input: OnceCell<String>,
+    /// The document, if it exists only in memory.
+    memory: Option<Element>,
     /// For whom everything is asked, if that is somebody else.
     user: Option<String>,
 }
@@ -27,7 +29,12 @@ pub struct FileAccess {
 impl FileAccess {
     /// Nothing is read before the first request.
     pub fn new(path: PathBuf) -> FileAccess {
-        FileAccess { path, input: OnceCell::new(), user: user_in_use() }
+        FileAccess { path, input: OnceCell::new(), memory: None, user: user_in_use() }
+    }
+
+    /// A document that behaves like a file, but exists only in memory.
+    pub fn in_memory(cib: Element) -> FileAccess {
+        FileAccess { path: "the CIB".into(), input: OnceCell::new(), memory: Some(cib), user: None }
     }
 
     fn is_input(&self) -> bool {
@@ -35,6 +42,9 @@ impl FileAccess {
     }
 
     fn read(&self) -> Result<Element> {
+        if let Some(cib) = &self.memory {
+            return Ok(cib.clone());
+        }
         if let Some(text) = self.input.get() {
             return self.parse(text);
         }
@@ -68,7 +78,7 @@ impl FileAccess {
 
     /// Writes `cib` in place of `before`: as the daemon would, with a new epoch if the
     /// configuration differs, and not at all if nothing does.
-    fn store(&self, before: &Element, mut cib: Element) -> Result<()> {
+    fn store(&mut self, before: &Element, mut cib: Element) -> Result<()> {
         if cib == *before {
             return Ok(());
         }
@@ -89,9 +99,13 @@ impl FileAccess {
         self.write(&cib)
     }
 
-    fn write(&self, cib: &Element) -> Result<()> {
+    fn write(&mut self, cib: &Element) -> Result<()> {
         let text = cib.to_pretty();
         refuse_unfit(&text)?;
+        if let Some(memory) = &mut self.memory {
+            *memory = cib.clone();
+            return Ok(());
+        }
         if self.is_input() {
             return Err(AccessError::Refused("standard input cannot be changed".into()));
         }

@@ -388,7 +388,5 @@ fn user_in_use() -> Option<String> {
 
 /// The daemon's socket: `crm.sock` in `CRM_RUN_DIR` or `/run/crm`.
 pub fn socket_path() -> PathBuf {
-    std::env::var_os("CRM_RUN_DIR")
-        .map_or_else(|| PathBuf::from("/run/crm"), PathBuf::from)
-        .join("crm.sock")
+    crate::paths::run().join("crm.sock")
 }

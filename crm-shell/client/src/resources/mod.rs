@@ -1,5 +1,9 @@
-//! Operations on resources that the shell and `crm_resource` share.
+//! Resources: their names, places, operations, constraints and restarts.
 
+pub mod moves;
+pub mod names;
+pub mod operations;
+pub mod places;
 pub mod restart;
 pub mod validation;
 
@@ -8,6 +12,7 @@ use crm_core::cib::Element;
 use crm_core::rules::Moment;
 use crm_core::scheduler::model::{Cluster, RscIx, View as _};
 use crm_core::scheduler::{self, Input};
+use crm_language::configuration::{Configuration, references};
 
 use crate::access::{Access, AccessError, Result};
 
@@ -48,6 +53,13 @@ pub fn primitives(cib: &Element, id: &str) -> Vec<String> {
         }
     }
     if names.is_empty() { vec![id.to_owned()] } else { names }
+}
+
+/// The constraints that name a resource, as JSON.
+pub fn constraints(configuration: &Configuration, id: &str) -> Vec<serde_json::Value> {
+    let mut objects = configuration.objects();
+    objects.retain(|o| o.kind.is_constraint() && references(o.element).contains(&id));
+    configuration.listed(&objects, &configuration.style())
 }
 
 /// [`Access::cleanup`] for every primitive in the resource of the request.

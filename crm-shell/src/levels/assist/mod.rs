@@ -116,7 +116,7 @@ fn template(session: &mut Session, call: &Call<'_>) -> Outcome {
     }
     let resources =
         format!("<cib><configuration><resources>{changed}</resources></configuration></cib>");
-    load::load_xml(session, &name, &resources)?;
+    crate::editor::edit(session, |editing| editing.load_xml(&name, &resources))?;
     session.note(format!("{name} has what {} have in common", call.texts().join(", ")));
     Ok(())
 }

@@ -1,5 +1,7 @@
 //! A status to try the configuration with: what nodes, operations and tickets would be like.
 
+use crm_client::predict::{self, Trial};
+use crm_client::resources::places::Places;
 use crm_core::cib::{Element, parse};
 use crm_core::scalar::milliseconds;
 use crm_core::transition::{Injections, inject};
@@ -9,9 +11,7 @@ use crm_language::vocabulary::boolean;
 use crate::command::{Action, Argument, Call, Command};
 use crate::editor::open;
 use crate::failure::{Failure, Outcome};
-use crate::places::Places;
 use crate::session::Session;
-use crm_client::predict::{self, Trial};
 
 const VIEW: &[Argument] = &[Argument::OneOf(&["nograph", "scores", "utilization", "actions"])];
 

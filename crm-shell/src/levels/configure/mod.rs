@@ -5,20 +5,21 @@ pub mod load;
 pub mod revisions;
 pub mod rsctest;
 
+use crm_client::predict::now;
+use crm_client::resources::places::Places;
 use crm_core::cib::Element;
 use crm_core::cib::schema::Schema;
 use crm_core::rules::Moment;
 use crm_language::configuration::Configuration;
+use crm_language::draft::erased;
 use crm_language::message::Message;
 use crm_language::{Kind, Style, World};
 
 use crate::command::{Action, Argument, Call, Command};
-use crate::editor::{self, commit, define, open, say_consequences, say_gone};
+use crate::editor::{self, commit, define, open, say_consequences};
 use crate::failure::{Failure, Outcome};
 use crate::level::Level;
-use crate::places::Places;
 use crate::session::Session;
-use crm_client::predict::now;
 
 const fn statement(
     kind: Kind,
@@ -297,21 +298,9 @@ fn timeouts_of(session: &mut Session, id: &str) -> Outcome {
 }
 
 fn rename(session: &mut Session, call: &Call<'_>) -> Outcome {
-    rename_object(session, &call.arguments[0].text, &call.arguments[1].text)
-}
-
-/// Renames an object in the editor, and in the constraints that refer to it.
-///
-/// # Errors
-/// The object is unknown or running, or the new name is invalid or in use.
-pub fn rename_object(session: &mut Session, old: &str, new: &str) -> Outcome {
-    let status = status_now(session)?;
-    let editor = open(session)?;
-    if editor.now.find_resource(old).is_some() && status.is_running(old) {
-        return Err(format!("cannot rename {old}: it is running; stop it first").into());
-    }
-    editor.now.rename(old, new)?;
-    Ok(())
+    let (old, new) = (&call.arguments[0].text, &call.arguments[1].text);
+    let is_running = status_now(session)?.is_running(old);
+    Ok(open(session)?.rename(old, new, is_running)?)
 }
 
 fn modgroup(session: &mut Session, call: &Call<'_>) -> Outcome {
@@ -495,7 +484,7 @@ fn erase(session: &mut Session, call: &Call<'_>) -> Outcome {
                 return Err(format!("resource {} is running; nothing was erased", o.id).into());
             }
             let gone = editor.now.erase();
-            say_gone(session, gone, call.place(0));
+            erased(gone, call.place(0)).for_each(|message| session.printer.say(&message));
         }
     }
     Ok(())
@@ -557,7 +546,10 @@ fn do_commit(session: &mut Session, call: &Call<'_>) -> Outcome {
             "force" => force = true,
             "replace" => replaces = true,
             "--dry-run" => dry = true,
-            "confirmed" => trial = Some(revisions::trial(rest.next().map(String::as_str))?),
+            "confirmed" => {
+                trial =
+                    Some(crm_client::revisions::confirmation_time(rest.next().map(String::as_str))?)
+            }
             _ => {
                 let text = format!(
                     "syntax in commit: unexpected '{word}'; expected force, replace or confirmed"

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 
 use crm_api::proto::{EventQuery, FileQuery, Member};
 use crm_client::cluster_conf::{Entry, entries};
+use crm_client::history::report;
 use crm_client::paths;
 use crm_client::render::status::ctime;
 use crm_language::message::Message;
@@ -15,7 +16,6 @@ use serde_json::{Value, json};
 
 use crate::conf_file::on_corosync::{self, RingOnly};
 use crate::conf_file::{AFTER, RESTART, read_config, read_nodes, set_nodes, write};
-use crate::history::report;
 use crate::levels::cluster::compare;
 use crate::session::{Call, Failure, Outcome, Session};
 use crate::table::{Action, Argument, Command};

@@ -61,7 +61,7 @@ pub fn follow(session: &mut Session, call: &Call<'_>) -> Outcome {
 
 fn text(event: &Event, node: &str, as_json: bool) -> String {
     if !as_json {
-        return history::line(event);
+        return crm_client::history::line(event);
     }
     let mut value = json!(event);
     if let (Value::Object(fields), true) = (&mut value, event.seq > 0) {

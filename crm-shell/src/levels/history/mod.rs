@@ -5,6 +5,7 @@ mod follow;
 use std::path::{Path, PathBuf};
 
 use crm_api::proto::Event;
+use crm_client::history::{self, History, Source, Transition, report};
 use crm_core::cib::Element;
 use crm_language::configuration::Configuration;
 use crm_language::message::Message;
@@ -14,7 +15,6 @@ use serde_json::json;
 use crate::command::{Action, Argument, Call, Command};
 use crate::failure::{Failure, Outcome};
 use crate::history::session::past;
-use crate::history::{self, History, Source, Transition, report};
 use crate::session::Session;
 
 const ANY: &[Argument] = &[Argument::Any];
@@ -33,7 +33,7 @@ pub const COMMANDS: &[Command] = &[
     Command::new("log", "log [<node> ...]", "every event, of all nodes or of some", (0, None), &[Argument::Node], Action::Run(log)),
     Command::new("node", "node <node> [<node> ...]", "what happened to nodes", (1, None), &[Argument::Node], Action::Run(node)),
     Command::new("resource", "resource <rsc> [<rsc> ...]", "what happened to resources", (1, None), &[Argument::Resource], Action::Run(resource)),
-    Command::new("agents", "agents [<rsc> ...]", "what agents have logged on this node, whatever the period", (0, None), &[Argument::Resource], Action::Run(history::agents::show)),
+    Command::new("agents", "agents [<rsc> ...]", "what agents have logged on this node, whatever the period", (0, None), &[Argument::Resource], Action::Run(crate::history::agents::show)),
     Command::new("transitions", "transitions", "every transition, with what it did", (0, Some(0)), &[], Action::Run(transitions)),
     Command::new("transition", "transition [log|tags|showdot|save] [<number>|<index>|<file>] [nograph] [scores] [utilization] [actions]", "explain \
                         a transition by running the scheduler on its saved input", (0, None), &[Argument::OneOf(&["log", "tags", "showdot", "save", "scores", "utilization", "actions"])], Action::Run(transition))
@@ -458,10 +458,7 @@ fn source(session: &mut Session, call: &Call<'_>) -> Outcome {
     match call.get(0) {
         Some(place) => {
             let set = session.history.set_source(place);
-            set.map_err(|failure| match failure {
-                Failure::Message(m) => (*m).at(call.place(0)).into(),
-                Failure::Said => Failure::Said,
-            })
+            set.map_err(|error| error.to_message().at(call.place(0)).into())
         }
         None => {
             let text = match &session.history.source {

@@ -1,14 +1,9 @@
 //! Maintenance mode.
 
 use crm_client::render::status::result_text;
-use crm_core::cib::Element;
-use crm_language::Kind;
-use crm_language::configuration::Configuration;
 use crm_language::message::Message;
-use crm_language::vocabulary::boolean;
 use crm_lrm::operation::ExecutionStatus;
 
-use crate::change::change;
 use crate::command::{Action, Argument, Call, Command};
 use crate::editor::open;
 use crate::failure::Outcome;
@@ -64,73 +59,17 @@ pub const COMMANDS: &[Command] = &[
     .help("The resource must be in maintenance (or -F), so that the cluster does not do something else meanwhile.\nExcept for start, monitor and operations that change nothing, it must run on this node."),
 ];
 
-fn set(session: &mut Session, call: &Call<'_>, value: &str) -> Outcome {
-    change(session, |session| {
-        let editor = open(session)?;
-        match call.get(0) {
-            Some(id) => {
-                if editor.now.find_resource(id).is_none() {
-                    return Err(Message::error(format!("resource {id} does not exist"))
-                        .at(call.place(0))
-                        .into());
-                }
-                editor.now.set_value(id, "meta_attributes", "maintenance", value)?;
-            }
-            None => {
-                let set = crm_language::Statement::new(
-                    Kind::Property,
-                    Element::new("cluster_property_set").with_child(
-                        Element::new("nvpair")
-                            .with("name", "maintenance-mode")
-                            .with("value", value),
-                    ),
-                );
-                editor.now.add(set)?;
-            }
-        }
-        Ok(())
-    })
+fn set(session: &mut Session, call: &Call<'_>, on: bool) -> Outcome {
+    let action = crm_client::Action::Maintenance { resource: call.get(0).map(str::to_string), on };
+    crate::request::apply(session, call, &action).map(drop)
 }
 
 fn on(session: &mut Session, call: &Call<'_>) -> Outcome {
-    set(session, call, "true")
+    set(session, call, true)
 }
 
 fn off(session: &mut Session, call: &Call<'_>) -> Outcome {
-    set(session, call, "false")?;
-    session.editor = None;
-    let remaining = still_in_maintenance(&open(session)?.now, call.get(0));
-    session.editor = None;
-    for (what, command) in remaining {
-        session.warn(format!("{what} is still in maintenance; 'crm {command}' ends that"));
-    }
-    Ok(())
-}
-
-/// What keeps a resource, or anything at all, in maintenance: each with the command that ends it.
-fn still_in_maintenance(configuration: &Configuration, id: Option<&str>) -> Vec<(String, String)> {
-    let is_on = |value: Option<&str>| value.and_then(boolean) == Some(true);
-    let mut all = Vec::new();
-    if is_on(configuration.property("maintenance-mode")) {
-        all.push(("the cluster".to_owned(), "maintenance off".to_owned()));
-    }
-    let asked = id.and_then(|id| configuration.find_resource(id));
-    for object in configuration.objects() {
-        let is_related = asked.as_ref().is_none_or(|asked| {
-            asked.element.find_id(object.id).is_some() || object.element.find_id(asked.id).is_some()
-        });
-        let has = |tag: &str| {
-            let mut pairs = object.element.children_named(tag).flat_map(Element::children);
-            pairs.any(|pair| pair.attr("name") == Some("maintenance") && is_on(pair.attr("value")))
-        };
-        if object.kind == Kind::Node && has("instance_attributes") {
-            let name = object.element.attr("uname").unwrap_or(object.id);
-            all.push((format!("node {name}"), format!("node ready {name}")));
-        } else if object.kind.is_resource() && is_related && has("meta_attributes") {
-            all.push((object.id.to_owned(), format!("maintenance off {}", object.id)));
-        }
-    }
-    all
+    set(session, call, false)
 }
 
 /// `action <rsc> <operation>`: the agent is run here, past the daemon.

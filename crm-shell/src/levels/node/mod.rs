@@ -1,10 +1,10 @@
 //! Nodes.
 
-mod clearstate;
-
-use crm_api::proto::{AttributeUpdate, CleanupRequest, FenceRequest};
-use crm_client::access::AccessError;
-use crm_core::cib::attributes::{AttributeChange, set_attribute, set_utilization};
+use crm_api::proto::CleanupRequest;
+use crm_client::overview::NodeRow;
+use crm_client::resources::names::require_node;
+use crm_client::{Action as Request, Error};
+use crm_core::cib::attributes::{AttributeChange, set_utilization};
 use crm_core::cib::{Element, remote};
 use crm_core::scalar::is_true;
 use crm_language::message::Message;
@@ -15,8 +15,8 @@ use crate::change::change;
 use crate::command::{Action, Argument, Call, Command};
 use crate::editor::{self, open};
 use crate::failure::{Failure, Outcome};
-use crate::overview::NodeRow;
-use crate::progress::Progress;
+use crate::levels::cluster::migrate;
+use crate::request;
 use crate::session::Session;
 
 const NODE: &[Argument] = &[Argument::Node];
@@ -97,7 +97,7 @@ pub const COMMANDS: &[Command] = &[
         "confirm that a node is off, after you have made sure",
         (1, Some(1)),
         NODE,
-        Action::Run(clearstate::run),
+        Action::Run(clearstate),
     ),
     Command::new(
         "delete",
@@ -159,15 +159,17 @@ fn this_node(session: &mut Session) -> Result<String, Failure> {
 }
 
 fn check_node(session: &mut Session, name: &str, what: &str) -> Outcome {
-    let editor = open(session)?;
-    if editor.now.has_node(name) {
-        return Ok(());
+    require_node(&open(session)?.now, name).map_err(|error| explain(session, what, error))
+}
+
+/// An error of the command `what`.
+fn explain(session: &Session, what: &str, error: Error) -> Failure {
+    match error {
+        Error::NoSuchNode { .. } => {
+            Message { text: format!("{what}: {error}"), ..error.to_message() }.into()
+        }
+        _ => request::advise(session, error),
     }
-    let names = editor.now.all_node_names();
-    let near = crm_language::vocabulary::nearest(name, names.iter().map(String::as_str));
-    let mut message = Message::error(format!("{what}: there is no node '{name}'"));
-    message.help = near.map(|n| format!("did you mean '{n}'?"));
-    Err(message.into())
 }
 
 fn show(session: &mut Session, call: &Call<'_>) -> Outcome {
@@ -286,111 +288,52 @@ fn targets(session: &mut Session, call: &Call<'_>) -> Result<Vec<String>, Failur
     Ok(names)
 }
 
-fn update(
-    session: &mut Session,
-    node: &str,
-    name: &str,
-    value: Option<&str>,
-    transient: bool,
-) -> Outcome {
-    session.access.update_attribute(&AttributeUpdate {
-        node: node.to_string(),
-        name: name.to_string(),
-        value: value.map(str::to_string),
-        transient,
-        ..AttributeUpdate::default()
-    })?;
-    session.editor = None;
-    Ok(())
-}
-
-/// Sets an attribute of several nodes, after all of them are known to exist.
-fn on_nodes(
-    session: &mut Session,
-    nodes: &[String],
-    what: &str,
-    name: &str,
-    value: Option<&str>,
-    transient: bool,
-) -> Outcome {
-    editor::settle(session)?;
-    session.editor = None;
-    for node in nodes {
-        check_node(session, node, what)?;
-    }
-    if nodes.len() > 1 && !transient {
-        // One commit, so that one undo reverts all of it.
-        crate::lifecycle::commit(session, |cib| {
-            for node in nodes {
-                set_attribute(
-                    cib,
-                    &AttributeChange { node, name, value, delta: None, transient, set: "" },
-                );
-            }
-        })?;
-    } else {
-        nodes.iter().try_for_each(|node| update(session, node, name, value, transient))?;
-    }
-    // `online` first removes the transient value, and then sets the permanent one.
-    if value.is_some() {
-        editor::warn_if_unmanaged(session);
-    }
-    if session.options.wait {
-        crate::daemon::wait_idle(session)?;
-    }
-    Ok(())
+fn act(session: &mut Session, what: &str, action: Request) -> Outcome {
+    request::attempt(session, &action)?.map(drop).map_err(|error| explain(session, what, error))
 }
 
 fn standby(session: &mut Session, call: &Call<'_>) -> Outcome {
     let nodes = targets(session, call)?;
-    let transient = call.texts().iter().any(|w| w == "reboot");
-    on_nodes(session, &nodes, "standby", "standby", Some("on"), transient)
+    let until_reboot = call.texts().iter().any(|w| w == "reboot");
+    act(session, "standby", Request::Standby { nodes, until_reboot })
 }
 
 fn online(session: &mut Session, call: &Call<'_>) -> Outcome {
     let nodes = targets(session, call)?;
-    on_nodes(session, &nodes, "online", "standby", None, true)?;
-    on_nodes(session, &nodes, "online", "standby", Some("off"), false)
+    act(session, "online", Request::Online(nodes))
 }
 
 fn maintenance(session: &mut Session, call: &Call<'_>) -> Outcome {
     let nodes = targets(session, call)?;
-    on_nodes(session, &nodes, "maintenance", "maintenance", Some("true"), false)
+    act(session, "maintenance", Request::NodeMaintenance { nodes, on: true })
 }
 
 fn ready(session: &mut Session, call: &Call<'_>) -> Outcome {
     let nodes = targets(session, call)?;
-    on_nodes(session, &nodes, "ready", "maintenance", Some("off"), false)
+    act(session, "ready", Request::NodeMaintenance { nodes, on: false })
 }
 
 fn fence(session: &mut Session, call: &Call<'_>) -> Outcome {
-    editor::settle(session)?;
-    let node = call.arguments[0].text.clone();
-    check_node(session, &node, "fence")?;
-    if !session.ask(&format!("Fence {node}, without a clean stop of what runs there")) {
-        if !session.attended && session.options.answer.is_none() {
-            return Err(Message::error("fence: not done without a confirmation")
-                .help("confirm with -F or -y")
-                .into());
+    match request::attempt(session, &Request::Fence(call.arguments[0].text.clone()))? {
+        Ok(applied) => session.printer.print(&applied.fencing.unwrap_or_default()),
+        Err(Error::Declined(_)) if session.attended || session.options.answer.is_some() => {}
+        Err(Error::Declined(_)) => {
+            let message = Message::error("fence: not done without a confirmation");
+            return Err(message.help("confirm with -F or -y").into());
         }
-        return Ok(());
+        Err(error) => return Err(explain(session, "fence", error)),
     }
-    let line = Progress::begin(&session.printer, format!("waiting for the fencing of {node}"));
-    let request =
-        FenceRequest { node: node.clone(), action: "reboot".into(), ..FenceRequest::default() };
-    let said = session.access.fence(&request);
-    drop(line);
-    let said = said.map_err(|error| match error {
-        // Whoever waits for the cluster needs to know what to do if no device works.
-        AccessError::Refused(reason) => {
-            Message::error(format!("{node} cannot be fenced: {reason}"))
-                .help(format!("after you have powered it off yourself: crm node clearstate {node}"))
-                .into()
-        }
-        other => Failure::from(other),
-    })?;
-    session.printer.print(&said);
     Ok(())
+}
+
+fn clearstate(session: &mut Session, call: &Call<'_>) -> Outcome {
+    let action = Request::ConfirmFencing(call.arguments[0].text.clone());
+    let applied = request::attempt(session, &action)?.map_err(|error| match error {
+        Error::Declined(_) => "clearstate: not done without a confirmation (-F or -y)".into(),
+        _ => explain(session, "clearstate", error),
+    })?;
+    session.printer.print(&applied.fencing.unwrap_or_default());
+    migrate::load::resume(session)
 }
 
 /// `node delete <node>`.
@@ -453,10 +396,9 @@ fn values(session: &mut Session, call: &Call<'_>, transient: bool) -> Outcome {
     let words = call.texts();
     let (node, action, name) = (words[0].clone(), words[1].as_str(), words[2].clone());
     match (action, words.get(3).cloned()) {
-        ("set", Some(value)) => {
-            on_nodes(session, &[node], "attribute", &name, Some(&value), transient)
+        ("set", value @ Some(_)) | ("delete", value @ None) => {
+            act(session, "attribute", Request::SetNodeAttribute { node, name, value, transient })
         }
-        ("delete", None) => on_nodes(session, &[node], "attribute", &name, None, transient),
         ("show", None) => {
             check_node(session, &node, "attribute")?;
             let editor = open(session)?;

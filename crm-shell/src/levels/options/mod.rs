@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use crm_language::draft::Checks;
 use crm_language::message::Message;
 
 use crate::command::{Action, Argument, Call, Command};
 use crate::failure::Outcome;
 use crate::session::Session;
-use crate::settings::{COLOURS, Checks, Form, SETTINGS, SKILLS};
+use crate::settings::{COLOURS, Form, SETTINGS, SKILLS};
 
 const YES_NO: &[Argument] = &[Argument::OneOf(&["yes", "no"])];
 

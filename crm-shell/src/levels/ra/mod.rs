@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use crm_core::cib::Element;
 use crm_language::agents::{self, Metadata};
+use crm_language::catalog;
 use crm_language::check::is_common;
 use crm_language::message::Message;
-use crm_lrm::agents::{Agent, Interface};
 use crm_lrm::operation::{AgentName, ExecutionStatus, ExitCode, Operation};
 use crm_lrm::schedule::RunEnd;
 use serde_json::{Value, json};
@@ -73,22 +73,6 @@ pub const COMMANDS: &[Command] = &[
 /// The classes there are.
 pub const CLASSES: &[&str] = &["ocf", "lsb", "systemd", "service", "stonith", "heartbeat"];
 
-/// `class`, `provider` and `type` of a name.
-pub fn split(session: &mut Session, name: &str) -> (String, Option<String>, String) {
-    let parts: Vec<&str> = name.split(':').collect();
-    let best = |session: &mut Session, kind: &str| {
-        let all = session.agents.providers(kind);
-        let usual = ["heartbeat", "pacemaker"].into_iter().find(|p| all.iter().any(|a| a == p));
-        usual.map(str::to_string).or_else(|| all.first().cloned()).unwrap_or("heartbeat".into())
-    };
-    match *parts {
-        [kind] | ["ocf", kind] => ("ocf".into(), Some(best(session, kind)), kind.into()),
-        [class, kind] => (class.into(), None, kind.into()),
-        [class, provider, kind] => (class.into(), Some(provider.into()), kind.into()),
-        _ => (String::new(), None, name.into()),
-    }
-}
-
 fn classes(session: &mut Session, _call: &Call<'_>) -> Outcome {
     let providers = session.agents.all_providers();
     if session.printer.json {
@@ -126,20 +110,10 @@ fn list(session: &mut Session, call: &Call<'_>) -> Outcome {
             .into());
     }
     if session.printer.json {
-        let providers = match call.get(1) {
-            Some(provider) => vec![Some(provider.to_string())],
-            None if class == "ocf" => {
-                session.agents.all_providers().into_iter().map(Some).collect()
-            }
-            None => vec![None],
-        };
-        let mut all: Vec<Value> = Vec::new();
-        for provider in providers {
-            let types = session.agents.list(&class, provider.as_deref());
-            all.extend(
-                types.iter().map(|t| json!({ "class": class, "provider": provider, "type": t })),
-            );
-        }
+        let all = catalog::agents_of(session.agents.as_mut(), &class, call.get(1));
+        let json =
+            |a: &AgentName| json!({ "class": a.class, "provider": a.provider, "type": a.kind });
+        let all: Vec<Value> = all.iter().map(json).collect();
         return session.printer.print_json(&all);
     }
     let all = session.agents.list(&class, call.get(1));
@@ -174,49 +148,25 @@ fn info(session: &mut Session, call: &Call<'_>) -> Outcome {
     if let Some(text) = crm_tools::compat::tools::daemon_metadata(&name) {
         let metadata = Metadata::parse(&text)?;
         if session.printer.json {
-            let value =
-                json!({ "name": name, "short": metadata.short, "parameters": metadata.parameters });
-            return session.printer.print_json(&value);
+            return session.printer.print_json(&catalog::daemon_json(&name, &metadata));
         }
         session.page(&describe(&name, &metadata));
         return Ok(());
     }
-    let (class, provider, kind) = split(session, &name);
-    let agent = AgentName { class, provider, kind };
-    let answer = session.agents.standalone().catalog.resolve(&agent);
-    let AgentName { class, provider, kind } = agent.clone();
-    let Some(metadata) = session.agents.metadata(&class, provider.as_deref(), &kind) else {
-        if let Ok(answer) = answer {
-            let why = session.agents.why_silent(&agent).map(|why| format!(": {why}"));
-            let why = why.unwrap_or_default();
-            let text = format!("{name}: {} has no meta-data{why}", place(&answer));
-            return Err(Message::error(text).at(call.place(0)).into());
-        }
-        let all = session.agents.list(&class, None);
-        let near = crm_language::vocabulary::nearest(&kind, all.iter().map(String::as_str));
-        let mut message =
-            Message::error(format!("no such resource agent: {name}")).at(call.place(0));
-        message.help = near.map(|n| format!("did you mean '{n}'?"));
-        return Err(message.into());
-    };
-    let full = match &provider {
-        Some(p) => format!("{class}:{p}:{kind}"),
-        None => format!("{class}:{kind}"),
-    };
+    let found = catalog::find_agent(session.agents.as_mut(), &name);
+    let (agent, metadata) = found.map_err(|message| message.at(call.place(0)))?;
     if session.printer.json {
-        let value = json!({
-            "name": full, "class": class, "provider": provider, "type": kind,
-            "short": metadata.short, "long": metadata.long,
-            "parameters": metadata.parameters, "operations": metadata.operations,
-        });
-        return session.printer.print_json(&value);
+        return session.printer.print_json(&catalog::agent_json(&agent, &metadata));
     }
+    let answer = session.agents.standalone().catalog.resolve(&agent);
+    let full = catalog::full_name(&agent);
+    let AgentName { provider, kind, .. } = agent;
     for problem in &metadata.problems {
         session.printer.say(&Message::warning(format!("the meta-data of {full}: {problem}")));
     }
     let mut text = describe(&full, &metadata);
     if let Ok(answer) = answer {
-        text.push_str(&format!("\nAnswered by {}\n", place(&answer)));
+        text.push_str(&format!("\nAnswered by {}\n", catalog::origin(&answer)));
     }
     let mut others: Vec<String> = match &provider {
         Some(own) => session.agents.providers(&kind).into_iter().filter(|p| p != own).collect(),
@@ -228,15 +178,6 @@ fn info(session: &mut Session, call: &Call<'_>) -> Outcome {
     }
     session.page(&text);
     Ok(())
-}
-
-/// What answers to the name of an agent.
-fn place(agent: &Agent) -> String {
-    match (agent.built_in, agent.interface) {
-        (true, _) => "an agent that is built in".to_owned(),
-        (false, Interface::Systemd) => format!("systemd, for {}", agent.program.display()),
-        (false, _) => agent.program.display().to_string(),
-    }
 }
 
 /// What an agent says about itself, for people.
@@ -280,7 +221,8 @@ pub fn describe(name: &str, metadata: &Metadata) -> String {
 }
 
 fn validate(session: &mut Session, call: &Call<'_>) -> Outcome {
-    let (class, provider, kind) = split(session, &call.arguments[0].text);
+    let AgentName { class, provider, kind } =
+        catalog::agent_name(session.agents.as_mut(), &call.arguments[0].text);
     let mut element = Element::new("primitive").with("class", &class).with("type", &kind);
     if let Some(provider) = &provider {
         element.set_attr("provider", provider);
@@ -321,7 +263,8 @@ pub fn run_here(session: &mut Session, operation: &Operation) -> Result<RunEnd, 
 }
 
 fn test(session: &mut Session, call: &Call<'_>) -> Outcome {
-    let (class, provider, kind) = split(session, &call.arguments[0].text);
+    let AgentName { class, provider, kind } =
+        catalog::agent_name(session.agents.as_mut(), &call.arguments[0].text);
     let name = AgentName { class, provider, kind };
     let params = parameters(call)?;
     let standalone = session.agents.standalone();

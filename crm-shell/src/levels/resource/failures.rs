@@ -1,70 +1,47 @@
 //! `resource cleanup`, `refresh` and `failcount`
 
 use crm_api::proto::{AttributeUpdate, CleanupRequest};
-use crm_client::resources;
+use crm_client::resources::names::{named, primitives};
+use crm_client::{Action, Scope, resources};
 use crm_core::cib::Element;
 use crm_language::message::Message;
 use serde_json::json;
 
-use super::{named, primitives, targets};
+use super::targets;
 use crate::change::not_found;
 use crate::command::Call;
 use crate::editor::{self, open};
 use crate::failure::{Failure, Outcome};
+use crate::request;
 use crate::session::Session;
 
-/// Cleans up every primitive in these resources.
-fn clean(
-    session: &mut Session,
-    ids: Vec<String>,
-    request: CleanupRequest,
-) -> Result<Vec<String>, Failure> {
-    let cib = Element::clone(&open(session)?.base);
-    session.editor = None;
-    let mut cleaned = Vec::new();
-    for resource in ids {
-        let request = CleanupRequest { resource, ..request.clone() };
-        cleaned.extend(resources::cleanup(session.access.as_mut(), &cib, &request)?);
-    }
-    Ok(cleaned)
-}
-
-fn forget(session: &mut Session, call: &Call<'_>, failed_only: bool) -> Outcome {
+fn forget(session: &mut Session, call: &Call<'_>, action: fn(Scope) -> Action) -> Outcome {
     editor::settle(session)?;
-    let words: Vec<String> = call.texts().into_iter().filter(|w| w != "force").collect();
-    let editor = open(session)?;
-    let mut request = CleanupRequest { failed_only, ..CleanupRequest::default() };
-    // An empty name means every resource.
-    let mut ids = vec![String::new()];
-    for (at, word) in words.iter().enumerate() {
-        if at == 0 && !named(&editor.now, word).is_empty() {
-            ids = named(&editor.now, word);
-        } else if editor.now.has_node(word) {
-            request.node = word.clone();
+    let configuration = &open(session)?.now;
+    let mut scope = Scope::default();
+    for (at, word) in call.texts().into_iter().filter(|w| w != "force").enumerate() {
+        if at == 0 && !named(configuration, &word).is_empty() {
+            scope.resource = Some(word);
+        } else if configuration.has_node(&word) {
+            scope.node = Some(word);
         } else if at == 0 {
-            return Err(not_found(word, call, at));
+            return Err(not_found(&word, call, at));
         } else {
             return Err(Message::error(format!("node {word} not found")).at(call.place(at)).into());
         }
     }
-    let cleaned = clean(session, ids, request)?;
-    let mut out = String::new();
-    for what in &cleaned {
-        out.push_str(&format!("Cleaned up {what}\n"));
-    }
-    if cleaned.is_empty() {
-        session.note("there was nothing to clean up");
-    }
-    session.printer.print(&out);
+    let cleaned = request::apply(session, call, &action(scope))?.cleaned;
+    let lines: String = cleaned.iter().map(|what| format!("Cleaned up {what}\n")).collect();
+    session.printer.print(&lines);
     Ok(())
 }
 
 pub(super) fn cleanup(session: &mut Session, call: &Call<'_>) -> Outcome {
-    forget(session, call, true)
+    forget(session, call, Action::Cleanup)
 }
 
 pub(super) fn refresh(session: &mut Session, call: &Call<'_>) -> Outcome {
-    forget(session, call, false)
+    forget(session, call, Action::Refresh)
 }
 
 pub(super) fn failcount(session: &mut Session, call: &Call<'_>) -> Outcome {
@@ -73,7 +50,7 @@ pub(super) fn failcount(session: &mut Session, call: &Call<'_>) -> Outcome {
     let (id, action, node) = (&words[0], words[1].as_str(), &words[2]);
     let editor = open(session)?;
     let ids = targets(&editor.now, id, call, 0)?;
-    let inside = primitives(editor, id);
+    let inside = primitives(&editor.base, &editor.now, id);
     if !editor.now.has_node(node) {
         return Err(Message::error(format!("node {node} not found")).at(call.place(2)).into());
     }
@@ -88,12 +65,14 @@ pub(super) fn failcount(session: &mut Session, call: &Call<'_>) -> Outcome {
             Ok(())
         }
         "delete" => {
-            let request = CleanupRequest {
-                node: node.clone(),
-                failed_only: true,
-                ..CleanupRequest::default()
-            };
-            clean(session, ids, request).map(drop)
+            let cib = Element::clone(&editor.base);
+            session.editor = None;
+            for resource in ids {
+                let (node, failed_only) = (node.clone(), true);
+                let request = CleanupRequest { resource, node, failed_only, ..Default::default() };
+                resources::cleanup(session.access.as_mut(), &cib, &request)?;
+            }
+            Ok(())
         }
         "set" => {
             let Some(value) = words.get(3) else { return Err(call.usage()) };

@@ -2,24 +2,26 @@
 
 mod failures;
 mod moves;
-mod restart;
 pub mod secret;
 mod trace;
 
+use crm_client::resources::names::{self, named};
+use crm_client::resources::operations::recorded;
+use crm_client::resources::places::Places;
+use crm_client::{Action as Request, ValueSet, value_owner};
 use crm_core::cib::Element;
+use crm_language::Kind;
 use crm_language::configuration::{Configuration, references};
 use crm_language::message::Message;
-use crm_language::{Kind, is_member, vocabulary::boolean};
 use serde_json::json;
 
 use self::failures::{cleanup, failcount, refresh};
 use self::moves::{ban, clear, do_move};
-use self::restart::restart;
-use crate::change::{change, delete_checked, not_found, set_checked};
+use crate::change::not_found;
 use crate::command::{Action, Argument, Call, Command};
-use crate::editor::{self, Editor, open};
+use crate::editor::{self, open};
 use crate::failure::{Failure, Outcome};
-use crate::places::Places;
+use crate::request;
 use crate::session::Session;
 
 const SHOW_SET: &[&str] = &["set", "delete", "show"];
@@ -70,287 +72,113 @@ pub const COMMANDS: &[Command] = &[
                contains lrm://. A node that is down gets them when it joins; sync sends this node's value to all."),
 ];
 
-/// The resources that a name means: itself, or what a tag names.
-fn named(configuration: &Configuration, id: &str) -> Vec<String> {
-    // Tags may name tags, also in a circle.
-    let (mut found, mut seen, mut open) = (Vec::new(), std::collections::BTreeSet::new(), vec![id]);
-    while let Some(id) = open.pop() {
-        match configuration.find(id).filter(|_| seen.insert(id)) {
-            Some(o) if o.kind == Kind::Tag => {
-                open.extend(o.element.children().rev().filter_map(Element::id))
-            }
-            Some(o) if o.kind.is_resource() => found.push(id.to_string()),
-            _ => {}
-        }
-    }
-    found
-}
-
-/// [`named`], or an error about the argument at `at`.
+/// The resources that a name means, or an error about the argument at `at`.
 fn targets(
     configuration: &Configuration,
     id: &str,
     call: &Call<'_>,
     at: usize,
 ) -> Result<Vec<String>, Failure> {
-    Some(named(configuration, id))
-        .filter(|ids| !ids.is_empty())
-        .ok_or_else(|| not_found(id, call, at))
+    names::targets(configuration, id).map_err(|_| not_found(id, call, at))
 }
 
 /// Checks that the first argument is one resource.
 fn require(configuration: &Configuration, call: &Call<'_>) -> Outcome {
-    let id = &call.arguments[0].text;
-    if configuration.find_resource(id).is_some() {
-        return Ok(());
-    }
-    let members = targets(configuration, id, call, 0)?.join(", ");
-    Err(Message::error(format!("{id} is a tag, and {} takes one resource", call.command.name))
-        .at(call.place(0))
-        .help(format!("name one of {members}"))
-        .into())
+    names::require_resource(configuration, &call.arguments[0].text, call.command.name)
+        .map_err(|error| call.locate(error))
 }
 
-/// The primitives in a resource or a tag. A name that is not configured stands for itself.
-fn primitives(editor: &Editor, id: &str) -> Vec<String> {
-    let ids = Some(named(&editor.now, id))
-        .filter(|ids| !ids.is_empty())
-        .unwrap_or_else(|| vec![id.into()]);
-    ids.iter().flat_map(|id| crm_client::resources::primitives(&editor.base, id)).collect()
+fn act(session: &mut Session, call: &Call<'_>, action: Request) -> Outcome {
+    request::apply(session, call, &action).map(drop)
 }
 
-fn is_promotable(configuration: &Configuration, id: &str) -> bool {
-    match configuration.find_resource(id).map(|object| object.kind) {
-        Some(Kind::Master) => true,
-        Some(Kind::Clone) => {
-            configuration.value(id, "meta_attributes", "promotable").and_then(boolean) == Some(true)
-        }
-        _ => false,
-    }
-}
-
-/// Where a meta attribute of a resource belongs: at the clone around it, but at a group member
-/// itself.
-fn owner(configuration: &Configuration, id: &str) -> String {
-    match configuration.find_resource(id).and_then(|o| o.parent.cloned()) {
-        Some(parent) if parent.name() != "group" => {
-            owner(configuration, parent.id().unwrap_or_default())
-        }
-        _ => id.to_string(),
-    }
-}
-
-fn set_meta(
-    session: &mut Session,
-    call: &Call<'_>,
-    ids: &[String],
-    name: &str,
-    value: &str,
-) -> Outcome {
-    change(session, |session| {
-        let editor = open(session)?;
-        let (mut owners, mut own) = (Vec::new(), Vec::new());
-        for (at, id) in ids.iter().enumerate() {
-            let targets = targets(&editor.now, id, call, at)?;
-            owners.extend(targets.iter().map(|target| owner(&editor.now, target)));
-        }
-        for owner in &owners {
-            // What the members say would win over what is set here.
-            let element = editor.now.find_resource(owner).map(|o| o.element);
-            let below = element.into_iter().flat_map(|e| e.descendants().skip(1));
-            let names = below.filter(|e| is_member(e)).filter_map(Element::id);
-            let has = |m: &&str| editor.now.value(m, "meta_attributes", name).is_some();
-            own.extend(names.filter(has).map(str::to_string));
-        }
-        let follow = follows(session, name, value, &owners, &own);
-        let editor = open(session)?;
-        if name == "target-role" {
-            cancel_restarts(&mut editor.now, &owners);
-        }
-        for owner in &owners {
-            editor.now.set_value(owner, "meta_attributes", name, value)?;
-        }
-        for member in own.iter().filter(|m| follow && !owners.contains(m)) {
-            editor.now.delete_value(member, "meta_attributes", name)?;
-        }
-        Ok(())
-    })
-}
-
-/// An explicit role replaces a restart that is under way.
-fn cancel_restarts(configuration: &mut Configuration, ids: &[String]) {
-    let mut cib = configuration.document();
-    if crm_core::cib::restart::pending_in(&cib).is_empty() {
-        return;
-    }
-    for id in ids {
-        let resource =
-            cib.at_mut(&["configuration", "resources"]).and_then(|all| all.find_id_mut(id));
-        resource.into_iter().for_each(crm_core::cib::restart::remove);
-    }
-    *configuration = Configuration::new(&cib);
-}
-
-/// Whether members with a value of their own shall follow their container: the option
-/// `manage-children`. Only at the prompt somebody can be asked.
-fn follows(
-    session: &mut Session,
-    name: &str,
-    value: &str,
-    owners: &[String],
-    own: &[String],
-) -> bool {
-    match session.options.value("manage_children").as_str() {
-        "never" => false,
-        "ask" if session.interactive && !own.is_empty() => {
-            let (own, owners) = (own.join(", "), owners.join(", "));
-            session.ask(&format!("{own} has a {name} of its own. Let it follow {owners} ({value})"))
-        }
-        _ => true,
-    }
-}
-
-fn at_least_one(call: &Call<'_>) -> Outcome {
+fn at_least_one(call: &Call<'_>) -> Result<Vec<String>, Failure> {
     if call.arguments.is_empty() {
         let text =
             format!("{} takes at least 1 argument: {}", call.command.name, call.command.usage);
         return Err(Message::error(text).at(call.place(0)).into());
     }
-    Ok(())
+    Ok(call.texts())
 }
 
 fn start(session: &mut Session, call: &Call<'_>) -> Outcome {
-    at_least_one(call)?;
-    set_meta(session, call, &call.texts(), "target-role", "Started")
+    act(session, call, Request::Start(at_least_one(call)?))
 }
 
 fn stop(session: &mut Session, call: &Call<'_>) -> Outcome {
-    at_least_one(call)?;
-    set_meta(session, call, &call.texts(), "target-role", "Stopped")
+    act(session, call, Request::Stop(at_least_one(call)?))
 }
 
-fn role(session: &mut Session, call: &Call<'_>, role: &str) -> Outcome {
-    let id = call.arguments[0].text.clone();
-    let editor = open(session)?;
-    require(&editor.now, call)?;
-    if !is_promotable(&editor.now, &id) {
-        return Err(Message::error(format!("{id} is not a promotable clone"))
-            .at(call.place(0))
-            .into());
-    }
-    set_meta(session, call, &[id], "target-role", role)
+fn restart(session: &mut Session, call: &Call<'_>) -> Outcome {
+    act(session, call, Request::Restart(at_least_one(call)?))
 }
 
 fn promote(session: &mut Session, call: &Call<'_>) -> Outcome {
-    role(session, call, "Master")
+    act(session, call, Request::Promote(call.arguments[0].text.clone()))
 }
 
 fn demote(session: &mut Session, call: &Call<'_>) -> Outcome {
-    role(session, call, "Slave")
+    act(session, call, Request::Demote(call.arguments[0].text.clone()))
 }
 
 fn manage(session: &mut Session, call: &Call<'_>) -> Outcome {
-    set_meta(session, call, &call.texts(), "is-managed", "true")
+    act(session, call, Request::Manage(call.arguments[0].text.clone()))
 }
 
 fn unmanage(session: &mut Session, call: &Call<'_>) -> Outcome {
-    set_meta(session, call, &call.texts(), "is-managed", "false")
+    act(session, call, Request::Unmanage(call.arguments[0].text.clone()))
 }
 
 fn maintenance(session: &mut Session, call: &Call<'_>) -> Outcome {
     let on = match call.get(1).map(|w| w.to_lowercase()).as_deref() {
-        None | Some("on" | "true") => "true",
-        Some("off" | "false") => "false",
+        None | Some("on" | "true") => true,
+        Some("off" | "false") => false,
         Some(other) => {
             let text = format!("maintenance: expected on or off, found '{other}'");
             return Err(Message::error(text).at(call.place(1)).into());
         }
     };
-    set_meta(session, call, &[call.arguments[0].text.clone()], "maintenance", on)
+    let resource = call.arguments[0].text.clone();
+    act(session, call, Request::ResourceMaintenance { resource, on })
 }
 
 // === values ===
 
-fn values(session: &mut Session, call: &Call<'_>, tag: &str) -> Outcome {
+fn values(session: &mut Session, call: &Call<'_>, set: ValueSet) -> Outcome {
     let words = call.texts();
-    // A value that the resource has itself wins over that of its clone.
-    let place = |configuration: &Configuration, id: &str| match tag {
-        "meta_attributes" if configuration.value(id, tag, &words[2]).is_none() => {
-            owner(configuration, id)
-        }
-        _ => id.to_string(),
-    };
-    let (id, action, name) = (words[0].clone(), words[1].as_str(), words[2].clone());
-    match (action, words.get(3)) {
+    let (resource, name) = (words[0].clone(), words[2].clone());
+    match (words[1].as_str(), words.get(3).cloned()) {
         ("show", None) => {
-            let editor = open(session)?;
-            require(&editor.now, call)?;
-            match editor.now.value(&place(&editor.now, &id), tag, &name).map(str::to_string) {
-                Some(value) if session.printer.json => {
-                    let value = json!({ "resource": id, "name": name, "value": value });
-                    return session.printer.print_json(&value);
-                }
-                Some(value) => session.printer.print(&value),
-                None => {
-                    return Err(Message::error(format!("{id}: {name} not found"))
-                        .at(call.place(2))
-                        .into());
-                }
+            let configuration = &open(session)?.now;
+            require(configuration, call)?;
+            let owner = value_owner(configuration, &resource, set, &name);
+            let value = configuration.value(&owner, set.tag(), &name).map(str::to_string);
+            let missing = || Message::error(format!("{resource}: {name} not found"));
+            let value = value.ok_or_else(|| missing().at(call.place(2)))?;
+            if session.printer.json {
+                let value = json!({ "resource": resource, "name": name, "value": value });
+                return session.printer.print_json(&value);
             }
+            session.printer.print(&value);
             Ok(())
         }
-        ("set", Some(value)) => {
-            let value = value.clone();
-            change(session, |session| {
-                let editor = open(session)?;
-                require(&editor.now, call)?;
-                let id = place(&editor.now, &id);
-                let element = editor.now.find_resource(&id).map(|o| o.element);
-                let members = element
-                    .into_iter()
-                    .flat_map(|e| e.descendants().skip(1))
-                    .filter(|e| is_member(e));
-                let overrides = |member: &&str| {
-                    editor.now.value(member, tag, &name).is_some_and(|own| own != value)
-                };
-                let own = members
-                    .filter_map(Element::id)
-                    .filter(overrides)
-                    .collect::<Vec<_>>()
-                    .join(", ");
-                set_checked(session, &id, tag, &name, &value)?;
-                if !own.is_empty() && tag != "utilization" {
-                    session.warn(format!(
-                        "{own} has its own {name}, which takes precedence over that of {id}"
-                    ));
-                }
-                Ok(())
-            })
+        ("set", value @ Some(_)) | ("delete", value @ None) => {
+            act(session, call, Request::SetValue { resource, set, name, value })
         }
-        ("delete", None) => change(session, |session| {
-            let editor = open(session)?;
-            require(&editor.now, call)?;
-            let id = place(&editor.now, &id);
-            if tag == "instance_attributes" {
-                return delete_checked(session, &id, tag, &name);
-            }
-            editor.now.delete_value(&id, tag, &name)?;
-            Ok(())
-        }),
         _ => Err(call.usage()),
     }
 }
 
 fn meta(session: &mut Session, call: &Call<'_>) -> Outcome {
-    values(session, call, "meta_attributes")
+    values(session, call, ValueSet::Meta)
 }
 
 fn param(session: &mut Session, call: &Call<'_>) -> Outcome {
-    values(session, call, "instance_attributes")
+    values(session, call, ValueSet::Parameters)
 }
 
 fn utilization(session: &mut Session, call: &Call<'_>) -> Outcome {
-    values(session, call, "utilization")
+    values(session, call, ValueSet::Utilization)
 }
 
 // === looking ===
@@ -421,9 +249,7 @@ fn constraints(session: &mut Session, call: &Call<'_>) -> Outcome {
     let editor = open(session)?;
     targets(&editor.now, &id, call, 0)?;
     if json {
-        let mut objects = editor.now.objects();
-        objects.retain(|o| o.kind.is_constraint() && references(o.element).contains(&id.as_str()));
-        let all = editor.now.listed(&objects, &editor.now.style());
+        let all = crm_client::resources::constraints(&editor.now, &id);
         return session.printer.print_json(&all);
     }
     let mut locations = String::new();
@@ -495,46 +321,17 @@ fn colocation(
 fn operations(session: &mut Session, call: &Call<'_>) -> Outcome {
     editor::settle(session)?;
     session.editor = None;
-    let words = call.texts();
-    let editor = open(session)?;
-    let mut out = String::new();
-    let mut all: Vec<serde_json::Value> = Vec::new();
-    let wanted = words.first().map(|id| primitives(editor, id));
-    let number = |o: &Element, name: &str| o.attr(name).and_then(|v| v.parse::<i64>().ok());
-    let states = editor.base.child("status").into_iter().flat_map(Element::children);
-    for state in states.filter(|s| s.name() == "node_state") {
-        let node = state.attr("uname").or(state.id()).unwrap_or_default();
-        if words.get(1).is_some_and(|n| n != node) {
-            continue;
-        }
-        for history in state.descendants().filter(|e| e.name() == "lrm_resource") {
-            let name = history.id().unwrap_or_default();
-            let base = name.split_once(':').map_or(name, |(b, _)| b);
-            if wanted.as_ref().is_some_and(|names| !names.iter().any(|name| name == base)) {
-                continue;
-            }
-            for op in history.children().filter(|o| o.name() == "lrm_rsc_op") {
-                all.push(json!({
-                    "resource": name, "node": node, "operation": op.attr("operation"),
-                    "interval_ms": number(op, "interval").unwrap_or(0),
-                    "exit_code": number(op, "rc-code"), "status": number(op, "op-status"),
-                    "reason": op.attr("exit-reason").filter(|r| !r.is_empty()),
-                    "time": number(op, "last-rc-change"), "run_ms": number(op, "exec-time"),
-                }));
-                let rc = op.attr("rc-code").unwrap_or("?");
-                let interval =
-                    op.attr("interval").filter(|i| *i != "0").map(|i| format!(" every {i} ms"));
-                out.push_str(&format!(
-                    "{name}: {}{} on {node}: rc={rc}\n",
-                    op.attr("operation").unwrap_or_default(),
-                    interval.unwrap_or_default()
-                ));
-            }
-        }
-    }
+    let all = recorded(&open(session)?.base, call.get(0), call.get(1));
     session.editor = None;
     if session.printer.json {
-        return session.printer.print_json(&all);
+        return session.printer.print_json(&json!(all));
+    }
+    let mut out = String::new();
+    for op in all {
+        let rc = op.exit_code.map_or("?".into(), |code| code.to_string());
+        let every = Some(op.interval_ms).filter(|ms| *ms != 0).map(|ms| format!(" every {ms} ms"));
+        let (name, every) = (op.operation.unwrap_or_default(), every.unwrap_or_default());
+        out.push_str(&format!("{}: {name}{every} on {}: rc={rc}\n", op.resource, op.node));
     }
     session.printer.print(&out);
     Ok(())

@@ -5,6 +5,7 @@ mod shared_device;
 use std::collections::BTreeMap;
 use std::io::{BufRead as _, Write as _};
 
+use crm_language::catalog::{find_wizard, wizard_json, wizard_summary};
 use crm_language::message::Message;
 use crm_language::wizard::{self, Expanded, Wizard};
 use serde_json::{Value, json};
@@ -77,13 +78,7 @@ fn wizards(session: &mut Session) -> BTreeMap<String, Wizard> {
 /// # Errors
 /// There is none; the nearest one is named.
 pub fn find(session: &mut Session, name: &str) -> Result<Wizard, Failure> {
-    let mut all = wizards(session);
-    if let Some(found) = all.remove(name) {
-        return Ok(found);
-    }
-    let near = crm_language::vocabulary::nearest(name, all.keys().map(String::as_str));
-    let hint = near.map_or("'script list' has them all".into(), |n| format!("did you mean {n}?"));
-    Err(Message::error(format!("there is no wizard '{name}'")).help(hint).into())
+    Ok(find_wizard(wizards(session), name)?)
 }
 
 fn list(session: &mut Session, call: &Call<'_>) -> Outcome {
@@ -92,7 +87,7 @@ fn list(session: &mut Session, call: &Call<'_>) -> Outcome {
     let wanted = words.iter().find(|w| !matches!(w.as_str(), "names" | "all"));
     let all = wizards(session);
     if session.printer.json {
-        let list: Vec<Value> = all.values().map(brief).collect();
+        let list: Vec<Value> = all.values().map(wizard_summary).collect();
         return session.printer.print_json(&list);
     }
     let mut categories: BTreeMap<&str, Vec<&Wizard>> = BTreeMap::new();
@@ -115,31 +110,10 @@ fn list(session: &mut Session, call: &Call<'_>) -> Outcome {
     Ok(())
 }
 
-fn brief(wizard: &Wizard) -> Value {
-    json!({ "name": wizard.name, "about": wizard.about, "category": wizard.category })
-}
-
-fn describe(wizard: &Wizard) -> Value {
-    let parameters: Vec<Value> = wizard
-        .parameters
-        .iter()
-        .map(|p| {
-            json!({
-                "name": p.name, "type": wizard::word(&p.kind), "required": p.required,
-                "default": p.default, "about": p.about,
-            })
-        })
-        .collect();
-    let mut value = brief(wizard);
-    value["help"] = json!(wizard.help);
-    value["parameters"] = json!(parameters);
-    value
-}
-
 fn show(session: &mut Session, call: &Call<'_>) -> Outcome {
     let wizard = find(session, &call.arguments[0].text)?;
     if session.printer.json {
-        return session.printer.print_json(&describe(&wizard));
+        return session.printer.print_json(&wizard_json(&wizard));
     }
     let mut out = format!("{}: {} ({})\n", wizard.name, wizard.about, wizard.category);
     if !wizard.help.is_empty() {
@@ -260,14 +234,14 @@ fn json_command(session: &mut Session, call: &Call<'_>) -> Outcome {
     match word(0) {
         "list" => {
             let all = wizards(session);
-            return all.values().try_for_each(|w| session.printer.print_json(&brief(w)));
+            return all.values().try_for_each(|w| session.printer.print_json(&wizard_summary(w)));
         }
         "show" | "verify" | "run" => {}
         other => return Err(wrong(format!("json: '{other}' is none of list, show, verify, run"))),
     }
     let wizard = find(session, word(1))?;
     if word(0) == "show" {
-        return session.printer.print_json(&describe(&wizard));
+        return session.printer.print_json(&wizard_json(&wizard));
     }
     let mut values = BTreeMap::new();
     for (name, value) in asked[2].as_object().into_iter().flatten() {

@@ -1,7 +1,7 @@
 //! Tickets.
 
-use crm_api::proto::TicketUpdate;
 use crm_client::render::status::ctime;
+use crm_client::{Error, TicketChange};
 use crm_core::cib::Element;
 use crm_language::message::Message;
 use serde_json::json;
@@ -22,11 +22,13 @@ pub const COMMANDS: &[Command] = &[Command::new(
 )];
 
 fn ticket(session: &mut Session, call: &Call<'_>) -> Outcome {
+    let (action, name) = (call.arguments[0].text.clone(), call.get(1).map(str::to_string));
+    if let Some(wanted) = TicketChange::ALL.into_iter().find(|change| change.word() == action) {
+        return change(session, call, wanted);
+    }
     editor::settle(session)?;
     session.editor = None;
-    let (action, name) = (call.arguments[0].text.clone(), call.get(1).map(str::to_string));
-    let editor = open(session)?;
-    let tickets = editor.base.at(&["status", "tickets"]);
+    let tickets = open(session)?.base.at(&["status", "tickets"]);
     let all: Vec<Element> = tickets.into_iter().flat_map(Element::children).cloned().collect();
     session.editor = None;
     match action.as_str() {
@@ -67,53 +69,19 @@ fn ticket(session: &mut Session, call: &Call<'_>) -> Outcome {
             session.printer.print(&out);
             Ok(())
         }
-        "grant" | "revoke" | "standby" | "activate" | "delete" => {
-            let Some(name) = name else {
-                return Err(Message::error(format!("site: {action}: which ticket?"))
-                    .at(call.place(0))
-                    .into());
-            };
-            change(session, &action, name, &all)
-        }
         other => Err(Message::error(format!("site: Unknown command 'ticket {other}'"))
             .at(call.place(0))
             .into()),
     }
 }
 
-/// What can be dangerous is asked for: no site knows what another one has been granted, and a
-/// ticket that is taken away does to resources what its constraints say.
-fn change(session: &mut Session, action: &str, name: String, all: &[Element]) -> Outcome {
-    let granted = all.iter().any(|t| t.id() == Some(&name) && t.attr("granted") == Some("true"));
-    let danger = match action {
-        "grant" if !granted => {
-            Some(format!("{name} may be granted elsewhere. Grant it to this site"))
+fn change(session: &mut Session, call: &Call<'_>, change: TicketChange) -> Outcome {
+    let error = |text: &str| Message::error(format!("site: {}: {text}", change.word()));
+    let name = call.get(1).ok_or_else(|| error("which ticket?").at(call.place(0)))?;
+    match crate::request::attempt(session, &crm_client::Action::Ticket(name.into(), change))? {
+        Err(Error::Declined(_)) => {
+            Err(error("not done without a confirmation").help("confirm with -F or -y").into())
         }
-        "revoke" | "delete" if granted => {
-            Some(format!("Resources that need {name} follow its loss-policy. Revoke it"))
-        }
-        _ => None,
-    };
-    if danger.is_some_and(|question| !session.ask(&question)) {
-        return Err(Message::error(format!("site: {action}: not done without a confirmation"))
-            .help("confirm with -F or -y")
-            .into());
+        outcome => Ok(outcome.map(drop)?),
     }
-    let set = |attribute: &str, value: &str| TicketUpdate {
-        ticket: name.clone(),
-        set: [(attribute.to_string(), value.to_string())].into(),
-        ..TicketUpdate::default()
-    };
-    let update = match action {
-        "grant" => set("granted", "true"),
-        "revoke" => set("granted", "false"),
-        "standby" => set("standby", "true"),
-        "activate" => set("standby", "false"),
-        _ => TicketUpdate {
-            ticket: name.clone(),
-            unset: vec!["granted".into()],
-            ..TicketUpdate::default()
-        },
-    };
-    Ok(session.access.update_ticket(&update)?)
 }

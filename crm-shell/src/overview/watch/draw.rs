@@ -1,5 +1,7 @@
 //! The screen of a model.
 
+use crm_client::overview::{Happening, Overview};
+use crm_client::plan::{Step, StepState};
 use crm_client::render::status::{ago, ctime};
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
@@ -11,7 +13,6 @@ use ratatui::widgets::{
 
 use super::{Dialog, Model, Pane};
 use crate::overview::text::{node_since, places, since};
-use crate::overview::{Overview, StepState};
 
 /// Draws everything.
 pub fn draw(model: &Model, frame: &mut Frame<'_>) {
@@ -207,7 +208,7 @@ fn steps(overview: &Overview, frame: &mut Frame<'_>, area: Rect) {
         (_, false) => "Due",
         (_, true) => "Idle",
     };
-    let line = |step: &crate::overview::Step| {
+    let line = |step: &Step| {
         let (mark, style) = match step.state {
             StepState::Running => ("▶", Style::new().fg(Color::Cyan)),
             StepState::Waiting => ("·", Style::new()),
@@ -220,7 +221,7 @@ fn steps(overview: &Overview, frame: &mut Frame<'_>, area: Rect) {
 }
 
 fn happenings(overview: &Overview, frame: &mut Frame<'_>, area: Rect) {
-    let line = |h: &crate::overview::Happening| {
+    let line = |h: &Happening| {
         let style = if h.failed { red() } else { Style::new() };
         let node = if h.node.is_empty() { String::new() } else { format!(" [{}]", h.node) };
         Line::styled(format!("{:>8}  {}{node}", ago(h.time, overview.time), h.text), style)

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 pub use draw::draw;
 pub use driver::run;
 
-use super::Overview;
+use crm_client::overview::{Overview, ResourceRow};
 
 /// For how many looks a change stays marked.
 const MARKED: u8 = 6;
@@ -166,7 +166,7 @@ impl Model {
         }
         for row in &overview.resources {
             let was = self.overview.resources.iter().find(|r| r.name == row.name);
-            let place = |r: &super::ResourceRow| (r.state.clone(), super::text::places(r));
+            let place = |r: &ResourceRow| (r.state.clone(), super::text::places(r));
             if was.is_none_or(|w| place(w) != place(row)) {
                 self.changed.insert(row.name.clone(), MARKED);
             }

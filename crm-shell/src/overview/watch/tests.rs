@@ -1,9 +1,10 @@
+use crm_client::overview::{Happening, NodeRow, Place, ResourceRow};
+use crm_client::plan::{Plan, Step, StepState};
 use crm_client::problems::{Code, Problem};
 use ratatui::Terminal;
 use ratatui::backend::TestBackend;
 
 use super::*;
-use crate::overview::{Happening, NodeRow, Place, Plan, ResourceRow, Step, StepState};
 
 fn node(name: &str, state: &str, why: Option<&str>) -> NodeRow {
     NodeRow {

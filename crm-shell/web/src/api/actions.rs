@@ -1,247 +1,183 @@
-//! Actions on resources, nodes, tickets and revisions. Each is one command of the shell; its preview is the same
-//! command on a scratch copy of the CIB.
+//! Actions on resources, nodes, tickets and revisions, and their previews.
 
-use std::collections::BTreeSet;
-use std::io::Write as _;
-
-use crm_client::access::FileAccess;
-use crm_client::predict::outlook::Outlook;
-use crm_client::predict::{document, now};
+use crm_client::access::Note;
+use crm_client::resources::names::named;
+use crm_client::{Action, Preview, Scope, Terms, TicketChange, paths, revisions};
 use crm_core::cib::Element;
-use crm_core::transition::Injections;
 use crm_language::configuration::Configuration;
-use crm_lvs::director::Selector;
+use crm_language::message::Message;
 use serde_json::{Value, json};
 
-use super::{Call, Reply, forecast, objects, written};
+use super::{Call, Reply, forecast, name, objects, written};
+use crate::cluster::Cluster;
+use crate::connection::Connection;
 use crate::error::{Error, Result};
-use crate::guard::outdated;
-use crate::shell::{self, Shell, command_line};
 
-/// The command of each action. `{field}` is required, and `[field]` is optional.
-const COMMANDS: &[(&str, &str)] = &[
-    ("start", "resource start {target}"),
-    ("stop", "resource stop {target}"),
-    ("restart", "resource restart {target}"),
-    ("move", "resource move {target} {node} [lifetime]"),
-    ("ban", "resource ban {target} {node} [lifetime]"),
-    ("clear", "resource clear {target} [node]"),
-    ("promote", "resource promote {target}"),
-    ("demote", "resource demote {target}"),
-    ("cleanup", "resource cleanup {target} [node]"),
-    ("refresh", "resource refresh {target} [node]"),
-    ("manage", "resource manage {target}"),
-    ("unmanage", "resource unmanage {target}"),
-    ("maintenance-on", "maintenance on [target]"),
-    ("maintenance-off", "maintenance off [target]"),
-    ("drain", "resource param {target}"),
-    ("restore", "resource param {target}"),
-    ("standby", "node standby {target}"),
-    ("online", "node online {target}"),
-    ("node-maintenance", "node maintenance {target}"),
-    ("node-ready", "node ready {target}"),
-    ("fence", "node fence {target}"),
-    ("confirm-fencing", "node clearstate {target}"),
-    ("ticket-grant", "site ticket grant {target}"),
-    ("ticket-revoke", "site ticket revoke {target}"),
-    ("ticket-standby", "site ticket standby {target}"),
-    ("ticket-activate", "site ticket activate {target}"),
-    ("undo", "configure undo {target}"),
-    ("rollback", "configure rollback {target}"),
-    ("confirm", "configure confirm"),
-];
+/// The fields of a request. Its action must use all that are given.
+struct Fields<'a> {
+    body: &'a Value,
+    unused: Vec<&'static str>,
+}
 
-fn words(call: &Call, action: &str, cib: &Element) -> Result<Vec<String>> {
-    let (_, pattern) = COMMANDS
-        .iter()
-        .find(|(name, _)| *name == action)
-        .ok_or_else(|| Error::invalid("unknown action"))?;
-    let is_lvs = matches!(action, "drain" | "restore");
-    let is_used = |field: &str| {
-        pattern.split(' ').any(|word| word != field && word.contains(field))
-            || is_lvs && field == "server"
-    };
-    if let Some(field) = ["target", "node", "lifetime", "server"]
-        .into_iter()
-        .find(|f| !call.text(f).is_empty() && !is_used(f))
-    {
-        return Err(Error::invalid(format!("the action {action} takes no {field}")));
+impl Fields<'_> {
+    fn text(&self, field: &str) -> &str {
+        self.body[field].as_str().unwrap_or_default()
     }
-    let mut words = Vec::new();
-    for word in pattern.split(' ') {
-        let field = word.trim_matches(['{', '}', '[', ']']);
-        match call.text(field) {
-            _ if field == word => words.push(word.into()),
-            "" if word.starts_with('[') => {}
-            "" => return Err(Error::invalid(format!("the action {action} needs a {field}"))),
-            value => words.push(shell::name(value)?.into()),
-        }
+
+    fn optional(&mut self, field: &str) -> Result<Option<String>> {
+        self.unused.retain(|unused| *unused != field);
+        let given = Some(self.text(field)).filter(|text| !text.is_empty());
+        given.map(|text| name(text).map(str::to_string)).transpose()
     }
-    if is_lvs {
+
+    fn required(&mut self, field: &str) -> Result<String> {
+        self.optional(field)?.ok_or_else(|| {
+            Error::invalid(format!("the action {} needs a {field}", self.text("action")))
+        })
+    }
+
+    fn target(&mut self) -> Result<String> {
+        self.required("target")
+    }
+
+    fn revision(&mut self) -> Result<crm_api::proto::Version> {
+        let text = self.target()?;
+        let invalid = || format!("{}: '{text}' is not a revision", self.text("action"));
+        revisions::version(&text).ok_or_else(|| Error::invalid(invalid()))
+    }
+
+    /// The target of a cleanup may also be a node.
+    fn scope(&mut self, cib: &Element) -> Result<Scope> {
+        let (target, node) = (self.target()?, self.optional("node")?);
         let configuration = Configuration::new(cib);
-        let drained = configuration
-            .value(call.text("target"), "instance_attributes", "out")
-            .unwrap_or_default();
-        words.extend(match drained_after(drained, call.text("server"), action == "drain")? {
-            list if list.is_empty() => vec!["delete".into(), "out".into()],
-            list => vec!["set".into(), "out".into(), list],
-        });
+        Ok(match named(&configuration, &target).is_empty() && configuration.has_node(&target) {
+            true => Scope { resource: None, node: node.or(Some(target)) },
+            false => Scope { resource: Some(target), node },
+        })
     }
-    Ok(words)
 }
 
-/// A director's parameter `out` after a real server is drained or restored. Restoring also removes an entry without
-/// a port that covers the server.
-fn drained_after(before: &str, server: &str, drain: bool) -> Result<String> {
-    let selector: Selector = server.parse().map_err(Error::invalid)?;
-    let covers = |entry: Selector| {
-        entry == selector || !drain && server.parse().is_ok_and(|at| entry.matches(at))
+fn parse(body: &Value, cib: &Element) -> Result<Action> {
+    let mut f = Fields { body, unused: vec!["target", "node", "lifetime", "server"] };
+    let kind = body["action"].as_str().unwrap_or_default();
+    let action = match kind {
+        "start" => Action::Start(vec![f.target()?]),
+        "stop" => Action::Stop(vec![f.target()?]),
+        "restart" => Action::Restart(vec![f.target()?]),
+        "move" | "ban" => {
+            let (resource, node) = (f.target()?, Some(f.required("node")?));
+            let lifetime = f.optional("lifetime")?.map(|text| text.parse()).transpose()?;
+            match kind {
+                "move" => Action::Move { resource, node, lifetime, wait: false },
+                _ => Action::Ban { resource, node, lifetime },
+            }
+        }
+        "clear" => Action::Clear { resource: f.target()?, node: f.optional("node")? },
+        "promote" => Action::Promote(f.target()?),
+        "demote" => Action::Demote(f.target()?),
+        "cleanup" => Action::Cleanup(f.scope(cib)?),
+        "refresh" => Action::Refresh(f.scope(cib)?),
+        "manage" => Action::Manage(f.target()?),
+        "unmanage" => Action::Unmanage(f.target()?),
+        "maintenance-on" => Action::Maintenance { resource: f.optional("target")?, on: true },
+        "maintenance-off" => Action::Maintenance { resource: f.optional("target")?, on: false },
+        "drain" | "restore" => Action::Drain {
+            director: f.target()?,
+            server: f.required("server")?,
+            drained: kind == "drain",
+        },
+        "standby" => Action::Standby { nodes: vec![f.target()?], until_reboot: false },
+        "online" => Action::Online(vec![f.target()?]),
+        "node-maintenance" => Action::NodeMaintenance { nodes: vec![f.target()?], on: true },
+        "node-ready" => Action::NodeMaintenance { nodes: vec![f.target()?], on: false },
+        "fence" => Action::Fence(f.target()?),
+        "confirm-fencing" => Action::ConfirmFencing(f.target()?),
+        "ticket-grant" => Action::Ticket(f.target()?, TicketChange::Grant),
+        "ticket-revoke" => Action::Ticket(f.target()?, TicketChange::Revoke),
+        "ticket-standby" => Action::Ticket(f.target()?, TicketChange::Standby),
+        "ticket-activate" => Action::Ticket(f.target()?, TicketChange::Activate),
+        "undo" => Action::Undo(Some(f.revision()?)),
+        "rollback" => Action::Rollback(f.revision()?),
+        "confirm" => Action::Confirm,
+        _ => return Err(Error::invalid("unknown action")),
     };
-    let others = before.split_whitespace().filter(|entry| !entry.parse().is_ok_and(covers));
-    Ok(others
-        .map(str::to_string)
-        .chain(drain.then(|| selector.to_string()))
-        .collect::<Vec<_>>()
-        .join(" "))
+    match f.unused.iter().find(|field| !f.text(field).is_empty()) {
+        Some(field) => Err(Error::invalid(format!("the action {kind} takes no {field}"))),
+        None => Ok(action),
+    }
 }
 
-fn run(shell: &mut Shell, call: &Call, words: &[String]) -> Result<()> {
-    let options = &mut shell.session.options;
-    (options.force, options.reason) = (call.flag("force"), call.text("reason").into());
-    let mut terms = shell.terms.borrow_mut();
-    (terms.note.command, terms.note.reason) = (command_line(words), call.text("reason").into());
-    drop(terms);
-    shell.run(&words.iter().map(String::as_str).collect::<Vec<_>>()).map(drop)
+/// The equivalent command, as a line that can be pasted into a POSIX shell.
+fn command_line(action: &Action, cib: &Element) -> Result<String> {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "_-.:=/@+,".contains(c);
+    let quoted = |word: String| match !word.is_empty() && word.chars().all(is_plain) {
+        true => word,
+        false => format!("'{}'", word.replace('\'', r"'\''")),
+    };
+    let words: Vec<String> = action.words(cib)?.into_iter().map(quoted).collect();
+    Ok(format!("crm {}", words.join(" ")))
+}
+
+fn connect(call: &Call) -> Connection {
+    let mut connection = call.connect();
+    connection.settings.force = call.flag("force");
+    connection
+}
+
+fn predict(connection: &mut Connection, cib: &Element, action: &Action) -> Result<Preview> {
+    if let Action::Fence(node) | Action::ConfirmFencing(node) = action
+        && !Configuration::new(cib).has_node(node)
+    {
+        return Err(Error::not_found(format!("there is no node {node}")));
+    }
+    connection.with(|client| client.preview(cib, action))
 }
 
 pub fn apply(call: &Call) -> Result<Reply> {
     let expected = call.body["revision"].as_str().ok_or_else(|| {
         Error::invalid("an action needs the revision that it is based on; the overview and the preview have it")
     })?;
-    let mut shell = call.writing();
-    let (cib, current) = shell.cib()?;
-    let words = words(call, call.text("action"), &cib)?;
+    let mut connection = connect(call);
+    let (cib, current) = connection.cib()?;
+    let action = parse(&call.body, &cib)?;
+    let command = command_line(&action, &cib)?;
     if expected != current {
-        return Err(Error::conflict(outdated(expected, &current)));
+        return Err(crm_client::Error::Outdated { expected: expected.into(), current }.into());
     }
-    forecast::check(call, || Ok(forecast::of(&cib, &predict(call, &cib)?.outlook)))?;
-    shell.terms.borrow_mut().expected = Some(current);
-    run(&mut shell, call, &words)?;
-    Ok(written(shell))
-}
-
-/// The CIB after an action, and the shell's messages.
-fn rehearse(call: &Call, action: &str, cib: &Element) -> Result<(Element, Vec<Value>)> {
-    let mut copy = tempfile::NamedTempFile::new().map_err(Error::internal)?;
-    copy.write_all(cib.to_string().as_bytes()).map_err(Error::internal)?;
-    let mut shell = Shell::scratch(
-        &call.app,
-        &call.identity.user,
-        Box::new(FileAccess::new(copy.path().into())),
-    );
-    run(&mut shell, call, &words(call, action, cib)?)?;
-    Ok((shell.session.access.cib()?, shell.messages))
-}
-
-/// What an action would do.
-struct Prediction {
-    changed: Element,
-    outlook: Outlook,
-    denied: Option<String>,
-    messages: Vec<Value>,
-}
-
-fn predict(call: &Call, cib: &Element) -> Result<Prediction> {
-    let (action, target, user) = (call.text("action"), call.text("target"), &call.identity.user);
-    let is_fencing = matches!(action, "fence" | "confirm-fencing");
-    if is_fencing && !Configuration::new(cib).has_node(target) {
-        return Err(Error::not_found(format!("there is no node {target}")));
+    forecast::check(call, || {
+        Ok(forecast::of(&cib, &predict(&mut connection, &cib, &action)?.outlook))
+    })?;
+    connection.messages.clear();
+    let note = Note { command, reason: call.text("reason").into(), ..Note::default() };
+    connection.with(|client| client.apply(&action, Terms { expected: Some(current), note }))?;
+    if matches!((&action, &call.app.cluster), (Action::ConfirmFencing(_), Cluster::Daemon(_)))
+        && paths::postponed_import().exists()
+    {
+        let text =
+            "an import from Pacemaker is waiting on this node; 'crm cluster continue' completes it";
+        connection.messages.push(Message::warning(text).to_json());
     }
-    let (mut changed, messages) = match action {
-        "fence" | "confirm-fencing" | "confirm" => (cib.clone(), Vec::new()),
-        "restart" => rehearse(call, "stop", cib)?,
-        _ => rehearse(call, action, cib)?,
-    };
-    let denied = match objects::policy(user, cib) {
-        Some(policy) if is_fencing && !policy.changes_all(cib) => {
-            Some("fencing requires write access to the whole CIB".into())
-        }
-        _ => objects::denial(user, cib, &changed),
-    };
-    let mut injections = Injections::default();
-    match action {
-        "fence" => injections.nodes_fail.push(target.into()),
-        "confirm-fencing" => changed = powered_off(changed, target),
-        "cleanup" | "refresh" => assume_probes(&mut changed, cib),
-        _ => {}
-    }
-    let (mut outlook, settled) = Outlook::of(&changed, &injections, now())?;
-    outlook.separate(cib, now())?;
-    if action == "restart" {
-        // The second half brings the configuration back, or starts a resource that was stopped.
-        changed =
-            if outlook.effects.is_empty() { rehearse(call, "start", cib)?.0 } else { cib.clone() };
-        let restored = document(&settled, Configuration::new(&changed).root())?;
-        outlook.append(Outlook::of(&restored, &injections, now())?.0);
-    }
-    Ok(Prediction { changed, outlook, denied, messages })
+    Ok(written(connection))
 }
 
 pub fn preview(call: &Call) -> Result<Reply> {
-    let mut shell = call.reading();
-    let (cib, revision) = shell.cib()?;
-    let command = command_line(&words(call, call.text("action"), &cib)?);
-    let Prediction { changed, outlook, denied, messages } = predict(call, &cib)?;
-    let before = Configuration::new(&cib);
-    let hidden = shell.session.options.hidden();
-    let changes = crm_language::diff::changes(&before, &Configuration::new(&changed), &hidden);
+    let mut connection = connect(call);
+    let (cib, revision) = connection.cib()?;
+    let action = parse(&call.body, &cib)?;
+    let command = command_line(&action, &cib)?;
+    let Preview { written, changes, outlook } = predict(&mut connection, &cib, &action)?;
+    let is_fencing = matches!(action, Action::Fence(_) | Action::ConfirmFencing(_));
+    let denied = match objects::policy(&call.identity.user, &cib) {
+        Some(policy) if is_fencing && !policy.changes_all(&cib) => {
+            Some("fencing requires write access to the whole CIB".into())
+        }
+        _ => objects::denial(&call.identity.user, &cib, &written),
+    };
     Ok(json!({
         "revision": revision, "command": command, "changes": changes, "outlook": outlook, "denied": denied,
-        "messages": messages, "forecast": forecast::of(&cib, &outlook),
+        "messages": connection.messages, "forecast": forecast::of(&cib, &outlook),
     })
     .into())
-}
-
-/// The scheduler takes a resource without a history for stopped. This gives back the last successful operation of
-/// every resource whose history was dropped, which is the state that the probes are expected to find.
-fn assume_probes(cleaned: &mut Element, before: &Element) {
-    const HISTORIES: &[&str] = &["lrm", "lrm_resources"];
-    let succeeded = |op: &Element| {
-        op.id().is_some_and(|id| id.ends_with("_last_0"))
-            && matches!(op.attr("rc-code"), Some("0" | "8"))
-    };
-    for state in before.child("status").into_iter().flat_map(Element::children) {
-        let now = cleaned.child_or_insert("status").find_child_mut(|own| own.id() == state.id());
-        let (Some(old), Some(now)) =
-            (state.at(HISTORIES), now.and_then(|now| now.at_mut(HISTORIES)))
-        else {
-            continue;
-        };
-        let kept: BTreeSet<String> =
-            now.children().filter_map(Element::id).map(str::to_string).collect();
-        for history in
-            old.children().filter(|history| history.id().is_some_and(|id| !kept.contains(id)))
-        {
-            let mut history = history.clone();
-            history.retain(succeeded);
-            now.push(history);
-        }
-    }
-}
-
-/// The status after a node has been confirmed off: it is down as expected, and runs nothing.
-fn powered_off(mut cib: Element, node: &str) -> Element {
-    if let Some(state) =
-        cib.child_or_insert("status").find_child_mut(|state| state.attr("uname") == Some(node))
-    {
-        state.nodes_mut().clear();
-        for (name, value) in
-            [("in_ccm", "false"), ("crmd", "offline"), ("join", "down"), ("expected", "down")]
-        {
-            state.set_attr(name, value);
-        }
-    }
-    cib
 }
 
 #[cfg(test)]
@@ -249,16 +185,28 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_declared_action_has_a_command() {
-        let names: Value = COMMANDS.iter().map(|(name, _)| *name).collect();
-        assert_eq!(crate::schema::SCHEMAS["ActionName"]["enum"], names);
-    }
-
-    #[test]
-    fn draining_keeps_the_other_servers() {
-        let after = |before, drain| drained_after(before, "192.0.2.1:80", drain).unwrap();
-        assert_eq!(after("192.0.2.2 192.0.2.1:80", true), "192.0.2.2 192.0.2.1:80");
-        assert_eq!(after("192.0.2.1 192.0.2.1:443 192.0.2.1:80", false), "192.0.2.1:443");
-        assert!(drained_after("", "web 1", true).is_err());
+    fn every_declared_action_has_its_command() {
+        let cib = Element::new("cib");
+        let command = |name: &Value| {
+            let mut body = json!({ "action": name, "target": "7" });
+            match name.as_str().unwrap() {
+                "move" | "ban" => (body["node"], body["lifetime"]) = ("n1".into(), "10m".into()),
+                "drain" | "restore" => body["server"] = "192.0.2.1:80".into(),
+                "confirm" => body["target"] = "".into(),
+                _ => {}
+            }
+            command_line(&parse(&body, &cib).unwrap(), &cib).unwrap().replacen("crm ", "", 1)
+        };
+        let names = crate::schema::SCHEMAS["ActionName"]["enum"].as_array().unwrap();
+        assert_eq!(
+            names.iter().map(command).collect::<Vec<_>>().join("; "),
+            "resource start 7; resource stop 7; resource restart 7; resource move 7 n1 10m; resource ban 7 n1 10m; \
+             resource clear 7; resource promote 7; resource demote 7; resource cleanup 7; resource refresh 7; \
+             resource manage 7; resource unmanage 7; maintenance on 7; maintenance off 7; \
+             resource param 7 set out 192.0.2.1:80; resource param 7 delete out; node standby 7; node online 7; \
+             node maintenance 7; node ready 7; node fence 7; node clearstate 7; site ticket grant 7; \
+             site ticket revoke 7; site ticket standby 7; site ticket activate 7; configure undo 7; \
+             configure rollback 7; configure confirm"
+        );
     }
 }

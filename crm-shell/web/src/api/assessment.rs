@@ -17,7 +17,7 @@ static RUNNING: Mutex<()> = Mutex::new(());
 pub fn assess(call: &Call) -> Result<Reply> {
     let deadline = Instant::now() + limits::ASSESSMENT;
     let _running = crate::lock(&RUNNING);
-    let (cib, _) = call.reading().cib()?;
+    let (cib, _) = call.connect().cib()?;
     let mut access = call.app.cluster.access(&call.identity.user);
     let mut settings = crm_client::predict::environment::settings(access.as_mut(), &cib);
     if let Cluster::Report { cib, .. } = &call.app.cluster {

@@ -1,12 +1,16 @@
 //! What forms are generated from: agents, properties, meta attributes and wizards.
 
+use std::collections::BTreeMap;
+
+use crm_language::agents::Metadata;
 use crm_language::properties::{Kind, PROPERTIES, Property};
-use crm_language::{meta, wizard};
+use crm_language::wizard::Wizard;
+use crm_language::{catalog, meta, wizard};
+use crm_tools::compat::tools::daemon_metadata;
 use serde_json::{Value, json};
 
-use super::{Call, Reply, items};
+use super::{Call, Reply, name};
 use crate::error::{Error, Result};
-use crate::shell;
 
 fn parameters(properties: &[Property]) -> Value {
     let describe = |property: &Property| {
@@ -27,44 +31,46 @@ fn parameters(properties: &[Property]) -> Value {
     properties.iter().filter_map(describe).collect()
 }
 
+/// The wizards that can be read; 'crm script list' reports the others.
+fn wizards() -> BTreeMap<String, Wizard> {
+    wizard::all(None).0
+}
+
+fn find_wizard(name: &str) -> Result<Wizard> {
+    catalog::find_wizard(wizards(), name).map_err(|message| Error::not_found(message.text))
+}
+
 pub fn list(call: &Call) -> Result<Reply> {
-    let mut shell = call.reading();
-    let mut agents = Vec::new();
-    for class in ["ocf", "stonith", "systemd", "lsb", "heartbeat"] {
-        for agent in items(&shell.run(&["ra", "list", class])?) {
-            let parts = ["class", "provider", "type"].map(|part| agent[part].as_str());
-            agents.push(parts.into_iter().flatten().collect::<Vec<_>>().join(":"));
-        }
-    }
+    let mut installed = call.connect().agents;
+    let classes = ["ocf", "stonith", "systemd", "lsb", "heartbeat"];
+    let agents =
+        classes.iter().flat_map(|class| catalog::agents_of(installed.as_mut(), class, None));
+    let agents: Vec<String> = agents.map(|agent| catalog::full_name(&agent)).collect();
+    let wizards: Value = wizards().values().map(catalog::wizard_summary).collect();
     Ok(json!({
         "agents": agents, "properties": parameters(PROPERTIES), "resource_meta": parameters(meta::RESOURCE),
-        "clone_meta": parameters(meta::CLONE), "wizards": shell.run(&["script", "list"])?,
+        "clone_meta": parameters(meta::CLONE), "wizards": wizards,
     })
     .into())
 }
 
-fn look_up(call: &Call, level: &str, command: &str) -> Result<Reply> {
-    let name = shell::name(call.parameter("name"))?;
-    Ok(call
-        .reading()
-        .run(&[level, command, name])
-        .map_err(|error| Error::not_found(error.text))?
-        .into())
-}
-
 pub fn agent(call: &Call) -> Result<Reply> {
-    look_up(call, "ra", "info")
+    let name = name(call.parameter("name"))?;
+    if let Some(text) = daemon_metadata(name) {
+        let metadata = Metadata::parse(&text).map_err(Error::internal)?;
+        return Ok(catalog::daemon_json(name, &metadata).into());
+    }
+    let found = catalog::find_agent(call.connect().agents.as_mut(), name);
+    let (agent, metadata) = found.map_err(|message| Error::not_found(message.text))?;
+    Ok(catalog::agent_json(&agent, &metadata).into())
 }
 
 pub fn wizard(call: &Call) -> Result<Reply> {
-    look_up(call, "script", "show")
+    Ok(catalog::wizard_json(&find_wizard(name(call.parameter("name"))?)?).into())
 }
 
 pub fn expand(call: &Call) -> Result<Reply> {
-    let found = call
-        .reading()
-        .with(|session| crm_shell::levels::script::find(session, call.parameter("name")));
-    let found = found.map_err(|error| Error::not_found(error.text))?;
+    let found = find_wizard(call.parameter("name"))?;
     let values = serde_json::from_value(call.body["values"].clone())?;
     let made =
         wizard::expand(&found, &values).map_err(|faults| Error::invalid(faults.join("\n")))?;

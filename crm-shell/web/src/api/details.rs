@@ -2,14 +2,14 @@
 
 use crm_client::predict::{self, Snapshot};
 use crm_client::render::status::result_text;
+use crm_client::resources::{constraints, operations::recorded};
 use crm_core::cib::Element;
 use crm_core::redact::attribute_value;
 use crm_language::configuration::Configuration;
 use serde_json::{Value, json};
 
-use super::{Call, Reply, items, objects};
+use super::{Call, Reply, name, objects};
 use crate::error::{Error, Result};
-use crate::shell::{self, Shell};
 
 /// The explanation as text and as JSON.
 fn why(cib: &Element, name: &str, of_node: bool) -> Result<(String, Value)> {
@@ -20,11 +20,8 @@ fn why(cib: &Element, name: &str, of_node: bool) -> Result<(String, Value)> {
 }
 
 /// The recorded operations, newest first, with their results in words.
-fn operations(shell: &mut Shell, resource: Option<&str>, node: Option<&str>) -> Result<Vec<Value>> {
-    let words: Vec<&str> = ["resource", "operations"].into_iter().chain(resource).collect();
-    let listed = shell.run(&words)?;
-    let mut all: Vec<Value> =
-        items(&listed).iter().filter(|op| node.is_none_or(|n| op["node"] == n)).cloned().collect();
+fn operations(cib: &Element, resource: Option<&str>, node: Option<&str>) -> Vec<Value> {
+    let mut all: Vec<Value> = recorded(cib, resource, node).iter().map(|op| json!(op)).collect();
     for op in &mut all {
         let code =
             op["exit_code"].as_i64().and_then(|code| code.try_into().ok()).unwrap_or_default();
@@ -45,7 +42,7 @@ fn operations(shell: &mut Shell, resource: Option<&str>, node: Option<&str>) -> 
     all.sort_by_key(|op| std::cmp::Reverse(op["time"].as_i64()));
     // The last failure is recorded twice while it is also the last operation.
     all.dedup();
-    Ok(all)
+    all
 }
 
 /// The permanent and transient attributes of the nodes whose name is `wanted`.
@@ -71,14 +68,14 @@ fn attributes(cib: &Element, wanted: impl Fn(&str) -> bool) -> Vec<Value> {
 }
 
 pub fn resource(call: &Call) -> Result<Reply> {
-    let name = shell::name(call.parameter("name"))?;
-    let mut shell = call.reading();
-    let (cib, _) = shell.cib()?;
+    let name = name(call.parameter("name"))?;
+    let mut connection = call.connect();
+    let (cib, _) = connection.cib()?;
     let (explanation, why) = why(&cib, name, false)?;
     let configuration = Configuration::new(&cib);
-    let style = objects::style(&configuration, shell.session.options.hidden());
+    let style = objects::style(&configuration, connection.settings.hidden);
     let object = configuration.find_resource(name);
-    let operations = operations(&mut shell, Some(name), None)?;
+    let operations = operations(&cib, Some(name), None);
     let mut fail_counts = attributes(&cib, |_| true);
     fail_counts.retain(|attribute| {
         let counted = attribute["name"].as_str().and_then(|name| name.strip_prefix("fail-count-"));
@@ -87,24 +84,23 @@ pub fn resource(call: &Call) -> Result<Reply> {
             .is_some_and(|id| operations.iter().any(|op| op["resource"] == id))
     });
     // An orphan has a history, but no configuration.
-    let constraints =
-        object.as_ref().map(|_| shell.run(&["resource", "constraints", name])).transpose()?;
+    let constraints = object.as_ref().map(|_| constraints(&configuration, name));
     Ok(json!({
         "object": object.map(|object| objects::describe(&configuration, &object, &style)),
         "why": why, "explanation": explanation, "operations": operations, "fail_counts": fail_counts,
-        "constraints": items(&constraints.unwrap_or_default()),
+        "constraints": constraints.unwrap_or_default(),
     })
     .into())
 }
 
 pub fn node(call: &Call) -> Result<Reply> {
-    let name = shell::name(call.parameter("name"))?;
-    let mut shell = call.reading();
-    let (cib, _) = shell.cib()?;
+    let name = name(call.parameter("name"))?;
+    let mut connection = call.connect();
+    let (cib, _) = connection.cib()?;
     Ok(json!({
         "explanation": why(&cib, name, true)?.0,
         "attributes": attributes(&cib, |node| node == name),
-        "operations": operations(&mut shell, None, Some(name))?,
+        "operations": operations(&cib, None, Some(name)),
     })
     .into())
 }

@@ -3,51 +3,52 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use crm_api::proto::EventQuery;
+use crm_client::history::{History, Source};
 use crm_client::predict::outlook::Outlook;
-use crm_shell::history::Source;
-use serde_json::json;
+use crm_client::revisions::{self, Step};
+use serde_json::{Value, json};
 
 use super::{Call, Reply};
 use crate::cluster::Cluster;
 use crate::error::{Error, Result};
 use crate::http::limits;
-use crate::shell::Shell;
 
 pub fn revisions(call: &Call) -> Result<Reply> {
-    Ok(call.reading().run(&["configure", "history", "all"])?.into())
+    let all = call.connect().access.revisions(None)?.revisions;
+    Ok(all.iter().map(revisions::to_json).collect::<Value>().into())
 }
 
 pub fn revision(call: &Call) -> Result<Reply> {
-    let number = call.parameter("revision");
-    crm_shell::revision::version(number)
+    let version = revisions::version(call.parameter("revision"))
         .ok_or_else(|| Error::not_found("a revision is a number"))?;
-    Ok(call.reading().run(&["configure", "history", number])?.into())
+    let mut connection = call.connect();
+    Ok(Step::read(connection.access.as_mut(), version)?.to_json(&connection.settings.hidden).into())
 }
 
-/// A session whose history is that of the report, if one is shown.
-fn with_history(call: &Call) -> Shell {
-    let mut shell = call.reading();
+/// The history of the cluster, or of the report if one is shown.
+fn history(call: &Call) -> History {
+    let mut history = History::default();
     if let Cluster::Report { directory, .. } = &call.app.cluster {
-        shell.session.history.source = Source::Reports(directory.clone());
+        history.source = Source::Reports(directory.clone());
     }
-    shell
+    history
 }
 
 pub fn events(call: &Call) -> Result<Reply> {
     let [since, until] =
         ["since_ms", "until_ms"].map(|name| call.parameter(name).parse::<u64>().ok());
-    let mut shell = with_history(call);
+    let (mut access, mut history) = (call.connect().access, history(call));
     let mut events = match call.app.cluster.is_live() {
-        true => shell.session.access.events(&EventQuery {
+        true => access.events(&EventQuery {
             since_ms: since.unwrap_or(0),
             until_ms: until.unwrap_or(0),
             limit: limits::EVENTS + 1,
             ..EventQuery::default()
         })?,
-        false => shell.with(|session| {
-            (session.history.from_ms, session.history.to_ms) = (since, until);
-            session.history.events(session.access.as_mut())
-        })?,
+        false => {
+            (history.from_ms, history.to_ms) = (since, until);
+            history.events(access.as_mut())?
+        }
     };
     let excess = events.len().saturating_sub(limits::EVENTS as usize);
     events.drain(..excess);
@@ -58,14 +59,14 @@ pub fn events(call: &Call) -> Result<Reply> {
 pub fn transition(call: &Call) -> Result<Reply> {
     let unknown =
         || Error::not_found(format!("transition {} is not known", call.parameter("number")));
-    // Only a number: the shell would also take the path of a file.
+    // Only a number: the history would also take the path of a file.
     let number: u64 = call.parameter("number").parse().map_err(|_| unknown())?;
-    let mut shell = with_history(call);
-    let all = shell.with(|session| session.history.transitions(session.access.as_mut()))?;
+    let (mut access, mut history) = (call.connect().access, history(call));
+    let all = history.transitions(access.as_mut())?;
     let found =
         all.into_iter().rfind(|transition| transition.number == number).ok_or_else(unknown)?;
-    let outlook = shell.with(|session| {
-        let input = session.history.document(session.access.as_mut(), Some(&number.to_string()))?;
+    let input = history.document(access.as_mut(), Some(&number.to_string()));
+    let outlook = input.map_err(Error::from).and_then(|input| {
         let time = input.attr("execution-date").and_then(|time| time.parse().ok());
         let time = time.or(i64::try_from(found.begun_ms / 1000).ok()).unwrap_or_default();
         Ok(Outlook::of(&input, &Default::default(), time)?.0)

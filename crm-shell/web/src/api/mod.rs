@@ -24,8 +24,8 @@ use serde_json::Value;
 
 use crate::app::App;
 use crate::auth::{Credential, Identity};
-use crate::error::Result;
-use crate::shell::Shell;
+use crate::connection::Connection;
+use crate::error::{Error, Result};
 
 /// Who may make a request, and which workers run it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,12 +74,16 @@ impl Call {
         self.body[field] == true
     }
 
-    fn reading(&self) -> Shell {
-        Shell::reading(&self.app, &self.identity.user)
+    fn connect(&self) -> Connection {
+        Connection::new(&self.app, &self.identity.user)
     }
+}
 
-    fn writing(&self) -> Shell {
-        Shell::writing(&self.app, &self.identity.user)
+/// Refuses a name that the equivalent command would take for an option.
+fn name(text: &str) -> Result<&str> {
+    match text.is_empty() || text.starts_with('-') || text.contains(char::is_control) {
+        true => Err(Error::invalid(format!("{text:?} is not a valid name"))),
+        false => Ok(text),
     }
 }
 
@@ -106,9 +110,9 @@ impl From<Value> for Reply {
 }
 
 /// The response to a write. The write has succeeded even if the new revision cannot be read.
-fn written(mut shell: Shell) -> Reply {
-    let revision = shell.cib().ok().map(|(_, revision)| revision);
-    serde_json::json!({ "revision": revision, "messages": shell.messages }).into()
+fn written(mut connection: Connection) -> Reply {
+    let revision = connection.cib().ok().map(|(_, revision)| revision);
+    serde_json::json!({ "revision": revision, "messages": connection.messages }).into()
 }
 
 type Handler = fn(&Call) -> Result<Reply>;

@@ -1,10 +1,10 @@
 //! Objects of the configuration as JSON, and the prediction of a refusal by the ACLs.
 
+use crm_client::history::report::masked;
 use crm_core::acl::Policy;
 use crm_core::cib::Element;
 use crm_language::configuration::{Configuration, Object};
 use crm_language::{Style, is_member};
-use crm_shell::history::report::masked;
 use serde_json::{Map, Value, json};
 
 use crate::auth::users;

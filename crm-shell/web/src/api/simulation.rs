@@ -5,8 +5,8 @@ use std::time::Duration;
 use crm_client::predict::now;
 use crm_client::predict::outlook::{Outlook, failure};
 use crm_core::transition::Injections;
+use crm_lab::console::Controls;
 use crm_language::configuration::Configuration;
-use crm_shell::demo::Controls;
 use serde_json::json;
 
 use super::{Call, Reply, items, strings};
@@ -14,7 +14,7 @@ use crate::cluster::Cluster;
 use crate::error::{Error, Result};
 
 pub fn simulate(call: &Call) -> Result<Reply> {
-    let (cib, _) = call.reading().cib()?;
+    let (cib, _) = call.connect().cib()?;
     let configuration = Configuration::new(&cib);
     let mut injections = Injections {
         nodes_fail: strings(&call.body["nodes_fail"]),

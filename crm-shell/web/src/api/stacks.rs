@@ -51,8 +51,8 @@ fn named(mut volumes: Vec<drbd::Volume>, node: &str, cib: &Element) -> Vec<drbd:
 
 /// A user gets the kernel's view of a stack only if the ACLs show one of its resources.
 pub fn local(call: &Call) -> Result<Reply> {
-    let mut shell = call.reading();
-    let cib = shell.cib()?.0;
+    let mut connection = call.connect();
+    let cib = connection.cib()?.0;
     let configuration = Configuration::new(&cib);
     let directors = primitives(&configuration, &["ipvs", "ldirectord"]);
     let disks = primitives(&configuration, &["drbd"]);
@@ -65,7 +65,7 @@ pub fn local(call: &Call) -> Result<Reply> {
         let volumes = (!disks.is_empty())
             .then(local_drbd)
             .and_then(|v| v.map_err(|error| errors.push(error)).ok());
-        let node = shell.session.access.state(None)?.local_node;
+        let node = connection.access.state(None)?.local_node;
         let volumes = named(volumes.unwrap_or_default(), &node, &cib);
         report = json!({ "node": node, "lvs": lvs, "drbd": volumes, "errors": errors });
     }
@@ -80,10 +80,10 @@ pub fn query(call: &Call) -> Result<Reply> {
         return Err(Error::invalid("name at least one node"));
     }
     let command = if is_lvs { "crm lvs --json" } else { drbd::COMMAND }.into();
-    let mut shell = call.reading();
+    let mut connection = call.connect();
     let answers =
-        shell.session.access.run_command(&CommandRequest { command, nodes, timeout_ms: 10_000 })?;
-    let cib = shell.session.access.cib()?;
+        connection.access.run_command(&CommandRequest { command, nodes, timeout_ms: 10_000 })?;
+    let cib = connection.access.cib()?;
     let reports = answers.into_iter().map(|answer| {
         let text = String::from_utf8_lossy(&answer.content);
         let lvs = serde_json::from_str::<Value>(&text).ok().filter(|_| is_lvs);

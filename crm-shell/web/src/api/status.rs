@@ -6,18 +6,18 @@ use std::time::Instant;
 
 use axum::http::StatusCode;
 use crm_api::proto::StateReply;
+use crm_client::overview::{self, Overview};
+use crm_client::revisions;
 use crm_core::cib::Element;
 use crm_language::is_member;
-use crm_shell::overview::Overview;
-use crm_shell::revision;
 use serde_json::{Value, json};
 
 use super::{Call, Reply};
 use crate::app::App;
 use crate::auth::users;
+use crate::connection::Connection;
 use crate::error::Result;
 use crate::overviews::Snapshot;
-use crate::shell::Shell;
 
 fn snapshot(app: &App, user: &str) -> Result<Arc<Snapshot>> {
     app.overviews.get(user, app.changes.sequence(), || take(app, user))
@@ -25,10 +25,10 @@ fn snapshot(app: &App, user: &str) -> Result<Arc<Snapshot>> {
 
 fn take(app: &App, user: &str) -> Result<Snapshot> {
     let sequence = app.changes.sequence();
-    let mut shell = Shell::reading(app, user);
-    let (cib, revision) = shell.cib()?;
-    let overview = shell.with(crm_shell::status::look_at)?;
-    let state = shell.session.access.state(None).ok();
+    let mut connection = Connection::new(app, user);
+    let (cib, revision) = connection.cib()?;
+    let overview = overview::take(connection.access.as_mut(), &cib)?;
+    let state = connection.access.state(None).ok();
     let node = state.as_ref().map(|state| state.local_node.clone());
     let inside = cloned_resources(&cib);
     let mut body = serde_json::to_value(&overview)?;
@@ -37,7 +37,7 @@ fn take(app: &App, user: &str) -> Result<Snapshot> {
     body["inside"] = json!(inside);
     body["links"] = state.iter().flat_map(links).collect();
     body["unconfirmed"] = (state.iter().flat_map(|state| &state.trials))
-        .map(|t| json!({ "revision": revision::number(t.version), "author": t.author, "left_ms": t.left_ms }))
+        .map(|t| json!({ "revision": revisions::number(t.version), "author": t.author, "left_ms": t.left_ms }))
         .collect();
     Ok(Snapshot {
         sequence,

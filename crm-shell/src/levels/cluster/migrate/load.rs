@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use crm_api::proto::{SecretUpdate, StateReply};
-use crm_client::access::{AccessError, socket_path};
+use crm_client::access::AccessError;
+use crm_client::paths::postponed_import;
 use crm_core::cib::attributes::{PairName, set_pair};
 use crm_core::cib::{Element, needs_upgrade, upgrade};
 use crm_core::trouble::Kind as Trouble;
@@ -24,14 +25,9 @@ const MEET_WITHIN: Duration = Duration::from_secs(10);
 /// How often the configuration is read again if somebody else commits meanwhile.
 const ATTEMPTS: usize = 5;
 
-/// The file that names the CIB of an import that waits for other nodes. It ends with a reboot.
-fn postponed() -> PathBuf {
-    socket_path().with_file_name("postponed-import")
-}
-
 /// Completes a postponed import, if the cluster has no resources yet and a confirmation has let it commit.
 pub fn resume(session: &mut Session) -> Outcome {
-    let note = postponed();
+    let note = postponed_import();
     let Ok(path) = std::fs::read(&note) else { return Ok(()) };
     if primitives(&session.access.cib()?) == 0 {
         let from = PathBuf::from(OsString::from_vec(path));
@@ -73,7 +69,7 @@ pub(super) fn when_possible(
             return Ok(());
         }
         let from = std::path::absolute(from).map_err(failed(from))?;
-        return write(&postponed(), &from.into_os_string().into_vec(), 0o600);
+        return write(&postponed_import(), &from.into_os_string().into_vec(), 0o600);
     }
     bring(session, document?, from, replaces)
 }

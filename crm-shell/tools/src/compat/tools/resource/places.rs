@@ -1,11 +1,12 @@
 //! `--move`, `--ban` and `--clear`: constraints that stay until somebody takes them away.
 
+use crm_client::exit::Exit;
+use crm_client::resources::moves::{constraint, end_after};
 use crm_core::cib::Element;
 
 use super::super::{Done, Failure, Run, cluster, usage};
 use super::show::{active, performing};
 use super::{NAME, configured, edit, node, not_found, resource};
-use crm_client::exit::Exit;
 
 /// When a constraint ends, as `--lifetime` says.
 fn lifetime(run: &mut Run<'_>) -> Result<Option<String>, Failure> {
@@ -20,53 +21,6 @@ fn lifetime(run: &mut Run<'_>) -> Result<Option<String>, Failure> {
     let end = end_after(span).map_err(|e| usage(NAME, &e.to_string()))?;
     run.say(&format!("Migration will take effect until: {end}"));
     Ok(Some(end))
-}
-
-/// The time a span from now, as a constraint has it.
-///
-/// # Errors
-/// It is too far away.
-pub fn end_after(span: jiff::Span) -> Result<String, jiff::Error> {
-    let now = jiff::Timestamp::now().to_zoned(jiff::tz::TimeZone::UTC);
-    Ok(now.checked_add(span)?.strftime("%Y-%m-%d %H:%M:%SZ").to_string())
-}
-
-/// The constraint that a move to a node (score INFINITY) and a ban from it leave; with an `end`,
-/// until then.
-pub fn cli_constraint(name: &str, node: &str, ban: bool, role: &str, end: Option<&str>) -> Element {
-    let (id, score) = if ban {
-        (format!("cli-ban-{name}-on-{node}"), "-INFINITY")
-    } else {
-        (format!("cli-prefer-{name}"), "INFINITY")
-    };
-    let location =
-        Element::new("rsc_location").with("id", &id).with("rsc", name).with("role", role);
-    let Some(end) = end else { return location.with("node", node).with("score", score) };
-    let (rule, expression, date) = if ban {
-        (format!("{id}-rule"), format!("{id}-expr"), format!("{id}-lifetime"))
-    } else {
-        (
-            format!("cli-prefer-rule-{name}"),
-            format!("cli-prefer-expr-{name}"),
-            format!("cli-prefer-lifetime-end-{name}"),
-        )
-    };
-    let expression = Element::new("expression")
-        .with("id", expression)
-        .with("attribute", "#uname")
-        .with("operation", "eq")
-        .with("value", node)
-        .with("type", "string");
-    let date =
-        Element::new("date_expression").with("id", date).with("operation", "lt").with("end", end);
-    location.with_child(
-        Element::new("rule")
-            .with("id", rule)
-            .with("score", score)
-            .with("boolean-op", "and")
-            .with_child(expression)
-            .with_child(date),
-    )
 }
 
 fn wanted_role(run: &Run<'_>) -> &'static str {
@@ -117,7 +71,7 @@ fn place(run: &mut Run<'_>, name: &str, node: &str, ban: bool) -> Done {
              \tThis will be the case even if {node} is the last node in the cluster"
         ));
     }
-    let constraint = cli_constraint(name, node, ban, wanted_role(run), end.as_deref());
+    let constraint = constraint(name, node, ban, wanted_role(run), end.as_deref());
     let remove = |configuration: &mut Element, id: &str| {
         configuration.child_or_insert("constraints").retain(|c| c.id() != Some(id));
     };

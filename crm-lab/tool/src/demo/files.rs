@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 /// The configuration that the demo feeds to `crm configure`.
-pub(super) const WEB_CRM: &str = include_str!("../../../docs/examples/web.crm");
+pub(super) const WEB_CRM: &str = include_str!("../../../../docs/examples/web.crm");
 
 const WEBSERVER: &str = include_str!("files/webserver");
 const NGINX: &str = include_str!("files/nginx.conf");

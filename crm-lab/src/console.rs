@@ -4,8 +4,9 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use crm_lab::{Client, Lab};
 use serde::{Deserialize, Serialize};
+
+use crate::{Client, Lab};
 
 /// The web console. It is a trait because its crate depends on this one.
 pub trait Console {

@@ -6,7 +6,7 @@ use crm_core::rules::Moment;
 use crm_core::scheduler::model::{Cluster, Role, RscIx, View as _};
 use crm_core::scheduler::{self, Input};
 
-use crm_client::predict::now;
+use crate::predict::now;
 
 /// An instance of a resource on a node.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -11,7 +11,7 @@ use crm_messaging::config::ClusterConf;
 use regex::Regex;
 
 use super::Kept;
-use crate::failure::Failure;
+use crate::error::{Error, Result};
 
 /// The events of a node, as the daemon keeps them.
 pub const EVENTS: &str = "events.jsonl";
@@ -29,14 +29,16 @@ pub fn conceal<'a>(secrets: &Regex, text: &'a str) -> std::borrow::Cow<'a, str> 
 ///
 /// # Errors
 /// The patterns are too long for an expression.
-pub fn secrets(hidden: &[String]) -> Result<Option<Regex>, Failure> {
+pub fn secrets(hidden: &[String]) -> Result<Option<Regex>> {
     if hidden.is_empty() {
         return Ok(None);
     }
     let name = |p: &String| regex::escape(p).replace("\\*", "[\\w-]*").replace("\\?", "[\\w-]");
     let names: Vec<String> = hidden.iter().map(name).collect();
     let pattern = format!("(?i)(\\b(?:{})=)(?:\"[^\"]*\"|'[^']*'|[^\\s\"']+)", names.join("|"));
-    Regex::new(&pattern).map(Some).map_err(|e| format!("the patterns of secrets: {e}").into())
+    Regex::new(&pattern)
+        .map(Some)
+        .map_err(|e| Error::invalid(format!("the patterns of secrets: {e}")))
 }
 
 /// A document in which the values of hidden parameters are masked.
@@ -58,7 +60,7 @@ fn mask(element: &mut Element, hidden: &[String]) {
 }
 
 /// `cluster.conf` says where its key is, and may not say what it is.
-pub(super) fn without_key(text: &str) -> String {
+pub fn without_key(text: &str) -> String {
     let line = |l: &str| match l.split_once(':') {
         Some((name, _)) if name.trim() == "key" => format!("{name}: {MASK}\n"),
         _ => format!("{l}\n"),
@@ -70,17 +72,17 @@ pub(super) fn without_key(text: &str) -> String {
 ///
 /// # Errors
 /// In words, why there is none.
-pub fn log_of(config: &str) -> Result<String, String> {
+pub fn log_of(config: &str) -> std::result::Result<String, String> {
     log_with(config, &["-t", "crmd", "-t", "crm"])
 }
 
 /// The same, with other options by which `journalctl` chooses lines.
-pub(super) fn log_with(config: &str, in_journal: &[&str]) -> Result<String, String> {
+pub fn log_with(config: &str, in_journal: &[&str]) -> std::result::Result<String, String> {
     let file = ClusterConf::parse("cluster.conf", config).ok().and_then(|c| c.logging.logfile);
     let Some(file) = file else {
         // Without systemd, 'cluster start' sends the daemon's output to this file.
         if !Path::new("/run/systemd/system").is_dir()
-            && let Ok(text) = end_of(&crm_client::access::socket_path().with_file_name("crmd.err"))
+            && let Ok(text) = end_of(&crate::access::socket_path().with_file_name("crmd.err"))
         {
             return Ok(text);
         }
@@ -92,7 +94,7 @@ pub(super) fn log_with(config: &str, in_journal: &[&str]) -> Result<String, Stri
 }
 
 /// What a program prints, if it is there and does its work.
-pub(super) fn output(program: &str, arguments: &[&str]) -> Option<String> {
+pub fn output(program: &str, arguments: &[&str]) -> Option<String> {
     let run = Process::new(program).args(arguments).stdin(Stdio::null()).output().ok()?;
     let text = String::from_utf8_lossy(&run.stdout).into_owned();
     (run.status.success() && !text.is_empty()).then_some(text)
@@ -112,10 +114,10 @@ fn end_of(file: &Path) -> std::io::Result<String> {
 ///
 /// # Errors
 /// There is no `tar`, or it failed.
-pub fn pack(directory: &Path, archive: &Path) -> Result<(), Failure> {
+pub fn pack(directory: &Path, archive: &Path) -> Result<()> {
     let (parent, name) = match (directory.parent(), directory.file_name()) {
         (Some(parent), Some(name)) => (parent, name),
-        _ => return Err(format!("{} cannot be packed", directory.display()).into()),
+        _ => return Err(Error::invalid(format!("{} cannot be packed", directory.display()))),
     };
     let mut tar = Process::new("tar");
     tar.arg("--auto-compress")
@@ -125,7 +127,7 @@ pub fn pack(directory: &Path, archive: &Path) -> Result<(), Failure> {
         .arg(parent)
         .arg("--")
         .arg(name);
-    let own = |e: std::io::Error| Failure::from(format!("{}: {e}", archive.display()));
+    let own = |e: std::io::Error| Error::invalid(format!("{}: {e}", archive.display()));
     std::fs::File::create(archive)
         .and_then(|f| f.set_permissions(std::fs::Permissions::from_mode(0o600)))
         .map_err(own)?;
@@ -136,8 +138,8 @@ pub fn pack(directory: &Path, archive: &Path) -> Result<(), Failure> {
 ///
 /// # Errors
 /// There is no `tar`, or the file is no archive.
-pub fn unpack(archive: &Path) -> Result<tempfile::TempDir, Failure> {
-    let place = tempfile::tempdir().map_err(|e| Failure::from(format!("temporary files: {e}")))?;
+pub fn unpack(archive: &Path) -> Result<tempfile::TempDir> {
+    let place = tempfile::tempdir().map_err(|e| Error::invalid(format!("temporary files: {e}")))?;
     let mut tar = Process::new("tar");
     tar.arg("-xf").arg(local(archive)?).arg("-C").arg(place.path()).arg("--no-same-owner");
     run_tar(tar)?;
@@ -145,17 +147,17 @@ pub fn unpack(archive: &Path) -> Result<tempfile::TempDir, Failure> {
 }
 
 /// The path as `tar` takes it for a file: a colon before the first slash would name a host.
-fn local(archive: &Path) -> Result<PathBuf, Failure> {
-    std::path::absolute(archive).map_err(|e| format!("{}: {e}", archive.display()).into())
+fn local(archive: &Path) -> Result<PathBuf> {
+    std::path::absolute(archive).map_err(|e| Error::invalid(format!("{}: {e}", archive.display())))
 }
 
-fn run_tar(mut tar: Process) -> Result<(), Failure> {
+fn run_tar(mut tar: Process) -> Result<()> {
     let run = tar.stdin(Stdio::null()).output();
-    let run = run.map_err(|e| Failure::from(format!("tar: {e}")))?;
+    let run = run.map_err(|e| Error::invalid(format!("tar: {e}")))?;
     if run.status.success() {
         return Ok(());
     }
-    Err(format!("tar: {}", String::from_utf8_lossy(&run.stderr).trim()).into())
+    Err(Error::invalid(format!("tar: {}", String::from_utf8_lossy(&run.stderr).trim())))
 }
 
 /// The nodes of which there is a report in a directory, and where.

@@ -1,10 +1,11 @@
-//! Two people changed the same objects: who, and what each of them did.
+//! Describing concurrent commits: who made them, and what each side changed.
 
 use crm_api::proto::Revision;
-use crm_client::access::Access;
 use crm_core::cib::{Element, Version};
 use crm_language::configuration::Configuration;
 use crm_language::diff::changes;
+
+use crate::access::Access;
 
 /// Who has committed since `base` was read, as far as the cluster remembers.
 pub fn others(access: &mut dyn Access, base: &Element) -> String {
@@ -31,6 +32,15 @@ pub fn sides(
     ours: &Configuration,
     hidden: &[String],
 ) -> String {
+    labelled(start, [("theirs", theirs), ("yours", ours)], hidden)
+}
+
+/// [`sides`] with other labels.
+pub fn labelled(
+    start: &Configuration,
+    [(their_label, theirs), (our_label, ours)]: [(&str, &Configuration); 2],
+    hidden: &[String],
+) -> String {
     let (theirs, ours) = (changes(start, theirs, hidden), changes(start, ours, hidden));
     let mut out = String::new();
     for mine in &ours {
@@ -38,7 +48,7 @@ pub fn sides(
             continue;
         };
         out.push_str(&format!("{} {}\n", mine.kind, mine.id));
-        for (side, change) in [("theirs", other), ("yours", mine)] {
+        for (side, change) in [(their_label, other), (our_label, mine)] {
             out.push_str(&format!("  {side}:\n"));
             change.lines().lines().for_each(|line| out.push_str(&format!("    {line}\n")));
         }

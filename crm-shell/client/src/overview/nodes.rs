@@ -1,10 +1,10 @@
 //! The overview's table of nodes.
 
-use crm_client::problems::{Assessment, Attachment};
-use crm_client::render::status::{node_state_words, printable_id};
 use crm_core::scheduler::model::{Node, NodeIx};
 
 use super::{NodeRow, Seen};
+use crate::problems::{Assessment, Attachment};
+use crate::render::status::{node_state_words, printable_id};
 
 pub(super) fn rows(
     assessment: &Assessment,

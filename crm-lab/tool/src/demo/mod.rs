@@ -3,7 +3,6 @@
 //! Everything the demo claims is observed from outside: the client's pages, addresses asked of
 //! the kernel, the machine's process table, the power switch's record.
 
-mod console;
 mod files;
 mod narrator;
 mod scenes;
@@ -14,9 +13,8 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Parser;
+use crm_lab::console::{Console, Controls};
 use crm_lab::{Isolation, LabError};
-
-pub use console::{Console, Controls, Fault, Machine, Span};
 use narrator::Narrator;
 use scenes::SCENES;
 use stage::Stage;

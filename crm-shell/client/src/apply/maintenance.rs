@@ -1,0 +1,64 @@
+//! Maintenance mode of the cluster or of one resource.
+
+use crm_core::cib::Element;
+use crm_language::configuration::Configuration;
+use crm_language::vocabulary::boolean;
+use crm_language::{Kind, Statement};
+
+use crate::client::Client;
+use crate::commit::Terms;
+use crate::error::{Error, Result};
+
+impl Client<'_> {
+    pub(super) fn set_maintenance(
+        &mut self,
+        resource: Option<&str>,
+        on: bool,
+        terms: &mut Terms,
+    ) -> Result<()> {
+        let value = on.to_string();
+        self.change(terms, |_, _, now| match resource {
+            Some(id) if now.find_resource(id).is_none() => Err(Error::NoSuchResource(id.into())),
+            Some(id) => Ok(now.set_value(id, "meta_attributes", "maintenance", &value)?),
+            None => {
+                let pair =
+                    Element::new("nvpair").with("name", "maintenance-mode").with("value", &value);
+                let set = Element::new(Kind::Property.tag()).with_child(pair);
+                Ok(now.add(Statement::new(Kind::Property, set)).map(drop)?)
+            }
+        })?;
+        if !on {
+            let configuration = Configuration::new(&self.cib()?);
+            for (what, command) in still_in_maintenance(&configuration, resource) {
+                self.warn(format!("{what} is still in maintenance; 'crm {command}' ends that"));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// What keeps a resource, or anything at all, in maintenance: each with the command that ends it.
+fn still_in_maintenance(configuration: &Configuration, id: Option<&str>) -> Vec<(String, String)> {
+    let is_on = |value: Option<&str>| value.and_then(boolean) == Some(true);
+    let mut all = Vec::new();
+    if is_on(configuration.property("maintenance-mode")) {
+        all.push(("the cluster".to_owned(), "maintenance off".to_owned()));
+    }
+    let asked = id.and_then(|id| configuration.find_resource(id));
+    for object in configuration.objects() {
+        let is_related = asked.as_ref().is_none_or(|asked| {
+            asked.element.find_id(object.id).is_some() || object.element.find_id(asked.id).is_some()
+        });
+        let has = |tag: &str| {
+            let mut pairs = object.element.children_named(tag).flat_map(Element::children);
+            pairs.any(|pair| pair.attr("name") == Some("maintenance") && is_on(pair.attr("value")))
+        };
+        if object.kind == Kind::Node && has("instance_attributes") {
+            let name = object.element.attr("uname").unwrap_or(object.id);
+            all.push((format!("node {name}"), format!("node ready {name}")));
+        } else if object.kind.is_resource() && is_related && has("meta_attributes") {
+            all.push((object.id.to_owned(), format!("maintenance off {}", object.id)));
+        }
+    }
+    all
+}

@@ -1,0 +1,223 @@
+//! Moving and banning resources, and clearing the constraints that this leaves.
+
+use crm_core::cib::Element;
+use crm_language::configuration::Configuration;
+use crm_language::{Kind, SchemaVersion, World as _};
+
+use crate::client::{Client, WAIT};
+use crate::commit::Terms;
+use crate::error::{Error, Reason, Result};
+use crate::predict::{Snapshot, forecast, of_change};
+use crate::resources::moves::{Lifetime, constraint};
+use crate::resources::names::{
+    is_promotable, members, owner, require_node, require_resource, targets,
+};
+use crate::resources::places::Places;
+
+/// The end of a message about a new constraint.
+fn how_it_ends(id: &str, lifetime: Option<&Lifetime>) -> String {
+    let until = lifetime.map(|lifetime| format!(" until {}", lifetime.end())).unwrap_or_default();
+    format!("{until}; 'resource clear {id}' removes the constraint")
+}
+
+fn is_on(cib: &Element, id: &str, node: &str, promoted: bool) -> bool {
+    let places = Places::of(cib).running(id);
+    places.iter().any(|place| place.node == node && (place.promoted || !promoted))
+}
+
+impl Client<'_> {
+    pub(super) fn move_to(
+        &mut self,
+        resource: &str,
+        node: &str,
+        lifetime: Option<&Lifetime>,
+        wait: bool,
+        terms: &mut Terms,
+    ) -> Result<()> {
+        let is_live = self.access.is_live();
+        let (id, promoted, arrives) = self.change(terms, |this, cib, now| {
+            require_resource(now, resource, "move")?;
+            require_node(now, node)?;
+            // The instances of a clone are placed as a whole.
+            let id = owner(now, resource);
+            // Where an instance runs already, only the promoted role is left to move.
+            let promoted = is_promotable(now, &id) && is_on(cib, &id, node, false);
+            let role = match promoted {
+                true if now.schema() < SchemaVersion(3, 7) => "Master",
+                true => "Promoted",
+                false => "Started",
+            };
+            // A ban on the target would win, and so might an earlier move of another member of its group.
+            let family = relatives(now, &id);
+            let is_ban = |name: &String| name.starts_with("cli-ban-");
+            let mut stale = leftovers(now, &family, None);
+            stale.retain(|name| !is_ban(name) && *name != format!("cli-prefer-{id}"));
+            stale.extend(leftovers(now, &family, Some(node)).into_iter().filter(is_ban));
+            now.delete(&stale)?;
+            now.put_constraint(constraint(&id, node, false, role, lifetime.map(Lifetime::end)));
+            let arrives =
+                !is_live || is_on(&forecast::settled(cib, now.root())?, &id, node, promoted);
+            if wait && !arrives && !this.settings.force {
+                let help = format!("'crm why {id} {node}' shows the reason; nothing was changed");
+                return Err(Reason::new(format!("{id} cannot move to {node} now"))
+                    .help(help)
+                    .into());
+            }
+            Ok((id, promoted, arrives))
+        })?;
+        if wait && is_live {
+            return self.arrive(&id, node, promoted, terms);
+        }
+        let what = if promoted { format!("the promoted role of {id}") } else { id.clone() };
+        let end = how_it_ends(&id, lifetime);
+        self.note(format!("{what} now prefers {node} (constraint cli-prefer-{id}){end}"));
+        if !arrives {
+            self.warn(format!(
+                "{what} cannot move to {node} now; 'crm why {id} {node}' shows the reason"
+            ));
+        }
+        Ok(())
+    }
+
+    /// Waits until a resource runs on its target, and removes the constraint if it stays there without it.
+    fn arrive(&mut self, id: &str, node: &str, promoted: bool, terms: &mut Terms) -> Result<()> {
+        self.wait(WAIT)?;
+        let otherwise = self.change(terms, |_, cib, now| {
+            if !is_on(cib, id, node, promoted) {
+                let text =
+                    format!("{id} does not run on {node}; the constraint cli-prefer-{id} stays");
+                return Err(Error::Failed(Reason::new(text).help(format!(
+                    "'why {id}' shows the reason, 'resource clear {id}' removes the constraint"
+                ))));
+            }
+            let mut without = now.clone();
+            without.delete(&[format!("cli-prefer-{id}")])?;
+            let effects = of_change(&Snapshot::new(cib.clone()), &without)?;
+            let otherwise = effects.into_iter().find(|effect| effect.disturbs);
+            if otherwise.is_none() {
+                *now = without;
+            }
+            Ok(otherwise)
+        })?;
+        match otherwise {
+            Some(effect) => self.warn(format!(
+                "{id} runs on {node} and stays there only with the constraint cli-prefer-{id} (else: {} {} {}); \
+                 'resource clear {id}' removes it",
+                effect.action, effect.subject, effect.place
+            )),
+            None => self.note(format!("{id} runs on {node}, and no constraint is left behind")),
+        }
+        Ok(())
+    }
+
+    /// Bans a resource from a node, or from the only one where it runs. `is_move` stands for a move without a target.
+    pub(super) fn ban(
+        &mut self,
+        resource: &str,
+        node: Option<&str>,
+        lifetime: Option<&Lifetime>,
+        is_move: bool,
+        terms: &mut Terms,
+    ) -> Result<()> {
+        let verb = if is_move { "move" } else { "ban" };
+        // In a file, such a move must be forced, as in crmsh.
+        let is_allowed = !is_move || self.settings.force || self.access.is_live();
+        let (id, node) = self.change(terms, |_, cib, now| {
+            require_resource(now, resource, verb)?;
+            let id = owner(now, resource);
+            let node = match node {
+                Some(node) => require_node(now, node).map(|()| node.to_string())?,
+                None => only_node(cib, &id, verb, is_allowed).map_err(|why| why.about(resource))?,
+            };
+            let prefer = format!("cli-prefer-{id}");
+            if now.find(&prefer).is_some_and(|o| o.element.attr("node") == Some(&node)) {
+                now.delete(&[prefer])?;
+            }
+            now.put_constraint(constraint(
+                &id,
+                &node,
+                true,
+                "Started",
+                lifetime.map(Lifetime::end),
+            ));
+            Ok((id, node))
+        })?;
+        let end = how_it_ends(&id, lifetime);
+        self.warn(format!(
+            "{id} may not run on {node} any more (constraint cli-ban-{id}-on-{node}){end}"
+        ));
+        Ok(())
+    }
+
+    pub(super) fn clear(&mut self, id: &str, node: Option<&str>, terms: &mut Terms) -> Result<()> {
+        let (removed, kept) = self.change(terms, |_, _, now| {
+            let ids = targets(now, id)?;
+            let inside: Vec<String> =
+                ids.iter().flat_map(|id| with_members(now, &owner(now, id))).collect();
+            let around: Vec<String> = ids.iter().flat_map(|id| relatives(now, id)).collect();
+            let removed = leftovers(now, &inside, node);
+            now.delete(&removed)?;
+            Ok((removed, leftovers(now, &around, node)))
+        })?;
+        match removed.as_slice() {
+            [] => self.note(format!("there was nothing to clear for {id}")),
+            all => self.note(format!("removed {}", all.join(", "))),
+        }
+        if !kept.is_empty() {
+            let kept = kept.join(", ");
+            self.warn(format!("{kept} still applies to {id} through its group; clear the group"));
+        }
+        Ok(())
+    }
+}
+
+fn only_node(
+    cib: &Element,
+    id: &str,
+    verb: &str,
+    is_allowed: bool,
+) -> std::result::Result<String, Reason> {
+    let nodes: Vec<String> = Places::of(cib).running(id).into_iter().map(|p| p.node).collect();
+    match nodes.as_slice() {
+        [node] if is_allowed => Ok(node.clone()),
+        [_, _, ..] => Err(Reason::new(format!(
+            "{id} runs on {}; specify the node: No target node",
+            nodes.join(", ")
+        ))),
+        _ => Err(Reason::new(format!("{verb}: No target node, and {id} runs nowhere"))
+            .help(format!("specify a node: {verb} {id} <node>"))),
+    }
+}
+
+fn with_members(configuration: &Configuration, id: &str) -> Vec<String> {
+    [members(configuration, id), vec![id.to_owned()]].concat()
+}
+
+/// The outermost container of a resource and everything in it: a constraint on any of them moves it.
+fn relatives(configuration: &Configuration, id: &str) -> Vec<String> {
+    match configuration.find_resource(id).and_then(|object| object.parent?.id()) {
+        Some(parent) => relatives(configuration, parent),
+        None => with_members(configuration, id),
+    }
+}
+
+/// The constraints that moves and bans of these resources have left, optionally only those about one node.
+fn leftovers(configuration: &Configuration, ids: &[String], node: Option<&str>) -> Vec<String> {
+    let is_leftover = |name: &str, id: &String| {
+        name == format!("cli-prefer-{id}")
+            || name == format!("cli-standby-{id}")
+            || name.starts_with(&format!("cli-ban-{id}-on-"))
+    };
+    let is_on_node = |e: &Element| {
+        let by_rule =
+            || e.descendants().find(|x| x.attr("attribute") == Some("#uname"))?.attr("value");
+        node.is_none() || e.attr("node").or_else(by_rule) == node
+    };
+    let mut all = configuration.objects();
+    all.retain(|o| {
+        o.kind == Kind::Location
+            && ids.iter().any(|id| is_leftover(o.id, id))
+            && is_on_node(o.element)
+    });
+    all.iter().map(|object| object.id.to_owned()).collect()
+}

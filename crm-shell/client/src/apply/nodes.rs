@@ -1,0 +1,92 @@
+//! Node attributes and fencing.
+
+use crm_api::proto::{AttributeUpdate, FenceRequest};
+use crm_core::cib::attributes::{AttributeChange, set_attribute};
+use crm_language::configuration::Configuration;
+
+use crate::access::AccessError;
+use crate::client::Client;
+use crate::commit::Terms;
+use crate::error::{Error, Reason, Result};
+use crate::problems::runs_only_corosync;
+use crate::question::Question;
+use crate::resources::names::require_node;
+
+impl Client<'_> {
+    fn require_nodes(&mut self, nodes: &[String]) -> Result<()> {
+        let configuration = Configuration::new(&self.cib_for_change()?);
+        nodes.iter().try_for_each(|node| require_node(&configuration, node))
+    }
+
+    /// Sets or deletes an attribute of several nodes, if all of them exist.
+    pub(super) fn set_attribute(
+        &mut self,
+        nodes: &[String],
+        name: &str,
+        value: Option<&str>,
+        transient: bool,
+        terms: &mut Terms,
+    ) -> Result<()> {
+        self.require_nodes(nodes)?;
+        // Only a commit can check a revision, and one undo must revert the change on all nodes.
+        if !transient && (nodes.len() > 1 || terms.expected.is_some()) {
+            self.change_repeatedly(terms, |cib| {
+                for node in nodes {
+                    set_attribute(
+                        cib,
+                        &AttributeChange { node, name, value, ..Default::default() },
+                    );
+                }
+            })?;
+        } else {
+            for node in nodes {
+                self.access.update_attribute(&AttributeUpdate {
+                    node: node.clone(),
+                    name: name.to_string(),
+                    value: value.map(str::to_string),
+                    transient,
+                    ..AttributeUpdate::default()
+                })?;
+            }
+        }
+        // Ending a standby deletes one value and then sets another; one warning is enough.
+        if value.is_some() {
+            self.warn_if_unmanaged();
+        }
+        self.wait_if_asked()
+    }
+
+    pub(super) fn fence(&mut self, node: &str) -> Result<String> {
+        self.require_nodes(&[node.into()])?;
+        self.require(Question::Fence(node.into()))?;
+        let request =
+            FenceRequest { node: node.into(), action: "reboot".into(), ..FenceRequest::default() };
+        self.access.fence(&request).map_err(|error| match error {
+            AccessError::Refused(reason) => Error::NotFenced { node: node.into(), reason },
+            other => other.into(),
+        })
+    }
+
+    pub(super) fn confirm_fencing(&mut self, node: &str) -> Result<String> {
+        let state = self.access.state(None).ok();
+        if state.as_ref().is_some_and(|state| runs_only_corosync(state, node)) {
+            let text = format!("clearstate: {node} is not off: it is a member of Corosync's ring");
+            let help = format!(
+                "run 'crm cluster start' on {node}, or power it off and wait until Corosync has noticed"
+            );
+            return Err(Reason::new(text).help(help).into());
+        }
+        // The CIB lacks a node of the daemon's list until the cluster has first had quorum.
+        if !state.is_some_and(|state| state.members.iter().any(|member| member.name == node)) {
+            self.require_nodes(&[node.into()])?;
+        }
+        self.require(Question::IsPoweredOff(node.into()))?;
+        let (node, action) = (node.into(), "off".into());
+        Ok(self.access.fence(&FenceRequest {
+            node,
+            action,
+            confirm: true,
+            ..Default::default()
+        })?)
+    }
+}

@@ -1,0 +1,73 @@
+//! Restarting resources.
+
+use std::time::Duration;
+
+use crm_language::configuration::Configuration;
+
+use crate::client::Client;
+use crate::commit::Terms;
+use crate::error::{Error, Reason, Result};
+use crate::problems::require_status;
+use crate::resources::names::{owner, targets};
+use crate::resources::restart::{Restart, are_over};
+
+/// How long the stop or the start may take. The cluster continues after that.
+const TIMEOUT: Duration = Duration::from_secs(3600);
+
+impl Client<'_> {
+    pub(super) fn restart(&mut self, names: &[String], terms: &mut Terms) -> Result<()> {
+        if !self.access.is_live() {
+            return self.set_meta(names, "target-role", "Started", terms);
+        }
+        let restarts = self.prepare_restarts(names)?;
+        let (running, stopped): (Vec<&Restart>, Vec<&Restart>) =
+            restarts.iter().partition(|restart| restart.was_running());
+        let stopped: Vec<String> = stopped.iter().map(|restart| restart.id().to_owned()).collect();
+        if !stopped.is_empty() {
+            self.set_meta(&stopped, "target-role", "Started", terms)?;
+        }
+        self.change_repeatedly(terms, |cib| {
+            let configuration = cib.child_or_insert("configuration");
+            running.iter().for_each(|restart| restart.request(configuration));
+        })?;
+        loop {
+            self.wait(TIMEOUT)?;
+            if are_over(self.access)? {
+                break;
+            }
+        }
+        let cib = self.access.cib()?;
+        restarts.iter().try_for_each(|restart| {
+            let id = restart.id();
+            restart.verify(&cib).map_err(|why| {
+                let reason = Reason::new(format!("the restart of {id} has failed: {why}"));
+                Error::Failed(reason.help(format!("'crm why {id}' shows the reason")))
+            })
+        })
+    }
+
+    fn prepare_restarts(&mut self, names: &[String]) -> Result<Vec<Restart>> {
+        let cib = self.cib_for_change()?;
+        require_status(&cib)?;
+        let configuration = Configuration::new(&cib);
+        let (mut restarts, mut notes) = (Vec::new(), Vec::new());
+        for name in names {
+            for id in targets(&configuration, name)? {
+                let restart = Restart::prepare(&cib, &owner(&configuration, &id));
+                let restart = restart.map_err(|why| Reason::new(why).about(name))?;
+                if !restart.was_running() {
+                    // Only a tag stands for resources with other names.
+                    if id != *name {
+                        notes.push(format!("skipping {id} of the tag {name}: it is not running"));
+                        continue;
+                    }
+                    notes
+                        .push(format!("{id} is not running; starting it with target-role=Started"));
+                }
+                restarts.push(restart);
+            }
+        }
+        notes.into_iter().for_each(|note| self.note(note));
+        Ok(restarts)
+    }
+}

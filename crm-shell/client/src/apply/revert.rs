@@ -1,0 +1,136 @@
+//! Undo, rollback, and the confirmation of commits.
+
+use crm_api::proto::{Revision, Version};
+use crm_core::cib::{Element, merge};
+use crm_language::configuration::Configuration;
+
+use crate::access::Note;
+use crate::changeset::Changeset;
+use crate::client::Client;
+use crate::commit::Terms;
+use crate::conflict;
+use crate::error::{Error, Reason, Result};
+use crate::revisions::{Step, number};
+
+/// The command of a commit that the cluster has made itself begins with this.
+const BY_DAEMON: &str = "crmd";
+
+/// An undo or rollback that is ready to be committed.
+pub struct Reversion {
+    /// The configuration that it leads to.
+    pub configuration: Configuration,
+    /// The commit awaiting confirmation that it reverts, for [`Note::settles`].
+    pub settles: Option<Version>,
+    /// What to report after the commit.
+    pub summary: String,
+}
+
+impl Reversion {
+    /// What to report if the configuration would not change.
+    pub const UNCHANGED: &str = "the configuration is like that already";
+}
+
+fn with_configuration(cib: &Element, configuration: &Element, schema: &str) -> Configuration {
+    let mut document = cib.clone();
+    *document.child_or_insert("configuration") = configuration.clone();
+    document.set_attr("validate-with", schema);
+    Configuration::new(&document)
+}
+
+impl Client<'_> {
+    /// Computes [`Action::Undo`](crate::Action::Undo) on top of `cib`, and changes nothing.
+    ///
+    /// # Errors
+    /// The revision is unknown, or a later commit has changed the same objects.
+    pub fn undo(&mut self, cib: &Element, version: Option<Version>) -> Result<Reversion> {
+        let version = version.map_or_else(|| self.last_commit(), Ok)?;
+        let Step { revision, before, after } = Step::read(self.access, version)?;
+        let (current, number) = (Configuration::new(cib), number(revision.version));
+        let merged = merge(after.root(), current.root(), before.root()).map_err(|both| {
+            let hidden = &self.settings.hidden;
+            let sides = conflict::labelled(&after, [("since then", &current), ("reverted", &before)], hidden);
+            let text = format!(
+                "revision {number} cannot be reverted: {} was changed again since then:\n{sides}",
+                both.join(", ")
+            );
+            Reason::new(text.trim_end()).help(format!(
+                "take the later changes back first ('configure history' lists them), or all of them at once: \
+                 'configure rollback' with the revision before {number}"
+            ))
+        })?;
+        let keeps_schema = before.schema_name() == after.schema_name();
+        let schema = if keeps_schema { current.schema_name() } else { before.schema_name() };
+        Ok(Reversion {
+            configuration: with_configuration(cib, &merged, schema),
+            settles: self.unconfirmed(|trial| trial == version),
+            summary: format!(
+                "revision {number} is reverted ({}); 'configure undo' applies it again",
+                revision.command
+            ),
+        })
+    }
+
+    /// Computes [`Action::Rollback`](crate::Action::Rollback) on top of `cib`, and changes nothing.
+    ///
+    /// # Errors
+    /// The revision is unknown.
+    pub fn rollback(&mut self, cib: &Element, version: Version) -> Result<Reversion> {
+        let Step { revision, after, .. } = Step::read(self.access, version)?;
+        let key = |v: Version| (v.admin_epoch, v.epoch);
+        Ok(Reversion {
+            configuration: with_configuration(cib, after.root(), after.schema_name()),
+            settles: self.unconfirmed(|trial| key(trial) > key(version)),
+            summary: format!(
+                "the configuration is as it was at revision {}; 'configure undo' reverts the rollback",
+                number(revision.version)
+            ),
+        })
+    }
+
+    /// The newest commit that a user has made, and that changed something.
+    fn last_commit(&mut self) -> Result<Version> {
+        let revisions = self.access.revisions(None)?.revisions;
+        let by_user = |r: &&Revision| !r.objects.is_empty() && !r.command.starts_with(BY_DAEMON);
+        let last = revisions.iter().find(by_user).and_then(|revision| revision.version);
+        last.ok_or_else(|| Error::invalid("there is nothing to undo: the history has no commits"))
+    }
+
+    fn unconfirmed(&mut self, is_reverted: impl Fn(Version) -> bool) -> Option<Version> {
+        let trials = self.access.state(None).map(|state| state.trials).unwrap_or_default();
+        trials.iter().filter_map(|trial| trial.version).find(|version| is_reverted(*version))
+    }
+
+    pub(crate) fn revert(
+        &mut self,
+        cib: Element,
+        reversion: Reversion,
+        terms: &mut Terms,
+    ) -> Result<()> {
+        let mut changeset = Changeset::new(cib);
+        changeset.draft.now = reversion.configuration;
+        if !changeset.is_changed() && reversion.settles.is_none() {
+            self.note(Reversion::UNCHANGED);
+            return Ok(());
+        }
+        terms.note.settles = reversion.settles;
+        self.commit_changeset(&mut changeset, terms)?;
+        self.note(reversion.summary);
+        Ok(())
+    }
+
+    pub(super) fn confirm_commits(&mut self, note: &Note) -> Result<()> {
+        let trials = self.access.state(None)?.trials;
+        if trials.is_empty() {
+            let reason = Reason::new("no commit waits to be confirmed");
+            return Err(reason
+                .help("'configure history' shows the outcome of the last one")
+                .into());
+        }
+        for trial in trials {
+            let version = trial.version.unwrap_or_default();
+            self.access.confirm(version, note)?;
+            self.note(format!("revision {} stays", number(Some(version))));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,202 @@
+//! Commits: the check of the expected revision, and merging with concurrent commits.
+
+use crm_core::cib::Element;
+use crm_language::configuration::{Configuration, merge};
+use crm_language::diff;
+use crm_language::vocabulary::boolean;
+
+use crate::access::{AccessError, Note};
+use crate::client::Client;
+use crate::conflict;
+use crate::error::{Error, Reason, Result};
+use crate::problems::{Daemon, failover_advice, manages_nothing};
+use crate::question::Question;
+use crate::render::status::duration;
+
+/// How often a commit is merged with concurrent ones.
+const MERGES: usize = 5;
+/// How often a change is computed again because another commit came first.
+const RETRIES: usize = 20;
+
+/// The conditions of a request that changes the cluster.
+#[derive(Clone, Debug, Default)]
+pub struct Terms {
+    /// Fail with [`Error::Outdated`] unless the configuration is at this revision. Without one, the change is merged
+    /// with concurrent commits.
+    pub expected: Option<String>,
+    /// What the revision history records. The default command is the equivalent one of the shell.
+    pub note: Note,
+}
+
+/// A changed configuration.
+#[derive(Clone, Copy)]
+pub struct Commit<'a> {
+    /// The CIB that was read.
+    pub base: &'a Element,
+    /// Its configuration.
+    pub start: &'a Configuration,
+    /// The configuration to commit.
+    pub wanted: &'a Configuration,
+    /// Overwrite concurrent commits instead of merging with them.
+    pub replaces: bool,
+}
+
+fn differ(one: &Configuration, other: &Configuration) -> bool {
+    one.root() != other.root() || one.schema_name() != other.schema_name()
+}
+
+impl Client<'_> {
+    /// Commits a configuration without checking it. Nothing is written if it is unchanged.
+    ///
+    /// # Errors
+    /// [`Error::Conflict`] if others have changed the same objects; [`Error::Outdated`], [`Error::Commit`] and
+    /// [`Error::Undecided`].
+    pub fn commit(&mut self, commit: Commit<'_>, terms: &Terms) -> Result<()> {
+        let Commit { start, wanted, .. } = commit;
+        if differ(start, wanted) {
+            self.write(commit, terms)?;
+            self.advise_on_fencing(start, wanted);
+        }
+        if let Some(trial) = terms.note.trial {
+            let left = duration(i64::try_from(trial.as_millis()).unwrap_or(i64::MAX));
+            self.warn(format!(
+                "this commit is rolled back in {left} unless you run 'crm configure confirm' on any node"
+            ));
+        }
+        Ok(())
+    }
+
+    fn write(&mut self, commit: Commit<'_>, terms: &Terms) -> Result<()> {
+        let Commit { base, start, wanted, replaces } = commit;
+        let (mut base, mut merged) = (base.clone(), wanted.root().clone());
+        self.check_revision(&base, terms)?;
+        for _ in 0..MERGES {
+            if wanted.schema_name() != start.schema_name() {
+                base.set_attr("validate-with", wanted.schema_name());
+            }
+            match self.access.commit_noted(&base, &merged, &terms.note) {
+                Ok(()) => return Ok(()),
+                Err(AccessError::Stale(_)) => {}
+                Err(
+                    error @ (AccessError::Lost(_)
+                    | AccessError::TimedOut(_)
+                    | AccessError::Undecided(_)),
+                ) => return Err(Error::Undecided(error)),
+                Err(error) => return Err(Error::Commit(error)),
+            }
+            let fresh = self.access.cib()?;
+            self.check_revision(&fresh, terms)?;
+            let theirs = Configuration::new(&fresh);
+            if !differ(&theirs, wanted) {
+                self.note(
+                    "the earlier commit of these changes has succeeded, although it was not answered",
+                );
+                return Ok(());
+            }
+            let who = conflict::others(self.access, &base);
+            let changes = diff::configurations(start, &theirs, &self.settings.hidden);
+            let changes = changes.trim_end();
+            if !replaces {
+                merged = self.merge(commit, &theirs, &who)?;
+            }
+            if replaces && !changes.is_empty() {
+                self.warn(format!("what {who} committed meanwhile is replaced:\n{changes}"));
+            } else if !changes.is_empty() {
+                self.note(format!("{who} committed meanwhile:\n{changes}"));
+                self.require(Question::Rebase)?;
+            }
+            base = fresh;
+        }
+        let text = "not committed: other commits keep getting in between; try again";
+        Err(Error::Conflict(Reason::new(text)))
+    }
+
+    fn merge(&self, commit: Commit<'_>, theirs: &Configuration, who: &str) -> Result<Element> {
+        let Commit { start, wanted, .. } = commit;
+        merge(start.root(), theirs.root(), wanted.root()).map_err(|both| {
+            let objects = both.join(", ");
+            let sides = conflict::sides(start, theirs, wanted, &self.settings.hidden);
+            let text = format!("not committed: {who} changed {objects} meanwhile, too:\n{sides}");
+            Error::Conflict(Reason::new(text.trim_end()).help(
+                "nothing is lost: your changes are still here. 'commit replace' puts them in place of the \
+                 conflicting ones, 'refresh' discards them and loads the current configuration",
+            ))
+        })
+    }
+
+    fn advise_on_fencing(&mut self, before: &Configuration, after: &Configuration) {
+        if after.property("stonith-enabled").and_then(boolean) == Some(false) {
+            self.warn_if_unmanaged();
+        }
+        let is_changed = |name: &str| before.property(name) != after.property(name);
+        if (is_changed("stonith-enabled") || is_changed("no-quorum-policy"))
+            && let Some(daemon) = Daemon::ask(self.access)
+            && let Ok(cib) = self.access.cib()
+            && let Some(advice) = failover_advice(&cib, &daemon)
+        {
+            self.note(advice);
+        }
+    }
+
+    /// Warns after a change that the cluster does not act on, because fencing is disabled on the Corosync engine.
+    pub(crate) fn warn_if_unmanaged(&mut self) {
+        if self.access.is_live() && self.access.state(None).is_ok_and(|s| manages_nothing(&s)) {
+            self.warn(
+                "the change is stored, but no resource is started, stopped or moved: on the Corosync engine resources \
+                 are not managed until stonith-enabled is true",
+            );
+        }
+    }
+
+    pub(crate) fn check_revision(&mut self, cib: &Element, terms: &Terms) -> Result<()> {
+        let Some(expected) = terms.expected.clone() else { return Ok(()) };
+        let current = self.revision(cib)?;
+        if current == expected { Ok(()) } else { Err(Error::Outdated { expected, current }) }
+    }
+
+    /// Edits the current configuration and commits it. The expected revision applies only to the first commit of a
+    /// request, so this clears it.
+    pub(crate) fn change<T>(
+        &mut self,
+        terms: &mut Terms,
+        edit: impl FnOnce(&mut Self, &Element, &mut Configuration) -> Result<T>,
+    ) -> Result<T> {
+        let base = self.cib_for_change()?;
+        let start = Configuration::new(&base);
+        let mut wanted = start.clone();
+        let result = edit(self, &base, &mut wanted)?;
+        if differ(&start, &wanted) {
+            let commit = Commit { base: &base, start: &start, wanted: &wanted, replaces: false };
+            self.commit(commit, terms)?;
+            terms.expected = None;
+            self.wait_if_asked()?;
+        }
+        Ok(result)
+    }
+
+    /// Like [`change`](Self::change), for an edit that is repeated instead of merged if another commit comes first.
+    pub(crate) fn change_repeatedly(
+        &mut self,
+        terms: &mut Terms,
+        mut edit: impl FnMut(&mut Element),
+    ) -> Result<()> {
+        let mut retries = 0;
+        loop {
+            let base = self.access.cib()?;
+            self.check_revision(&base, terms)?;
+            let mut changed = base.clone();
+            edit(&mut changed);
+            let configuration = changed.child_or_insert("configuration");
+            if base.child("configuration") == Some(configuration) {
+                return Ok(());
+            }
+            match self.access.commit_noted(&base, configuration, &terms.note) {
+                Err(AccessError::Stale(_)) if retries < RETRIES => retries += 1,
+                outcome => {
+                    terms.expected = None;
+                    return Ok(outcome?);
+                }
+            }
+        }
+    }
+}

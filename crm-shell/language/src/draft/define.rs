@@ -1,0 +1,150 @@
+//! Parsing one statement and adding it to a draft.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use crm_core::cib::Element;
+
+use super::{Editing, Result, consequences};
+use crate::agents::default_provider;
+use crate::check::About;
+use crate::configuration::Configuration;
+use crate::message::{Message, Place, Source};
+use crate::notation::convert;
+use crate::{Notes, SchemaVersion, Statement, Word, World, parse};
+
+/// What the grammar needs to know about a draft.
+struct DraftWorld<'a> {
+    configuration: &'a Configuration,
+    providers: BTreeMap<String, String>,
+}
+
+impl World for DraftWorld<'_> {
+    fn provider(&self, agent_type: &str) -> String {
+        self.providers.get(agent_type).cloned().unwrap_or_else(|| "heartbeat".into())
+    }
+
+    fn nodes(&self) -> Vec<String> {
+        self.configuration.node_names()
+    }
+
+    fn schema(&self) -> SchemaVersion {
+        self.configuration.schema()
+    }
+}
+
+impl Editing<'_> {
+    /// Parses one statement.
+    ///
+    /// # Errors
+    /// A syntax error.
+    pub fn parse(&mut self, words: &[Word], source: &Rc<Source>) -> Result<Statement> {
+        let mut providers = BTreeMap::new();
+        let defines = words.first().is_some_and(|w| {
+            matches!(&*w.text.to_lowercase(), "primitive" | "rsc_template" | "resource")
+        });
+        if let Some(agent) = words.get(2).filter(|_| defines) {
+            let kind = agent.text.strip_prefix("ocf:").unwrap_or(&agent.text);
+            if !kind.contains(':') && !kind.starts_with('@') {
+                providers.insert(kind.to_string(), default_provider(self.agents, kind));
+            }
+        }
+        let world = DraftWorld { configuration: &self.draft.now, providers };
+        parse(words, &world, &Notes::default()).map_err(|fault| {
+            let place = Place { source: source.clone(), span: fault.span };
+            Message::error(fault.message).at(Some(place)).into()
+        })
+    }
+
+    /// Converts a statement in older notation for the schema in use, and reports each conversion.
+    pub fn convert(&mut self, statement: Statement) -> Vec<Statement> {
+        let converted = convert(statement, self.draft.now.schema());
+        self.messages.extend(converted.messages);
+        converted.statements
+    }
+
+    /// Renames a parameter `a-b` to `a_b` if the agent has only the latter.
+    pub fn normalize(&mut self, statement: &mut Statement) {
+        let e = &statement.element;
+        let mut pairs = e.children_named("instance_attributes").flat_map(Element::children);
+        if !pairs.any(|pair| pair.attr("name").is_some_and(|name| name.contains('-'))) {
+            return;
+        }
+        drop(pairs);
+        let (Some(class), Some(kind)) = (e.attr("class"), e.attr("type")) else { return };
+        let Some(metadata) = self.agents.metadata(class, e.attr("provider"), kind) else { return };
+        for set in statement.element.children_mut().filter(|c| c.name() == "instance_attributes") {
+            for pair in set.children_mut() {
+                let Some(name) = pair.attr("name").map(str::to_string) else { continue };
+                let other = name.replace('-', "_");
+                if metadata.parameter(&name).is_none() && metadata.parameter(&other).is_some() {
+                    pair.set_attr("name", other);
+                }
+            }
+        }
+    }
+
+    /// Adds a new object, and returns its ID.
+    ///
+    /// # Errors
+    /// The ID is taken, a member is missing, or a masked value has no counterpart in force.
+    pub fn add(
+        &mut self,
+        statement: Statement,
+        words: &[Word],
+        source: &Rc<Source>,
+    ) -> Result<String> {
+        // At the prompt and on the command line, an unknown member is a typing error.
+        self.refuse_missing(&statement, source, source.name.is_none())?;
+        let place =
+            statement.id.as_ref().map(|id| Place { source: source.clone(), span: id.span.clone() });
+        let added =
+            self.draft.now.add(statement).map_err(|e| Message::error(e.to_string()).at(place))?;
+        self.draft.remember(&added.id, words, source);
+        for missing in &added.missing {
+            let text = format!("{} refers to missing object {missing}; it is left out", added.id);
+            let about = About::Word(missing.clone());
+            let place = self.draft.definitions.place_of(&added.id, Some(&about));
+            self.messages.push(Message::error(text).at(place));
+        }
+        self.messages.extend(consequences(&added.consequences));
+        self.unmask(&added.id)?;
+        Ok(added.id)
+    }
+
+    /// Refuses a container with members that do not exist. Unless `strict`, it is accepted as in crmsh, provided
+    /// that no missing name resembles that of a resource.
+    pub(super) fn refuse_missing(
+        &mut self,
+        statement: &Statement,
+        source: &Rc<Source>,
+        strict: bool,
+    ) -> Result<()> {
+        if !statement.kind.is_container() {
+            return Ok(());
+        }
+        let missing = self.draft.now.missing_members(statement);
+        if !strict && missing.iter().all(|(_, near)| near.is_none()) {
+            return Ok(());
+        }
+        let owner = statement.id.as_ref().map(|i| i.id.as_str()).unwrap_or_default();
+        let mut faults = missing.into_iter().map(|(member, near)| {
+            let near = near.map(|n| format!("; did you mean '{n}'?")).unwrap_or_default();
+            let text = format!("{owner} refers to missing object {}{near}", member.id);
+            Message::error(text).at(Some(Place { source: source.clone(), span: member.span }))
+        });
+        let Some(first) = faults.next() else { return Ok(()) };
+        self.messages.extend(faults);
+        Err(first.into())
+    }
+
+    /// Replaces the masked values of an object, which may have been copied from a listing, with those in force.
+    pub(super) fn unmask(&mut self, id: &str) -> Result<()> {
+        let draft = &mut *self.draft;
+        let Some(name) = draft.now.unmask(id, &draft.start, self.hidden) else { return Ok(()) };
+        let text =
+            format!("{id}: the value of {name} is masked, and there is none in force for it");
+        let place = draft.definitions.place_of(id, Some(&About::Attribute(name)));
+        Err(Message::error(text).at(place).help("give the value itself").into())
+    }
+}

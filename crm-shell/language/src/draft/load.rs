@@ -1,0 +1,340 @@
+//! Loading text or XML into a draft. A load that fails leaves the draft unchanged.
+
+use std::collections::BTreeSet;
+use std::rc::Rc;
+
+use crm_core::cib::{self, Child, Element, needs_upgrade, upgrade};
+
+use super::{Editing, Rejected, Result, consequences, erased};
+use crate::configuration::{Configuration, references};
+use crate::message::{Message, Place, Source};
+use crate::notation::whole_of;
+use crate::{
+    Content, Kind, Reference, SchemaVersion, Statement, Word, World as _, is_member, legacy, lines,
+};
+
+/// What happens to the existing objects when others are loaded.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Method {
+    /// Objects of the same name are replaced, and sets are merged.
+    Update,
+    /// All are erased first.
+    Replace,
+    /// Like `Update`, but objects that are not loaded are deleted.
+    Push,
+}
+
+/// A statement and the words that it was parsed from.
+struct Loaded {
+    statement: Statement,
+    words: Vec<Word>,
+    source: Rc<Source>,
+}
+
+impl Loaded {
+    fn place(&self) -> Option<Place> {
+        let word = self.words.first()?;
+        Some(Place { source: self.source.clone(), span: word.span.clone() })
+    }
+
+    fn id(&self) -> String {
+        match self.statement.kind {
+            Kind::Fencing => "fencing_topology".into(),
+            _ => self.statement.id.as_ref().map(|i| i.id.clone()).unwrap_or_default(),
+        }
+    }
+}
+
+impl Editing<'_> {
+    /// Loads the contents of a file, which may be the dump of an old cluster. With `compat`, other settings of old
+    /// releases are translated as well.
+    ///
+    /// # Errors
+    /// The text is invalid, or does not fit the configuration.
+    pub fn load_file(
+        &mut self,
+        name: &str,
+        text: String,
+        xml: bool,
+        compat: bool,
+        method: Method,
+    ) -> Result<()> {
+        let is_xml = xml || ["<?xml", "<cib"].iter().any(|tag| text.trim_start().starts_with(tag));
+        let mut loaded =
+            if is_xml { self.parse_xml(name, &text)? } else { self.parse_text(name, text)? };
+        self.replace_old_properties(&mut loaded);
+        if compat {
+            let changes = legacy::translate(loaded.iter_mut().map(|l| &mut l.statement));
+            loaded.retain(|l| {
+                !l.statement.kind.is_set() || l.statement.element.children().count() > 0
+            });
+            self.messages.extend(changes.into_iter().map(Message::info));
+        }
+        self.atomically(|this| this.enter(method, loaded))
+    }
+
+    /// Loads statements; `name` is what messages call the text.
+    ///
+    /// # Errors
+    /// The text is invalid, or does not fit the configuration.
+    pub fn load_text(&mut self, name: &str, text: String, method: Method) -> Result<()> {
+        let loaded = self.parse_text(name, text)?;
+        self.atomically(|this| this.enter(method, loaded))
+    }
+
+    /// Adds or replaces the objects of an XML document.
+    ///
+    /// # Errors
+    /// The document is invalid, or does not fit the configuration.
+    pub fn load_xml(&mut self, name: &str, text: &str) -> Result<()> {
+        let loaded = self.parse_xml(name, text)?;
+        self.atomically(|this| this.put(loaded, false))
+    }
+
+    /// Adds new objects, and merges sets of properties.
+    ///
+    /// # Errors
+    /// The text is invalid, or defines an object that exists.
+    pub fn add_text(&mut self, name: &str, text: String) -> Result<()> {
+        let loaded = self.parse_text(name, text)?;
+        if let Some(id) = self.first_existing(&loaded, &[]) {
+            let message = Message::error(format!("{id} is there already"));
+            return Err(message.help("choose another id, or delete it first").into());
+        }
+        self.atomically(|this| this.put(loaded, true))
+    }
+
+    /// Replaces the objects `ids` with those that an edited text defines.
+    ///
+    /// # Errors
+    /// The text is invalid, or defines another object that exists.
+    pub fn replace(&mut self, ids: &[String], text: String, xml: bool) -> Result<()> {
+        const NAME: &str = "edited text";
+        let loaded = if xml { self.parse_xml(NAME, &text)? } else { self.parse_text(NAME, text)? };
+        if let Some(id) = self.first_existing(&loaded, ids) {
+            return Err(format!("{id} already exists, and is not part of what you edit").into());
+        }
+        let mut kept: BTreeSet<String> = loaded.iter().map(Loaded::id).collect();
+        // In XML, members are nested in their containers.
+        let embedded =
+            loaded.iter().flat_map(|l| &l.statement.embedded).flat_map(Element::descendants);
+        kept.extend(embedded.filter(|e| is_member(e)).filter_map(Element::id).map(str::to_string));
+        let is_node = |id: &str| self.draft.now.find(id).is_some_and(|o| o.kind == Kind::Node);
+        let mut gone: Vec<String> =
+            ids.iter().filter(|id| !kept.contains(*id) && !is_node(id)).cloned().collect();
+        self.atomically(|this| {
+            this.put(loaded, false)?;
+            gone.retain(|id| this.draft.now.find(id).is_some());
+            this.delete(&gone)
+        })
+    }
+
+    fn atomically(&mut self, edit: impl FnOnce(&mut Self) -> Result<()>) -> Result<()> {
+        let before = self.draft.now.clone();
+        edit(self).inspect_err(|_| self.draft.now = before)
+    }
+
+    fn delete(&mut self, ids: &[String]) -> Result<()> {
+        let report = self.draft.now.delete(ids)?;
+        self.messages.extend(consequences(&report));
+        Ok(())
+    }
+
+    /// The first loaded object that exists and is not `expected` to. Sets and nodes do not count.
+    fn first_existing(&self, loaded: &[Loaded], expected: &[String]) -> Option<String> {
+        let expected: BTreeSet<&String> = expected.iter().collect();
+        let own =
+            loaded.iter().filter(|l| !l.statement.kind.is_set() && l.statement.kind != Kind::Node);
+        own.map(Loaded::id).find(|id| !expected.contains(id) && self.draft.now.find(id).is_some())
+    }
+
+    /// Converts the properties of old clusters that the current schema refuses, and reports each.
+    fn replace_old_properties(&mut self, loaded: &mut Vec<Loaded>) {
+        if self.draft.now.schema() < SchemaVersion(3, 0) {
+            return;
+        }
+        let (defaults, changes) =
+            legacy::todays_properties(loaded.iter_mut().map(|l| &mut l.statement));
+        self.messages.extend(changes.into_iter().map(Message::info));
+        loaded.retain(|l| {
+            l.statement.kind != Kind::Property || l.statement.element.children().count() > 0
+        });
+        for (kind, name, value) in defaults {
+            let at = loaded.iter().position(|l| l.statement.kind == kind).unwrap_or_else(|| {
+                let mut statement = Statement::new(kind, Element::new(kind.tag()));
+                statement.id = kind.default_id().map(Reference::unplaced);
+                loaded.push(Loaded { statement, words: Vec::new(), source: Rc::default() });
+                loaded.len() - 1
+            });
+            let pairs = &mut loaded[at].statement.element;
+            if !pairs.children().any(|p| p.attr("name") == Some(&name)) {
+                pairs.push(Element::new("nvpair").with("name", name).with("value", value));
+            }
+        }
+    }
+
+    fn enter(&mut self, method: Method, mut loaded: Vec<Loaded>) -> Result<()> {
+        let mut names: BTreeSet<String> = BTreeSet::new();
+        // A remote node has the name of its connection resource.
+        for item in loaded.iter().filter(|l| l.statement.kind != Kind::Node) {
+            let kind = item.statement.kind;
+            if !names.insert(item.id()) && !kind.is_set() && kind != Kind::Monitor {
+                let message = Message::error(format!("the file defines {} twice", item.id()));
+                return Err(message.at(item.place()).into());
+            }
+        }
+        let before = self.draft.now.clone();
+        if method == Method::Replace {
+            let mut gone = self.draft.now.erase();
+            gone.retain(|(id, _)| !names.contains(id));
+            self.messages.extend(erased(gone, None));
+            loaded.iter_mut().for_each(|item| keep_order(&before, item));
+        }
+        let locations = loaded.iter().filter(|l| l.statement.kind == Kind::Location);
+        let locations: BTreeSet<String> = locations.map(Loaded::id).collect();
+        self.put(loaded, method != Method::Replace)?;
+        match method {
+            Method::Push => self.prune(&before, &names),
+            Method::Update | Method::Replace => self.delete_stale_parts(&locations),
+        }
+    }
+
+    /// Deletes the objects of `before` that were not loaded, except nodes.
+    fn prune(&mut self, before: &Configuration, loaded: &BTreeSet<String>) -> Result<()> {
+        let mut gone = before.objects();
+        gone.retain(|object| object.kind != Kind::Node && !loaded.contains(object.id));
+        let ids: BTreeSet<&str> = gone.iter().map(|object| object.id).collect();
+        for constraint in self.draft.now.objects().iter().filter(|o| o.kind.is_constraint()) {
+            let lost = references(constraint.element).into_iter().find(|r| ids.contains(r));
+            if let Some(lost) = lost.filter(|_| loaded.contains(constraint.id)) {
+                let id = constraint.id;
+                return Err(format!("{id} references {lost}, which the file does not have").into());
+            }
+        }
+        self.delete(&gone.iter().map(|object| object.id.to_string()).collect::<Vec<_>>())
+    }
+
+    /// Deletes the locations that were split off an earlier definition of a loaded location, and are no longer part
+    /// of it.
+    fn delete_stale_parts(&mut self, loaded: &BTreeSet<String>) -> Result<()> {
+        let is_stale = |id: &&str| {
+            !loaded.contains(*id) && whole_of(id).is_some_and(|whole| loaded.contains(whole))
+        };
+        let locations = self.draft.now.objects().into_iter().filter(|o| o.kind == Kind::Location);
+        let stale: Vec<String> =
+            locations.map(|o| o.id).filter(is_stale).map(str::to_string).collect();
+        if stale.is_empty() {
+            return Ok(());
+        }
+        let report = self.draft.now.delete(&stale)?;
+        let text =
+            format!("{} deleted: the loaded location no longer has that rule", stale.join(", "));
+        self.messages.push(Message::warning(text));
+        self.messages.extend(consequences(&report));
+        Ok(())
+    }
+
+    /// Parses every statement of a text, and reports all syntax errors.
+    fn parse_text(&mut self, name: &str, text: String) -> Result<Vec<Loaded>> {
+        let source = Rc::new(Source { name: Some(name.into()), text });
+        let (mut loaded, mut comments, mut failed) = (Vec::new(), Vec::new(), false);
+        for line in lines(&source.text) {
+            match line.content {
+                Content::Blank => {}
+                Content::Comment(comment) => comments.push(comment),
+                Content::OpenQuote(at) => {
+                    failed = true;
+                    let place = Place { source: source.clone(), span: at..at + 1 };
+                    let text = "syntax: the quote that is opened here is never closed";
+                    self.messages.push(Message::error(text).at(Some(place)));
+                }
+                Content::Words(words) => match self.parse(&words, &source) {
+                    Ok(mut statement) => {
+                        statement.comments = std::mem::take(&mut comments);
+                        self.normalize(&mut statement);
+                        for statement in self.convert(statement) {
+                            let (words, source) = (words.clone(), source.clone());
+                            loaded.push(Loaded { statement, words, source });
+                        }
+                    }
+                    Err(rejected) => {
+                        failed = true;
+                        if let Rejected::Because(message) = rejected {
+                            self.messages.push(*message);
+                        }
+                    }
+                },
+            }
+        }
+        if failed { Err(Rejected::Reported) } else { Ok(loaded) }
+    }
+
+    /// The objects of a document, which is upgraded first if its schema is older than that of the draft.
+    fn parse_xml(&mut self, file: &str, text: &str) -> Result<Vec<Loaded>> {
+        let root = cib::parse(text).map_err(|e| {
+            format!("{file}:{}:{}: the XML cannot be parsed: {}", e.line, e.column, e.message)
+        })?;
+        let mut document = match root.name() {
+            "configuration" => Element::new("cib").with_child(root),
+            "cib" => root,
+            other => {
+                let text = format!("{file}: expected a <cib> or <configuration>, found <{other}>");
+                return Err(text.into());
+            }
+        };
+        if self.draft.now.schema() >= SchemaVersion(3, 0) && needs_upgrade(&document) {
+            let schema = document.attr("validate-with").unwrap_or_default().to_string();
+            document = upgrade(&document).map_err(|e| format!("{file}: {e}"))?;
+            let text = format!("{file} has the schema {schema}; it is upgraded to the current one");
+            self.messages.push(Message::info(text));
+        }
+        let configuration = Configuration::new(&document);
+        let source = Rc::new(Source { name: Some(file.to_string()), text: String::new() });
+        let mut loaded = Vec::new();
+        for o in configuration.objects().iter().filter(|o| o.parent.is_none()) {
+            let statement = Statement::of_element(o.kind, o.element, Reference::unplaced(o.id));
+            for statement in self.convert(statement) {
+                loaded.push(Loaded { statement, words: Vec::new(), source: source.clone() });
+            }
+        }
+        Ok(loaded)
+    }
+
+    /// Adds or replaces objects, each after those that it can refer to.
+    fn put(&mut self, mut loaded: Vec<Loaded>, merge: bool) -> Result<()> {
+        loaded.sort_by_key(|l| l.statement.kind.rank());
+        for item in loaded {
+            let (place, id) = (item.place(), item.id());
+            let Loaded { statement, words, source } = item;
+            self.refuse_missing(&statement, &source, true)?;
+            let now = &mut self.draft.now;
+            let exists = match statement.kind {
+                Kind::Node => now.find_node(&id).is_some(),
+                Kind::Monitor => false,
+                _ => now.find(&id).is_some_and(|o| o.kind != Kind::Node),
+            };
+            let added = if exists { now.replace(statement, merge) } else { now.add(statement) };
+            let added = added.map_err(|e| Message::error(e.to_string()).at(place))?;
+            self.draft.remember(&added.id, &words, &source);
+            self.unmask(&added.id)?;
+            self.messages.extend(consequences(&added.consequences));
+        }
+        Ok(())
+    }
+}
+
+/// Sorts the pairs of a loaded set as they were in the set that it replaces. New pairs come last.
+fn keep_order(before: &Configuration, item: &mut Loaded) {
+    let kind = item.statement.kind;
+    let Some(old) = before.find(&item.id()).filter(|o| o.kind == kind && kind.is_set()) else {
+        return;
+    };
+    let names: Vec<Option<&str>> = old.element.children().map(|p| p.attr("name")).collect();
+    let rank = |c: &Child| match c {
+        Child::Element(e) if e.name() == "nvpair" => {
+            names.iter().position(|n| *n == e.attr("name")).unwrap_or(usize::MAX)
+        }
+        _ => 0,
+    };
+    item.statement.element.nodes_mut().sort_by_key(rank);
+}

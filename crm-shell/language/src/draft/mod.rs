@@ -1,0 +1,133 @@
+//! A configuration that is being edited: adding statements and text to it, and checking it.
+//!
+//! Diagnostics are collected in [`Editing::messages`]. Nothing here reads or writes a cluster.
+
+mod define;
+mod load;
+mod verify;
+
+use std::collections::BTreeSet;
+use std::rc::Rc;
+
+pub use load::Method;
+pub use verify::{Checks, Verdict};
+
+use crate::Word;
+use crate::agents::Agents;
+use crate::configuration::{Configuration, Consequence, EditError};
+use crate::definitions::Definitions;
+use crate::message::{Message, Place, Source};
+
+/// A configuration with uncommitted changes.
+pub struct Draft {
+    /// The configuration that the changes are based on.
+    pub start: Configuration,
+    /// The configuration with the changes.
+    pub now: Configuration,
+    definitions: Definitions,
+    /// The findings that have been reported; each is reported once.
+    reported: BTreeSet<String>,
+}
+
+impl Draft {
+    /// A draft without changes.
+    pub fn new(start: Configuration) -> Draft {
+        let (definitions, reported) = Default::default();
+        Draft { now: start.clone(), start, definitions, reported }
+    }
+
+    /// Lets the next check report all its findings again.
+    pub fn forget_findings(&mut self) {
+        self.reported.clear();
+    }
+
+    /// Renames an object, and updates the references to it.
+    ///
+    /// # Errors
+    /// The object does not exist or is a running resource, or the new ID is invalid or taken.
+    pub fn rename(&mut self, old: &str, new: &str, is_running: bool) -> Result<()> {
+        if is_running && self.now.find_resource(old).is_some() {
+            return Err(format!("cannot rename {old}: it is running; stop it first").into());
+        }
+        Ok(self.now.rename(old, new)?)
+    }
+
+    /// Records where an object was defined. Findings about its earlier definition may be reported again.
+    fn remember(&mut self, id: &str, words: &[Word], source: &Rc<Source>) {
+        self.definitions.remember(id, words, source);
+        let prefix = format!("{id}: ");
+        let own = self.reported.range(prefix.clone()..).take_while(|s| s.starts_with(&prefix));
+        for text in own.cloned().collect::<Vec<String>>() {
+            self.reported.remove(&text);
+        }
+    }
+}
+
+/// Why an edit was not made.
+#[derive(Debug)]
+pub enum Rejected {
+    /// The errors are among the messages.
+    Reported,
+    /// This error, which is not among the messages.
+    Because(Box<Message>),
+}
+
+impl From<Message> for Rejected {
+    fn from(message: Message) -> Rejected {
+        Rejected::Because(Box::new(message))
+    }
+}
+
+impl From<String> for Rejected {
+    fn from(text: String) -> Rejected {
+        Message::error(text).into()
+    }
+}
+
+impl From<EditError> for Rejected {
+    fn from(error: EditError) -> Rejected {
+        error.to_string().into()
+    }
+}
+
+/// The result of an edit.
+pub type Result<T> = std::result::Result<T, Rejected>;
+
+/// A draft together with what its edits and checks depend on.
+pub struct Editing<'a> {
+    /// The draft.
+    pub draft: &'a mut Draft,
+    /// The agents that resources are checked against.
+    pub agents: &'a mut dyn Agents,
+    /// Patterns for the names of parameters whose values are masked in listings.
+    pub hidden: &'a [String],
+    /// How strict the checks are.
+    pub checks: Checks,
+    /// The draft will be committed even if the checks find errors.
+    pub force: bool,
+    /// The draft is for a running cluster, to which stricter rules apply than to a file.
+    pub is_live: bool,
+    /// The diagnostics so far.
+    pub messages: Vec<Message>,
+}
+
+/// A note for each side effect of a change.
+pub fn consequences(all: &[Consequence]) -> impl Iterator<Item = Message> {
+    all.iter().map(|item| {
+        Message::info(match item {
+            Consequence::Hanging(what) => format!("{what} deleted too, it was left hanging"),
+            Consequence::Updated(what) => format!("constraint {what} updated"),
+            Consequence::Redirected { constraint, from, to } => {
+                format!("constraint {constraint} is about {to} now, it was about {from}")
+            }
+        })
+    })
+}
+
+/// A message for each object that [`Configuration::erase`] deleted together with another. It does not fail the edit.
+pub fn erased(gone: Vec<(String, String)>, place: Option<Place>) -> impl Iterator<Item = Message> {
+    gone.into_iter().map(move |(id, with)| {
+        let text = format!("object {id} does not exist any more: it was deleted with {with}");
+        Message::error(text).at(place.clone())
+    })
+}

@@ -1,0 +1,115 @@
+//! Checking a draft.
+
+use crm_core::rules::Moment;
+
+use super::Editing;
+use crate::check::{self, About, Context, Finding};
+use crate::message::{Message, Severity};
+
+/// How strict the checks of a configuration are.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Checks {
+    /// Resources are not checked against the metadata of their agents.
+    Never,
+    /// Findings are reported, but do not prevent a commit.
+    Relaxed,
+    /// Errors prevent a commit.
+    Strict,
+}
+
+/// How many errors the checks have found.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Verdict {
+    /// Violations of the schema, which the cluster would refuse.
+    pub shape: usize,
+    /// Errors that a forced commit overrides.
+    pub other: usize,
+}
+
+impl Verdict {
+    /// Why the draft must not be committed, if so.
+    pub fn refusal(self, force: bool) -> Option<Message> {
+        if self.shape > 0 {
+            return Some(Message::error("not committed: the schema does not allow it (see above)"));
+        }
+        (self.other > 0 && !force).then(|| {
+            Message::error("not committed: the checks found errors (see above)")
+                .help("correct them, or use 'commit force'")
+        })
+    }
+}
+
+impl Editing<'_> {
+    /// Checks an object that was just defined. A constraint is skipped, because its resources may be defined later.
+    pub fn check_object(&mut self, id: &str) {
+        let configuration = &self.draft.now;
+        let object = configuration.find(id).filter(|o| !o.kind.is_constraint());
+        let Some(object) = object.filter(|_| self.checks != Checks::Never) else { return };
+        let mut context = Context { configuration, agents: &mut *self.agents };
+        let mut findings = check::semantic(&mut context, &object);
+        if self.is_live {
+            findings.iter_mut().for_each(Finding::apply_live_rules);
+        }
+        findings.iter().for_each(|finding| self.report(id, finding));
+    }
+
+    /// Checks the draft as of `now`: its changed objects, or `all` of them, and the configuration as a whole.
+    pub fn verify(&mut self, all: bool, now: Moment) -> Verdict {
+        let findings = self.object_findings(all);
+        let shape = check::schema(&self.draft.now);
+        // The scheduler cannot read a document that violates the schema.
+        let mut cluster =
+            if shape.is_empty() { check::cluster(&self.draft.now, now) } else { Vec::new() };
+        if self.force {
+            cluster.iter_mut().for_each(|finding| finding.severity = Severity::Warning);
+        }
+        let mut verdict = Verdict { shape: shape.len(), other: 0 };
+        for (id, finding) in &findings {
+            self.report(id, finding);
+            verdict.other += usize::from(finding.blocks && self.checks == Checks::Strict);
+        }
+        // Both checks find a dangling reference.
+        let known: Vec<&Option<About>> =
+            findings.iter().filter(|(_, f)| f.is_dangling).map(|(_, f)| &f.about).collect();
+        let fresh = shape.iter().filter(|f| !(f.is_dangling && known.contains(&&f.about)));
+        for finding in fresh.chain(&cluster) {
+            self.report(finding.object.as_deref().unwrap_or_default(), finding);
+        }
+        verdict.other += cluster.iter().filter(|finding| finding.blocks).count();
+        verdict
+    }
+
+    /// The findings that depend on agents, each with the ID of its object.
+    fn object_findings(&mut self, all: bool) -> Vec<(String, Finding)> {
+        let mut findings = Vec::new();
+        if self.checks == Checks::Never {
+            return findings;
+        }
+        let (start, configuration) = (&self.draft.start, &self.draft.now);
+        let mut context = Context { configuration, agents: &mut *self.agents };
+        for object in configuration.objects() {
+            if !all && start.find(object.id).is_some_and(|old| old.element == object.element) {
+                continue;
+            }
+            for mut finding in check::semantic(&mut context, &object) {
+                if self.is_live {
+                    finding.apply_live_rules();
+                }
+                findings.push((object.id.to_string(), finding));
+            }
+        }
+        findings.extend(check::unique(&mut context, start).into_iter().map(|f| (String::new(), f)));
+        findings
+    }
+
+    fn report(&mut self, id: &str, finding: &Finding) {
+        if self.draft.reported.insert(finding.text.clone()) {
+            self.messages.push(Message {
+                severity: finding.severity,
+                text: finding.text.clone(),
+                place: self.draft.definitions.place_of(id, finding.about.as_ref()),
+                help: finding.help.clone(),
+            });
+        }
+    }
+}

@@ -17,7 +17,6 @@ pub mod rules;
 pub mod scheduler;
 pub mod score;
 pub mod transition;
-pub mod trouble;
 pub mod xpath;
 
 pub use crm_scalar as scalar;

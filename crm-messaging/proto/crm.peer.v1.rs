@@ -771,6 +771,9 @@ pub struct FenceOutcome {
     pub not_mine: bool,
     #[prost(string, tag = "5")]
     pub message: ::prost::alloc::string::String,
+    /// The operation was canceled during its delay. Releases 0.1 and 0.2 send and read only `message`.
+    #[prost(bool, tag = "80")]
+    pub canceled: bool,
 }
 /// A node is off, or has been, for sure.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -919,6 +922,9 @@ pub struct Answer {
     pub troubles: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(message, repeated, tag = "8")]
     pub fencing: ::prost::alloc::vec::Vec<FencingUnderWay>,
+    /// `troubles` with their types, each an encoded crm.v1.TroubleReport. Empty from releases 0.1 and 0.2.
+    #[prost(bytes = "bytes", repeated, tag = "80")]
+    pub problems: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
 }
 /// A fencing that has begun and not ended.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1006,6 +1012,11 @@ pub struct FileWanted {
     /// Not its content.
     #[prost(bool, tag = "2")]
     pub digest_only: bool,
+    /// As in FileQuery.
+    #[prost(bool, tag = "80")]
+    pub fence_devices: bool,
+    #[prost(string, repeated, tag = "81")]
+    pub units: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// Read cluster.conf again and take what can be taken while the daemon runs.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -1,10 +1,11 @@
 //! Commands about what would happen, and why things are as they are.
 
+use crm_api::proto::TroubleReport;
+use crm_api::trouble::Trouble;
 use crm_client::predict::{self, Event, Outcome as Foreseen, Snapshot};
 use crm_client::problems::Daemon;
 use crm_client::resources::places::Places;
 use crm_core::cib::remote::{remote_resources, remove_remote_nodes};
-use crm_core::trouble::Kind as Trouble;
 use crm_language::is_member;
 use crm_language::message::Message;
 
@@ -32,11 +33,12 @@ fn explain(session: &mut Session, call: &Call<'_>, of_node: bool) -> Outcome {
     let cib = current(session)?;
     let (report, checks) =
         (predict::why(cib, &name, on, of_node), crate::import::why::explanations(cib, &name, on));
-    let troubles = troubles_about(session, &name);
+    let reports = troubles_about(session, &name);
+    let troubles: Vec<&str> = reports.iter().map(|report| &*report.text).collect();
     let (mut text, mut json) = match report {
         Ok(report) => report,
         // The daemon knows of nodes that have never come into the cluster, and of resources that it ignores.
-        Err(_) if on.is_none() && troubles.iter().any(|text| mentions(text, &name)) => {
+        Err(_) if on.is_none() && reports.iter().any(|report| report.trouble().mentions(&name)) => {
             (String::new(), serde_json::json!({}))
         }
         Err(error) => return Err(Message::error(error.to_string()).at(call.place(0)).into()),
@@ -60,18 +62,15 @@ fn explain(session: &mut Session, call: &Call<'_>, of_node: bool) -> Outcome {
     Ok(())
 }
 
-fn mentions(text: &str, name: &str) -> bool {
-    text.split([' ', ',', ':']).any(|word| word == name)
-}
-
 /// What the daemon reports about a node or resource, such as a wrong key; none of that is in the CIB.
-fn troubles_about(session: &mut Session, name: &str) -> Vec<String> {
-    let mut troubles = session.access.state(None).map(|state| state.troubles).unwrap_or_default();
-    troubles.retain(|text| {
+fn troubles_about(session: &mut Session, name: &str) -> Vec<TroubleReport> {
+    let mut reports = session.access.state(None).map(|state| state.reports()).unwrap_or_default();
+    reports.retain(|report| match report.trouble() {
         // That one overrides whatever the scheduler has explained.
-        Trouble::of(text) == Some(Trouble::NeedsFencing) || mentions(text, name)
+        Trouble::NeedsFencing => true,
+        trouble => trouble.mentions(name),
     });
-    troubles
+    reports
 }
 
 /// The CIB as it is now. While it stays the same, further questions reuse what was read of it.

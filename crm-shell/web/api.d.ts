@@ -388,6 +388,7 @@ type ClusterEvent = {
   transition: Count;
   node?: string;
   resource?: string;
+  action?: string;
   input?: string;
   failed?: boolean;
 };

@@ -318,9 +318,9 @@ impl Driver {
                 parts.queries.start(to, inquiry, controller, parts.configuration.keys());
             }
 
-            Effect::Event { kind, node, resource, text, failed, step, operation } => {
-                let event = events::event(kind, node, resource, &text, failed, step);
-                parts.events.record(event, operation);
+            Effect::Event { kind, node, resource, text, failed, step, action, exit_code } => {
+                let event = events::event(kind, node, resource, action, &text, failed, step);
+                parts.events.record(event, exit_code);
             }
             Effect::LogOutput(result) => parts.events.log_output(*result),
             Effect::Alert(news) => parts.events.alert(controller.replica().cib(), &news),

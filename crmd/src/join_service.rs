@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use crm_api::trouble::Trouble;
 use crm_messaging::accept_queue::{AcceptQueue, Arrival};
 use crm_messaging::config::{AuthKey, ClusterConf, NodeConf, with_nodes};
 use crm_messaging::group::{ListId, NodeId};
@@ -218,7 +219,14 @@ impl JoinService {
         if !state.quorate {
             return Err("this part of the cluster has no quorum: try another member".into());
         }
-        match state.troubles.iter().find(|t| t.starts_with(&format!("{name} is lost"))) {
+        let is_lost = |trouble: &Trouble| match trouble {
+            Trouble::Unconfirmed { node }
+            | Trouble::Leased { node }
+            | Trouble::NotYetFenced { node }
+            | Trouble::NotFenced { node } => node == name,
+            _ => false,
+        };
+        match state.typed_troubles().into_iter().find(is_lost) {
             Some(lost) => Err(format!(
                 "{lost}; make sure that the old machine is off, and confirm that on a member with 'crm node \
                  clearstate {name}'"

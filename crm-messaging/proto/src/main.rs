@@ -24,7 +24,7 @@ fn generate(source: &Path, file: &str, target: &Path) -> Result<(), Box<dyn Erro
     // Events are kept and printed as JSON; what is empty is left out.
     let derive = "#[derive(serde::Serialize, serde::Deserialize)] #[serde(default)]";
     code = code.type_attribute("crm.v1.Event", derive);
-    for field in ["node", "resource", "input", "detail"] {
+    for field in ["node", "resource", "input", "detail", "action"] {
         let empty = "#[serde(skip_serializing_if = \"String::is_empty\")]";
         code = code.field_attribute(format!("crm.v1.Event.{field}"), empty);
     }

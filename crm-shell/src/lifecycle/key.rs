@@ -1,5 +1,6 @@
 //! `cluster rotate-key`, which drives the steps of [`crm_messaging::link::rotation`].
 
+use crm_api::legacy::is_unknown_request;
 use crm_api::proto::{FileCopy, FileGift};
 use crm_client::access::AccessError;
 use crm_client::sys::Hangups;
@@ -98,14 +99,12 @@ fn ask_all(
         Failure::from(message.help("upgrade all nodes first; the key is unchanged"))
     };
     let answers = ask(session, nodes, request).map_err(|error| match error {
-        AccessError::Invalid(why) if why.starts_with(PATH) => older("this node"),
+        AccessError::Invalid(why) if is_unknown_request(&why, PATH) => older("this node"),
         other => other.into(),
     })?;
     let status = |answer: FileCopy| match answer.trouble.as_str() {
         "" => Status::from_bytes(&answer.content).ok_or_else(|| older(&answer.node)),
-        why if why.starts_with(PATH) || why.contains("does not support") => {
-            Err(older(&answer.node))
-        }
+        why if is_unknown_request(why, PATH) => Err(older(&answer.node)),
         why => Err(format!("key rotation failed on {}: {why}", answer.node).into()),
     };
     answers.into_iter().map(status).collect()

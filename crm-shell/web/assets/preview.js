@@ -115,7 +115,7 @@ export function resultOf(step, events) {
   const isResult = (/** @type {ClusterEvent} */ event) =>
     step.resource
       ? event.text.replace(/:\d+ on /, " on ").startsWith(`${text}:`)
-      : event.kind === "fencing" && event.node === step.node && (event.failed || /confirmed/.test(event.text));
+      : event.kind === "fencing" && event.node === step.node && (event.failed || Boolean(event.action));
   return events.findLast(isResult);
 }
 

@@ -83,7 +83,7 @@ function openEvents(events) {
 function activity(own, all, row) {
   /** @type {{ node: string, from: number, to: number }[]} */
   const periods = [];
-  const fenced = all.filter((event) => event.kind === "fencing" && !event.failed && /confirmed/.test(event.text));
+  const fenced = all.filter((event) => event.kind === "fencing" && !event.failed && event.action);
   for (const { node = "", time_ms, text, kind, failed } of [...own, ...fenced].sort((a, b) => a.time_ms - b.time_ms)) {
     const open = periods.find((period) => period.node === node && period.to === Infinity);
     if (open && (kind === "fencing" || /^stop .*: ok|: not running/.test(text))) open.to = time_ms;
@@ -283,7 +283,7 @@ export function timelinePage(root, signal) {
       ),
       card(
         "Events in this period",
-        eventTable(visible.filter((event) => event.failed || !event.text.startsWith("monitor "))),
+        eventTable(visible.filter((event) => event.failed || event.action !== "monitor")),
       ),
     );
   }

@@ -336,7 +336,7 @@ pub struct StateReply {
     pub idle: bool,
     #[prost(message, optional, tag = "8")]
     pub version: ::core::option::Option<Version>,
-    /// Why the cluster cannot act as it should, in words; empty if nothing is wrong.
+    /// The sentences of `problems`, for clients of releases 0.1 and 0.2. Daemons of those releases send only these.
     #[prost(string, repeated, tag = "9")]
     pub troubles: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(uint64, tag = "10")]
@@ -367,6 +367,29 @@ pub struct StateReply {
     /// The silences of each node, as the daemon that was asked has observed them.
     #[prost(message, repeated, tag = "40")]
     pub suspicions: ::prost::alloc::vec::Vec<NodeSuspicions>,
+    /// Why the cluster cannot act as it should; empty if nothing is wrong.
+    #[prost(message, repeated, tag = "80")]
+    pub problems: ::prost::alloc::vec::Vec<TroubleReport>,
+}
+/// A problem that a daemon reports. src/trouble.rs lists the kinds and their fields.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TroubleReport {
+    #[prost(string, tag = "1")]
+    pub kind: ::prost::alloc::string::String,
+    /// One line for users. A client that does not know the kind shows it.
+    #[prost(string, tag = "2")]
+    pub text: ::prost::alloc::string::String,
+    #[prost(btree_map = "string, message", tag = "3")]
+    pub fields: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        TroubleField,
+    >,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TroubleField {
+    /// One value, unless the field is a list.
+    #[prost(string, repeated, tag = "1")]
+    pub values: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NodeSuspicions {
@@ -558,6 +581,11 @@ pub struct Event {
     #[prost(bool, tag = "10")]
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub failed: bool,
+    /// By kind: the operation (start, monitor, ...), the fencing action whose result is reported (reboot, off, on), the
+    /// name of the attribute, or "joined" or "removed" for membership. Empty for other events, and from older daemons.
+    #[prost(string, tag = "80")]
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub action: ::prost::alloc::string::String,
 }
 /// Which events; what is empty or 0 does not choose.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -620,6 +648,12 @@ pub struct FileQuery {
     /// Only its digest.
     #[prost(bool, tag = "3")]
     pub digest_only: bool,
+    /// Instead of a file: what the fence devices of each member report.
+    #[prost(bool, tag = "80")]
+    pub fence_devices: bool,
+    /// Instead of a file: the settings of these systemd units.
+    #[prost(string, repeated, tag = "81")]
+    pub units: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FileCopy {

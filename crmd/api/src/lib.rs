@@ -1,7 +1,11 @@
 //! The gRPC API on the daemon's Unix socket. It depends on neither the ring nor the daemon.
 
 pub mod client;
+mod event;
+pub mod legacy;
 mod state;
+pub mod topic;
+pub mod trouble;
 pub mod unit_query;
 
 /// A file beside the socket, with the kernel's boot ID. It exists from when the node becomes an active member until it

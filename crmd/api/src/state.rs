@@ -1,8 +1,32 @@
 //! Facts derived from a daemon's reported state.
 
-use crate::proto::{CorosyncApi, StateReply};
+use crate::legacy;
+use crate::proto::{CorosyncApi, StateReply, TroubleReport};
+use crate::trouble::Trouble;
 
 impl StateReply {
+    /// The daemon's problems, each with its sentence, whichever release it runs.
+    pub fn reports(&self) -> Vec<TroubleReport> {
+        if !self.problems.is_empty() {
+            return self.problems.clone();
+        }
+        self.troubles.iter().map(|text| legacy::trouble(text, &self.local_node)).collect()
+    }
+
+    /// The same without the sentences.
+    pub fn typed_troubles(&self) -> Vec<Trouble> {
+        self.reports().iter().map(TroubleReport::trouble).collect()
+    }
+
+    /// Adds a problem in both of its forms, unless it is listed already.
+    pub fn add_trouble(&mut self, trouble: impl Into<TroubleReport>) {
+        let report = trouble.into();
+        if !self.troubles.contains(&report.text) {
+            self.troubles.push(report.text.clone());
+            self.problems.push(report);
+        }
+    }
+
     /// The names of the online members other than the reporting node.
     pub fn online_peers(&self) -> Vec<&str> {
         let online = self.members.iter().filter(|member| member.online);

@@ -1,13 +1,8 @@
-//! The node query for the settings of systemd units.
-//!
-//! It is a `ReadFile` request for a path that no file can have, so a daemon of an earlier release answers with an
-//! error instead of ignoring it. The content of a reply is [`Units`] in JSON.
+//! The reply to a query for [`Topic::Units`](crate::topic::Topic::Units).
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-
-const PREFIX: &str = "systemd units:";
 
 /// The most units that one query may name.
 pub const MAX_UNITS: usize = 1000;
@@ -34,15 +29,3 @@ pub struct Unit {
 
 /// The units that are installed on a node, by name.
 pub type Units = BTreeMap<String, Unit>;
-
-/// The path that asks for these units.
-pub fn path<'a>(units: impl IntoIterator<Item = &'a str>) -> String {
-    std::iter::once(PREFIX).chain(units).collect::<Vec<_>>().join(" ")
-}
-
-/// The units that a path asks for; none if it is not a valid query.
-pub fn units(path: &str) -> Option<Vec<&str>> {
-    let names: Vec<&str> =
-        path.strip_prefix(PREFIX)?.split_whitespace().take(MAX_UNITS + 1).collect();
-    (names.len() <= MAX_UNITS).then_some(names)
-}

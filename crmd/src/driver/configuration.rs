@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crm_api::proto::StateReply;
+use crm_api::trouble::Trouble;
 use crm_messaging::config::ClusterConf;
 use crm_messaging::engine::{Peer, list_that_counts};
 use crm_messaging::group::ListId;
@@ -75,7 +76,9 @@ impl Configuration {
 
     /// Adds key problems, and whether the cluster would lose quorum without this node.
     pub(super) fn add_status(&self, state: &mut StateReply) {
-        state.troubles.extend(self.keys.problems());
+        for text in self.keys.problems() {
+            state.add_trouble(&Trouble::Other(text));
+        }
         let conf = self.in_force.conf();
         state.needed_for_quorum =
             Some(state.quorate && conf.lacks_quorum(&state.online_peers(), state.device_works()));

@@ -28,6 +28,7 @@ pub(super) fn event(
     kind: &str,
     node: String,
     resource: String,
+    action: String,
     text: &str,
     failed: bool,
     step: Option<Box<Step>>,
@@ -44,6 +45,7 @@ pub(super) fn event(
         input: step.input,
         detail: step.detail,
         failed,
+        action,
     }
 }
 
@@ -59,9 +61,9 @@ impl EventLog {
         EventLog { journal, watchers, alerts, node: node.to_string(), secrets }
     }
 
-    /// Logs an event, stores it and sends it to the watchers. `operation` is an action with its exit code.
-    pub(super) fn record(&mut self, event: proto::Event, operation: Option<(String, i32)>) {
-        logging::log_event(&event, operation.as_ref().map(|(action, rc)| (action.as_str(), *rc)));
+    /// Logs an event, stores it and sends it to the watchers. `exit_code` is that of an operation's agent.
+    pub(super) fn record(&mut self, event: proto::Event, exit_code: Option<i32>) {
+        logging::log_event(&event, exit_code.map(|code| (event.action.as_str(), code)));
         let event = self.journal.event(event);
         self.watchers.publish(event);
     }
@@ -73,7 +75,10 @@ impl EventLog {
     }
 
     pub(super) fn membership_failure(&mut self, text: &str) {
-        self.record(event("membership", String::new(), String::new(), text, true, None), None);
+        self.record(
+            event("membership", String::new(), String::new(), String::new(), text, true, None),
+            None,
+        );
     }
 
     pub(super) fn save_scheduler_input(

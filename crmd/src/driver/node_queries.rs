@@ -3,13 +3,13 @@
 
 use std::path::{Path, PathBuf};
 
-use crm_api::unit_query;
+use crm_api::topic::Topic;
 use crm_lrm::Lrm;
 use crm_messaging::group::NodeId;
 use crm_messaging::link::rotation;
 use crm_messaging::proto::peer::inquiry::What;
-use crm_messaging::proto::peer::{Finding, Inquiry};
-use crmd_core::controller::{Controller, FENCE_TEST, Input};
+use crm_messaging::proto::peer::{FileWanted, Finding, Inquiry};
+use crmd_core::controller::{Controller, Input};
 use crmd_core::files;
 
 use super::background::{Background, Completion};
@@ -52,31 +52,7 @@ impl NodeQueries {
                 reply.trouble = remote::write(&given, &author, &config).err().unwrap_or_default();
                 Some(Completion::Input(found(reply)))
             }),
-            Some(What::File(file)) if file.path == FENCE_TEST => {
-                let (lrm, devices) = (self.lrm.clone(), controller.devices_here());
-                let (levels, watchdog) =
-                    (controller.fencing_levels(), controller.relies_on_watchdogs());
-                let ignoring_sbd = controller.nodes_ignoring_sbd();
-                self.background.spawn(async move {
-                    reply.content =
-                        fence_test::ask(&lrm, devices, levels, watchdog, ignoring_sbd).await.into();
-                    found(reply)
-                });
-            }
-            Some(What::File(file)) if unit_query::units(&file.path).is_some() => {
-                self.background.spawn(async move {
-                    match unit_survey::ask(&unit_query::units(&file.path).unwrap_or_default()).await
-                    {
-                        Ok(units) => reply.content = units.into(),
-                        Err(why) => reply.trouble = why,
-                    }
-                    found(reply)
-                });
-            }
-            Some(What::File(file)) => self.background.spawn_blocking(move || {
-                read_file(&file.path, file.digest_only, &config, &mut reply);
-                Some(Completion::Input(found(reply)))
-            }),
+            Some(What::File(file)) => self.read(&file, reply, controller),
             Some(What::Command(command)) => self.background.spawn(async move {
                 let (output, failure) = remote::run(&command, &author, config).await;
                 (reply.content, reply.trouble) = (output.into(), failure);
@@ -91,6 +67,36 @@ impl NodeQueries {
             None => {
                 reply.trouble = "this version of the daemon does not support the request".into();
                 self.background.complete(Completion::Input(found(reply)));
+            }
+        }
+    }
+
+    fn read(&self, wanted: &FileWanted, mut reply: Finding, controller: &Controller) {
+        match Topic::of(&wanted.path, wanted.fence_devices, &wanted.units) {
+            Topic::FenceDevices => {
+                let (lrm, devices) = (self.lrm.clone(), controller.devices_here());
+                let (levels, watchdog) =
+                    (controller.fencing_levels(), controller.relies_on_watchdogs());
+                let ignoring_sbd = controller.nodes_ignoring_sbd();
+                self.background.spawn(async move {
+                    reply.content =
+                        fence_test::ask(&lrm, devices, levels, watchdog, ignoring_sbd).await.into();
+                    found(reply)
+                });
+            }
+            Topic::Units(units) => self.background.spawn(async move {
+                match unit_survey::ask(&Vec::from_iter(units.iter().map(String::as_str))).await {
+                    Ok(units) => reply.content = units.into(),
+                    Err(why) => reply.trouble = why,
+                }
+                found(reply)
+            }),
+            Topic::File(path) => {
+                let (config, digest_only) = (self.config.clone(), wanted.digest_only);
+                self.background.spawn_blocking(move || {
+                    read_file(&path, digest_only, &config, &mut reply);
+                    Some(Completion::Input(found(reply)))
+                });
             }
         }
     }

@@ -7,6 +7,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use bytes::Bytes;
 use crm_api::proto::{Deaf, LinkState, PeerState, QuorumDevice, Refused, RingState, StateReply};
+use crm_api::trouble::Trouble;
 use crm_messaging::config::Keyring;
 use crm_messaging::engine::{self, EngineConfig, Events, Handle, Nodes, StartError, Stats};
 use crm_messaging::group::{Event, NodeId, SendError};
@@ -162,9 +163,7 @@ fn add_statistics(state: &mut StateReply, stats: &Stats, failure_timeout: Durati
         corosync_api: None,
     };
     state.ring = Some(ring);
-    for trouble in &stats.troubles {
-        if !state.troubles.contains(trouble) {
-            state.troubles.push(trouble.clone());
-        }
+    for text in &stats.troubles {
+        state.add_trouble(&Trouble::Other(text.clone()));
     }
 }

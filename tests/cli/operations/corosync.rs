@@ -1,19 +1,19 @@
 //! What the shell reports about offline nodes and unmanaged resources, above all on the Corosync engine.
 
+use crm_api::trouble::Trouble;
 use crm_core::cib::Element;
-use crm_core::trouble::Kind;
 
 use super::cluster::Found::{Started, Stopped};
 use super::cluster::{Layout, Node, Running};
 use super::verdicts::agreed;
 
 /// A cluster whose services and fence device were last seen on n2, which is unreachable.
-fn without_n2(properties: &[(&'static str, &'static str)], troubles: &[String]) -> Running {
+fn without_n2(properties: &[(&'static str, &'static str)], troubles: &[Trouble]) -> Running {
     let mut layout = Layout { properties: properties.into(), ..Layout::web() };
     layout.nodes[1] = Node::Unreachable;
     ["power", "vip", "nginx"].iter().for_each(|id| layout.set(id, &[Stopped, Started, Stopped]));
     let mut cluster = layout.cluster();
-    cluster.state().troubles = troubles.into();
+    troubles.iter().for_each(|trouble| cluster.state().add_trouble(trouble));
     cluster
 }
 
@@ -35,7 +35,7 @@ fn problems(cluster: &Running) -> String {
 
 #[test]
 fn without_fencing_nothing_is_said_to_start_or_to_have_stopped() {
-    let cluster = without_n2(&[("stonith-enabled", "false")], &[Kind::NeedsFencing.text(&[])]);
+    let cluster = without_n2(&[("stonith-enabled", "false")], &[Trouble::NeedsFencing]);
     let said = problems(&cluster);
     assert!(said.starts_with("critical resources-not-managed"), "{said}");
     assert!(
@@ -54,7 +54,8 @@ fn without_fencing_nothing_is_said_to_start_or_to_have_stopped() {
 
 #[test]
 fn a_resource_that_is_held_on_a_stopped_node_is_reported_once() {
-    let held = Kind::HeldUnmanaged.text(&["nginx, vip", "n2", "n2"]);
+    let held =
+        Trouble::HeldUnmanaged { resources: vec!["nginx".into(), "vip".into()], node: "n2".into() };
     for properties in [&[("maintenance-mode", "true")][..], &[]] {
         let mut cluster = without_n2(properties, std::slice::from_ref(&held));
         stop_n2(&mut cluster);
@@ -87,10 +88,8 @@ fn a_member_of_corosyncs_ring_is_not_to_be_removed_or_confirmed_off() {
     let empty = "<cib validate-with='pacemaker-3.9'><configuration/><status/></cib>";
     let mut cluster = Running::new(empty, 2);
     cluster.state().members[1].online = false;
-    cluster.state().troubles = vec![
-        Kind::MayHaveCommits.text(&["n2", "'crm node clearstate n2'"]),
-        Kind::OnlyCorosync.text(&["n2"]),
-    ];
+    cluster.state().add_trouble(&Trouble::MayHaveCommits { nodes: vec!["n2".into()] });
+    cluster.state().add_trouble(&Trouble::OnlyCorosync { node: "n2".into() });
     assert!(problems(&cluster).contains("Corosync runs there, but the daemon does not"));
     let status = cluster.run("status").text;
     for wrong in ["clearstate", "cluster remove", "0 of 0", "no fencing device"] {

@@ -1,8 +1,8 @@
 //! The problems of particular clusters, and the documents that depend on the catalog of codes.
 
 use crm_api::proto::{LinkState, PeerState, RingState};
+use crm_api::trouble::Trouble;
 use crm_client::problems::{Code, Severity};
-use crm_core::trouble::Kind;
 use crm_tools::compat::console::Collected;
 
 use super::cluster::Found::{MonitorFailed, NotProbed, Promoted, StartFailed, Started, Stopped};
@@ -145,8 +145,9 @@ fn a_node_with_another_name_in_the_node_list_is_reported() {
 fn what_the_daemon_reports_gets_a_code_and_is_listed_once() {
     let mut cluster = web_with(|web| web.nodes[0] = Node::Unreachable);
     cluster.state().local_node = "n2".into();
+    // A daemon of release 0.2 sends only the sentences.
     cluster.state().troubles =
-        vec![Kind::CannotBeFenced.text(&["n1", "no route to n3"]), "n3 has another key".into()];
+        vec!["n1 cannot be fenced: no route to n3".into(), "n3 has another key".into()];
     let wanted = [
         "fencing-failed n1",
         "resource-unclean vip",
@@ -163,7 +164,10 @@ fn a_start_that_waits_for_a_confirmation_is_an_outage() {
         web.nodes[2] = Node::Offline;
         web.set("nginx", &[Stopped; 3]);
     });
-    cluster.state().troubles = vec![Kind::HeldUnmanaged.text(&["nginx", "n3", "n3"])];
+    cluster.state().add_trouble(&Trouble::HeldUnmanaged {
+        resources: vec!["nginx".into()],
+        node: "n3".into(),
+    });
     assert_eq!(codes(&cluster), ["fencing-unconfirmed n3", "resource-stopped nginx"]);
 }
 

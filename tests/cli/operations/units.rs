@@ -1,7 +1,7 @@
 //! What the health check makes of the systemd units that the nodes report.
 
 use crm_api::proto::FileCopy;
-use crm_api::unit_query::{self, Unit, Units};
+use crm_api::unit_query::{Unit, Units};
 
 use super::cluster::{Layout, Node, Running, pairs};
 
@@ -90,7 +90,7 @@ fn a_longer_start_timeout_is_mentioned_and_is_no_problem() {
 #[test]
 fn a_node_of_an_older_release_is_named_and_is_no_problem() {
     let mut mixed = cluster("", everywhere(quick()), |_| ());
-    let (node, path) = ("n3".into(), unit_query::path(["mariadb.service"]));
+    let (node, path) = ("n3".into(), "systemd units: mariadb.service".into());
     let trouble = "an absolute path is needed".into();
     mixed.replies[2] = FileCopy { node, path, trouble, ..FileCopy::default() };
     let said = mixed.run("cluster health");

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crm_core::trouble::Kind;
+use crm_api::trouble::Trouble;
 use serde_json::Value;
 
 use super::cluster::{Found, Layout, Node, Running, pairs, primitive};
@@ -167,9 +167,14 @@ fn all_views_agree_and_no_outage_is_missed() {
             cluster.cib.set_attr("have-quorum", "0");
         }
         if dice.one_in(8) {
-            let kind =
-                dice.pick(&[Kind::Disk, Kind::CannotBeFenced, Kind::Hangs, Kind::FencingOff]);
-            cluster.state().troubles.push(kind.text(&["n1", "a | b"]));
+            let (node, error) = (|| "n1".to_string(), || "a | b".to_string());
+            let troubles = [
+                Trouble::Disk { node: node(), error: error() },
+                Trouble::CannotBeFenced { node: node(), error: error() },
+                Trouble::Hangs { node: node() },
+                Trouble::FencingOff,
+            ];
+            cluster.state().add_trouble(dice.pick(&troubles.each_ref()));
         }
         let problems = std::panic::catch_unwind(|| agreed(&cluster));
         let problems = problems.unwrap_or_else(|_| panic!("seed {seed}: {layout:#?}"));

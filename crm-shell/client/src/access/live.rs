@@ -408,7 +408,8 @@ impl Access for LiveAccess {
             let mut stream = c.events(query).await?.into_inner();
             let mut events = Vec::new();
             while let Some(event) = stream.message().await? {
-                events.push(event);
+                // An older daemon does not send the action.
+                events.push(proto::Event { action: event.action().into(), ..event });
             }
             Ok(events)
         })

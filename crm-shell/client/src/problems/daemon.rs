@@ -1,8 +1,9 @@
 //! Problems that only the daemon knows of.
 
 use crm_api::proto::{CommitTrial, StateReply};
-use crm_core::trouble::Kind;
+use crm_api::trouble::Trouble;
 
+use super::reported::{WATCH, reported, runs_only_corosync};
 use super::{Code, Problem, Scope};
 use crate::access::Access;
 use crate::render::status::duration;
@@ -31,10 +32,13 @@ impl Daemon {
         self.reply.as_ref().ok()
     }
 
+    fn troubles(&self) -> Vec<Trouble> {
+        self.state().map(StateReply::typed_troubles).unwrap_or_default()
+    }
+
     /// Whether the cluster plans without its remote and guest nodes, because a member's release predates them.
     pub fn ignores_remote_nodes(&self) -> bool {
-        let mut troubles = self.state().into_iter().flat_map(|state| &state.troubles);
-        troubles.any(|text| Kind::of(text) == Some(Kind::RemoteNode))
+        self.troubles().iter().any(|trouble| matches!(trouble, Trouble::RemoteNode { .. }))
     }
 
     /// Whether the cluster plans as in maintenance mode, because its engine needs fencing.
@@ -44,23 +48,20 @@ impl Daemon {
 
     /// Whether the other members continue without this one, because its configuration has forked.
     pub(super) fn is_excluded(&self) -> bool {
-        let mut troubles = self.state().into_iter().flat_map(|state| &state.troubles);
-        troubles.any(|text| Kind::of(text) == Some(Kind::ForkedHere))
+        self.troubles().contains(&Trouble::ForkedHere)
     }
 
     /// The problem of an offline node on which Corosync runs.
     pub(super) fn only_corosync(&self, node: &str) -> Option<Problem> {
         let state = self.state().filter(|state| runs_only_corosync(state, node))?;
-        Some(reported(state, &Kind::OnlyCorosync.text(&[node])))
+        Some(reported(state, &(&Trouble::OnlyCorosync { node: node.into() }).into()))
     }
 
     /// The offline nodes on which unmanaged resources may still run, each with the list of those.
-    pub(super) fn holds(&self) -> impl Iterator<Item = (&str, &str)> {
-        let troubles = self.state().into_iter().flat_map(|state| &state.troubles);
-        troubles.filter(|text| Kind::of(text) == Some(Kind::HeldUnmanaged)).filter_map(|text| {
-            let (resources, rest) =
-                text.split_once(" may still be running on the offline node ")?;
-            Some((rest.split(' ').next()?, resources))
+    pub(super) fn holds(&self) -> impl Iterator<Item = (String, Vec<String>)> + use<> {
+        self.troubles().into_iter().filter_map(|trouble| match trouble {
+            Trouble::HeldUnmanaged { resources, node } => Some((node, resources)),
+            _ => None,
         })
     }
 
@@ -87,12 +88,14 @@ impl Daemon {
             }
         };
         // The check of the nodes reports that one, unless it has something more urgent.
-        let troubles = state.troubles.iter().filter(|t| Kind::of(t) != Some(Kind::OnlyCorosync));
-        let mut all: Vec<Problem> = troubles.map(|text| reported(state, text)).collect();
+        let mut reports = state.reports();
+        reports.retain(|report| !matches!(report.trouble(), Trouble::OnlyCorosync { .. }));
+        let mut all: Vec<Problem> = reports.iter().map(|report| reported(state, report)).collect();
         for job in &state.fencing {
             if !all.iter().any(|problem| problem.is_about(Scope::Node, &job.target)) {
-                let text = format!("{} is being fenced ({})", job.target, job.action);
-                all.push(Problem::new(Code::NodeUnclean, &job.target, text, WATCH));
+                let trouble =
+                    Trouble::BeingFenced { node: job.target.clone(), action: job.action.clone() };
+                all.push(reported(state, &(&trouble).into()));
             }
         }
         if state.dc.is_empty() {
@@ -106,16 +109,9 @@ impl Daemon {
     }
 }
 
-const WATCH: &str = "'crm status --watch' shows the progress";
-
 /// Whether no resource is managed, because fencing is disabled on the Corosync engine.
 pub fn manages_nothing(state: &StateReply) -> bool {
-    state.troubles.iter().any(|text| Kind::of(text) == Some(Kind::NeedsFencing))
-}
-
-/// Whether a node is offline although it is a member of Corosync's ring, and thus powered on.
-pub fn runs_only_corosync(state: &StateReply, node: &str) -> bool {
-    state.troubles.contains(&Kind::OnlyCorosync.text(&[node]))
+    state.typed_troubles().contains(&Trouble::NeedsFencing)
 }
 
 /// Advice for a daemon that was denied real-time priority or locked memory although its failure timeout is short.
@@ -135,71 +131,6 @@ pub fn realtime_advice(state: &StateReply) -> Option<String> {
          its limits (LimitRTPRIO=, LimitMEMLOCK=), or set totem.token to {LONG_TIMEOUT_MS} or more",
         state.local_node, ring.failure_timeout_ms
     ))
-}
-
-/// Daemons of all releases send their problems as text; this restores the type.
-fn reported(state: &StateReply, text: &str) -> Problem {
-    let kind = Kind::of(text);
-    let code = kind.map_or(Code::DaemonWarning, code_of);
-    let words = || text.split([' ', ',', ':', '\'']);
-    let node = words().find(|word| state.members.iter().any(|member| member.name == *word));
-    let subject = match (code.scope(), kind) {
-        (_, Some(Kind::OwnDisk | Kind::ForkedHere | Kind::TooSlow)) => &state.local_node,
-        // The target of a fencing may be a remote node.
-        (Scope::Resource, _)
-        | (_, Some(Kind::CannotBeFenced | Kind::BeingFenced | Kind::SwitchedOn)) => {
-            words().next().unwrap_or_default()
-        }
-        _ => node.unwrap_or(&state.local_node),
-    };
-    // The second sentence of these suggests confirming that the node is off.
-    if matches!(kind, Some(Kind::MayHaveCommits | Kind::LostCopy | Kind::StartedAlone))
-        && let Some(powered) = words().find(|word| runs_only_corosync(state, word))
-        && let Some((first, _)) = text.split_once(". ")
-    {
-        let help = Kind::OnlyCorosync.remedy().unwrap_or_default().replace("NODE", powered);
-        return Problem::new(code, subject, first, help);
-    }
-    let help = match (kind.and_then(Kind::remedy), code) {
-        (Some(remedy), _) => remedy.replace("NODE", subject),
-        (None, Code::FencingUnconfirmed) => {
-            format!("power {subject} off, then run 'crm node clearstate {subject}'")
-        }
-        (None, Code::NodeUnresponsive) => format!("run 'crm cluster restart' on {subject}"),
-        (None, Code::NodeUnclean | Code::NodeJoining) => WATCH.into(),
-        (None, Code::QuorumDevice) => "'crm corosync status qdevice' shows its state".into(),
-        (None, Code::Watchdog) => "'crm sbd status' shows the watchdog settings".into(),
-        (None, _) => "'crm corosync log' shows the daemon's log".into(),
-    };
-    Problem::new(code, subject, text, help)
-}
-
-fn code_of(kind: Kind) -> Code {
-    match kind {
-        Kind::NoQuorum | Kind::TooFewNodes | Kind::NeedsDaemon => Code::NoQuorum,
-        Kind::QuorumDevice => Code::QuorumDevice,
-        Kind::Forked | Kind::ForkedHere => Code::ConfigurationForked,
-        Kind::Hangs | Kind::WaitingForDaemon | Kind::TooSlow => Code::NodeUnresponsive,
-        Kind::WaitingForNodes | Kind::OnlyCorosync => Code::NodeOffline,
-        Kind::Restarts => Code::NodeJoining,
-        Kind::OwnDisk | Kind::Disk | Kind::SilentDisk => Code::DiskFailed,
-        Kind::MayHaveCommits | Kind::LostCopy | Kind::LostCopies => Code::ConfigurationReadOnly,
-        Kind::NotStopped => Code::ResourceMultipleActive,
-        Kind::NothingPrevents | Kind::FencingOff | Kind::FencingOffAlone => Code::FencingDisabled,
-        Kind::NeedsFencing => Code::ResourcesNotManaged,
-        Kind::CannotBeFenced | Kind::NotFenced => Code::FencingFailed,
-        Kind::IgnoresSbd => Code::NodeNotFenceable,
-        Kind::Unconfirmed | Kind::StartedAlone | Kind::HeldUnmanaged | Kind::HeldByFailedStop => {
-            Code::FencingUnconfirmed
-        }
-        Kind::Leased | Kind::NotYetFenced | Kind::BeingFenced | Kind::SwitchedOn => {
-            Code::NodeUnclean
-        }
-        Kind::OwnWatchdog | Kind::NoWatchdog | Kind::IdleWatchdogs => Code::Watchdog,
-        Kind::RemoteNode => Code::ResourceUnsupported,
-        #[allow(unreachable_patterns)]
-        _ => Code::DaemonWarning,
-    }
 }
 
 /// A redundant link that is down goes unnoticed until the other one fails too.

@@ -10,6 +10,7 @@ mod failover;
 mod fencing;
 mod nodes;
 mod remote;
+mod reported;
 mod resources;
 mod silences;
 pub mod unfinished;
@@ -31,9 +32,10 @@ use serde::Serialize;
 use crate::access::{Access, AccessError};
 
 pub use code::{Code, Scope, Severity};
-pub use daemon::{Daemon, manages_nothing, realtime_advice, runs_only_corosync};
+pub use daemon::{Daemon, manages_nothing, realtime_advice};
 pub use failover::failover_advice;
 pub use remote::Attachment;
+pub use reported::runs_only_corosync;
 
 /// Something that is not as it should be.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -65,10 +67,26 @@ impl Problem {
         Problem { code, severity: code.severity(), scope: code.scope(), subject, text, help }
     }
 
+    /// The `crm` commands that its text and its help advise, each once.
+    pub fn commands(&self) -> Vec<&str> {
+        let mut all = Vec::new();
+        for command in advised(&self.help).chain(advised(&self.text)) {
+            if !all.contains(&command) {
+                all.push(command);
+            }
+        }
+        all
+    }
+
     /// Whether the subject is this node or resource.
     pub fn is_about(&self, scope: Scope, name: &str) -> bool {
         self.scope == scope && self.subject.as_deref() == Some(name)
     }
+}
+
+/// The commands in a piece of advice. They are written in single quotes, and start with `crm`.
+pub fn advised(text: &str) -> impl Iterator<Item = &str> {
+    text.match_indices("'crm ").filter_map(|(at, _)| Some(text[at + 1..].split_once('\'')?.0))
 }
 
 /// The highest severity in a list; none for a healthy cluster.
@@ -170,7 +188,8 @@ fn as_planned(cib: &Element, daemon: &Daemon) -> Element {
     }
     let properties = Properties::in_force(cib);
     for (node, resources) in daemon.holds() {
-        hold_on_remote_node(&mut planned, node, |id| resources.split(", ").any(|held| held == id));
+        let node = node.as_str();
+        hold_on_remote_node(&mut planned, node, |id| resources.iter().any(|held| held == id));
         // The scheduler would fence it for the resources that it has left running.
         if properties.is_on("fencing-enabled") && !properties.is_on("maintenance-mode") {
             let (name, value) = ("maintenance", Some("true"));

@@ -8,6 +8,7 @@ use crm_core::scheduler::model::{Cause, NodeIx, Role, RscIx, Task, View as _};
 use crm_core::transition::OpKey;
 
 use super::remote::{awaits_guest, connects_offline_node};
+use super::reported::WATCH;
 use super::{Assessment, Code, Daemon, Problem};
 use crate::render::names::node_list;
 use crate::render::report::{Style, write_text};
@@ -15,7 +16,6 @@ use crate::render::status::{View, configured_role, failure_items, failures_eleme
 
 /// How many different reasons one line gives.
 const REASONS: usize = 3;
-const WATCH: &str = "'crm status --watch' shows the progress";
 
 /// A primitive as the administrator names it: one leaf, or all instances of an anonymous clone.
 struct Service<'a> {
@@ -26,7 +26,7 @@ struct Service<'a> {
 
 pub(super) fn check(it: &Assessment, daemon: Option<&Daemon>, all: &mut Vec<Problem>) {
     let holds = daemon.into_iter().flat_map(Daemon::holds);
-    let held: BTreeSet<&str> = holds.flat_map(|(_, resources)| resources.split(", ")).collect();
+    let held: BTreeSet<String> = holds.flat_map(|(_, resources)| resources).collect();
     let cluster = &*it.cluster;
     let probes = probes(it);
     for &top in &cluster.top {

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crm_api::proto::FileQuery;
+use crm_api::topic::Topic;
 use crm_api::unit_query::{self, MAX_UNITS, Units};
 use crm_core::scalar::is_true;
 use crm_core::scheduler::input::op_timeout;
@@ -65,8 +66,8 @@ fn ask(
     let (mut found, mut silent) = (BTreeMap::<String, Units>::new(), Silent::new());
     // A query without nodes would go to all of them.
     for chunk in units.chunks(MAX_UNITS).filter(|_| !nodes.is_empty()) {
-        let path = unit_query::path(chunk.iter().copied());
-        let query = FileQuery { path, nodes: nodes.to_vec(), digest_only: false };
+        let topic = Topic::Units(chunk.iter().map(ToString::to_string).collect());
+        let query = FileQuery { nodes: nodes.to_vec(), ..topic.query() };
         let replies = access.read_file(&query).unwrap_or_else(|error| {
             silent.entry(error.to_string()).or_default().extend(nodes.iter().cloned());
             Vec::new()

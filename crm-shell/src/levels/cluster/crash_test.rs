@@ -95,7 +95,7 @@ fn disturbed(session: &mut Session, node: &str, since: Duration) -> Result<Vec<S
     let devices: Vec<&str> = devices.filter_map(Element::id).collect();
     let events = session.access.events(&query)?.into_iter().filter(|event| {
         let name = event.resource.split(':').next().unwrap_or_default();
-        !devices.contains(&name) && ["start ", "stop "].iter().any(|b| event.text.starts_with(b))
+        !devices.contains(&name) && matches!(event.action(), "start" | "stop")
     });
     Ok(events.map(|event| event.text).collect())
 }

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use crm_api::proto::{FenceRequest, FileCopy, FileQuery};
+use crm_api::proto::{FenceRequest, FileCopy};
+use crm_api::topic::Topic;
 use crm_language::message::Message;
 use crm_lrm::Survey;
 use crm_lrm::fencing::Surveys;
@@ -14,8 +15,6 @@ use crate::failure::{Failure, Outcome};
 use crate::progress::Progress;
 use crate::session::Session;
 
-/// What the daemons answer with what their devices say.
-const QUESTION: &str = "fencing devices";
 /// How long a node may take to come back.
 const BACK: Duration = Duration::from_secs(600);
 const LOOK: Duration = Duration::from_secs(1);
@@ -47,8 +46,7 @@ pub fn fence_test(session: &mut Session, call: &Call<'_>) -> Outcome {
     }
     let nodes = if names.is_empty() { all } else { names.into_iter().cloned().collect() };
     let line = Progress::begin(&session.printer, "every node asks its fencing devices");
-    let query = FileQuery { path: QUESTION.into(), ..FileQuery::default() };
-    let copies = session.access.read_file(&query);
+    let copies = session.access.read_file(&Topic::FenceDevices.query());
     drop(line);
     let (answers, silent) = read(copies?);
     let verdicts: Vec<(&String, Verdict)> =

@@ -4,7 +4,7 @@ pub mod links;
 
 use std::path::PathBuf;
 
-use crm_api::proto::{EventQuery, FileQuery, Member};
+use crm_api::proto::{Event, EventQuery, FileQuery, Member};
 use crm_client::cluster_conf::{Entry, entries};
 use crm_client::history::report;
 use crm_client::paths;
@@ -426,9 +426,12 @@ fn del_node(session: &mut Session, call: &Call<'_>) -> Outcome {
     if gone.is_empty() {
         // Whoever says it on every node, as was needed once, is told so only.
         let query = EventQuery { nodes: vec![name.clone()], limit: 100, ..EventQuery::default() };
-        let removed = format!("{name} is removed from the cluster");
         let past = session.access.events(&query).unwrap_or_default();
-        if session.access.is_live() && past.iter().any(|event| event.text == removed) {
+        if session.access.is_live()
+            && past
+                .iter()
+                .any(|event| event.kind == "membership" && event.action() == Event::REMOVED)
+        {
             session.note(format!("{name} is not in cluster.conf any more"));
             return Ok(());
         }

@@ -80,11 +80,13 @@ fn print_events(session: &mut Session, events: &[Event]) -> Outcome {
 
 /// What changes what people get, and everything that failed.
 fn matters(event: &Event) -> bool {
-    let done = |what: &str| event.text.starts_with(what);
     match event.kind.as_str() {
         "operation" => {
             event.failed
-                || ["start ", "stop ", "promote ", "demote ", "migrate_"].iter().any(|w| done(w))
+                || matches!(
+                    event.action(),
+                    "start" | "stop" | "promote" | "demote" | "migrate_to" | "migrate_from"
+                )
         }
         "attribute" => false,
         _ => true,

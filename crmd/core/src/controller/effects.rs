@@ -422,8 +422,10 @@ pub enum Effect {
         failed: bool,
         /// The start or end of a transition that it reports.
         step: Option<Box<Step>>,
-        /// The operation whose result it reports: the action and the agent's exit code.
-        operation: Option<(String, i32)>,
+        /// See [`crm_api::proto::Event::action`].
+        action: String,
+        /// The agent's exit code, if it reports the result of an operation.
+        exit_code: Option<i32>,
     },
     /// Log the output of an agent that has failed on this node.
     LogOutput(Box<OperationResult>),

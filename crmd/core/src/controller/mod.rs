@@ -75,7 +75,7 @@ pub use effects::{
 };
 pub use fencing::watchdog_wait;
 pub(crate) use leases::holds;
-pub use requests::{FENCE_TEST, command_limit};
+pub use requests::command_limit;
 pub use roster::Settings;
 pub use start_state::StartState;
 pub(crate) use tickets::records as ticket_records;

@@ -64,7 +64,30 @@ impl Outbox {
             text,
             failed,
             step: None,
-            operation: None,
+            action: String::new(),
+            exit_code: None,
+        });
+    }
+
+    /// Like [`Outbox::log_outcome`], for an event about a node that clients recognize by its action.
+    pub fn log_action(
+        &mut self,
+        kind: &'static str,
+        action: &str,
+        node: &str,
+        text: String,
+        failed: bool,
+    ) {
+        let (node, resource, action) = (node.to_string(), String::new(), action.to_string());
+        self.push(Effect::Event {
+            kind,
+            node,
+            resource,
+            text,
+            failed,
+            step: None,
+            action,
+            exit_code: None,
         });
     }
 

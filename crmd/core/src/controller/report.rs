@@ -1,10 +1,12 @@
 //! The state that the controller reports to clients, collected from all components.
 
-use crm_api::proto::{self, Member, QuorumDevice, StateReply};
+use crm_api::legacy;
+use crm_api::proto::{self, Member, QuorumDevice, StateReply, TroubleReport};
+use crm_api::trouble::Trouble;
 use crm_core::cib::remote::remote_resources;
-use crm_core::trouble::Kind as Trouble;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::{Answer, FencingUnderWay};
+use prost::Message as _;
 
 use super::Controller;
 use super::context::Context;
@@ -30,7 +32,7 @@ impl Controller {
             Member { id: id.0, name: name.clone(), online, pending, daemon_version }
         };
         let (version, controller) = (cx.replica().version(), self.state_name().to_string());
-        StateReply {
+        let mut state = StateReply {
             cluster_name: cx.settings().cluster_name.clone(),
             local_node: cx.local_name(),
             dc: self.coordinator().map(|dc| cx.name_of(dc)).unwrap_or_default(),
@@ -44,7 +46,8 @@ impl Controller {
                 epoch: version.epoch,
                 num_updates: version.num_updates,
             }),
-            troubles: self.warnings(),
+            troubles: Vec::new(),
+            problems: Vec::new(),
             fencing: with_node_names(cx, &self.fencing.in_progress()),
             device: self.notices.quorum_device.clone(),
             ring_seq: cx.ring().seq,
@@ -54,11 +57,14 @@ impl Controller {
             ring: None,
             needed_for_quorum: None,
             suspicions: self.suspicions.report(cx),
-        }
+        };
+        self.warnings().iter().for_each(|trouble| state.add_trouble(trouble));
+        state
     }
 
     /// The coordinator's answer to a member whose client has asked for the state.
     pub(super) fn state_answer(&self, to: NodeId, request: u64) -> Answer {
+        let reports: Vec<TroubleReport> = self.warnings().iter().map(Into::into).collect();
         Answer {
             to: to.0,
             request,
@@ -66,7 +72,8 @@ impl Controller {
             message: String::new(),
             controller: self.state_name().to_string(),
             idle: self.is_idle(),
-            troubles: self.warnings(),
+            problems: reports.iter().map(|report| report.encode_to_vec().into()).collect(),
+            troubles: reports.into_iter().map(|report| report.text).collect(),
             fencing: self.fencing.in_progress(),
         }
     }
@@ -77,10 +84,11 @@ impl Controller {
         state.idle = answer.idle;
         state.dc_controller = answer.controller.clone();
         state.fencing = with_node_names(&self.context, &answer.fencing);
-        for warning in &answer.troubles {
-            if !state.troubles.contains(warning) {
-                state.troubles.push(warning.clone());
-            }
+        // A report is passed on as it is, so that one of an unknown kind reaches a newer client.
+        for (at, text) in answer.troubles.iter().enumerate() {
+            let typed =
+                answer.problems.get(at).and_then(|data| TroubleReport::decode(&data[..]).ok());
+            state.add_trouble(typed.unwrap_or_else(|| legacy::trouble(text, &state.dc)));
         }
         state
     }
@@ -110,31 +118,33 @@ impl Controller {
     }
 
     /// Everything that keeps the cluster from working as it should.
-    fn warnings(&self) -> Vec<String> {
+    fn warnings(&self) -> Vec<Trouble> {
         let cx = &self.context;
-        let mut warnings = self.notices.unprotected.clone();
+        let mut warnings =
+            Vec::from_iter(self.notices.unprotected.iter().cloned().map(Trouble::Other));
         if let Some(device) = self.notices.quorum_device.as_ref().filter(|device| device.in_trouble)
         {
-            warnings.push(Trouble::QuorumDevice.text(&[&device.says]));
+            warnings.push(Trouble::QuorumDevice { state: device.says.clone() });
         }
         warnings.extend(super::membership::warnings(cx));
         warnings.extend(cx.cib.warnings(&cx.roster));
-        warnings.extend(self.commits.warning(cx));
+        warnings.extend(self.commits.warning(cx).map(Trouble::Other));
         warnings.extend(cx.outdated_warning().or_else(|| cx.read_only_warning()));
-        warnings.extend(cx.lacks_required_fencing().then(|| Trouble::NeedsFencing.text(&[])));
+        warnings.extend(cx.lacks_required_fencing().then_some(Trouble::NeedsFencing));
         warnings.extend(cx.mixed_quorum_warning());
         warnings.extend(self.watchdogs.warnings(cx));
         if cx.is_in_sync() && !cx.supports_remote_nodes() {
             let remote =
                 cx.document().child("configuration").map(remote_resources).unwrap_or_default();
-            warnings.extend(remote.iter().map(|id| Trouble::RemoteNode.text(&[id])));
+            warnings
+                .extend(remote.iter().map(|id| Trouble::RemoteNode { resource: id.to_string() }));
         }
         warnings.extend(self.remotes.warnings(cx));
         warnings.extend(self.leases.warnings(cx));
         warnings.extend(node_warnings(cx));
         warnings.extend(self.coordination.hold_warning(cx));
         warnings.extend(self.fencing.warnings());
-        warnings.extend(self.coordination.scheduler_error());
+        warnings.extend(self.coordination.scheduler_error().map(Trouble::Other));
         warnings
     }
 }
@@ -150,24 +160,28 @@ fn with_node_names(cx: &Context, jobs: &[FencingUnderWay]) -> Vec<proto::Fencing
 }
 
 /// The warnings that follow from the node states in the status.
-fn node_warnings(cx: &Context) -> Vec<String> {
+fn node_warnings(cx: &Context) -> Vec<Trouble> {
     let (cib, fencing) = (cx.document(), cx.is_fencing_enabled());
     let mut warnings = Vec::new();
     for (&node, name) in cx.nodes() {
         let error = status::node_state(cib, node).and_then(|state| state.attr("fence-trouble"));
-        warnings.extend(error.map(|error| Trouble::CannotBeFenced.text(&[name, error])));
+        warnings.extend(
+            error.map(|error| Trouble::CannotBeFenced { node: name.clone(), error: error.into() }),
+        );
         warnings.push(match cx.standing(node) {
             Some(Standing::Leased) if cx.needs_confirmation() => {
-                Trouble::Unconfirmed.text(&[name, name])
+                Trouble::Unconfirmed { node: name.clone() }
             }
-            Some(Standing::Leased) => Trouble::Leased.text(&[name]),
+            Some(Standing::Leased) => Trouble::Leased { node: name.clone() },
             Some(Standing::Away) => {
                 let minutes = status::away_seconds(cib, node).unwrap_or_default().div_ceil(60);
-                Trouble::Restarts.text(&[name, &minutes.to_string(), name, name])
+                Trouble::Restarts { node: name.clone(), minutes }
             }
-            Some(Standing::Lost) if fencing && !cx.has_quorum() => Trouble::NotFenced.text(&[name]),
+            Some(Standing::Lost) if fencing && !cx.has_quorum() => {
+                Trouble::NotFenced { node: name.clone() }
+            }
             Some(Standing::Lost) if fencing && error.is_none() => {
-                Trouble::NotYetFenced.text(&[name])
+                Trouble::NotYetFenced { node: name.clone() }
             }
             _ => continue,
         });

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crm_api::proto::{Refused, RingState, StateReply};
-use crm_core::trouble::Kind;
+use crm_api::trouble::Trouble;
 use crm_corosync_engine::library::Settings;
 use crm_messaging::group::NodeId;
 use crm_messaging::quorum::NodeList;
@@ -46,8 +46,9 @@ pub(super) fn add(reply: &mut StateReply, state: &State, now: Duration) {
     }));
     let offline = reply.members.iter().filter(|member| !member.online && member.name != *node);
     let powered = offline.filter(|member| state.ring.contains(&NodeId(member.id)));
-    warnings.extend(powered.map(|member| Kind::OnlyCorosync.text(&[&member.name])));
-    reply.troubles.extend(warnings);
+    let powered = powered.map(|member| Trouble::OnlyCorosync { node: member.name.clone() });
+    let troubles: Vec<Trouble> = warnings.into_iter().map(Trouble::Other).chain(powered).collect();
+    troubles.iter().for_each(|trouble| reply.add_trouble(trouble));
 }
 
 /// Where cluster.conf and the running Corosync count votes differently. Quorum then needs both counts.

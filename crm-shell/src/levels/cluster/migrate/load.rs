@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use crm_api::proto::{SecretUpdate, StateReply};
+use crm_api::trouble::Trouble;
 use crm_client::access::AccessError;
 use crm_client::paths::postponed_import;
 use crm_core::cib::attributes::{PairName, set_pair};
 use crm_core::cib::{Element, needs_upgrade, upgrade};
-use crm_core::trouble::Kind as Trouble;
 
 use super::pacemaker::{failed, primitives, read_cib, write};
 use crate::daemon;
@@ -76,15 +76,17 @@ pub(super) fn when_possible(
 
 /// Whether enough nodes have met. One node of two may have quorum, and still has to wait for the other.
 fn may_commit(state: &StateReply) -> bool {
-    let waits = |text: &String| {
+    let waits = |trouble: &Trouble| {
         matches!(
-            Trouble::of(text),
-            Some(Trouble::MayHaveCommits | Trouble::LostCopy | Trouble::StartedAlone)
+            trouble,
+            Trouble::MayHaveCommits { .. }
+                | Trouble::LostCopy { .. }
+                | Trouble::StartedAlone { .. }
         )
     };
     let is_in_sync =
         state.members.iter().any(|m| m.name == state.local_node && m.online && !m.pending);
-    state.quorate && is_in_sync && !state.troubles.iter().any(waits)
+    state.quorate && is_in_sync && !state.typed_troubles().iter().any(waits)
 }
 
 /// Waits until the nodes that run have met.
@@ -179,7 +181,7 @@ mod tests {
             ..StateReply::default()
         };
         assert!(may_commit(&state));
-        state.troubles.push(Trouble::MayHaveCommits.text(&["n2", "'crm node clearstate n2'"]));
+        state.add_trouble(&Trouble::MayHaveCommits { nodes: vec!["n2".into()] });
         assert!(!may_commit(&state));
     }
 }

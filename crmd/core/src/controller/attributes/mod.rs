@@ -210,7 +210,7 @@ impl Attributes {
         if is_changed {
             let shown =
                 value.map_or("(deleted)".into(), |v| crm_core::redact::attribute_value(name, v));
-            out.log("attribute", node, "", format!("{name} of {node} is {shown}"));
+            out.log_action("attribute", name, node, format!("{name} of {node} is {shown}"), false);
             alerts::attribute(cx, node, name, value.unwrap_or_default(), out);
         }
         if is_node_known && value.is_none() && change.delta.is_none() {

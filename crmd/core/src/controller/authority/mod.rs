@@ -8,10 +8,10 @@
 
 mod listening;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
+use crm_api::trouble::Trouble;
 use crm_core::cib::Element;
-use crm_core::trouble::Kind as Trouble;
 use crm_messaging::config::EngineKind;
 use crm_messaging::group::{NodeId, View};
 use crm_messaging::proto::peer::Hello;
@@ -234,13 +234,13 @@ impl Context {
     }
 
     /// The warning about those nodes.
-    pub fn mixed_quorum_warning(&self) -> Option<String> {
+    pub fn mixed_quorum_warning(&self) -> Option<Trouble> {
         let (node, theirs) = self.other_tie_breakers().next()?;
         // Every member must word it alike, or the status shows it twice.
         let mut sides = [(self.name_of(node), theirs), (self.local_name(), self.tie_breaker())];
         sides.sort();
-        let [(first, one), (second, other)] = &sides;
-        Some(Trouble::MixedQuorum.text(&[first, one, second, other]))
+        let [(node, rule), (peer, peer_rule)] = sides.map(|(name, rule)| (name, rule.to_string()));
+        Some(Trouble::MixedQuorum { node, rule, peer, peer_rule })
     }
 
     /// Whether another partition may fence this node although it has quorum.
@@ -272,7 +272,7 @@ impl Context {
     }
 
     /// The warning while `wait_for_all` or an outdated configuration keeps resources from starting.
-    pub fn outdated_warning(&self) -> Option<String> {
+    pub fn outdated_warning(&self) -> Option<Trouble> {
         let has_votes = |view: &View| self.is_two_node() || 2 * view.votes > view.expected_votes;
         let waits = !self.has_quorum()
             && self.view().is_some_and(has_votes)
@@ -282,42 +282,29 @@ impl Context {
         if !self.is_in_sync() || !(self.is_outdated() || waits && absent.iter().any(is_unknown)) {
             return None;
         }
-        Some(
-            Trouble::StartedAlone
-                .text(&[&self.roster.names_of(&absent), &self.clearstate(&absent)]),
-        )
+        Some(Trouble::StartedAlone { nodes: self.roster.names(&absent) })
     }
 
     /// The warning while this partition has quorum and still may not commit.
-    pub fn read_only_warning(&self) -> Option<String> {
+    pub fn read_only_warning(&self) -> Option<Trouble> {
         if !self.has_quorum() || !self.is_in_sync() {
             return None;
         }
         Some(match self.closed_era()? {
             Closed::NoView => return None,
-            Closed::Unsure(nodes) => Trouble::MayHaveCommits
-                .text(&[&self.roster.names_of(&nodes), &self.clearstate(&nodes)]),
-            Closed::Unknown(nodes) if nodes.is_empty() => Trouble::LostCopies.text(&[]),
-            Closed::Unknown(nodes) => {
-                let names = self.roster.names_of(&nodes);
-                Trouble::LostCopy.text(&[&names, &names, &self.clearstate(&nodes)])
-            }
+            Closed::Unsure(nodes) => Trouble::MayHaveCommits { nodes: self.roster.names(&nodes) },
+            Closed::Unknown(nodes) if nodes.is_empty() => Trouble::LostCopies,
+            Closed::Unknown(nodes) => Trouble::LostCopy { nodes: self.roster.names(&nodes) },
         })
     }
 
     /// The reason that a client gets when this partition may not commit.
     pub fn why_read_only(&self) -> String {
-        self.read_only_warning().unwrap_or_else(|| {
+        self.read_only_warning().map(|why| why.to_string()).unwrap_or_else(|| {
             "this partition has no quorum, so nothing can be committed here: bring nodes back, or connect to \
              the other side"
                 .into()
         })
-    }
-
-    /// The commands with which an operator lets the cluster continue without these nodes.
-    fn clearstate(&self, nodes: &BTreeSet<NodeId>) -> String {
-        let command = |node: &NodeId| format!("'crm node clearstate {}'", self.name_of(*node));
-        nodes.iter().map(command).collect::<Vec<_>>().join(" and ")
     }
 }
 

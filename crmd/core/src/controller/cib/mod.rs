@@ -15,8 +15,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Write as _};
 use std::time::Duration;
 
+use crm_api::trouble::Trouble;
 use crm_core::cib::{Element, Version};
-use crm_core::trouble::Kind as Trouble;
 use crm_messaging::group::{NodeId, View};
 use crm_messaging::proto::peer::{Commit, Hello, State, Stored};
 
@@ -149,12 +149,15 @@ impl Cib {
         self.disk.wake_at()
     }
 
-    pub fn warnings(&self, roster: &Roster) -> Vec<String> {
-        let own = self.disk_error().map(|error| Trouble::OwnDisk.text(&[error]));
+    pub fn warnings(&self, roster: &Roster) -> Vec<Trouble> {
+        let own = self.disk_error().map(|error| Trouble::OwnDisk {
+            node: roster.name_of(roster.local()),
+            error: error.into(),
+        });
         let others = self.failed_disks.iter().filter(|(node, _)| **node != roster.local());
         let others = others.map(|(node, error)| match error {
-            Some(error) => Trouble::Disk.text(&[&roster.name_of(*node), error]),
-            None => Trouble::SilentDisk.text(&[&roster.name_of(*node)]),
+            Some(error) => Trouble::Disk { node: roster.name_of(*node), error: error.clone() },
+            None => Trouble::SilentDisk { node: roster.name_of(*node) },
         });
         own.into_iter().chain(others).collect()
     }

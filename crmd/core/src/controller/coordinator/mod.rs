@@ -22,8 +22,8 @@ mod unseen;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crm_api::trouble::Trouble;
 use crm_core::transition::Action;
-use crm_core::trouble::Kind as Trouble;
 use crm_messaging::group::{NodeId, RingId};
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{AttributeChange, HandOver, Load, Step};
@@ -105,10 +105,10 @@ impl Coordination {
     }
 
     /// The warning while planning waits for absent nodes.
-    pub fn hold_warning(&self, cx: &Context) -> Option<String> {
+    pub fn hold_warning(&self, cx: &Context) -> Option<Trouble> {
         let absent: Vec<&NodeId> = cx.nodes().keys().filter(|node| !cx.is_member(**node)).collect();
         let is_waiting = self.is_active() && self.hold.is_active(cx) && !absent.is_empty();
-        is_waiting.then(|| Trouble::WaitingForNodes.text(&[&cx.roster.names_of(absent)]))
+        is_waiting.then(|| Trouble::WaitingForNodes { nodes: cx.roster.names(absent) })
     }
 
     /// Why the last scheduler run has failed.
@@ -164,7 +164,8 @@ impl Coordination {
             text: step.text.clone(),
             failed: step.failed,
             step: Some(Box::new(step)),
-            operation: None,
+            action: String::new(),
+            exit_code: None,
         });
     }
 

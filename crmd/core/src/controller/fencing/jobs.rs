@@ -6,8 +6,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crm_api::legacy;
+use crm_api::trouble::Trouble;
 use crm_core::scalar::milliseconds;
-use crm_core::trouble::Kind as Trouble;
 use crm_messaging::group::{NodeId, View};
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Agent, FenceOrder, FenceOutcome, Fenced, FencingUnderWay};
@@ -15,7 +16,7 @@ use crm_messaging::proto::peer::{Agent, FenceOrder, FenceOutcome, Fenced, Fencin
 use super::devices::{Step, Wanted, attempts};
 use super::orders::Orders;
 use super::records::new_record;
-use super::{Answered, CANCELED, SCHEDULER, same_purpose};
+use super::{Answered, SCHEDULER, same_purpose};
 use crate::controller::context::Context;
 use crate::controller::events::{Change, Event};
 use crate::controller::membership::Capability;
@@ -160,10 +161,12 @@ impl Job {
         Some(FencingUnderWay { target, action, client, executor: executor.0 })
     }
 
-    pub(super) fn warning(&self) -> Option<String> {
+    pub(super) fn warning(&self) -> Option<Trouble> {
         matches!(self.state, State::Running(_)).then(|| match self.is_powering_on() {
-            true => Trouble::SwitchedOn.text(&[&self.target]),
-            false => Trouble::BeingFenced.text(&[&self.target, &self.action]),
+            true => Trouble::SwitchedOn { node: self.target.clone() },
+            false => {
+                Trouble::BeingFenced { node: self.target.clone(), action: self.action.clone() }
+            }
         })
     }
 
@@ -407,7 +410,7 @@ impl Runner<'_> {
             return self.start_over(id);
         }
         // DRBD and the lock manager need the node fenced even if it is back. A node that is lost again needs it, too.
-        if outcome.message == CANCELED
+        if (outcome.canceled || outcome.message == legacy::FENCING_CANCELED)
             && job.is_permitted(self.cx)
             && !(job.askers.is_empty() && self.orders.has_rejoined(self.cx, id))
         {

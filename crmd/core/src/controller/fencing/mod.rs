@@ -11,6 +11,7 @@ mod records;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use crm_api::trouble::Trouble;
 use crm_core::scalar::milliseconds;
 use crm_core::transition::Action;
 use crm_messaging::group::{NodeId, View};
@@ -40,8 +41,6 @@ const GRACE: Duration = Duration::from_secs(2);
 const MAX_ANSWERED: usize = 64;
 /// The client of a job that a plan has started.
 const SCHEDULER: &str = "scheduler";
-/// The message in the outcome of a canceled order.
-const CANCELED: &str = "canceled during its delay";
 
 /// Whether two fencing actions serve the same request: `off` and `reboot` do, and neither serves one for `on`.
 pub fn same_purpose(one: &str, other: &str) -> bool {
@@ -110,7 +109,7 @@ impl Fencing {
         self.jobs.iter().filter_map(Job::progress).collect()
     }
 
-    pub fn warnings(&self) -> impl Iterator<Item = String> + '_ {
+    pub fn warnings(&self) -> impl Iterator<Item = Trouble> + '_ {
         self.jobs.iter().filter_map(Job::warning)
     }
 
@@ -395,12 +394,20 @@ impl Fencing {
         let doubt = doubt.or(sbd_doubt.filter(|_| verdict == FenceVerdict::Done));
         let verdict = doubt.map_or(verdict, |why| FenceVerdict::Failed(why.into()));
         let (success, not_mine) = (verdict == FenceVerdict::Done, verdict == FenceVerdict::NotMine);
+        let canceled = verdict == FenceVerdict::Canceled;
         let message = match verdict {
             FenceVerdict::Failed(reason) => reason,
-            FenceVerdict::Canceled => CANCELED.into(),
+            FenceVerdict::Canceled => crm_api::legacy::FENCING_CANCELED.into(),
             FenceVerdict::Done | FenceVerdict::NotMine => String::new(),
         };
-        out.send(Body::FenceOutcome(FenceOutcome { job, device, success, not_mine, message }));
+        out.send(Body::FenceOutcome(FenceOutcome {
+            job,
+            device,
+            success,
+            not_mine,
+            message,
+            canceled,
+        }));
     }
 
     /// The outcome of an order has been delivered.

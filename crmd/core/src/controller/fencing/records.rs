@@ -144,7 +144,7 @@ pub fn log_record(cx: &Context, name: &str, fenced: &Fenced, out: &mut Outbox) {
         true => format!("{} of {name} confirmed by {}", fenced.action, fenced.device),
         false => format!("{} of {name} failed: {}", fenced.action, fenced.message),
     };
-    out.log_outcome("fencing", name, "", text, !fenced.success);
+    out.log_action("fencing", &fenced.action, name, text, !fenced.success);
     alerts::fencing(cx, fenced, out);
 }
 

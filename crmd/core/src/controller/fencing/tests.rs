@@ -30,6 +30,7 @@ fn ordered_for(target: &str) -> (Context, Fencing, FenceOrder) {
 
 fn finish(cx: &Context, fencing: &mut Fencing, order: &FenceOrder, success: bool) -> Vec<Body> {
     let outcome = FenceOutcome {
+        canceled: false,
         job: order.job,
         device: order.device.clone(),
         success,

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crm_core::trouble::Kind as Trouble;
+use crm_api::trouble::Trouble;
 use crm_messaging::group::{Departure, NodeId, View};
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Forget, LeaseOver};
@@ -197,16 +197,20 @@ pub fn clean_up_holds(
 }
 
 /// The warnings about resources that are held on offline nodes.
-pub(super) fn hold_warnings(cx: &Context) -> Vec<String> {
+pub(super) fn hold_warnings(cx: &Context) -> Vec<Trouble> {
     let mut warnings = Vec::new();
     for (&node, name) in cx.nodes() {
         let holds = holds::in_force(cx.document(), node);
-        for (kind, failed) in [(Trouble::HeldUnmanaged, false), (Trouble::HeldByFailedStop, true)] {
+        for failed in [false, true] {
             let chosen =
                 holds.iter().filter(|hold| hold.attr(holds::FAILED_STOP).is_some() == failed);
             let ids: BTreeSet<&str> = chosen.filter_map(|hold| hold.attr("resource")).collect();
             if !ids.is_empty() {
-                warnings.push(kind.text(&[&Vec::from_iter(ids).join(", "), name, name]));
+                let (resources, node) = (ids.into_iter().map(String::from).collect(), name.clone());
+                warnings.push(match failed {
+                    true => Trouble::HeldByFailedStop { resources, node },
+                    false => Trouble::HeldUnmanaged { resources, node },
+                });
             }
         }
     }

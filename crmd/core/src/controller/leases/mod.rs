@@ -11,7 +11,7 @@ mod terms;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crm_core::trouble::Kind as Trouble;
+use crm_api::trouble::Trouble;
 use crm_messaging::group::{NodeId, View};
 use crm_messaging::proto::peer::{Order, Receipt};
 
@@ -193,7 +193,7 @@ impl Leases {
         }
         if has_expired {
             self.overrun = self.sequence.remaining().map(str::to_string).collect();
-            if let Some(names) = self.overrun_names() {
+            if let Some(names) = self.overrun_names().map(|names| names.join(", ")) {
                 let text = format!(
                     "not stopped within the lease, so other nodes may start them too: {names} (see the quorum-lease property)"
                 );
@@ -204,9 +204,8 @@ impl Leases {
         self.continue_stopping(cx, execution, out);
     }
 
-    fn overrun_names(&self) -> Option<String> {
-        (!self.overrun.is_empty())
-            .then(|| Vec::from_iter(self.overrun.iter().map(String::as_str)).join(", "))
+    fn overrun_names(&self) -> Option<Vec<String>> {
+        (!self.overrun.is_empty()).then(|| self.overrun.iter().cloned().collect())
     }
 
     fn continue_stopping(&mut self, cx: &Context, execution: &Execution, out: &mut Outbox) {
@@ -291,15 +290,15 @@ impl Leases {
         self.expiry.stop_timers();
     }
 
-    pub fn warnings(&self, cx: &Context) -> Vec<String> {
+    pub fn warnings(&self, cx: &Context) -> Vec<Trouble> {
         let mut warnings =
-            Vec::from_iter(self.overrun_names().map(|names| Trouble::NotStopped.text(&[&names])));
+            Vec::from_iter(self.overrun_names().map(|resources| Trouble::NotStopped { resources }));
         warnings.extend(expiry::hold_warnings(cx));
         if !cx.is_fencing_enabled() && cx.ignores_quorum() {
-            warnings.push(Trouble::NothingPrevents.text(&[]));
+            warnings.push(Trouble::NothingPrevents);
         }
         if cx.relies_on_leases() && cx.nodes().len() > 1 {
-            warnings.push(Trouble::FencingOff.text(&[]));
+            warnings.push(Trouble::FencingOff);
         }
         warnings
     }

@@ -14,7 +14,7 @@ mod transfer;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crm_core::trouble::Kind as Trouble;
+use crm_api::trouble::Trouble;
 use crm_messaging::group::{Departure, NodeId, RingId, View};
 use crm_messaging::proto::peer::Hello;
 use crm_messaging::proto::peer::envelope::Body;
@@ -340,7 +340,8 @@ pub fn log_view(cx: &Context, view: &View, out: &mut Outbox) {
     }
     for node in &view.joined {
         let name = cx.name_of(*node);
-        out.log("membership", &name, "", format!("{name} is in the ring"));
+        let text = format!("{name} is in the ring");
+        out.log_action("membership", crm_api::proto::Event::JOINED, &name, text, false);
         alerts::node(cx, *node, "member", out);
     }
     if cx.view().map(|before| before.quorate) != Some(view.quorate) {
@@ -352,27 +353,29 @@ pub fn log_view(cx: &Context, view: &View, out: &mut Outbox) {
 }
 
 /// The warnings about members that are awaited or excluded, and about missing quorum.
-pub fn warnings(cx: &Context) -> Vec<String> {
+pub fn warnings(cx: &Context) -> Vec<Trouble> {
     let (membership, local) = (&cx.membership, cx.local());
     let env = Env { now: cx.now.mono, roster: &cx.roster, cib: &cx.cib };
     let too_large = |node: NodeId| {
         let is_unreached = membership.is_unreached(node) && membership.is_excluded(node);
-        is_unreached.then(|| transfer::warning(&membership.capabilities, node, &cx.name_of(node)))
+        is_unreached
+            .then(|| transfer::warning(&membership.capabilities, node, &cx.name_of(node)))
+            .map(Trouble::Other)
     };
     let mut warnings = Vec::from_iter(membership.waiting_warning(env));
     warnings.extend(match membership.is_self_excluded() {
-        true if membership.is_silent(local) => Some(Trouble::TooSlow.text(&[])),
-        true => too_large(local).or_else(|| Some(Trouble::ForkedHere.text(&[]))),
+        true if membership.is_silent(local) => Some(Trouble::TooSlow),
+        true => too_large(local).or(Some(Trouble::ForkedHere)),
         false => too_large(local),
     });
     for &node in membership.excluded.iter().filter(|node| **node != local) {
-        let kind = if membership.is_silent(node) { Trouble::Hangs } else { Trouble::Forked };
-        warnings.push(too_large(node).unwrap_or_else(|| kind.text(&[&cx.name_of(node)])));
+        warnings.push(too_large(node).unwrap_or_else(|| match membership.is_silent(node) {
+            true => Trouble::Hangs { node: cx.name_of(node) },
+            false => Trouble::Forked { node: cx.name_of(node) },
+        }));
     }
     if let Some(view) = cx.view().filter(|view| !view.quorate) {
-        warnings.push(
-            Trouble::NoQuorum.text(&[&view.votes.to_string(), &view.expected_votes.to_string()]),
-        );
+        warnings.push(Trouble::NoQuorum { votes: view.votes, expected: view.expected_votes });
     }
     warnings
 }

@@ -8,8 +8,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use crm_api::trouble::Trouble;
 use crm_core::scalar::milliseconds;
-use crm_core::trouble::Kind as Trouble;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Hello, Silent};
@@ -147,16 +147,15 @@ impl Membership {
     }
 
     /// The warning that names the members for which all are waiting.
-    pub(super) fn waiting_warning(&self, env: Env<'_>) -> Option<String> {
+    pub(super) fn waiting_warning(&self, env: Env<'_>) -> Option<Trouble> {
         let missing = self.missing();
         if missing.is_empty() || env.now < self.silence.waiting_since + WARN_AFTER {
             return None;
         }
-        let kind = if self.can_continue_without(env, &missing) {
-            Trouble::WaitingForDaemon
-        } else {
-            Trouble::NeedsDaemon
-        };
-        Some(kind.text(&[&env.roster.names_of(&missing)]))
+        let nodes = env.roster.names(&missing);
+        Some(match self.can_continue_without(env, &missing) {
+            true => Trouble::WaitingForDaemon { nodes },
+            false => Trouble::NeedsDaemon { nodes },
+        })
     }
 }

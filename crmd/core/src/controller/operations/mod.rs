@@ -161,7 +161,8 @@ fn log_result(
         text,
         failed: failed && !history::is_discovery(result),
         step: None,
-        operation: Some((result.operation.clone(), result.rc)),
+        action: result.operation.clone(),
+        exit_code: Some(result.rc),
     });
     if is_own {
         alerts::resource(cx, name, result, out);

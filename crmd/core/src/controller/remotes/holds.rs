@@ -12,13 +12,13 @@
 use std::cell::LazyCell;
 use std::collections::BTreeSet;
 
+use crm_api::trouble::Trouble;
 use crm_core::cib::Element;
 use crm_core::cib::planning::hold_on_remote_node;
 use crm_core::model::properties::clock;
 use crm_core::rules::Moment;
 use crm_core::scalar::is_true;
 use crm_core::scheduler::{self, Input};
-use crm_core::trouble::Kind as Trouble;
 
 use crate::controller::cib::remote_state::{self, Phase, RemoteState};
 use crate::controller::context::{Context, StatusWriter};
@@ -161,7 +161,7 @@ pub(in crate::controller) fn show(
     }
 }
 
-pub(super) fn warnings(cx: &Context) -> impl Iterator<Item = String> {
+pub(super) fn warnings(cx: &Context) -> impl Iterator<Item = Trouble> {
     let is_awaited = |member: &str| {
         let standing = cx.node_named(member).and_then(|member| cx.standing(member));
         matches!(standing, Some(Standing::Leased | Standing::Away))
@@ -170,6 +170,9 @@ pub(super) fn warnings(cx: &Context) -> impl Iterator<Item = String> {
     let held = in_force(cx).filter(move |(node, _)| !holder(node).is_some_and(is_awaited));
     held.map(|(node, entry)| {
         let ids: BTreeSet<&str> = entry.children().filter_map(Element::id).collect();
-        Trouble::HeldUnmanaged.text(&[&Vec::from_iter(ids).join(", "), node, node])
+        Trouble::HeldUnmanaged {
+            resources: ids.into_iter().map(String::from).collect(),
+            node: node.into(),
+        }
     })
 }

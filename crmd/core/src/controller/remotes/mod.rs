@@ -15,6 +15,7 @@ mod started;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use crm_api::trouble::Trouble;
 use crm_lrm::operation::{ExecutionStatus, ExitCode};
 use crm_messaging::group::ListId;
 use crm_messaging::proto::peer::envelope::Body;
@@ -58,12 +59,15 @@ impl Remotes {
         migrations.chain(takeovers).chain(self.probes.wake_at()).min()
     }
 
-    pub fn warnings(&self, cx: &Context) -> Vec<String> {
+    pub fn warnings(&self, cx: &Context) -> Vec<Trouble> {
         let unfenced = remote_state::all(cx.document()).filter_map(|state| {
             let error = state.0.attr("fence-trouble")?;
-            Some(crm_core::trouble::Kind::CannotBeFenced.text(&[state.name(), error]))
+            Some(Trouble::CannotBeFenced { node: state.name().into(), error: error.into() })
         });
-        unfenced.chain(self.probes.warnings()).chain(holds::warnings(cx)).collect()
+        unfenced
+            .chain(self.probes.warnings().map(Trouble::Other))
+            .chain(holds::warnings(cx))
+            .collect()
     }
 
     /// The status has changed in a way that may concern links or probes.

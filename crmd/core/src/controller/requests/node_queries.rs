@@ -9,6 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crm_api::proto::{self, FileCopy, NodeReload};
+use crm_api::topic::Topic;
+use crm_api::unit_query::MAX_UNITS;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{
@@ -26,10 +28,7 @@ const TIMEOUT: Duration = Duration::from_secs(15);
 /// Queries of local clients that may be in progress. Each reply may carry a whole file.
 const MAX_OPEN: usize = 4;
 
-/// The fence devices of other members are tested by reading a file with this name, which no real file can have. Daemons
-/// of every release therefore have a reply.
-pub const FENCE_TEST: &str = "fencing devices";
-/// How long members may take for that test.
+/// How long members may take to test their fence devices.
 const FENCE_TEST_TIMEOUT: Duration = Duration::from_secs(25);
 /// The longest time for a command.
 const LONGEST_COMMAND: Duration = Duration::from_secs(3600);
@@ -53,11 +52,22 @@ fn invalid(why: String) -> Box<Reply> {
 }
 
 pub fn read_file(query: proto::FileQuery) -> Result<Query, Box<Reply>> {
-    let is_file = query.path != FENCE_TEST && crm_api::unit_query::units(&query.path).is_none();
-    if is_file && !query.path.is_empty() {
-        files::may_be_shown(&query.path).map_err(invalid)?;
+    let topic = Topic::of(&query.path, query.fence_devices, &query.units);
+    match &topic {
+        Topic::File(path) if !path.is_empty() => files::may_be_shown(path).map_err(invalid)?,
+        Topic::Units(units) if units.len() > MAX_UNITS => {
+            return Err(invalid(format!("a query may name at most {MAX_UNITS} units")));
+        }
+        Topic::File(_) | Topic::FenceDevices | Topic::Units(_) => {}
     }
-    let what = inquiry::What::File(FileWanted { path: query.path, digest_only: query.digest_only });
+    // Both forms are sent, whichever the client has used.
+    let proto::FileQuery { path, fence_devices, units, .. } = topic.query();
+    let what = inquiry::What::File(FileWanted {
+        path,
+        digest_only: query.digest_only,
+        fence_devices,
+        units,
+    });
     Ok(Query { nodes: query.nodes, what, author: String::new() })
 }
 
@@ -148,7 +158,7 @@ impl NodeQueries {
             );
         }
         let timeout = match &what {
-            inquiry::What::File(file) if file.path == FENCE_TEST => FENCE_TEST_TIMEOUT,
+            inquiry::What::File(file) if file.fence_devices => FENCE_TEST_TIMEOUT,
             // The members kill a command that takes too long, and report that.
             inquiry::What::Command(wanted) => command_limit(wanted) + TIMEOUT,
             _ => TIMEOUT,

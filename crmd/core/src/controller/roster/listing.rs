@@ -86,6 +86,7 @@ pub(super) fn log_changes(old: &Listing, new: &Listing, out: &mut Outbox) {
         out.log("membership", &node.name, "", text);
     }
     for node in old.nodes.iter().filter(|node| !new.contains(node.id)) {
-        out.log("membership", &node.name, "", format!("{} is removed from the cluster", node.name));
+        let text = format!("{} is removed from the cluster", node.name);
+        out.log_action("membership", crm_api::proto::Event::REMOVED, &node.name, text, false);
     }
 }

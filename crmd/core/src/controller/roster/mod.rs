@@ -101,7 +101,12 @@ impl Roster {
 
     /// The names of some nodes, separated by commas.
     pub fn names_of<'a>(&self, nodes: impl IntoIterator<Item = &'a NodeId>) -> String {
-        nodes.into_iter().map(|node| self.name_of(*node)).collect::<Vec<_>>().join(", ")
+        self.names(nodes).join(", ")
+    }
+
+    /// The names of some nodes.
+    pub fn names<'a>(&self, nodes: impl IntoIterator<Item = &'a NodeId>) -> Vec<String> {
+        nodes.into_iter().map(|node| self.name_of(*node)).collect()
     }
 
     /// The node with this name or number.

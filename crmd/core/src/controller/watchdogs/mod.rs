@@ -10,10 +10,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use crm_api::trouble::Trouble;
 use crm_core::cib::Version;
 use crm_core::devices::{Devices, is_sbd};
 use crm_core::scalar::milliseconds;
-use crm_core::trouble::Kind as Trouble;
 use crm_messaging::group::{NodeId, RingId};
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{AttributeChange, FenceOutcome};
@@ -151,6 +151,7 @@ impl Watchdogs {
         out.log_failure("fencing", &node, WATCHDOG, message.clone());
         // The others rely on the reset only if they get this acknowledgement.
         out.send(Body::FenceOutcome(FenceOutcome {
+            canceled: false,
             job,
             device: WATCHDOG.to_string(),
             message,
@@ -221,20 +222,23 @@ impl Watchdogs {
     }
 
     /// The warnings about watchdogs that the cluster relies on and does not have.
-    pub fn warnings(&self, cx: &Context) -> Vec<String> {
+    pub fn warnings(&self, cx: &Context) -> Vec<Trouble> {
         let mut warnings = Vec::new();
         if !self.own.trouble.is_empty() {
-            warnings.push(Trouble::OwnWatchdog.text(&[&self.own.trouble]));
+            warnings.push(Trouble::OwnWatchdog { error: self.own.trouble.clone() });
         }
         if cx.is_two_node() && configured_timeout(cx.document()).is_some() {
-            warnings.push(Trouble::IdleWatchdogs.text(&[]));
+            warnings.push(Trouble::IdleWatchdogs);
         }
         for name in cx.nodes().values().filter(|name| self.ignores_sbd(cx, name)) {
             let devices = Devices::new(cx.document(), cx.moment());
             let device = devices.iter().find(|device| {
                 is_sbd(device.kind()) && !is_for_other_nodes(&device.params(None), name)
             });
-            warnings.extend(device.map(|device| Trouble::IgnoresSbd.text(&[name, device.id()])));
+            warnings.extend(device.map(|device| Trouble::IgnoresSbd {
+                node: name.clone(),
+                device: device.id().into(),
+            }));
         }
         if are_wanted(cx) {
             let is_broken = |(node, _): &(&NodeId, &String)| {
@@ -244,7 +248,7 @@ impl Watchdogs {
                 cx.nodes()
                     .iter()
                     .filter(is_broken)
-                    .map(|(_, name)| Trouble::NoWatchdog.text(&[name, name])),
+                    .map(|(_, name)| Trouble::NoWatchdog { node: name.clone() }),
             );
         }
         warnings

@@ -1,0 +1,122 @@
+//! The code, the subject and the advice for each problem that a daemon reports.
+
+use crm_api::proto::{StateReply, TroubleReport};
+use crm_api::trouble::{Trouble, clearstate};
+
+use super::{Code, Problem};
+
+pub(super) const WATCH: &str = "'crm status --watch' shows the progress";
+const LOG: &str = "'crm corosync log' shows the daemon's log";
+const START_OTHERS: &str = "start the offline nodes: 'crm cluster start' on each of them. If they are all powered \
+                            off, 'crm cluster continue' continues without them";
+const MAKE_ROOM: &str = "free space on that disk; check it with 'df /var/lib/crm' on that node";
+const DEFINE_DEVICE: &str =
+    "define a fencing device, then 'crm configure property stonith-enabled=true'";
+
+/// Whether a node is offline although it is a member of Corosync's ring, and thus powered on.
+pub fn runs_only_corosync(state: &StateReply, node: &str) -> bool {
+    state.typed_troubles().contains(&Trouble::OnlyCorosync { node: node.into() })
+}
+
+pub(super) fn reported(state: &StateReply, report: &TroubleReport) -> Problem {
+    let trouble = report.trouble();
+    let (code, subject, help) = classify(&trouble, &state.local_node);
+    // A node on which Corosync runs must not be confirmed as off, which the second sentence of these suggests.
+    if let Trouble::MayHaveCommits { nodes }
+    | Trouble::LostCopy { nodes }
+    | Trouble::StartedAlone { nodes } = &trouble
+        && let Some(powered) = nodes.iter().find(|node| runs_only_corosync(state, node))
+    {
+        let first = report.text.split(". ").next().unwrap_or_default();
+        return Problem::new(code, subject, first, start_on_corosync(powered));
+    }
+    Problem::new(code, subject, &report.text, help)
+}
+
+fn classify<'a>(trouble: &'a Trouble, local: &'a str) -> (Code, &'a str, String) {
+    use Trouble as T;
+    let first = |names: &'a [String]| names.first().map_or(local, String::as_str);
+    let unresponsive = |node: &'a str| {
+        (Code::NodeUnresponsive, node, format!("run 'crm cluster restart' on {node}"))
+    };
+    match trouble {
+        T::NoQuorum { .. } | T::NeedsDaemon { .. } => (Code::NoQuorum, "", START_OTHERS.into()),
+        T::QuorumDevice { .. } => {
+            (Code::QuorumDevice, "", "'crm corosync status qdevice' shows its state".into())
+        }
+        T::ForkedHere => (Code::ConfigurationForked, local, LOG.into()),
+        T::Forked { node } => {
+            let help = "on that node: save /var/lib/crm, remove its cib directory, then 'crm cluster restart'";
+            (Code::ConfigurationForked, node, help.into())
+        }
+        T::TooSlow => unresponsive(local),
+        T::Hangs { node } => unresponsive(node),
+        T::WaitingForDaemon { nodes } => unresponsive(first(nodes)),
+        T::WaitingForNodes { nodes } => (Code::NodeOffline, first(nodes), LOG.into()),
+        T::OnlyCorosync { node } => (Code::NodeOffline, node, start_on_corosync(node)),
+        T::Restarts { node, .. } => {
+            (Code::NodeJoining, node, "if it does not come back: 'crm cluster start' there".into())
+        }
+        T::OwnDisk { node, .. } | T::Disk { node, .. } | T::SilentDisk { node } => {
+            (Code::DiskFailed, node, MAKE_ROOM.into())
+        }
+        T::MayHaveCommits { nodes } | T::LostCopy { nodes } => {
+            let help =
+                format!("run 'crm cluster start' on {}, or {}", nodes.join(", "), confirm(nodes));
+            (Code::ConfigurationReadOnly, "", help)
+        }
+        T::LostCopies => (Code::ConfigurationReadOnly, "", LOG.into()),
+        T::NotStopped { resources } => (Code::ResourceMultipleActive, first(resources), LOG.into()),
+        T::NothingPrevents | T::FencingOff => (Code::FencingDisabled, "", DEFINE_DEVICE.into()),
+        T::NeedsFencing => (Code::ResourcesNotManaged, "", DEFINE_DEVICE.into()),
+        T::CannotBeFenced { node, .. } => {
+            let help = format!(
+                "repair the device, or power the node off yourself and confirm that: 'crm node clearstate {node}'"
+            );
+            (Code::FencingFailed, node, help)
+        }
+        T::NotFenced { node } => (Code::FencingFailed, node, START_OTHERS.into()),
+        T::IgnoresSbd { node, .. } => {
+            let help = format!(
+                "on {node}, check SBD_DEVICE and the watchdog with 'crm sbd status', then run 'crm cluster restart'"
+            );
+            (Code::NodeNotFenceable, node, help)
+        }
+        T::Unconfirmed { node }
+        | T::HeldUnmanaged { node, .. }
+        | T::HeldByFailedStop { node, .. } => {
+            (Code::FencingUnconfirmed, node, confirm(std::slice::from_ref(node)))
+        }
+        T::StartedAlone { nodes } => (Code::FencingUnconfirmed, first(nodes), confirm(nodes)),
+        T::NotYetFenced { node } => {
+            (Code::NodeUnclean, node, "'crm history latest' shows the progress".into())
+        }
+        T::Leased { node } | T::BeingFenced { node, .. } | T::SwitchedOn { node } => {
+            (Code::NodeUnclean, node, WATCH.into())
+        }
+        T::OwnWatchdog { .. } | T::NoWatchdog { .. } | T::IdleWatchdogs => {
+            (Code::Watchdog, "", "'crm sbd status' shows the watchdog settings".into())
+        }
+        T::RemoteNode { resource } => {
+            let help = "remove the connection, the attribute remote-node or the bundle; a machine becomes a node by \
+                        'crm cluster join'";
+            (Code::ResourceUnsupported, resource, help.into())
+        }
+        T::MixedQuorum { .. } => {
+            let help = "make the section quorum of cluster.conf equal on all nodes, and run 'crm cluster restart' \
+                        on each";
+            (Code::DaemonWarning, "", help.into())
+        }
+        T::Other(_) => (Code::DaemonWarning, "", LOG.into()),
+    }
+}
+
+fn confirm(nodes: &[String]) -> String {
+    format!("power {} off, then run {}", nodes.join(", "), clearstate(nodes))
+}
+
+fn start_on_corosync(node: &str) -> String {
+    format!(
+        "run 'crm cluster start' on {node}, or 'crm cluster import --keep-corosync' if it still uses Pacemaker"
+    )
+}

@@ -1,0 +1,16 @@
+//! What an event reports, apart from its text.
+
+use crate::legacy;
+use crate::proto::Event;
+
+impl Event {
+    /// The action of a membership event for a node that has joined the ring.
+    pub const JOINED: &str = "joined";
+    /// The action of a membership event for a node that was removed from the node list.
+    pub const REMOVED: &str = "removed";
+
+    /// The field `action`, also for an event that was recorded by a release without that field.
+    pub fn action(&self) -> &str {
+        if self.action.is_empty() { legacy::event_action(self) } else { &self.action }
+    }
+}

@@ -1,0 +1,239 @@
+//! The problems that a daemon reports: their types, their sentences, and their form on the wire.
+//!
+//! A daemon sends each problem twice: as a [`TroubleReport`], and as a sentence for clients of releases 0.1 and 0.2.
+//! Those clients parse the sentences, so **a sentence must not be reworded**. All other code decides on [`Trouble`].
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use crate::proto::{TroubleField, TroubleReport};
+
+/// The values of a problem's fields, by name.
+pub(crate) type Fields = BTreeMap<String, TroubleField>;
+
+/// A type that a field of a problem can have.
+trait Field: Sized {
+    fn encode(&self) -> Vec<String>;
+    fn decode(values: &[String]) -> Option<Self>;
+}
+
+macro_rules! single_valued {
+    ($($type:ty),*) => {$(
+        impl Field for $type {
+            fn encode(&self) -> Vec<String> {
+                vec![self.to_string()]
+            }
+
+            fn decode(values: &[String]) -> Option<Self> {
+                values.first()?.parse().ok()
+            }
+        }
+    )*};
+}
+
+single_valued!(String, u32, u64);
+
+impl Field for Vec<String> {
+    fn encode(&self) -> Vec<String> {
+        self.clone()
+    }
+
+    fn decode(values: &[String]) -> Option<Self> {
+        Some(values.to_vec())
+    }
+}
+
+/// Declares the problems. The names of the variants and of their fields are part of the protocol.
+///
+/// In a sentence, `{field}` is the field's value or values, and `{field:clearstate}` is [`clearstate`] of them.
+macro_rules! troubles {
+    ($($(#[$doc:meta])* $kind:ident $({ $($field:ident: $type:ty),* })? = $sentence:literal;)*) => {
+        /// A problem that a daemon reports. Its `Display` form is the sentence for users.
+        #[derive(Clone, Debug, PartialEq, Eq)]
+        pub enum Trouble {
+            $($(#[$doc])* $kind $({ $(#[doc = concat!("The ", stringify!($field), ".")] $field: $type),* })?,)*
+            /// A problem on which no client decides, or one of a kind that only a newer release knows.
+            Other(String),
+        }
+
+        /// The name of every kind, with its sentence.
+        pub const SENTENCES: &[(&str, &str)] = &[$((stringify!($kind), $sentence),)*];
+
+        impl Trouble {
+            /// Its kind, its sentence with placeholders, and its fields.
+            fn parts(&self) -> (&'static str, &'static str, Fields) {
+                let (kind, sentence, fields): (_, _, Vec<(&str, Vec<String>)>) = match self {
+                    $(Trouble::$kind $({ $($field),* })? => {
+                        (stringify!($kind), $sentence, vec![$($((stringify!($field), $field.encode())),*)?])
+                    })*
+                    Trouble::Other(text) => ("Other", "{text}", vec![("text", text.encode())]),
+                };
+                let entry = |(name, values): (&str, _)| (name.to_string(), TroubleField { values });
+                (kind, sentence, fields.into_iter().map(entry).collect())
+            }
+
+            /// None if the kind is unknown, or a field is missing or invalid.
+            pub(crate) fn from_parts(kind: &str, fields: &Fields) -> Option<Trouble> {
+                Some(match kind {
+                    $(stringify!($kind) => Trouble::$kind $({
+                        $($field: Field::decode(&fields.get(stringify!($field))?.values)?),*
+                    })?,)*
+                    _ => return None,
+                })
+            }
+        }
+    };
+}
+
+troubles! {
+    /// This partition has too few votes.
+    NoQuorum { votes: u32, expected: u32 } = "no quorum: {votes} of {expected} votes";
+    /// The quorum device provides no vote.
+    QuorumDevice { state: String } = "quorum device {state}";
+    /// The other members have continued without this daemon.
+    TooSlow = "this daemon was too slow to synchronize with the cluster: it is excluded for now";
+    /// This node has commits that the others do not have.
+    ForkedHere = "this node's configuration has a history that the cluster does not share: the node is excluded. \
+                  Save /var/lib/crm, remove its cib directory and start the daemon again";
+    /// Another node has such commits.
+    Forked { node: String } = "{node} is excluded from the cluster: its configuration has forked";
+    /// A member's daemon does not respond.
+    Hangs { node: String } = "{node} is excluded from the cluster: its daemon hangs. Restart it there";
+    /// Members do not respond, and are about to be excluded.
+    WaitingForDaemon { nodes: Vec<String> } =
+        "waiting for the daemon of {nodes}; the other nodes will shortly continue without it";
+    /// Members do not respond, and their votes are needed.
+    NeedsDaemon { nodes: Vec<String> } =
+        "waiting for the daemon of {nodes}: without it there is no quorum. Restart it there";
+    /// Planning waits briefly for absent nodes.
+    WaitingForNodes { nodes: Vec<String> } = "waiting a moment for {nodes}";
+    /// The node that has detected the problem cannot write the configuration.
+    OwnDisk { node: String, error: String } = "the disk of this node cannot be written: {error}";
+    /// Another node cannot write it.
+    Disk { node: String, error: String } = "the disk of {node} cannot be written: {error}";
+    /// Another node cannot write it, for an unknown reason.
+    SilentDisk { node: String } = "the disk of {node} cannot be written";
+    /// Absent nodes may have commits that no member has.
+    MayHaveCommits { nodes: Vec<String> } =
+        "the configuration cannot be changed here before {nodes} is back: it may have changed it without this node. \
+         If it is powered off, confirm that: {nodes:clearstate}";
+    /// This node started without its peers, which may have continued without it.
+    StartedAlone { nodes: Vec<String> } =
+        "resources are not started before {nodes} is back: this node started alone, and its configuration may be \
+         outdated. To continue, make sure that it is powered off and confirm that: {nodes:clearstate}";
+    /// Absent nodes may have commits that a member's disk has lost.
+    LostCopy { nodes: Vec<String> } =
+        "the configuration cannot be changed before {nodes} is back: a disk here is new or was damaged, and {nodes} \
+         may have newer commits. If it is lost permanently, confirm that: {nodes:clearstate}";
+    /// No node has an intact copy of the configuration.
+    LostCopies = "the configuration cannot be changed: every copy of it was damaged, so the newest commits may be \
+                  missing. Compare 'crm configure show' with a backup, then make the file accept in the directory of \
+                  the configuration (/var/lib/crm/cib) and start the daemon again";
+    /// Resources have outlasted this node's lease.
+    NotStopped { resources: Vec<String> } =
+        "{resources} should have been stopped here when the quorum was lost, and is not yet: it may run twice";
+    /// A partition without quorum continues, and no node is fenced.
+    NothingPrevents =
+        "stonith-enabled=false with no-quorum-policy=ignore: nothing prevents a service from running twice";
+    /// Leases replace fencing.
+    FencingOff = "fencing is off: a service may run twice if a node hangs or its service is slow to stop";
+    /// The Corosync engine has no leases that could replace fencing.
+    NeedsFencing = "resources are not managed: on the Corosync engine the cluster needs a fence device or a watchdog, \
+                    and stonith-enabled is false";
+    /// An offline node is a member of Corosync's ring, so it is powered on.
+    OnlyCorosync { node: String } = "{node} is offline: Corosync runs there, but the daemon does not";
+    /// Fencing has failed.
+    CannotBeFenced { node: String, error: String } = "{node} cannot be fenced: {error}";
+    /// A node is lost, and its resources are recovered only after an administrator has confirmed that it is off.
+    Unconfirmed { node: String } =
+        "{node} is lost, and is not confirmed to be off: its resources are not started here. Make sure that it is \
+         powered off, then confirm that: {node:clearstate}";
+    /// A node is lost, and its resources are recovered when its lease has expired.
+    Leased { node: String } = "{node} is lost: waiting for its lease to expire";
+    /// A node has not stopped resources that were unmanaged when it went offline.
+    HeldUnmanaged { resources: Vec<String>, node: String } =
+        "{resources} may still be running on the offline node {node} (unmanaged when the node went offline) and will \
+         not be started elsewhere. Bring the node back, or power it off and run {node:clearstate}";
+    /// A node could not stop resources before it went offline.
+    HeldByFailedStop { resources: Vec<String>, node: String } =
+        "{resources} may still be running on the offline node {node} (a stop failed there) and will not be started \
+         elsewhere. Bring the node back, or power it off and run {node:clearstate}";
+    /// A node is lost, and its fencing is due or in progress.
+    NotYetFenced { node: String } = "{node} is lost and not yet fenced";
+    /// A node is lost, and this partition may not fence it.
+    NotFenced { node: String } = "{node} is lost, and without quorum it is not fenced";
+    /// A node has announced a restart of its daemon.
+    Restarts { node: String, minutes: u64 } =
+        "the daemon of {node} restarts: its services keep running unmonitored, for {minutes} min at most. If {node} \
+         is powered off, confirm that: {node:clearstate}";
+    /// A fence device is running.
+    BeingFenced { node: String, action: String } = "{node} is being fenced ({action})";
+    /// A fence device is powering a fenced node on.
+    SwitchedOn { node: String } = "{node} has been fenced and is being powered on again";
+    /// The node that has detected the problem could not reset itself.
+    OwnWatchdog { error: String } = "the watchdog of this node: {error}";
+    /// Another node could not reset itself.
+    NoWatchdog { node: String } =
+        "{node} has no working watchdog, so a lost node cannot be assumed to have reset itself; 'crm status' on \
+         {node} shows the reason";
+    /// A fence message on an SBD disk would not reach a node.
+    IgnoresSbd { node: String, device: String } = "{node} does not watch its SBD slot, so {device} cannot fence it";
+    /// Two nodes could both have quorum in a partition.
+    MixedQuorum { node: String, rule: String, peer: String, peer_rule: String } =
+        "{node} runs with other quorum settings ({rule}) than {peer} ({peer_rule}): both sides of a partition could \
+         have quorum";
+    /// Watchdogs cannot fence, because each of two nodes has quorum alone.
+    IdleWatchdogs = "stonith-watchdog-timeout has no effect with two_node: both nodes have quorum alone, and neither \
+                     would be reset. A third vote changes that";
+    /// A member's release predates remote nodes.
+    RemoteNode { resource: String } =
+        "{resource} makes a remote or guest node, which this cluster cannot run: that node is ignored";
+}
+
+/// The commands, in quotes, that confirm that these nodes are off.
+pub fn clearstate(nodes: &[String]) -> String {
+    let commands = nodes.iter().map(|node| format!("'crm node clearstate {node}'"));
+    commands.collect::<Vec<_>>().join(" and ")
+}
+
+/// Splits a sentence into the text before its first placeholder, and each placeholder with the text after it.
+pub(crate) fn placeholders(sentence: &str) -> (&str, impl Iterator<Item = (&str, &str)>) {
+    let mut pieces = sentence.split('{');
+    (pieces.next().unwrap_or_default(), pieces.filter_map(|piece| piece.split_once('}')))
+}
+
+impl fmt::Display for Trouble {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (_, sentence, fields) = self.parts();
+        let values = |name: &str| fields.get(name).map_or(&[][..], |field| &field.values);
+        let (head, mut rest) = placeholders(sentence);
+        f.write_str(head)?;
+        rest.try_for_each(|(name, text)| match name.strip_suffix(":clearstate") {
+            Some(name) => write!(f, "{}{text}", clearstate(values(name))),
+            None => write!(f, "{}{text}", values(name).join(", ")),
+        })
+    }
+}
+
+impl Trouble {
+    /// Whether a node or resource occurs in one of its fields, such as an agent's error message.
+    pub fn mentions(&self, name: &str) -> bool {
+        let mut values = self.parts().2.into_values().flat_map(|field| field.values);
+        values.any(|value| value.split([' ', ',', ':']).any(|word| word == name))
+    }
+}
+
+impl From<&Trouble> for TroubleReport {
+    fn from(trouble: &Trouble) -> TroubleReport {
+        let (kind, _, fields) = trouble.parts();
+        TroubleReport { kind: kind.into(), text: trouble.to_string(), fields }
+    }
+}
+
+impl TroubleReport {
+    /// The problem. One that this release does not know is [`Trouble::Other`], with the daemon's sentence.
+    pub fn trouble(&self) -> Trouble {
+        Trouble::from_parts(&self.kind, &self.fields)
+            .unwrap_or_else(|| Trouble::Other(self.text.clone()))
+    }
+}

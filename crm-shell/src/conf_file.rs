@@ -5,9 +5,9 @@ pub mod on_corosync;
 use std::time::{Duration, Instant};
 
 use crm_api::proto::{FileCopy, FileQuery};
-use crm_client::cluster_conf::entries;
 use crm_client::paths;
 use crm_language::message::Message;
+use crm_messaging::config::without;
 use crm_messaging::config::{ClusterConf, NodeConf, syntax, with_nodes};
 
 use crate::session::{Failure, Outcome, Session};
@@ -34,10 +34,7 @@ pub fn read_nodes() -> Result<ClusterConf, Failure> {
 /// A cluster.conf without the number of its node list. Nodes that have the number and not the state that belongs to it
 /// wait for somebody who has: in a new cluster that is nobody.
 pub(crate) fn of_new_cluster(text: &str) -> String {
-    let numbers: Vec<usize> =
-        entries(text).iter().filter(|e| e.path == "nodelist.change").map(|e| e.line).collect();
-    let kept = text.lines().enumerate().filter(|(line, _)| !numbers.contains(line));
-    kept.map(|(_, line)| format!("{line}\n")).collect()
+    without(text, |entry| entry.path == "nodelist.change")
 }
 
 /// Why the daemon could not read a file.

@@ -30,7 +30,7 @@ const CRATES: [(&str, Layers); 4] = [
     (
         "crm-shell/client",
         &[
-            &["exit", "paths", "sys", "files", "cluster_conf", "neighbours"],
+            &["exit", "paths", "sys", "files", "neighbours"],
             &["access"],
             &["render"],
             &["problems", "quorum", "plan"],

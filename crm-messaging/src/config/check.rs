@@ -16,6 +16,20 @@ pub(super) fn check(root: &Section, remarks: &mut Vec<Diagnostic>) {
     sections(root, &FILE, remarks);
 }
 
+/// The remark that a file gets for a setting with this path, if its key or one of its sections is unknown.
+pub fn unknown_path(path: &str) -> Option<Diagnostic> {
+    let (sections, key) = path.rsplit_once('.')?;
+    let mut kind = &FILE;
+    for name in sections.split('.') {
+        let known = kind.sections.iter().map(|kind| kind.name);
+        kind = match kind.sections.iter().find(|kind| kind.name == name) {
+            Some(inner) => inner,
+            None => return Some(unknown("section", name, 0..0, known)),
+        };
+    }
+    kind.key(key).is_none().then(|| unknown("key", key, 0..0, kind.keys.iter().map(|key| key.name)))
+}
+
 fn sections(outer: &Section, kind: &Kind, remarks: &mut Vec<Diagnostic>) {
     for section in &outer.sections {
         match kind.sections.iter().find(|kind| kind.name == section.name) {

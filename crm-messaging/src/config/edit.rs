@@ -1,7 +1,6 @@
 //! Another node list in the same text: comments, order and every other line stay as they are.
 
-use std::ops::Range;
-
+use super::editor::Editor;
 use super::reader::Reader;
 use super::syntax::{self, Section};
 use super::{ClusterConf, MAX_LINKS, NodeConf};
@@ -14,7 +13,7 @@ use crate::group::{ListId, NodeId};
 pub fn with_nodes(text: &str, nodes: &[NodeConf], list: ListId) -> Result<String, String> {
     let shown = |error: super::Diagnostic| error.render("cluster.conf", text);
     let root = syntax::parse(text).map_err(shown)?;
-    let mut edits = Edits { text, all: Vec::new() };
+    let mut edits = Editor::new(text);
     let mut known: Vec<NodeId> = Vec::new();
     for section in root.named("nodelist").flat_map(|list| list.named("node")) {
         // What cannot be read is no node: it would keep every daemon from starting.
@@ -22,8 +21,8 @@ pub fn with_nodes(text: &str, nodes: &[NodeConf], list: ListId) -> Result<String
             return Err("a node in the list has no number or no address".into());
         };
         match nodes.iter().find(|node| node.id == old.id) {
-            Some(new) => edits.change(section, &old, new),
-            None => edits.all.push((section.lines.clone(), String::new())),
+            Some(new) => change(&mut edits, section, &old, new),
+            None => edits.delete(section.lines.clone()),
         }
         known.push(old.id);
     }
@@ -34,8 +33,7 @@ pub fn with_nodes(text: &str, nodes: &[NodeConf], list: ListId) -> Result<String
             edits.insert(edits.last_line(section), new);
         }
         None => {
-            let end = text.len()..text.len();
-            edits.all.push((end, format!("\nnodelist {{\n    change: {list}\n{new}}}\n")));
+            edits.insert(text.len(), format!("\nnodelist {{\n    change: {list}\n{new}}}\n"));
         }
     }
     let text = edits.apply();
@@ -55,7 +53,7 @@ pub fn with_nodes(text: &str, nodes: &[NodeConf], list: ListId) -> Result<String
 /// In words: the text cannot be read, or not changed in this way.
 pub fn with_name(text: &str, name: &str, first: &str) -> Result<String, String> {
     let root = syntax::parse(text).map_err(|error| error.render("cluster.conf", text))?;
-    let mut edits = Edits { text, all: Vec::new() };
+    let mut edits = Editor::new(text);
     match root.named("totem").last() {
         Some(section) => {
             edits.set(section, "cluster_name", name);
@@ -91,85 +89,26 @@ fn block(node: &NodeConf) -> String {
     lines + "    }\n"
 }
 
-struct Edits<'a> {
-    text: &'a str,
-    all: Vec<(Range<usize>, String)>,
-}
-
-impl Edits<'_> {
-    fn change(&mut self, section: &Section, old: &NodeConf, new: &NodeConf) {
-        if old.name != new.name {
-            self.set(section, "name", &new.name);
-        }
-        if old.votes != new.votes {
-            self.set(section, "quorum_votes", &new.votes.to_string());
-        }
-        // A number that was made from the address must not change with it.
-        if old.links().next() != new.links().next() {
-            self.set(section, "nodeid", &new.id.to_string());
-        }
-        for link in 0..MAX_LINKS {
-            let key = format!("ring{link}_addr");
-            match (
-                new.addresses.get(link).filter(|address| !address.is_empty()),
-                section.setting(&key),
-            ) {
-                (Some(address), Some(setting)) if setting.value == *address => {}
-                (Some(address), _) => self.set(section, &key, address),
-                (None, Some(setting)) => {
-                    let line = self.line(setting.key_span.start);
-                    self.all.push((line, String::new()));
-                }
-                (None, None) => {}
-            }
-        }
+fn change(edits: &mut Editor<'_>, section: &Section, old: &NodeConf, new: &NodeConf) {
+    if old.name != new.name {
+        edits.set(section, "name", &new.name);
     }
-
-    /// Gives a key its value, in its place or at the section's end.
-    fn set(&mut self, section: &Section, key: &str, value: &str) {
-        if let Some(setting) = section.setting(key) {
-            if setting.value != value {
-                self.all.push((setting.value_span.clone(), value.to_owned()));
-            }
-            return;
+    if old.votes != new.votes {
+        edits.set(section, "quorum_votes", &new.votes.to_string());
+    }
+    // A number that was made from the address must not change with it.
+    if old.links().next() != new.links().next() {
+        edits.set(section, "nodeid", &new.id.to_string());
+    }
+    for link in 0..MAX_LINKS {
+        let key = format!("ring{link}_addr");
+        match (new.addresses.get(link).filter(|address| !address.is_empty()), section.setting(&key))
+        {
+            (Some(address), Some(setting)) if setting.value == *address => {}
+            (Some(address), _) => edits.set(section, &key, address),
+            (None, Some(setting)) => edits.delete(edits.line(setting.key_span.start)),
+            (None, None) => {}
         }
-        let like = section.settings.first().map(|s| self.indent(s.key_span.start));
-        let outer = self.indent(section.span.start);
-        let indent = like.unwrap_or_else(|| format!("{outer}    "));
-        self.insert(self.last_line(section), format!("{indent}{key}: {value}\n"));
-    }
-
-    fn insert(&mut self, at: usize, text: String) {
-        self.all.push((at..at, text));
-    }
-
-    /// Where the line that closes a section begins.
-    fn last_line(&self, section: &Section) -> usize {
-        let inside = &self.text[..section.lines.end].trim_end_matches('\n');
-        inside.rfind('\n').map_or(0, |at| at + 1)
-    }
-
-    fn line(&self, at: usize) -> Range<usize> {
-        let begin = self.text[..at].rfind('\n').map_or(0, |at| at + 1);
-        let end = self.text[at..].find('\n').map_or(self.text.len(), |length| at + length + 1);
-        begin..end
-    }
-
-    fn indent(&self, at: usize) -> String {
-        self.text[self.line(at).start..at].to_owned()
-    }
-
-    fn apply(mut self) -> String {
-        // Several at one place keep their order.
-        self.all.sort_by_key(|(range, _)| range.start);
-        let mut text = String::with_capacity(self.text.len());
-        let mut done = 0;
-        for (range, new) in self.all {
-            text.push_str(&self.text[done..range.start]);
-            text.push_str(&new);
-            done = range.end;
-        }
-        text + &self.text[done..]
     }
 }
 

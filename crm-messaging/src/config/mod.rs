@@ -9,24 +9,29 @@ mod check;
 mod device;
 mod diagnostic;
 mod edit;
+mod editor;
+mod entries;
 mod keys;
 mod local;
 mod model;
 mod multicast;
-mod needed;
 mod quorum;
 mod reader;
 mod reference;
 mod sections;
 pub mod syntax;
+mod votes;
 
 pub use authkey::{AuthKey, AuthKeyError, Keyring};
+pub use check::unknown_path;
 pub use device::{
     DeviceAlgorithm, DeviceConf, DeviceModel, DeviceTieBreaker, DeviceTls, DiskDevice,
     HeuristicsConf, NetDevice, PingDevice, Target,
 };
 pub use diagnostic::{ConfigError, Diagnostic, Severity};
 pub use edit::{with_name, with_nodes};
+pub use editor::{Ambiguous, Editor, without};
+pub use entries::{Entry, address_of, entries, keys, node_names};
 pub use local::{LocalError, find_local, local_addresses, recall_local, remember_local};
 pub use model::ClusterConf;
 pub use reference::reference;

@@ -66,10 +66,20 @@ fn without_comment(line: &str) -> &str {
 /// # Errors
 /// The first place that is neither a comment, a setting nor a section's begin or end.
 pub fn parse(text: &str) -> Result<Section, Diagnostic> {
-    if text.len() > MAX_BYTES {
-        return Err(Diagnostic::error(0..0, "the file is too large to be a cluster configuration"));
+    match parse_tolerantly(text) {
+        (root, None) => Ok(root),
+        (_, Some(error)) => Err(error),
     }
-    let mut open = vec![Section::default()];
+}
+
+/// Reads what it can of a file, and returns the first error too. An invalid line is skipped, and the end of the file
+/// closes all open sections.
+pub(super) fn parse_tolerantly(text: &str) -> (Section, Option<Diagnostic>) {
+    if text.len() > MAX_BYTES {
+        let error = Diagnostic::error(0..0, "the file is too large to be a cluster configuration");
+        return (Section::default(), Some(error));
+    }
+    let (mut open, mut first_error) = (vec![Section::default()], None);
     let mut offset = 0;
     for raw in text.split_inclusive('\n') {
         let begin_of_line = offset;
@@ -82,40 +92,42 @@ pub fn parse(text: &str) -> Result<Section, Diagnostic> {
         let key = line.split(':').next().unwrap_or_default().trim_end();
         let line = if VERBATIM.contains(&key) { line } else { without_comment(line) };
         let span = start..start + line.len();
-        if line == "}" {
-            let closed = open.pop();
-            match (closed, open.last_mut()) {
-                (Some(mut section), Some(parent)) => {
-                    section.lines.end = offset;
-                    parent.sections.push(section);
-                }
-                _ => {
-                    return Err(Diagnostic::error(span, "this brace closes nothing")
-                        .help("remove it, or open a section before it"));
-                }
+        let error = if line == "}" {
+            (!close(&mut open, offset)).then(|| {
+                Diagnostic::error(span, "this brace closes nothing")
+                    .help("remove it, or open a section before it")
+            })
+        } else if let Some(name) = line.strip_suffix('{').map(str::trim_end) {
+            let error = check_opening(name, span, open.len()).err();
+            if open.len() <= MAX_DEPTH {
+                let (span, lines) = (start..start + name.len(), begin_of_line..offset);
+                open.push(Section { name: name.to_owned(), span, lines, ..Section::default() });
             }
-        } else if let Some(name) = line.strip_suffix('{') {
-            let section = begin(name.trim_end(), span, open.len())?;
-            open.push(Section { lines: begin_of_line..offset, ..section });
+            error
         } else {
-            let setting = setting(line, span)?;
-            if let Some(section) = open.last_mut() {
-                section.settings.push(setting);
-            }
-        }
+            let add = |setting| open.last_mut().map(|section| section.settings.push(setting));
+            setting(line, span).map(add).err()
+        };
+        first_error = first_error.or(error);
     }
-    if open.len() > 1 {
-        let unclosed = open.pop().unwrap_or_default();
-        return Err(Diagnostic::error(
-            unclosed.span,
-            format!("section `{}` is never closed", unclosed.name),
-        )
-        .help("add a line with `}` at its end"));
+    if let [_, .., unclosed] = &open[..] {
+        let message = format!("section `{}` is never closed", unclosed.name);
+        let error = Diagnostic::error(unclosed.span.clone(), message);
+        first_error.get_or_insert(error.help("add a line with `}` at its end"));
     }
-    Ok(open.pop().unwrap_or_default())
+    while close(&mut open, offset) {}
+    (open.pop().unwrap_or_default(), first_error)
 }
 
-fn begin(name: &str, span: Range<usize>, depth: usize) -> Result<Section, Diagnostic> {
+/// Moves the innermost section into its parent. Returns false if no section is open.
+fn close(open: &mut Vec<Section>, end: usize) -> bool {
+    let [.., parent, section] = &mut open[..] else { return false };
+    section.lines.end = end;
+    parent.sections.push(std::mem::take(section));
+    open.pop().is_some()
+}
+
+fn check_opening(name: &str, span: Range<usize>, depth: usize) -> Result<(), Diagnostic> {
     if name.is_empty() {
         return Err(Diagnostic::error(span, "a section needs a name before its brace"));
     }
@@ -125,8 +137,7 @@ fn begin(name: &str, span: Range<usize>, depth: usize) -> Result<Section, Diagno
     if depth > MAX_DEPTH {
         return Err(Diagnostic::error(span, "sections are nested too deeply"));
     }
-    let span = span.start..span.start + name.len();
-    Ok(Section { name: name.to_owned(), span, ..Section::default() })
+    Ok(())
 }
 
 fn setting(line: &str, span: Range<usize>) -> Result<Setting, Diagnostic> {

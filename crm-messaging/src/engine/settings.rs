@@ -107,10 +107,7 @@ impl Nodes {
     /// # Errors
     /// A name without address, or links that do not match.
     pub fn new(conf: &ClusterConf) -> Result<Nodes, SettingsError> {
-        let peers = peers(conf)?;
-        let votes = peers.iter().map(|node| (node.id, node.votes)).collect();
-        let (config, options) = (conf.quorum, conf.quorum_options.clone());
-        Ok(Nodes { list: NodeList { id: conf.list, votes, config, options }, peers })
+        Ok(Nodes { list: conf.node_list(), peers: peers(conf)? })
     }
 }
 

@@ -53,6 +53,35 @@ pub struct Electorate {
 }
 
 impl Electorate {
+    /// A plain majority of these voters.
+    pub fn of(voters: BTreeMap<NodeId, u32>) -> Electorate {
+        Electorate {
+            id: ChoiceId { ring: RingId { seq: 0, representative: NodeId(0) }, step: 0 },
+            chosen_by: BTreeSet::new(),
+            total: voters.values().copied().fold(0, u32::saturating_add),
+            voters,
+            tie_breaker: None,
+            either: false,
+            list: ListId::default(),
+            device: 0,
+            ping: false,
+        }
+    }
+
+    /// The votes of these nodes.
+    pub fn votes_of(&self, members: &BTreeSet<NodeId>) -> u32 {
+        members
+            .iter()
+            .filter_map(|node| self.voters.get(node))
+            .copied()
+            .fold(0, u32::saturating_add)
+    }
+
+    /// The votes that give quorum without a tie-breaker, counting those of the quorum device.
+    pub fn threshold(&self) -> u32 {
+        if self.either { 1 } else { self.total.saturating_add(self.device) / 2 + 1 }
+    }
+
     /// Whether these nodes hold a majority, or half of the votes and the tie-breaker. `claimed`: they have
     /// the word of the quorum device.
     ///

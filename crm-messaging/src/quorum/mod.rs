@@ -10,7 +10,7 @@
 mod electorate;
 mod register;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 pub use electorate::{ChoiceId, Electorate, Electorates};
@@ -70,6 +70,42 @@ pub struct NodeList {
     pub config: QuorumConfig,
     /// What changes who counts.
     pub options: QuorumOptions,
+}
+
+impl NodeList {
+    /// The electorate of a cluster that has quorum with these members, from which its tie-breaker is chosen.
+    /// Every listed node counts.
+    pub fn electorate(&self, members: &BTreeSet<NodeId>) -> Electorate {
+        let has_votes = |node: &NodeId| members.contains(node) && self.votes.get(node) > Some(&0);
+        let tie_breaker = self.options.tie_breaker.as_ref().and_then(|rule| match rule {
+            TieBreaker::Lowest => members.iter().copied().find(has_votes),
+            TieBreaker::Highest => members.iter().copied().rfind(has_votes),
+            TieBreaker::FirstOf(list) => list.iter().copied().find(has_votes),
+        });
+        let plain = Electorate::of(self.votes.clone());
+        let total = self.config.expected_votes.max(plain.total);
+        Electorate {
+            total,
+            tie_breaker,
+            either: self.config.two_node && total == 2 && self.votes.len() == 2,
+            list: self.id,
+            device: self.options.device.map_or(0, |device| device.votes),
+            ping: self.options.ping,
+            ..plain
+        }
+    }
+
+    /// The same once `last_man_standing` or `allow_downscale` has stopped counting the absent nodes.
+    pub fn settled_electorate(&self, members: &BTreeSet<NodeId>) -> Electorate {
+        let mut electorate = self.electorate(members);
+        let least = self.options.last_man_standing.map(|_| 0).or(self.options.downscale_to);
+        if let Some(least) = least.filter(|_| self.votes.keys().any(|node| !members.contains(node)))
+        {
+            electorate.total = least.max(electorate.votes_of(members));
+            electorate.either &= electorate.total == 2;
+        }
+        electorate
+    }
 }
 
 /// Which member of the last quorate view decides between two halves of it.

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crm_core::scheduler::model::{Cluster, NodeKind};
 use crm_messaging::config::{ClusterConf, DeviceModel, DeviceTieBreaker};
-use crm_messaging::group::{ListId, NodeId, RingId};
-use crm_messaging::quorum::{ChoiceId, Electorate, TieBreaker};
+use crm_messaging::group::NodeId;
+use crm_messaging::quorum::Electorate;
 use crm_messaging::totem::Timing;
 
 use crate::report::Cause;
@@ -23,20 +23,6 @@ pub struct Voting {
     detection: Ms,
 }
 
-fn electorate(voters: BTreeMap<NodeId, u32>) -> Electorate {
-    Electorate {
-        id: ChoiceId { ring: RingId { seq: 0, representative: NodeId(0) }, step: 0 },
-        chosen_by: BTreeSet::new(),
-        total: voters.values().sum(),
-        voters,
-        tie_breaker: None,
-        either: false,
-        list: ListId::default(),
-        device: 0,
-        ping: false,
-    }
-}
-
 impl Voting {
     /// As cluster.conf has it, with these nodes online.
     pub fn configured(conf: &ClusterConf, online: &Nodes) -> Result<Voting, Error> {
@@ -46,29 +32,7 @@ impl Voting {
                 .ok_or_else(|| Error::Unlisted(name.to_string()))
         };
         let ids: BTreeMap<Name, NodeId> = online.iter().map(id).collect::<Result<_, _>>()?;
-        let listed: BTreeMap<NodeId, u32> = conf.nodes.iter().map(|n| (n.id, n.votes)).collect();
-        let mut present = listed.clone();
-        present.retain(|node, votes| *votes > 0 && ids.values().any(|id| id == node));
-        let options = &conf.quorum_options;
-        // These options stop counting nodes that have been absent for a while.
-        let least = options.last_man_standing.map(|_| 0).or(options.downscale_to);
-        let total = match least.filter(|_| ids.len() < listed.len()) {
-            Some(least) => least.max(present.values().sum()),
-            None => conf.quorum.expected_votes,
-        };
-        let tie_breaker = options.tie_breaker.as_ref().and_then(|rule| match rule {
-            TieBreaker::Lowest => present.keys().next().copied(),
-            TieBreaker::Highest => present.keys().next_back().copied(),
-            TieBreaker::FirstOf(list) => list.iter().copied().find(|id| present.contains_key(id)),
-        });
-        let electorate = Electorate {
-            total,
-            tie_breaker,
-            either: conf.quorum.two_node && total == 2 && listed.len() == 2,
-            device: options.device.map_or(0, |device| device.votes),
-            ping: options.ping,
-            ..electorate(listed)
-        };
+        let electorate = conf.node_list().settled_electorate(&ids.values().copied().collect());
         let device = conf.device.as_ref().map(|device| device.model.clone());
         let detection = ms(Timing::from_conf(&conf.totem, conf.nodes.len()).dead_after);
         Ok(Voting { ids, electorate, device, detection })
@@ -86,7 +50,7 @@ impl Voting {
         let ids: BTreeMap<Name, NodeId> =
             members.iter().zip(1..).map(|(node, id)| (node.name.clone(), NodeId(id))).collect();
         let voters = ids.values().map(|id| (*id, 1)).collect();
-        let electorate = Electorate { either: ids.len() == 2, ..electorate(voters) };
+        let electorate = Electorate { either: ids.len() == 2, ..Electorate::of(voters) };
         Voting { ids, electorate, device: None, detection: ms(Timing::default().dead_after) }
     }
 
@@ -140,7 +104,7 @@ impl Voting {
     /// Why the largest remaining partition has no quorum.
     pub fn shortfall(&self, nodes: &Nodes, has_witness: bool, offline: &Nodes) -> Cause {
         let Electorate { voters, total, device, .. } = &self.electorate;
-        let own: u32 = self.ids_of(nodes).iter().filter_map(|id| voters.get(id)).sum();
+        let own = self.electorate.votes_of(&self.ids_of(nodes));
         let votes = own + if has_witness { *device } else { 0 };
         let reason = format!("no quorum: {votes} of {} votes remain", total + device);
         let remedy = if !offline.is_empty() {

@@ -39,7 +39,6 @@ mod action;
 mod apply;
 mod changeset;
 mod client;
-pub mod cluster_conf;
 mod commit;
 mod conflict;
 mod error;

@@ -1,11 +1,11 @@
 //! What differs in the shell when Corosync is the engine: Corosync owns the addresses, links, timeouts and quorum device.
 
-use crm_client::cluster_conf::entries;
 use crm_language::configuration::Configuration;
 use crm_language::lint::Finding;
 use crm_language::message::Message;
 use crm_language::vocabulary::boolean;
 use crm_messaging::config::{ClusterConf, EngineKind, with_nodes};
+use crm_messaging::config::{entries, without};
 
 use crate::conf_file::read_nodes;
 use crate::session::{Failure, Outcome};
@@ -130,10 +130,7 @@ pub fn for_cluster_conf(corosync_conf: &str) -> String {
     let is_private = |path: &str| {
         ["logging.", "system.", "totem.key"].iter().any(|start| path.starts_with(start))
     };
-    let dropped: Vec<usize> =
-        entries(corosync_conf).iter().filter(|e| is_private(&e.path)).map(|e| e.line).collect();
-    let kept = corosync_conf.lines().enumerate().filter(|(line, _)| !dropped.contains(line));
-    kept.map(|(_, line)| format!("{line}\n")).collect::<String>()
+    without(corosync_conf, |entry| is_private(&entry.path))
         + "\nsystem {\n    engine: corosync\n}\n"
 }
 

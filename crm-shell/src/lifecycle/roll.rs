@@ -312,8 +312,11 @@ impl Roll {
         let without = StateReply { local_node: node.to_owned(), ..state };
         if self.reboot
             && without.quorate
-            && conf_file::read_nodes()?
-                .lacks_quorum(&without.online_peers(), without.device_works())
+            && conf_file::read_nodes()?.lacks_quorum_without(
+                &without.local_node,
+                &without.online_peers(),
+                without.device_works(),
+            )
         {
             refuse_unless_forced(
                 session,

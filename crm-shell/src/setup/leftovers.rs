@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::path::Path;
 
-use crm_client::cluster_conf::entries;
+use crm_messaging::config::entries;
 
 use crate::levels::cluster::migrate::units;
 use crate::session::{Outcome, Session};

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crm_messaging::group::{ListId, NodeId};
-use crm_messaging::quorum::{NodeList, TieBreaker};
+use crm_messaging::quorum::{Electorate, NodeList, TieBreaker};
 
 use crate::wire::{Ballot, Enter, List};
 
@@ -40,16 +40,14 @@ fn expected_votes(list: &NodeList) -> u32 {
 
 /// Whether the members have enough votes. Which partition gets the vote of a device is left to Corosync.
 fn is_enough(list: &NodeList, members: &BTreeSet<NodeId>) -> bool {
-    let (votes, expected) = (votes_of(list, members), expected_votes(list));
-    let device = list.options.device.map_or(0, |device| device.votes);
+    // Unlike the ring, Corosync does not choose the tie-breaker from the members.
     let tie_breaker = list.options.tie_breaker.as_ref().and_then(|rule| match rule {
         TieBreaker::Lowest => list.votes.keys().next(),
         TieBreaker::Highest => list.votes.keys().next_back(),
         TieBreaker::FirstOf(nodes) => nodes.first(),
     });
-    let wins_tie = (list.config.two_node && expected == 2)
-        || tie_breaker.is_some_and(|node| members.contains(node));
-    2 * votes + device > expected || (2 * votes == expected && wins_tie)
+    Electorate { tie_breaker: tie_breaker.copied(), ..list.electorate(members) }
+        .is_won_by(members, true)
 }
 
 impl Votes {

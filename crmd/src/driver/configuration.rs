@@ -80,8 +80,14 @@ impl Configuration {
             state.add_trouble(&Trouble::Other(text));
         }
         let conf = self.in_force.conf();
-        state.needed_for_quorum =
-            Some(state.quorate && conf.lacks_quorum(&state.online_peers(), state.device_works()));
+        state.needed_for_quorum = Some(
+            state.quorate
+                && conf.lacks_quorum_without(
+                    &state.local_node,
+                    &state.online_peers(),
+                    state.device_works(),
+                ),
+        );
     }
 
     /// Applies a cluster.conf that was read again, and records the outcome in `reply`.

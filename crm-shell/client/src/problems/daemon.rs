@@ -7,7 +7,7 @@ use super::reported::{WATCH, reported, runs_only_corosync};
 use super::{Code, Problem, Scope};
 use crate::access::Access;
 use crate::render::status::duration;
-use crate::{cluster_conf, files, paths};
+use crate::{files, paths};
 
 /// What a running cluster adds to its CIB.
 #[derive(Clone, Debug)]
@@ -69,7 +69,7 @@ impl Daemon {
     pub(super) fn node_names(&self) -> Vec<String> {
         let members = self.state().into_iter().flat_map(|state| &state.members);
         let mut names: Vec<String> = members.map(|member| member.name.clone()).collect();
-        let mut listed = cluster_conf::node_names(&self.conf);
+        let mut listed = crm_messaging::config::node_names(&self.conf);
         // The file of this machine says nothing about another cluster that the socket leads to.
         if names.iter().any(|name| listed.contains(name)) {
             listed.retain(|name| !names.contains(name));

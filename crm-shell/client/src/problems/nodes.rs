@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crm_core::scheduler::model::{NodeIx, NodeKind};
 
 use super::{Assessment, Code, Daemon, Problem};
-use crate::cluster_conf::address_of;
+use crm_messaging::config::address_of;
 
 /// How far in the future a result may be dated, in seconds, before the clocks are reported to differ.
 const SKEW: i64 = 10;

@@ -3,7 +3,6 @@
 use crm_api::proto::{NodeSuspicions, StateReply};
 
 use super::{Code, Problem};
-use crate::cluster_conf;
 
 /// A silence of this percentage of the failure timeout is a near miss.
 const NEAR_MISS_PERCENT: u64 = 60;
@@ -19,7 +18,8 @@ pub(super) fn near_misses(state: &StateReply, conf: &str) -> Vec<Problem> {
             "{node} was silent for {silence} ms within the last day; after {timeout} ms it would have been declared failed"
         );
         let token = silence.saturating_mul(2).div_ceil(1000).saturating_mul(1000);
-        let has_profile = cluster_conf::entries(conf).iter().any(|it| it.path == "totem.profile");
+        let has_profile =
+            crm_messaging::config::entries(conf).iter().any(|it| it.path == "totem.profile");
         let first = if has_profile { "remove totem.profile from cluster.conf, and " } else { "" };
         let help = format!(
             "if such pauses or network outages are expected, {first}run 'crm corosync set totem.token {token}', \

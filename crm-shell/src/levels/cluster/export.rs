@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use crm_client::cluster_conf::entries;
 use crm_client::paths;
 use crm_core::cib::Element;
 use crm_core::model::properties::older_name;
 use crm_core::scheduler::model::Release;
+use crm_messaging::config::{Editor, entries};
 use crm_remote::credentials::{AUTHKEY, KEPT_AUTHKEY};
 use nix::unistd::{Gid, Group, Uid, User, chown};
 
@@ -151,9 +151,10 @@ pub(crate) fn with_encryption(conf: &str) -> String {
     else {
         return conf.to_string();
     };
-    let mut lines: Vec<&str> = conf.lines().collect();
-    lines.insert(first.line + 1, "    crypto_cipher: aes256\n    crypto_hash: sha256");
-    lines.join("\n") + "\n"
+    let mut editor = Editor::new(conf);
+    editor.add_below(first, "crypto_cipher", "aes256");
+    editor.add_below(first, "crypto_hash", "sha256");
+    editor.apply()
 }
 
 fn is_knet(conf: &str) -> bool {

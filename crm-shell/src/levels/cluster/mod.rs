@@ -477,7 +477,14 @@ fn takes_the_quorum(session: &mut Session, state: &StateReply) -> Result<bool, F
     // The file may have been changed since the daemon has read it, so it is only asked if the daemon does not say.
     let by_file = || {
         let config = ClusterConf::parse("cluster.conf", &read_config().ok()?).ok()?;
-        Some(state.quorate && config.lacks_quorum(&state.online_peers(), state.device_works()))
+        Some(
+            state.quorate
+                && config.lacks_quorum_without(
+                    &state.local_node,
+                    &state.online_peers(),
+                    state.device_works(),
+                ),
+        )
     };
     if state.needed_for_quorum.or_else(by_file) != Some(true) {
         return Ok(false);

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crm_client::cluster_conf::{Entry, entries};
 use crm_language::message::Message;
+use crm_messaging::config::{Editor, Entry, entries};
 use serde_json::json;
 
 use super::after_edit;
@@ -24,19 +24,19 @@ const INTERFACE: &str = "totem.interface.";
 #[derive(Default)]
 struct Node {
     name: String,
-    /// By link: the line and the address.
-    addresses: BTreeMap<usize, (usize, String)>,
+    /// By link.
+    addresses: BTreeMap<usize, Entry>,
 }
 
 fn nodes(text: &str) -> Vec<Node> {
     let mut nodes: BTreeMap<usize, Node> = BTreeMap::new();
-    for Entry { line, path, value, block } in entries(text) {
-        let Some(key) = path.strip_prefix("nodelist.node.") else { continue };
-        let node = nodes.entry(block).or_default();
+    for entry in entries(text) {
+        let Some(key) = entry.path.strip_prefix("nodelist.node.") else { continue };
+        let node = nodes.entry(entry.block).or_default();
         let number = key.strip_prefix("ring").and_then(|k| k.strip_suffix("_addr"));
         match number.and_then(|n| n.parse().ok()) {
-            Some(number) => _ = node.addresses.insert(number, (line, value)),
-            None if key == "name" => node.name = value,
+            Some(number) => _ = node.addresses.insert(number, entry),
+            None if key == "name" => node.name = entry.value,
             None => {}
         }
     }
@@ -85,12 +85,10 @@ pub fn link(session: &mut Session, call: &Call<'_>) -> Outcome {
                     .at(call.place(1))
                     .into());
             }
-            let addresses = nodes.iter().filter_map(|n| Some(n.addresses.get(&number)?.0));
-            let options = options(&text, number).into_iter().map(|option| option.line);
-            let gone: BTreeSet<usize> = addresses.chain(options).collect();
-            let kept = text.lines().enumerate().filter(|(line, _)| !gone.contains(line));
-            let text: String = kept.map(|(_, line)| format!("{line}\n")).collect();
-            save(session, text)
+            let (options, mut editor) = (options(&text, number), Editor::new(&text));
+            let addresses = nodes.iter().filter_map(|node| node.addresses.get(&number));
+            addresses.chain(&options).for_each(|entry| editor.remove(entry));
+            save(session, editor.apply())
         }
         Some(other) => {
             let text = format!("expected one of {}, found '{other}'", ACTIONS.join(", "));
@@ -101,7 +99,7 @@ pub fn link(session: &mut Session, call: &Call<'_>) -> Outcome {
 
 fn show(session: &mut Session, text: &str, nodes: &[Node]) -> Outcome {
     let on = |number: usize| {
-        nodes.iter().filter_map(move |n| Some((&*n.name, &*n.addresses.get(&number)?.1)))
+        nodes.iter().filter_map(move |n| Some((&*n.name, &*n.addresses.get(&number)?.value)))
     };
     if session.printer.json {
         let links = numbers(nodes).into_iter();
@@ -165,20 +163,16 @@ fn addresses(
 
 /// The text with these addresses on a link.
 fn changed(text: &str, nodes: &[Node], number: usize, given: &BTreeMap<String, String>) -> String {
-    let mut lines: Vec<String> = text.lines().map(str::to_string).collect();
+    let mut editor = Editor::new(text);
     for node in nodes {
         let Some(address) = given.get(&node.name) else { continue };
-        let here = node.addresses.get(&number);
-        let Some((line, _)) = here.or_else(|| node.addresses.values().max()) else { continue };
-        let indent: String = lines[*line].chars().take_while(|c| c.is_whitespace()).collect();
-        let new = format!("{indent}ring{number}_addr: {address}");
-        // Lines keep their numbers until all nodes are done.
-        match here {
-            Some(_) => lines[*line] = new,
-            None => lines[*line] = format!("{}\n{new}", lines[*line]),
+        if let Some(entry) = node.addresses.get(&number) {
+            editor.replace(entry, address);
+        } else if let Some(last) = node.addresses.values().next_back() {
+            editor.add_below(last, &format!("ring{number}_addr"), address);
         }
     }
-    lines.join("\n") + "\n"
+    editor.apply()
 }
 
 fn is_number(entry: &Entry) -> bool {
@@ -216,22 +210,25 @@ fn with_options(mut text: String, number: usize, call: &Call<'_>) -> Result<Stri
 
 /// An empty value removes the option.
 fn with_option(text: &str, number: usize, key: &str, value: &str) -> Option<String> {
-    let mut lines: Vec<String> = text.lines().map(str::to_string).collect();
-    let new = (!value.is_empty()).then(|| format!("        {key}: {value}"));
+    let mut editor = Editor::new(text);
     let old = options(text, number).into_iter().find(|old| old.path == format!("{INTERFACE}{key}"));
-    match (old, section(text, number), new) {
-        (Some(old), _, new) => drop(lines.splice(old.line..=old.line, new)),
-        (None, _, None) => {}
-        (None, Some(section), Some(new)) => lines.insert(section.line + 1, new),
-        (None, None, Some(new)) => {
+    match (old, section(text, number), value) {
+        (Some(old), _, "") => editor.remove(&old),
+        (Some(old), _, _) => editor.replace(&old, value),
+        (None, _, "") => {}
+        (None, Some(section), _) => editor.add_below(&section, key, value),
+        (None, None, _) => {
             let is_of_totem =
                 |entry: &Entry| entry.path.rsplit_once('.').is_some_and(|it| it.0 == "totem");
             let last = entries(text).into_iter().rfind(is_of_totem)?;
-            let section = format!("    interface {{\n        linknumber: {number}\n{new}\n    }}");
-            lines.insert(last.line + 1, section);
+            editor.add_below(&last, "interface.linknumber", &number.to_string());
+            let text = editor.apply();
+            let mut editor = Editor::new(&text);
+            editor.add_below(&section(&text, number)?, key, value);
+            return Some(editor.apply());
         }
     }
-    Some(lines.join("\n") + "\n")
+    Some(editor.apply())
 }
 
 #[cfg(test)]

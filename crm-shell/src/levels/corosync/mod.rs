@@ -5,12 +5,13 @@ pub mod links;
 use std::path::PathBuf;
 
 use crm_api::proto::{Event, EventQuery, FileQuery, Member};
-use crm_client::cluster_conf::{Entry, entries};
 use crm_client::history::report;
 use crm_client::paths;
 use crm_client::render::status::ctime;
 use crm_language::message::Message;
-use crm_messaging::config::{ClusterConf, NodeConf, with_nodes};
+use crm_messaging::config::{
+    Ambiguous, ClusterConf, Editor, Entry, NodeConf, entries, unknown_path, with_nodes,
+};
 use crm_messaging::group::{ListId, NodeId};
 use serde_json::{Value, json};
 
@@ -181,44 +182,8 @@ fn set(session: &mut Session, call: &Call<'_>) -> Outcome {
     let (path, value) = (&call.arguments[0].text, &call.arguments[1].text);
     on_corosync::refuse_setting(path)?;
     let text = read_config()?;
-    let mut lines: Vec<String> = text.lines().map(str::to_string).collect();
-    let mut hits: Vec<Entry> = entries(&text).into_iter().filter(|e| e.path == *path).collect();
-    if let Some(index) = call.get(2) {
-        let Some(at) = index.parse().ok().filter(|at| *at < hits.len().max(1)) else {
-            let text = format!("{path} occurs {} times: '{index}' is not one of them", hits.len());
-            return Err(Message::error(text).help("they count from 0").at(call.place(2)).into());
-        };
-        hits = hits.into_iter().skip(at).take(1).collect();
-    }
-    match hits.as_slice() {
-        [one] => {
-            let key = path.rsplit('.').next().unwrap_or(path);
-            let old = &lines[one.line];
-            let indent: String = old.chars().take_while(|c| c.is_whitespace()).collect();
-            lines[one.line] = format!("{indent}{key}: {value}");
-        }
-        [] => {
-            let (section, key) = path.rsplit_once('.').ok_or_else(|| {
-                Failure::from(format!("expected <section>.<key>, found '{path}'"))
-            })?;
-            let opening = format!("{section} {{");
-            match lines
-                .iter()
-                .position(|l| l.trim().replace("{", " {").replace("  ", " ") == opening)
-            {
-                Some(at) => lines.insert(at + 1, format!("    {key}: {value}")),
-                None => lines.push(format!("{section} {{\n    {key}: {value}\n}}")),
-            }
-        }
-        _ => {
-            return Err(format!(
-                "{path} occurs more than once; give an index, from 0, or use 'corosync edit'"
-            )
-            .into());
-        }
-    }
+    let changed = with_setting(&text, path, value, call)?;
     let mut after = if path.starts_with("nodelist.") { AFTER_NODES } else { AFTER };
-    let changed = lines.join("\n") + "\n";
     let engine = |text: &str| ClusterConf::parse("cluster.conf", text).ok().map(|conf| conf.engine);
     if engine(&text).zip(engine(&changed)).is_some_and(|(old, new)| old != new) {
         if !session.options.force && session.access.is_live() && session.access.state(None).is_ok()
@@ -234,7 +199,7 @@ fn set(session: &mut Session, call: &Call<'_>) -> Outcome {
         after = "daemons with different engines cannot form a cluster: stop all of them, and set this on every node \
                  before you start one";
     }
-    if let Some(unknown) = unknown_setting(&changed, path) {
+    if let Some(unknown) = unknown_setting(path) {
         // A misspelled restriction would leave the node open.
         if path.starts_with("security.") && !session.options.force {
             let text = format!("not written: {unknown}");
@@ -245,16 +210,41 @@ fn set(session: &mut Session, call: &Call<'_>) -> Outcome {
     write(session, &changed, after)
 }
 
-/// The daemon's remark, with its suggestion, if it does not know the key or section of `path` in this cluster.conf.
-fn unknown_setting(text: &str, path: &str) -> Option<String> {
-    let (section, key) = path.rsplit_once('.')?;
-    let starts = [format!("unknown key `{key}`"), format!("unknown section `{section}`")];
-    let remarks = ClusterConf::parse("cluster.conf", text).ok()?.warnings;
-    let remark =
-        remarks.iter().find(|r| starts.iter().any(|s| r.message.starts_with(s.as_str())))?;
-    Some(match &remark.help {
+/// The text with a value for `path`. The third argument of the command selects one of several settings or, if there is
+/// none yet, of several sections.
+fn with_setting(text: &str, path: &str, value: &str, call: &Call<'_>) -> Result<String, Failure> {
+    let Some((section, _)) = path.rsplit_once('.') else {
+        return Err(format!("expected <section>.<key>, found '{path}'").into());
+    };
+    let not_selected = |what: &str, count: usize| match call.get(2) {
+        Some(index) => {
+            let text = format!("{what} occurs {count} times: '{index}' is not one of them");
+            Failure::from(Message::error(text).help("they count from 0").at(call.place(2)))
+        }
+        None => {
+            format!("{what} occurs more than once; give an index, from 0, or use 'corosync edit'")
+                .into()
+        }
+    };
+    let hits: Vec<Entry> = entries(text).into_iter().filter(|entry| entry.path == path).collect();
+    let index =
+        call.get(2).map(str::parse).transpose().map_err(|_| not_selected(path, hits.len()))?;
+    let mut editor = Editor::new(text);
+    if hits.is_empty() {
+        editor.add(path, value, index).map_err(|Ambiguous(count)| not_selected(section, count))?;
+    } else {
+        let hit = index.or((hits.len() == 1).then_some(0)).and_then(|at| hits.get(at));
+        editor.replace(hit.ok_or_else(|| not_selected(path, hits.len()))?, value);
+    }
+    Ok(editor.apply())
+}
+
+/// The daemon's remark, with its suggestion, if it does not know the key or a section of `path`.
+fn unknown_setting(path: &str) -> Option<String> {
+    let remark = unknown_path(path)?;
+    Some(match remark.help {
         Some(help) => format!("{}; {help}", remark.message),
-        None => remark.message.clone(),
+        None => remark.message,
     })
 }
 
@@ -448,10 +438,8 @@ mod tests {
 
     #[test]
     fn a_misspelled_key_gets_a_suggestion() {
-        let text =
-            "totem {\ntoken: 3000\ntokn: 1\n}\nnodelist {\nnode {\nring0_addr: 10.0.0.1\n}\n}\n";
-        let remark = unknown_setting(text, "totem.tokn").unwrap();
+        let remark = unknown_setting("totem.tokn").unwrap();
         assert!(remark.contains("did you mean `token`?"), "{remark}");
-        assert_eq!(unknown_setting(text, "totem.token"), None);
+        assert_eq!(unknown_setting("totem.token"), None);
     }
 }

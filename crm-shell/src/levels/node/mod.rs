@@ -375,7 +375,7 @@ pub fn delete(session: &mut Session, call: &Call<'_>) -> Outcome {
     }
     // Daemons make the nodes of their cluster.conf known, and count their votes.
     let config = crate::conf_file::read_config().unwrap_or_default();
-    if session.access.is_live() && crm_client::cluster_conf::node_names(&config).contains(&node) {
+    if session.access.is_live() && crm_messaging::config::node_names(&config).contains(&node) {
         session.note(format!(
             "{node} is still in cluster.conf: it keeps its vote, and is listed again once a daemon restarts. 'crm \
              cluster remove {node}' removes it permanently"
@@ -485,7 +485,7 @@ fn server(session: &mut Session, call: &Call<'_>) -> Outcome {
     let names = if wanted.is_empty() { open(session)?.now.node_names() } else { wanted };
     let config = crate::conf_file::read_config()?;
     let address = |name: &String| {
-        crm_client::cluster_conf::address_of(&config, name).unwrap_or_else(|| name.clone())
+        crm_messaging::config::address_of(&config, name).unwrap_or_else(|| name.clone())
     };
     if session.printer.json {
         let all = names.iter().map(|n| json!({ "name": n, "address": address(n) }));

@@ -320,11 +320,11 @@ fn on_exit(cx: &Context, lifecycle: &Lifecycle) -> OnExit {
     }
 }
 
-/// Whether the other members are no majority without this node.
+/// Whether no quorum remains without this node. A device with votes is assumed to work, unlike ping nodes.
 fn is_needed_for_quorum(cx: &Context) -> bool {
-    let others = cx.members().len().saturating_sub(1);
-    let has_device = cx.settings().conf.quorum_options.device.is_some();
-    others * 2 + usize::from(has_device) <= cx.nodes().len()
+    let (conf, members) = (&cx.settings().conf, cx.members());
+    members.len() <= 1
+        || conf.needs_for_quorum(members, cx.local(), conf.quorum_options.device.is_some())
 }
 
 #[cfg(test)]

@@ -1,8 +1,8 @@
 use crm_messaging::proto::peer::Agent;
 
 use super::*;
-use crate::controller::Service;
 use crate::controller::testing::*;
+use crate::controller::{Controller, Input, Service, Settings};
 
 #[test]
 fn a_node_without_quorum_stops_its_resources_if_the_coordinator_has_not() {
@@ -32,4 +32,20 @@ fn a_lost_node_is_recovered_after_its_lease_and_the_margin() {
     let [Body::LeaseOver(expiry)] = &due[..] else { panic!("{due:?}") };
     on_expiry(&mut cx.status(), N1, expiry, &mut Outbox::default());
     assert!(!leases.awaits_expiry(&cx));
+}
+
+#[test]
+fn votes_decide_whether_the_others_keep_quorum_during_a_restart() {
+    let is_needed = |votes: u32| {
+        let text = settings(3, 1)
+            .conf
+            .text()
+            .replace("nodeid: 1\n", &format!("nodeid: 1\nquorum_votes: {votes}\n"));
+        let conf = crm_messaging::config::ClusterConf::parse("cluster.conf", &text).unwrap();
+        let replica = context(NO_FENCING).replica().clone();
+        let mut first = Controller::new(Settings::new(&conf, N1), replica);
+        handle(&mut first, Input::View(view(1, 3)));
+        is_needed_for_quorum(&first.context)
+    };
+    assert_eq!([1, 2].map(is_needed), [false, true]);
 }

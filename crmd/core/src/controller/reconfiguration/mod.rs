@@ -10,12 +10,14 @@
 //! `docs/design/messaging.md` explains why two partitions never both have quorum meanwhile.
 
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 use crm_core::cib::Version;
 use crm_messaging::config::{ClusterConf, NodeConf};
 use crm_messaging::group::{ListId, NodeId};
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Hello, NodeList, ask};
+use crm_messaging::quorum::Electorate;
 
 use super::context::Context;
 use super::events::Event;
@@ -104,10 +106,11 @@ impl Reconfiguration {
         }
         let all = votes(nodes);
         let present = votes(nodes.iter().filter(|node| cx.is_member(node.id)));
-        let device = cx.roster.device_votes(all);
         let expected = next.quorum.expected_votes.max(all);
-        if 2 * (present + device) > expected + device || (is_pair && expected == 2 && present == 1)
-        {
+        // A tie-breaker is chosen only after the change.
+        let electorate = next.node_list().electorate(&BTreeSet::new());
+        let electorate = Electorate { device: cx.roster.device_votes(all), ..electorate };
+        if electorate.is_won_by(cx.members(), true) {
             return check_absent_nodes(cx, wanted);
         }
         // A minority that an operator has let continue removes the other nodes one by one.
@@ -225,7 +228,8 @@ fn check_absent_nodes(cx: &Context, new: &Listing) -> Result<(), String> {
         return Ok(());
     }
     let absent = old.iter().filter(|node| !cx.is_member(node.id) && new.contains(node.id));
-    if 2 * (votes(absent.clone()) + device) <= all + device {
+    let electorate = Electorate { device, ..Electorate::of(weights(old).into_iter().collect()) };
+    if !electorate.is_won_by(&absent.clone().map(|node| node.id).collect(), true) {
         return Ok(());
     }
     let names = absent.map(|node| node.name.as_str()).collect::<Vec<_>>().join(", ");

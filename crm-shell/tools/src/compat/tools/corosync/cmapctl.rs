@@ -12,8 +12,8 @@ use super::super::super::options::{Group, Value, opt};
 use super::super::{Done, Failure, IGNORED, Run, Tool};
 use super::Ring;
 use crm_client::exit::Exit;
+use crm_client::paths;
 use crm_client::render::report::Style;
-use crm_client::{cluster_conf, paths};
 
 const CMAPCTL: Tool = Tool {
     name: "corosync-cmapctl",
@@ -91,7 +91,7 @@ fn keys(run: &mut Run<'_>) -> Result<BTreeMap<String, Entry>, Failure> {
         _ => (key, (kind(&value), value)),
     };
     let mut keys: BTreeMap<String, Entry> =
-        cluster_conf::keys(&text).into_iter().map(typed).collect();
+        crm_messaging::config::keys(&text).into_iter().map(typed).collect();
     let Ok(ring) = Ring::ask(run, "") else { return Ok(keys) };
     let mut set = |key: String, kind, value: String| keys.insert(key, (kind, value));
     if let Some(at) = ring.conf.nodes.iter().position(|n| n.name == ring.state.local_node) {

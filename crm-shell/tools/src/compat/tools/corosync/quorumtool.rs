@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 use std::process::ExitCode;
 
 use crm_lrm::BuiltIn;
+use crm_messaging::group::NodeId;
 
 use super::super::super::options::{Group, Value, opt};
 use super::super::{Done, Failure, Run, Tool, now};
@@ -101,13 +102,36 @@ fn number(run: &Run<'_>, id: u32) -> String {
     if run.options.has("hexadecimal") { format!("{id:#010x}") } else { id.to_string() }
 }
 
+/// The votes of a cluster, including those of its quorum device.
+#[derive(Debug, PartialEq, Eq)]
+struct Votes {
+    expected: u32,
+    present: u32,
+    needed: u32,
+    /// The votes of the device, and whether this partition has them.
+    device: Option<(u32, bool)>,
+}
+
+impl Votes {
+    fn of(ring: &Ring) -> Votes {
+        let members = ring.nodes().iter().filter(|n| n.online).map(|n| NodeId(n.id)).collect();
+        let electorate = ring.conf.node_list().electorate(&members);
+        let is_cast = ring.state.quorate && ring.state.device_works();
+        Votes {
+            expected: electorate.total + electorate.device,
+            present: electorate.votes_of(&members) + if is_cast { electorate.device } else { 0 },
+            needed: electorate.threshold(),
+            device: (electorate.device > 0).then_some((electorate.device, is_cast)),
+        }
+    }
+}
+
 fn quorum(run: &Run<'_>, ring: &Ring) -> String {
     let nodes = ring.nodes();
     let members: Vec<&Node<'_>> = nodes.iter().filter(|n| n.online).collect();
     let first = members.first().map_or(0, |n| n.id);
     let config = &ring.conf.quorum;
-    let votes: u32 = members.iter().map(|n| n.votes).sum();
-    let needed = if config.two_node { 1 } else { config.expected_votes / 2 + 1 };
+    let Votes { expected, present: votes, needed, device } = Votes::of(ring);
     let quorate = ring.state.quorate;
     let flags = [
         ("2Node", config.two_node),
@@ -116,6 +140,7 @@ fn quorum(run: &Run<'_>, ring: &Ring) -> String {
         ("LastManStanding", ring.conf.quorum_options.last_man_standing.is_some()),
         ("AutoTieBreaker", ring.conf.quorum_options.tie_breaker.is_some()),
         ("AllowDownscale", ring.conf.quorum_options.downscale_to.is_some()),
+        ("Qdevice", device.is_some()),
     ];
     let flags: String =
         flags.iter().filter(|(_, set)| *set).map(|(name, _)| format!("{name} ")).collect();
@@ -132,7 +157,6 @@ fn quorum(run: &Run<'_>, ring: &Ring) -> String {
         ring.state.ring_seq,
         if quorate { "Yes" } else { "No" },
         if quorate { " " } else { "Activity blocked" },
-        expected = config.expected_votes,
     )
 }
 
@@ -145,9 +169,15 @@ fn members(run: &Run<'_>, ring: &Ring) -> String {
         Some("a") => nodes.sort_by_key(|n| n.links().next()),
         Some(_) | None => nodes.sort_by_key(|n| n.id),
     }
-    let device = if has("parsable") { "    Qdevice" } else { "" };
+    let votes = Votes::of(ring).device;
+    let (heading, device) = match votes {
+        Some((_, true)) => ("    Qdevice", "    A,V,NMW"),
+        Some((_, false)) => ("    Qdevice", "   A,NV,NMW"),
+        None if has("parsable") => ("    Qdevice", "         NR"),
+        None => ("", ""),
+    };
     let mut table = format!(
-        "Membership information\n----------------------\n    Nodeid      Votes{device} Name"
+        "Membership information\n----------------------\n    Nodeid      Votes{heading} Name"
     );
     for node in nodes {
         let shown = match (has("addresses"), has("all")) {
@@ -155,10 +185,45 @@ fn members(run: &Run<'_>, ring: &Ring) -> String {
             (true, false) => node.used_addresses().into_iter().next().unwrap_or_default(),
             (false, _) => node.name.to_string(),
         };
-        let device = if has("parsable") { "         NR" } else { "" };
         let local = if node.local { " (local)" } else { "" };
         let id = number(run, node.id);
         let _ = write!(table, "\n{id:>10} {:>10}{device} {shown}{local}", node.votes);
     }
+    if let Some((votes, is_cast)) = votes {
+        let (cast, note) =
+            if is_cast { (votes, String::new()) } else { (0, format!(" (votes {votes})")) };
+        let _ = write!(table, "\n{:>10} {cast:>10}            Qdevice{note}", number(run, 0));
+    }
     table
+}
+
+#[cfg(test)]
+mod tests {
+    use crm_api::proto::{Member, QuorumDevice, StateReply};
+    use crm_messaging::config::ClusterConf;
+
+    use super::{Ring, Votes};
+
+    #[test]
+    fn the_votes_of_a_quorum_device_are_expected_and_count_while_it_works() {
+        let votes = |in_trouble: bool| {
+            let text = "quorum {\ndevice {\nmodel: net\nvotes: 1\nnet {\nhost: 10.0.0.9\n}\n}\n}\nnodelist {\n\
+                        node {\nnodeid: 1\nring0_addr: 10.0.0.1\n}\nnode {\nnodeid: 2\nring0_addr: 10.0.0.2\n}\n}\n";
+            let state = StateReply {
+                quorate: true,
+                members: [1, 2].map(|id| Member { id, online: true, ..Member::default() }).into(),
+                device: Some(QuorumDevice { in_trouble, ..QuorumDevice::default() }),
+                ..StateReply::default()
+            };
+            Votes::of(&Ring { conf: ClusterConf::parse("f", text).unwrap(), state })
+        };
+        assert_eq!(
+            votes(false),
+            Votes { expected: 3, present: 3, needed: 2, device: Some((1, true)) }
+        );
+        assert_eq!(
+            votes(true),
+            Votes { expected: 3, present: 2, needed: 2, device: Some((1, false)) }
+        );
+    }
 }

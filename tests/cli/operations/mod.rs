@@ -1,5 +1,6 @@
 //! What operators and their scripts rely on: the health verdict, older notation, and the released interface.
 
+mod advice;
 mod assess;
 mod cluster;
 mod corosync;

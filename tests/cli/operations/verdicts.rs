@@ -28,6 +28,9 @@ pub fn agreed(cluster: &Running) -> Vec<Value> {
         let text = field(problem, "text");
         assert!(status.contains(&text) && outage.text.contains(&text), "{text}");
         assert!(field(problem, "help").contains('\''), "no next command: {problem}");
+        for command in crm_client::problems::advised(&field(problem, "help")) {
+            assert_eq!(super::advice::check(command), Ok(()), "{problem}");
+        }
     }
 
     let simple = cluster.run("status simple");

@@ -32,7 +32,7 @@ fn for_pair(cib: &Element, conf: &ClusterConf) -> Option<String> {
         return (!properties.is_on("fencing-enabled")).then(|| {
             format!(
                 "this cluster does not fail over by itself: without fencing, the surviving node waits for 'crm \
-                 node clearstate'. For automatic failover, enable fencing, or {WITNESS}"
+                 node clearstate NODE'. For automatic failover, enable fencing, or {WITNESS}"
             )
         });
     }

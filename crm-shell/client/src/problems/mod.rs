@@ -84,9 +84,11 @@ impl Problem {
     }
 }
 
-/// The commands in a piece of advice. They are written in single quotes, and start with `crm`.
+/// The commands in a piece of advice. They are written in single quotes, and start with `crm`. One that is followed by
+/// "is" is the subject of a sentence, and not advice.
 pub fn advised(text: &str) -> impl Iterator<Item = &str> {
-    text.match_indices("'crm ").filter_map(|(at, _)| Some(text[at + 1..].split_once('\'')?.0))
+    let quoted = text.match_indices("'crm ").filter_map(|(at, _)| text[at + 1..].split_once('\''));
+    quoted.filter(|(_, after)| !after.starts_with(" is ")).map(|(command, _)| command)
 }
 
 /// The highest severity in a list; none for a healthy cluster.

@@ -98,8 +98,8 @@ fn classify<'a>(trouble: &'a Trouble, local: &'a str) -> (Code, &'a str, String)
             (Code::Watchdog, "", "'crm sbd status' shows the watchdog settings".into())
         }
         T::RemoteNode { resource } => {
-            let help = "remove the connection, the attribute remote-node or the bundle; a machine becomes a node by \
-                        'crm cluster join'";
+            let help = "upgrade the members ('crm status' shows their releases), or remove the connection, the \
+                        attribute remote-node or the bundle";
             (Code::ResourceUnsupported, resource, help.into())
         }
         T::MixedQuorum { .. } => {

@@ -235,7 +235,7 @@ fn check_absent_nodes(cx: &Context, new: &Listing) -> Result<(), String> {
     let names = absent.map(|node| node.name.as_str()).collect::<Vec<_>>().join(", ");
     Err(format!(
         "{names} could get the vote of the quorum device later and would count votes differently: start each \
-         missing node first, or remove it ('crm cluster remove')"
+         missing node first, or remove it ('crm cluster remove NODE')"
     ))
 }
 

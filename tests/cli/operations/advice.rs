@@ -1,0 +1,139 @@
+//! Every `crm` command that a problem advises is a command of the shell. The live suite `advice` runs them.
+
+use std::path::Path;
+
+use crm_api::proto::{TroubleField, TroubleReport};
+use crm_api::trouble::{SENTENCES, Trouble};
+use crm_client::problems::{self, Code, Problem, advised};
+use crm_shell::table::{self, Action, Argument, Found, Level};
+
+use super::cluster::Layout;
+
+/// Checks a command line against the shell's table: its names, the number of its arguments, and their fixed words.
+/// A word in braces stands for any value.
+pub fn check(line: &str) -> Result<(), String> {
+    let (mut words, mut level) = (line.split_whitespace().skip(1).peekable(), Level::Root);
+    let command = loop {
+        let word = words.next().ok_or("it names only a level")?;
+        let Found::Exact(command) = table::find(level, word, false) else {
+            return Err(format!("'{word}' is not a command"));
+        };
+        level = match command.action {
+            Action::Level(next) => next,
+            Action::Entry(next, _)
+                if words.peek().is_some_and(|w| table::names_command(next, w)) =>
+            {
+                next
+            }
+            Action::Absent(why) => return Err(why.into()),
+            _ => break command,
+        };
+    };
+    let (arguments, (least, most)): (Vec<&str>, _) = (words.collect(), command.arguments);
+    if arguments.len() < least || most.is_some_and(|most| arguments.len() > most) {
+        return Err(format!("the usage is: {}", command.usage));
+    }
+    for (at, word) in arguments.iter().enumerate() {
+        let is_valid = match command.complete.get(at) {
+            _ if word.starts_with('{') => true,
+            _ if word.starts_with("--") => {
+                command.usage.contains(word) || command.help.contains(word)
+            }
+            Some(Argument::OneOf(choices)) => choices.contains(word),
+            _ => true,
+        };
+        if !is_valid {
+            return Err(format!("'{word}' is not in its usage: {}", command.usage));
+        }
+    }
+    Ok(())
+}
+
+#[test]
+fn wrong_advice_is_recognized() {
+    assert_eq!(check("crm node clearstate n2"), Ok(()));
+    for wrong in [
+        "crm node confirm n2",
+        "crm node clearstate",
+        "crm cluster",
+        "crm corosync status rink",
+        "crm cluster roll --undo",
+    ] {
+        assert!(check(wrong).is_err(), "{wrong}");
+    }
+}
+
+/// The problems of a cluster whose daemon reports this.
+fn problems_with(report: TroubleReport) -> Vec<Problem> {
+    let mut cluster = Layout::web().cluster();
+    cluster.state().members[1].online = false;
+    cluster.state().add_trouble(report);
+    problems::ask(&mut cluster).unwrap()
+}
+
+#[test]
+fn every_problem_of_a_daemon_advises_valid_commands() {
+    for (kind, sentence) in SENTENCES {
+        let names = sentence.split('{').skip(1).filter_map(|rest| rest.split(['}', ':']).next());
+        let field = |name: &str| {
+            let value = if name.starts_with("node") { "n2" } else { "2" };
+            (name.to_string(), TroubleField { values: vec![value.into()] })
+        };
+        let fields = names.chain(["node"]).map(field).collect();
+        let trouble =
+            TroubleReport { kind: kind.to_string(), fields, text: String::new() }.trouble();
+        assert!(!matches!(trouble, Trouble::Other(_)), "{kind}");
+        for command in problems_with((&trouble).into()).iter().flat_map(Problem::commands) {
+            assert_eq!(check(command), Ok(()), "{kind}: {command}");
+        }
+    }
+}
+
+/// This covers the problems that need a rare state, and the daemon's warnings that have no type of their own.
+#[test]
+fn every_command_in_the_sources_of_problems_is_valid() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let sources = [
+        "crm-shell/client/src/problems",
+        "crmd/core/src/controller",
+        "crmd/src/engine",
+        "crm-messaging/src/engine",
+    ];
+    let (mut left, mut count) = (Vec::from(sources.map(|path| root.join(path))), 0);
+    let mut wrong = Vec::new();
+    while let Some(path) = left.pop() {
+        if path.is_dir() {
+            left.extend(path.read_dir().unwrap().map(|entry| entry.unwrap().path()));
+            continue;
+        }
+        let text = std::fs::read_to_string(&path).unwrap().replace("\\\n", "");
+        // A command has no double quote; such a match is code that looks for commands.
+        for command in advised(&text).filter(|command| !command.contains('"')) {
+            count += 1;
+            wrong.extend(
+                check(command).err().map(|why| format!("{}: {command}: {why}", path.display())),
+            );
+        }
+    }
+    assert!(wrong.is_empty() && count > Code::ALL.len(), "{count} commands; {wrong:#?}");
+}
+
+#[test]
+fn a_confirmation_is_advised_for_the_nodes_that_it_concerns() {
+    let commands = |trouble: Trouble| -> Vec<String> {
+        let problem = problems_with((&trouble).into()).swap_remove(0);
+        problem.commands().into_iter().map(String::from).collect()
+    };
+    let on_remote_node = Trouble::HeldUnmanaged { resources: vec!["db".into()], node: "r1".into() };
+    assert_eq!(commands(on_remote_node), ["crm node clearstate r1"]);
+    let alone = Trouble::StartedAlone { nodes: vec!["n2".into(), "n3".into()] };
+    assert_eq!(commands(alone), ["crm node clearstate n2", "crm node clearstate n3"]);
+}
+
+#[test]
+fn a_problem_of_an_unknown_kind_is_shown_with_its_text() {
+    let report =
+        TroubleReport { kind: "Overheated".into(), text: "n2 is hot".into(), ..Default::default() };
+    let problem = problems_with(report).swap_remove(0);
+    assert_eq!((problem.code, &*problem.text), (Code::DaemonWarning, "n2 is hot"));
+}

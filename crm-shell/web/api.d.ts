@@ -389,6 +389,7 @@ type ClusterEvent = {
   node?: string;
   resource?: string;
   action?: string;
+  exit_code?: number;
   input?: string;
   failed?: boolean;
 };

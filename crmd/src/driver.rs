@@ -319,8 +319,8 @@ impl Driver {
             }
 
             Effect::Event { kind, node, resource, text, failed, step, action, exit_code } => {
-                let event = events::event(kind, node, resource, action, &text, failed, step);
-                parts.events.record(event, exit_code);
+                let event = events::event(kind, node, resource, &text, failed, step);
+                parts.events.record(crm_api::proto::Event { action, exit_code, ..event });
             }
             Effect::LogOutput(result) => parts.events.log_output(*result),
             Effect::Alert(news) => parts.events.alert(controller.replica().cib(), &news),

@@ -28,6 +28,8 @@ fn generate(source: &Path, file: &str, target: &Path) -> Result<(), Box<dyn Erro
         let empty = "#[serde(skip_serializing_if = \"String::is_empty\")]";
         code = code.field_attribute(format!("crm.v1.Event.{field}"), empty);
     }
+    let none = "#[serde(skip_serializing_if = \"Option::is_none\")]";
+    code = code.field_attribute("crm.v1.Event.exit_code", none);
     let no = "#[serde(skip_serializing_if = \"std::ops::Not::not\")]";
     code.field_attribute("crm.v1.Event.failed", no).compile_fds(files)?;
     Ok(())

@@ -44,7 +44,7 @@ fn absent(state: &StateReply) -> Vec<&str> {
 fn state_if_up(session: &mut Session) -> Result<Option<StateReply>, Failure> {
     match session.access.state(None) {
         Ok(state) => Ok(Some(state)),
-        Err(AccessError::Denied(why)) => Err(why.into()),
+        Err(AccessError::Denied(why)) => Err(why.to_string().into()),
         Err(_) => Ok(None),
     }
 }

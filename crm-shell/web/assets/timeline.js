@@ -84,11 +84,14 @@ function activity(own, all, row) {
   /** @type {{ node: string, from: number, to: number }[]} */
   const periods = [];
   const fenced = all.filter((event) => event.kind === "fencing" && !event.failed && event.action);
-  for (const { node = "", time_ms, text, kind, failed } of [...own, ...fenced].sort((a, b) => a.time_ms - b.time_ms)) {
+  const sorted = [...own, ...fenced].sort((a, b) => a.time_ms - b.time_ms);
+  for (const { node = "", time_ms, action = "", exit_code, kind, failed } of sorted) {
+    // OCF: 0 is success, 7 is "not running", and 8 is "promoted".
+    const ends = kind === "fencing" || exit_code === 7 || (action === "stop" && !failed);
+    const runs = ["start", "monitor", "migrate_from"].includes(action) && (exit_code === 0 || exit_code === 8);
     const open = periods.find((period) => period.node === node && period.to === Infinity);
-    if (open && (kind === "fencing" || /^stop .*: ok|: not running/.test(text))) open.to = time_ms;
-    else if (!open && !failed && /^(start|monitor|migrate_from) .*: (ok|promoted)/.test(text))
-      periods.push({ node, from: time_ms, to: Infinity });
+    if (open && ends) open.to = time_ms;
+    else if (!open && !failed && runs) periods.push({ node, from: time_ms, to: Infinity });
   }
   const earlier = row?.places.filter((place) => !periods.some((period) => period.node === place.node)) ?? [];
   return [...periods, ...earlier.map((place) => ({ node: place.node, from: (place.since ?? 0) * 1000, to: Infinity }))];

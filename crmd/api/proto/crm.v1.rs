@@ -586,6 +586,10 @@ pub struct Event {
     #[prost(string, tag = "80")]
     #[serde(skip_serializing_if = "String::is_empty")]
     pub action: ::prost::alloc::string::String,
+    /// The agent's exit code, for an operation. Absent from older daemons.
+    #[prost(sint32, optional, tag = "81")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub exit_code: ::core::option::Option<i32>,
 }
 /// Which events; what is empty or 0 does not choose.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -13,4 +13,11 @@ impl Event {
     pub fn action(&self) -> &str {
         if self.action.is_empty() { legacy::event_action(self) } else { &self.action }
     }
+
+    /// The event with the fields that an older release does not record.
+    #[must_use]
+    pub fn completed(self) -> Event {
+        let exit_code = self.exit_code.or_else(|| legacy::event_exit_code(&self));
+        Event { action: self.action().into(), exit_code, ..self }
+    }
 }

@@ -28,7 +28,6 @@ pub(super) fn event(
     kind: &str,
     node: String,
     resource: String,
-    action: String,
     text: &str,
     failed: bool,
     step: Option<Box<Step>>,
@@ -45,7 +44,7 @@ pub(super) fn event(
         input: step.input,
         detail: step.detail,
         failed,
-        action,
+        ..proto::Event::default()
     }
 }
 
@@ -61,9 +60,9 @@ impl EventLog {
         EventLog { journal, watchers, alerts, node: node.to_string(), secrets }
     }
 
-    /// Logs an event, stores it and sends it to the watchers. `exit_code` is that of an operation's agent.
-    pub(super) fn record(&mut self, event: proto::Event, exit_code: Option<i32>) {
-        logging::log_event(&event, exit_code.map(|code| (event.action.as_str(), code)));
+    /// Logs an event, stores it and sends it to the watchers.
+    pub(super) fn record(&mut self, event: proto::Event) {
+        logging::log_event(&event, event.exit_code.map(|code| (event.action.as_str(), code)));
         let event = self.journal.event(event);
         self.watchers.publish(event);
     }
@@ -75,10 +74,7 @@ impl EventLog {
     }
 
     pub(super) fn membership_failure(&mut self, text: &str) {
-        self.record(
-            event("membership", String::new(), String::new(), String::new(), text, true, None),
-            None,
-        );
+        self.record(event("membership", String::new(), String::new(), text, true, None));
     }
 
     pub(super) fn save_scheduler_input(

@@ -134,7 +134,7 @@ fn refuse_invalid(before: &Element, after: &Element) -> Result<()> {
 }
 
 fn refused(denied: Denied) -> AccessError {
-    AccessError::Denied(format!("Permission denied: {denied}"))
+    AccessError::Denied(super::Denial::ByFile(Some(denied.to_string())))
 }
 
 impl Access for FileAccess {
@@ -151,7 +151,7 @@ impl Access for FileAccess {
         match self.policy(&cib) {
             None => Ok(cib),
             Some(policy) => {
-                policy.visible(&cib).ok_or_else(|| AccessError::Denied("Permission denied".into()))
+                policy.visible(&cib).ok_or(AccessError::Denied(super::Denial::ByFile(None)))
             }
         }
     }

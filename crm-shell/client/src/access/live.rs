@@ -79,7 +79,7 @@ impl LiveAccess {
         let path = self.socket.clone();
         let socket = UnixStream::connect(&path).map_err(|e| match e.kind() {
             // It may well be running.
-            std::io::ErrorKind::PermissionDenied => AccessError::Denied(format!(
+            std::io::ErrorKind::PermissionDenied => denied(format!(
                 "you may not use the cluster's socket {}: ask root to put you into the group haclient",
                 path.display()
             )),
@@ -185,6 +185,10 @@ fn say_what_is_awaited() {
     );
 }
 
+fn denied(text: String) -> AccessError {
+    AccessError::Denied(super::Denial::ByDaemon(text))
+}
+
 fn from_status(status: &Status) -> AccessError {
     let message = status.message().to_string();
     match status.code() {
@@ -194,11 +198,9 @@ fn from_status(status: &Status) -> AccessError {
         Code::DeadlineExceeded => AccessError::Undecided(message),
         Code::Unavailable | Code::Unknown | Code::Cancelled => AccessError::Lost(message),
         Code::PermissionDenied if crate::paths::is_remote_node() && !message.contains("member") => {
-            AccessError::Denied(format!(
-                "{message}; this is a remote node, so run the command on a member"
-            ))
+            denied(format!("{message}; this is a remote node, so run the command on a member"))
         }
-        Code::PermissionDenied | Code::Unauthenticated => AccessError::Denied(message),
+        Code::PermissionDenied | Code::Unauthenticated => denied(message),
         Code::FailedPrecondition
         | Code::ResourceExhausted
         | Code::AlreadyExists
@@ -408,8 +410,7 @@ impl Access for LiveAccess {
             let mut stream = c.events(query).await?.into_inner();
             let mut events = Vec::new();
             while let Some(event) = stream.message().await? {
-                // An older daemon does not send the action.
-                events.push(proto::Event { action: event.action().into(), ..event });
+                events.push(event.completed());
             }
             Ok(events)
         })

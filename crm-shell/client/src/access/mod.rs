@@ -42,7 +42,7 @@ pub enum AccessError {
     },
     /// This user may not do that, or may not talk to the daemon at all.
     #[error("{0}")]
-    Denied(String),
+    Denied(Denial),
     /// The file cannot be read or written.
     #[error("{}: {source}", path.display())]
     File {
@@ -85,6 +85,17 @@ pub enum AccessError {
         "{0} needs the running cluster, and a file is in use (CIB_file, CIB_shadow or 'cib use')"
     )]
     NeedsCluster(&'static str),
+}
+
+/// Why a user was refused.
+#[derive(Debug, thiserror::Error)]
+pub enum Denial {
+    /// The access control lists of a file forbid the request. The detail names the forbidden change.
+    #[error("Permission denied{}", .0.as_ref().map(|detail| format!(": {detail}")).unwrap_or_default())]
+    ByFile(Option<String>),
+    /// The daemon has refused the request, or its socket is closed to this user.
+    #[error("{0}")]
+    ByDaemon(String),
 }
 
 fn humantime(d: Duration) -> String {

@@ -33,7 +33,11 @@ fn ask(access: &mut dyn Access) -> Seen {
     Seen {
         events: worth_seeing(events(&kinds, 200)).into_iter().map(happening).collect(),
         joined: events(&["membership"], 100).into_iter().map(happening).collect(),
-        attributes: events(&["attribute"], 100).into_iter().map(happening).collect(),
+        standby: events(&["attribute"], 100)
+            .into_iter()
+            .filter(|event| event.action() == "standby")
+            .map(happening)
+            .collect(),
         revisions: access.revisions(None).map(|reply| reply.revisions).unwrap_or_default(),
         daemon: Daemon::ask(access),
     }

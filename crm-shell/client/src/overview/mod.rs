@@ -196,8 +196,8 @@ pub struct Overview {
 pub struct Seen {
     /// Its state and node list.
     pub daemon: Option<Daemon>,
-    /// Changes of node attributes, oldest first.
-    pub attributes: Vec<Happening>,
+    /// Changes of the transient attribute `standby`, oldest first.
+    pub standby: Vec<Happening>,
     /// What happened, oldest first; without any, the operations of the status section stand in.
     pub events: Vec<Happening>,
     /// Nodes that joined or left, oldest first.

@@ -71,8 +71,7 @@ fn standby_change(name: &str, seen: &Seen) -> Option<i64> {
         revision.objects.contains(&changed)
             && words.any(|word| matches!(word, "standby" | "online"))
     });
-    let transient =
-        seen.attributes.iter().rev().find(|e| e.node == name && e.text.starts_with("standby of "));
+    let transient = seen.standby.iter().rev().find(|event| event.node == name);
     let commit = commit.and_then(|revision| i64::try_from(revision.time_ms / 1000).ok());
     commit.max(transient.map(|event| event.time))
 }

@@ -90,6 +90,17 @@ pub(crate) fn event_action(event: &Event) -> &str {
     }
 }
 
+/// The [`Event::exit_code`] of an operation that was recorded without one.
+pub(crate) fn event_exit_code(event: &Event) -> Option<i32> {
+    let (_, outcome) = event.text.split_once(&format!(" on {}: ", event.node))?;
+    match outcome.split_once(" (").filter(|_| event.kind == "operation")?.0 {
+        "ok" => Some(0),
+        "not running" => Some(7),
+        "promoted" => Some(8),
+        other => other.strip_prefix("failed with ")?.parse().ok(),
+    }
+}
+
 /// Whether an error means that a daemon does not know the request that is sent as a write to this path.
 pub fn is_unknown_request(error: &str, path: &str) -> bool {
     error.starts_with(path) || error.contains("does not support")

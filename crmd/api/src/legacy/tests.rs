@@ -196,3 +196,15 @@ fn the_action_of_an_older_event_is_in_its_text() {
         assert_eq!(Event { action: "stop".into(), ..event }.action(), "stop");
     }
 }
+
+#[test]
+fn the_exit_code_of_an_older_operation_is_in_its_text() {
+    let exit_code = |outcome: &str| {
+        let text = format!("monitor db (every 10 s) on n2: {outcome} (3 ms)");
+        Event { kind: "operation".into(), node: "n2".into(), text, ..Event::default() }
+            .completed()
+            .exit_code
+    };
+    let outcomes = ["ok", "not running", "promoted", "failed with 5", "timed out"];
+    assert_eq!(outcomes.map(exit_code), [Some(0), Some(7), Some(8), Some(5), None]);
+}

@@ -18,7 +18,7 @@ use md5::{Digest, Md5};
 use super::super::options::{Group, NEWER_FORMS, PLAIN, Value, long, opt};
 use super::access_marks::{Form, marked};
 use super::mended::mended;
-use super::{Done, Failure, IGNORED, Run, Tool, now, patchset, usage};
+use super::{Cause, Done, Failure, IGNORED, Run, Tool, now, patchset, usage};
 use crm_client::access::is_in_group;
 use crm_client::exit::Exit;
 use crm_client::files::read_document;
@@ -79,15 +79,15 @@ const CIBADMIN: Tool = Tool {
     body: |run| {
         run.follow_newer_in_xml();
         work(run).map_err(|mut failure| {
-            match failure.text.strip_prefix("Call failed: ") {
-                Some(why) if run.is_newer() => {
+            match &failure.cause {
+                Cause::Call(why) if run.is_newer() => {
                     failure.text = format!("cibadmin: CIB API call failed: {why}")
                 }
                 // Against a cluster Pacemaker names the call that failed.
-                Some(why) if run.access.is_live() => {
+                Cause::Call(why) if run.access.is_live() => {
                     failure.text = format!("Call cib_{} failed: {why}", call(run))
                 }
-                Some(_) | None => {}
+                _ => {}
             }
             failure
         })
@@ -108,12 +108,8 @@ pub(super) fn cibadmin(arguments: &[String], carried: &[BuiltIn]) -> ExitCode {
     CIBADMIN.main(arguments, carried)
 }
 
-fn failed(exit: Exit, text: &str) -> Failure {
-    Failure::new(exit, format!("Call failed: {text}"))
-}
-
 fn no_such() -> Failure {
-    failed(Exit::NO_SUCH, "No such device or address")
+    Failure::call(Exit::NO_SUCH, "No such device or address")
 }
 
 fn work(run: &mut Run<'_>) -> Done {
@@ -209,7 +205,7 @@ fn work(run: &mut Run<'_>) -> Done {
         if run.access.is_live() && same("configuration") && !same("status") {
             let text = "Operation not permitted\ncibadmin: the cluster itself writes the status; \
                         'crm_resource --cleanup' and 'crm_attribute -l reboot' change it";
-            return Err(failed(Exit(4), text));
+            return Err(Failure::call(Exit(4), text));
         }
         let done = run.access.replace(&base, &cib, "cibadmin");
         done.map_err(|error| run.refused(error))
@@ -294,7 +290,7 @@ fn input(run: &Run<'_>) -> Result<Element, Failure> {
         Some(Some(part)) => Ok(part.clone()),
         Some(None) => {
             let text = format!("Invalid argument\ncibadmin: the input has no section {scope}");
-            Err(failed(Exit::SOFTWARE, &text))
+            Err(Failure::call(Exit::SOFTWARE, &text))
         }
     }
 }
@@ -327,7 +323,7 @@ fn document(run: &Run<'_>) -> Result<Element, Failure> {
         read(&text, "from STDIN")
     } else {
         let text = "Invalid argument\ncibadmin: --xml-text, --xml-file or --xml-pipe is needed";
-        Err(failed(Exit::SOFTWARE, text))
+        Err(Failure::call(Exit::SOFTWARE, text))
     }
 }
 
@@ -455,7 +451,7 @@ fn selected(path: &str, cib: &Element) -> Result<Vec<Vec<usize>>, Failure> {
         Err(why) => {
             let text =
                 format!("No such device or address\ncibadmin: '{path}' is not a path: {why}");
-            Err(failed(Exit::NO_SUCH, &text))
+            Err(Failure::call(Exit::NO_SUCH, &text))
         }
     }
 }
@@ -481,7 +477,7 @@ fn create(run: &mut Run<'_>, cib: &mut Element) -> Result<(), Failure> {
                 .with_child(object);
             let report = Element::new("failed").with_child(update).to_pretty();
             run.print("output", &report);
-            return Err(failed(Exit(108), "File exists"));
+            return Err(Failure::call(Exit(108), "File exists"));
         }
         section.push(object);
     }
@@ -502,7 +498,7 @@ fn modify(run: &mut Run<'_>, cib: &mut Element) -> Result<(), Failure> {
     if run.access.is_live() && Version::of(cib).admin_epoch != Version::of(&before).admin_epoch {
         let text = "Operation not permitted\ncibadmin: the cluster manages versions itself; the newest \
              configuration wins without a higher admin_epoch";
-        return Err(failed(Exit(4), text));
+        return Err(Failure::call(Exit(4), text));
     }
     Ok(())
 }
@@ -510,7 +506,7 @@ fn modify(run: &mut Run<'_>, cib: &mut Element) -> Result<(), Failure> {
 /// Refuses a document that says of itself that it is older than the one in force.
 fn not_older(input: &Element, cib: &Element) -> Result<(), Failure> {
     if Version::of(input) < Version::of(cib) {
-        return Err(failed(Exit(103), "Update was older than existing configuration"));
+        return Err(Failure::call(Exit(103), "Update was older than existing configuration"));
     }
     Ok(())
 }
@@ -527,7 +523,7 @@ fn replace(run: &mut Run<'_>, cib: &mut Element) -> Result<(), Failure> {
         "cib" => {
             not_older(&input, cib)?;
             if input.child("configuration").is_none() {
-                return Err(failed(Exit::CONFIG, "no configuration"));
+                return Err(Failure::call(Exit::CONFIG, "no configuration"));
             }
             // With the schema that it names: it is valid by that one, and upgraded when asked to.
             *cib = input;
@@ -580,14 +576,14 @@ fn patch(run: &mut Run<'_>, cib: &mut Element) -> Result<(), Failure> {
             Ordering::Less => not_older(source, cib)?,
             Ordering::Greater => {
                 let text = "Application of update diff failed, requesting full refresh";
-                return Err(failed(Exit::ERROR, text));
+                return Err(Failure::call(Exit::ERROR, text));
             }
             Ordering::Equal => {}
         }
     }
     *cib = patchset::apply(&input, cib).map_err(|error| match error {
-        PatchError::Malformed(_) => failed(Exit::CONFIG, &error.to_string()),
-        PatchError::Missing(_) => failed(Exit(103), &error.to_string()),
+        PatchError::Malformed(_) => Failure::call(Exit::CONFIG, &error.to_string()),
+        PatchError::Missing(_) => Failure::call(Exit(103), &error.to_string()),
     })?;
     Ok(())
 }

@@ -144,13 +144,31 @@ struct Surroundings<'a> {
 
 /// A failure that is not the command line's: an optional text of its own, and the code.
 struct Failure {
+    cause: Cause,
     text: String,
     exit: Exit,
 }
 
+/// A cause that each command words in its own way.
+#[derive(Debug)]
+enum Cause {
+    Other,
+    /// A call to the CIB has failed for this reason.
+    Call(String),
+    /// Access control lists forbid the request, or this part of it.
+    Acl(Option<String>),
+}
+
 impl Failure {
+    fn call(exit: Exit, why: &str) -> Failure {
+        Failure {
+            cause: Cause::Call(why.into()),
+            ..Failure::new(exit, format!("Call failed: {why}"))
+        }
+    }
+
     fn new(exit: Exit, text: impl Into<String>) -> Failure {
-        Failure { text: text.into(), exit }
+        Failure { cause: Cause::Other, text: text.into(), exit }
     }
 
     /// The form in which most tools report a code (O-181, O-173).
@@ -172,7 +190,13 @@ impl From<AccessError> for Failure {
             AccessError::TimedOut(_) | AccessError::Undecided(_) => Exit(124),
             AccessError::NeedsCluster(_) => Exit(113),
         };
-        Failure::new(exit, e.to_string())
+        let failure = Failure::new(exit, e.to_string());
+        match e {
+            AccessError::Denied(access::Denial::ByFile(detail)) => {
+                Failure { cause: Cause::Acl(detail), ..failure }
+            }
+            _ => failure,
+        }
     }
 }
 
@@ -258,9 +282,11 @@ impl Tool {
         let mut run = Run { name: self.name, options, access, carried, out };
         let exit = (self.body)(&mut run).unwrap_or_else(|failure| {
             if !failure.text.is_empty() {
-                let text = match failure.exit == DENIED && failure.text.starts_with(NO_RIGHT) {
-                    true => self.denied(&failure.text, run.options.has("verbose")),
-                    false => failure.text,
+                let text = match failure.cause {
+                    Cause::Acl(detail) => {
+                        self.denied(detail.filter(|_| run.options.has("verbose")))
+                    }
+                    Cause::Call(_) | Cause::Other => failure.text,
                 };
                 run.out.error(&text);
             }
@@ -269,8 +295,8 @@ impl Tool {
         run.out.finish(asked, exit)
     }
 
-    /// What users may not do in Pacemaker's words; `verbose`, also what exactly that was.
-    fn denied(&self, text: &str, verbose: bool) -> String {
+    /// What users may not do in Pacemaker's words, and what exactly that was.
+    fn denied(&self, detail: Option<String>) -> String {
         let head = match self.name {
             "cibadmin" => format!("Call failed: {NO_RIGHT}"),
             "crm_resource" => {
@@ -278,7 +304,7 @@ impl Tool {
             }
             name => format!("{name}: Error performing operation: {NO_RIGHT}"),
         };
-        head + text.strip_prefix(NO_RIGHT).filter(|_| verbose).unwrap_or_default()
+        head + &detail.map(|detail| format!(": {detail}")).unwrap_or_default()
     }
 
     /// What is said to a command line that asks for nothing.
@@ -358,9 +384,7 @@ impl Run<'_> {
     /// The refusal of an invalid configuration: in Pacemaker's words, then what is wrong.
     fn invalid(&self, why: &str) -> Failure {
         let head = match self.name {
-            "cibadmin" => {
-                "Call failed: Update does not conform to the configured schema".to_string()
-            }
+            "cibadmin" => "Update does not conform to the configured schema".to_string(),
             name => format!("{name}: Error performing operation: {}", Exit::CONFIG.text()),
         };
         let mut details: Vec<&str> = why.lines().filter(|line| line.starts_with('<')).collect();
@@ -368,7 +392,10 @@ impl Run<'_> {
             details = why.lines().filter(|line| !head.ends_with(line)).collect();
         }
         let lines: Vec<&str> = std::iter::once(&*head).chain(details).collect();
-        Failure::new(Exit::CONFIG, lines.join("\n"))
+        match self.name {
+            "cibadmin" => Failure::call(Exit::CONFIG, &lines.join("\n")),
+            _ => Failure::new(Exit::CONFIG, lines.join("\n")),
+        }
     }
 
     /// Does a change again as long as somebody else's commit came between its look and its own:

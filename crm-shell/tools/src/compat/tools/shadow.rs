@@ -190,7 +190,7 @@ fn with_copy(run: &mut Run<'_>, command: &str, name: &str, file: &Path) -> Done 
             }
             run.access.replace(&base, &changed, &format!("crm_shadow --commit {name}")).map_err(
                 |error| {
-                    let Failure { text, exit } = run.refused(error);
+                    let Failure { text, exit, .. } = run.refused(error);
                     let text =
                         format!("Could not commit shadow instance '{name}' to the CIB: {text}");
                     Failure::new(exit, text)
@@ -239,7 +239,7 @@ fn create(run: &mut Run<'_>, command: &str, name: &str, file: &Path) -> Result<(
         empty
     } else {
         run.cib().map_err(|error| {
-            let Failure { text, exit } = error.into();
+            let Failure { text, exit, .. } = error.into();
             Failure::new(exit, format!("Could not connect to CIB: {text}"))
         })?
     };

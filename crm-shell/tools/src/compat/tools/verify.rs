@@ -86,7 +86,7 @@ fn source(run: &mut Run<'_>) -> Result<Element, Failure> {
         parse(&text).map_err(|_| unreadable("from STDIN.".into()))
     } else if run.options.has("live-check") {
         run.cib().map_err(|e| {
-            let Failure { text, exit } = e.into();
+            let Failure { text, exit, .. } = e.into();
             Failure::new(exit, format!("crm_verify: CIB query failed: {text}"))
         })
     } else {

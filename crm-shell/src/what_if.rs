@@ -5,7 +5,9 @@ use crm_api::trouble::Trouble;
 use crm_client::predict::{self, Event, Outcome as Foreseen, Snapshot};
 use crm_client::problems::Daemon;
 use crm_client::resources::places::Places;
-use crm_core::cib::remote::{remote_resources, remove_remote_nodes};
+
+use crm_core::cib::remote::remote_resources;
+use crm_core::model::status::planning::remove_remote_nodes;
 use crm_language::is_member;
 use crm_language::message::Message;
 

@@ -9,6 +9,7 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use crm_core::cib::Element;
+use crm_core::model::status::{self, NodeState};
 
 /// The file in the run-time directory.
 #[derive(Debug)]
@@ -26,15 +27,11 @@ impl ScoreFile {
 
     /// Writes the file again if the document has other scores.
     pub fn follow(&mut self, cib: &Element) {
-        let states = cib.child("status").into_iter().flat_map(Element::children);
-        let own = states.filter(|state| state.attr("uname") == Some(&self.node));
-        let sets = own.filter_map(|state| state.child("transient_attributes"));
-        let sets = sets.flat_map(|all| all.children_named("instance_attributes"));
-        let line = |pair: &Element| {
-            let resource = pair.attr("name")?.strip_prefix("master-")?;
-            Some(format!("{resource} {}\n", pair.attr("value")?))
+        let own = status::node_named(cib, &self.node).into_iter().flat_map(NodeState::attributes);
+        let line = |(name, score): (&str, &str)| {
+            Some(format!("{} {score}\n", name.strip_prefix("master-")?))
         };
-        let text: String = sets.flat_map(Element::children).filter_map(line).collect();
+        let text: String = own.filter_map(line).collect();
         if self.written.as_ref() != Some(&text) {
             let mut options = fs::File::options();
             let file = options.write(true).create(true).truncate(true).mode(0o600).open(&self.path);

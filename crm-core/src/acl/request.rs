@@ -6,7 +6,7 @@
 
 use super::{Denied, Policy, Rights};
 use crate::cib::Element;
-use crate::cib::attributes::{AttributeChange, set_attribute, set_utilization};
+use crate::model::attributes::{AttributeChange, set_attribute, set_utilization};
 use crate::model::status::StatusMut;
 use crate::model::status::planning::with_and_without_histories;
 use crate::model::status::tickets::TicketChange;

@@ -221,7 +221,7 @@ fn what_is_hidden_stays_when_the_rest_is_changed() {
 
 #[test]
 fn requests_that_change_nothing_need_write_access() {
-    use crate::cib::attributes::AttributeChange;
+    use crate::model::attributes::AttributeChange;
     let status = "<status><node_state id='1' uname='n1'><transient_attributes id='1'>\
         <instance_attributes id='status-1'><nvpair id='p' name='pingd' value='100'/>\
         </instance_attributes></transient_attributes></node_state></status>";

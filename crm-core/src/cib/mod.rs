@@ -5,20 +5,17 @@
 
 pub mod attributes;
 mod element;
-pub mod fencing;
 mod lines;
 mod merge;
 mod objects;
 mod parse;
 mod patch;
-pub mod planning;
 mod references;
 pub mod remote;
 pub mod requests;
 pub mod restart;
 pub mod schema;
 mod tag;
-pub mod tickets;
 mod upgrade;
 mod version;
 mod write;

@@ -1,12 +1,9 @@
 //! Remote and guest nodes: hosts outside the ring, which a member controls over a connection.
 
-pub mod awaited;
-pub mod phase;
-
 use std::collections::BTreeMap;
 
 use super::Element;
-use crate::scalar::{is_true, milliseconds};
+use crate::scalar::milliseconds;
 
 /// The meta attribute that makes a virtual machine a guest node.
 const GUEST: &str = "remote-node";
@@ -125,13 +122,6 @@ pub fn nodes(configuration: &Element) -> Vec<RemoteNode<'_>> {
     found
 }
 
-/// Whether a `cib` element has a remote, guest or bundle node of this name, in its status or its configuration.
-pub fn is_node(cib: &Element, name: &str) -> bool {
-    let mut states = cib.child("status").into_iter().flat_map(Element::children);
-    states.any(|state| state.id() == Some(name) && is_true(state.attr("remote_node")))
-        || cib.child("configuration").is_some_and(|all| nodes(all).iter().any(|n| n.name == name))
-}
-
 /// The `<primitive>` of a remote node's connection.
 pub fn connection<'a>(cib: &'a Element, name: &str) -> Option<&'a Element> {
     let mut primitives = cib.at(&["configuration", "resources"])?.children_named("primitive");
@@ -200,25 +190,12 @@ pub(crate) fn remove_nodes(configuration: &mut Element) {
     }
 }
 
-/// The same for a `cib` element.
-pub fn remove_remote_nodes(cib: &mut Element) {
-    cib.child_mut("configuration").into_iter().for_each(remove_nodes);
-    let Some(status) = cib.child_mut("status") else { return };
-    status.retain(|state| state.attr("remote_node").is_none());
-    // Searched first and changed then, so that all other histories stay shared with the original.
-    const HISTORIES: [&str; 2] = ["lrm", "lrm_resources"];
-    let has_connection = |state: &Element| {
-        state.at(&HISTORIES).is_some_and(|all| all.children().any(names_connection))
-    };
-    while let Some(all) = status.find_child_mut(has_connection).and_then(|s| s.at_mut(&HISTORIES)) {
-        all.retain(|history| !names_connection(history));
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::cib::parse;
+    use crate::model::status::planning::remove_remote_nodes;
+    use crate::model::status::remote_state::is_node;
 
     /// A document with this in the place of each `@`.
     fn document(parts: [&str; 5]) -> Element {

@@ -11,8 +11,6 @@ use super::Element;
 /// The id of a request is this prefix and the id of its resource.
 const PREFIX: &str = "cli-restart-";
 const ROLE: &str = "target-role";
-/// The attribute of the status section that makes all requests void.
-const ABANDONED: &str = "restarts-abandoned";
 
 fn is_resource(element: &Element) -> bool {
     matches!(element.name(), "primitive" | "group" | "clone" | "master" | "bundle")
@@ -75,27 +73,6 @@ pub fn pending(element: &Element) -> Vec<&str> {
 /// [`pending`] for a whole CIB.
 pub fn pending_in(cib: &Element) -> Vec<&str> {
     cib.at(&["configuration", "resources"]).map(pending).unwrap_or_default()
-}
-
-/// Whether the requests of a CIB are void, and only wait for their removal.
-pub fn are_abandoned(cib: &Element) -> bool {
-    cib.child("status").is_some_and(|status| status.attr(ABANDONED).is_some())
-}
-
-/// Sets what [`are_abandoned`] returns.
-pub fn set_abandoned(cib: &mut Element, abandoned: bool) {
-    let status = cib.child_or_insert("status");
-    match abandoned {
-        true => status.set_attr(ABANDONED, "true"),
-        false => _ = status.remove_attr(ABANDONED),
-    }
-}
-
-/// Removes the abandoned requests from a document that the scheduler gets.
-pub fn remove_abandoned(cib: &mut Element) {
-    if are_abandoned(cib) {
-        cib.at_mut(&["configuration", "resources"]).into_iter().for_each(remove);
-    }
 }
 
 #[cfg(test)]

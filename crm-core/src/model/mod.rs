@@ -4,9 +4,11 @@
 //! | module | subject |
 //! | --- | --- |
 //! | [`properties`] | cluster properties |
+//! | [`attributes`] | changes of permanent and transient node attributes |
 //! | [`status`] | the status section: nodes, operation history, fail counts, tickets, fencing |
 //! | [`instances`] | the state of each resource instance, as the scheduler derives it from the history |
 
+pub mod attributes;
 pub mod instances;
 pub mod properties;
 pub mod status;

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crm_core::cib::Element;
+use crm_core::model::properties::written;
 
 use crate::protocol::HeldRole;
 use crate::stand_ins::DROPPED_PROPERTIES;
@@ -29,14 +30,9 @@ pub fn actions(before: &[HeldRole], after: &[HeldRole]) -> Vec<String> {
 /// The objects and properties of a CIB's configuration, by name.
 fn objects(cib: &Element) -> BTreeMap<&str, &Element> {
     let sections = cib.child("configuration").into_iter().flat_map(Element::children);
-    let mut all = BTreeMap::new();
-    for section in sections {
-        if section.name() == "crm_config" {
-            all.extend(section.descendants().filter_map(|pair| Some((pair.attr("name")?, pair))));
-        } else {
-            all.extend(section.children().filter_map(|e| Some((e.attr("uname").or(e.id())?, e))));
-        }
-    }
+    let mut all: BTreeMap<&str, &Element> = written::elements(cib).collect();
+    let objects = sections.flat_map(Element::children).filter(|it| !written::is_set(it));
+    all.extend(objects.filter_map(|e| Some((e.attr("uname").or(e.id())?, e))));
     // The cluster sets these itself.
     all.retain(|name, _| !DROPPED_PROPERTIES.contains(name) && *name != "last-lrm-refresh");
     all

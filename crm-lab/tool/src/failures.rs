@@ -5,6 +5,9 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use crm_core::cib::Element;
+use crm_core::model::properties::Properties;
+use crm_core::model::status::history::base;
+use crm_core::model::status::{self, NodeState};
 
 use crate::chaos::faults;
 use crate::cluster::{COMMAND_LIMIT, Cluster, Progress};
@@ -143,13 +146,9 @@ pub fn are_noticed(cluster: &Cluster) -> bool {
 }
 
 fn history(cib: &Element, node: &str, resource: &str) -> String {
-    let states = cib.child("status").into_iter().flat_map(Element::children);
-    let own = states.filter(|state| state.attr("uname") == Some(node));
-    let is_resource = |element: &&Element| {
-        element.name() == "lrm_resource"
-            && element.id().and_then(|id| id.split(':').next()) == Some(resource)
-    };
-    own.flat_map(Element::descendants).filter(is_resource).map(Element::to_string).collect()
+    let all = status::node_named(cib, node).into_iter().flat_map(NodeState::resources);
+    let own = all.filter(|recorded| base(recorded.id()) == resource);
+    own.map(|recorded| recorded.to_string()).collect()
 }
 
 impl Unnoticed {
@@ -165,8 +164,7 @@ impl Unnoticed {
         let owners = resources.descendants().filter(|it| it.find_id(&self.resource).is_some());
         let nodes = section("nodes").into_iter().flat_map(Element::children);
         let mut node = nodes.filter(|node| node.attr("uname") == Some(&self.node));
-        if section("crm_config")
-            .is_some_and(|it| is_set(it, "cluster_property_set", "maintenance-mode"))
+        if Properties::in_force(cib).is_on("maintenance-mode")
             || node.any(|node| is_set(node, "instance_attributes", "maintenance"))
             || owners
                 .chain(section("rsc_defaults"))

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use crm_client::access::FileAccess;
 use crm_client::files::read_text;
 use crm_core::cib::{Element, needs_upgrade, parse, upgrade};
+use crm_core::model::status::history::base;
+use crm_core::model::status::{self, NodeState};
 use crm_language::agents::Installed;
 use crm_language::message::Source;
 use crm_language::quote_word;
@@ -84,26 +86,16 @@ impl Production {
         names.into_iter().map(str::to_owned).collect()
     }
 
-    fn node_states(&self) -> impl Iterator<Item = &Element> {
-        self.cib.child("status").into_iter().flat_map(|status| status.children_named("node_state"))
-    }
-
     /// The longest successful run of each action of each resource, in milliseconds.
     pub fn durations(&self) -> BTreeMap<(String, String), u64> {
         let mut longest = BTreeMap::new();
-        let histories = self.node_states().flat_map(Element::descendants);
-        for history in histories.filter(|element| element.name() == "lrm_resource") {
-            let id = history.id().unwrap_or_default();
-            let resource = id.rsplit_once(':').map_or(id, |(resource, _)| resource);
-            for run in history.children() {
-                let succeeded = matches!(run.attr("rc-code"), Some("0" | "8"))
-                    && run.attr("op-status").is_none_or(|status| status == "0");
-                let time = run.attr("exec-time").and_then(|ms| ms.parse::<u64>().ok());
-                if let (true, Some(action), Some(time @ 1..)) =
-                    (succeeded, run.attr("operation"), time)
-                {
-                    let known =
-                        longest.entry((resource.to_owned(), action.to_owned())).or_insert(0);
+        for history in status::node_states(&self.cib).flat_map(NodeState::resources) {
+            for run in history.operations() {
+                let succeeded =
+                    matches!(run.exit_code(), Some(0 | 8)) && run.status().unwrap_or(0) == 0;
+                if let Some(time @ 1..) = run.run_ms().filter(|_| succeeded) {
+                    let key = (base(history.id()).to_owned(), run.name().to_owned());
+                    let known = longest.entry(key).or_insert(0);
                     *known = time.max(*known);
                 }
             }
@@ -114,11 +106,9 @@ impl Production {
     /// The transient attributes: node, name and value.
     pub fn transient_attributes(&self) -> Vec<(&str, &str, &str)> {
         let mut all = Vec::new();
-        for state in self.node_states() {
-            let pairs = state.children_named("transient_attributes").flat_map(Element::descendants);
-            all.extend(pairs.filter_map(|pair| {
-                Some((state.attr("uname")?, pair.attr("name")?, pair.attr("value")?))
-            }));
+        for state in status::node_states(&self.cib) {
+            let pairs = state.attributes().chain(state.utilization());
+            all.extend(pairs.filter_map(|(name, value)| Some((state.name()?, name, value))));
         }
         all
     }

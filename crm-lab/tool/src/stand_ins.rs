@@ -8,6 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use crm_client::resources::places::Places;
 use crm_core::cib::Element;
 use crm_core::cib::remote::names_connection;
+use crm_core::model::properties::{Properties, names_of, written};
+use crm_core::model::status::failures;
 use crm_core::redact::is_secret_name;
 
 use crate::Result;
@@ -27,9 +29,8 @@ pub const ACTIONS: [&str; 8] =
 pub const DROPPED_PROPERTIES: [&str; 5] =
     ["dc-version", "cluster-infrastructure", "cluster-name", "have-watchdog", WATCHDOG];
 const WATCHDOG: &str = "stonith-watchdog-timeout";
-/// Transient attributes that the cluster maintains itself.
-const OWN_ATTRIBUTES: [&str; 7] =
-    ["master-", "fail-count-", "last-failure-", "shutdown", "terminate", "probe_complete", "#"];
+/// Transient attributes that the cluster maintains itself, apart from fail counts.
+const OWN_ATTRIBUTES: [&str; 5] = ["master-", "shutdown", "terminate", "probe_complete", "#"];
 
 /// What a note begins with if production would behave worse than the lab.
 pub const WARNING: &str = "WARNING: ";
@@ -123,7 +124,9 @@ impl Translation<'_> {
             attributes.extend(nodes.iter().map(|node| ((&**node, name.clone()), value.clone())));
         }
         for (node, name, value) in self.production.transient_attributes() {
-            if name.starts_with("#health") || !OWN_ATTRIBUTES.iter().any(|p| name.starts_with(p)) {
+            let is_own = OWN_ATTRIBUTES.iter().any(|prefix| name.starts_with(prefix))
+                || failures::Name::parse(name).is_some();
+            if name.starts_with("#health") || !is_own {
                 attributes.insert((node, name.to_owned()), value.to_owned());
             }
         }
@@ -155,17 +158,17 @@ impl Translation<'_> {
 
     /// Adds a fence device if fencing is enabled and production has none, or relies on watchdogs.
     fn provide_fencing(&mut self) {
-        let properties = self.configuration.child_or_insert("crm_config");
-        let property = |name| value(properties, "cluster_property_set", name);
-        let enabled = property("stonith-enabled").and_then(crm_scalar::parse_bool).unwrap_or(true);
+        let properties = Properties::in_force(&self.configuration);
+        let enabled = properties.is_on("stonith-enabled");
         // A negative timeout means twice the watchdog's own, which is 5 s by default.
-        let watchdog = property(WATCHDOG)
+        let watchdog = properties
+            .text(WATCHDOG)
             .map(|text| if text.starts_with('-') { "10s" } else { text })
             .and_then(crm_scalar::milliseconds)
             .filter(|ms| *ms > 0);
-        for set in properties.children_mut() {
-            set.retain(|pair| !DROPPED_PROPERTIES.contains(&pair.attr("name").unwrap_or_default()));
-        }
+        written::retain(&mut self.configuration, |name, _| {
+            !names_of(name).any(|it| DROPPED_PROPERTIES.contains(&it))
+        });
         let has_device = self.production.has_fence_device();
         let (note, delay) = match (enabled, has_device, watchdog) {
             (false, ..) | (true, true, None) => return,

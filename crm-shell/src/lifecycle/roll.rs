@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use crm_api::proto::StateReply;
 use crm_client::render::names::node_list;
-use crm_core::cib::attributes::{AttributeChange, set_attribute};
 use crm_core::cib::{Element, remote};
+use crm_core::model::attributes::{AttributeChange, set_attribute};
 use crm_language::message::Message;
 
 use self::job::{Job, quote};

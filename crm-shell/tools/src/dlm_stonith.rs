@@ -9,6 +9,8 @@ use std::time::{Duration, Instant};
 
 use crm_api::proto::{FenceRequest, StateReply};
 use crm_core::cib::Element;
+use crm_core::model::status::fencing::{Attempt, attempts};
+use crm_core::model::status::{self, NodeState};
 use crm_language::configuration::Configuration;
 
 use crm_client::access::{self, Access};
@@ -126,23 +128,14 @@ fn is_known_as_fenced(state: &StateReply, node: u32) -> bool {
 
 /// Whether a node was fenced for this failure, and has not been a member since.
 fn is_down_by_fencing(cib: &Element, node: &str, failed_at: u64) -> bool {
-    let mut states = cib.child("status").into_iter().flat_map(Element::children);
-    let completed =
-        last_fencing(cib, node).and_then(|event| event.attr("completed")?.parse::<u64>().ok());
-    completed.is_some_and(|at| at.saturating_add(NOTICE_DELAY_S) >= failed_at)
-        && states.any(|state| {
-            state.attr("uname") == Some(node) && state.attr("crm-debug-origin") == Some("fenced")
-        })
+    last_fencing(cib, node)
+        .is_some_and(|it| it.completed.saturating_add(NOTICE_DELAY_S) >= failed_at)
+        && status::node_named(cib, node).is_some_and(NodeState::was_fenced)
 }
 
 /// The newest record of a successful fencing of a node.
-fn last_fencing<'a>(cib: &'a Element, node: &str) -> Option<&'a Element> {
-    let is_fencing = |event: &&Element| {
-        event.attr("target") == Some(node)
-            && event.attr("status") == Some("success")
-            && event.attr("action") != Some("on")
-    };
-    cib.at(&["status", "fence_history"])?.children().rfind(is_fencing)
+fn last_fencing<'a>(cib: &'a Element, node: &str) -> Option<Attempt<'a>> {
+    attempts(cib).rfind(|attempt| attempt.target == node && attempt.has_fenced())
 }
 
 #[cfg(test)]
@@ -184,7 +177,7 @@ mod tests {
              </fence_history></status></cib>",
         )
         .unwrap();
-        assert_eq!(last_fencing(&cib, "a").unwrap().attr("completed"), Some("1"));
+        assert_eq!(last_fencing(&cib, "a").unwrap().completed, 1);
         assert!(last_fencing(&cib, "b").is_none());
     }
 }

@@ -7,12 +7,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crm_core::lease::{StopOrder, step};
+use crm_core::model::status::history::base;
 use crm_lrm::operation::{AgentName, Operation};
 use serde::{Deserialize, Serialize};
 
 use crate::controller::Service;
-use crate::controller::cib::history::base;
-use crate::controller::cib::status::DEFAULT_TIMEOUT_MS;
+use crate::controller::cib::configuration::DEFAULT_TIMEOUT_MS;
 
 /// The name under which the rules are saved.
 pub const FILE: &str = "stop-rules";

@@ -26,10 +26,11 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::Duration;
 
 use crm_core::cib::Version;
+use crm_core::model::status::{self, NodeState, ticket_changes};
+use crm_messaging::group::NodeId;
 
 use crate::controller::Durable;
 use crate::controller::replica::{LogEntry, Replica};
-use crate::controller::status;
 use crate::replication::Mark;
 use files::Files;
 use log::Record;
@@ -66,8 +67,9 @@ impl Job {
                 (replica.mark().era, replica.version().configuration(), replica)
             }
         };
-        let ticket_stamp = crate::controller::ticket_records::newest_stamp(replica.cib());
-        Durable { era, version, away: status::away_nodes(replica.cib()), ticket_stamp }
+        let ticket_stamp = ticket_changes::newest_stamp(replica.cib());
+        let away = status::away(replica.cib()).filter_map(NodeState::number).map(NodeId).collect();
+        Durable { era, version, away, ticket_stamp }
     }
 }
 
@@ -181,7 +183,7 @@ impl Writer {
     }
 
     fn keep_away(&mut self, replica: &Replica) -> std::io::Result<()> {
-        let text = away::text(replica.cib());
+        let text = status::saved::Durable::of(replica.cib()).to_text();
         if self.away.as_ref() != Some(&text) {
             let gap = std::mem::replace(&mut self.gap, true);
             self.away = None;

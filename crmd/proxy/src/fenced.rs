@@ -2,6 +2,7 @@
 
 use crm_api::proto::{CleanupRequest, FenceRequest};
 use crm_core::cib::Element;
+use crm_core::model::status::fencing::{self, Attempt, State};
 
 use crate::cluster::{Failure, Host, ack, echo, number, payload, rc, text};
 
@@ -59,31 +60,25 @@ async fn history(host: &Host, target: Option<&str>) -> Result<Element, Failure> 
         let entry = entry.with("st_device_action", one.action).with("st_origin", one.executor);
         entry.with("st_clientname", one.client).with("st_state", EXECUTING)
     });
-    let recorded = cib.at(&["status", "fence_history"]).into_iter().flat_map(Element::children);
-    let all = pending.chain(recorded.rev().map(attempt));
+    let all = pending.chain(fencing::attempts(&cib).rev().map(attempt));
     let wanted = all.filter(|entry| target.is_none() || entry.attr("st_target") == target);
     Ok(wanted.fold(Element::new("st_history"), Element::with_child))
 }
 
-fn attempt(event: &Element) -> Element {
-    const NAMES: [(&str, &str); 8] = [
-        ("target", "st_target"),
-        ("action", "st_device_action"),
-        ("delegate", "st_delegate"),
-        ("delegate", "st_origin"),
-        ("origin", "st_origin"),
-        ("client", "st_clientname"),
-        ("completed", "st_date"),
-        ("exit-reason", "exit-reason"),
+fn attempt(attempt: Attempt<'_>) -> Element {
+    let date = attempt.completed.to_string();
+    let fields = [
+        ("st_state", if attempt.state == State::Successful { DONE } else { FAILED }),
+        ("st_target", attempt.target),
+        ("st_device_action", attempt.action),
+        ("st_delegate", attempt.delegate),
+        ("st_origin", if attempt.origin.is_empty() { attempt.delegate } else { attempt.origin }),
+        ("st_clientname", attempt.client),
+        ("st_date", &date),
+        ("exit-reason", attempt.reason),
     ];
-    let state = if event.attr("status") == Some("success") { DONE } else { FAILED };
-    let mut entry = Element::new("st_op").with("st_state", state);
-    for (ours, theirs) in NAMES {
-        if let Some(value) = event.attr(ours).filter(|value| !value.is_empty()) {
-            entry.set_attr(theirs, value);
-        }
-    }
-    entry
+    let known = fields.into_iter().filter(|(_, value)| !value.is_empty());
+    known.fold(Element::new("st_op"), |entry, (name, value)| entry.with(name, value))
 }
 
 async fn fence(host: &Host, data: &Element, confirm: bool) -> Result<(), Failure> {

@@ -53,8 +53,8 @@ pub(super) fn default_policy(cib: &Element, node: &str) -> Policy {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crm_core::cib::attributes::AttributeChange;
     use crm_core::cib::parse;
+    use crm_core::model::attributes::AttributeChange;
 
     #[test]
     fn a_joined_host_sees_no_password_of_a_device_and_changes_only_its_attributes() {

@@ -6,7 +6,7 @@ use std::time::UNIX_EPOCH;
 use crm_api::proto::InputInfo;
 use crm_core::cib::Element;
 use crmd_core::controller::Series;
-use crmd_core::controller::status::property;
+use crmd_core::controller::configuration::property;
 
 /// Bytes of all inputs together: on a large cluster the numbers alone would fill a disk.
 const MAX_BYTES: u64 = 256 << 20;

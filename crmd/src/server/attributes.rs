@@ -5,7 +5,8 @@ use std::collections::VecDeque;
 use crm_api::proto::{AttributeReply, AttributeUpdate};
 use crm_core::acl::Policy;
 use crm_core::cib::Element;
-use crm_core::cib::attributes::{AttributeChange, node_id};
+use crm_core::model::attributes::{AttributeChange, node_id};
+use crm_core::model::status::{self, NodeState};
 use crmd_core::controller::{Reply, Request as Wanted};
 use tokio::sync::{mpsc, oneshot};
 use tokio_stream::wrappers::ReceiverStream;
@@ -93,8 +94,9 @@ fn may_update(policy: &Policy, cib: &Element, update: &AttributeUpdate) -> Resul
     }
     let is_global =
         update.delay_ms.is_some() || update.change_delay || update.delay_only || update.private;
-    let states = cib.child("status").into_iter().flat_map(|s| s.children_named("node_state"));
-    let others = states.filter_map(Element::id).filter(|_| update.transient && is_global);
+    let others = status::node_states(cib)
+        .filter_map(NodeState::id)
+        .filter(|_| update.transient && is_global);
     std::iter::once(update.node.as_str()).chain(others).try_for_each(|node| {
         let change = AttributeChange {
             node,

@@ -98,13 +98,13 @@ pub fn pin(cib: &Element, input: &mut Element) {
 }
 
 /// The time by which a node that leaves now counts on being fenced; none if no date can change that.
-pub fn time_of_departure(cib: &Element) -> Option<i64> {
+pub(crate) fn time_of_departure(cib: &Element) -> Option<i64> {
     let properties = Properties::in_force(cib);
     (properties.has_rules() && properties.is_on(FENCING)).then(|| last_commit(cib))
 }
 
 /// Records such a time in a `node_state`, unless it has an earlier one, or erases it.
-pub fn record_departure(state: &mut Element, time: Option<i64>) {
+pub(crate) fn record_departure(state: &mut Element, time: Option<i64>) {
     match time {
         Some(_) if state.attr(LEFT_AT).is_some() => {}
         Some(time) => state.set_attr(LEFT_AT, time.to_string()),

@@ -36,6 +36,16 @@ pub fn pairs(root: &Element) -> impl Iterator<Item = (&str, &str)> {
     sets(root).flat_map(Element::children).filter_map(pair)
 }
 
+/// The same with the element of each pair in place of its value.
+pub fn elements(root: &Element) -> impl Iterator<Item = (&str, &Element)> {
+    sets(root).flat_map(Element::children).filter_map(|pair| Some((pair.attr("name")?, pair)))
+}
+
+/// Whether an element is a set of properties.
+pub fn is_set(element: &Element) -> bool {
+    element.name() == SET
+}
+
 /// The name and value of the pair with this ID.
 pub fn pair_with_id<'a>(root: &'a Element, id: &str) -> Option<(&'a str, &'a str)> {
     pair(section(root)?.find_id(id)?)

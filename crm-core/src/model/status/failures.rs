@@ -5,7 +5,7 @@
 use super::StatusMut;
 use super::history::base;
 use super::nodes::{NodeState, StateId};
-use crate::cib::attributes::AttributeChange;
+use crate::model::attributes::AttributeChange;
 
 /// The two attributes that record failures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -51,8 +51,7 @@ impl Memory {
 
     /// Adds the state of a node that is down, without attributes, and without history except for shutdown locks.
     pub fn add_stopped_node(&mut self, state: NodeState<'_>) {
-        let mut copy = state.0.clone();
-        NodeStateMut(&mut copy).erase_attributes();
+        let mut copy = state.without_attributes();
         NodeStateMut(&mut copy).retain_resources(|history| history.is_locked());
         self.0.push(copy);
     }

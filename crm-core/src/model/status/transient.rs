@@ -8,7 +8,8 @@ use std::collections::BTreeMap;
 use super::StatusMut;
 use super::nodes::{NodeState, NodeStateMut, node_state, node_states};
 use crate::cib::Element;
-use crate::cib::attributes::{AttributeChange, node_id, set_attribute, set_utilization, value_of};
+use crate::cib::attributes::value_of;
+use crate::model::attributes::{AttributeChange, node_id, set_attribute, set_utilization};
 
 pub(super) const TAG: &str = "transient_attributes";
 const UNWRITTEN: &str = "unwritten";
@@ -46,6 +47,13 @@ impl<'a> NodeState<'a> {
     /// A copy of all transient attributes.
     pub fn attribute_sets(self) -> Option<AttributeSets> {
         self.attribute_owner().cloned().map(AttributeSets)
+    }
+
+    /// The XML form of the state without any transient attributes.
+    pub fn without_attributes(self) -> Element {
+        let mut copy = self.0.clone();
+        NodeStateMut(&mut copy).erase_attributes();
+        copy
     }
 
     /// The value of a public attribute.

@@ -1,6 +1,8 @@
 //! Clients that commit and read the configuration during faults, and remember what the daemons answered.
 
 use crm_core::cib::Element;
+use crm_core::model::properties::written;
+use crm_core::model::status;
 use crm_lab::Lab;
 
 use super::history::{Reading, acknowledged_is_kept, versions_never_go_back};
@@ -35,7 +37,7 @@ impl Clients {
 
     fn record(&mut self, host: &str, cib: &Element) {
         // A node without quorum may have only what its disk has stored.
-        if cib.attr("have-quorum") == Some("1") {
+        if status::has_quorum(cib) == Some(true) {
             let part = |name| cib.attr(name).and_then(|value| value.parse().ok()).unwrap_or(0);
             let version = ["admin_epoch", "epoch"].map(part);
             self.readings.push(Reading { host: host.to_owned(), version });
@@ -70,6 +72,5 @@ impl Clients {
 
 /// The names of the cluster properties.
 pub(super) fn properties(cib: &Element) -> Vec<&str> {
-    let section = cib.at(&["configuration", "crm_config"]).into_iter();
-    section.flat_map(Element::descendants).filter_map(|pair| pair.attr("name")).collect()
+    written::pairs(cib).map(|(name, _)| name).collect()
 }

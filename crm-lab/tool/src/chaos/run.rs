@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use crm_core::cib::Element;
+use crm_core::model::properties::Properties;
 
 use super::clients::{Clients, properties};
 use super::faults::{Fault, Random, repair};
@@ -277,9 +278,7 @@ impl Run<'_> {
             return say("PASSED: no invariant was violated".into());
         };
         say(format!("FAILED in round {}: {violation}", self.round))?;
-        let section = cib.at(&["configuration", "crm_config"]);
-        let fencing = section.and_then(|all| value(all, "cluster_property_set", "stonith-enabled"));
-        if fencing.and_then(crm_scalar::parse_bool) == Some(false) {
+        if !Properties::in_force(&cib).is_on("stonith-enabled") {
             say(
                 "fencing is disabled, so nothing stops the resources of an unreachable node".into()
             )?;

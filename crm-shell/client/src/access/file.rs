@@ -7,10 +7,12 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use crm_api::proto;
 use crm_core::acl::{Denied, Policy};
-use crm_core::cib::attributes::{AttributeChange, set_attribute, set_utilization};
 use crm_core::cib::schema::validate;
-use crm_core::cib::tickets::{TicketChange, change_ticket};
 use crm_core::cib::{Element, Version, parse};
+use crm_core::model::attributes::{AttributeChange, set_attribute, set_utilization};
+use crm_core::model::status::StatusMut;
+use crm_core::model::status::history::Cleanup;
+use crm_core::model::status::tickets::TicketChange;
 use nix::unistd::{Group, User};
 
 use super::{Access, AccessError, Result, Sight, refuse_unfit, user_in_use};
@@ -235,7 +237,7 @@ impl Access for FileAccess {
             forget: update.forget,
             now: i64::try_from(now).unwrap_or(i64::MAX),
         };
-        change_ticket(&mut cib, &change);
+        StatusMut::new(&mut cib).change_ticket(&change);
         self.store(&before, cib)
     }
 
@@ -244,13 +246,15 @@ impl Access for FileAccess {
         let before = cib.clone();
         if request.fencing {
             let node = Some(request.node.as_str()).filter(|node| !node.is_empty());
-            let forgotten = crm_core::cib::fencing::forget(&mut cib, node);
+            let forgotten = StatusMut::new(&mut cib).forget_fencing(node);
             self.store(&before, cib)?;
             return Ok(forgotten);
         }
-        let cleaned = cib.child_mut("status").map_or_else(Vec::new, |s| drop_history(s, request));
+        let (resource, failed_only) = (&request.resource, request.failed_only);
+        let cleanup = Cleanup { resource, failed_only, ..Cleanup::default() };
+        let cleaned = StatusMut::new(&mut cib).clean_up_file(&request.node, &cleanup);
         self.store(&before, cib)?;
-        Ok(cleaned)
+        Ok(cleaned.iter().map(|(resource, node)| format!("{resource} on {node}")).collect())
     }
 
     fn fail(&mut self, _request: &proto::FailRequest) -> Result<()> {
@@ -292,48 +296,6 @@ impl Access for FileAccess {
     fn shutdown(&mut self, _back_within: Option<Duration>) -> Result<()> {
         Err(AccessError::NeedsCluster("stopping the daemon"))
     }
-}
-
-fn drop_history(status: &mut Element, request: &proto::CleanupRequest) -> Vec<String> {
-    let wanted = |asked: &str, is: &str| asked.is_empty() || asked == is;
-    let mut cleaned = Vec::new();
-    for state in status.children_mut() {
-        let node = state.attr("uname").unwrap_or_default().to_string();
-        if !wanted(&request.node, &node) {
-            continue;
-        }
-        let Some(resources) = state.child_mut("lrm").and_then(|lrm| lrm.child_mut("lrm_resources"))
-        else {
-            continue;
-        };
-        let base = |id: &str| id.split(':').next().unwrap_or(id).to_string();
-        let drop = |r: &Element| {
-            let id = r.id().unwrap_or_default();
-            (wanted(&request.resource, id) || wanted(&request.resource, &base(id)))
-                && (!request.failed_only
-                    || r.children().any(|op| op.id().is_some_and(|i| i.contains("_last_failure_"))))
-        };
-        cleaned.extend(
-            resources
-                .children()
-                .filter(|r| drop(r))
-                .map(|r| format!("{} on {node}", r.id().unwrap_or_default())),
-        );
-        resources.retain(|r| !drop(r));
-        if let Some(transient) = state.child_mut("transient_attributes") {
-            for set in transient.children_mut() {
-                set.retain(|pair| {
-                    let name = pair.attr("name").unwrap_or_default();
-                    let count =
-                        name.strip_prefix("fail-count-").or(name.strip_prefix("last-failure-"));
-                    !count.is_some_and(|c| {
-                        wanted(&request.resource, c.split('#').next().unwrap_or(c))
-                    })
-                });
-            }
-        }
-    }
-    cleaned
 }
 
 #[cfg(test)]

@@ -10,8 +10,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crm_api::proto;
-use crm_core::cib::attributes::value_of;
 use crm_core::cib::{Element, ParseError};
+use crm_core::model::status::{self, NodeState};
 
 pub use file::FileAccess;
 pub use file::is_in_group;
@@ -235,15 +235,11 @@ pub trait Access {
     /// See [`AccessError`].
     fn transient(&mut self, name: &str) -> Result<Vec<proto::Attribute>> {
         let cib = self.cib()?;
-        let states = cib.child("status").into_iter().flat_map(|s| s.children_named("node_state"));
-        let value = |state: &Element| {
-            Some(proto::Attribute {
-                node: state.attr("uname")?.into(),
-                name: name.into(),
-                value: value_of(state.child("transient_attributes")?, name)?.into(),
-            })
+        let value = |state: NodeState<'_>| {
+            let (node, value) = (state.name()?.into(), state.attribute(name)?.into());
+            Some(proto::Attribute { node, name: name.into(), value })
         };
-        Ok(states.filter_map(value).collect())
+        Ok(status::node_states(&cib).filter_map(value).collect())
     }
 
     /// Sets or deletes attributes of a ticket, or forgets it.

@@ -1,7 +1,7 @@
 //! Node attributes and fencing.
 
 use crm_api::proto::{AttributeUpdate, FenceRequest};
-use crm_core::cib::attributes::{AttributeChange, set_attribute};
+use crm_core::model::attributes::{AttributeChange, set_attribute};
 use crm_language::configuration::Configuration;
 
 use crate::access::AccessError;

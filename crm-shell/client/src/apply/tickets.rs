@@ -1,7 +1,7 @@
 //! Tickets.
 
 use crm_api::proto::TicketUpdate;
-use crm_core::cib::tickets::ticket_state;
+use crm_core::model::status::tickets;
 
 use crate::action::TicketChange;
 use crate::client::Client;
@@ -11,8 +11,7 @@ use crate::question::Question;
 impl Client<'_> {
     pub(super) fn change_ticket(&mut self, name: &str, change: TicketChange) -> Result<()> {
         let cib = self.cib_for_change()?;
-        let is_granted =
-            ticket_state(&cib, name).is_some_and(|t| t.attr("granted") == Some("true"));
+        let is_granted = tickets::find(&cib, name).is_some_and(|ticket| ticket.is_granted());
         match change {
             // No site knows which tickets the others hold.
             TicketChange::Grant if !is_granted => {

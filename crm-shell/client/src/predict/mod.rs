@@ -11,9 +11,9 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use crate::problems::Attachment;
 use crate::render::transition::{Line, RscLine, summary};
-use crm_core::cib::remote::awaited;
 use crm_core::cib::{Element, upgrade};
 use crm_core::explain::{self, Reason};
+use crm_core::model::status::{StatusMut, planning, remote_state};
 use crm_core::rules::Moment;
 use crm_core::scheduler::model::{ActionIx, Cluster, NodeIx, Role, RscIx};
 use crm_core::scheduler::{self, Input, Plan, Recorded};
@@ -139,7 +139,7 @@ pub struct Trial {
 /// Like the daemon's plans, those of a forecast do not count on remote nodes that have yet to answer.
 fn without_awaited(cib: &Element) -> Element {
     let mut cib = cib.clone();
-    awaited::keep_stopped(&mut cib);
+    planning::keep_awaited_stopped(&mut cib);
     cib
 }
 
@@ -147,9 +147,11 @@ fn without_awaited(cib: &Element) -> Element {
 fn end_waiting(cib: &mut Element, injections: &Injections) -> Injections {
     let mut rest = injections.clone();
     rest.nodes_up.retain(|name| {
-        let state =
-            cib.child_mut("status").and_then(|all| all.find_child_mut(|s| s.id() == Some(name)));
-        state.and_then(|state| state.remove_attr(awaited::AWAITED)).is_none()
+        let is_awaited = remote_state::find(cib, name).is_some_and(|state| state.is_awaited());
+        if is_awaited {
+            StatusMut::new(cib).remote(name).set_awaited(false);
+        }
+        !is_awaited
     });
     rest
 }
@@ -354,7 +356,7 @@ pub fn why(
     let configuration = configuration.unwrap_or_else(|| Element::new("configuration"));
     let cib = document(base, &configuration)?;
     // The connection of an awaited node is not disabled, so it is explained as it will be once the node answers.
-    let is_awaited = awaited::names(&cib).any(|node| node == name);
+    let is_awaited = planning::awaited(&cib).any(|node| node == name);
     let plan = if is_awaited { decide_as_given } else { decide }(&cib, base.recorded()).plan;
     let was_fenced = find_node(&plan, name).is_some_and(|node| plan[node].remote_was_fenced);
     let awaited = match (is_awaited, was_fenced) {

@@ -19,11 +19,12 @@ pub mod units;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use crm_core::cib::attributes::{AttributeChange, set_attribute};
-use crm_core::cib::planning::{forget_devices_of_stopped_nodes, hold_on_remote_node};
-use crm_core::cib::remote::{awaited, remove_remote_nodes};
-use crm_core::cib::{Element, restart, upgrade};
+use crm_core::cib::{Element, upgrade};
+use crm_core::model::attributes::{AttributeChange, set_attribute};
 use crm_core::model::properties::{Properties, clock, override_value};
+use crm_core::model::status::planning::{
+    self, forget_devices_of_stopped_nodes, hold_on_remote_node, remove_remote_nodes,
+};
 use crm_core::rules::Moment;
 use crm_core::scheduler::model::Cluster;
 use crm_core::scheduler::{self, Input, Schedule};
@@ -126,7 +127,7 @@ impl Assessment {
         let cluster = Arc::new(scheduler::status(&input));
         // Like the daemon's plan, this one does not count on remote nodes that have yet to answer.
         let mut reduced = planned.clone();
-        let schedule = if awaited::keep_stopped(&mut reduced) {
+        let schedule = if planning::keep_awaited_stopped(&mut reduced) {
             scheduler::schedule(&Input {
                 record: true,
                 show_scores: false,
@@ -181,7 +182,7 @@ impl Assessment {
 fn as_planned(cib: &Element, daemon: &Daemon) -> Element {
     let mut planned = cib.clone();
     clock::pin(cib, &mut planned);
-    restart::remove_abandoned(&mut planned);
+    planning::remove_abandoned_restarts(&mut planned);
     forget_devices_of_stopped_nodes(&mut planned);
     if daemon.manages_nothing() {
         override_value(&mut planned, "maintenance-mode", "true");

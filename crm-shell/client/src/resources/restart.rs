@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use crm_core::cib::{Element, restart};
+use crm_core::model::status;
 
 use super::{base_name, edit, instances, status};
 use crate::access::{Access, Result};
@@ -126,7 +127,8 @@ pub fn are_over(access: &mut dyn Access) -> Result<bool> {
     let end = Instant::now() + COORDINATOR_TIMEOUT;
     loop {
         let cib = access.cib()?;
-        let is_pending = !restart::pending_in(&cib).is_empty() && !restart::are_abandoned(&cib);
+        let is_pending =
+            !restart::pending_in(&cib).is_empty() && !status::are_restarts_abandoned(&cib);
         let is_idle = access.state(None)?.idle;
         if !is_pending || !is_idle {
             return Ok(is_idle);

@@ -2,6 +2,8 @@
 //! `crm_verify` asks it.
 
 use crm_core::cib::{Element, upgrade};
+use crm_core::model::properties::{names_of, written};
+use crm_core::model::status;
 use crm_core::rules::Moment;
 use crm_core::scheduler::model::{Severity, Subject};
 use crm_core::scheduler::{self, Input};
@@ -19,7 +21,7 @@ pub fn check(configuration: &Configuration, now: Moment) -> Vec<Finding> {
         return Vec::new();
     }
     let mut document = configuration.document();
-    document.child_or_insert("status");
+    status::add_section(&mut document);
     // Why a document cannot be brought to the newest schema is said where its shape is checked.
     let Ok(document) = upgrade(&document) else { return Vec::new() };
     let cluster = scheduler::check(&Input::new(&document, now));
@@ -58,12 +60,10 @@ pub fn check(configuration: &Configuration, now: Moment) -> Vec<Finding> {
 }
 
 fn asks_for_watchdogs(document: &Element) -> bool {
-    let sets =
-        document.at(&["configuration", "crm_config"]).into_iter().flat_map(Element::children);
-    let mut pairs = sets.flat_map(Element::children);
-    let names = [Some("stonith-watchdog-timeout"), Some("fencing-watchdog-timeout")];
-    let is_it = |pair: &Element| names.contains(&pair.attr("name"));
-    pairs.any(|pair| is_it(pair) && !matches!(pair.attr("value"), None | Some("" | "0" | "0s")))
+    written::pairs(document).any(|(name, value)| {
+        names_of("stonith-watchdog-timeout").any(|it| it == name)
+            && !matches!(value, "" | "0" | "0s")
+    })
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 
 use crm_core::cib::Element;
 use crm_core::cib::schema::{Schema, Violation};
+use crm_core::model::properties::written;
 
 use crate::configuration::Configuration;
 use crate::legacy::today;
@@ -101,10 +102,10 @@ fn finding(violation: &Violation, configuration: &Configuration) -> Finding {
 
 /// A property of old clusters, with what says it today.
 fn old_property(violation: &Violation, configuration: &Configuration) -> Option<Finding> {
-    let pair = configuration.root().child("crm_config")?.find_id(violation.id.as_deref()?)?;
-    let (name, value) = (pair.attr("name")?, pair.attr("value").unwrap_or_default());
+    let id = violation.id.as_deref()?;
+    let (name, value) = written::pair_with_id(configuration.root(), id)?;
     let today = today(name, value)?;
-    let set = owner_of(configuration, pair.id()?).unwrap_or_default();
+    let set = owner_of(configuration, id).unwrap_or_default();
     let text = format!("{set}: schema: there is no property {name}={value} any more: {today}");
     let help = "leave it out; 'configure load' does that by itself";
     Some(Finding::error(text).at(Some(&set)).about_attribute(name).help(help))

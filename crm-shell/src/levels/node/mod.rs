@@ -4,8 +4,9 @@ use crm_api::proto::CleanupRequest;
 use crm_client::overview::NodeRow;
 use crm_client::resources::names::require_node;
 use crm_client::{Action as Request, Error};
-use crm_core::cib::attributes::{AttributeChange, set_utilization};
 use crm_core::cib::{Element, remote};
+use crm_core::model::attributes::{AttributeChange, set_utilization};
+use crm_core::model::status::remote_state;
 use crm_core::scalar::is_true;
 use crm_language::message::Message;
 use crm_language::{Style, pair};
@@ -439,7 +440,7 @@ fn utilization(session: &mut Session, call: &Call<'_>) -> Outcome {
     check_node(session, &node, "utilization")?;
     let id = open(session)?.now.find_node(&node).map(|o| o.id.to_string()).unwrap_or(node.clone());
     // A remote node has the ID of its connection, and may have no entry in `nodes` yet.
-    let is_remote = remote::is_node(&open(session)?.base, &node);
+    let is_remote = remote_state::is_node(&open(session)?.base, &node);
     match (action, words.get(3).cloned()) {
         ("set", value @ Some(_)) | ("delete", value @ None) if is_remote => {
             let (node, name, value) = (node.as_str(), name.as_str(), value.as_deref());

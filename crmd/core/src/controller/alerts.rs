@@ -4,10 +4,10 @@
 //! changes are reported by the coordinator only, like Pacemaker's attribute writer.
 
 use crm_core::alerts;
+use crm_core::model::status::history::TransitionKey;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::{Fenced, Result as OpResult};
 
-use super::cib::history::TransitionKey;
 use super::context::Context;
 use super::outbox::Outbox;
 use super::{AlertNews, Effect};

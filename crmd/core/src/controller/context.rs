@@ -1,21 +1,24 @@
 //! The facts that all components may read.
 //!
 //! Components get `&Context`, so they cannot change it. Those that apply ordered messages get a [`StatusWriter`], which
-//! adds write access to the CIB's status section and nothing else. Only the router holds `&mut Context`.
+//! adds write access to the CIB's status section and nothing else. Reconfiguration gets a [`ListWriter`]. Only
+//! the router holds `&mut Context`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
 
 use crm_core::cib::Element;
+use crm_core::model::status;
+use crm_core::model::status::remote_state::{self, RemoteState};
+use crm_core::model::status::{Standing, StatusMut};
 use crm_core::rules::Moment;
 use crm_messaging::group::{NodeId, RingId, View};
 use crm_messaging::proto::peer::Ring;
 
 use super::authority::{Authority, forfeits_last_place};
-use super::cib::remote_state::{self, Host, RemoteState};
+use super::cib::calls::Host;
 use super::cib::replica::Replica;
-use super::cib::status::{self, Standing};
-use super::cib::{self, Cib};
+use super::cib::{self, Cib, configuration};
 use super::membership::{self, Capability, Membership};
 use super::outbox::Outbox;
 use super::roster::Roster;
@@ -47,6 +50,11 @@ impl Context {
     /// Write access to the status section.
     pub fn status(&mut self) -> StatusWriter<'_> {
         StatusWriter(self)
+    }
+
+    /// Write access to the node list.
+    pub fn lists(&mut self) -> ListWriter<'_> {
+        ListWriter(self)
     }
 
     /// The membership component, and the facts that it reads.
@@ -115,7 +123,7 @@ impl Context {
     pub fn is_remote_node(&self, name: &str) -> bool {
         self.supports_remote_nodes()
             && self.node_named(name).is_none()
-            && crm_core::cib::remote::is_node(self.document(), name)
+            && remote_state::is_node(self.document(), name)
     }
 
     /// The member of the view through which orders reach a remote node.
@@ -193,7 +201,7 @@ impl Context {
 
     /// The value of a cluster property.
     pub fn property(&self, name: &str) -> Option<&str> {
-        status::property(self.document(), name)
+        configuration::property(self.document(), name)
     }
 
     pub fn standing(&self, node: NodeId) -> Option<Standing> {
@@ -218,12 +226,12 @@ impl Deref for StatusWriter<'_> {
 
 impl StatusWriter<'_> {
     /// Changes the status. Returns whether it differs afterwards; only then does the version advance.
-    pub fn update(&mut self, change: impl FnOnce(&mut Element)) -> bool {
+    pub fn update(&mut self, change: impl FnOnce(&mut StatusMut<'_>)) -> bool {
         self.0.cib.update_status(change)
     }
 
     /// Like [`StatusWriter::update`], but faster, for a change that is known to make a difference.
-    pub fn change(&mut self, change: impl FnOnce(&mut Element)) {
+    pub fn change(&mut self, change: impl FnOnce(&mut StatusMut<'_>)) {
         self.0.cib.change_status(change);
     }
 
@@ -235,5 +243,47 @@ impl StatusWriter<'_> {
     /// Writes the durable parts of the status to disk: announced restarts, leases, facts and ticket revocations.
     pub fn persist(&mut self, out: &mut Outbox) {
         self.0.cib.write_mark(self.0.now.mono, out);
+    }
+}
+
+/// The context, with write access to the node list and to the votes that follow from it.
+#[derive(Debug)]
+pub struct ListWriter<'a>(&'a mut Context);
+
+impl Deref for ListWriter<'_> {
+    type Target = Context;
+
+    fn deref(&self) -> &Context {
+        self.0
+    }
+}
+
+impl ListWriter<'_> {
+    pub fn roster_mut(&mut self) -> &mut Roster {
+        &mut self.0.roster
+    }
+
+    /// Commits need a majority of the newest list too from now on.
+    pub fn add_votes(&mut self) {
+        self.0.cib.add_votes(self.0.roster.newest());
+    }
+
+    /// The newest list took effect without this node.
+    pub fn adopt_votes(&mut self) {
+        self.0.cib.adopt_votes(self.0.roster.newest());
+    }
+
+    /// Only the newest list counts for commits from now on.
+    pub fn settle_votes(&mut self) {
+        self.0.cib.settle_votes();
+    }
+
+    pub fn set_expected_votes(&mut self, votes: u32) {
+        self.0.membership.set_expected_votes(votes);
+    }
+
+    /// Opens an era if the previous list was the obstacle.
+    pub fn retry_era(&mut self, out: &mut Outbox) {
+        self.0.cib.retry_era(self.0.now.mono, out);
     }
 }

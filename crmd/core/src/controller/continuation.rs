@@ -8,11 +8,21 @@ use crm_messaging::group::NodeId;
 
 use super::Effect;
 use super::context::Context;
+use super::events::FencedNode;
 use super::membership::Capability;
 use super::outbox::Outbox;
+use super::requests::{Asker, answer};
 
-/// On every member: lets the ring count without the absent nodes, or says why not.
-pub fn grant(cx: &Context, out: &mut Outbox) -> Result<(), String> {
+/// On every member: a client has asked to continue. Only the member that `answers` reports the outcome.
+pub fn on_request(cx: &Context, asker: Asker, answers: bool, out: &mut Outbox) {
+    let refusal = grant(cx, out).err();
+    if answers {
+        answer(asker, refusal.is_none(), refusal.unwrap_or_default(), out);
+    }
+}
+
+/// Lets the ring count without the absent nodes, or returns why not.
+fn grant(cx: &Context, out: &mut Outbox) -> Result<(), String> {
     let is_absent = |node: &NodeId| cx.cib.is_listed(*node) && !cx.is_member(*node);
     let absent: BTreeSet<NodeId> = cx.nodes().keys().copied().filter(is_absent).collect();
     let unconfirmed = cx.cib.absent_nodes();
@@ -39,10 +49,11 @@ pub fn grant(cx: &Context, out: &mut Outbox) -> Result<(), String> {
     Ok(())
 }
 
-/// The last absent node has been confirmed as off. Under `no-quorum-policy=ignore` the members run the resources
-/// already, so they need no further request to accept commits as well.
-pub fn on_all_confirmed(cx: &Context, out: &mut Outbox) {
-    if cx.ignores_quorum()
+/// Once the last absent node is confirmed as off, members under `no-quorum-policy=ignore` need no further request to
+/// accept commits, because they run the resources already.
+pub fn on_fenced(cx: &Context, target: &FencedNode, out: &mut Outbox) {
+    if cx.cib.was_last_unconfirmed(target)
+        && cx.ignores_quorum()
         && !cx.has_quorum()
         && let Err(why) = grant(cx, out)
     {
@@ -81,7 +92,16 @@ mod tests {
         for (policy, expected) in [("stop", false), ("ignore", true)] {
             let mut cx = context_after_loss(1, &[("no-quorum-policy", policy)]);
             [N2, N3].into_iter().for_each(|node| confirm(&mut cx, node));
-            assert_eq!(continues(&output(|out| on_all_confirmed(&cx, out))), expected);
+            let last = FencedNode {
+                host: crate::controller::cib::calls::Host::Member(N3),
+                name: "n3".into(),
+                is_off: true,
+                confirmed_down: Some(Word::Operator),
+                is_off_in_view: false,
+                may_keep_running: false,
+                is_dead: true,
+            };
+            assert_eq!(continues(&output(|out| on_fenced(&cx, &last, out))), expected);
         }
     }
 }

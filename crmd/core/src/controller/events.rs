@@ -13,8 +13,9 @@ use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::{Commit, Fenced, Hello, Order, Receipt, Result as OpResult, ask};
 
 use super::RequestId;
-use super::cib::remote_state::Host;
+use super::cib::calls::Host;
 use super::membership::Exchange;
+use crate::replication::Word;
 
 /// Something that concerns another component, grouped by the component that raises it.
 #[derive(Debug)]
@@ -128,4 +129,31 @@ pub enum ResourceEvent {
     Settled(String),
     /// An operation has failed.
     Failed { resource: String, operation: String },
+}
+
+/// What the record of a fencing means for its target. Each component draws its own conclusions from it.
+#[derive(Debug)]
+pub struct FencedNode {
+    pub host: Host,
+    pub name: String,
+    /// It has been powered off or reset. A member may have returned since.
+    pub is_off: bool,
+    /// A member is off and outside the view, on this evidence.
+    pub confirmed_down: Option<Word>,
+    /// A member is off, and the ring has not missed it yet.
+    pub is_off_in_view: bool,
+    /// The device relies on the node to reset itself, which it may not have done.
+    pub may_keep_running: bool,
+    /// The fenced incarnation is the one that the ring knows, so the ring need not wait for it.
+    pub is_dead: bool,
+}
+
+impl FencedNode {
+    /// None for a remote node.
+    pub fn member(&self) -> Option<NodeId> {
+        match self.host {
+            Host::Member(node) => Some(node),
+            Host::Remote(_) => None,
+        }
+    }
 }

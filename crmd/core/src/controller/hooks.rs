@@ -106,7 +106,7 @@ impl<'a> Inspector<'a> {
 impl Tamper<'_> {
     /// Changes the document on this member only.
     pub fn update_document(self, change: impl FnOnce(&mut Element)) {
-        self.0.context.status().update(change);
+        self.0.context.cib.tamper(change);
     }
 
     /// Acts as if an operator had confirmed that a node is off.

@@ -67,18 +67,16 @@ use crm_messaging::config::ClusterConf;
 use crm_messaging::group::NodeId;
 use crm_messaging::quorum::QuorumConfig;
 
-pub use cib::{history, replica, status};
+pub use cib::{configuration, replica};
 pub use crm_remote::link as remote;
 pub use effects::{
     AlertNews, Durable, Effect, FenceTask, FenceVerdict, Input, LastRun, Listing, Now, Planned,
     PowerQuery, Refusal, Reply, Request, RequestId, Saved, Series, Service, Watchdog,
 };
 pub use fencing::watchdog_wait;
-pub(crate) use leases::holds;
 pub use requests::command_limit;
 pub use roster::Settings;
 pub use start_state::StartState;
-pub(crate) use tickets::records as ticket_records;
 pub use watchdogs::Health;
 
 use context::Context;
@@ -144,7 +142,7 @@ impl Controller {
     /// Adds a node list that this node has accepted and that is not in effect yet.
     #[must_use]
     pub fn with_next_nodes(mut self, conf: &ClusterConf) -> Controller {
-        self.adopt_node_list(Listing::of(conf));
+        self.reconfiguration.adopt(&mut self.context.lists(), Listing::of(conf), &mut self.out);
         self.reconfiguration.pass_to_ring(&self.context, &mut self.out);
         self
     }

@@ -4,6 +4,7 @@ use crm_api::legacy;
 use crm_api::proto::{self, Member, QuorumDevice, StateReply, TroubleReport};
 use crm_api::trouble::Trouble;
 use crm_core::cib::remote::remote_resources;
+use crm_core::model::status::{self, NodeState, Standing};
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::{Answer, FencingUnderWay};
 use prost::Message as _;
@@ -11,7 +12,6 @@ use prost::Message as _;
 use super::Controller;
 use super::context::Context;
 use super::coordinator::Activity;
-use super::status::{self, Standing};
 
 /// What the driver knows and the controller only reports.
 #[derive(Debug, Default)]
@@ -164,7 +164,7 @@ fn node_warnings(cx: &Context) -> Vec<Trouble> {
     let (cib, fencing) = (cx.document(), cx.is_fencing_enabled());
     let mut warnings = Vec::new();
     for (&node, name) in cx.nodes() {
-        let error = status::node_state(cib, node).and_then(|state| state.attr("fence-trouble"));
+        let error = status::node_state(cib, node).and_then(NodeState::fence_error);
         warnings.extend(
             error.map(|error| Trouble::CannotBeFenced { node: name.clone(), error: error.into() }),
         );

@@ -1,24 +1,20 @@
 //! Which component gets each input, request, message and event, and in which order they then advance.
 
-use std::cmp::Ordering;
-
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Answer, Ask, AskState, Commit, Fenced, Stored, ask};
 
-use super::cib::remote_state::{self, Host};
+use super::cib::calls::Host;
 use super::continuation;
 use super::coordinator::Round;
-use super::events::{Change, Event};
+use super::events::{Event, FencedNode};
 use super::fencing::Recorded;
-use super::membership::Capability;
+use super::remotes::{self, Remotes};
 use super::requests::{self, Answered};
-use super::roster::removed;
 use super::{
     Controller, Effect, Input, LastRun, Listing, Refusal, Reply, Request, RequestId, facts,
-    fencing, housekeeping, leases, operations, remotes, wire,
+    fencing, housekeeping, leases, operations, wire,
 };
-use crate::replication::Word;
 
 /// Requests of local clients that may be in progress.
 const MAX_WAITING: usize = 4096;
@@ -59,14 +55,10 @@ impl Controller {
                 self.coordination.publish_load(cx, percent, cores, out)
             }
             Input::Counts(list) => {
-                if self.context.roster.put_into_effect(list) {
-                    self.on_node_list_in_effect();
-                }
+                self.reconfiguration.on_counted(&mut self.context.lists(), list, out);
             }
             Input::News(conf) => {
-                if !cx.has_quorum() {
-                    self.adopt_effective_list(Listing::of(&conf));
-                }
+                self.reconfiguration.on_foreign_conf(&mut self.context.lists(), &conf, out);
             }
             Input::Stop => self.lifecycle.stop(cx, &self.execution, out),
             Input::Restart { within } => self.lifecycle.restart(cx, &self.execution, within, out),
@@ -75,24 +67,32 @@ impl Controller {
         self.dispatch();
     }
 
-    /// Lets each component act on what the inputs and the time have changed. This is the order in which they run.
+    /// Lets each component act on what the inputs and the time have changed. Effects are performed in the
+    /// order in which they are pushed, so a step that writes to disk comes before those that rely on the write.
     pub(super) fn advance(&mut self) {
+        // First, so that attribute changes precede the messages that later steps send.
         self.step(|c| c.attributes.send_batch(&mut c.out));
+        // The disk records that this daemon has acted before any step below lets it act.
         self.step(|c| {
             if c.context.is_in_sync() && !c.lifecycle.has_ended() && c.context.may_act() {
                 let has_failed_disk = c.context.cib.disk_error().is_some();
                 c.context.authority.note_active(has_failed_disk, &mut c.out);
             }
         });
+        // Excluding a silent member can complete the synchronization, on which most later steps depend.
         self.step(|c| {
             let (membership, env) = c.context.membership_mut();
             membership.check_timeout(env, &mut c.out);
         });
+        // Deferred requests are routed before the steps that serve them.
         for (id, request) in self.listening.advance(&self.context, &mut self.out) {
             self.step(|c| c.route_request(id, request));
         }
+        // Stops have a deadline, and run on every member, with or without a coordinator.
         self.step(|c| c.leases.enforce(&c.context, &c.lifecycle, &c.execution, &mut c.out));
+        // The next daemon must find a ticket change that is acknowledged below.
         self.step(|c| c.saved_status.save(&c.context, &c.lifecycle, &mut c.out));
+        // These two ask which nodes and devices are busy with fencing, which delivered messages have decided.
         self.step(|c| {
             let is_being_fenced = |node: &str| c.fencing.is_being_fenced(&c.context, node);
             c.remotes.advance(&c.context, is_being_fenced, &mut c.out);
@@ -105,6 +105,7 @@ impl Controller {
             c.suspicions.query_devices(&c.context, is_fencing, &mut c.out);
         });
         self.step(|c| c.tickets.answer_clients(&c.context, &mut c.out));
+        // A disk that has timed out changes which commits can be acknowledged, and readers wait for those commits.
         self.step(|c| {
             let (cib, env) = c.context.cib_mut();
             cib.check_disk(env, c.lifecycle.is_exiting(), &mut c.out);
@@ -116,33 +117,34 @@ impl Controller {
         });
         self.step(|c| c.attributes.apply_dampened(&c.context, &mut c.out));
         self.step(|c| c.requests.finish_node_queries(&c.context, &mut c.out));
+        // The cluster is idle only if the steps above have left nothing to do.
         self.step(|c| {
             c.housekeeping.refresh(&c.context);
             let is_idle = c.housekeeping.awaits_idle() && c.is_idle();
             c.housekeeping.run(&c.context, is_idle, &mut c.out);
         });
         self.step(|c| c.watchdogs.publish(&c.context, &mut c.out));
-        self.step(|c| {
-            c.reconfiguration.pass_when_durable(&c.context, &mut c.out);
-            for node in c.context.roster.removed_nodes() {
-                let stays_known = c.context.is_member(node) || removed::must_keep(&c.context, node);
-                c.context.roster.retire(node, stays_known);
-            }
-        });
+        // The coordinator plans for the nodes that are left after this.
+        self.step(|c| c.reconfiguration.advance(&mut c.context.lists(), &mut c.out));
         if self.context.is_in_sync() && self.coordination.is_active() {
             self.coordinate();
         }
+        // Leaving comes after everything that this daemon still has to send.
         self.step(|c| c.lifecycle.leave_for_restart(&c.context, &c.execution, &mut c.out));
         self.step(|c| c.lifecycle.check_shutdown_timeout(&c.context, &mut c.out));
+        // Again, because the daemon may have just left or given up, and then gets no further input.
         self.step(|c| c.saved_status.save(&c.context, &c.lifecycle, &mut c.out));
+        // Last, so that the supervisor gets the final lease and list of running resources.
         self.step(Controller::instruct_supervisor);
     }
 
     /// The part of [`Controller::advance`] that runs on the coordinator only.
     fn coordinate(&mut self) {
+        // A coordinator that hands over must start nothing new, so this is decided first.
         self.step(|c| {
             c.coordination.hand_over(&c.context, c.fencing.is_device_running(), &mut c.out)
         });
+        // These three can invalidate the current plan, so they precede its execution.
         self.step(|c| {
             if c.context.may_commit() {
                 let have_watchdog = c.watchdogs.check_all_armed(&c.context);
@@ -151,11 +153,13 @@ impl Controller {
         });
         self.step(|c| c.leases.announce_expired(&c.context, &mut c.out));
         self.step(|c| c.coordination.check_timers(&c.context, &mut c.out));
+        // Fencing is on the path of a failover. It comes before the search for overdue results, which reads every history.
         self.step(|c| {
             c.coordination.fence_ahead_of_plan(&c.context, c.fencing.ordered_targets(), &mut c.out)
         });
         self.step(|c| c.coordination.check_overdue(&c.context, &mut c.out));
         self.step(|c| c.fencing.run_jobs(&c.context, &c.watchdogs, &mut c.out));
+        // All transitions share the limits of one round. It returns at each fencing action, and then continues.
         let must_stop = self.leases.must_stop();
         let mut round = Round::new(self.coordination.load_limits(&self.context, must_stop));
         while let Some(action) =
@@ -163,11 +167,13 @@ impl Controller {
         {
             self.step(|c| c.fencing.fence_for_plan(&c.context, &c.watchdogs, &action, &mut c.out));
         }
+        // A transition that ends here may call for the plan that starts next.
         self.step(|c| c.coordination.end_transitions(&c.context, &mut c.out));
         self.step(|c| {
             let to_evacuate = c.fencing.rejoined_targets(&c.context);
             c.coordination.start_planning(&c.context, must_stop, &to_evacuate, &mut c.out);
         });
+        // Last, because a plan that has just started means that the cluster is not idle.
         if self.coordination.has_idle_waiters() && self.is_idle() {
             for (to, request) in self.coordination.take_idle_waiters() {
                 self.send_state(to, request);
@@ -205,25 +211,18 @@ impl Controller {
             Event::DurabilityAwaited => self.acknowledge_commits(),
             Event::AskCoordinator { client, what } => self.requests.ask(client, what, out),
             Event::RemovedFromCluster => self.lifecycle.stop(cx, &self.execution, out),
-            Event::Ordered(order) => {
-                // Messages still arrive until the ring has let this node go. The others then assume that nothing runs here.
-                let is_remote = !order.remote.is_empty()
-                    || (remote_state::is_connection(order.agent.as_ref())
-                        && cx.supports_remote_nodes());
-                match is_remote {
-                    _ if self.lifecycle.has_left() => {}
-                    true => self.remotes.execute(cx, *order, out),
-                    false => self.execution.execute(cx, *order, out),
-                }
+            // Messages still arrive until the ring has let this node go. The others then assume that nothing runs here.
+            Event::Ordered(_) if self.lifecycle.has_left() => {}
+            Event::Ordered(order) if Remotes::executes(cx, &order) => {
+                self.remotes.execute(cx, *order, out);
             }
+            Event::Ordered(order) => self.execution.execute(cx, *order, out),
             Event::HistoryErased { node, resource } => {
                 if node == Host::Member(cx.local()) {
                     self.execution.cancel_recurring(&resource, out);
                 }
                 self.remotes.on_erased(cx, &node, &resource, out);
-                let reason = operations::CLEANED_UP.to_string();
-                out.changed(Change::RecurringEnded { node, resource: resource.clone(), reason });
-                out.changed(Change::History { resource });
+                operations::on_erased(node, resource, out);
             }
             Event::CleanedUp { request, cleaned } => {
                 self.requests.on_cleaned_up(request, cleaned, out)
@@ -334,6 +333,7 @@ impl Controller {
             return;
         }
         self.leases.note_heard(from);
+        self.remotes.observe(&self.context, from, &body, &mut self.out);
         let (cx, out) = (&mut self.context, &mut self.out);
         match body {
             Body::Commit(commit) => self.on_commit(from, commit),
@@ -346,20 +346,11 @@ impl Controller {
             }
             Body::Ticket(change) => self.tickets.on_change(&mut cx.status(), from, &change, out),
             Body::Secret(secret) => self.secrets.on_change(cx, from, &secret, out),
-            Body::Order(order) => {
-                self.remotes.on_order(cx, &order);
-                operations::on_order(&mut cx.status(), from, order, out);
-            }
-            Body::Result(result) => {
-                if remote_state::is_connection(result.agent.as_ref()) {
-                    self.remotes.invalidate();
-                }
-                operations::on_result(&mut cx.status(), from, result, out);
-            }
+            Body::Order(order) => operations::on_order(&mut cx.status(), from, order, out),
+            Body::Result(result) => operations::on_result(&mut cx.status(), from, result, out),
             Body::Remote(change) => {
-                remotes::on_change(&mut cx.status(), from, &change, out);
+                self.remotes.on_change(&mut cx.status(), from, &change, out);
                 facts::nodes::on_remote_change(&mut cx.status(), &change.node, out);
-                self.remotes.on_recorded(from == cx.local(), &change);
             }
             Body::Forget(forget) if forget.fencing => {
                 fencing::clean_up_history(&mut cx.status(), from, &forget, out)
@@ -367,17 +358,9 @@ impl Controller {
             Body::Forget(forget) => {
                 let released = leases::clean_up_holds(&mut cx.status(), &forget, out);
                 operations::on_cleanup(&mut cx.status(), from, &forget, released, out);
-                self.remotes.invalidate();
             }
             Body::Failure(failure) => operations::on_failure(&mut cx.status(), from, &failure, out),
-            Body::FenceOrder(order) => {
-                if order.device == fencing::WATCHDOG
-                    && cx.is_from_coordinator(from, order.ring.as_ref())
-                {
-                    self.remotes.on_watchdog_order(cx, &order.target, out);
-                }
-                self.fencing.on_order(cx, from, order, out);
-            }
+            Body::FenceOrder(order) => self.fencing.on_order(cx, from, order, out),
             Body::FenceOutcome(outcome) => {
                 self.fencing.observe_outcome(cx, from, &outcome, out);
                 self.fencing.continue_job(
@@ -405,12 +388,9 @@ impl Controller {
             Body::Step(step) => self.coordination.on_step(cx, from, step, out),
             Body::Load(load) => self.coordination.on_load(from, &load),
             Body::Nodes(message) => {
-                let list = Listing::from(&message);
-                facts::nodes::on_node_list(&mut cx.status(), &list, out);
-                match message.in_effect {
-                    true => self.on_list_announced(list),
-                    false => self.adopt_node_list(list),
-                }
+                // The nodes that it removes are recorded before it can take effect.
+                facts::nodes::on_node_list(&mut cx.status(), &Listing::from(&message), out);
+                self.reconfiguration.on_list(&mut cx.lists(), &message, out);
             }
             Body::HandOver(order) => self.on_hand_over(from, &order),
             // The membership component has consumed these.
@@ -460,66 +440,37 @@ impl Controller {
 
     /// The outcome of a fencing job has been delivered.
     fn on_fenced(&mut self, fenced: &Fenced) {
-        let (cx, out) = (&mut self.context, &mut self.out);
-        match self.fencing.record(&mut cx.status(), fenced) {
+        match self.fencing.record(&mut self.context.status(), fenced) {
             Recorded::Duplicate => return,
             Recorded::UnknownNode => {}
-            Recorded::Remote { is_off } => {
-                self.remotes.invalidate();
-                if is_off {
-                    remotes::on_fenced(
-                        &mut cx.status(),
-                        &fenced.target,
-                        fenced.time_ms / 1000,
-                        out,
-                    );
-                    self.remotes.on_node_off(cx, &fenced.target, out);
-                    self.attributes.forget_node(&fenced.target);
-                }
-                self.attributes.apply_unfencing(&mut cx.status(), &fenced.attributes, out);
-                fencing::log_record(cx, &fenced.target, fenced, out);
-                self.requests.on_fenced(cx, fenced, out);
-                self.dispatch();
-            }
-            Recorded::Node(target) => {
-                if let Some(word) = target.confirmed_down {
-                    facts::nodes::on_node_off(&mut cx.status(), target.node, out);
-                    cx.cib.rule_out(cx.now.mono, target.node, word, out);
-                    if word == Word::Operator && cx.cib.absent_nodes().is_empty() {
-                        cx.authority.stop_waiting(cx.membership.has_quorum(), out);
-                        continuation::on_all_confirmed(cx, out);
-                    }
-                    leases::on_node_down(
-                        &mut cx.status(),
-                        target.node,
-                        target.may_keep_running,
-                        out,
-                    );
-                } else if target.is_off_in_view {
-                    leases::on_node_down(&mut cx.status(), target.node, false, out);
-                }
-                self.attributes.apply_unfencing(&mut cx.status(), &fenced.attributes, out);
-                fencing::log_record(cx, &target.name, fenced, out);
-                self.requests.on_fenced(cx, fenced, out);
-                if target.is_dead {
-                    out.push(Effect::DeclareDead(target.node));
-                    self.lifecycle.on_fenced(cx, target.node, out);
-                }
-                self.dispatch();
-            }
+            Recorded::Node(target) => self.step(|c| c.route_fencing(&target, fenced)),
         }
+        // Last, so that the plan continues only when the status shows all that follows from the fencing.
         self.fencing.close_jobs(fenced, &mut self.out);
+    }
+
+    fn route_fencing(&mut self, target: &FencedNode, fenced: &Fenced) {
+        let (cx, out) = (&mut self.context, &mut self.out);
+        self.remotes.on_fenced(&mut cx.status(), target, fenced.time_ms / 1000, out);
+        facts::nodes::on_fenced(&mut cx.status(), target, out);
+        // The next two need to know whether this was the last absent node that could have newer commits.
+        cx.cib.on_fenced(cx.now.mono, target, out);
+        cx.authority.on_fenced(&cx.cib, cx.membership.has_quorum(), target, out);
+        continuation::on_fenced(cx, target, out);
+        leases::on_fenced(&mut cx.status(), target, out);
+        self.attributes.on_fenced(&mut cx.status(), target, &fenced.attributes, out);
+        fencing::log_record(cx, &target.name, fenced, out);
+        self.requests.on_fenced(cx, fenced, out);
+        fencing::declare_dead(target, out);
+        // If the target is this node, its daemon exits, so the record is logged and clients are answered before.
+        self.lifecycle.on_fenced(cx, target, out);
     }
 
     /// A client of some member has a request for the coordinator.
     fn on_ask(&mut self, from: NodeId, ask: Ask) {
         let (cx, out, asker) = (&self.context, &mut self.out, (from, ask.request));
         if matches!(&ask.what, Some(ask::What::Fence(fence)) if fence.continue_without_absent) {
-            let refusal = continuation::grant(cx, out).err();
-            if self.coordination.is_active() {
-                requests::answer(asker, refusal.is_none(), refusal.unwrap_or_default(), out);
-            }
-            return;
+            return continuation::on_request(cx, asker, self.coordination.is_active(), out);
         }
         match ask.what.filter(|_| self.coordination.is_active()) {
             Some(ask::What::Fence(fence)) => {
@@ -552,53 +503,6 @@ impl Controller {
     fn send_state(&mut self, to: NodeId, request: u64) {
         let answer = self.state_answer(to, request);
         self.out.send(Body::Answer(answer));
-    }
-
-    pub(super) fn adopt_node_list(&mut self, list: Listing) {
-        let cx = &mut self.context;
-        if cx.roster.adopt(list, &mut self.out) {
-            cx.cib.add_votes(cx.roster.newest());
-            self.reconfiguration.on_adopted(cx);
-        }
-    }
-
-    /// Adopts a list that is in effect on another node. No acknowledgement under the old list is awaited, because its
-    /// nodes may be gone.
-    pub(super) fn adopt_effective_list(&mut self, list: Listing) {
-        match list.id.cmp(&self.context.roster.newest().id) {
-            Ordering::Less => return,
-            Ordering::Equal => self.context.cib.settle_votes(),
-            Ordering::Greater => {
-                self.adopt_node_list(list);
-                self.context.cib.adopt_votes(self.context.roster.newest());
-            }
-        }
-        if self.context.roster.agree() {
-            self.out.replan("the node list has changed");
-        }
-        self.reconfiguration.pass_without_waiting(&self.context, &mut self.out);
-    }
-
-    /// A member has announced that a list is in effect.
-    fn on_list_announced(&mut self, list: Listing) {
-        if list.id < self.context.roster.newest().id {
-            return;
-        }
-        self.adopt_effective_list(list);
-        let cx = &mut self.context;
-        let votes = cx.cib.total_votes();
-        cx.membership.set_expected_votes(votes + cx.roster.device_votes(votes));
-        if cx.all_support(Capability::Release02) {
-            cx.cib.retry_era(cx.now.mono, &mut self.out);
-        }
-    }
-
-    fn on_node_list_in_effect(&mut self) {
-        // An older member does not wait for an announcement.
-        if !self.context.all_support(Capability::Release02) {
-            self.on_list_announced(self.context.roster.newest().clone());
-        }
-        self.reconfiguration.on_in_effect(&self.context, &mut self.out);
     }
 
     fn instruct_supervisor(&mut self) {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crm_api::proto;
 use crm_core::cib::Version;
-use crm_core::cib::tickets::ticket_state;
+use crm_core::model::status::{self, history};
 use crm_core::transition::{
     Action, ActionId, ActionKind, AgentRef, Graph, Mark, NodeRef, Presence, ResourceRef,
 };
@@ -249,8 +249,8 @@ fn the_history_of_an_instance_leaves_its_number_out() {
     n.planned(graph);
     n.ended(0, 0);
     let resource = history::resources(n.controller.replica().cib(), ME).next().unwrap();
-    let entries: Vec<_> = resource.children().map(|op| (op.id(), op.attr("op-status"))).collect();
-    assert_eq!(entries, [(Some("a_monitor_10000"), Some("0"))]);
+    let entries: Vec<_> = resource.operations().map(|op| (op.id(), op.status())).collect();
+    assert_eq!(entries, [("a_monitor_10000", Some(0))]);
 }
 
 #[test]
@@ -329,8 +329,8 @@ fn a_ticket_that_is_granted_is_dated_and_planned_for() {
     };
     n.client(1, Request::UpdateTicket(grant.clone()));
     assert_eq!(n.done(), ["reply 1", "plan"]);
-    let state = ticket_state(n.controller.replica().cib(), "a").cloned();
-    assert_eq!(state.as_ref().and_then(|t| t.attr("last-granted")), Some("1000"));
+    let state = status::tickets::find(n.controller.replica().cib(), "a");
+    assert_eq!(state.and_then(|ticket| ticket.last_granted()), Some(1000));
     n.client(2, Request::UpdateTicket(grant));
     assert_eq!(n.done(), ["reply 2"], "what changes nothing is not planned for");
 }
@@ -390,7 +390,7 @@ fn a_private_attribute_stays_out_of_the_cib_and_out_of_plans() {
     assert_eq!(n.done(), ["reply 3", "plan", "reply 4"], "who was public stays so");
     let cib = n.controller.replica().cib();
     assert!(cib.to_string().contains("secret too"), "it is in the replica");
-    let published = attributes::private::published(cib).to_string();
+    let published = status::published(cib).to_string();
     assert!(!published.contains("key") && published.contains("open"), "{published}");
 }
 

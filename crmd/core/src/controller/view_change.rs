@@ -126,7 +126,7 @@ impl Controller {
         // All members must count by the same node list when they decide whether the view opens an era.
         let lists = hellos.values().filter_map(|hello| hello.effective_list.as_ref());
         if let Some(list) = lists.map(Listing::from).max_by_key(|list| list.id) {
-            self.adopt_effective_list(list);
+            self.reconfiguration.adopt_effective(&mut self.context.lists(), list, &mut self.out);
         }
         let cx = &mut self.context;
         cx.cib.compare(&hellos);
@@ -193,8 +193,7 @@ impl Controller {
             facts::nodes::on_view(&mut c.context.status(), &left, &mut c.out);
             facts::follow(&mut c.context.status(), &mut c.out);
         });
-        self.step(|c| remotes::release_forgotten(&mut c.context.status(), &mut c.out));
-        self.remotes.invalidate();
+        self.step(|c| c.remotes.on_sync(&mut c.context.status(), &mut c.out));
         self.coordination
             .take_over_after_view(&self.context, agreement.is_cold_start || is_resumed);
         self.fencing.take_over(&self.context);

@@ -1,9 +1,10 @@
 //! What a cluster still knows after all its daemons have stopped, and how its last node starts.
 
+use crm_core::model::status;
+
 use super::chaos::Run;
 use super::scenario::{Arrival, Fencing, Quorum, Scenario};
 use super::*;
-use crate::controller::status;
 
 const N1: NodeId = NodeId(1);
 const N2: NodeId = NodeId(2);

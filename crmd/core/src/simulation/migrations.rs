@@ -1,11 +1,12 @@
 //! Live migrations that a commit, a restart or a fault interrupts. The world checks throughout that nothing runs twice.
 
 use crm_core::cib::{Element, parse};
+use crm_core::model::status::history;
 
 use super::chaos::set_property;
 use super::scenario::{Arrival, Fencing, Quorum, Scenario};
 use super::*;
-use crate::controller::{facts, history};
+use crate::controller::facts;
 
 const N1: NodeId = NodeId(1);
 const N2: NodeId = NodeId(2);
@@ -43,7 +44,7 @@ fn begin_and_revert(w: &mut World, source: NodeId, target: NodeId) {
     w.change(source, |configuration| send_to(configuration, target));
     w.run_for(400);
     let mut pending = history::pending(w.coordinator().replica().cib(), source);
-    assert!(pending.any(|(_, op)| op.attr("operation") == Some("migrate_to")));
+    assert!(pending.any(|(_, op)| op.name() == "migrate_to"));
     drop(pending);
     w.change(source, |configuration| send_to(configuration, source));
     w.run_for(100);

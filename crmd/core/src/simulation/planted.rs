@@ -4,6 +4,7 @@
 //! with that bug would make of it. So the code under test has no switches. Every run has to pass without the bug.
 
 use crm_core::cib::Element;
+use crm_core::model::status::{self, Standing, StatusMut};
 use crm_lrm::operation::{ExecutionStatus, ExitCode};
 use crm_messaging::proto::peer::envelope::Body;
 
@@ -11,7 +12,6 @@ use super::recovery::{size, survives_trouble};
 use super::scenario::{Fencing, Quorum, Scenario};
 use super::whole::life;
 use super::*;
-use crate::controller::status::{self, Standing};
 use crate::controller::{FenceVerdict, Input, wire};
 
 const N1: NodeId = NodeId(1);
@@ -184,11 +184,11 @@ impl Bug {
             let lost = status::standing(cib, node) == Some(Standing::Lost);
             let name = format!("n{node}");
             if self == Bug::NoLease && spared {
-                status::set_standing(cib, node, &name, Standing::Left);
+                StatusMut::new(cib).set_standing(node, &name, Standing::Left);
             }
             let is_removed = self == Bug::RemovedIsOff && !listed.contains(&node);
             if (self == Bug::LostIsOff || is_removed) && lost {
-                status::set_standing(cib, node, &name, Standing::Fenced);
+                StatusMut::new(cib).set_standing(node, &name, Standing::Fenced);
             }
         }
         match self {

@@ -5,7 +5,7 @@ use crm_core::model::properties::clock;
 
 use super::scenario::{Fencing, Quorum, Scenario};
 use super::*;
-use crate::controller::status::relies_on_leases;
+use crate::controller::cib::configuration::relies_on_leases;
 
 /// A cluster whose fencing ends after this many seconds. With fencing, a node without quorum keeps its resources.
 fn fenced_for(seconds: i64) -> World {

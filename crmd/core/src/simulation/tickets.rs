@@ -1,7 +1,7 @@
 //! Acknowledged ticket changes outlive partitions and restarts.
 
 use crm_api::proto;
-use crm_core::cib::tickets::ticket_state;
+use crm_core::model::status;
 
 use super::leases::{N1, N2, N3, changes, cluster, prefers, primitive};
 use super::restarts::restart;
@@ -22,8 +22,8 @@ fn grant(w: &mut World, node: NodeId, granted: bool) -> bool {
 }
 
 fn is_granted(w: &World, node: NodeId) -> bool {
-    let state = ticket_state(w.controller_of(node).replica().cib(), "shop");
-    state.is_some_and(|state| state.attr("granted") == Some("true"))
+    let state = status::tickets::find(w.controller_of(node).replica().cib(), "shop");
+    state.is_some_and(|state| state.is_granted())
 }
 
 /// `db` runs on the first node, because its ticket is granted.

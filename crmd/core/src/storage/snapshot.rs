@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use crm_core::cib::{Element, Version, parse};
+use crm_core::model::status;
 use crm_messaging::group::{NodeId, RingId};
 use sha2::{Digest as _, Sha256};
 
@@ -56,7 +57,7 @@ pub(super) fn write(files: &(impl Files + ?Sized), replica: &Replica) -> std::io
 /// The CIB as text, without its status section.
 pub(super) fn document(replica: &Replica) -> String {
     let mut document = replica.cib().clone();
-    document.retain(|c| c.name() != "status");
+    status::remove_section(&mut document);
     document.to_pretty()
 }
 

@@ -324,14 +324,15 @@ fn nodes_that_are_away_are_remembered_until_they_are_back() {
         let job = Job::Mark(replica.mark(), version, Arc::new(replica.clone()));
         writer.write(vec![job]).unwrap().unwrap().away
     };
-    let n2 = crm_messaging::group::NodeId(2);
-    replica.update_status(|cib| {
-        status::set_standing(cib, n2, "n2", status::Standing::Member);
-        status::set_away(cib, n2, "n2", 60);
-        status::node_state_mut(cib, n2, "n2").push(Element::new("lrm").with("id", "2"));
+    let n2 = NodeId(2);
+    replica.update_status(|status| {
+        status.set_standing(n2, "n2", status::Standing::Member);
+        status.set_away(n2, "n2", 60);
+        status.node(n2, "n2").assume_history();
     });
     assert_eq!(write(&replica), [n2].into());
-    let known = |replica: &Replica| status::node_state(replica.cib(), n2).cloned();
+    let known =
+        |replica: &Replica| status::node_state(replica.cib(), n2).map(|it| it.xml().clone());
     assert_eq!(known(&open(dir.path()).unwrap().0), known(&replica));
     // Also where the configuration is damaged.
     let file = dir.path().join(log::FILE);
@@ -339,8 +340,8 @@ fn nodes_that_are_away_are_remembered_until_they_are_back() {
     bytes[100] ^= 1;
     std::fs::write(&file, &bytes).unwrap();
     assert_eq!(known(&open(dir.path()).unwrap().0), known(&replica));
-    replica.update_status(|cib| {
-        status::set_standing(cib, n2, "n2", status::Standing::Member);
+    replica.update_status(|status| {
+        status.set_standing(n2, "n2", status::Standing::Member);
     });
     assert_eq!(write(&replica), [].into());
     assert!(!dir.path().join(away::FILE).exists());

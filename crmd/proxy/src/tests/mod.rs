@@ -5,8 +5,8 @@ use crm_api::proto::{
     Attribute, AttributeQuery, AttributeUpdate, CleanupRequest, CommitRequest, FailRequest,
     FenceReply, FenceRequest, Member, StateReply,
 };
-use crm_core::cib::attributes::{AttributeChange, set_attribute};
 use crm_core::cib::{Element, Patch, Version, parse};
+use crm_core::model::attributes::{AttributeChange, set_attribute};
 use tokio::sync::mpsc;
 use tonic::Status;
 

@@ -192,6 +192,11 @@ impl<'a> Operation<'a> {
         self.number("exec-time")
     }
 
+    /// The name of the node on which it ran. For a remote node, Pacemaker records the member that holds the connection.
+    pub fn node(self) -> Option<&'a str> {
+        self.0.attr("on_node")
+    }
+
     /// The name of the node that a live migration leaves.
     pub fn migration_source(self) -> Option<&'a str> {
         self.0.attr("migrate_source")
@@ -310,6 +315,13 @@ impl<'a> ResourceHistory<'a> {
         let is_stop = |op: Operation<'_>| op.name() == "stop";
         let has_failed_stop = is_stop(last) && self.last_failure().is_some_and(is_stop);
         Some(Activity { is_promoted, has_failed_stop })
+    }
+}
+
+/// The history as XML.
+impl fmt::Display for ResourceHistory<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
     }
 }
 

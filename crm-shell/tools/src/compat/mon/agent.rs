@@ -7,9 +7,12 @@ use std::collections::BTreeMap;
 use std::process::{Child, Command, Stdio};
 
 use crm_core::cib::Element;
+use crm_core::model::status;
+use crm_core::model::status::fencing::State;
+use crm_core::model::status::history::{Operation, ResourceHistory};
 use crm_core::transition::OpKey;
 
-use super::fencing::{State, attempts};
+use super::fencing::attempts;
 use super::options::Options;
 use crm_client::render::status::{result_text, status_text};
 
@@ -94,22 +97,16 @@ impl Teller {
 fn news(known: Option<&Known>, cib: &Element, fencing: bool) -> (Known, Vec<Notice>) {
     let mut notices = Vec::new();
     let mut operations = BTreeMap::new();
-    let states = cib.child("status").into_iter().flat_map(|s| s.children_named("node_state"));
-    for state in states {
-        let node = state.attr("uname").or(state.id()).unwrap_or_default();
-        for op in state.descendants().filter(|e| e.name() == "lrm_rsc_op") {
-            let (Some(id), Some(magic)) = (op.id(), op.attr("transition-magic")) else { continue };
-            let call = op.attr("call-id").unwrap_or_default();
-            let owner = op
-                .attr("operation_key")
-                .and_then(OpKey::parse)
-                .map_or_else(String::new, |k| k.resource.to_string());
-            let key = (node.to_string(), format!("{owner} {id}"));
-            let recorded = format!("{magic} {call}");
+    for state in status::node_states(cib) {
+        let node = state.name().or(state.id()).unwrap_or_default();
+        for op in state.resources().flat_map(ResourceHistory::operations) {
+            let Some(magic) = op.magic() else { continue };
+            let owner = op.key().and_then(OpKey::parse).map_or("", |key| key.resource);
+            let key = (node.to_string(), format!("{owner} {}", op.id()));
+            let recorded = format!("{magic} {:?}", op.call_id());
             let new = known.is_some_and(|(old, _)| old.get(&key) != Some(&recorded));
             // A last failure is told by the entry of the operation itself, if it is the same one.
-            let told = id.contains("_last_failure_")
-                && operations.values().any(|r: &String| *r == recorded);
+            let told = op.is_last_failure() && operations.values().any(|r: &String| *r == recorded);
             operations.insert(key, recorded);
             notices.extend(operation(node, op, magic).filter(|_| new && !told));
         }
@@ -143,12 +140,12 @@ fn news(known: Option<&Known>, cib: &Element, fencing: bool) -> (Known, Vec<Noti
 
 /// A recorded operation as news: what is under way is none, and neither is that nothing runs where
 /// nothing should.
-fn operation(node: &str, op: &Element, magic: &str) -> Option<Notice> {
+fn operation(node: &str, op: Operation<'_>, magic: &str) -> Option<Notice> {
     let (ended, key) = magic.split_once(';')?;
     let (status, rc) = ended.split_once(':')?;
     let (status, rc): (i32, i32) = (status.parse().ok()?, rc.parse().ok()?);
     let target_rc: i32 = key.split(':').nth(2)?.parse().ok()?;
-    let name = OpKey::parse(op.attr("operation_key").or(op.id())?)?;
+    let name = OpKey::parse(op.key().unwrap_or(op.id()))?;
     let text = match status {
         -1 => return None,
         0 if rc == target_rc && rc == 7 => return None,
@@ -157,7 +154,7 @@ fn operation(node: &str, op: &Element, magic: &str) -> Option<Notice> {
         other => status_text(other).to_string(),
     };
     Some(Notice {
-        node: op.attr("on_node").unwrap_or(node).to_string(),
+        node: op.node().unwrap_or(node).to_string(),
         resource: Some(name.resource.to_string()),
         task: name.task.to_string(),
         target_rc,

@@ -2,7 +2,7 @@
 
 use crm_api::proto::StateReply;
 use crm_core::cib::Element;
-use crm_core::model::properties::Properties;
+use crm_core::model::properties::{Properties, written};
 
 use crm_client::access::Access;
 
@@ -26,12 +26,7 @@ fn has(cib: &Element, name: &str) -> bool {
 fn add(cib: &mut Element, state: &StateReply) {
     let dc = state.members.iter().find(|member| member.name == state.dc);
     let version = dc.map(|dc| (VERSION, dc.daemon_version.as_str()));
-    let mut set = Element::new("cluster_property_set").with("id", "crm_mon");
-    for (name, value) in version.into_iter().chain([(STACK, "corosync")]) {
-        if !has(cib, name) {
-            let pair = Element::new("nvpair").with("id", format!("crm_mon-{name}"));
-            set.push(pair.with("name", name).with("value", value));
-        }
-    }
-    cib.child_or_insert("configuration").child_or_insert("crm_config").push(set);
+    let all = version.into_iter().chain([(STACK, "corosync")]);
+    let missing: Vec<_> = all.filter(|(name, _)| !has(cib, name)).collect();
+    written::replace_set(cib, "crm_mon", &missing);
 }

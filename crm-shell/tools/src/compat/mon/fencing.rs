@@ -1,6 +1,8 @@
 //! What was fenced, from the history that the cluster keeps in the status.
 
 use crm_core::cib::Element;
+use crm_core::model::status::StatusMut;
+use crm_core::model::status::fencing::{self, State};
 
 use super::Scene;
 use super::sections::Section;
@@ -8,39 +10,18 @@ use crm_client::access::Access;
 use crm_client::render::report::Part;
 use crm_client::render::status::offset_time;
 
-/// How far an attempt has come.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum State {
-    /// It has begun and not ended.
-    Pending,
-    /// It did not work.
-    Failed,
-    /// It worked.
-    Successful,
-}
-
-impl State {
-    fn of(status: Option<&str>) -> State {
-        match status {
-            Some("success") => State::Successful,
-            Some("pending") => State::Pending,
-            _ => State::Failed,
-        }
-    }
-
-    fn word(self) -> &'static str {
-        match self {
-            State::Pending => "pending",
-            State::Failed => "failed",
-            State::Successful => "successful",
-        }
+fn word(state: State) -> &'static str {
+    match state {
+        State::Pending => "pending",
+        State::Failed => "failed",
+        State::Successful => "successful",
     }
 }
 
 /// `extended-status` of an attempt under way: a device is at work.
 const EXECUTING: &str = "1";
 
-/// One attempt.
+/// One attempt, with the defaults that Pacemaker shows for missing fields.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Attempt<'a> {
     /// The node that was to be fenced.
@@ -65,42 +46,33 @@ pub struct Attempt<'a> {
 pub fn add_pending(cib: &mut Element, access: &mut dyn Access) {
     // Who cannot be asked has nothing under way: a file, or a daemon that is just lost.
     let Ok(state) = access.state(None) else { return };
-    if state.fencing.is_empty() {
-        return;
-    }
-    let history = cib.child_or_insert("status").child_or_insert("fence_history");
     for one in &state.fencing {
-        history.push(
-            Element::new("fence_event")
-                .with("target", &one.target)
-                .with("action", &one.action)
-                .with("client", &one.client)
-                .with("origin", &one.executor)
-                .with("status", "pending"),
-        );
+        StatusMut::new(cib).show_pending_fencing(fencing::Attempt {
+            target: &one.target,
+            action: &one.action,
+            client: &one.client,
+            origin: &one.executor,
+            ..fencing::Attempt::default()
+        });
     }
 }
 
 /// All attempts that are recorded, newest first, and before them those that are under way.
 pub fn attempts(cib: &Element) -> Vec<Attempt<'_>> {
-    let history = cib.at(&["status", "fence_history"]).into_iter().flat_map(Element::children);
-    let mut all: Vec<Attempt<'_>> =
-        history.filter(|e| e.name() == "fence_event").filter_map(attempt).collect();
-    all.reverse();
-    all
+    fencing::attempts(cib).rev().filter_map(shown).collect()
 }
 
-fn attempt(event: &Element) -> Option<Attempt<'_>> {
-    let some = |name: &str| event.attr(name).filter(|text| !text.is_empty());
+fn shown<'a>(recorded: fencing::Attempt<'a>) -> Option<Attempt<'a>> {
+    let some = |text: &'a str| Some(text).filter(|text| !text.is_empty());
     Some(Attempt {
-        target: some("target")?,
-        action: some("action").unwrap_or("reboot"),
-        delegate: some("delegate"),
-        client: some("client").unwrap_or_default(),
-        origin: some("origin").or(some("delegate")).unwrap_or_default(),
-        state: State::of(some("status")),
-        reason: some("exit-reason"),
-        completed: some("completed").and_then(|t| t.parse().ok()).unwrap_or(0),
+        target: some(recorded.target)?,
+        action: some(recorded.action).unwrap_or("reboot"),
+        delegate: some(recorded.delegate),
+        client: recorded.client,
+        origin: some(recorded.origin).unwrap_or(recorded.delegate),
+        state: recorded.state,
+        reason: some(recorded.reason),
+        completed: i64::try_from(recorded.completed).unwrap_or(0),
     })
 }
 
@@ -141,7 +113,7 @@ pub fn words(of: &Attempt<'_>, all: &[Attempt<'_>], whole: bool, technical: bool
         "off" => "turning off",
         other => other,
     };
-    let (origin, state) = (of.origin, of.state.word());
+    let (origin, state) = (of.origin, word(of.state));
     let failed = of.state == State::Failed;
     let reason = of.reason.filter(|_| failed).map_or(String::new(), |r| format!(" ({r})"));
     let ended = of.state != State::Pending;

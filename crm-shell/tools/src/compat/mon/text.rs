@@ -1,9 +1,9 @@
 //! The display as text (O-123 to O-133, O-140).
 
+use crm_core::model::status::fencing::State;
 use crm_core::scheduler::model::RscIx;
 
 use super::Scene;
-use super::fencing::State;
 use super::sections::Section;
 use crm_client::render::report::Part;
 use crm_client::render::status::{

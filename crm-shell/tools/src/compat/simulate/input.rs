@@ -7,6 +7,7 @@ use std::os::unix::fs::FileExt as _;
 
 use crm_core::cib::schema::{Schema, validate};
 use crm_core::cib::{self, CURRENT_SCHEMA, Element, ParseLimits, upgrade};
+use crm_core::model::status;
 use crm_core::rules::Moment;
 use crm_core::scheduler::model::Release;
 use crm_core::scheduler::{Recorded, Recorder};
@@ -63,7 +64,7 @@ pub fn read(source: &Source, whole: bool, release: Option<Release>) -> Result<Sn
         }
         Source::Pipe => document("standard input", std::io::stdin().lock(), whole, release)?,
     };
-    snapshot.cib.child_or_insert("status");
+    status::add_section(&mut snapshot.cib);
     Ok(snapshot)
 }
 

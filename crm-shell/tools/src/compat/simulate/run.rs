@@ -3,6 +3,7 @@
 use crm_core::cib::upgrade_fully;
 use crm_core::cib::{Child, Element};
 use crm_core::explain;
+use crm_core::model::status::planning::mark_expired;
 use crm_core::model::status::simulated::Missing;
 use crm_core::rules::Moment;
 use crm_core::scheduler::model::{Cluster, Release};
@@ -168,19 +169,7 @@ fn with_expired_marked(cib: &Element, cluster: &Cluster) -> Option<Element> {
     for &(history, op) in &cluster.expired_recurring {
         let history = &cluster[history];
         let (node, resource, op) = (&cluster[history.node].id, &history.id, &history.ops[op].id);
-        let is = |name: &'static str, id: &str| {
-            let id = id.to_string();
-            move |e: &Element| e.name() == name && e.id() == Some(&id)
-        };
-        let entry = marked
-            .child_mut("status")
-            .and_then(|status| status.find_child_mut(is("node_state", node)))
-            .and_then(|state| state.child_mut("lrm")?.child_mut("lrm_resources"))
-            .and_then(|resources| resources.find_child_mut(is("lrm_resource", resource)))
-            .and_then(|resource| resource.find_child_mut(is("lrm_rsc_op", op)));
-        if let Some(entry) = entry {
-            entry.set_attr("op-restart-digest", "calculated-failure-timeout");
-        }
+        mark_expired(&mut marked, node, resource, op);
     }
     Some(marked)
 }

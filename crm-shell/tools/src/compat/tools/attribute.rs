@@ -4,8 +4,10 @@ use std::process::ExitCode;
 
 use crm_api::proto::AttributeUpdate;
 use crm_core::cib::Element;
-use crm_core::cib::attributes::{PairName, node_id, set_pair};
+use crm_core::cib::attributes::{PairName, set_pair};
 use crm_core::edit::counted;
+use crm_core::model::attributes::node_id;
+use crm_core::model::status;
 use crm_lrm::BuiltIn;
 use regex::Regex;
 
@@ -277,7 +279,7 @@ impl Place {
                 let id = node_id(cib, node)?;
                 let is = |e: &&Element| e.id() == Some(&id);
                 if *transient {
-                    cib.child("status")?.children().find(is)?.child("transient_attributes")
+                    status::node_state(cib, &id)?.attribute_owner()
                 } else {
                     cib.at(&["configuration", "nodes"])?.children().find(is)
                 }
@@ -292,7 +294,7 @@ impl Place {
             }
             Place::Node { node, .. } => {
                 let id = node_id(cib, node)?;
-                if crm_core::cib::remote::is_node(cib, &id) {
+                if status::remote_state::is_node(cib, &id) {
                     crm_core::cib::remote::add_entry(cib.child_mut("configuration")?, &id);
                 }
                 cib.at_mut(&["configuration", "nodes"])?.find_child_mut(|n| n.id() == Some(&id))

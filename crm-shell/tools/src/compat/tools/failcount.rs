@@ -2,6 +2,7 @@
 
 use std::process::ExitCode;
 
+use crm_core::model::status::failures::Kind;
 use crm_lrm::BuiltIn;
 
 use regex::Regex;
@@ -78,9 +79,8 @@ fn failcount(run: &mut Run<'_>) -> Done {
         run.say(&format!("Cleaned up {resource} on {node}"));
         return Ok(Exit::OK);
     }
-    let suffix = operation.map(|op| format!("#{op}_{interval}")).unwrap_or_default();
-    let name = format!("fail-count-{resource}{suffix}");
-    let end = if suffix.is_empty() { "(#|$)" } else { "$" };
+    let name = Kind::Count.name(&resource, operation.as_deref().map(|op| (op, interval)));
+    let end = if operation.is_none() { "(#|$)" } else { "$" };
     let pattern = Regex::new(&format!("^{}{end}", regex::escape(&name)))
         .map_err(|e| usage("crm_failcount", &e.to_string()))?;
     let cib = run.cib()?;

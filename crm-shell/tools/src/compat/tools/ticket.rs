@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use crm_api::proto::TicketUpdate;
 use crm_core::cib::Element;
-use crm_core::cib::tickets::ticket_state;
+use crm_core::model::status::tickets::{self, Switch, Ticket};
 use crm_lrm::BuiltIn;
 
 use super::super::options::{Group, NEWER_FORMS, PLAIN, Value, opt};
@@ -95,8 +95,7 @@ fn work(run: &mut Run<'_>) -> Done {
 
 /// The ids of all tickets: those with a state, then those that only constraints name.
 fn ids(cib: &Element) -> Vec<String> {
-    let states = cib.at(&["status", "tickets"]).into_iter().flat_map(Element::children);
-    let mut ids: Vec<String> = states.filter_map(Element::id).map(str::to_string).collect();
+    let mut ids: Vec<String> = tickets::all(cib).map(|ticket| ticket.id().to_string()).collect();
     for constraint in ticket_constraints(cib, None) {
         let id = constraint.attr("ticket").unwrap_or_default();
         if !ids.iter().any(|known| known == id) {
@@ -126,7 +125,7 @@ fn list(run: &mut Run<'_>) -> Done {
     }
     let mut all = Element::new("tickets");
     for id in ids {
-        let (state, details) = (ticket_state(&cib, &id), run.options.has("details"));
+        let (state, details) = (tickets::find(&cib, &id), run.options.has("details"));
         all.push(summary(&id, state));
         let line = match (run.options.has("raw"), run.is_newer()) {
             (true, _) => id,
@@ -139,34 +138,34 @@ fn list(run: &mut Run<'_>) -> Done {
     Ok(Exit::OK)
 }
 
-fn is(state: Option<&Element>, name: &str) -> bool {
-    state.and_then(|state| state.attr(name)) == Some("true")
+fn is_standby(state: Option<Ticket<'_>>) -> bool {
+    state.is_some_and(Ticket::is_standby)
 }
 
-fn status(state: Option<&Element>) -> &'static str {
-    if is(state, "granted") { "granted" } else { "revoked" }
+fn status(state: Option<Ticket<'_>>) -> &'static str {
+    if state.is_some_and(Ticket::is_granted) { "granted" } else { "revoked" }
 }
 
 /// The attributes of a ticket's state, with times as people read them.
-fn attributes(state: Option<&Element>) -> impl Iterator<Item = (&str, String)> {
-    let all = state.into_iter().flat_map(Element::attrs).filter(|(name, _)| *name != "id");
+fn attributes(state: Option<Ticket<'_>>) -> impl Iterator<Item = (&str, String)> {
+    let all = state.into_iter().flat_map(Ticket::attributes);
     all.map(|(name, value)| match value.parse() {
         Ok(epoch) if ["last-granted", "expires"].contains(&name) => (name, ctime(epoch)),
         Ok(_) | Err(_) => (name, value.to_string()),
     })
 }
 
-fn summary(id: &str, state: Option<&Element>) -> Element {
+fn summary(id: &str, state: Option<Ticket<'_>>) -> Element {
     let head = Element::new("ticket").with("id", id).with("status", status(state));
-    let head = head.with("standby", is(state, "standby").to_string());
+    let head = head.with("standby", is_standby(state).to_string());
     let (granted, others): (Vec<_>, Vec<_>) = attributes(state)
         .filter(|(name, _)| *name != "expires")
         .partition(|(name, _)| *name == "last-granted");
     granted.into_iter().chain(others).fold(head, |ticket, (name, value)| ticket.with(name, value))
 }
 
-fn described_newer(id: &str, state: Option<&Element>, details: bool) -> String {
-    let standby = if is(state, "standby") { " [standby]" } else { "" };
+fn described_newer(id: &str, state: Option<Ticket<'_>>, details: bool) -> String {
+    let standby = if is_standby(state) { " [standby]" } else { "" };
     let all: Vec<String> =
         attributes(state).map(|(name, value)| format!("{name}={value}")).collect();
     let rest = match attributes(state).find(|(name, _)| *name == "last-granted") {
@@ -178,17 +177,17 @@ fn described_newer(id: &str, state: Option<&Element>, details: bool) -> String {
     format!("{id}\t{}{standby}{rest}", status(state))
 }
 
-fn described(id: &str, state: Option<&Element>, details: bool) -> String {
-    let value = |name: &str| state.and_then(|s| s.attr(name));
+fn described(id: &str, state: Option<Ticket<'_>>, details: bool) -> String {
+    let value = |name: &str| state.and_then(|s| s.attribute(name));
     let granted = status(state);
-    let standby = if is(state, "standby") { " [standby]" } else { "          " };
+    let standby = if is_standby(state) { " [standby]" } else { "          " };
     let shown = |name: &str, value: &str| match value.parse() {
         Ok(epoch) if name == "last-granted" => format!("{name}='{}'", ctime(epoch)),
         Ok(_) | Err(_) => format!("{name}={value}"),
     };
     let mut line = format!("{id}\t{granted}{standby}");
     if details {
-        let attributes = state.into_iter().flat_map(Element::attrs).filter(|(n, _)| *n != "id");
+        let attributes = state.into_iter().flat_map(Ticket::attributes);
         let attributes: Vec<String> = attributes.map(|(n, v)| shown(n, v)).collect();
         if !attributes.is_empty() {
             line.push_str(&format!(" ({})", attributes.join(", ")));
@@ -202,17 +201,18 @@ fn described(id: &str, state: Option<&Element>, details: bool) -> String {
 fn state_xml(run: &mut Run<'_>) -> Done {
     let cib = run.cib()?;
     let found = match run.options.last("ticket") {
-        Some(id) => ticket_state(&cib, id),
-        None => cib.at(&["status", "tickets"]),
+        Some(id) => tickets::find(&cib, id).map(Ticket::xml),
+        None => tickets::section(&cib),
     };
     let found = found.ok_or_else(|| {
         let text = format!("{NAME}: Could not query ticket XML: No such device or address");
         Failure::new(Exit::NO_SUCH, text)
     })?;
     run.say(&format!("State XML:\n\n{}", found.to_pretty().trim_end()));
-    let states = found.descendants().filter(|state| state.name() == "ticket_state");
-    let ticket = |state: &Element| {
-        state.attrs().fold(Element::new("ticket"), |t, (name, value)| t.with(name, value))
+    let wanted = run.options.last("ticket").map(str::to_string);
+    let states = tickets::all(&cib).filter(|it| wanted.as_ref().is_none_or(|id| id == it.id()));
+    let ticket = |state: Ticket<'_>| {
+        state.xml().attrs().fold(Element::new("ticket"), |t, (name, value)| t.with(name, value))
     };
     run.out.element(states.map(ticket).fold(Element::new("tickets"), Element::with_child));
     Ok(Exit::OK)
@@ -259,7 +259,7 @@ fn get(run: &mut Run<'_>) -> Done {
     let id = ticket(run)?;
     let cib = run.cib()?;
     let name = run.options.last("get-attr").unwrap_or_default();
-    let value = ticket_state(&cib, &id).and_then(|t| t.attr(name));
+    let value = tickets::find(&cib, &id).and_then(|t| t.attribute(name));
     let value = value.or(run.options.last("default")).map(str::to_string);
     let value = value.ok_or_else(|| Failure::new(Exit::NO_SUCH, ""))?;
     let attribute = Element::new("attribute").with("name", name).with("value", &value);
@@ -305,9 +305,9 @@ fn warn_of_grant(run: &mut Run<'_>, id: &str) {
 fn forget(run: &mut Run<'_>) -> Done {
     let id = ticket(run)?;
     let cib = run.cib()?;
-    let state = ticket_state(&cib, &id)
+    let state = tickets::find(&cib, &id)
         .ok_or_else(|| Failure::new(Exit::NO_SUCH, format!("{NAME}: No such ticket '{id}'")))?;
-    if state.attr("granted") == Some("true") && !run.options.has("force") {
+    if state.is_granted() && !run.options.has("force") {
         warn_of_revocation(run, &id);
         return Ok(Exit(4));
     }
@@ -323,10 +323,10 @@ fn wanted(run: &Run<'_>) -> Result<BTreeMap<String, String>, Failure> {
     let mut name: Option<&str> = None;
     for (option, value) in &run.options.options {
         let pair = match (*option, value) {
-            ("grant", _) => Some(("granted", "true")),
-            ("revoke", _) => Some(("granted", "false")),
-            ("standby", _) => Some(("standby", "true")),
-            ("activate", _) => Some(("standby", "false")),
+            ("grant", _) => Some(Switch::Grant.pair()),
+            ("revoke", _) => Some(Switch::Revoke.pair()),
+            ("standby", _) => Some(Switch::Standby.pair()),
+            ("activate", _) => Some(Switch::Activate.pair()),
             ("set-attr", Some(value)) => {
                 name = Some(value);
                 None
@@ -352,10 +352,12 @@ fn change(run: &mut Run<'_>) -> Done {
     }
     let id = ticket(run)?;
     let cib = run.cib()?;
-    let granted = ticket_state(&cib, &id).is_some_and(|t| t.attr("granted") == Some("true"));
-    let grants = set.get("granted").map(|v| v == "true");
-    let revokes = granted && (grants == Some(false) || unset.iter().any(|n| n == "granted"));
-    if !run.options.has("force") && (revokes || (grants == Some(true) && !granted)) {
+    let granted = tickets::find(&cib, &id).is_some_and(Ticket::is_granted);
+    let changes = set.iter().map(|(name, value)| Switch::of(name, Some(value)));
+    let switches: Vec<Switch> =
+        changes.chain(unset.iter().map(|name| Switch::of(name, None))).flatten().collect();
+    let revokes = granted && switches.contains(&Switch::Revoke);
+    if !run.options.has("force") && (revokes || (switches.contains(&Switch::Grant) && !granted)) {
         if revokes {
             warn_of_revocation(run, &id);
         } else {

@@ -6,6 +6,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use crm_core::cib::schema::validate;
 use crm_core::cib::{Element, needs_upgrade, parse, upgrade};
+use crm_core::model::status;
 use crm_core::rules::{Moment, flaws};
 use crm_core::scheduler::model::{Options, QuorumPolicy, Release, Severity};
 use crm_core::scheduler::{self, Input};
@@ -103,8 +104,8 @@ fn verify(run: &mut Run<'_>) -> Done {
         return Err(Failure::new(Exit::PROTOCOL, text));
     }
     // Who does not say how the cluster is wants to know about the configuration alone.
-    let configured_only = cib.child("status").is_none() && !run.options.has("live-check");
-    cib.child_or_insert("status");
+    let configured_only = status::section(&cib).is_none() && !run.options.has("live-check");
+    status::add_section(&mut cib);
     if let Some(path) = run.options.last("save-xml") {
         crm_client::files::write_private(path.as_ref(), cib.to_pretty().as_bytes())
             .map_err(|e| Failure::new(Exit::CANNOT_CREATE, format!("crm_verify: {path}: {e}")))?;

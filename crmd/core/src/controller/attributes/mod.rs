@@ -1,24 +1,25 @@
 //! Transient node attributes. Permanent ones are part of the configuration, and are changed by a commit.
 
 mod dampening;
-pub mod private;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crm_api::proto::{Attribute, AttributeQuery, AttributeUpdate};
-use crm_core::cib::{Element, attributes};
+use crm_core::cib::Element;
+use crm_core::model::status::{NodeState, StatusMut, remote_state, transient};
+use crm_core::model::{attributes, status};
 use crm_core::scheduler::model::Release;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{AttributeChange, Settle};
 use prost::Message as _;
 
-use super::cib::remote_state;
+use super::cib::configuration;
 use super::context::{Context, StatusWriter};
-use super::events::Change;
+use super::events::{Change, FencedNode};
 use super::outbox::Outbox;
-use super::{Refusal, Reply, RequestId, alerts, status};
+use super::{Refusal, Reply, RequestId, alerts};
 
 /// A message with several changes takes no more once it has this many bytes.
 const BATCH_BYTES: usize = 32 << 10;
@@ -65,7 +66,7 @@ impl Attributes {
         }
         let (name, requested) = (&update.name, update.delay_ms.map(Duration::from_millis));
         if update.delay_only {
-            if private::is_known(cx.document(), name) || self.dampening.knows(name) {
+            if transient::is_known(cx.document(), name) || self.dampening.knows(name) {
                 let before = self.dampening.delay(name, None, false);
                 if self.dampening.delay(name, requested, true) != before {
                     self.dampening.end_wait(name, cx.now.mono);
@@ -162,13 +163,18 @@ impl Attributes {
         }
     }
 
-    /// Sets the attributes that record an unfencing. The running transition expects them, so they cause no new plan.
-    pub fn apply_unfencing(
+    /// Drops the dampened values of a remote node that is off, and sets the attributes that record an unfencing. The
+    /// running transition expects those, so they cause no new plan.
+    pub fn on_fenced(
         &mut self,
         cx: &mut StatusWriter<'_>,
+        target: &FencedNode,
         changes: &[AttributeChange],
         out: &mut Outbox,
     ) {
+        if target.is_off && target.member().is_none() {
+            self.forget_node(&target.name);
+        }
         changes.iter().for_each(|change| _ = self.apply(cx, change, out));
     }
 
@@ -181,10 +187,10 @@ impl Attributes {
         self.dampening.settled(change);
         let (node, name, value) = (&change.node, &change.name, change.value.as_deref());
         let mut is_node_known = false;
-        if private::is_private(cx.document(), name)
-            || (change.private && !private::is_known(cx.document(), name))
+        if transient::is_private(cx.document(), name)
+            || (change.private && !transient::is_known(cx.document(), name))
         {
-            cx.update(|cib| is_node_known = private::set(cib, node, name, true, value));
+            cx.update(|status| is_node_known = status.set_private(node, name, value));
             return Applied { is_node_known, is_changed: false };
         }
         let wanted = attributes::AttributeChange {
@@ -195,13 +201,13 @@ impl Attributes {
             transient: true,
             set: &change.set,
         };
-        let set = if change.utilization {
-            attributes::set_utilization
-        } else {
-            attributes::set_attribute
+        let write = |status: &mut StatusMut<'_>| {
+            is_node_known = match change.utilization {
+                true => status.change_utilization(&wanted),
+                false => status.change_transient(&wanted),
+            };
         };
-        let write = |cib: &mut Element| is_node_known = set(cib, &wanted);
-        let is_changed = if attributes::replaces_transient(cx.document(), &wanted) {
+        let is_changed = if transient::is_replaced_by(cx.document(), &wanted) {
             cx.change(write);
             true
         } else {
@@ -214,7 +220,7 @@ impl Attributes {
             alerts::attribute(cx, node, name, value.unwrap_or_default(), out);
         }
         if is_node_known && value.is_none() && change.delta.is_none() {
-            cx.update(|cib| _ = private::set(cib, node, name, false, None));
+            cx.update(|status| _ = status.mark_deleted(node, name));
         }
         Applied { is_node_known, is_changed }
     }
@@ -247,17 +253,18 @@ impl Attributes {
                 continue;
             }
             let known: BTreeMap<&str, &str> = if query.transient {
-                let mut known =
-                    status::node_state(cx.document(), &id).map(private::known).unwrap_or_default();
+                let mut known = status::node_state(cx.document(), &id)
+                    .map(NodeState::known_attributes)
+                    .unwrap_or_default();
                 // Clients see the newest value, even while it is dampened.
                 known.extend(
                     self.dampening.waiting(node_name).map(|(n, v)| (n, v.unwrap_or_default())),
                 );
                 known
             } else {
-                let entry =
-                    status::node_entries(cx.document()).find(|entry| entry.id() == Some(&id));
-                entry.map(private::pairs).unwrap_or_default()
+                let entry = configuration::node_entries(cx.document())
+                    .find(|entry| entry.id() == Some(&id));
+                entry.map(attributes::permanent).unwrap_or_default()
             };
             let wanted =
                 known.into_iter().filter(|(name, _)| query.name.is_empty() || query.name == *name);
@@ -273,7 +280,8 @@ impl Attributes {
 
 /// The remote and guest nodes that can have attributes: those with a state, and those with an entry.
 fn remote_names(cib: &Element) -> BTreeSet<&str> {
-    let entries = status::node_entries(cib).filter(|entry| entry.attr("type") == Some("remote"));
+    let entries =
+        configuration::node_entries(cib).filter(|entry| entry.attr("type") == Some("remote"));
     entries
         .filter_map(Element::id)
         .chain(remote_state::all(cib).map(|state| state.name()))

@@ -9,9 +9,10 @@ use std::time::Duration;
 
 use crm_core::scalar::milliseconds;
 
+use crate::controller::cib::configuration;
 use crate::controller::context::Context;
 use crate::controller::outbox::Outbox;
-use crate::controller::{Effect, Request, RequestId, status};
+use crate::controller::{Effect, Request, RequestId};
 
 /// How long a cold start without fencing waits for absent nodes.
 const COLD_START: Duration = Duration::from_millis(1500);
@@ -116,7 +117,9 @@ impl Context {
     pub fn cold_start_wait(&self) -> Duration {
         match self.property("dc-deadtime").and_then(milliseconds) {
             Some(ms) => Duration::from_millis(ms),
-            None if self.fences_unknown_nodes() && status::has_resources(self.document()) => {
+            None if self.fences_unknown_nodes()
+                && configuration::has_resources(self.document()) =>
+            {
                 COLD_START_FENCING
             }
             None => COLD_START,

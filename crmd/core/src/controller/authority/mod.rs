@@ -12,14 +12,16 @@ use std::collections::BTreeMap;
 
 use crm_api::trouble::Trouble;
 use crm_core::cib::Element;
+use crm_core::model::status::{Standing, facts};
 use crm_messaging::config::EngineKind;
 use crm_messaging::group::{NodeId, View};
 use crm_messaging::proto::peer::Hello;
 use crm_messaging::quorum::QuorumConfig;
 
-use super::cib::facts;
-use super::cib::status::{self, Standing, property_is_on};
+use super::cib::configuration::property_is_on;
+use super::cib::{Cib, configuration};
 use super::context::Context;
+use super::events::FencedNode;
 use super::membership::Capability;
 use super::outbox::Outbox;
 use super::{Effect, LastRun, Settings};
@@ -90,8 +92,21 @@ impl Authority {
         }
     }
 
+    /// No node is waited for once an operator has confirmed all absent ones as off.
+    pub fn on_fenced(
+        &mut self,
+        cib: &Cib,
+        has_quorum: bool,
+        target: &FencedNode,
+        out: &mut Outbox,
+    ) {
+        if cib.was_last_unconfirmed(target) {
+            self.stop_waiting(has_quorum, out);
+        }
+    }
+
     /// An operator has confirmed that all absent nodes are off, which ends `wait_for_all`.
-    pub fn stop_waiting(&mut self, has_quorum: bool, out: &mut Outbox) {
+    fn stop_waiting(&mut self, has_quorum: bool, out: &mut Outbox) {
         self.is_forked = false;
         if !has_quorum {
             out.push(Effect::StopWaiting);
@@ -108,12 +123,12 @@ fn fences_unknown_nodes(cib: &Element) -> bool {
 /// After a failed disk, that may be out of date. And a node that has stopped cleanly is neither fenced (D6) nor assumed to
 /// be still down: it may have been started since, behind a broken link.
 pub fn forfeits_last_place(settings: &Settings, cib: &Element) -> bool {
-    let acts_alone =
-        settings.conf.starts_alone || status::property(cib, "no-quorum-policy") == Some("ignore");
+    let acts_alone = settings.conf.starts_alone
+        || configuration::property(cib, "no-quorum-policy") == Some("ignore");
     let would_fence_departed = || {
         fences_unknown_nodes(cib)
-            && status::has_resources(cib)
-            && settings.nodes.keys().any(|node| facts::has_departed(cib, *node))
+            && configuration::has_resources(cib)
+            && settings.nodes.keys().any(|node| facts::has_departed(cib, node.0))
     };
     match settings.last_run {
         LastRun::Restarting => true,
@@ -197,7 +212,7 @@ impl Context {
 
     /// Whether only time shows that a lost node has stopped its resources (R4).
     pub fn relies_on_leases(&self) -> bool {
-        status::relies_on_leases(self.document()) && !self.lacks_required_fencing()
+        configuration::relies_on_leases(self.document()) && !self.lacks_required_fencing()
     }
 
     /// Whether nothing is managed, because fencing is off and the engine does not end a quorum promptly enough for leases.

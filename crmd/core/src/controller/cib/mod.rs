@@ -3,13 +3,11 @@
 //! The commit rule is in [`crate::replication`]; this component connects it to the ring and the disk. While a member
 //! does not support eras, all members follow the rule of that member's release instead.
 
+pub mod calls;
+pub mod configuration;
 mod disk;
 mod dropped;
-pub mod facts;
-pub mod history;
-pub(crate) mod remote_state;
 pub mod replica;
-pub mod status;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Write as _};
@@ -17,10 +15,11 @@ use std::time::Duration;
 
 use crm_api::trouble::Trouble;
 use crm_core::cib::{Element, Version};
+use crm_core::model::status::StatusMut;
 use crm_messaging::group::{NodeId, View};
 use crm_messaging::proto::peer::{Commit, Hello, State, Stored};
 
-use super::events::Change;
+use super::events::{Change, FencedNode};
 use super::membership::{Capability, Exchange, Membership, claims};
 use super::outbox::Outbox;
 use super::roster::Roster;
@@ -164,16 +163,22 @@ impl Cib {
 
     // The status section. Other components reach these through `StatusWriter`.
 
-    pub fn update_status(&mut self, change: impl FnOnce(&mut Element)) -> bool {
+    pub fn update_status(&mut self, change: impl FnOnce(&mut StatusMut<'_>)) -> bool {
         self.replica.update_status(change)
     }
 
-    pub fn change_status(&mut self, change: impl FnOnce(&mut Element)) {
+    pub fn change_status(&mut self, change: impl FnOnce(&mut StatusMut<'_>)) {
         self.replica.change_status(change);
     }
 
     pub fn forget_node_state(&mut self, node: NodeId) {
         self.replica.forget_state(node);
+    }
+
+    /// Changes any part of the document, on this member only.
+    #[cfg(test)]
+    pub fn tamper(&mut self, change: impl FnOnce(&mut Element)) {
+        self.replica.update(change);
     }
 
     /// Writes the era mark to disk, and with it the durable parts of the status.
@@ -269,6 +274,18 @@ impl Cib {
             self.replica.set_mark(mark);
             self.write_mark(now, out);
         }
+    }
+
+    /// A fenced member that is outside the view is ruled out.
+    pub fn on_fenced(&mut self, now: Duration, target: &FencedNode, out: &mut Outbox) {
+        if let Some((node, word)) = target.member().zip(target.confirmed_down) {
+            self.rule_out(now, node, word, out);
+        }
+    }
+
+    /// Whether an operator has just confirmed a node as off, and no other absent node is left unconfirmed.
+    pub fn was_last_unconfirmed(&self, target: &FencedNode) -> bool {
+        target.confirmed_down == Some(Word::Operator) && self.absent_nodes().is_empty()
     }
 
     /// Opens an era if the previous node list was the obstacle.

@@ -5,14 +5,15 @@ use std::fmt::Write as _;
 
 use crm_core::cib::schema::{Schema, stays_valid, validate};
 use crm_core::cib::{Element, Patch, Version, changed_objects, parse};
+use crm_core::edit::empty_configuration;
 use crm_core::model::properties::clock::COMMIT_TIME_FORMAT;
-use crm_core::model::properties::older_name;
+use crm_core::model::properties::{older_name, written};
+use crm_core::model::status::{self, StatusMut, saved};
 use crm_core::scheduler::model::Release;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer;
 use sha2::{Digest, Sha256};
 
-use super::status;
 use crate::controller::wire::{ring_from_wire, ring_to_wire};
 use crate::replication::{Head, Index, Mark};
 use crate::revisions::{Past, Revisions, version_of};
@@ -178,12 +179,8 @@ pub fn empty_cib() -> Element {
         .with("epoch", "0")
         .with("num_updates", "0")
         .with("admin_epoch", "0");
-    let mut configuration = Element::new("configuration");
-    for section in ["crm_config", "nodes", "resources", "constraints"] {
-        configuration.push(Element::new(section));
-    }
-    cib.push(configuration);
-    cib.push(Element::new("status"));
+    cib.push(empty_configuration());
+    status::add_section(&mut cib);
     cib
 }
 
@@ -191,10 +188,7 @@ impl Replica {
     /// A replica with the configuration that was on disk. Of the status, only the nodes in an announced restart are
     /// kept.
     pub fn from_disk(mut cib: Element, chain: Chain, links: VecDeque<Link>) -> Replica {
-        let away: Vec<Element> = status::away(&cib).cloned().collect();
-        cib.retain(|c| c.name() != "status");
-        cib.push(Element::new("status"));
-        away.into_iter().for_each(|state| status::put_state(&mut cib, state));
+        StatusMut::new(&mut cib).keep_only_restarts();
         let revisions = Revisions::default();
         let mut replica = Replica { cib, chain, links, mark: Mark::default(), revisions };
         if replica.links.is_empty() {
@@ -204,16 +198,13 @@ impl Replica {
     }
 
     /// Adds the parts of the status that an earlier daemon has stored.
-    pub fn recall(&mut self, states: Vec<Element>) {
-        states.into_iter().for_each(|state| status::put_state(&mut self.cib, state));
+    pub fn recall(&mut self, durable: saved::Durable) {
+        StatusMut::new(&mut self.cib).recall(durable);
     }
 
     /// Drops the state of a node.
     pub fn forget_state(&mut self, node: NodeId) {
-        let id = node.to_string();
-        if let Some(status) = self.cib.child_mut("status") {
-            status.retain(|state| state.id() != Some(&id));
-        }
+        StatusMut::new(&mut self.cib).forget_node(node);
     }
 
     /// Adopts the revisions that were on disk, as far as they lead to this document.
@@ -280,7 +271,11 @@ impl Replica {
     }
 
     /// Changes the status, and the version with it if anything is different afterwards.
-    pub fn update_status(&mut self, change: impl FnOnce(&mut Element)) -> bool {
+    pub fn update_status(&mut self, change: impl FnOnce(&mut StatusMut<'_>)) -> bool {
+        self.update(|cib| change(&mut StatusMut::new(cib)))
+    }
+
+    pub(super) fn update(&mut self, change: impl FnOnce(&mut Element)) -> bool {
         let before = self.cib.clone();
         change(&mut self.cib);
         if self.cib == before {
@@ -292,8 +287,8 @@ impl Replica {
 
     /// Like [`Replica::update_status`], for a change that is known to make a difference. It is made in place, because a
     /// comparison would copy the path to it, including the list of all resources of a node.
-    pub fn change_status(&mut self, change: impl FnOnce(&mut Element)) {
-        change(&mut self.cib);
+    pub fn change_status(&mut self, change: impl FnOnce(&mut StatusMut<'_>)) {
+        change(&mut StatusMut::new(&mut self.cib));
         self.count_update();
     }
 
@@ -500,9 +495,7 @@ pub(crate) fn too_new(before: &Element, new: &Element) -> Option<String> {
         return Some(format!("{upgrade} schema {schema}: upgrade that node first"));
     }
     let names = |cib: &Element| -> Vec<&'static str> {
-        let config = cib.at(&["configuration", "crm_config"]);
-        let pairs = config.into_iter().flat_map(Element::descendants);
-        pairs.filter_map(|pair| older_name(pair.attr("name")?)).collect()
+        written::pairs(cib).filter_map(|(name, _)| older_name(name)).collect()
     };
     let known = names(before);
     let older = names(new).into_iter().find(|name| !known.contains(name))?;
@@ -695,7 +688,7 @@ mod tests {
     fn a_status_change_counts_only_if_something_is_different() {
         let mut a = fresh();
         assert!(!a.update_status(|_| {}));
-        assert!(a.update_status(|c| c.set_attr("have-quorum", "1")));
+        assert!(a.update_status(|status| status.set_quorum(true)));
         assert_eq!(a.version().num_updates, 1);
     }
 }

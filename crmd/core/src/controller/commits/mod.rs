@@ -11,15 +11,15 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crm_api::proto::{AttributeUpdate, CommitRequest, commit_request};
-use crm_core::cib::attributes::{AttributeChange, set_attribute};
 use crm_core::cib::schema::Schema;
-use crm_core::cib::{Element, Patch, Version, parse};
+use crm_core::cib::{Element, Patch, Version, parse, remote};
+use crm_core::model::attributes::{AttributeChange, set_attribute};
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{self, Commit};
 
-use super::cib::CLUSTER_USER;
-use super::cib::{Rejection, remote_state, status};
+use super::cib::Rejection;
+use super::cib::{CLUSTER_USER, configuration};
 use super::context::Context;
 use super::events::Event;
 use super::lifecycle::Lifecycle;
@@ -36,8 +36,9 @@ const MAX_TRIES: u32 = 16;
 
 /// A remote node whose entry has the ID of its connection. Releases without remote nodes reject that as a duplicate.
 fn entry_beside_connection(cib: &Element) -> Option<&str> {
-    let entries = status::node_entries(cib).filter(|entry| entry.attr("type") == Some("remote"));
-    entries.filter_map(Element::id).find(|id| remote_state::connection(cib, id).is_some())
+    let entries =
+        configuration::node_entries(cib).filter(|entry| entry.attr("type") == Some("remote"));
+    entries.filter_map(Element::id).find(|id| remote::connection(cib, id).is_some())
 }
 
 /// The note of a commit that the cluster makes by itself.

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use crm_core::cib::{Element, remote};
+use crm_core::model::status::remote_state::{self, RemoteState};
 
-use crate::controller::cib::remote_state::{self, RemoteState};
 use crate::controller::context::Context;
 
 /// Why the document cannot become `new` yet: the cluster would forget a remote node that it has still to fence.
@@ -12,7 +12,7 @@ pub(super) fn deletion_obstacle(cx: &Context, new: &Element) -> Option<String> {
     let is_unclean = |state: &RemoteState<'_>| {
         state.phase().is_accounted_for() == Some(false) && cx.holder_of(*state).is_none()
     };
-    let is_defined = |cib, name| remote_state::connection(cib, name).is_some();
+    let is_defined = |cib, name| remote::connection(cib, name).is_some();
     let mut unclean = remote_state::all(cx.document()).filter(is_unclean).map(RemoteState::name);
     let name = unclean.find(|name| !is_defined(new, name) && is_defined(cx.document(), name))?;
     cx.is_fencing_enabled().then(|| {

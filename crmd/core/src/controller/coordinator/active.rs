@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crm_core::cib::Patch;
+use crm_core::model::status::{self, StatusMut, history};
 use crm_core::scalar::milliseconds;
 use crm_core::scheduler::{Input, schedule};
 use crm_core::transition::{Action, ActionKind, Ending, Executor, Graph};
@@ -27,14 +28,14 @@ use super::remote;
 use super::rule_clock::RuleClock;
 use super::transitions::Transitions;
 use super::{Activity, Counters};
-use crate::controller::cib::remote_state::{self, Host};
+use crate::controller::cib::calls::{self, Host};
 use crate::controller::commits::by_cluster;
 use crate::controller::context::Context;
 use crate::controller::events::{Change, Event};
 use crate::controller::outbox::Outbox;
 use crate::controller::replica::Chain;
 use crate::controller::requests::Asker;
-use crate::controller::{Effect, Planned, Series, history, status};
+use crate::controller::{Effect, Planned, Series};
 
 /// The pause after transitions have been found to loop.
 const LOOP_PAUSE: Duration = Duration::from_secs(2);
@@ -222,11 +223,11 @@ impl Coordinator {
     /// A result either completes an action of the current transition as expected, or requires a new plan.
     fn on_result(&mut self, cx: &Context, result: &OpResult, failed: bool) {
         self.planner.note_resource(&result.resource);
-        if result.operation == "stop" && remote_state::is_connection(result.agent.as_ref()) {
+        if result.operation == "stop" && calls::is_connection(result.agent.as_ref()) {
             // Without fencing, only this frees the resources of a lost remote node.
             self.planner.request(cx, "a connection has stopped", Urgency::Later);
         }
-        let reason = match history::is_discovery(result) {
+        let reason = match calls::is_discovery(result) {
             _ if !failed => format!("{} has a new result", result.operation_key),
             true => format!("{} was found running", result.resource),
             false => format!("{} failed", result.operation_key),
@@ -393,7 +394,7 @@ impl Coordinator {
             counters.plan += 1;
             let mut cib = input::scheduler_input(cx);
             for node in to_evacuate {
-                status::set_transient(&mut cib, node, "standby", Some("true"));
+                StatusMut::new(&mut cib).set_transient(node, "standby", Some("true"));
             }
             out.push(Effect::Plan { generation: counters.plan, cib, now_s: cx.now.wall_ms / 1000 });
         }
@@ -515,9 +516,8 @@ impl Coordinator {
             action.key.ends_with("_monitor_0")
                 && node().is_some_and(|node| newcomers.contains(&node))
         });
-        let is_running = pending(cx).any(|(node, _, op)| {
-            newcomers.contains(&node) && op.attr("operation") == Some("monitor")
-        });
+        let is_running =
+            pending(cx).any(|(node, _, op)| newcomers.contains(&node) && op.name() == "monitor");
         if !(is_planned || is_running) {
             return false;
         }

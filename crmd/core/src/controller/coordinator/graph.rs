@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use crm_core::cib::Element;
+use crm_core::model::status::history;
 use crm_core::transition::{Action, ActionIx, Graph, Limits, Presence};
 
-use crate::controller::history;
-use crate::controller::status::property;
+use crate::controller::cib::configuration::property;
 
 /// The default of `batch-limit`: how many actions may be in flight.
 const BATCH_LIMIT: usize = 256;

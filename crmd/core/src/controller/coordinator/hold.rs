@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use crm_core::model::status::Standing;
+
 use crate::controller::context::Context;
 use crate::controller::leases::{HUNG_MARGIN, MARGIN, longest_lease};
 use crate::controller::membership::Exchange;
-use crate::controller::status::Standing;
 use crate::controller::wire::ring_from_wire;
 
 /// How long a partition that regains quorum, or ignores its loss, waits for nodes that are still absent.

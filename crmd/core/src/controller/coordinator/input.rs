@@ -2,32 +2,31 @@
 
 use std::collections::BTreeMap;
 
-use crm_core::cib::planning::forget_devices_of_stopped_nodes;
-use crm_core::cib::{Element, restart};
-use crm_core::model::properties::{clock, override_value};
+use crm_core::cib::Element;
+use crm_core::model::properties::{clock, override_value, written};
+use crm_core::model::status::history::{self, Operation, ResourceHistory};
+use crm_core::model::status::{self, Standing, StatusMut, planning, remote_state};
 use crm_messaging::group::NodeId;
 
 use super::remote;
-use crate::controller::attributes::private;
-use crate::controller::cib::remote_state::{self, Host};
+use crate::controller::Settings;
+use crate::controller::cib::calls::Host;
+use crate::controller::cib::configuration::{self, property, property_is_on};
 use crate::controller::context::Context;
+use crate::controller::leases::holds;
 use crate::controller::roster::removed;
-use crate::controller::status::{self, Standing, property, property_is_on};
-use crate::controller::{Settings, history, holds};
 
 /// The non-recurring operations whose result a member has yet to report: the node, the resource and the entry.
-pub(super) fn pending(cx: &Context) -> impl Iterator<Item = (Host, &str, &Element)> {
+pub(super) fn pending(cx: &Context) -> impl Iterator<Item = (Host, &str, Operation<'_>)> {
     let cib = cx.document();
     let members = cx.members().iter();
     let members =
         members.filter_map(|&node| Some((Host::Member(node), status::node_state(cib, node)?)));
     let remote = remote_state::all(cib)
         .filter(|state| cx.supports_remote_nodes() && cx.holder_of(*state).is_some())
-        .map(|state| (Host::Remote(state.name().into()), state.0));
+        .map(|state| (Host::Remote(state.name().into()), state.node()));
     members.chain(remote).flat_map(|(host, state)| {
-        let resources = state.at(&["lrm", "lrm_resources"]).into_iter().flat_map(Element::children);
-        let ops = resources.flat_map(|r| r.children().map(|op| (r.id().unwrap_or_default(), op)));
-        let once = ops.filter(|(_, op)| history::is_pending_once(op));
+        let once = state.pending().filter(|(_, op)| op.is_pending_once());
         once.map(move |(resource, op)| (host.clone(), resource, op))
     })
 }
@@ -46,13 +45,13 @@ pub(super) fn has_lost_node(cx: &Context) -> bool {
 pub(super) fn misses_a_member(cx: &Context) -> bool {
     // A removed node stays a member until it has handed over its resources.
     let mut listed = cx.members().iter().filter(|node| cx.cib.is_listed(**node));
-    cx.may_commit() && listed.any(|node| !status::has_entry(cx.document(), *node))
+    cx.may_commit() && listed.any(|node| !configuration::has_entry(cx.document(), *node))
 }
 
 /// The document that the scheduler gets.
 pub(super) fn scheduler_input(cx: &Context) -> Element {
     let mut input = planning_view(cx.document(), cx.has_quorum(), cx.nodes());
-    restart::remove_abandoned(&mut input);
+    planning::remove_abandoned_restarts(&mut input);
     remote::adjust_input(cx, &mut input, |member| {
         cx.node_named(member).is_some_and(|node| is_left_alone(cx.document(), node))
     });
@@ -69,7 +68,7 @@ pub(super) fn scheduler_input(cx: &Context) -> Element {
 
 /// Makes the scheduler keep what runs, and do nothing else.
 fn freeze(input: &mut Element) {
-    input.set_attr("have-quorum", "0");
+    StatusMut::new(input).set_quorum(false);
     override_value(input, "no-quorum-policy", "freeze");
 }
 
@@ -79,18 +78,19 @@ fn freeze(input: &mut Element) {
 /// a lost node is shown as in maintenance until its lease has expired, so that its resources are left alone. So is a
 /// node whose daemon restarts, and an offline node on which resources are held. Their monitors cannot be cancelled.
 fn planning_view(cib: &Element, quorate: bool, nodes: &BTreeMap<NodeId, String>) -> Element {
-    let mut view = private::published(cib);
+    let mut view = status::published(cib);
     clock::pin(cib, &mut view);
-    forget_devices_of_stopped_nodes(&mut view);
+    planning::forget_devices_of_stopped_nodes(&mut view);
     for (&node, name) in nodes {
         let held = holds::in_force(cib, node);
         if !held.is_empty() {
             holds::show(&mut view, node, name, &held);
         }
         if is_left_alone(cib, node) {
-            history::forget_all_recurring(&mut view, node);
-            status::set_standing(&mut view, node, name, Standing::Member);
-            status::set_transient(&mut view, name, "maintenance", Some("true"));
+            let mut status = StatusMut::new(&mut view);
+            status.forget_all_recurring(node);
+            status.set_standing(node, name, Standing::Member);
+            status.set_transient(name, "maintenance", Some("true"));
         }
     }
     let fencing = property_is_on(cib, "stonith-enabled", true);
@@ -124,13 +124,6 @@ pub(super) fn add_cluster_facts(
             None => nodes.push(Element::new("node").with("id", &id).with("uname", name)),
         }
     }
-    let config = configuration.child_or_insert("crm_config");
-    let is_set = |c: &Element| c.name() == "cluster_property_set";
-    if config.position(is_set).is_none() {
-        config.push(Element::new("cluster_property_set").with("id", "cib-bootstrap-options"));
-    }
-    let Some(set) = config.find_child_mut(is_set) else { return };
-    let set_id = set.id().unwrap_or("cib-bootstrap-options").to_string();
     let facts = [
         ("have-watchdog", if watchdog { "true" } else { "false" }),
         ("dc-version", &settings.version),
@@ -138,17 +131,8 @@ pub(super) fn add_cluster_facts(
         ("cluster-name", &settings.cluster_name),
     ];
     for (name, value) in facts {
-        match set.find_child_mut(|p| p.attr("name") == Some(name)) {
-            // The administrator may have named the cluster otherwise.
-            Some(_) if name == "cluster-name" => {}
-            Some(pair) => pair.set_attr("value", value),
-            None => set.push(
-                Element::new("nvpair")
-                    .with("id", format!("{set_id}-{name}"))
-                    .with("name", name)
-                    .with("value", value),
-            ),
-        }
+        // The administrator may have named the cluster otherwise.
+        written::maintain(configuration, name, value, name != "cluster-name");
     }
 }
 
@@ -166,11 +150,7 @@ pub(super) fn without_services(mut cib: Element) -> Option<Element> {
     }
     let primitives = resources.descendants().filter(|part| part.name() == "primitive");
     let kept: Vec<String> = primitives.filter_map(Element::id).map(str::to_string).collect();
-    let is_kept = |entry: &Element| kept.iter().any(|id| entry.id().map(history::base) == Some(id));
-    for state in cib.child_mut("status")?.children_mut() {
-        if let Some(histories) = state.at_mut(&["lrm", "lrm_resources"]) {
-            histories.retain(is_kept);
-        }
-    }
+    let is_kept = |it: ResourceHistory<'_>| kept.iter().any(|id| id == history::base(it.id()));
+    StatusMut::new(&mut cib).change_nodes(|_| true, |mut state| state.retain_resources(is_kept));
     Some(cib)
 }

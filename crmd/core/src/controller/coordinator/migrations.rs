@@ -41,7 +41,7 @@ fn operations(cx: &Context, executor: &Executor, migration: &Migration) -> Vec<S
     let ends = [&migration.source, &migration.target];
     let pending = pending(cx)
         .filter(|(node, resource, _)| ends.contains(&node) && *resource == migration.resource)
-        .filter_map(|(_, _, op)| op.attr("operation"));
+        .map(|(_, _, op)| op.name());
     let is_planned = |action: &&Action| {
         let node = || action.node.as_ref().and_then(|node| cx.host_named(&node.name));
         action.kind == ActionKind::RscOp

@@ -338,7 +338,7 @@ pub fn accept_hand_over(
     if !cx.is_from_coordinator(from, order.ring.as_ref()) || !cx.is_member(successor) {
         return None;
     }
-    cx.update(|cib| cib.set_attr("dc-uuid", successor.to_string()));
+    cx.update(|status| status.set_coordinator(Some(successor)));
     let (old, new) = (cx.name_of(from), cx.name_of(successor));
     out.log(
         "dc",

@@ -5,16 +5,16 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crm_core::cib::Element;
+use crm_core::model::status::history;
 use crm_core::scalar::milliseconds;
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Failure, Forget};
 
 use super::input::pending;
-use crate::controller::cib::remote_state::Host;
+use crate::controller::cib::calls::Host;
+use crate::controller::cib::configuration::{DEFAULT_TIMEOUT_MS, cluster_delay, property_is_on};
 use crate::controller::context::Context;
-use crate::controller::history;
 use crate::controller::outbox::Outbox;
-use crate::controller::status::{DEFAULT_TIMEOUT_MS, cluster_delay, property_is_on};
 
 /// How often the coordinator looks for operations that it has not ordered itself.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
@@ -50,7 +50,7 @@ impl Overdue {
         }
         self.check_at = now + CHECK_INTERVAL;
         let inherited: Vec<(Host, &str, &str)> = pending(cx)
-            .filter_map(|(node, resource, op)| Some((node, resource, op.attr("transition-key")?)))
+            .filter_map(|(node, resource, op)| Some((node, resource, op.transition_key()?)))
             .filter(|(_, _, key)| !is_awaited(key))
             .collect();
         self.deadlines.retain(|known, _| inherited.iter().any(|(_, _, key)| key == known));
@@ -73,7 +73,7 @@ pub(super) fn give_up(cx: &Context, node: &Host, resource: &str, out: &mut Outbo
     else {
         return;
     };
-    let (node, operation) = (cx.name_of_host(node), op.attr("operation").unwrap_or("operation"));
+    let (node, operation) = (cx.name_of_host(node), op.name());
     let reason =
         format!("{node} did not report the result of the {operation} of {resource} in time");
     out.warn(reason.clone());

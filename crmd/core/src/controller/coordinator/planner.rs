@@ -3,13 +3,14 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use crm_core::model::status::history;
 use crm_core::scalar::milliseconds;
 use crm_core::transition::Graph;
 
 use super::input::{has_lost_node, pending};
 use super::transitions::DRAIN;
+use crate::controller::Planned;
 use crate::controller::context::Context;
-use crate::controller::{Planned, history};
 
 /// The minimum interval between plans for changes that come in bursts.
 const SPACING: Duration = Duration::from_millis(250);

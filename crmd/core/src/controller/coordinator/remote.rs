@@ -3,17 +3,18 @@
 use std::collections::BTreeSet;
 
 use crm_core::cib::Element;
-use crm_core::cib::remote::{self, awaited, imply_meta, is_connection_agent, remove_remote_nodes};
+use crm_core::cib::remote::{self, imply_meta, is_connection_agent};
+use crm_core::model::status::remote_state::Phase;
+use crm_core::model::status::{self, StatusMut, planning, remote_state};
 use crm_core::scalar::is_true;
 use crm_core::transition::{Action, ActionId, ActionKind, Graph, Presence};
 use crm_messaging::proto::peer::RemoteChange;
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::remote_change::Kind;
 
-use crate::controller::cib::remote_state::{self, Phase, RemoteState};
 use crate::controller::context::Context;
 use crate::controller::outbox::Outbox;
-use crate::controller::{history, remotes, status};
+use crate::controller::remotes;
 
 /// The operation of the actions that [`add_announcements`] adds.
 pub(super) const ANNOUNCE: &str = "announce";
@@ -31,7 +32,7 @@ pub(super) fn adjust_input(
     is_left_alone: impl Fn(&str) -> bool,
 ) {
     if are_hidden(cx) {
-        return remove_remote_nodes(input);
+        return planning::remove_remote_nodes(input);
     }
     let cib = cx.document();
     for state in remote_state::all(cib) {
@@ -41,26 +42,26 @@ pub(super) fn adjust_input(
         }
         if state.phase() == Phase::Unseen {
             // A node that has a state counts as clean.
-            input.child_or_insert("status").retain(|other| other.id() != Some(name));
+            StatusMut::new(input).forget_node(name);
             continue;
         }
         let is_cut_off = cx.holder_of(state).is_none();
         if is_cut_off || state.holder().is_some_and(&is_left_alone) {
             // They cannot be cancelled.
-            history::forget_all_recurring(input, name);
+            StatusMut::new(input).forget_all_recurring(name);
         }
         if is_cut_off {
-            assume_active(input, state);
+            planning::assume_active(input, name);
         }
         // A request to shut down would keep the node from being connected again. Its daemon repeats it if it still runs.
         if is_cut_off && state.phase() != Phase::Lost && status::is_shutting_down(cib, name) {
-            status::set_transient(input, name, "shutdown", None);
+            StatusMut::new(input).set_transient(name, "shutdown", None);
         }
     }
     remotes::holds::show(cx, input, is_left_alone);
     add_unseen_guests(cib, input);
     super::unseen::spare_remote_nodes(cx, input);
-    awaited::keep_stopped(input);
+    planning::keep_awaited_stopped(input);
 }
 
 /// A running guest that this partition has never reached may run anything, like one whose connection was given up.
@@ -70,10 +71,9 @@ fn add_unseen_guests(cib: &Element, input: &mut Element) {
         let container = node.resource.id().unwrap_or_default();
         if node.kind == remote::Kind::Guest
             && remote_state::phase(cib, &node.name) == Phase::Unseen
-            && remote_state::histories(cib, container)
-                .any(|(member, ..)| remote_state::is_started_on(cib, container, member))
+            && remote_state::histories(cib, container).any(|(.., history)| history.is_started())
         {
-            remote_state::set_phase(input, &node.name, Phase::Released);
+            StatusMut::new(input).remote(&node.name).set_phase(Phase::Released);
         }
     }
 }
@@ -103,28 +103,6 @@ fn migrate_connection(input: &mut Element, container: &str) {
     };
     if let Some(guest) = guest {
         imply_meta(guest, NAME, "true");
-    }
-}
-
-/// A pending stop or demotion has replaced the entry that showed its resource as active, and its result will not come.
-fn assume_active(input: &mut Element, state: RemoteState<'_>) {
-    let is_open = |op: &Element| {
-        history::is_pending_once(op)
-            && matches!(op.attr("operation"), Some("stop" | "demote" | "reload" | "reload-agent"))
-    };
-    if !state.0.descendants().any(is_open) {
-        return;
-    }
-    let state = status::node_state_mut(input, state.name(), state.name());
-    for resource in
-        state.at_mut(&["lrm", "lrm_resources"]).into_iter().flat_map(Element::children_mut)
-    {
-        let id = resource.id().unwrap_or_default().to_string();
-        if let Some(op) = resource.find_child_mut(is_open) {
-            let undone = if op.attr("operation") == Some("demote") { "promote" } else { "start" };
-            op.set_attr("operation", undone);
-            op.set_attr("operation_key", history::operation_key(&id, undone, 0));
-        }
     }
 }
 

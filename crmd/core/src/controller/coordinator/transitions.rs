@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+use crm_core::model::status::history::{self, TransitionKey};
 use crm_core::scheduler::digest::recorded;
 use crm_core::scheduler::model::Table;
 use crm_core::transition::{ABORT_ALL, Action, ActionId, ActionIx, ActionKind, Ending, Executor};
@@ -10,11 +11,10 @@ use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Agent, Forget, Order};
 
 use super::remote;
+use crate::controller::cib::configuration::{DEFAULT_TIMEOUT_MS, cluster_delay};
 use crate::controller::context::Context;
 use crate::controller::fencing::same_purpose;
-use crate::controller::history::{self, TransitionKey};
 use crate::controller::outbox::Outbox;
-use crate::controller::status::{DEFAULT_TIMEOUT_MS, cluster_delay};
 
 /// How long the actions of an aborted transition may continue before the next plan is made without their results. Most
 /// finish in this time, and then one plan is enough.

@@ -2,12 +2,13 @@
 //! to be connected, because it may run anything. A healthy one is spared here.
 
 use crm_core::cib::Element;
-use crm_core::cib::attributes::{AttributeChange, set_attribute};
 use crm_core::cib::remote::{self, imply_meta};
+use crm_core::model::attributes::{AttributeChange, set_attribute};
+use crm_core::model::status::StatusMut;
+use crm_core::model::status::remote_state::{self, Phase};
 use crm_core::scheduler::model::{Node, NodeKind, Role};
 use crm_core::scheduler::{self, Input};
 
-use crate::controller::cib::remote_state::{self, Phase};
 use crate::controller::context::Context;
 
 /// The meta attributes that keep a connection from starting, with the values that allow it.
@@ -35,7 +36,7 @@ pub(super) fn spare_remote_nodes(cx: &Context, input: &mut Element) {
     for node in unseen {
         let connection = cluster.resource(&node.name).map(|rsc| &cluster[rsc]);
         if !can_start {
-            remote_state::set_phase(input, &node.name, Phase::Stopped);
+            StatusMut::new(input).remote(&node.name).set_phase(Phase::Stopped);
         } else if connection.is_some_and(|it| !it.managed || it.goal == Some(Role::Stopped)) {
             connect_for_probes(input, &node.name);
         }

@@ -4,14 +4,16 @@ pub(super) mod orders;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crm_core::model::status::history;
 use crm_lrm::operation::{ExecutionStatus, ExitCode, Operation, OperationResult};
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Order, Result as OpResult};
 
+use super::cib::calls;
 use super::context::Context;
 use super::events::{Event, ResourceEvent};
 use super::outbox::Outbox;
-use super::{Effect, Service, history};
+use super::{Effect, Service};
 use orders::{
     ACTIVATING, aim_at, cancelled_operation, finds_running, is_probe, operation_of, result_message,
     service_of,
@@ -103,7 +105,7 @@ impl Execution {
         {
             aim_at(&mut order, known);
         }
-        if history::ends_recurring(&order) {
+        if calls::ends_recurring(&order) {
             self.forget_recurring(&order.resource);
         }
         if ACTIVATING.contains(&order.operation.as_str()) {
@@ -260,7 +262,7 @@ impl Execution {
         }
         let message = result_message(&order, result, cx.now.wall_ms);
         let has_output = !(result.stderr.is_empty() && result.stdout.is_empty());
-        if has_output && history::is_failure(&message) && !history::is_discovery(&message) {
+        if has_output && calls::is_failure(&message) && !calls::is_discovery(&message) {
             out.push(Effect::LogOutput(Box::new(result.clone())));
         }
         out.send(Body::Result(message));

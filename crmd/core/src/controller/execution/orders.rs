@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
+use crm_core::model::status::history;
 use crm_core::scheduler::digest::recorded;
 use crm_core::scheduler::model::Table;
 use crm_lrm::Metadata;
 use crm_lrm::operation::{AgentName, ExecutionStatus, ExitCode, Operation, OperationResult};
 use crm_messaging::proto::peer::{Order, Result as OpResult};
 
-use crate::controller::{Service, history};
+use crate::controller::Service;
 
 /// Operations after which a resource may run with their parameters, whatever their result.
 pub const ACTIVATING: &[&str] = &["start", "reload", "reload-agent", "migrate_from"];

@@ -5,15 +5,16 @@
 //! before its arrival. So unless `migrate_from` takes over, the target is probed once the resource has left the source.
 
 use crm_core::cib::Element;
+use crm_core::model::status::history::{self, Operation, ResourceHistory};
+use crm_core::model::status::remote_state::{self, Phase};
+use crm_core::model::status::{self, Standing};
 use crm_messaging::proto::peer::Order;
 
 use super::{Fact, Migration, edit, edit_in_memory};
-use crate::controller::cib::remote_state::{self, Host, Phase};
+use crate::controller::cib::calls::{self, Host};
 use crate::controller::context::{Context, StatusWriter};
 use crate::controller::events::Event;
-use crate::controller::history;
 use crate::controller::outbox::Outbox;
-use crate::controller::status::{self, Standing};
 
 /// The migrations in progress.
 pub fn all(cib: &Element) -> impl Iterator<Item = Migration> + '_ {
@@ -33,9 +34,9 @@ pub fn target_of(cx: &Context, order: &Order) -> Option<Host> {
 pub fn on_order(cx: &mut StatusWriter<'_>, source: &Host, order: &Order, out: &mut Outbox) {
     let Some(target) = target_of(cx, order).filter(|_| super::are_kept(cx)) else { return };
     // The scheduler would take that of an earlier migration for the end of this one.
-    cx.update(|cib| history::forget_entries(cib, &target, &order.resource, is_arrival));
+    cx.update(|status| status.forget_operations(&target, &order.resource, is_arrival));
     // Only its `migrate_from` moves a connection.
-    if remote_state::is_connection(order.agent.as_ref()) {
+    if calls::is_connection(order.agent.as_ref()) {
         return;
     }
     let (resource, source) = (order.resource.clone(), source.clone());
@@ -51,20 +52,20 @@ pub fn on_order(cx: &mut StatusWriter<'_>, source: &Host, order: &Order, out: &m
 /// A resource has been stopped, which ends its migrations from and to that node. The scheduler would take a remaining
 /// `migrate_to` for an unfinished migration as soon as the history of the target is erased.
 pub fn on_stopped(cx: &mut StatusWriter<'_>, node: &Host, resource: &str) {
-    let is_paired = |op: &Element| {
-        let source = op.attr("migrate_source").and_then(|name| cx.host_named(name));
-        source.is_some_and(|source| {
-            record(cx, &source, resource).is_some_and(|r| r.children().any(is_departure))
-        })
+    let is_paired = |op: Operation<'_>| {
+        let source = op.migration_source().and_then(|name| cx.host_named(name));
+        let on_source = source.and_then(|it| history::resource(cx.document(), &it, resource));
+        on_source.is_some_and(|history| history.operations().any(is_departure))
     };
-    let is_over = |op: &&Element| {
-        (is_departure(op) || (is_arrival(op) && !is_paired(op)))
-            && (op.attr("op-status"), op.attr("rc-code")) == (Some("0"), Some("0"))
+    let is_over = |&op: &Operation<'_>| {
+        (is_departure(op) || (is_arrival(op) && !is_paired(op))) && op.has_succeeded()
     };
-    let entries = record(cx, node, resource).into_iter().flat_map(Element::children);
-    let over: Vec<Element> = entries.filter(is_over).cloned().collect();
+    let recorded = history::resource(cx.document(), node, resource);
+    let over = recorded.into_iter().flat_map(ResourceHistory::operations).filter(is_over);
+    let over: Vec<String> = over.map(|op| op.id().to_string()).collect();
     if !over.is_empty() && super::are_kept(cx) {
-        cx.change(|cib| history::forget_entries(cib, node, resource, |op| over.contains(op)));
+        let is_selected = |op: Operation<'_>| over.iter().any(|id| id == op.id());
+        cx.change(|status| status.forget_operations(node, resource, is_selected));
     }
 }
 
@@ -96,7 +97,7 @@ pub(super) fn follow(cx: &mut StatusWriter<'_>, out: &mut Outbox) {
         let Migration { resource, target, has_left_source, .. } = &migration;
         let mut next = None;
         if step == Step::ProbeTarget {
-            cx.update(|cib| _ = history::forget_resource(cib, target, resource));
+            cx.update(|status| status.forget_resource(target, resource));
             out.replan(format!("{resource} may have arrived on {}", cx.name_of_host(target)));
             out.raise(Event::HistoryErased { node: target.clone(), resource: resource.clone() });
             next = Some(Fact::Migration(Migration { has_left_source: true, ..migration.clone() }));
@@ -113,22 +114,22 @@ pub(super) fn follow(cx: &mut StatusWriter<'_>, out: &mut Outbox) {
 
 fn next_step(cx: &Context, migration: &Migration) -> Step {
     let Migration { resource, source, target, has_left_source } = migration;
-    let (on_source, on_target) = (record(cx, source, resource), record(cx, target, resource));
-    let has_on_target = |is: fn(&Element) -> bool| on_target.is_some_and(|r| r.children().any(is));
+    let [on_source, on_target] =
+        [source, target].map(|node| history::resource(cx.document(), node, resource));
     let is_deleted = || {
         let resources = cx.document().at(&["configuration", "resources"]);
         on_source.is_none() && resources.and_then(|r| r.find_id(history::base(resource))).is_none()
     };
     let is_gone = || match on_source {
-        Some(_) => !is_active(cx, source, resource),
+        Some(history) => !history.is_active(),
         None => is_down(cx, source),
     };
-    if has_on_target(is_arrival) || is_deleted() {
+    if on_target.is_some_and(|history| history.operations().any(is_arrival)) || is_deleted() {
         Step::End
-    } else if has_on_target(history::is_pending_once) || !(*has_left_source || is_gone()) {
+    } else if on_target.is_some_and(ResourceHistory::is_busy) || !(*has_left_source || is_gone()) {
         // An operation that is pending on the target may have run before the arrival.
         Step::Wait
-    } else if is_down(cx, target) || is_active(cx, target, resource) {
+    } else if is_down(cx, target) || on_target.is_some_and(ResourceHistory::is_active) {
         Step::End
     } else if !has_left_source {
         Step::ProbeTarget
@@ -139,22 +140,12 @@ fn next_step(cx: &Context, migration: &Migration) -> Step {
     }
 }
 
-fn is_departure(op: &Element) -> bool {
-    op.attr("operation") == Some("migrate_to")
+fn is_departure(op: Operation<'_>) -> bool {
+    op.name() == "migrate_to"
 }
 
-fn is_arrival(op: &Element) -> bool {
-    op.attr("operation") == Some("migrate_from")
-}
-
-fn record<'a>(cx: &'a Context, node: &'a Host, resource: &str) -> Option<&'a Element> {
-    history::resources(cx.document(), node).find(|record| record.id() == Some(resource))
-}
-
-/// Whether the history of a node shows the resource as active, or an operation as pending.
-fn is_active(cx: &Context, node: &Host, resource: &str) -> bool {
-    let id = node.to_string();
-    remote_state::active_resources(cx.document(), &id).any(|record| record.id() == Some(resource))
+fn is_arrival(op: Operation<'_>) -> bool {
+    op.name() == "migrate_from"
 }
 
 /// Whether a node runs nothing: it has stopped or was fenced, or without fencing, it has been given up.

@@ -1,13 +1,4 @@
-//! Facts that safety depends on and that no probe can rebuild, in the `facts` section of the status.
-//!
-//! ```xml
-//! <facts>
-//!   <migration resource="vm" source="1" target="2"/>
-//!   <removed node="3" name="n3"/>
-//!   <departed node="2"/>
-//!   <watchdog node="remote1" timeout="10s"/>
-//! </facts>
-//! ```
+//! Maintains the [facts](crm_core::model::status::facts) that safety depends on and that no probe can rebuild.
 //!
 //! The section belongs to no node's state, so neither a new daemon nor a cleanup erases it. Like the holds, it is kept on
 //! every member's disk. Clients do not see it. It is empty while a member runs release 0.2, which would not update it.
@@ -18,15 +9,21 @@ pub mod nodes;
 use std::collections::BTreeMap;
 
 use crm_core::cib::Element;
+use crm_core::model::status::facts;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::Hello;
 
-pub(crate) use super::cib::facts::SECTION;
-pub use super::cib::facts::{Fact, Migration, all};
-use super::cib::facts::{MIGRATION, REMOVED, within};
 use super::context::{Context, StatusWriter};
 use super::membership::Capability;
 use super::outbox::Outbox;
+
+pub type Fact = facts::Fact<NodeId>;
+pub type Migration = facts::Migration<NodeId>;
+
+/// The facts in a document.
+pub fn all(cib: &Element) -> impl Iterator<Item = Fact> {
+    facts::all(cib)
+}
 
 fn are_kept(cx: &Context) -> bool {
     cx.all_support(Capability::Release03)
@@ -51,11 +48,7 @@ fn edit_in_memory(cx: &mut StatusWriter<'_>, change: impl FnOnce(&mut Vec<Fact>)
     if after == before {
         return false;
     }
-    cx.change(|cib| {
-        let status = cib.child_or_insert("status");
-        status.retain(|child| child.name() != SECTION);
-        after.iter().for_each(|fact| status.child_or_insert(SECTION).push(fact.to_xml()));
-    });
+    cx.change(|status| status.set_facts(&after));
     true
 }
 
@@ -72,9 +65,7 @@ pub fn on_exchange(cx: &mut StatusWriter<'_>, hellos: &BTreeMap<NodeId, Hello>) 
 
 /// Brings the facts up to date after an ordered message or a view, before any action can start.
 pub fn follow(cx: &mut StatusWriter<'_>, out: &mut Outbox) {
-    // This runs for every message, and these two kinds are short-lived.
-    let is_open = |fact: &Element| matches!(fact.name(), MIGRATION | REMOVED);
-    if cx.document().at(&["status", SECTION]).is_some_and(|all| all.children().any(is_open)) {
+    if facts::has_short_lived(cx.document()) {
         migrations::follow(cx, out);
         nodes::forget_stopped(cx, out);
     }

@@ -2,17 +2,20 @@
 
 use std::collections::BTreeMap;
 
-use crm_core::cib::{Element, parse, remote};
+use crm_core::cib::{Element, remote};
+use crm_core::model::status::Standing;
+use crm_core::model::status::remote_state::{self, RemoteState};
+use crm_core::model::status::saved::Memory;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::Hello;
 
 use super::{Fact, all, edit, edit_in_memory};
 use crate::controller::Listing;
-use crate::controller::cib::remote_state::{self, RemoteState, WATCHDOG};
+use crate::controller::cib::configuration;
 use crate::controller::context::{Context, StatusWriter};
+use crate::controller::events::FencedNode;
 use crate::controller::outbox::Outbox;
 use crate::controller::roster::removed::{in_status, may_run_resources};
-use crate::controller::status::{self, Standing};
 use crate::controller::wire::ring_from_wire;
 
 /// A node list has been delivered. The nodes that it removes are recorded before it can take effect.
@@ -48,8 +51,8 @@ pub fn forgotten(cx: &Context, hellos: &BTreeMap<NodeId, Hello>) -> BTreeMap<Nod
     let era = |hello: &Hello| Some(ring_from_wire(hello.copy.as_ref()?.era.as_ref()));
     let latest = hellos.values().map(era).max();
     let current = hellos.values().filter(|hello| Some(era(hello)) == latest);
-    let memories: Vec<Element> = current.filter_map(|hello| parse(&hello.memory).ok()).collect();
-    let facts = all(cx.document()).chain(memories.iter().flat_map(super::within));
+    let memories: Vec<Memory> = current.filter_map(|hello| Memory::parse(&hello.memory)).collect();
+    let facts = all(cx.document()).chain(memories.iter().flat_map(Memory::facts));
     let forgotten = |fact| match fact {
         Fact::Removed { node, name } if cx.standing(node).is_none() => Some((node, name)),
         _ => None,
@@ -60,11 +63,10 @@ pub fn forgotten(cx: &Context, hellos: &BTreeMap<NodeId, Hello>) -> BTreeMap<Nod
 /// Gives those nodes the state of members. The view then shows them as lost, unless they are present.
 pub(super) fn recall_removed(cx: &mut StatusWriter<'_>, hellos: &BTreeMap<NodeId, Hello>) {
     for (node, name) in forgotten(cx, hellos) {
-        cx.update(|cib| {
-            status::set_standing(cib, node, &name, Standing::Member);
+        cx.update(|status| {
+            status.set_standing(node, &name, Standing::Member);
             // Without fencing, only a node that has a history is given a lease.
-            status::node_state_mut(cib, node, &name)
-                .push(Element::new("lrm").with("id", node.to_string()));
+            status.node(node, &name).assume_history();
         });
         let fact = Fact::Removed { node, name };
         edit_in_memory(cx, |facts| facts.extend((!facts.contains(&fact)).then_some(fact)));
@@ -87,7 +89,7 @@ pub fn on_view(cx: &mut StatusWriter<'_>, left: &[NodeId], out: &mut Outbox) {
     let obsolete: Vec<Fact> = all(cib).filter(is_obsolete).collect();
     // The links may be older than the upgrade of the last member.
     let accepted: Vec<_> = remote_state::all(cib).filter_map(accepted_timeout).collect();
-    let departed = left.iter().filter(|node| status::has_entry(cib, **node));
+    let departed = left.iter().filter(|node| configuration::has_entry(cib, **node));
     let departed: Vec<Fact> = departed.map(|&node| Fact::Departed { node }).collect();
     edit(cx, out, |facts| {
         facts.retain(|fact| !obsolete.contains(fact));
@@ -96,9 +98,11 @@ pub fn on_view(cx: &mut StatusWriter<'_>, left: &[NodeId], out: &mut Outbox) {
     });
 }
 
-/// A node has been fenced or confirmed as off.
-pub fn on_node_off(cx: &mut StatusWriter<'_>, node: NodeId, out: &mut Outbox) {
-    edit(cx, out, |facts| facts.retain(|fact| *fact != Fact::Departed { node }));
+/// A member that is confirmed as off no longer counts as having left by itself.
+pub fn on_fenced(cx: &mut StatusWriter<'_>, target: &FencedNode, out: &mut Outbox) {
+    if let Some(node) = target.member().filter(|_| target.confirmed_down.is_some()) {
+        edit(cx, out, |facts| facts.retain(|fact| *fact != Fact::Departed { node }));
+    }
 }
 
 /// The state of a remote node has changed.
@@ -111,7 +115,7 @@ pub fn on_remote_change(cx: &mut StatusWriter<'_>, name: &str, out: &mut Outbox)
 }
 
 fn accepted_timeout(state: RemoteState<'_>) -> Option<(String, String)> {
-    Some((state.name().into(), state.0.attr(WATCHDOG)?.into()))
+    Some((state.name().into(), state.watchdog_timeout()?.into()))
 }
 
 fn set_watchdog(facts: &mut Vec<Fact>, node: String, timeout: String) {

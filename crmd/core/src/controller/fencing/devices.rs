@@ -8,6 +8,7 @@ use std::time::Duration;
 use crm_core::Score;
 use crm_core::cib::Element;
 use crm_core::devices::{self, Devices, is_sbd};
+use crm_core::model::status::history::{self, ResourceHistory};
 use crm_core::rules::Moment;
 use crm_core::scalar::milliseconds;
 use crm_lrm::FenceDevice;
@@ -15,8 +16,8 @@ use crm_lrm::operation::AgentName;
 use crm_lrm::stonith::{HostCheck, allows_status_query, host_check, is_static_host, word};
 use crm_messaging::group::NodeId;
 
+use crate::controller::FenceTask;
 use crate::controller::context::Context;
-use crate::controller::{FenceTask, history};
 use levels::topology;
 
 /// Parameters of a device.
@@ -286,12 +287,9 @@ pub fn is_for_other_nodes(params: &Params, target: &str) -> bool {
 
 fn runs_on(cib: &Element, node: NodeId, id: &str) -> bool {
     history::resources(cib, node)
-        .filter(|r| r.id().is_some_and(|r| r.split(':').next() == Some(id)))
-        .flat_map(Element::children)
-        .any(|op| {
-            matches!(op.attr("operation"), Some("start" | "monitor"))
-                && op.attr("rc-code") == Some("0")
-        })
+        .filter(|recorded| history::base(recorded.id()) == id)
+        .flat_map(ResourceHistory::operations)
+        .any(|op| matches!(op.name(), "start" | "monitor") && op.exit_code() == Some(0))
 }
 
 /// `pcmk_delay_base` for the one with the lowest node and `pcmk_delay_max` for every other side, so that

@@ -12,13 +12,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crm_api::trouble::Trouble;
+use crm_core::model::status::remote_state;
 use crm_core::scalar::milliseconds;
 use crm_core::transition::Action;
 use crm_messaging::group::{NodeId, View};
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{AskFence, FenceOrder, FenceOutcome, Fenced, FencingUnderWay};
 
-use super::cib::remote_state;
 use super::context::{Context, StatusWriter};
 use super::events::{Change, Event};
 use super::membership::Capability;
@@ -31,7 +31,7 @@ pub use devices::{WATCHDOG, levels, local_devices, watchdog_wait};
 use jobs::{Job, Runner, State};
 use orders::Orders;
 use records::{OPERATOR, new_record};
-pub use records::{Recorded, clean_up_history, log_record};
+pub use records::{Recorded, clean_up_history, declare_dead, log_record};
 
 /// How long a job waits for the record of an earlier order that would make it unnecessary.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(2);

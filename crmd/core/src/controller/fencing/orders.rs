@@ -4,13 +4,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crm_core::devices::is_sbd;
+use crm_core::model::status;
 use crm_messaging::group::{NodeId, View};
 use crm_messaging::proto::peer::{FenceOrder, FenceOutcome};
 
 use super::{SCHEDULER, WATCHDOG, same_purpose};
 use crate::controller::context::Context;
 use crate::controller::roster::removed::find_node;
-use crate::controller::status;
 
 /// One order, and its outcome so far.
 #[derive(Clone, Debug)]

@@ -1,21 +1,22 @@
 //! The record of a fencing (`Fenced`), and what every member writes into the status for it.
 
-use crm_core::cib::{Element, fencing};
+use crm_core::cib::Element;
 use crm_core::devices::{Devices, is_sbd};
+use crm_core::model::status::fencing::{Attempt, State, attempts};
+use crm_core::model::status::{self, Standing};
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::{Fenced, Forget};
 
 use super::WATCHDOG;
 use super::orders::Orders;
-use crate::controller::alerts;
-use crate::controller::cib::remote_state;
+use crate::controller::cib::calls::Host;
 use crate::controller::context::{Context, StatusWriter};
-use crate::controller::events::Event;
+use crate::controller::events::{Event, FencedNode};
 use crate::controller::membership::Capability;
 use crate::controller::outbox::Outbox;
 use crate::controller::roster::removed::find_node;
-use crate::controller::status::{self, Standing};
 use crate::controller::wire::ring_from_wire;
+use crate::controller::{Effect, alerts};
 use crate::replication::Word;
 
 /// The device in the record of an operator's confirmation.
@@ -28,26 +29,7 @@ pub enum Recorded {
     Duplicate,
     /// There is no node state to write, but the job has ended.
     UnknownNode,
-    Node(Target),
-    /// It is about a remote node, whose state the caller writes if it is off.
-    Remote {
-        is_off: bool,
-    },
-}
-
-/// What a record means for its target.
-#[derive(Debug)]
-pub struct Target {
-    pub node: NodeId,
-    pub name: String,
-    /// It is off and outside the view, on this evidence.
-    pub confirmed_down: Option<Word>,
-    /// It is off, and the ring has not missed it yet.
-    pub is_off_in_view: bool,
-    /// The device relies on the node to reset itself, which it may not have done.
-    pub may_keep_running: bool,
-    /// The fenced incarnation is the one that the ring knows, so the ring need not wait for it.
-    pub is_dead: bool,
+    Node(FencedNode),
 }
 
 /// A record without job, device or message.
@@ -89,21 +71,20 @@ pub(super) fn write(cx: &mut StatusWriter<'_>, orders: &Orders, fenced: &Fenced)
     let is_unnoticed =
         fenced.unnoticed_in.is_some() && ring_from_wire(fenced.unnoticed_in.as_ref()) == cx.ring();
     let may_keep_running = may_outlive_fencing(cx, node, &fenced.device);
-    cx.update(|cib| {
+    cx.update(|status| {
         if is_off && (!is_present || is_unnoticed) {
-            status::set_standing(cib, node, &name, Standing::Fenced);
+            status.set_standing(node, &name, Standing::Fenced);
         }
-        let state = status::node_state_mut(cib, node, &name);
-        if !fenced.success {
-            state.set_attr("fence-trouble", &fenced.message);
-        } else if clears_error {
-            state.remove_attr("fence-trouble");
+        let mut state = status.node(node, &name);
+        if !fenced.success || clears_error {
+            state.set_fence_error(error_of(fenced));
         }
-        record_fencing(cib, fenced);
+        status.record_fencing(attempt(fenced));
     });
     let word = if fenced.device == OPERATOR { Word::Operator } else { Word::Ended };
-    Recorded::Node(Target {
-        node,
+    Recorded::Node(FencedNode {
+        host: Host::Member(node),
+        is_off,
         confirmed_down: (is_off && !is_present).then_some(word),
         is_off_in_view: is_off && is_present && is_unnoticed,
         may_keep_running,
@@ -116,15 +97,30 @@ fn write_remote(cx: &mut StatusWriter<'_>, fenced: &Fenced) -> Recorded {
     if is_recorded(cx.document(), &fenced.order) {
         return Recorded::Duplicate;
     }
-    cx.update(|cib| {
-        let state = remote_state::state_mut(cib, &fenced.target);
-        match fenced.success {
-            true => _ = state.remove_attr("fence-trouble"),
-            false => state.set_attr("fence-trouble", &fenced.message),
-        }
-        record_fencing(cib, fenced);
+    cx.update(|status| {
+        status.remote(&fenced.target).node().set_fence_error(error_of(fenced));
+        status.record_fencing(attempt(fenced));
     });
-    Recorded::Remote { is_off: fenced.success && fenced.action != "on" }
+    Recorded::Node(FencedNode {
+        host: Host::Remote(fenced.target.clone()),
+        name: fenced.target.clone(),
+        is_off: attempt(fenced).has_fenced(),
+        confirmed_down: None,
+        is_off_in_view: false,
+        may_keep_running: false,
+        is_dead: false,
+    })
+}
+
+fn error_of(fenced: &Fenced) -> Option<&str> {
+    (!fenced.success).then_some(&fenced.message)
+}
+
+/// Tells the ring not to wait for a member that is dead.
+pub fn declare_dead(target: &FencedNode, out: &mut Outbox) {
+    if let Some(node) = target.member().filter(|_| target.is_dead) {
+        out.push(Effect::DeclareDead(node));
+    }
 }
 
 /// Whether a node may still be running after this device has reported it fenced. sbd and watchdogs rely on the node to
@@ -157,7 +153,7 @@ pub fn clean_up_history(
 ) {
     let node = Some(forget.node.as_str()).filter(|node| !node.is_empty());
     let mut cleaned = Vec::new();
-    cx.update(|cib| cleaned = fencing::forget(cib, node));
+    cx.update(|status| cleaned = status.forget_fencing(node));
     if from == cx.local() {
         out.raise(Event::CleanedUp { request: forget.request, cleaned });
     }
@@ -165,23 +161,20 @@ pub fn clean_up_history(
 
 /// Whether the fencing history has the outcome of this order.
 fn is_recorded(cib: &Element, order: &str) -> bool {
-    let mut events = cib.at(&["status", "fence_history"]).into_iter().flat_map(Element::children);
-    !order.is_empty() && events.any(|event| event.attr("order") == Some(order))
+    !order.is_empty() && attempts(cib).any(|attempt| attempt.order == order)
 }
 
-/// Adds a finished fencing to the history in the status.
-fn record_fencing(cib: &mut Element, fenced: &Fenced) {
-    let mut event = Element::new("fence_event")
-        .with("target", &fenced.target)
-        .with("action", &fenced.action)
-        .with("device", &fenced.device)
-        .with("delegate", &fenced.executor)
-        .with("client", &fenced.client)
-        .with("status", if fenced.success { "success" } else { "failed" })
-        .with("exit-reason", &fenced.message)
-        .with("completed", (fenced.time_ms / 1000).to_string());
-    if !fenced.order.is_empty() {
-        event.set_attr("order", &fenced.order);
+fn attempt(fenced: &Fenced) -> Attempt<'_> {
+    Attempt {
+        target: &fenced.target,
+        action: &fenced.action,
+        device: &fenced.device,
+        delegate: &fenced.executor,
+        client: &fenced.client,
+        origin: "",
+        state: if fenced.success { State::Successful } else { State::Failed },
+        reason: &fenced.message,
+        completed: fenced.time_ms / 1000,
+        order: &fenced.order,
     }
-    fencing::record(cib, event);
 }

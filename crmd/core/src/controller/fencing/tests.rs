@@ -1,7 +1,8 @@
 use crm_core::cib::Element;
+use crm_core::model::status::Standing;
+use crm_core::model::status::remote_state::Phase;
 
 use super::*;
-use crate::controller::status::Standing;
 use crate::controller::testing::*;
 
 /// n3 is lost, and the order to fence it with the only device has been delivered.
@@ -16,8 +17,8 @@ fn ordered_for(target: &str) -> (Context, Fencing, FenceOrder) {
         .with("id", "pdu")
         .with("class", "stonith")
         .with("type", "fence_x");
-    cx.status().update(|cib| cib.at_mut(&["configuration", "resources"]).unwrap().push(device));
-    cx.status().update(|cib| _ = remote_state::set_phase(cib, "r1", remote_state::Phase::Lost));
+    cx.cib.tamper(|cib| cib.at_mut(&["configuration", "resources"]).unwrap().push(device));
+    cx.status().update(|status| status.remote("r1").set_phase(Phase::Lost));
     fencing.take_over(&cx);
     let ask = AskFence { node: target.into(), ..AskFence::default() };
     let sent =

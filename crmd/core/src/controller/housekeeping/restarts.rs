@@ -3,16 +3,16 @@
 use std::collections::BTreeSet;
 
 use crm_core::cib::{Element, restart};
+use crm_core::model::status::history::{self, ResourceHistory};
+use crm_core::model::status::{self, NodeState};
 
-use crate::controller::cib::remote_state::active_resources;
 use crate::controller::context::StatusWriter;
-use crate::controller::history;
 use crate::controller::membership::Capability;
 
 /// The resources whose requests can be removed. An idle cluster has stopped all that it can.
 pub(super) fn due(cib: &Element, is_idle: bool) -> Vec<&str> {
     let mut pending = restart::pending_in(cib);
-    if !is_idle && !restart::are_abandoned(cib) {
+    if !is_idle && !status::are_restarts_abandoned(cib) {
         let resources = cib.at(&["configuration", "resources"]);
         let find = |id: &str| resources?.descendants().find(|part| part.id() == Some(id));
         pending.retain(|id| find(id).is_some_and(|resource| has_stopped(cib, resource)));
@@ -28,39 +28,38 @@ fn has_stopped(cib: &Element, resource: &Element) -> bool {
     }
     let primitives = resource.descendants().filter(|part| part.name() == "primitive");
     let ids: BTreeSet<&str> = primitives.filter_map(Element::id).collect();
-    let is_own =
-        |recorded: &&Element| recorded.id().is_some_and(|id| ids.contains(history::base(id)));
-    let status = cib.child("status").into_iter();
-    let nodes = status.flat_map(|status| status.children_named("node_state"));
-    let nodes: Vec<&str> = nodes.filter_map(Element::id).collect();
-    let mut active = nodes.iter().flat_map(|node| active_resources(cib, node)).filter(is_own);
-    let histories = nodes.iter().flat_map(|node| history::resources(cib, *node)).filter(is_own);
-    active.next().is_none()
-        && histories.flat_map(Element::children).any(|op| op.attr("operation") == Some("stop"))
+    let all = || status::node_states(cib).flat_map(NodeState::resources);
+    let own = || all().filter(|recorded| ids.contains(history::base(recorded.id())));
+    !own().any(ResourceHistory::is_active)
+        && own().flat_map(ResourceHistory::operations).any(|op| op.name() == "stop")
 }
 
 /// The members are in sync. If they cannot commit, they abandon the restarts that are in progress.
 pub fn abandon_if_read_only(cx: &mut StatusWriter<'_>) {
-    let abandons = !cx.may_commit() || restart::are_abandoned(cx.document());
+    let abandons = !cx.may_commit() || status::are_restarts_abandoned(cx.document());
     mark(cx, abandons);
 }
 
 /// A commit has been applied. Once it has removed the abandoned requests, new ones count again.
 pub fn forget_abandoned(cx: &mut StatusWriter<'_>) {
-    if restart::are_abandoned(cx.document()) {
+    if status::are_restarts_abandoned(cx.document()) {
         mark(cx, true);
     }
 }
 
 fn mark(cx: &mut StatusWriter<'_>, abandons: bool) {
     let abandoned = abandons && !restart::pending_in(cx.document()).is_empty();
-    if abandoned != restart::are_abandoned(cx.document()) && cx.all_support(Capability::Release03) {
-        cx.update(|cib| restart::set_abandoned(cib, abandoned));
+    if abandoned != status::are_restarts_abandoned(cx.document())
+        && cx.all_support(Capability::Release03)
+    {
+        cx.update(|status| status.set_restarts_abandoned(abandoned));
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use crm_core::model::status::{StatusMut, planning};
+
     use crm_core::cib::parse;
 
     use super::*;
@@ -97,9 +96,9 @@ mod tests {
     #[test]
     fn an_abandoned_restart_stops_nothing() {
         let mut cib = restarting(&[("a", "start", 0), ("b", "start", 0), ("p", "start", 0)]);
-        restart::set_abandoned(&mut cib, true);
+        StatusMut::new(&mut cib).set_restarts_abandoned(true);
         assert_eq!(due(&cib, false), ["g", "p"]);
-        restart::remove_abandoned(&mut cib);
+        planning::remove_abandoned_restarts(&mut cib);
         assert!(restart::pending_in(&cib).is_empty());
     }
 }

@@ -4,16 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crm_api::trouble::Trouble;
+use crm_core::model::status::history::base;
+use crm_core::model::status::{self, Standing};
 use crm_messaging::group::{Departure, NodeId, View};
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Forget, LeaseOver};
 
 use super::holds;
 use crate::controller::context::{Context, StatusWriter};
-use crate::controller::history::base;
+use crate::controller::events::FencedNode;
 use crate::controller::membership::Capability;
 use crate::controller::outbox::Outbox;
-use crate::controller::status::{self, Standing};
 
 /// Added to a lease, because the two sides detect a partition at different times.
 pub const MARGIN: Duration = Duration::from_millis(500);
@@ -131,17 +132,17 @@ pub fn on_expiry(cx: &mut StatusWriter<'_>, from: NodeId, expiry: &LeaseOver, ou
     }
     let erases_history = cx.all_support(Capability::UniformStatus);
     let has_holds = cx.all_support(Capability::Release02) && cx.relies_on_leases();
-    cx.update(|cib| {
-        status::set_standing(cib, node, &name, Standing::Lost);
+    cx.update(|status| {
+        status.set_standing(node, &name, Standing::Lost);
         if has_holds {
-            holds::hold_failed_stops(cib, node);
+            holds::hold_failed_stops(status, node);
         }
         if erases_history {
             // If the node returns with a daemon that hangs, its old history must not count beside the new copies.
-            status::node_state_mut(cib, node, &name).retain(|part| part.name() != "lrm");
+            status.node(node, &name).erase_history();
         }
     });
-    if holds::entry(cx.document(), node).is_some() {
+    if status::holds::lease(cx.document(), node).is_some() {
         cx.persist(out);
     }
     let text = match standing {
@@ -152,18 +153,15 @@ pub fn on_expiry(cx: &mut StatusWriter<'_>, from: NodeId, expiry: &LeaseOver, ou
     out.replan("a lease has expired");
 }
 
-/// A node has been reported as off. Its holds are released, unless it `may_keep_running` in spite of that.
-pub fn on_node_down(
-    cx: &mut StatusWriter<'_>,
-    node: NodeId,
-    may_keep_running: bool,
-    out: &mut Outbox,
-) {
-    let has_holds =
-        holds::entry(cx.document(), node).is_some_and(|entry| entry.children().next().is_some());
-    if has_holds && may_keep_running {
+/// The holds of a member that is off are released, unless it may keep running in spite of its fencing.
+pub fn on_fenced(cx: &mut StatusWriter<'_>, target: &FencedNode, out: &mut Outbox) {
+    let is_down = target.confirmed_down.is_some();
+    let Some(node) = target.member().filter(|_| is_down || target.is_off_in_view) else { return };
+    let has_holds = status::holds::on_member(cx.document(), node).next().is_some();
+    if has_holds && is_down && target.may_keep_running {
         out.replan("resources are held on a node that has no armed watchdog");
-    } else if cx.all_support(Capability::Release02) && cx.update(|cib| holds::put(cib, node, None))
+    } else if cx.all_support(Capability::Release02)
+        && cx.update(|status| holds::put(status, node, None))
     {
         cx.persist(out);
     }
@@ -184,10 +182,11 @@ pub fn clean_up_holds(
     let nodes =
         cx.nodes().iter().filter(|(_, name)| forget.node.is_empty() || forget.node == **name);
     let nodes: Vec<NodeId> = nodes.map(|(node, _)| *node).collect();
-    let is_changed = cx.update(|cib| {
+    let is_changed = cx.update(|status| {
         for node in nodes {
-            cleaned
-                .extend(holds::clean_up(cib, node, is_selected).into_iter().map(|id| (node, id)));
+            cleaned.extend(
+                holds::clean_up(status, node, is_selected).into_iter().map(|id| (node, id)),
+            );
         }
     });
     if is_changed {
@@ -202,9 +201,8 @@ pub(super) fn hold_warnings(cx: &Context) -> Vec<Trouble> {
     for (&node, name) in cx.nodes() {
         let holds = holds::in_force(cx.document(), node);
         for failed in [false, true] {
-            let chosen =
-                holds.iter().filter(|hold| hold.attr(holds::FAILED_STOP).is_some() == failed);
-            let ids: BTreeSet<&str> = chosen.filter_map(|hold| hold.attr("resource")).collect();
+            let chosen = holds.iter().filter(|hold| hold.failed_stop.is_some() == failed);
+            let ids: BTreeSet<&str> = chosen.map(|hold| hold.resource).collect();
             if !ids.is_empty() {
                 let (resources, node) = (ids.into_iter().map(String::from).collect(), name.clone());
                 warnings.push(match failed {

@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::controller::cib::remote_state;
+use crm_core::model::status::{history, remote_state};
+
 use crate::controller::context::Context;
-use crate::controller::history;
 
 /// The time that the coordinator has between the end of one operation in a guest and the order for the next.
 const NEXT_ORDER: Duration = Duration::from_millis(500);
@@ -34,7 +34,7 @@ impl Guests {
         let (cib, now) = (cx.document(), cx.now.mono);
         for guest in remote_state::all(cib).filter(|it| cx.holder_of(*it) == Some(cx.local())) {
             let Some(machine) = guest.container() else { continue };
-            if history::pending(cib, guest.name()).any(|(_, op)| history::is_pending_once(op)) {
+            if history::pending(cib, guest.name()).any(|(_, op)| op.is_pending_once()) {
                 self.0.insert(machine.into(), None);
             } else if let Some(until) = before.get(machine).map(|at| at.unwrap_or(now + NEXT_ORDER))
                 && now < until

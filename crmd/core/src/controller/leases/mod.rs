@@ -12,6 +12,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crm_api::trouble::Trouble;
+use crm_core::model::status::history;
 use crm_messaging::group::{NodeId, View};
 use crm_messaging::proto::peer::{Order, Receipt};
 
@@ -20,10 +21,10 @@ use super::events::{Event, ResourceEvent};
 use super::execution::{Execution, StopPolicy};
 use super::lifecycle::Lifecycle;
 use super::outbox::Outbox;
-use super::{Effect, Saved, history};
+use super::{Effect, Saved};
 use crate::stops::{Sequence, StopRules};
 use crate::watch::Instruction;
-pub use expiry::{HUNG_MARGIN, MARGIN, clean_up_holds, longest_lease, on_expiry, on_node_down};
+pub use expiry::{HUNG_MARGIN, MARGIN, clean_up_holds, longest_lease, on_expiry, on_fenced};
 pub use terms::on_terms;
 
 /// How long the coordinator of a partition without quorum has to stop the resources. After that, each node stops its own.
@@ -217,7 +218,7 @@ impl Leases {
         let is_directed = |id: &str| {
             !self.must_stop
                 && cx.is_in_sync()
-                && history::resources(cx.document(), cx.local()).any(|it| it.id() == Some(id))
+                && history::resources(cx.document(), cx.local()).any(|it| it.id() == id)
         };
         let is_owed = |id: &str| {
             running.get(id).is_some_and(|service| rules.covers(id, service)) && !is_directed(id)

@@ -8,24 +8,27 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crm_core::cib::{Element, Version, parse};
+use crm_core::cib::{Element, Version};
 use crm_core::lease::StopOrder;
 use crm_core::model::properties::clock;
+use crm_core::model::status::history::base;
+use crm_core::model::status::holds::{Hold, Lease};
+use crm_core::model::status::{self, StatusMut};
 use crm_core::scheduler;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{LeaseTerms, Receipt};
 
 use super::holds;
+use crate::controller::Effect;
+use crate::controller::cib::calls;
 use crate::controller::context::{Context, StatusWriter};
 use crate::controller::execution::Execution;
-use crate::controller::history::base;
 use crate::controller::lifecycle::Lifecycle;
 use crate::controller::membership::Capability;
 use crate::controller::outbox::Outbox;
 use crate::controller::receipts::{self, Receipts};
 use crate::controller::replica::Chain;
-use crate::controller::{Effect, status};
 use crate::stops::{self, StopRules};
 
 /// The minimum interval between two analyses of the configuration, per resource. It keeps a series of commits to a
@@ -47,7 +50,7 @@ pub(super) struct Terms {
     /// Resources that were found running, so no other node relies on this one to stop them.
     adopted: BTreeSet<String>,
     /// The entry that the status should have, and the resources in it.
-    wanted: Option<Element>,
+    wanted: Option<Lease>,
     unmanaged: BTreeSet<String>,
     offer: Option<Offer>,
 }
@@ -196,12 +199,13 @@ impl Terms {
     }
 
     fn choose(&mut self, cx: &Context, execution: &Execution) {
-        let mut entry = holds::new_entry(cx.local(), holds::configured_lease(cx.document()));
+        let mut entry = Lease::new(cx.local(), holds::configured_lease(cx.document()));
         self.unmanaged.clear();
         for (resource, service) in execution.running() {
             let agent = service.agent.as_ref().filter(|agent| agent.class != "stonith");
             if let Some(agent) = agent.filter(|_| self.analysis.is_unmanaged(resource)) {
-                entry.push(holds::new_hold(resource, agent, service.promoted));
+                let (agent, is_promoted) = (calls::agent(agent), service.promoted);
+                entry.push(Hold { resource, agent, is_promoted, failed_stop: None });
                 self.unmanaged.insert(resource.clone());
             }
         }
@@ -222,13 +226,13 @@ impl Terms {
         if !can_publish || lifecycle.has_left() || self.offer.is_some() {
             return;
         }
-        let published = holds::entry(cx.document(), cx.local());
-        if published == self.wanted.as_ref() && self.rules.exempt.len() == self.unmanaged.len() {
+        let published = status::holds::lease(cx.document(), cx.local());
+        if published == self.wanted && self.rules.exempt.len() == self.unmanaged.len() {
             return;
         }
         let (request, unmanaged) = (out.next_request(), self.unmanaged.clone());
         self.offer = Some(Offer { request, unmanaged, receipts: Receipts::new(cx.ring()) });
-        let terms = self.wanted.as_ref().map(Element::to_string).unwrap_or_default();
+        let terms = self.wanted.as_ref().map(Lease::to_string).unwrap_or_default();
         out.send(Body::LeaseTerms(LeaseTerms { request, terms }));
     }
 
@@ -247,8 +251,8 @@ pub fn on_terms(cx: &mut StatusWriter<'_>, from: NodeId, message: &LeaseTerms, o
     if !cx.all_support(Capability::Release02) {
         return;
     }
-    let entry = parse(&message.terms).ok().filter(|entry| holds::node_of(entry) == Some(from));
-    if cx.update(|cib| holds::put(cib, from, entry)) {
+    let entry = Lease::parse(&message.terms).filter(|entry| entry.member() == Some(from.0));
+    if cx.update(|status| holds::put(status, from, entry)) {
         cx.persist(out);
     }
     receipts::confirm(cx, from, message.request, out);
@@ -273,9 +277,10 @@ fn analysis_input(cib: &Element, node: NodeId, name: &str) -> Element {
     }
     configuration.into_iter().for_each(|configuration| input.push(configuration));
     clock::pin(cib, &mut input);
-    status::set_standing(&mut input, node, name, status::Standing::Member);
+    let mut status = StatusMut::new(&mut input);
+    status.set_standing(node, name, status::Standing::Member);
     if let Some(value) = status::transient(cib, node, "maintenance") {
-        status::set_transient(&mut input, name, "maintenance", Some(value));
+        status.set_transient(name, "maintenance", Some(value));
     }
     input
 }

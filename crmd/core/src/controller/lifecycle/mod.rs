@@ -8,18 +8,19 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crm_core::cib::{Version, parse};
+use crm_core::model::status::{self, NodeState, Standing};
 use crm_core::scalar::milliseconds;
 use crm_messaging::group::{NodeId, RingId};
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{AttributeChange, Away};
 
 use super::Effect;
+use super::cib::configuration;
 use super::context::{Context, StatusWriter};
-use super::events::Event;
+use super::events::{Event, FencedNode};
 use super::execution::Execution;
 use super::membership::Exchange;
 use super::outbox::Outbox;
-use super::status::{self, Standing};
 use crate::watch::Instruction;
 
 /// The default of `shutdown-escalation`.
@@ -97,7 +98,7 @@ impl Lifecycle {
         self.stop_request = Some((cx.replica().version().configuration(), cx.now.wall_ms / 1000));
         out.log("membership", "", "", "clean stop requested".into());
         // The configuration has no nodes before the first quorum, and nothing is planned for a node that it lacks.
-        if cx.is_in_sync() && status::has_entry(cx.document(), cx.local()) {
+        if cx.is_in_sync() && configuration::has_entry(cx.document(), cx.local()) {
             self.request_shutdown(cx, out);
         } else if !execution.may_run_resources(cx) {
             out.raise(Event::ReadyToLeave);
@@ -176,7 +177,7 @@ impl Lifecycle {
         out: &mut Outbox,
     ) {
         let name = cx.name_of(from);
-        cx.update(|cib| status::set_away(cib, from, &name, seconds.min(MAX_RESTART_S)));
+        cx.update(|status| status.set_away(from, &name, seconds.min(MAX_RESTART_S)));
         out.log(
             "membership",
             &name,
@@ -245,8 +246,8 @@ impl Lifecycle {
 
     /// A node has been fenced. If it is this one, it was only cut off from its disks or network, or the device is wrong.
     /// Either way the others start its resources.
-    pub fn on_fenced(&mut self, cx: &Context, target: NodeId, out: &mut Outbox) {
-        if target != cx.local() || self.is_aborted {
+    pub fn on_fenced(&mut self, cx: &Context, target: &FencedNode, out: &mut Outbox) {
+        if !target.is_dead || target.member() != Some(cx.local()) || self.is_aborted {
             return;
         }
         let reboot = cx.property("fence-reaction") == Some("panic");
@@ -290,15 +291,15 @@ pub fn recall_restarts(cx: &mut StatusWriter<'_>, exchange: &Exchange) {
         }
         return;
     }
-    cx.update(|cib| {
-        for state in
-            hellos.values().flat_map(|hello| &hello.away).filter_map(|text| parse(text).ok())
-        {
-            let node = state.id().and_then(|id| id.parse().ok()).map(NodeId);
-            if node.is_some_and(|node| {
-                absent.contains(&node) && status::standing(cib, node) != Some(Standing::Away)
+    let stored = hellos.values().flat_map(|hello| &hello.away).filter_map(|text| parse(text).ok());
+    cx.update(|status| {
+        for state in stored {
+            let state = NodeState::from_xml(&state);
+            if state.number().map(NodeId).is_some_and(|node| {
+                absent.contains(&node)
+                    && status::standing(status.document(), node) != Some(Standing::Away)
             }) {
-                status::put_state(cib, state);
+                status.put_node(state);
             }
         }
     });

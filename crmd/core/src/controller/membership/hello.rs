@@ -1,12 +1,12 @@
 //! The `Hello`, with which a member reports its state at the start of a synchronization.
 
-use crm_core::cib::Element;
+use crm_core::model::status::transient::AttributeSets;
+use crm_core::model::status::{self, NodeState};
 use crm_core::scheduler::model::FEATURE_SET;
 use crm_messaging::proto::peer::{Hello, Position};
 
 use super::capabilities;
 use crate::controller::cib::replica::mark_to_wire;
-use crate::controller::cib::status;
 use crate::controller::cib::xml_length;
 use crate::controller::context::Context;
 use crate::controller::wire::ring_to_wire;
@@ -28,16 +28,15 @@ pub struct Introduction {
 
 /// Whether the transient attributes of a node may be part of a `Hello`, which is never sent in parts. Larger ones
 /// survive a restart only in the replicas of the other members.
-pub fn fits_hello(cx: &Context, attributes: &Element) -> bool {
-    xml_length(attributes) <= MAX_HELLO_ATTRIBUTES / cx.nodes().len().max(1)
+pub fn fits_hello(cx: &Context, attributes: &AttributeSets) -> bool {
+    xml_length(attributes.xml()) <= MAX_HELLO_ATTRIBUTES / cx.nodes().len().max(1)
 }
 
 pub fn hello(cx: &Context, own: Introduction) -> Hello {
     let (membership, settings, replica) = (&cx.membership, cx.settings(), cx.replica());
-    let bounded = |state: &Element| {
-        let mut state = state.clone();
-        state.retain(|part| part.name() != "transient_attributes" || fits_hello(cx, part));
-        state.to_string()
+    let bounded = |state: NodeState<'_>| match state.attribute_sets() {
+        Some(attributes) if !fits_hello(cx, &attributes) => state.without_attributes().to_string(),
+        _ => state.xml().to_string(),
     };
     let away = match membership.last_quorate {
         0 => status::away(cx.document()).map(bounded).collect(),

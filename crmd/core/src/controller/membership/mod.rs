@@ -15,13 +15,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crm_api::trouble::Trouble;
+use crm_core::model::status::{self, Standing};
 use crm_messaging::group::{Departure, NodeId, RingId, View};
 use crm_messaging::proto::peer::Hello;
 use crm_messaging::proto::peer::envelope::Body;
 
 use super::alerts;
 use super::cib::Cib;
-use super::cib::status::{self, Standing};
 use super::context::Context;
 use super::outbox::Outbox;
 use super::roster::Roster;

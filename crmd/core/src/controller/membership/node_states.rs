@@ -2,11 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use crm_core::cib::Element;
+use crm_core::model::status::{self, NodeState, Standing};
 use crm_messaging::group::{NodeId, View};
 
 use super::{Agreement, Capability, Exchange};
-use crate::controller::cib::status::{self, Standing};
 use crate::controller::context::StatusWriter;
 use crate::controller::roster::removed;
 
@@ -17,23 +16,19 @@ pub fn merge_node_states(cx: &mut StatusWriter<'_>, exchange: &Exchange) {
     let names: BTreeMap<NodeId, String> =
         hellos.keys().map(|&node| (node, cx.name_of(node))).collect();
     let is_fresh = |node: &NodeId| hellos.get(node).is_some_and(|hello| hello.position.is_none());
-    cx.update(|cib| {
+    cx.update(|status| {
         for (node, hello) in hellos {
             if is_fresh(node) {
-                status::start_afresh(cib, *node, &names[node], &hello.boot);
+                status.start_afresh(node, &names[node], &hello.boot);
             }
-            status::set_boot(cib, *node, &names[node], &hello.boot);
+            status.node(node, &names[node]).set_boot(&hello.boot);
         }
-        for (&node, sent) in exchange.node_states.iter().filter(|(node, _)| !is_fresh(node)) {
-            let is_own = |part: &Element| matches!(part.name(), "lrm" | "transient_attributes");
-            let state = status::node_state_mut(cib, node, &names[&node]);
-            state.retain(|part| !is_own(part));
-            sent.children().filter(|part| is_own(part)).for_each(|part| state.push(part.clone()));
+        for (node, sent) in exchange.node_states.iter().filter(|(node, _)| !is_fresh(node)) {
+            status.node(node, &names[node]).adopt_contents(NodeState::from_xml(sent));
         }
         // The recorded feature set may be that of the daemon before an upgrade.
         for (node, hello) in hellos.iter().filter(|(_, hello)| !hello.feature_set.is_empty()) {
-            status::node_state_mut(cib, *node, &names[node]);
-            status::set_transient(cib, &names[node], "#feature-set", Some(&hello.feature_set));
+            status.set_transient(&names[node], "#feature-set", Some(&hello.feature_set));
         }
     });
 }
@@ -60,32 +55,29 @@ pub fn write_node_states(
     let is_leased = view.quorate && !cx.is_fencing_enabled() && !cx.lacks_required_fencing();
     let gone = if is_leased { Standing::Leased } else { Standing::Lost };
     let has_leases = uniform && cx.relies_on_leases() && !cx.needs_confirmation();
-    cx.update(|cib| {
-        let leases_begin = has_leases && view.quorate && cib.attr("have-quorum") == Some("0");
-        cib.set_attr("have-quorum", if view.quorate { "1" } else { "0" });
-        match agreement.coordinator {
-            Some(dc) => cib.set_attr("dc-uuid", dc.to_string()),
-            None => _ = cib.remove_attr("dc-uuid"),
-        }
+    let leases_begin =
+        has_leases && view.quorate && status::has_quorum(cx.document()) == Some(false);
+    cx.update(|status| {
+        status.set_quorum(view.quorate);
+        status.set_coordinator(agreement.coordinator);
         for (&node, name) in &nodes {
             let is_excluded = excluded.contains(&node);
-            let standing = match status::standing(cib, node) {
+            let has_history = status::is_known_to_run(status.document(), node);
+            let standing = match status::standing(status.document(), node) {
                 None if uniform && silent.contains(&node) => {
                     // All daemons that knew what it runs have restarted.
-                    status::set_standing(cib, node, name, Standing::Member);
+                    status.set_standing(node, name, Standing::Member);
                     gone
                 }
                 // It has acted on its own since it was last seen, and takes no orders.
                 None | Some(Standing::Left | Standing::Pending)
                     if agreement.active_forks.contains(&node) =>
                 {
-                    status::set_standing(cib, node, name, Standing::Member);
+                    status.set_standing(node, name, Standing::Member);
                     gone
                 }
                 // Its lease had expired before it reappeared.
-                Some(Standing::Lost)
-                    if uniform && is_excluded && !status::is_known_to_run(cib, node) =>
-                {
+                Some(Standing::Lost) if uniform && is_excluded && !has_history => {
                     continue;
                 }
                 // It takes no orders, so its resources cannot be stopped.
@@ -103,12 +95,10 @@ pub fn write_node_states(
                 Some(Standing::Pending) => Standing::Lost,
                 Some(Standing::Leased) if !view.quorate => Standing::Lost,
                 // It was lost while there was no quorum. Only the expiry of a lease erases its history.
-                Some(Standing::Lost) if leases_begin && status::is_known_to_run(cib, node) => {
-                    Standing::Leased
-                }
+                Some(Standing::Lost) if leases_begin && has_history => Standing::Leased,
                 _ => continue,
             };
-            status::set_standing(cib, node, name, standing);
+            status.set_standing(node, name, standing);
         }
     });
     left

@@ -15,7 +15,7 @@ use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Hello, Silent};
 
 use super::{Env, Membership, Phase};
-use crate::controller::cib::status::property;
+use crate::controller::cib::configuration::property;
 use crate::controller::events::Event;
 use crate::controller::outbox::Outbox;
 use crate::controller::wire::ring_to_wire;

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crm_core::cib::{Element, parse};
+use crm_core::model::status::{self, NodeState};
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Hello, Rejoin, Secret, State};
@@ -10,7 +11,6 @@ use crm_messaging::proto::peer::{Hello, Rejoin, Secret, State};
 use super::resolution::{Resolution, resolve};
 use super::transfer::Sending;
 use super::{Agreement, Capability, Env, Held, Membership, Phase};
-use crate::controller::cib::status;
 use crate::controller::events::Event;
 use crate::controller::outbox::Outbox;
 use crate::controller::secrets::Secrets;
@@ -188,7 +188,7 @@ impl Membership {
         }
         if resolution.receivers.contains(&local) {
             let own = status::node_state(replica.cib(), local).filter(|_| self.position.is_some());
-            self.transfer.send_rejoin(sending, own, secrets.to_wire(), out);
+            self.transfer.send_rejoin(sending, own.map(NodeState::xml), secrets.to_wire(), out);
         }
         let exchange = Exchange {
             hellos,

@@ -1,3 +1,4 @@
+use crm_core::model::status::Standing;
 use crm_messaging::proto::peer::{self, Load};
 
 use super::*;
@@ -42,7 +43,7 @@ fn a_silent_member_that_not_all_node_lists_have_gets_the_same_state_everywhere()
         }
         if has_entry {
             let entry = crm_core::cib::Element::new("node").with("id", "4").with("uname", "n4");
-            cx.status().update(|cib| cib.at_mut(&["configuration", "nodes"]).unwrap().push(entry));
+            cx.cib.tamper(|cib| cib.at_mut(&["configuration", "nodes"]).unwrap().push(entry));
         }
         let (view, own) = (view(2, 4), hello(&cx, Introduction::default()));
         let (membership, env) = cx.membership_mut();

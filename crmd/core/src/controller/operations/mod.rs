@@ -7,21 +7,23 @@ mod remote;
 use std::collections::BTreeMap;
 
 use crm_core::cib::Element;
+use crm_core::model::status::Standing;
+use crm_core::model::status::history::{self, Cleanup, TransitionKey};
+use crm_core::model::status::remote_state::{self, Phase};
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::{Agent, Failure, Forget, Order, Result as OpResult};
 
-use super::cib::remote_state::{self, Host, Phase};
+use super::cib::calls::{self, Host};
 use super::context::{Context, StatusWriter};
 use super::events::{Change, Event};
 use super::facts::migrations;
 use super::membership::Capability;
 use super::outbox::Outbox;
 use super::roster::removed;
-use super::status::Standing;
-use super::{Effect, alerts, history};
+use super::{Effect, alerts};
 
 /// Why a cleanup aborts a transition.
-pub const CLEANED_UP: &str = "the history has been cleaned up";
+const CLEANED_UP: &str = "the history has been cleaned up";
 /// Pacemaker's `op-status` of an operation on a remote node whose connection has failed.
 const NOT_CONNECTED: i32 = 8;
 
@@ -46,10 +48,10 @@ pub fn on_order(cx: &mut StatusWriter<'_>, from: NodeId, order: Order, out: &mut
         let name = cx.name_of_host(&node);
         let keep_monitors = cx.all_support(Capability::UniformStatus);
         // No two orders have the same key, so this always changes the status.
-        cx.change(|cib| history::record_order(cib, &node, &name, &order, keep_monitors));
+        cx.change(|status| calls::record_order(status, &node, &name, &order, keep_monitors));
         migrations::on_order(cx, &node, &order, out);
     }
-    if history::ends_recurring(&order) {
+    if calls::ends_recurring(&order) {
         let reason = format!("{} cancels the recurring operations", order.operation_key);
         out.changed(Change::RecurringEnded { node, resource: order.resource.clone(), reason });
     }
@@ -64,7 +66,7 @@ pub fn on_order(cx: &mut StatusWriter<'_>, from: NodeId, order: Order, out: &mut
 fn must_stop_arrival(cx: &Context, order: &Order) -> bool {
     migrations::target_of(cx, order) == Some(Host::Member(cx.local()))
         && order.remote.is_empty()
-        && !remote_state::is_connection(order.agent.as_ref())
+        && !calls::is_connection(order.agent.as_ref())
         && cx.relies_on_leases()
 }
 
@@ -101,9 +103,8 @@ pub fn on_result(cx: &mut StatusWriter<'_>, from: NodeId, result: OpResult, out:
 fn record(cx: &mut StatusWriter<'_>, from: NodeId, mut result: OpResult, out: &mut Outbox) {
     let node = &Host::of(from, &result.remote);
     let name = cx.name_of_host(node);
-    let failed = history::is_failure(&result) && result.operation != "notify";
-    let is_connection =
-        remote_state::is_connection(result.agent.as_ref()) && cx.supports_remote_nodes();
+    let failed = calls::is_failure(&result) && result.operation != "notify";
+    let is_connection = calls::is_connection(result.agent.as_ref()) && cx.supports_remote_nodes();
     if result.call_id == 0 && (is_connection || !result.remote.is_empty()) {
         result.call_id = history::next_call_id(cx.document(), node, &result.resource);
     }
@@ -113,16 +114,13 @@ fn record(cx: &mut StatusWriter<'_>, from: NodeId, mut result: OpResult, out: &m
         && result.operation == "start"
         && remote_state::is_accounted_for(cx.document(), &result.resource);
     let mut is_current = true;
-    cx.update(|cib| match result.operation.as_str() {
-        "cancel" => history::forget_recurring(cib, node, &result.resource, &result.operation_key),
-        "delete" => _ = history::forget_resource(cib, node, &result.resource),
+    cx.update(|status| match result.operation.as_str() {
+        "cancel" => status.forget_recurring(node, &result.resource, &result.operation_key),
+        "delete" => status.forget_resource(node, &result.resource),
         _ => {
-            is_current = history::record_result(cib, node, &name, &result);
-            if is_current && failed && history::is_recorded(&result.operation) {
-                history::count_failure(cib, node, &result);
-            }
+            is_current = calls::record_result(status, node, &name, &result);
             if spares_node {
-                remote_state::record_stop(cib, &result.resource, |n| n == name, result.last_change);
+                status.record_connection_stop(&result.resource, |n| n == name, result.last_change);
             }
         }
     });
@@ -159,7 +157,7 @@ fn log_result(
         node: name.to_string(),
         resource: result.resource.clone(),
         text,
-        failed: failed && !history::is_discovery(result),
+        failed: failed && !calls::is_discovery(result),
         step: None,
         action: result.operation.clone(),
         exit_code: Some(result.rc),
@@ -182,9 +180,18 @@ pub fn on_cleanup(
     let members = cleanable_nodes(cx).into_iter().map(|(node, name)| (Host::Member(node), name));
     let mut nodes: BTreeMap<Host, String> = members.chain(remote::cleanable(cx, forget)).collect();
     nodes.retain(|_, name| forget.node.is_empty() || forget.node == *name);
-    cx.update(|cib| {
+    let cleanup = Cleanup {
+        resource: &forget.resource,
+        operation: &forget.operation,
+        interval_ms: forget.interval_ms,
+        failed_only: forget.failed_only,
+        keeps_counts: forget.history_only,
+        keeps_history: forget.counts_only,
+    };
+    cx.update(|status| {
         for node in nodes.keys() {
-            cleaned.extend(clean_up(cib, node, forget).into_iter().map(|id| (node.clone(), id)));
+            cleaned
+                .extend(status.clean_up(node, &cleanup).into_iter().map(|id| (node.clone(), id)));
         }
     });
     let mut erased = if forget.counts_only { Vec::new() } else { cleaned.clone() };
@@ -203,30 +210,11 @@ pub fn on_cleanup(
     }
 }
 
-/// Applies a cleanup to one node. Returns the resources that it has affected.
-fn clean_up(cib: &mut Element, node: &Host, forget: &Forget) -> Vec<String> {
-    let mut cleaned = Vec::new();
-    for resource in history::resources(cib, node).cloned().collect::<Vec<_>>() {
-        let Some(id) = resource.id().filter(|id| selects(&forget.resource, id)) else { continue };
-        if forget.failed_only && !history::has_failure(cib, node, &resource) {
-            continue;
-        }
-        if !forget.history_only {
-            history::forget_counts(cib, node, forget, id);
-        }
-        if forget.counts_only {
-            history::forget_last_failure(cib, node, id, &forget.operation, forget.interval_ms);
-        } else {
-            history::forget_resource(cib, node, id);
-        }
-        cleaned.push(id.to_string());
-    }
-    cleaned
-}
-
-/// Whether a request for `asked` means the resource recorded as `id`.
-fn selects(asked: &str, id: &str) -> bool {
-    asked.is_empty() || asked == id || id.split_once(':').is_some_and(|(base, _)| base == asked)
+/// The erased history of a resource takes its recurring operations with it, and makes plans that have read it stale.
+pub fn on_erased(node: Host, resource: String, out: &mut Outbox) {
+    let reason = CLEANED_UP.to_string();
+    out.changed(Change::RecurringEnded { node, resource: resource.clone(), reason });
+    out.changed(Change::History { resource });
 }
 
 /// The nodes whose history a cleanup may erase. That of an unreachable node is the only record of what it may still
@@ -254,10 +242,7 @@ pub fn on_failure(cx: &mut StatusWriter<'_>, from: NodeId, failure: &Failure, ou
         .and_then(|node| async_failure(cx.document(), &node, failure).map(|result| (node, result)));
     if let Some((node, result)) = &found {
         let name = cx.name_of_host(node);
-        cx.update(|cib| {
-            history::record_result(cib, node, &name, result);
-            history::count_failure(cib, node, result);
-        });
+        cx.update(|status| _ = calls::record_result(status, node, &name, result));
         let is_own =
             *node == Host::Member(cx.local()) || cx.holder_of_node(&name) == Some(cx.local());
         log_result(cx, &name, is_own, result, true, out);
@@ -274,12 +259,12 @@ pub fn on_failure(cx: &mut StatusWriter<'_>, from: NodeId, failure: &Failure, ou
 
 /// The result that stands for a reported failure; none if the resource has no history on the node.
 fn async_failure(cib: &Element, node: &Host, failure: &Failure) -> Option<OpResult> {
-    let record = history::resources(cib, node).find(|r| r.id() == Some(&failure.resource))?;
-    let part = |name| record.attr(name).unwrap_or_default().to_string();
+    let history::Agent { class, provider, kind } =
+        history::resource(cib, node, &failure.resource)?.agent();
     Some(OpResult {
-        key: history::NO_TRANSITION.into(),
+        key: TransitionKey::unordered(0).to_string(),
         resource: failure.resource.clone(),
-        agent: Some(Agent { class: part("class"), provider: part("provider"), kind: part("type") }),
+        agent: Some(Agent { class: class.into(), provider: provider.into(), kind: kind.into() }),
         operation: "asyncmon".into(),
         rc: 1,
         exit_reason: failure.reason.clone(),

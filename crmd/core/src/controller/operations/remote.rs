@@ -1,11 +1,12 @@
 //! What a cleanup means for remote and guest nodes.
 
+use crm_core::model::status::Standing;
+use crm_core::model::status::history::{self, ResourceHistory};
+use crm_core::model::status::remote_state::{self, Phase, RemoteState};
 use crm_messaging::proto::peer::Forget;
 
-use crate::controller::cib::remote_state::{self, AWAITED, Host, Phase, RemoteState};
+use crate::controller::cib::calls::Host;
 use crate::controller::context::{Context, StatusWriter};
-use crate::controller::history;
-use crate::controller::status::Standing;
 
 /// The nodes whose history a cleanup may erase, with their names. That of an unreachable node is the only record of
 /// what it may still run. The scheduler's own cleanups know that.
@@ -39,20 +40,16 @@ pub(super) fn after_cleanup(
             _ if !is_affected => {}
             // Until its container and connection are probed, the guest would count as failed with active resources.
             Phase::Up if state.container().is_some() => {
-                let resources = history::resources(&before, name).filter_map(|r| r.id());
+                let resources = history::resources(&before, name).map(ResourceHistory::id);
                 erased.extend(resources.map(|id| (Host::Remote(name.into()), id.to_string())));
-                cx.update(|cib| {
-                    remote_state::state_mut(cib, name).retain(|part| part.name() != "lrm")
-                });
+                cx.update(|status| status.remote(name).node().erase_history());
             }
             // The administrator wants the connection tried again, in place of fencing.
             Phase::Lost if !forget.history_only => {
-                cx.update(|cib| _ = remote_state::state_mut(cib, name).remove_attr(AWAITED));
+                cx.update(|status| status.remote(name).set_awaited(false));
             }
             Phase::Stopped | Phase::Fenced if is_deleted(&before, name) => {
-                cx.update(|cib| {
-                    cib.child_or_insert("status").retain(|other| other.id() != Some(name))
-                });
+                cx.update(|status| status.forget_node(name));
             }
             _ => {}
         }

@@ -1,3 +1,5 @@
+use crm_core::model::status::history;
+
 use super::*;
 use crate::controller::testing::*;
 

@@ -9,6 +9,8 @@
 //!
 //! `docs/design/messaging.md` explains why two partitions never both have quorum meanwhile.
 
+mod lists;
+
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
@@ -132,33 +134,13 @@ impl Reconfiguration {
         ))
     }
 
-    /// The roster has adopted a newer list.
-    pub fn on_adopted(&mut self, cx: &Context) {
-        self.pass_after = Some(cx.replica().version().configuration());
-    }
-
-    /// Passes the newest list to the ring once its majority has all earlier commits on disk.
-    pub fn pass_when_durable(&mut self, cx: &Context, out: &mut Outbox) {
-        if self.pass_after.is_some() && cx.is_in_sync() && cx.cib.acknowledged() >= self.pass_after
-        {
-            self.pass_to_ring(cx, out);
-        }
-    }
-
-    /// Passes the newest list to the ring now, unless that has been done.
-    pub fn pass_without_waiting(&mut self, cx: &Context, out: &mut Outbox) {
-        if self.pass_after.is_some() {
-            self.pass_to_ring(cx, out);
-        }
-    }
-
     pub fn pass_to_ring(&mut self, cx: &Context, out: &mut Outbox) {
         self.pass_after = None;
         out.push(Effect::SetNodes(Box::new(cx.roster.newest().clone())));
     }
 
     /// The newest list has taken effect.
-    pub fn on_in_effect(&mut self, cx: &Context, out: &mut Outbox) {
+    fn on_in_effect(&mut self, cx: &Context, out: &mut Outbox) {
         // Watchdogs and leases depend on the number of nodes.
         out.replan("the node list has changed");
         let newest = cx.roster.newest();

@@ -1,61 +1,34 @@
 //! Without fencing: the resources that were unmanaged when the connection to their remote node ended. Nothing has stopped
 //! them, so they start nowhere else until the node is connected again or confirmed as off.
-//!
-//! They are stored beside the holds of members, each with the last entry of its history:
-//!
-//! ```xml
-//! <leases>
-//!   <lease remote="r1"><lrm_resource id="db" …><lrm_rsc_op id="db_last_0" …/></lrm_resource></lease>
-//! </leases>
-//! ```
 
 use std::cell::LazyCell;
 use std::collections::BTreeSet;
 
 use crm_api::trouble::Trouble;
 use crm_core::cib::Element;
-use crm_core::cib::planning::hold_on_remote_node;
 use crm_core::model::properties::clock;
+use crm_core::model::status::planning::hold_on_remote_node;
+use crm_core::model::status::remote_state::{Phase, RemoteState};
+use crm_core::model::status::{self, Standing, StatusMut, history, holds, remote_state};
 use crm_core::rules::Moment;
 use crm_core::scalar::is_true;
 use crm_core::scheduler::{self, Input};
+use crm_messaging::group::NodeId;
 
-use crate::controller::cib::remote_state::{self, Phase, RemoteState};
 use crate::controller::context::{Context, StatusWriter};
-use crate::controller::holds::SECTION;
 use crate::controller::membership::Capability;
 use crate::controller::outbox::Outbox;
-use crate::controller::status::Standing;
-use crate::controller::{history, status};
 
-const NODE: &str = "remote";
-
-fn entries(cib: &Element) -> impl Iterator<Item = (&str, &Element)> {
-    let all = cib.at(&["status", SECTION]).into_iter().flat_map(Element::children);
-    all.filter_map(|entry| Some((entry.attr(NODE)?, entry)))
-}
-
-fn entry<'a>(cib: &'a Element, node: &str) -> Option<&'a Element> {
-    entries(cib).find_map(|(name, entry)| (name == node).then_some(entry))
-}
-
-fn put(cx: &mut StatusWriter<'_>, node: &str, new: Option<Element>, out: &mut Outbox) {
-    if entry(cx.document(), node) == new.as_ref() || !cx.all_support(Capability::Release03) {
-        return;
+/// Changes the holds, and writes them to disk if they differ afterwards.
+fn edit(cx: &mut StatusWriter<'_>, out: &mut Outbox, change: impl FnOnce(&mut StatusMut<'_>)) {
+    if cx.all_support(Capability::Release03) && cx.update(change) {
+        cx.persist(out);
     }
-    cx.update(|cib| {
-        let status = cib.child_or_insert("status");
-        let section = status.child_or_insert(SECTION);
-        section.retain(|entry| entry.attr(NODE) != Some(node));
-        new.into_iter().for_each(|entry| section.push(entry));
-        status.retain(|part| part.name() != SECTION || part.children().next().is_some());
-    });
-    cx.persist(out);
 }
 
 /// A node is connected again, or off.
 pub(super) fn release(cx: &mut StatusWriter<'_>, node: &str, out: &mut Outbox) {
-    put(cx, node, None, out);
+    edit(cx, out, |status| status.release_remote_node(node));
 }
 
 /// The connections to these nodes are ending; the status still names their holders. `time_s` is 0 if the members have
@@ -71,7 +44,7 @@ pub(super) fn record(cx: &mut StatusWriter<'_>, nodes: &[&str], time_s: u64, out
     let is_plain = cib.child("configuration").is_none_or(|all| !all.descendants().any(unmanages));
     let cluster = LazyCell::new(|| {
         let mut input = cib.clone();
-        input.retain(|part| part.name() != "status");
+        status::remove_section(&mut input);
         clock::pin(&cib, &mut input);
         let epoch = clock::last_commit(&cib).max(i64::try_from(time_s).unwrap_or(0));
         scheduler::status(&Input::new(&input, Moment { epoch, offset: 0 }))
@@ -80,10 +53,8 @@ pub(super) fn record(cx: &mut StatusWriter<'_>, nodes: &[&str], time_s: u64, out
         !is_plain && cluster.resources.iter().any(|r| !r.managed && &*r.xml_id == history::base(id))
     };
     let is_in_maintenance = |name: &str| {
-        let state = cib.child("status").into_iter().flat_map(Element::children);
-        let id = state.filter(|state| state.attr("uname") == Some(name)).find_map(Element::id);
         let permanent = || cluster[cluster.node_named(name)?].attr("maintenance");
-        is_true(id.and_then(|id| status::transient(&cib, id, "maintenance")))
+        is_true(status::node_named(&cib, name).and_then(|state| state.attribute("maintenance")))
             || (!is_plain && is_true(permanent()))
     };
     // What runs in a guest ends with its machine, which has a hold of its own.
@@ -93,19 +64,9 @@ pub(super) fn record(cx: &mut StatusWriter<'_>, nodes: &[&str], time_s: u64, out
         let is_left_alone = is_unmanaged(name)
             || is_in_maintenance(name)
             || state.holder().is_some_and(is_in_maintenance);
-        let empty = || Element::new("lease").with(NODE, name);
-        let mut new = entry(&cib, name).cloned().unwrap_or_else(empty);
-        for recorded in remote_state::active_resources(&cib, name) {
-            let id = recorded.id().unwrap_or_default();
-            if (is_left_alone || is_unmanaged(id)) && new.children().all(|h| h.id() != Some(id)) {
-                let mut hold = recorded.clone();
-                hold.retain(|op| op.id().is_some_and(|id| id.ends_with("_last_0")));
-                new.push(hold);
-            }
-        }
-        if new.children().next().is_some() {
-            put(cx, name, Some(new), out);
-        }
+        let active = state.node().resources().filter(|recorded| recorded.is_active());
+        let held = active.filter(|recorded| is_left_alone || is_unmanaged(recorded.id()));
+        edit(cx, out, |status| status.hold_on_remote_node(name, held));
     }
 }
 
@@ -127,17 +88,16 @@ pub(super) fn follow_holders(cx: &mut StatusWriter<'_>, out: &mut Outbox) {
     record(cx, &abandoned, 0, out);
 }
 
-fn in_force(cx: &Context) -> impl Iterator<Item = (&str, &Element)> {
-    entries(cx.document()).filter(|(node, _)| {
+fn in_force(cx: &Context) -> impl Iterator<Item = &str> {
+    holds::remote_nodes(cx.document()).filter(|node| {
         cx.relies_on_leases() && cx.holder_of_node(node).is_none() && cx.is_remote_node(node)
     })
 }
 
 /// Whether the scheduler sees a node's connection as running, and so has a use for all of the node's history.
 fn seems_connected(cx: &Context, node: &str, is_left_alone: impl Fn(&str) -> bool) -> bool {
-    remote_state::histories(cx.document(), node).any(|(member, name, _)| {
-        (cx.is_member(member) || is_left_alone(name))
-            && remote_state::is_started_on(cx.document(), node, member)
+    remote_state::histories(cx.document(), node).any(|(member, name, history)| {
+        (cx.is_member(NodeId(member)) || is_left_alone(name)) && history.is_started()
     })
 }
 
@@ -147,15 +107,13 @@ pub(in crate::controller) fn show(
     input: &mut Element,
     is_left_alone: impl Fn(&str) -> bool,
 ) {
-    for (node, entry) in in_force(cx) {
-        if remote_state::phase(input, node) == Phase::Unseen {
-            remote_state::set_phase(input, node, Phase::Released);
+    for node in in_force(cx) {
+        let mut status = StatusMut::new(input);
+        if remote_state::phase(status.document(), node) == Phase::Unseen {
+            status.remote(node).set_phase(Phase::Released);
         }
-        let lrm = remote_state::state_mut(input, node).child_or_insert("lrm");
-        let histories = lrm.child_or_insert("lrm_resources");
-        let is_held = |id: &str| entry.children().any(|hold| hold.id() == Some(id));
-        histories.retain(|recorded| !recorded.id().is_some_and(is_held));
-        entry.children().for_each(|hold| histories.push(hold.clone()));
+        status.show_remote_holds(node);
+        let is_held = |id: &str| holds::on_remote_node(cx.document(), node).any(|it| it.id() == id);
         let keeps_all = seems_connected(cx, node, &is_left_alone);
         hold_on_remote_node(input, node, |id| keeps_all || is_held(id));
     }
@@ -167,9 +125,10 @@ pub(super) fn warnings(cx: &Context) -> impl Iterator<Item = Trouble> {
         matches!(standing, Some(Standing::Leased | Standing::Away))
     };
     let holder = |node| remote_state::find(cx.document(), node)?.holder();
-    let held = in_force(cx).filter(move |(node, _)| !holder(node).is_some_and(is_awaited));
-    held.map(|(node, entry)| {
-        let ids: BTreeSet<&str> = entry.children().filter_map(Element::id).collect();
+    let held = in_force(cx).filter(move |node| !holder(node).is_some_and(is_awaited));
+    held.map(|node| {
+        let ids: BTreeSet<&str> =
+            holds::on_remote_node(cx.document(), node).map(|it| it.id()).collect();
         Trouble::HeldUnmanaged {
             resources: ids.into_iter().map(String::from).collect(),
             node: node.into(),

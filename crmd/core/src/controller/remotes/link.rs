@@ -11,13 +11,14 @@ use crm_messaging::proto::peer::{Order, RemoteChange, Result as OpResult};
 use crm_remote::link::{Command, Target};
 
 use super::minority::Minority;
+use crate::controller::cib::calls;
 use crate::controller::context::Context;
 use crate::controller::execution::orders::{
     ACTIVATING, aim_at, cancelled_operation, finds_running, is_probe, operation_of, result_message,
     sent, service_of,
 };
 use crate::controller::outbox::Outbox;
-use crate::controller::{Effect, Service, history};
+use crate::controller::{Effect, Service};
 
 /// The parameters of a connection whose change needs a new link.
 const ADDRESSING: [&str; 5] = ["addr", "fingerprint", "identity", "port", "server"];
@@ -133,7 +134,7 @@ impl Link {
             }
             _ => {}
         }
-        if history::ends_recurring(&order) {
+        if calls::ends_recurring(&order) {
             self.forget_recurring(&resource);
         }
         // The session replaces a recurring operation that is ordered again.

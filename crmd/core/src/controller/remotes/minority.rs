@@ -6,12 +6,12 @@
 
 use std::time::Duration;
 
+use crm_core::model::status::Standing;
 use crm_messaging::proto::peer::Order;
 use crm_remote::link::Target;
 
 use super::settings::NO_WATCHDOG;
 use crate::controller::context::Context;
-use crate::controller::status::Standing;
 
 /// The time for a majority to connect. `remote-failure-timeout` is added, so that no order enters a link that is broken.
 const TAKEOVER: Duration = Duration::from_secs(5);

@@ -16,8 +16,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crm_api::trouble::Trouble;
+use crm_core::cib::remote;
+use crm_core::model::status::history::TransitionKey;
+use crm_core::model::status::remote_state::{self, Phase};
 use crm_lrm::operation::{ExecutionStatus, ExitCode};
-use crm_messaging::group::ListId;
+use crm_messaging::group::{ListId, NodeId};
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::remote_change::Kind;
 use crm_messaging::proto::peer::{
@@ -25,15 +28,16 @@ use crm_messaging::proto::peer::{
 };
 use crm_remote::link::{Command, Event, Failure};
 
-use super::cib::remote_state::{self, Host, Phase};
-use super::context::Context;
+use super::cib::calls::{self, Host};
+use super::context::{Context, StatusWriter};
+use super::events::FencedNode;
 use super::execution::orders::{cancelled_operation, service_of};
-use super::history::{self, TransitionKey};
+use super::fencing::WATCHDOG;
 use super::outbox::Outbox;
 use super::replica::Chain;
 use link::{Link, Stage, announce, command, done};
 use minority::Minority;
-pub use records::{forget_diverged, on_change, on_commit, on_fenced, release_forgotten};
+pub use records::{forget_diverged, on_commit};
 use settings::FailureTimeouts;
 
 /// The links of this member.
@@ -61,7 +65,7 @@ impl Remotes {
 
     pub fn warnings(&self, cx: &Context) -> Vec<Trouble> {
         let unfenced = remote_state::all(cx.document()).filter_map(|state| {
-            let error = state.0.attr("fence-trouble")?;
+            let error = state.node().fence_error()?;
             Some(Trouble::CannotBeFenced { node: state.name().into(), error: error.into() })
         });
         unfenced
@@ -70,9 +74,40 @@ impl Remotes {
             .collect()
     }
 
-    /// The status has changed in a way that may concern links or probes.
-    pub fn invalidate(&mut self) {
+    /// Any ordered message has been delivered, and is about to be applied.
+    pub fn observe(&mut self, cx: &Context, from: NodeId, body: &Body, out: &mut Outbox) {
+        match body {
+            Body::Order(order) => self.on_order(cx, order),
+            Body::Result(result) if calls::is_connection(result.agent.as_ref()) => {
+                self.invalidate()
+            }
+            Body::Forget(forget) if !forget.fencing => self.invalidate(),
+            Body::FenceOrder(order)
+                if order.device == WATCHDOG
+                    && cx.is_from_coordinator(from, order.ring.as_ref()) =>
+            {
+                self.on_watchdog_order(cx, &order.target, out);
+            }
+            _ => {}
+        }
+    }
+
+    /// The members are in sync, and their status may have been replaced.
+    pub fn on_sync(&mut self, cx: &mut StatusWriter<'_>, out: &mut Outbox) {
+        records::release_forgotten(cx, out);
+        self.invalidate();
+    }
+
+    /// The status has changed in a way that may concern links or probes. Most changes do not, and a comparison reads
+    /// the states of all remote nodes.
+    fn invalidate(&mut self) {
         self.compared = None;
+    }
+
+    /// Whether an order is for this component, and not for the local executor.
+    pub fn executes(cx: &Context, order: &Order) -> bool {
+        !order.remote.is_empty()
+            || (calls::is_connection(order.agent.as_ref()) && cx.supports_remote_nodes())
     }
 
     /// Executes an order for a connection, or for a resource on a remote node.
@@ -95,7 +130,7 @@ impl Remotes {
         let node = order.resource.clone();
         let mut result = done(cx, &order);
         let mut link = self.links.get_mut(&node).filter(|link| link.is_started());
-        if let Some(link) = link.as_mut().filter(|_| history::ends_recurring(&order)) {
+        if let Some(link) = link.as_mut().filter(|_| calls::ends_recurring(&order)) {
             link.monitor = None;
         }
         match (order.operation.as_str(), link) {
@@ -191,7 +226,7 @@ impl Remotes {
                     && !link.expects_takeover
                     && link.minority.is_none()
                     && !is_in_maintenance()
-                    && !remote_state::has_reconnect_interval(&link.target.params) =>
+                    && !remote::has_reconnect_interval(&link.target.params) =>
             {
                 link.target.timeout = link.target.dead_after;
                 link.connect(Stage::Reconnecting(reason), &mut self.last_link, out);
@@ -258,10 +293,17 @@ impl Remotes {
         }
     }
 
-    /// A change of a node's state has been applied.
-    pub fn on_recorded(&mut self, is_own: bool, change: &RemoteChange) {
+    /// A change of a node's state has been delivered.
+    pub fn on_change(
+        &mut self,
+        cx: &mut StatusWriter<'_>,
+        from: NodeId,
+        change: &RemoteChange,
+        out: &mut Outbox,
+    ) {
+        records::on_change(cx, from, change, out);
         self.invalidate();
-        if is_own
+        if from == cx.local()
             && matches!(change.kind(), Kind::Connected | Kind::Moved)
             && let Some(link) = self.links.get_mut(&change.node)
             && matches!(link.stage, Stage::Announced)
@@ -288,13 +330,13 @@ impl Remotes {
     }
 
     /// An order for any node has been delivered. A guest pauses while it is migrated, which is no failure.
-    pub fn on_order(&mut self, cx: &Context, order: &Order) {
+    fn on_order(&mut self, cx: &Context, order: &Order) {
         if let Some(service) = self.started.on_order(cx.document(), order)
             && let Some(link) = self.links.get_mut(&order.remote)
         {
             link.note_running(&order.resource, service);
         }
-        if remote_state::is_connection(order.agent.as_ref()) {
+        if calls::is_connection(order.agent.as_ref()) {
             self.invalidate();
         } else if order.operation == "migrate_to" {
             let until = cx.now.mono + Duration::from_millis(order.timeout_ms);
@@ -306,16 +348,27 @@ impl Remotes {
     }
 
     /// The cluster waits for a node's watchdog, which resets it only while it has no connection.
-    pub fn on_watchdog_order(&mut self, cx: &Context, node: &str, out: &mut Outbox) {
+    fn on_watchdog_order(&mut self, cx: &Context, node: &str, out: &mut Outbox) {
         if self.links.get(node).is_some_and(Link::is_started) {
             self.lose(cx, node, "it is to be reset by its watchdog".into(), out);
         }
     }
 
-    /// A node has been fenced, or confirmed as off. An attempt to connect to it would only hold up the recovery.
-    pub fn on_node_off(&mut self, cx: &Context, node: &str, out: &mut Outbox) {
-        if self.links.get(node).is_some_and(|link| matches!(link.stage, Stage::Connecting(_))) {
-            self.release(cx, node, "it has been fenced", out);
+    /// A fencing has been recorded. An attempt to connect to a node that is off would only hold up the recovery.
+    pub fn on_fenced(
+        &mut self,
+        cx: &mut StatusWriter<'_>,
+        target: &FencedNode,
+        time_s: u64,
+        out: &mut Outbox,
+    ) {
+        let Host::Remote(node) = &target.host else { return };
+        self.invalidate();
+        if target.is_off {
+            records::on_fenced(cx, node, time_s, out);
+            if self.links.get(node).is_some_and(|it| matches!(it.stage, Stage::Connecting(_))) {
+                self.release(cx, node, "it has been fenced", out);
+            }
         }
     }
 
@@ -395,7 +448,7 @@ impl Remotes {
             } else if matches!(link.stage, Stage::Up | Stage::Reconnecting(_)) && !is_confirmed {
                 // After a takeover the plan stops the connection here, and fencing in this partition has recorded that.
                 let is_fenced = state.is_some_and(|state| state.phase() == Phase::Fenced)
-                    && !remote_state::is_started_on(cx.document(), &node, cx.local());
+                    && !remote_state::is_started_on(cx.document(), &node, cx.local().0);
                 if !link.expects_takeover && !is_fenced {
                     // This member's history may still show it as running.
                     out.send(probe_again(node.clone(), local.clone()));

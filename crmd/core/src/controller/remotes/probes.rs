@@ -6,17 +6,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crm_core::cib::Element;
+use crm_core::cib::remote;
+use crm_core::model::status::remote_state::{self, Phase};
+use crm_core::model::status::{self, NodeState};
+use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::remote_change::Kind;
 use crm_remote::link::{Command, Event, Failure, Target};
 
 use super::link::{announce, command};
 use super::records::may_reconnect;
 use super::settings;
-use crate::controller::cib::remote_state::{self, Phase};
 use crate::controller::context::Context;
 use crate::controller::outbox::Outbox;
-use crate::controller::{history, status};
 
 /// How long one probe keeps trying.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -64,14 +65,12 @@ impl Probes {
         let nodes: BTreeSet<&str> = awaited.chain(failed_starts(cx)).collect();
         let is_starting = |node: &str| {
             let mut histories = remote_state::histories(cib, node);
-            histories.any(|(member, _, history)| {
-                cx.is_member(member) && history.children().any(history::is_pending_once)
-            })
+            histories.any(|(member, _, history)| cx.is_member(NodeId(member)) && history.is_busy())
         };
         let mut wanted: BTreeMap<&str, Target> = nodes
             .into_iter()
             .filter(|node| may_probe && may_reconnect(cib, node))
-            .filter_map(|node| Some((node, remote_state::probe_parameters(cib, node)?)))
+            .filter_map(|node| Some((node, remote::probe_parameters(cib, node)?)))
             .filter(|(node, _)| !is_starting(node))
             .filter_map(|(node, params)| Some((node, settings::target(node, params).ok()?)))
             .collect();
@@ -82,8 +81,7 @@ impl Probes {
                 probe.stop(node, out);
                 probe.target = target;
             }
-            remote_state::phase(cib, node) != Phase::Up
-                && remote_state::connection(cib, node).is_some()
+            remote_state::phase(cib, node) != Phase::Up && remote::connection(cib, node).is_some()
         });
     }
 
@@ -147,8 +145,6 @@ impl Probe {
 /// The resources whose start has failed on this member.
 fn failed_starts(cx: &Context) -> impl Iterator<Item = &str> {
     let state = status::node_state(cx.document(), cx.local());
-    let attributes = state.and_then(|state| state.child("transient_attributes"));
-    let pairs = attributes.into_iter().flat_map(Element::descendants);
-    pairs
-        .filter_map(|pair| pair.attr("name")?.strip_prefix("fail-count-")?.strip_suffix("#start_0"))
+    let counts = state.into_iter().flat_map(NodeState::fail_counts);
+    counts.filter(|(name, _)| name.is_of("start", 0)).map(|(name, _)| name.resource)
 }

@@ -1,27 +1,33 @@
 //! What every member writes into the status when the state of a remote node changes.
 
-use crm_core::cib::Element;
 use crm_core::cib::remote::names_connection;
+use crm_core::cib::{Element, remote};
+use crm_core::model::status::history::{self, Operation};
+use crm_core::model::status::remote_state::{self, Connection, Phase, RemoteState};
+use crm_core::model::status::{self, NodeState, StatusMut};
 use crm_messaging::group::NodeId;
+use crm_messaging::proto::peer::RemoteChange;
 use crm_messaging::proto::peer::remote_change::Kind;
-use crm_messaging::proto::peer::{Forget, RemoteChange};
 
 use super::holds;
-use crate::controller::cib::remote_state::{
-    self, AWAITED, CONNECTED_AT, CONTAINER, HOLDER, Host, MAINTENANCE, Phase, RemoteState,
-    WATCHDOG, set_phase, state_mut,
-};
+use crate::controller::alerts;
+use crate::controller::cib::calls::Host;
+use crate::controller::cib::configuration;
 use crate::controller::context::StatusWriter;
 use crate::controller::events::Change;
 use crate::controller::membership::{Capability, Exchange};
 use crate::controller::outbox::Outbox;
-use crate::controller::{alerts, history, status};
 
 /// The inaccuracy that is tolerated between a daemon's uptime and the clocks of two members.
 const CLOCK_SLACK_S: u64 = 2;
 
 /// Applies a delivered change.
-pub fn on_change(cx: &mut StatusWriter<'_>, from: NodeId, change: &RemoteChange, out: &mut Outbox) {
+pub(super) fn on_change(
+    cx: &mut StatusWriter<'_>,
+    from: NodeId,
+    change: &RemoteChange,
+    out: &mut Outbox,
+) {
     let (name, sender) = (change.node.as_str(), cx.name_of(from));
     if !cx.supports_remote_nodes() || cx.node_named(name).is_some() {
         return;
@@ -48,12 +54,11 @@ pub fn on_change(cx: &mut StatusWriter<'_>, from: NodeId, change: &RemoteChange,
         Kind::Lost if is_holder => lost(cx, name, &change.reason, out),
         Kind::Reachable if may_reconnect(cx.document(), name) => reachable(cx, from, name, out),
         Kind::Watchdog if is_holder => {
-            cx.update(|cib| state_mut(cib, name).set_attr(WATCHDOG, &change.watchdog));
+            cx.update(|status| status.remote(name).set_watchdog_timeout(&change.watchdog));
         }
         Kind::GuestFenced if is_coordinator => on_fenced(cx, name, change.time_s, out),
         kind @ (Kind::MaintenanceOn | Kind::MaintenanceOff) if is_coordinator => {
-            let value = if kind == Kind::MaintenanceOn { "1" } else { "0" };
-            cx.update(|cib| state_mut(cib, name).set_attr(MAINTENANCE, value));
+            cx.update(|status| status.remote(name).set_maintenance(kind == Kind::MaintenanceOn));
         }
         _ => {}
     }
@@ -65,28 +70,18 @@ pub(super) fn may_reconnect(cib: &Element, name: &str) -> bool {
     let phase = remote_state::phase(cib, name);
     remote_state::is_accounted_for(cib, name)
         || (phase == Phase::Lost && !remote_state::has_active_resources(cib, name))
-        || (phase != Phase::Up && !status::property_is_on(cib, "stonith-enabled", true))
+        || (phase != Phase::Up && !configuration::property_is_on(cib, "stonith-enabled", true))
 }
 
-fn set_up<'a>(cib: &'a mut Element, holder: &str, change: &RemoteChange) -> &'a mut Element {
-    let state = set_phase(cib, &change.node, Phase::Up);
-    state.set_attr(HOLDER, holder);
-    state.set_attr("node_fenced", "0");
-    state.set_attr(CONNECTED_AT, change.time_s.to_string());
-    state.set_attr(WATCHDOG, &change.watchdog);
-    match change.container.as_str() {
-        "" => _ = state.remove_attr(CONTAINER),
-        container => state.set_attr(CONTAINER, container),
-    }
-    state.remove_attr(AWAITED);
-    state.remove_attr("fence-trouble");
-    state
+fn connection<'a>(holder: &'a str, change: &'a RemoteChange) -> Connection<'a> {
+    let container = Some(change.container.as_str()).filter(|name| !name.is_empty());
+    Connection { holder, time_s: change.time_s, watchdog_timeout: &change.watchdog, container }
 }
 
 /// Whether the daemon of a node has started more than `slack_s` after the previous connection was made.
 fn has_restarted(cib: &Element, change: &RemoteChange, slack_s: u64) -> bool {
     let state = remote_state::find(cib, &change.node);
-    let since = state.and_then(|state| state.0.attr(CONNECTED_AT)?.parse::<u64>().ok());
+    let since = state.and_then(RemoteState::connected_at);
     change.uptime_s.zip(since).is_some_and(|(uptime, since)| {
         change.time_s.saturating_sub(uptime) > since.saturating_add(slack_s)
     })
@@ -102,15 +97,18 @@ fn connected(cx: &mut StatusWriter<'_>, holder: &str, change: &RemoteChange, out
         phase == Phase::Lost || (matches!(phase, Phase::Up | Phase::Released) && has_restarted);
     let had_history = history::resources(cx.document(), name).next().is_some();
     let is_leaving = status::is_shutting_down(cx.document(), name);
-    cx.update(|cib| {
-        let state = set_up(cib, holder, change);
-        erase_history(state);
-        state.retain(|part| !drops_attributes || part.name() != "transient_attributes");
+    cx.update(|status| {
+        let mut state = status.remote(name);
+        state.set_connected(&connection(holder, change));
+        state.node().erase_history_except_locks();
+        if drops_attributes {
+            state.node().erase_attributes();
+        }
         if is_leaving {
-            status::set_transient(cib, name, "shutdown", None);
+            status.set_transient(name, "shutdown", None);
         }
         if change.container.is_empty() {
-            forget_losses(cib, name);
+            forget_losses(status, name);
         }
     });
     if phase != Phase::Up {
@@ -126,22 +124,13 @@ fn connected(cx: &mut StatusWriter<'_>, holder: &str, change: &RemoteChange, out
 
 /// Erases the failed monitors of a connection that works again; their fail counts stay. Like Pacemaker's, the scheduler
 /// reads any such entry of an unmanaged connection as a present failure, so the node would be offline in maintenance.
-fn forget_losses(cib: &mut Element, connection: &str) {
-    let is_loss = |op: &Element| {
-        history::is_last_failure(op) && matches!(op.attr("operation"), Some("monitor" | "asyncmon"))
-    };
-    let histories = remote_state::histories(cib, connection);
-    let failed = histories.filter(|(_, _, history)| history.children().any(is_loss));
+fn forget_losses(status: &mut StatusMut<'_>, connection: &str) {
+    let is_loss =
+        |op: Operation<'_>| op.is_last_failure() && matches!(op.name(), "monitor" | "asyncmon");
+    let histories = remote_state::histories(status.document(), connection);
+    let failed = histories.filter(|(_, _, history)| history.operations().any(is_loss));
     for member in failed.map(|(member, ..)| member).collect::<Vec<_>>() {
-        history::forget_last_failure(cib, member, connection, "", None);
-    }
-}
-
-/// Erases the operation history, except for the resources that `shutdown-lock` keeps for the node.
-fn erase_history(state: &mut Element) {
-    if let Some(resources) = state.at_mut(&["lrm", "lrm_resources"]) {
-        resources.retain(|resource| resource.attr("shutdown-lock").is_some());
-        resources.children_mut().for_each(|resource| resource.retain(|_| false));
+        status.forget_last_failure(member, connection, "", None);
     }
 }
 
@@ -149,13 +138,13 @@ fn erase_history(state: &mut Element) {
 fn moved(cx: &mut StatusWriter<'_>, holder: &str, change: &RemoteChange, out: &mut Outbox) {
     let name = change.node.as_str();
     let unknown: Vec<String> = history::pending(cx.document(), name)
-        .filter(|(_, op)| history::is_pending_once(op))
+        .filter(|(_, op)| op.is_pending_once())
         .map(|(resource, _)| resource.to_string())
         .collect();
-    cx.update(|cib| {
-        set_up(cib, holder, change);
-        history::forget_all_recurring(cib, name);
-        unknown.iter().for_each(|resource| _ = history::forget_resource(cib, name, resource));
+    cx.update(|status| {
+        status.remote(name).set_connected(&connection(holder, change));
+        status.forget_all_recurring(name);
+        unknown.iter().for_each(|resource| status.forget_resource(name, resource));
     });
     out.log("membership", name, "", format!("the connection to {name} has moved to {holder}"));
     out.changed(Change::LinkEnded { node: name.into() });
@@ -168,11 +157,12 @@ fn stopped(cx: &mut StatusWriter<'_>, name: &str, out: &mut Outbox) {
     let is_leaving = status::is_shutting_down(cx.document(), name);
     // Unmanaged resources outlive the connection.
     let is_busy = remote_state::has_active_resources(cx.document(), name);
-    cx.update(|cib| {
-        let state = set_phase(cib, name, if is_busy { Phase::Released } else { Phase::Stopped });
-        state.retain(|part| part.name() != "transient_attributes");
+    cx.update(|status| {
+        let mut state = status.remote(name);
+        state.set_phase(if is_busy { Phase::Released } else { Phase::Stopped });
+        state.node().erase_attributes();
         if is_leaving {
-            state.set_attr(AWAITED, "true");
+            state.set_awaited(true);
         }
     });
     alerts::remote_node(cx, name, "lost", out);
@@ -188,15 +178,16 @@ fn release(cx: &mut StatusWriter<'_>, name: &str, reason: &str, time_s: u64, out
     // After a rename, the state of the holder has the old name until the next view.
     let member = state.holder().and_then(|holder| cx.node_named(holder));
     let member = member.and_then(|member| status::node_state(cx.document(), member));
-    let holder = member.and_then(|member| member.attr("uname")).map(str::to_string);
+    let holder = member.and_then(NodeState::name).map(str::to_string);
     let mut stopped_on = Vec::new();
-    cx.update(|cib| {
-        let state = set_phase(cib, name, Phase::Released);
+    cx.update(|status| {
+        let mut state = status.remote(name);
+        state.set_phase(Phase::Released);
         if is_guest {
-            erase_history(state);
+            state.node().erase_history_except_locks();
         }
         let is_holder = |member: &str| holder.as_deref() == Some(member);
-        stopped_on = remote_state::record_stop(cib, name, is_holder, time_s);
+        stopped_on = status.record_connection_stop(name, is_holder, time_s);
     });
     let text = format!("the connection to {name} was closed: {reason}");
     out.log("membership", name, "", text.clone());
@@ -205,16 +196,20 @@ fn release(cx: &mut StatusWriter<'_>, name: &str, reason: &str, time_s: u64, out
     out.replan(text);
 }
 
-fn end_monitors(connection: &str, members: Vec<NodeId>, out: &mut Outbox) {
+fn end_monitors(connection: &str, members: Vec<u32>, out: &mut Outbox) {
     for member in members {
         let reason = format!("the connection to {connection} has ended");
-        let (node, resource) = (Host::Member(member), connection.to_string());
+        let (node, resource) = (Host::Member(NodeId(member)), connection.to_string());
         out.changed(Change::RecurringEnded { node, resource, reason });
     }
 }
 
 fn lost(cx: &mut StatusWriter<'_>, name: &str, reason: &str, out: &mut Outbox) {
-    cx.update(|cib| set_phase(cib, name, Phase::Lost).set_attr(AWAITED, "true"));
+    cx.update(|status| {
+        let mut state = status.remote(name);
+        state.set_phase(Phase::Lost);
+        state.set_awaited(true);
+    });
     alerts::remote_node(cx, name, "lost", out);
     let text = format!("remote node {name} is lost: {reason}");
     out.log_failure("membership", name, "", text.clone());
@@ -225,13 +220,12 @@ fn lost(cx: &mut StatusWriter<'_>, name: &str, reason: &str, out: &mut Outbox) {
 /// Lets the scheduler start the connection again, also on the member that has reached the node.
 fn reachable(cx: &mut StatusWriter<'_>, from: NodeId, name: &str, out: &mut Outbox) {
     let has_state = remote_state::find(cx.document(), name).is_some();
-    let starts = Forget { operation: "start".into(), ..Forget::default() };
-    let is_changed = cx.update(|cib| {
+    let is_changed = cx.update(|status| {
         if has_state {
-            state_mut(cib, name).remove_attr(AWAITED);
+            status.remote(name).set_awaited(false);
         }
-        history::forget_counts(cib, from, &starts, name);
-        history::forget_last_failure(cib, from, name, "start", None);
+        status.forget_counts(from, name, Some(("start", 0)));
+        status.forget_last_failure(from, name, "start", None);
     });
     if is_changed {
         let text = format!("remote node {name} answers {} again", cx.name_of(from));
@@ -242,23 +236,20 @@ fn reachable(cx: &mut StatusWriter<'_>, from: NodeId, name: &str, out: &mut Outb
 
 /// A remote node has been fenced, or a guest stopped. Its connection has ended with it, whether or not the holder has
 /// noticed; the scheduler would otherwise fence it a second time.
-pub fn on_fenced(cx: &mut StatusWriter<'_>, name: &str, time_s: u64, out: &mut Outbox) {
+pub(super) fn on_fenced(cx: &mut StatusWriter<'_>, name: &str, time_s: u64, out: &mut Outbox) {
     let before = remote_state::find(cx.document(), name);
-    let is_guest = before.is_some_and(|state| state.container().is_some());
-    let was_seen = before.is_some_and(|state| state.0.attr(HOLDER).is_some());
+
+    let was_seen = before.is_some_and(RemoteState::was_connected);
     let was_up = before.is_some_and(|state| state.phase() == Phase::Up);
     let mut stopped_on = Vec::new();
-    cx.update(|cib| {
-        let state = set_phase(cib, name, Phase::Fenced);
-        state.retain(|part| !matches!(part.name(), "lrm" | "transient_attributes"));
-        if !is_guest {
-            state.set_attr("node_fenced", time_s.max(1).to_string());
-        }
+    cx.update(|status| {
+        let mut state = status.remote(name);
+        state.set_fenced(time_s);
         // A node that no member has reached yet may be reachable from one that has not tried.
         if was_seen {
-            state.set_attr(AWAITED, "true");
+            state.set_awaited(true);
         }
-        stopped_on = remote_state::record_stop(cib, name, |_| true, time_s);
+        stopped_on = status.record_connection_stop(name, |_| true, time_s);
     });
     holds::release(cx, name, out);
     if was_up {
@@ -279,12 +270,14 @@ pub fn forget_diverged(cx: &mut StatusWriter<'_>, exchange: &Exchange) {
     let diverged = states.filter(|s| returning.iter().any(|name| s.holder() == Some(name)));
     let names: Vec<String> = diverged.map(|state| state.name().to_string()).collect();
     if !names.is_empty() {
-        cx.update(|cib| names.iter().for_each(|name| erase_history(state_mut(cib, name))));
+        cx.update(|status| {
+            names.iter().for_each(|name| status.remote(name).node().erase_history_except_locks());
+        });
     }
 }
 
 /// The members are in sync. A holder without a history of its connection has a new daemon, which has no link.
-pub fn release_forgotten(cx: &mut StatusWriter<'_>, out: &mut Outbox) {
+pub(super) fn release_forgotten(cx: &mut StatusWriter<'_>, out: &mut Outbox) {
     holds::follow_holders(cx, out);
     let is_forgotten = |state: &RemoteState<'_>| {
         state.holder().is_some_and(|holder| {
@@ -323,10 +316,8 @@ pub fn on_commit(cx: &mut StatusWriter<'_>, before: &Element) {
     let primitives = cib.at(RESOURCES).into_iter().flat_map(|all| all.children_named("primitive"));
     let disabled = primitives.filter(|it| names_connection(it) && is_disabled(it));
     for name in disabled.filter_map(Element::id) {
-        if remote_state::connection(before, name).is_none()
-            && status::node_state(&cib, name).is_none()
-        {
-            cx.update(|cib| _ = set_phase(cib, name, Phase::Stopped));
+        if remote::connection(before, name).is_none() && status::node_state(&cib, name).is_none() {
+            cx.update(|status| status.remote(name).set_phase(Phase::Stopped));
         }
     }
 }

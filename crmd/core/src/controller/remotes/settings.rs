@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crm_core::cib::Element;
+use crm_core::model::status::remote_state;
 use crm_core::scalar::milliseconds;
 use crm_remote::link::{DEFAULT_PORT, Target};
 
-use crate::controller::cib::remote_state;
 use crate::controller::context::Context;
 use crate::controller::replica::Chain;
 use crate::controller::watchdogs;

@@ -4,10 +4,11 @@
 use std::collections::BTreeMap;
 
 use crm_core::cib::Element;
+use crm_core::model::status::history;
 use crm_messaging::proto::peer::Order;
 
+use crate::controller::Service;
 use crate::controller::execution::orders::{ACTIVATING, is_probe, service_of};
-use crate::controller::{Service, history};
 
 /// By node and resource: the digest of the parameters, and the parameters.
 #[derive(Debug, Default)]
@@ -25,10 +26,8 @@ impl Started {
         match order.operation.as_str() {
             "stop" => {
                 let (digest, service) = self.0.remove(&key)?;
-                let mut histories = history::resources(cib, order.remote.as_str());
-                let recorded = histories.find(|recorded| recorded.id() == Some(&order.resource))?;
-                let is_current =
-                    recorded.children().any(|op| op.attr("op-digest") == Some(&digest));
+                let recorded = history::resource(cib, &order.remote, &order.resource)?;
+                let is_current = recorded.operations().any(|op| op.digest() == Some(&digest));
                 return is_current.then_some(service);
             }
             "delete" => _ = self.0.remove(&key),

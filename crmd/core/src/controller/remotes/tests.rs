@@ -2,10 +2,12 @@ mod cluster;
 
 use crm_api::proto::commit_request::Change;
 use crm_api::proto::{AttributeUpdate, CleanupRequest, CommitRequest, FenceRequest};
+use crm_core::model::status;
 
 use super::*;
+use crate::controller::Request;
+use crate::controller::cib::configuration;
 use crate::controller::testing::view;
-use crate::controller::{Request, status};
 use cluster::Cluster;
 
 const REMOTE: &str = "<primitive id='r1' class='ocf' provider='pacemaker' type='remote'/>";
@@ -355,7 +357,7 @@ fn no_monitor_is_cancelled_without_a_connection() {
     let commit = CommitRequest { change: Some(Change::Patch(patch.into())), ..Default::default() };
     cluster.request(Request::Commit(Box::new(commit)));
     cluster.settle();
-    assert_eq!(status::property(cluster.cib(), "maintenance-mode"), Some("true"));
+    assert_eq!(configuration::property(cluster.cib(), "maintenance-mode"), Some("true"));
     assert_eq!(remote_state::phase(cluster.cib(), "g1"), Phase::Lost);
     assert!(cluster.cib().find_id("web_monitor_10000").is_some());
     assert!(!cluster.planned.contains(&"g1 cancel web".into()), "{:?}", cluster.planned);

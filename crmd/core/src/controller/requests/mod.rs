@@ -7,11 +7,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crm_api::proto::{CleanupRequest, FailRequest, FenceReply, FenceRequest};
+use crm_core::model::status;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Answer, Ask, AskFence, Failure, Fenced, Finding, Forget, ask};
 
-use super::attributes::private;
 use super::context::Context;
 use super::fencing::same_purpose;
 use super::outbox::Outbox;
@@ -282,11 +282,12 @@ fn reads_deferred_until(cx: &Context, readers_wait: Option<Duration>) -> Option<
 }
 
 fn cib_section(cx: &Context, section: &str) -> Reply {
-    let mut cib = private::published(cx.document());
+    let mut cib = status::published(cx.document());
     removed::mark_unlisted(cx, &mut cib);
     let found = match section {
         "" | "all" | "cib" => Some(&cib),
-        "status" | "configuration" => cib.child(section),
+        "status" => status::section(&cib),
+        "configuration" => cib.child(section),
         other => cib.at(&["configuration", other]),
     };
     match found {

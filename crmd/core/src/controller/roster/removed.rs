@@ -7,12 +7,13 @@
 use std::collections::BTreeMap;
 
 use crm_core::cib::Element;
+use crm_core::model::status::{self, Standing, StatusMut};
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::Hello;
 
-use crate::controller::cib::status::{self, Standing, has_entry, node_entries, property_is_on};
+use crate::controller::cib::configuration::{self, has_entry, node_entries, property_is_on};
 use crate::controller::context::Context;
-use crate::controller::holds;
+use crate::controller::leases::holds;
 use crate::controller::membership::Capability;
 
 /// Whether, by the status, resources may be running on a node.
@@ -27,15 +28,14 @@ pub fn may_run_resources(cib: &Element, node: NodeId) -> bool {
     }
 }
 
-/// The ID and name of a `<node>` or `<node_state>`.
+/// The ID and name of a `<node>`.
 fn identity(element: &Element) -> Option<(NodeId, &str)> {
     Some((NodeId(element.id()?.parse().ok()?), element.attr("uname")?))
 }
 
 /// Every node that has a state.
 pub fn in_status(cib: &Element) -> impl Iterator<Item = (NodeId, &str)> {
-    let states = cib.child("status").into_iter().flat_map(|s| s.children_named("node_state"));
-    states.filter_map(identity)
+    status::node_states(cib).filter_map(|state| Some((NodeId(state.number()?), state.name()?)))
 }
 
 /// The name of a node that has a state or an entry.
@@ -83,7 +83,7 @@ pub fn removal_obstacle(cx: &Context, node: NodeId) -> Option<String> {
         && cx.nodes().contains_key(&node)
         && has_entry(cib, node)
         && cx.fences_unknown_nodes()
-        && status::has_resources(cib);
+        && configuration::has_resources(cib);
     if hands_over
         && property_is_on(cib, "maintenance-mode", false)
         && status::is_known_to_run(cib, node)
@@ -113,7 +113,9 @@ pub fn deletion_obstacle(cx: &Context, new: &Element) -> Option<String> {
 pub fn restore_entries(cx: &Context, input: &mut Element) {
     // Nothing is known of a node without a state, and a partition that may not commit cannot restore its entry.
     let is_unknown = |node| {
-        cx.standing(node).is_none() && !cx.may_commit() && status::has_resources(cx.document())
+        cx.standing(node).is_none()
+            && !cx.may_commit()
+            && configuration::has_resources(cx.document())
     };
     for (&node, name) in cx.nodes() {
         if !has_entry(input, node) && (may_run_resources(cx.document(), node) || is_unknown(node)) {
@@ -126,13 +128,12 @@ pub fn restore_entries(cx: &Context, input: &mut Element) {
 /// Shows entries of machines that are not in the cluster as offline. Without a state they would count as unclean.
 pub fn mark_unlisted(cx: &Context, cib: &mut Element) {
     let is_unlisted = |entry: &&Element| {
-        let has_state =
-            |id| cib.child("status").is_some_and(|s| s.children().any(|c| c.id() == id));
         entry.attr("type").is_none_or(|kind| kind == "member" || kind == "normal")
             && entry.attr("uname").is_some_and(|name| cx.node_named(name).is_none())
-            && !has_state(entry.id())
+            && entry.id().is_some_and(|id| status::node_state(cib, id).is_none())
     };
-    let state = |entry: &Element| Some(status::offline_state(entry.id()?, entry.attr("uname")?));
-    let states: Vec<Element> = node_entries(cib).filter(is_unlisted).filter_map(state).collect();
-    states.into_iter().for_each(|state| cib.child_or_insert("status").push(state));
+    let identity = |entry: &Element| Some((entry.id()?.into(), entry.attr("uname")?.into()));
+    let unlisted: Vec<(String, String)> =
+        node_entries(cib).filter(is_unlisted).filter_map(identity).collect();
+    unlisted.iter().for_each(|(id, name)| StatusMut::new(cib).add_offline_node(id, name));
 }

@@ -1,9 +1,10 @@
 use std::collections::VecDeque;
 
+use crm_core::model::status::Standing;
+
 use super::*;
 use crate::controller::Controller;
 use crate::controller::replica::{Chain, Replica, empty_cib};
-use crate::controller::status::Standing;
 use crate::controller::testing::*;
 
 #[test]

@@ -7,22 +7,23 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crm_core::cib::{Child, Element, Version, parse};
+use crm_core::cib::{Element, Version};
+use crm_core::model::status::saved::Memory;
+use crm_core::model::status::transient::AttributeSets;
+use crm_core::model::status::{self, NodeState, Standing, history, ticket_changes};
 use crm_messaging::group::NodeId;
 
-use super::attributes::private;
 use super::context::{Context, StatusWriter};
 use super::execution::Execution;
+use super::leases::holds;
 use super::lifecycle::Lifecycle;
 use super::membership::{Capability, Exchange, fits_hello};
 use super::outbox::Outbox;
-use super::status::{self, Standing};
 use super::wire::ring_from_wire;
-use super::{Effect, Saved, facts, history, holds, ticket_records};
+use super::{Effect, Saved, facts};
 
 /// The name of the saved file.
 pub const FILE: &str = "status";
-const ATTRIBUTES: &str = "transient_attributes";
 /// Attributes can change thousands of times a second. They are saved at most once in this interval.
 const SPACING: Duration = Duration::from_millis(50);
 /// How long tickets and node states stay valid without a daemon, in addition to the time of an announced restart. The
@@ -37,14 +38,14 @@ pub struct SavedStatus {
     /// The version of the replica that was examined last.
     examined: Option<Version>,
     /// What the file has: the cluster's state and the node's attributes.
-    saved: Option<(Element, Option<Element>)>,
+    saved: Option<(Memory, Option<AttributeSets>)>,
     saved_at: Duration,
     due: Option<Duration>,
     is_discarded: bool,
     /// This daemon has been in sync with another member.
     has_met: bool,
-    /// The state of this node as the previous daemon saved it.
-    restored: Option<Element>,
+    /// The attributes of users and agents that the previous daemon saved.
+    restored: BTreeMap<String, String>,
     /// The previous daemon left resources running and no file: it was an older release.
     follows_older_release: bool,
 }
@@ -72,8 +73,7 @@ impl SavedStatus {
             return;
         }
         // Holds and facts are on disk, too, but that disk may be full.
-        let mut shared =
-            sections(cx, &["tickets", ticket_records::SECTION, holds::SECTION, facts::SECTION]);
+        let mut shared = Memory::for_next_daemon(cx.document());
         let is_down =
             |node: &&NodeId| **node != cx.local() && cx.standing(**node) == Some(Standing::Left);
         let down = cx
@@ -81,13 +81,13 @@ impl SavedStatus {
             .keys()
             .filter(is_down)
             .filter_map(|node| status::node_state(cx.document(), *node));
-        down.for_each(|state| shared.push(summary(state)));
+        down.for_each(|state| shared.add_stopped_node(state));
         if let Some(timeout) =
             lifecycle.restart_timeout().filter(|_| lifecycle.is_restart_announced())
         {
-            shared.set_attr("restart-s", timeout.as_secs().to_string());
+            shared.set_restart(timeout);
         }
-        let attributes = own_attributes(cx).cloned();
+        let attributes = own_attributes(cx);
         let saved = self.saved.as_ref().filter(|(saved, _)| *saved == shared && !is_due);
         if saved.is_some_and(|(_, saved)| *saved == attributes) {
             return;
@@ -97,8 +97,8 @@ impl SavedStatus {
             return;
         }
         let mut file = shared.clone();
-        attributes.iter().for_each(|attributes| file.push(attributes.clone()));
-        self.due = shared.children().next().map(|_| now + REFRESH);
+        attributes.iter().for_each(|attributes| file.add_attributes(attributes.clone()));
+        self.due = (!shared.is_empty()).then_some(now + REFRESH);
         (self.saved, self.saved_at) = (Some((shared, attributes)), now);
         out.push(Effect::Save { name: FILE, text: Some(file.to_string()) });
     }
@@ -110,42 +110,39 @@ impl SavedStatus {
         saved: Option<&Saved>,
         execution: &Execution,
     ) {
-        let Some((file, age)) = saved.and_then(|s| Some((parse(&s.text).ok()?, s.age))) else {
+        let Some((file, age)) = saved.and_then(|s| Some((Memory::parse(&s.text)?, s.age))) else {
             self.follows_older_release = !execution.running().is_empty();
             return;
         };
-        let restart = file.attr("restart-s").and_then(|s| s.parse().ok()).map(Duration::from_secs);
+        let restart = file.restart();
         let is_valid = age <= VALIDITY.saturating_add(restart.unwrap_or_default());
         let is_announced = restart.is_some_and(|within| age <= within);
         let (local, name, boot) = (cx.local(), cx.local_name(), cx.settings().boot.clone());
         // A node that was down may have joined a third one meanwhile, which takes this node for restarting and does not
         // fence it. Without quorum, this node must then not assume that the other is still down.
         let acts_alone = cx.ignores_quorum() && cx.fences_unknown_nodes() && cx.nodes().len() > 2;
-        let on_disk = ticket_records::revocations(cx.document());
-        cx.update(|cib| {
-            for part in file.children() {
-                if part.name() == ATTRIBUTES {
-                    let is_void =
-                        |name: &str| name == "shutdown" || (is_internal(name) && !is_announced);
-                    status::set_boot(cib, local, &name, &boot);
-                    status::node_state_mut(cib, local, &name).push(without(part, is_void));
-                } else if is_valid && !(acts_alone && part.name() == "node_state") {
-                    status::put_state(cib, part.clone());
-                }
+        let on_disk = ticket_changes::revocations(cx.document());
+        let is_void = |name: &str| name == "shutdown" || (is_internal(name) && !is_announced);
+        cx.update(|status| {
+            if is_valid {
+                status.restore(&file, !acts_alone);
             }
-            on_disk.iter().for_each(|records| _ = ticket_records::merge(cib, records, false));
+            if let Some(attributes) = file.attributes() {
+                let mut state = status.node(local, &name);
+                state.set_boot(&boot);
+                state.set_attributes(attributes.without(is_void));
+            }
+            on_disk.iter().for_each(|records| _ = status.merge_ticket_changes(records, false));
         });
-        self.restored = status::node_state(cx.document(), local).cloned();
+        self.restored = user_attributes(cx);
     }
 
     /// Whether the other members know this node better than its daemon does. A new daemon forms a ring of its own
     /// before it meets them; that must not make it the authority on the attributes of its node.
     pub fn is_fresh(&self, cx: &Context) -> bool {
-        let (cib, local) = (cx.document(), cx.local());
         let is_untouched = || {
-            history::resources(cib, local).next().is_none()
-                && user_attributes(status::node_state(cib, local))
-                    == user_attributes(self.restored.as_ref())
+            history::resources(cx.document(), cx.local()).next().is_none()
+                && user_attributes(cx) == self.restored
         };
         !self.has_met
             && ((self.follows_older_release && cx.membership.last_quorate() == 0) || is_untouched())
@@ -153,13 +150,13 @@ impl SavedStatus {
 
     /// What this member contributes to the status, whichever replica wins.
     pub fn for_hello(&self, cx: &Context) -> String {
-        let mut memory = sections(cx, &[ticket_records::SECTION, holds::SECTION, facts::SECTION]);
+        let mut memory = Memory::for_members(cx.document());
         if let Some(attributes) =
             own_attributes(cx).filter(|a| self.is_fresh(cx) && fits_hello(cx, a))
         {
-            memory.push(without(attributes, is_internal));
+            memory.add_attributes(attributes.without(is_internal));
         }
-        if memory.children().next().is_none() { String::new() } else { memory.to_string() }
+        if memory.is_empty() { String::new() } else { memory.to_string() }
     }
 }
 
@@ -173,33 +170,32 @@ pub fn merge(cx: &mut StatusWriter<'_>, exchange: &Exchange, out: &mut Outbox) {
     let newest = resolution.holders.first().and_then(era);
     let mut changed = Vec::new();
     let stored = |cib: &Element| {
-        (cib.at(&["status", holds::SECTION]).cloned(), ticket_records::revocations(cib))
+        (Vec::from_iter(status::holds::leases(cib)), ticket_changes::revocations(cib))
     };
     let before = stored(cx.document());
     for (node, hello) in hellos.iter().filter(|(node, _)| resolution.receivers.contains(node)) {
-        let Ok(memory) = parse(&hello.memory) else { continue };
+        let Some(memory) = Memory::parse(&hello.memory) else { continue };
         let (name, is_current) = (cx.name_of(*node), era(node) >= newest);
-        cx.update(|cib| {
-            if let Some(records) = memory.child(ticket_records::SECTION) {
-                changed.extend(ticket_records::merge(cib, records, is_current));
+        // The others have kept the attributes, and may have changed them, unless they saw the node fail.
+        let are_kept = matches!(cx.standing(*node), Some(Standing::Member | Standing::Away))
+            && status::boot(cx.document(), node) == Some(&hello.boot);
+        cx.update(|status| {
+            if let Some(records) = memory.ticket_changes() {
+                changed.extend(status.merge_ticket_changes(&records, is_current));
             }
-            let leases = memory.child(holds::SECTION).filter(|_| is_current);
-            for entry in leases.into_iter().flat_map(Element::children) {
-                let is_missing =
-                    |n: &NodeId| !hellos.contains_key(n) && holds::entry(cib, *n).is_none();
-                if let Some(absent) = holds::node_of(entry).filter(is_missing) {
-                    holds::put(cib, absent, Some(entry.clone()));
+            for lease in memory.leases().filter(|_| is_current) {
+                let is_missing = |node: &NodeId| {
+                    !hellos.contains_key(node)
+                        && status::holds::lease(status.document(), node).is_none()
+                };
+                if let Some(absent) = lease.member().map(NodeId).filter(is_missing) {
+                    holds::put(status, absent, Some(lease));
                 }
             }
-            // The others have kept the attributes, and may have changed them, unless they saw the node fail.
-            let are_kept =
-                matches!(status::standing(cib, *node), Some(Standing::Member | Standing::Away))
-                    && status::boot(cib, *node) == Some(&hello.boot);
-            if let Some(attributes) = memory.child(ATTRIBUTES).filter(|_| !are_kept) {
-                status::set_boot(cib, *node, &name, &hello.boot);
-                let state = status::node_state_mut(cib, *node, &name);
-                state.retain(|child| child.name() != ATTRIBUTES);
-                state.push(attributes.clone());
+            if let Some(attributes) = memory.attributes().filter(|_| !are_kept) {
+                let mut state = status.node(node, &name);
+                state.set_boot(&hello.boot);
+                state.set_attributes(attributes);
             }
         });
     }
@@ -218,26 +214,8 @@ pub fn merge(cx: &mut StatusWriter<'_>, exchange: &Exchange, out: &mut Outbox) {
     }
 }
 
-fn own_attributes(cx: &Context) -> Option<&Element> {
-    status::node_state(cx.document(), cx.local())?.child(ATTRIBUTES)
-}
-
-/// A `memory` element with these sections of the status.
-fn sections(cx: &Context, names: &[&str]) -> Element {
-    let mut memory = Element::new("memory");
-    let status = cx.document().child("status").into_iter().flat_map(Element::nodes);
-    let is_named = |child: &&Child| matches!(child, Child::Element(e) if names.contains(&e.name()));
-    memory.nodes_mut().extend(status.filter(is_named).cloned());
-    memory
-}
-
-/// Removes the attributes with these names.
-fn without(attributes: &Element, is_dropped: impl Fn(&str) -> bool) -> Element {
-    let mut attributes = attributes.clone();
-    for set in attributes.children_mut() {
-        set.retain(|pair| !pair.attr("name").is_some_and(&is_dropped));
-    }
-    attributes
+fn own_attributes(cx: &Context) -> Option<AttributeSets> {
+    status::node_state(cx.document(), cx.local())?.attribute_sets()
 }
 
 /// Attributes that the cluster sets itself. Some record an unfencing, which a later fencing makes void.
@@ -245,21 +223,11 @@ fn is_internal(name: &str) -> bool {
     name.starts_with('#')
 }
 
-/// The attributes in a node state that users and agents have set.
-fn user_attributes(state: Option<&Element>) -> BTreeMap<&str, &str> {
-    let mut all = state.map(private::known).unwrap_or_default();
-    all.retain(|name, _| !is_internal(name));
-    all
-}
-
-/// The state of a node that is down, without the history except for shutdown locks.
-fn summary(state: &Element) -> Element {
-    let mut state = state.clone();
-    state.retain(|child| child.name() == "lrm");
-    if let Some(resources) = state.at_mut(&["lrm", "lrm_resources"]) {
-        resources.retain(|resource| resource.attr("shutdown-lock").is_some());
-    }
-    state
+/// The attributes of this node that users and agents have set.
+fn user_attributes(cx: &Context) -> BTreeMap<String, String> {
+    let state = status::node_state(cx.document(), cx.local());
+    let all = state.map(NodeState::known_attributes).unwrap_or_default().into_iter();
+    all.filter(|(name, _)| !is_internal(name)).map(|(name, it)| (name.into(), it.into())).collect()
 }
 
 #[cfg(test)]

@@ -1,3 +1,5 @@
+use crm_core::model::status;
+
 use super::*;
 use crate::controller::replica::{Chain, Replica, empty_cib};
 use crate::controller::testing::*;
@@ -6,7 +8,7 @@ use crate::controller::testing::*;
 fn attributes_survive_a_restart_except_for_the_request_to_shut_down() {
     let mut cx = context(&[]);
     for name in ["pingd", "shutdown"] {
-        cx.status().update(|cib| _ = status::set_transient(cib, "n1", name, Some("1")));
+        cx.status().update(|status| _ = status.set_transient("n1", name, Some("1")));
     }
     let mut effects =
         output(|out| SavedStatus::default().save(&cx, &Lifecycle::default(), out)).effects;

@@ -4,7 +4,7 @@
 //! of a resource on it waits for.
 
 use crm_core::cib::Patch;
-use crm_core::cib::attributes::{AttributeChange, set_attribute};
+use crm_core::model::attributes::{AttributeChange, set_attribute};
 
 use super::commits::by_cluster;
 use super::context::Context;

@@ -33,7 +33,7 @@ impl Bench {
 
     fn with(properties: &[(&str, &str)], devices: &str, levels: &str) -> Bench {
         let mut cx = context(properties);
-        cx.status().update(|cib| {
+        cx.cib.tamper(|cib| {
             let configuration = cib.child_or_insert("configuration");
             for (name, content) in [("resources", devices), ("fencing-topology", levels)] {
                 *configuration.child_or_insert(name) =

@@ -40,13 +40,13 @@ fn attributes_that_are_set_together_share_a_message_and_every_client_is_answered
 
 fn set(replica: &Replica, name: &str, value: &str) -> Commit {
     let mut new = replica.cib().clone();
-    let change = crm_core::cib::attributes::AttributeChange {
+    let change = crm_core::model::attributes::AttributeChange {
         node: "1",
         name,
         value: Some(value),
         ..Default::default()
     };
-    assert!(crm_core::cib::attributes::set_attribute(&mut new, &change));
+    assert!(crm_core::model::attributes::set_attribute(&mut new, &change));
     let v = replica.version();
     let patch = crm_core::cib::Patch::between(replica.cib(), &new);
     Commit {

@@ -7,13 +7,11 @@
 //! known when the change was made. When replicas are merged, the later record wins. Revocations are also written to
 //! disk. Grants are not, because they end when the whole cluster stops.
 
-pub(crate) mod records;
-
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crm_api::proto::TicketUpdate;
-use crm_core::cib::tickets::ticket_state;
+use crm_core::model::status::tickets::{self, Switch, TicketChange};
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Receipt, TicketChange as Message};
@@ -24,7 +22,6 @@ use super::membership::Capability;
 use super::outbox::Outbox;
 use super::receipts::{self, Receipts};
 use super::{Refusal, Reply, RequestId};
-use records::needs_quorum;
 
 /// Changes of local clients that may be in progress.
 const MAX_PENDING: usize = 1024;
@@ -101,9 +98,20 @@ impl Tickets {
         let is_refused = is_supported && !cx.has_quorum() && needs_quorum(message);
         let mut revoked = None;
         if !is_refused {
-            let before = ticket_state(cx.document(), &message.ticket).cloned();
-            cx.update(|cib| revoked = records::apply(cib, message, is_supported));
-            if ticket_state(cx.document(), &message.ticket) != before.as_ref() {
+            let change = TicketChange {
+                ticket: &message.ticket,
+                set: message.set.iter().map(|(name, value)| (&**name, &**value)).collect(),
+                unset: message.unset.iter().map(String::as_str).collect(),
+                forget: message.forget,
+                now: message.time_s,
+            };
+            let before = cx.document().clone();
+            cx.update(|status| match is_supported {
+                true => revoked = status.record_ticket_change(&change, message.time_ms),
+                false => status.change_ticket(&change),
+            });
+            if tickets::find(cx.document(), change.ticket) != tickets::find(&before, change.ticket)
+            {
                 let text = format!("the ticket {} has changed", message.ticket);
                 out.log("ticket", "", "", text.clone());
                 out.replan(text);
@@ -166,6 +174,12 @@ impl Tickets {
             false
         });
     }
+}
+
+fn needs_quorum(message: &Message) -> bool {
+    let set = message.set.iter().map(|(name, value)| Switch::of(name, Some(value)));
+    let switches = set.chain(message.unset.iter().map(|name| Switch::of(name, None)));
+    !message.forget && switches.flatten().any(Switch::enables)
 }
 
 fn no_quorum(ticket: &str) -> String {

@@ -13,19 +13,19 @@ use std::time::Duration;
 use crm_api::trouble::Trouble;
 use crm_core::cib::Version;
 use crm_core::devices::{Devices, is_sbd};
+use crm_core::model::status::{self, Standing};
 use crm_core::scalar::milliseconds;
 use crm_messaging::group::{NodeId, RingId};
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{AttributeChange, FenceOutcome};
 
 use super::Watchdog;
-use super::attributes::private;
+use super::cib::configuration::{self, property_is_on};
 use super::context::Context;
 use super::facts;
 use super::fencing::WATCHDOG;
 use super::fencing::devices::is_for_other_nodes;
 use super::outbox::Outbox;
-use super::status::{self, Standing, property_is_on};
 
 /// The attribute with the timeout of a node's watchdog in seconds; 0 if it has none that works.
 const ARMED: &str = "#watchdog";
@@ -161,7 +161,10 @@ impl Watchdogs {
 
     /// Publishes the state of this node's watchdog, if the status does not have it.
     pub fn publish(&mut self, cx: &Context, out: &mut Outbox) {
-        if !cx.is_in_sync() || !cx.has_quorum() || !status::has_entry(cx.document(), cx.local()) {
+        if !cx.is_in_sync()
+            || !cx.has_quorum()
+            || !configuration::has_entry(cx.document(), cx.local())
+        {
             return;
         }
         self.publish_sbd(cx, out);
@@ -296,7 +299,8 @@ fn effective_timeout(cx: &Context) -> Option<Duration> {
 /// `stonith-watchdog-timeout`: zero if the cluster derives it, none if it is off.
 pub fn configured_timeout(cib: &crm_core::cib::Element) -> Option<Duration> {
     let is_enabled = property_is_on(cib, "stonith-enabled", true);
-    let text = status::property(cib, "stonith-watchdog-timeout").filter(|_| is_enabled)?.trim();
+    let text =
+        configuration::property(cib, "stonith-watchdog-timeout").filter(|_| is_enabled)?.trim();
     if text.starts_with('-') {
         return Some(Duration::ZERO);
     }
@@ -314,7 +318,7 @@ fn send_attribute(cx: &Context, name: &str, value: &str, out: &mut Outbox) {
 }
 
 fn published<'a>(cx: &'a Context, node: NodeId, name: &str) -> Option<&'a str> {
-    private::value(status::node_state(cx.document(), node)?, name).filter(|value| !value.is_empty())
+    status::node_state(cx.document(), node)?.known_attribute(name).filter(|value| !value.is_empty())
 }
 
 fn published_timeout(cx: &Context, node: NodeId) -> Option<u64> {

@@ -10,7 +10,7 @@ fn a_lost_node_counts_as_reset_only_if_all_are_armed_and_after_twice_the_longest
     watchdogs.on_report(&cx, armed, &mut Outbox::default());
     watchdogs.note_timeouts(&cx);
     assert_eq!(watchdogs.reset_time(&cx, "n3"), None);
-    cx.status().update(|cib| {
+    cx.cib.tamper(|cib| {
         let set = cib.at_mut(&["configuration", "crm_config", "cluster_property_set"]).unwrap();
         set.find_child_mut(|pair| pair.attr("name") == Some("have-watchdog"))
             .unwrap()

@@ -1,38 +1,38 @@
 //! Races that random runs have found, as scripts. Each asserts that it reaches its situation, and the world checks R1,
 //! R2 and R4.
 
+use crm_core::model::status::history::{Operation, ResourceHistory};
+use crm_core::model::status::remote_state::{Phase, RemoteState};
+use crm_core::model::status::{self, NodeState};
+
 use super::*;
-use crate::controller::history;
 use crate::controller::hooks::inspect;
-use crm_core::cib::remote::phase::Phase;
 
 const N1: NodeId = NodeId(1);
 const MEMBERS: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 
 /// The state of a host, as the coordinator of the quorate partition has it.
-fn state<'a>(w: &'a World, host: &str) -> Option<&'a Element> {
+fn state<'a>(w: &'a World, host: &str) -> Option<NodeState<'a>> {
     let is_current = |node: &NodeId| w.is_quorate(*node) && w.controller_of(*node).is_in_sync();
     let cib = w.controller_of(MEMBERS.into_iter().find(is_current)?).replica().cib();
-    cib.child("status")?.children().find(|state| state.id() == Some(host))
+    status::node_state(cib, host)
 }
 
 fn phase(w: &World, host: &str) -> Phase {
-    state(w, host).map_or(Phase::Unseen, Phase::of)
+    state(w, host).and_then(NodeState::remote).map_or(Phase::Unseen, RemoteState::phase)
 }
 
 fn operations<'a>(
     w: &'a World,
     host: &str,
     id: &'a str,
-) -> impl Iterator<Item = &'a Element> + use<'a> {
-    let all = state(w, host).into_iter().flat_map(Element::descendants);
-    all.filter(move |it| it.name() == "lrm_resource" && it.id() == Some(id))
-        .flat_map(Element::children)
+) -> impl Iterator<Item = Operation<'a>> + use<'a> {
+    state(w, host).and_then(|it| it.resource(id)).into_iter().flat_map(ResourceHistory::operations)
 }
 
 /// Whether a service runs on a host of which the cluster has no result for it.
 fn is_unprobed(w: &World, host: &str, id: &str) -> bool {
-    w.places(id) == [host] && operations(w, host, id).all(history::is_pending_once)
+    w.places(id) == [host] && operations(w, host, id).all(Operation::is_pending_once)
 }
 
 fn isolate(w: &mut World, host: &str) {
@@ -95,8 +95,7 @@ fn a_demotion_whose_holder_restarts_counts_as_not_done() {
     isolate(&mut w, "r1");
     prefer(&mut w, "r2", 10_000);
     w.run_to("the demotion is pending", |w| {
-        let is_demotion = |op: &Element| op.attr("operation") == Some("demote");
-        operations(w, "r1", "db").any(|op| is_demotion(op) && history::is_pending_once(op))
+        operations(w, "r1", "db").any(|op| op.name() == "demote" && op.is_pending_once())
     });
     let holder = holder(&w, "r1", N1);
     w.fencing_works = false;
@@ -186,10 +185,10 @@ fn a_cleanup_erases_a_failed_move_of_a_connection() {
     w.run_for(15_000);
     let target = other_than(holder(&w, "r1", N1));
     let has_failed_move = |w: &World| {
-        w.coordinator().replica().cib().descendants().any(|op| {
-            op.attr("operation").is_some_and(|name| name.starts_with("migrate_"))
-                && op.attr("rc-code") != Some("0")
-                && !history::is_pending_once(op)
+        let all =
+            status::node_states(w.coordinator().replica().cib()).flat_map(NodeState::resources);
+        all.flat_map(ResourceHistory::operations).any(|op| {
+            op.name().starts_with("migrate_") && op.exit_code() != Some(0) && !op.is_pending_once()
         })
     };
     w.fencing_works = false;

@@ -2,13 +2,14 @@
 
 use crm_api::proto;
 use crm_core::cib::{Element, Patch, parse};
+use crm_core::model::status;
 use crm_core::scheduler::model::Release;
 use crm_messaging::group::NodeId;
 
 use super::{Ms, World};
 use crate::controller::hooks::inspect;
 use crate::controller::replica::Replica;
-use crate::controller::{Controller, Input, Reply, Request, RequestId, status};
+use crate::controller::{Controller, Input, Reply, Request, RequestId};
 
 impl World {
     /// A client of `node` sends a request. Returns its number.

@@ -2,9 +2,11 @@
 //!
 //! Where the manual promises nothing, the exception is here, with its reason.
 
+use crm_core::model::status;
+use crm_core::model::status::history::{self, ResourceHistory};
+
 use super::*;
-use crate::controller::history;
-use crate::controller::status::{self, property, property_is_on};
+use crate::controller::cib::configuration::{property, property_is_on};
 
 /// Orders that were given before a member learned of maintenance mode may still arrive for so long.
 const IN_FLIGHT: Ms = 1_000;
@@ -98,13 +100,11 @@ impl World {
             return self.safety.witnesses.retain(|(witness, _)| *witness != node);
         }
         for (lost, _) in &view.departed {
-            let is_failed_stop = |op: &Element| {
-                op.id().is_some_and(|id| id.ends_with("_last_0"))
-                    && op.attr("operation") == Some("stop")
-                    && op.attr("rc-code") == Some("1")
+            let is_failed_stop = |op: history::Operation<'_>| {
+                op.is_last() && op.name() == "stop" && op.exit_code() == Some(1)
             };
             if history::resources(self.cib_of(node), *lost)
-                .flat_map(Element::children)
+                .flat_map(ResourceHistory::operations)
                 .any(is_failed_stop)
             {
                 self.safety.witnesses.insert((node, *lost));

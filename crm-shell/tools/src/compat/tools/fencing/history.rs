@@ -2,10 +2,11 @@
 
 use crm_api::proto;
 use crm_core::cib::Element;
+use crm_core::model::status::fencing::State;
 
 use super::super::{Done, Run};
 use super::found;
-use crate::compat::mon::fencing::{self, Attempt, State};
+use crate::compat::mon::fencing::{self, Attempt};
 use crm_client::exit::Exit;
 use crm_client::render::status::{ctime, offset_time};
 

@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use crm_api::proto;
+use crm_core::model::status::fencing::State;
 use crm_core::scalar::milliseconds;
 
 use super::super::{Done, Failure, Run, now, usage};
 use super::{NAME, number, timeout};
-use crate::compat::mon::fencing::{self, State};
+use crate::compat::mon::fencing;
 use crm_client::access::AccessError;
 use crm_client::exit::Exit;
 

@@ -270,7 +270,7 @@ fn node(run: &Run<'_>, cib: &Element) -> Result<Option<String>, Failure> {
     let Some(node) = run.options.last("node").or(run.options.last("host-uname")) else {
         return Ok(None);
     };
-    match crm_core::cib::attributes::node_id(cib, node) {
+    match crm_core::model::attributes::node_id(cib, node) {
         Some(_) => Ok(Some(node.to_string())),
         None => Err(not_found("Node", node)),
     }

@@ -1,6 +1,7 @@
 //! What is configured, what runs where, and what has been done.
 
 use crm_core::cib::{Child, Element};
+use crm_core::model::status;
 use crm_core::scheduler::model::View as _;
 use crm_core::scheduler::model::{Agent, Cluster, HistoryOp, NodeIx, Release, Role, RscIx};
 
@@ -77,9 +78,8 @@ pub(super) fn operations(run: &mut Run<'_>) -> Done {
     let view =
         View { inactive: true, without_nodes: true, pending, descriptions, ..View::default() };
     let mut list = Element::new("operations");
-    let states = cib.child("status").into_iter().flat_map(|s| s.children_named("node_state"));
-    for state in states {
-        let name = state.attr("uname").unwrap_or_default();
+    for state in status::node_states(&cib) {
+        let name = state.name().unwrap_or_default();
         let Some(at) =
             cluster.node_named(name).filter(|_| node.as_deref().is_none_or(|n| n == name))
         else {

@@ -1,0 +1,131 @@
+//! Orders and results, as the members exchange them, in terms of the [operation history](history).
+
+use crm_core::cib::remote::is_connection_agent;
+use crm_core::model::status::failures::Count;
+use crm_core::model::status::history::{self, Call, Outcome};
+use crm_core::model::status::{self, StatusMut};
+use crm_messaging::group::NodeId;
+use crm_messaging::proto::peer::{Agent, Order, Result as OpResult};
+
+/// A member, or a remote or guest node.
+pub type Host = status::Host<NodeId>;
+
+/// An agent as the model has it.
+pub fn agent(agent: &Agent) -> history::Agent<'_> {
+    history::Agent { class: &agent.class, provider: &agent.provider, kind: &agent.kind }
+}
+
+/// Whether an agent is `ocf:pacemaker:remote`, which stands for a connection and is never run.
+pub fn is_connection(agent: Option<&Agent>) -> bool {
+    agent.is_some_and(|agent| is_connection_agent(&agent.class, &agent.provider, &agent.kind))
+}
+
+/// See [`history::ends_recurring`].
+pub fn ends_recurring(order: &Order) -> bool {
+    history::ends_recurring(&order.operation, order.interval_ms)
+}
+
+/// See [`history::is_failure`].
+pub fn is_failure(result: &OpResult) -> bool {
+    history::is_failure(&result.key, result.status, result.rc)
+}
+
+/// Whether a probe has found its resource active. The plan did not expect that, but nothing has failed.
+pub fn is_discovery(result: &OpResult) -> bool {
+    let probe = result.operation == "monitor" && result.interval_ms == 0;
+    probe && result.status == 0 && matches!(result.rc, 0 | 8) && is_failure(result)
+}
+
+/// Records an order as pending. See [`history::Order::keeps_monitors`].
+pub fn record_order(
+    status: &mut StatusMut<'_>,
+    node: &Host,
+    name: &str,
+    order: &Order,
+    keeps_monitors: bool,
+) {
+    let Some(agent) = order.agent.as_ref().map(agent) else { return };
+    let param = |name| order.params.get(name).map(String::as_str);
+    let end = |name| param(name).unwrap_or_default();
+    let call = Call {
+        resource: &order.resource,
+        agent,
+        operation: &order.operation,
+        interval_ms: order.interval_ms,
+        transition_key: &order.key,
+        digest: &order.digest,
+        migration: (end("CRM_meta_migrate_source"), end("CRM_meta_migrate_target")),
+        time_s: order.time_ms / 1000,
+    };
+    let details = history::Order {
+        operation_key: &order.operation_key,
+        container: param("CRM_meta_container").filter(|_| agent.kind == "remote"),
+        shutdown_lock: u64::try_from(order.shutdown_lock).unwrap_or(0),
+        keeps_monitors,
+    };
+    status.record_order(node, name, &call, &details);
+}
+
+/// Records a result, and counts it if it is a failure that its order wants counted. Returns false, and records nothing,
+/// for a recurring operation that has been superseded.
+pub fn record_result(
+    status: &mut StatusMut<'_>,
+    node: &Host,
+    name: &str,
+    result: &OpResult,
+) -> bool {
+    if !history::is_recorded(&result.operation) {
+        return true;
+    }
+    let Some(agent) = result.agent.as_ref().map(agent) else { return false };
+    let call = Call {
+        resource: &result.resource,
+        agent,
+        operation: &result.operation,
+        interval_ms: result.interval_ms,
+        transition_key: &result.key,
+        digest: &result.digest,
+        migration: (&result.migrate_source, &result.migrate_target),
+        time_s: result.last_change,
+    };
+    let outcome = Outcome {
+        call_id: result.call_id,
+        rc: result.rc,
+        status: result.status,
+        exit_reason: &result.exit_reason,
+        exec_ms: result.exec_ms,
+        queue_ms: result.queue_ms,
+        restart: (&result.restart_digest, &result.force_restart),
+        secure: (&result.secure_digest, &result.secure_params),
+    };
+    let is_current = status.record_result(node, name, &call, &outcome);
+    let count = match result.count.as_str() {
+        "" => None,
+        "++" => Some(Count::Increment),
+        score => Some(Count::Set(score)),
+    };
+    if let Some(count) = count.filter(|_| is_current && is_failure(result)) {
+        let operation = (call.operation, call.interval_ms);
+        status.count_failure(node, call.resource, operation, count, call.time_s);
+    }
+    is_current
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_probe_that_finds_its_resource_has_not_failed() {
+        let outcome = |interval_ms, key: &str, rc| {
+            let (operation, key) = ("monitor".into(), key.into());
+            let result = OpResult { operation, key, interval_ms, rc, ..OpResult::default() };
+            (is_failure(&result), is_discovery(&result))
+        };
+        assert_eq!(
+            [0, 8, 7, 1].map(|rc| outcome(0, "5:1:7:dc", rc)),
+            [(true, true), (true, true), (false, false), (true, false)]
+        );
+        assert_eq!(outcome(10, "5:1:8:dc", 0), (true, false), "it was demoted");
+    }
+}

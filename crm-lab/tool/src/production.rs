@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use crm_client::access::FileAccess;
 use crm_client::files::read_text;
 use crm_core::cib::{Element, needs_upgrade, parse, upgrade};
+use crm_core::edit::empty_configuration;
 use crm_core::model::status::history::base;
 use crm_core::model::status::{self, NodeState};
 use crm_language::agents::Installed;
@@ -16,8 +17,11 @@ use crm_shell::session::{Options, Session};
 
 use crate::Result;
 
-const EMPTY: &str = r#"<cib validate-with="pacemaker-3.9" admin_epoch="0" epoch="1" num_updates="0">
-<configuration><crm_config/><nodes/><resources/><constraints/></configuration><status/></cib>"#;
+/// The text of a CIB without any configuration.
+fn empty() -> String {
+    let root = r#"cib validate-with="pacemaker-3.9" admin_epoch="0" epoch="1" num_updates="0""#;
+    format!("<{root}>{}<status/></cib>", empty_configuration())
+}
 
 /// A production CIB.
 pub struct Production {
@@ -34,7 +38,7 @@ impl Production {
             return from_statements(name, without_final_commit(text));
         }
         let cib = from_xml(name, text)?;
-        let mut document = parse(EMPTY).map_err(|error| error.message)?;
+        let mut document = parse(&empty()).map_err(|error| error.message)?;
         if let Some(schema) = cib.attr("validate-with") {
             document.set_attr("validate-with", schema);
         }
@@ -186,7 +190,7 @@ fn open(name: &str, cib: &str, directory: &tempfile::TempDir) -> Result<Session>
 /// Loads the statements as `crm configure load` does, without running or requiring any agent of this machine.
 fn from_statements(name: &str, text: &str) -> Result<Production> {
     let directory = private_directory()?;
-    let mut session = open(name, EMPTY, &directory)?;
+    let mut session = open(name, &empty(), &directory)?;
     // Messages should name the user's file, but a pipe can be read only once.
     let mut source = std::path::PathBuf::from(name);
     if name == "-" || !source.is_file() || read_text(name).ok().as_deref() != Some(text) {
@@ -198,7 +202,7 @@ fn from_statements(name: &str, text: &str) -> Result<Production> {
     if session.failed > 0 {
         return Err(format!("{name} was not loaded").into());
     }
-    let mut cib = parse(EMPTY).map_err(|error| error.message)?;
+    let mut cib = parse(&empty()).map_err(|error| error.message)?;
     if let Some(editor) = &session.editor {
         *cib.child_or_insert("configuration") = editor.now.root().clone();
     }

@@ -1,8 +1,8 @@
 //! What an action or a changeset would do. Both are applied to a CIB in memory, which is passed to the predictor.
 
-use std::collections::BTreeSet;
-
 use crm_core::cib::Element;
+use crm_core::model::status::planning::assume_probes;
+use crm_core::model::status::{Standing, StatusMut};
 use crm_core::transition::Injections;
 use crm_language::configuration::Configuration;
 use crm_language::diff::{self, Change};
@@ -45,7 +45,9 @@ impl Client<'_> {
         let (mut changed, mut injections) = (written.clone(), Injections::default());
         match action {
             Action::Fence(node) => injections.nodes_fail.push(node.clone()),
-            Action::ConfirmFencing(node) => power_off(&mut changed, node),
+            Action::ConfirmFencing(node) => {
+                _ = StatusMut::new(&mut changed).set_standing_of(node, Standing::Fenced)
+            }
             Action::Cleanup(_) | Action::Refresh(_) => assume_probes(&mut changed, cib),
             _ => {}
         }
@@ -100,46 +102,5 @@ impl Client<'_> {
         scratch.take_messages().into_iter().for_each(|message| self.report(message));
         outcome?;
         Ok(copy.cib()?)
-    }
-}
-
-/// The scheduler takes a resource without a history for stopped. This gives back the last successful operation of
-/// every resource whose history was dropped, which is the state that the probes are expected to find.
-fn assume_probes(cleaned: &mut Element, before: &Element) {
-    const HISTORIES: &[&str] = &["lrm", "lrm_resources"];
-    let succeeded = |op: &Element| {
-        op.id().is_some_and(|id| id.ends_with("_last_0"))
-            && matches!(op.attr("rc-code"), Some("0" | "8"))
-    };
-    for state in before.child("status").into_iter().flat_map(Element::children) {
-        let now = cleaned.child_or_insert("status").find_child_mut(|own| own.id() == state.id());
-        let (Some(old), Some(now)) =
-            (state.at(HISTORIES), now.and_then(|now| now.at_mut(HISTORIES)))
-        else {
-            continue;
-        };
-        let kept: BTreeSet<String> =
-            now.children().filter_map(Element::id).map(str::to_string).collect();
-        for history in
-            old.children().filter(|history| history.id().is_some_and(|id| !kept.contains(id)))
-        {
-            let mut history = history.clone();
-            history.retain(succeeded);
-            now.push(history);
-        }
-    }
-}
-
-/// The status after a node has been confirmed off: it is down as expected, and runs nothing.
-fn power_off(cib: &mut Element, node: &str) {
-    if let Some(state) =
-        cib.child_or_insert("status").find_child_mut(|state| state.attr("uname") == Some(node))
-    {
-        state.nodes_mut().clear();
-        for (name, value) in
-            [("in_ccm", "false"), ("crmd", "offline"), ("join", "down"), ("expected", "down")]
-        {
-            state.set_attr(name, value);
-        }
     }
 }

@@ -61,7 +61,7 @@ fn pairs(element: &mut Element, parent: &str, id: &str, messages: &mut Vec<Messa
             pair.set_attr("name", new);
             messages.push(Message::info(format!("{id}: {name} is stored as {new}")));
         }
-        let is_action = tag == "cluster_property_set" && name == "stonith-action";
+        let is_action = tag == Kind::Property.tag() && name == "stonith-action";
         if is_action && pair.attr("value") == Some("poweroff") {
             pair.set_attr("value", "off");
             messages.push(Message::info(format!("{id}: {name}=poweroff is stored as off")));

@@ -5,6 +5,9 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use crm_core::cib::Element;
+use crm_core::edit::empty_configuration;
+use crm_core::model::status::history::Operation;
+use crm_core::model::status::{self, NodeState};
 use crm_import::cluster::Node;
 use crm_import::config::Statement;
 use crm_import::{Import, System};
@@ -89,19 +92,14 @@ pub fn apply(session: &mut Session, request: &Request, import: &Import) -> Outco
 /// Names the resources that could not be started or probed on this host.
 fn warn_of_failures(session: &mut Session, node: &str) {
     let Ok(cib) = session.access.cib() else { return };
-    let has_failed = |operation: &Element| {
-        let code = operation.attr("rc-code").and_then(|text| text.parse::<u8>().ok());
-        let is_start = operation.attr("operation") == Some("start");
+    let has_failed = |operation: Operation<'_>| {
+        let code = operation.exit_code();
         // The OCF codes from 2 to 6 are errors of configuration or installation.
-        matches!(code, Some(2..=6)) || (is_start && code == Some(1))
+        matches!(code, Some(2..=6)) || (operation.name() == "start" && code == Some(1))
     };
-    let states = cib.child("status").into_iter().flat_map(Element::children);
-    let failed: Vec<_> = states
-        .filter(|state| state.attr("uname") == Some(node))
-        .flat_map(Element::descendants)
-        .filter(|it| it.name() == "lrm_resource" && it.descendants().any(has_failed))
-        .filter_map(Element::id)
-        .collect();
+    let all = status::node_named(&cib, node).into_iter().flat_map(NodeState::resources);
+    let failed: Vec<_> =
+        all.filter(|it| it.operations().any(has_failed)).map(|it| it.id()).collect();
     if !failed.is_empty() {
         session.warn(format!(
             "could not start on this host: {}; 'crm status' shows why",
@@ -116,18 +114,13 @@ fn verify_offline(import: &Import) -> Outcome {
         let directory = tempfile::tempdir()?;
         let (cib, text) =
             (directory.path().join("cib.xml"), directory.path().join("configuration.crm"));
-        let nodes = (1..)
-            .zip(&import.cluster.nodes)
-            .map(|(id, node)| format!("<node id='{id}' uname='{}'/>", node.name));
-        let sections = format!(
-            "<crm_config/><nodes>{}</nodes><resources/><constraints/>",
-            nodes.collect::<String>()
-        );
+        let mut configuration = empty_configuration();
+        for (id, node) in (1u32..).zip(&import.cluster.nodes) {
+            let entry = Element::new("node").with("id", id.to_string()).with("uname", &node.name);
+            configuration.child_or_insert("nodes").push(entry);
+        }
         let root = "cib validate-with='pacemaker-3.9' admin_epoch='0' epoch='0' num_updates='0'";
-        std::fs::write(
-            &cib,
-            format!("<{root}><configuration>{sections}</configuration><status/></cib>"),
-        )?;
+        std::fs::write(&cib, format!("<{root}>{configuration}<status/></cib>"))?;
         std::fs::write(&text, import.config.render())?;
         let mut command = Command::new(std::env::current_exe()?);
         command

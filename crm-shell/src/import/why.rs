@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 
 use crm_core::cib::Element;
+use crm_core::model::status;
 use serde::Serialize;
 
 /// The explanation of an attribute on one node.
@@ -40,15 +41,11 @@ fn attributes<'a>(configuration: &'a Element, id: &'a str) -> BTreeSet<&'a str> 
 pub fn explanations(cib: &Element, id: &str, on: Option<&str>) -> Vec<Explanation> {
     let Some(configuration) = cib.child("configuration") else { return Vec::new() };
     let (wanted, mut all) = (attributes(configuration, id), Vec::new());
-    for state in cib.child("status").into_iter().flat_map(Element::children) {
-        let Some(node) = state.attr("uname").filter(|node| on.is_none_or(|on| on == *node)) else {
+    for state in status::node_states(cib) {
+        let Some(node) = state.name().filter(|node| on.is_none_or(|on| on == *node)) else {
             continue;
         };
-        let pairs =
-            || state.child("transient_attributes").into_iter().flat_map(Element::descendants);
-        let value = |name: &str| {
-            Some(pairs().find(|it| it.attr("name") == Some(name))?.attr("value")?.to_owned())
-        };
+        let value = |name: &str| state.attribute(name).map(str::to_owned);
         let explain = |name: &str| {
             let reason = value(&format!("{name}-why"))?;
             Some(Explanation {

@@ -8,7 +8,8 @@ use std::time::Duration;
 use crm_api::proto::{AttributeUpdate, StateReply};
 use crm_client::sys::Hangups;
 use crm_core::cib::Element;
-use crm_core::cib::attributes::{PairName, set_pair};
+use crm_core::model::properties::written;
+use crm_core::model::status::{self, NodeState};
 use crm_language::configuration::Configuration;
 use crm_language::message::Message;
 use crm_messaging::tasks::{DAEMON_PID, RESTART_DAEMON};
@@ -23,13 +24,6 @@ use crate::session::Session;
 const RECORD: &str = crm_client::problems::unfinished::RENAME;
 const MAINTENANCE: &str = "maintenance-mode";
 const TIMEOUT: Duration = Duration::from_secs(300);
-
-fn set_property(cib: &mut Element, name: &str, value: Option<&str>) {
-    let set = "cib-bootstrap-options";
-    let pair =
-        PairName { tag: "cluster_property_set", set: Some(set), default_set: set, id: None, name };
-    set_pair(cib.child_or_insert("configuration").child_or_insert("crm_config"), &pair, value);
-}
 
 /// The constraints, fence devices and fencing levels that name a node.
 pub fn objects_naming(cib: &Element, node: &str) -> Vec<String> {
@@ -51,7 +45,7 @@ pub fn cluster(session: &mut Session, call: &Call<'_>) -> Outcome {
         ));
         return Ok(());
     }
-    commit(session, |cib| set_property(cib, "cluster-name", Some(name)))
+    commit(session, |cib| written::set_first(cib, "cluster-name", Some(name)))
 }
 
 /// `node rename <node> <name>`
@@ -132,13 +126,13 @@ fn rename(session: &mut Session, old: &str, new: &str) -> Outcome {
         if record::read(cib, RECORD).is_none() {
             let before =
                 Configuration::new(cib).property(MAINTENANCE).unwrap_or_default().to_owned();
-            record::write(
+            written::replace_set(
                 cib,
                 RECORD,
                 &[("from", old), ("to", new), ("maintenance-before", &before)],
             );
         }
-        set_property(cib, MAINTENANCE, Some("true"));
+        written::set_first(cib, MAINTENANCE, Some("true"));
     })?;
     wait_until_idle(session, "maintenance mode", &[], TIMEOUT)?;
 
@@ -172,8 +166,12 @@ fn rename(session: &mut Session, old: &str, new: &str) -> Outcome {
     }
     commit(session, |cib| {
         if let Some(record) = record::read(cib, RECORD) {
-            set_property(cib, MAINTENANCE, record.get("maintenance-before").map(String::as_str));
-            record::write(cib, RECORD, &[]);
+            written::set_first(
+                cib,
+                MAINTENANCE,
+                record.get("maintenance-before").map(String::as_str),
+            );
+            written::replace_set(cib, RECORD, &[]);
         }
     })?;
     wait_until_idle(session, "the cluster to become idle", &[], TIMEOUT)
@@ -181,14 +179,9 @@ fn rename(session: &mut Session, old: &str, new: &str) -> Outcome {
 
 /// The transient attributes of the node that has one of these names.
 fn transient_attributes(cib: &Element, names: [&str; 2]) -> BTreeMap<String, String> {
-    let states = cib.child("status").into_iter().flat_map(Element::children);
-    let states =
-        states.filter(|state| state.attr("uname").is_some_and(|name| names.contains(&name)));
-    let sets =
-        states.filter_map(|state| state.at(&["transient_attributes", "instance_attributes"]));
-    let value =
-        |pair: &Element| Some((pair.attr("name")?.to_owned(), pair.attr("value")?.to_owned()));
-    sets.flat_map(Element::children).filter_map(value).collect()
+    let is_named = |state: &NodeState<'_>| state.name().is_some_and(|name| names.contains(&name));
+    let all = status::node_states(cib).filter(is_named).flat_map(NodeState::attributes);
+    all.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
 }
 
 /// Agents get the name of their node from the daemon, which reads it when it starts.

@@ -9,6 +9,7 @@ use crm_api::proto::StateReply;
 use crm_client::render::names::node_list;
 use crm_core::cib::{Element, remote};
 use crm_core::model::attributes::{AttributeChange, set_attribute};
+use crm_core::model::properties::written;
 use crm_language::message::Message;
 
 use self::job::{Job, quote};
@@ -70,7 +71,7 @@ impl Position {
             ("node", &self.node),
             ("drained", drained),
         ];
-        record::write(cib, RECORD, &values);
+        written::replace_set(cib, RECORD, &values);
     }
 
     /// Brings the current node back, in the same commit that records it.
@@ -152,7 +153,7 @@ pub fn roll(session: &mut Session, call: &Call<'_>) -> Outcome {
     outcome.map_err(|failure| match (position.node.as_str(), position.done.is_empty()) {
         ("", true) => {
             // The failure that led here says more than one of this cleanup.
-            let _ = commit(session, |cib| record::write(cib, RECORD, &[]));
+            let _ = commit(session, |cib| written::replace_set(cib, RECORD, &[]));
             advise(failure, "the command has not run on any node")
         }
         (node, _) => {
@@ -191,7 +192,7 @@ fn abort(session: &mut Session) -> Outcome {
     };
     let released = position.drained.then(|| format!("; {} is no longer in standby", position.node));
     position.release(session)?;
-    commit(session, |cib| record::write(cib, RECORD, &[]))?;
+    commit(session, |cib| written::replace_set(cib, RECORD, &[]))?;
     let done = if position.done.is_empty() { "no node".into() } else { position.done.join(", ") };
     session.note(format!(
         "the roll is aborted after completing {done}{}",
@@ -253,7 +254,7 @@ impl Roll {
             session.note(format!("{step}: done"));
         }
         self.require_health(session)?;
-        commit(session, |cib| record::write(cib, RECORD, &[]))?;
+        commit(session, |cib| written::replace_set(cib, RECORD, &[]))?;
         session.note(format!("the roll is complete on {}", position.done.join(", ")));
         Ok(())
     }

@@ -10,6 +10,7 @@ use crm_api::proto::{LinkState, PeerState, RingState, StateReply};
 use crm_client::overview::Overview;
 use crm_client::problems::{Problem, Severity};
 use crm_core::cib::Element;
+use crm_core::model::status::node_states;
 use prometheus::Page;
 
 use crate::command::Call;
@@ -120,15 +121,10 @@ fn services(overview: &Overview, cib: &Element) -> String {
     }
     let help = "Fail count of an operation; 1000000 (INFINITY) bans the resource from the node.";
     page.metric("crm_fail_count", "gauge", help);
-    let states = cib.child("status").into_iter().flat_map(|s| s.children_named("node_state"));
-    for state in states {
-        let node = state.attr("uname").unwrap_or_default();
-        let sets = state.child("transient_attributes").into_iter().flat_map(Element::children);
-        for pair in sets.flat_map(Element::children) {
-            let name = pair.attr("name").unwrap_or_default();
-            let Some(what) = name.strip_prefix("fail-count-") else { continue };
-            let value = pair.attr("value").unwrap_or_default();
-            let (resource, operation) = what.split_once('#').unwrap_or((what, ""));
+    for state in node_states(cib) {
+        let node = state.name().unwrap_or_default();
+        for (name, value) in state.fail_counts() {
+            let (resource, operation) = (name.resource, name.operation.unwrap_or_default());
             let count = if value == "INFINITY" { "1000000" } else { value };
             let labels = [("resource", resource), ("operation", operation), ("node", node)];
             if count.parse::<u32>().is_ok() {

@@ -13,7 +13,7 @@ use crm_client::problems::{self, Code};
 use crm_client::{files, paths};
 use crm_core::cib::Element;
 use crm_core::cib::remote::{self, names_connection};
-use crm_core::scalar::is_true;
+use crm_core::model::status;
 use crm_language::message::Message;
 use crm_language::vocabulary::nearest;
 use crm_messaging::config::ClusterConf;
@@ -305,8 +305,8 @@ fn disconnect(session: &mut Session, name: &str) -> Outcome {
     })?;
     daemon::idle_within(session, STOP_TIMEOUT)?;
     let cib = session.access.cib()?;
-    let state = cib.child("status").and_then(|all| all.children().find(|node| is_node(node, name)));
-    let is_online = is_true(state.and_then(|state| state.attr("in_ccm")));
+    let state = status::node_named(&cib, name);
+    let is_online = state.is_some_and(|state| state.membership().is_present == Some(true));
     let overview = crate::status::look_at(session)?;
     if is_online || overview.nodes.iter().any(|node| node.name == name && node.unclean) {
         let text = format!("{name} is not removed, because it may still run resources");

@@ -38,6 +38,11 @@ pub fn section(cib: &Element) -> Option<&Element> {
     cib.child(SECTION)
 }
 
+/// Whether a child of the root is the section.
+pub(crate) fn is_section(part: &Element) -> bool {
+    part.name() == SECTION
+}
+
 /// Adds an empty section to a document that has none.
 pub fn add_section(cib: &mut Element) {
     cib.child_or_insert(SECTION);
@@ -45,7 +50,7 @@ pub fn add_section(cib: &mut Element) {
 
 /// Removes the section. The quorum and the coordinator stay, because they are attributes of the root.
 pub fn remove_section(cib: &mut Element) {
-    cib.retain(|part| part.name() != SECTION);
+    cib.retain(|part| !is_section(part));
 }
 
 /// Whether the partition that wrote a document had quorum; none if the document does not record it.

@@ -2,6 +2,7 @@
 
 use super::history::parse::Recorded;
 use crate::cib::{Element, References};
+use crate::model::status;
 use crate::rules::Rule;
 use crate::scheduler::model::{Block, Blocks, Options};
 
@@ -25,7 +26,7 @@ impl<'a> Document<'a> {
     pub fn section(&self, name: &str) -> Option<&'a Element> {
         let usual = self.root.child("configuration").and_then(|c| c.child(name));
         usual.or_else(|| self.root.child(name)).or_else(|| {
-            let mut parts = self.root.children().filter(|c| c.name() != "status");
+            let mut parts = self.root.children().filter(|part| !status::is_section(part));
             parts.find_map(|part| part.descendants().find(|e| e.name() == name))
         })
     }

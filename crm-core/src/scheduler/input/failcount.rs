@@ -116,7 +116,7 @@ fn blocks(cluster: &Cluster, rsc: RscIx, node: NodeIx, entry: Option<(HistoryIx,
     // Without the number of an instance, also of one that has no history of its own.
     let history_id = &*r.xml_id;
     let blocking = |op: &HistoryOp| {
-        let last_failure = op.id.strip_suffix("_last_failure_0");
+        let last_failure = history::failed_resource(&op.id);
         let failed = last_failure.is_some_and(|id| id == history_id)
             || (op.id == op.key && op.rc != op.target_rc);
         failed

@@ -22,6 +22,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use crm_core::cib::{Element, upgrade};
 use crm_core::model::attributes::{AttributeChange, set_attribute};
 use crm_core::model::properties::{Properties, clock, override_value};
+use crm_core::model::status;
 use crm_core::model::status::planning::{
     self, forget_devices_of_stopped_nodes, hold_on_remote_node, remove_remote_nodes,
 };
@@ -138,7 +139,7 @@ impl Assessment {
         };
         let quorate = match daemon.and_then(Daemon::state) {
             Some(state) => Some(state.quorate),
-            None => cib.attr("have-quorum").map(|quorum| matches!(quorum, "1" | "true")),
+            None => status::has_quorum(&cib),
         };
         let mut it =
             Assessment { cib, cluster, schedule, quorate, problems: Vec::new(), manages_nothing };
@@ -210,7 +211,7 @@ fn as_planned(cib: &Element, daemon: &Daemon) -> Element {
 /// # Errors
 /// The section is hidden.
 pub fn require_status(cib: &Element) -> Result<(), AccessError> {
-    if cib.child("status").is_some() {
+    if status::section(cib).is_some() {
         return Ok(());
     }
     let text = "the access control lists do not let you read the nodes and the status; ask for a role with \

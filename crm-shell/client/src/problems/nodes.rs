@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crm_core::model::status::{self, NodeState};
 use crm_core::scheduler::model::{NodeIx, NodeKind};
 
 use super::{Assessment, Code, Daemon, Problem};
@@ -110,9 +111,7 @@ fn membership(it: &Assessment, ix: NodeIx, daemon: Option<&Daemon>) -> Option<Pr
 
 /// Whether the last thing known of an offline node is that it was fenced, or confirmed to be off.
 fn was_fenced(it: &Assessment, name: &str) -> bool {
-    let mut states =
-        it.cib.child("status").into_iter().flat_map(|s| s.children_named("node_state"));
-    states.any(|s| s.attr("uname") == Some(name) && s.attr("crm-debug-origin") == Some("fenced"))
+    status::node_named(&it.cib, name).is_some_and(NodeState::was_fenced)
 }
 
 fn offline(it: &Assessment, name: &str, daemon: Option<&Daemon>) -> Problem {

@@ -1,6 +1,7 @@
 //! Multi-step commands whose progress is still recorded in the CIB.
 
 use crm_core::cib::Element;
+use crm_core::model::properties::written;
 
 use super::{Code, Problem};
 
@@ -11,25 +12,20 @@ pub const RENAME: &str = "crm-rename";
 
 pub(super) fn check(cib: &Element) -> Vec<Problem> {
     let mut all = Vec::new();
-    for set in cib.at(&["configuration", "crm_config"]).into_iter().flat_map(Element::children) {
-        if set.id() == Some(ROLL) {
-            let at = value(set, "node").map(|node| format!(" at {node}")).unwrap_or_default();
-            let text = format!("'crm cluster roll' is unfinished{at}");
-            let help = "if it is no longer running, repeat it to continue, or run 'crm cluster roll --abort'";
-            all.push(Problem::new(Code::CommandUnfinished, "", text, help));
-        } else if set.id() == Some(RENAME) {
-            let from = value(set, "from").unwrap_or_default();
-            let to = value(set, "to").unwrap_or_default();
-            let text = format!("'crm node rename {from} {to}' is unfinished");
-            let help = "if it is no longer running, repeat it to continue; that also restores maintenance-mode";
-            all.push(Problem::new(Code::CommandUnfinished, "", text, help));
-        }
+    if let Some(values) = written::values(cib, ROLL) {
+        let at = values.get("node").map(|node| format!(" at {node}")).unwrap_or_default();
+        let text = format!("'crm cluster roll' is unfinished{at}");
+        let help =
+            "if it is no longer running, repeat it to continue, or run 'crm cluster roll --abort'";
+        all.push(Problem::new(Code::CommandUnfinished, "", text, help));
+    }
+    if let Some(values) = written::values(cib, RENAME) {
+        let [from, to] = ["from", "to"].map(|name| values.get(name).copied().unwrap_or_default());
+        let text = format!("'crm node rename {from} {to}' is unfinished");
+        let help = "if it is no longer running, repeat it to continue; that also restores maintenance-mode";
+        all.push(Problem::new(Code::CommandUnfinished, "", text, help));
     }
     all
-}
-
-fn value<'a>(set: &'a Element, name: &str) -> Option<&'a str> {
-    set.children().find(|pair| pair.attr("name") == Some(name))?.attr("value")
 }
 
 #[cfg(test)]

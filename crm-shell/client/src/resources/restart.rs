@@ -110,12 +110,9 @@ fn running(cib: &Element, id: &str) -> Vec<Instance> {
 }
 
 fn last_operation(cib: &Element, node: &str, name: &str) -> Option<String> {
-    let state = cib.child("status")?.children().find(|state| state.attr("uname") == Some(node))?;
-    let histories = state.at(&["lrm", "lrm_resources"])?;
-    let named = |name: &str| histories.children().find(|history| history.id() == Some(name));
-    let history = named(name).or_else(|| named(base_name(name)))?;
-    let last = history.children().find(|op| op.id().is_some_and(|id| id.ends_with("_last_0")))?;
-    Some(format!("{} {}", last.attr("call-id")?, last.attr("transition-key")?))
+    let state = status::node_named(cib, node)?;
+    let last = state.resource(name).or_else(|| state.resource(base_name(name)))?.last()?;
+    Some(format!("{:?} {}", last.call_id(), last.transition_key()?))
 }
 
 /// To be called whenever the cluster has become idle: whether all restarts are over. If the coordinator does not

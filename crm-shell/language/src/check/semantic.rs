@@ -64,7 +64,7 @@ fn meta_attributes(object: &Object<'_>, known: &[&[Property]]) -> Vec<Finding> {
 
 /// Properties nobody knows: one slip away from a known one is an error, else a warning.
 pub fn unknown_properties(id: &str, set: &Element) -> Vec<Finding> {
-    if id != "cib-bootstrap-options" {
+    if Some(id) != Kind::Property.default_id() {
         return Vec::new();
     }
     let mut out = Vec::new();

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use crm_client::access::{FileAccess, origin, shadow};
 use crm_core::cib::{self, Element};
+use crm_core::model::status;
 use crm_language::configuration::Configuration;
 use crm_language::message::Message;
 
@@ -169,7 +170,7 @@ fn new(session: &mut Session, call: &Call<'_>) -> Outcome {
     }
     let mut cib = origin().cib()?;
     if has("empty") {
-        cib.retain(|c| c.name() != "status");
+        status::remove_section(&mut cib);
         if let Some(configuration) = cib.child_mut("configuration") {
             configuration.children_mut().for_each(|s| s.nodes_mut().clear());
         }

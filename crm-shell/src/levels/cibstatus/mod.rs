@@ -3,6 +3,7 @@
 use crm_client::predict::{self, Trial};
 use crm_client::resources::places::Places;
 use crm_core::cib::{Element, parse};
+use crm_core::model::status::{self, StatusMut};
 use crm_core::scalar::milliseconds;
 use crm_core::transition::{Injections, inject};
 use crm_language::message::Message;
@@ -61,12 +62,9 @@ fn document(session: &mut Session) -> Result<Element, Failure> {
     let (base, configuration) = (editor.base.clone(), editor.now.root().clone());
     let mut cib = predict::document(&base, &configuration)?;
     let trial = trial(session)?;
-    cib.retain(|c| c.name() != "status");
-    cib.push(trial.cib.child("status").cloned().unwrap_or_else(|| Element::new("status")));
-    for name in ["have-quorum", "dc-uuid", "execution-date"] {
-        if let Some(value) = trial.cib.attr(name) {
-            cib.set_attr(name, value);
-        }
+    StatusMut::new(&mut cib).replace(&trial.cib);
+    if let Some(date) = trial.cib.attr("execution-date") {
+        cib.set_attr("execution-date", date);
     }
     Ok(cib)
 }
@@ -119,7 +117,7 @@ fn show(session: &mut Session, call: &Call<'_>) -> Outcome {
     let text = if changed {
         trial.changes.join("\n")
     } else {
-        trial.cib.child("status").map(Element::to_pretty).unwrap_or_default()
+        status::section(&trial.cib).map(Element::to_pretty).unwrap_or_default()
     };
     session.printer.print(&text);
     Ok(())

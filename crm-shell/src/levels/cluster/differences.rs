@@ -4,11 +4,11 @@ use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use crm_core::cib::{Element, upgrade};
+use crm_core::model::properties::written;
 use crm_language::configuration::Configuration;
 use crm_language::message::Message;
 use crm_language::{diff, legacy};
 
-use crate::levels::cluster::export::use_older_names;
 use crate::session::{Outcome, Session};
 
 /// Properties that the cluster managers or the migration set.
@@ -24,16 +24,10 @@ const AUTOMATIC: [&str; 6] = [
 /// The part of a document that an administrator has configured.
 fn configured(document: &Element) -> Configuration {
     let mut document = upgrade(document).unwrap_or_else(|_| document.clone());
-    use_older_names(&mut document);
-    if let Some(sets) = document.at_mut(&["configuration", "crm_config"]) {
-        for set in sets.children_mut() {
-            set.retain(|pair| {
-                let [name, value] = ["name", "value"].map(|it| pair.attr(it).unwrap_or_default());
-                !AUTOMATIC.contains(&name) && legacy::today(name, value).is_none()
-            });
-        }
-        sets.retain(|set| set.children().next().is_some());
-    }
+    written::use_older_names(&mut document);
+    written::retain(&mut document, |name, value| {
+        !AUTOMATIC.contains(&name) && legacy::today(name, value).is_none()
+    });
     if let Some(nodes) = document.at_mut(&["configuration", "nodes"]) {
         nodes.retain(|node| node.descendants().any(|part| part.name() == "nvpair"));
     }

@@ -5,7 +5,8 @@ use std::path::Path;
 
 use crm_client::paths;
 use crm_core::cib::Element;
-use crm_core::model::properties::older_name;
+use crm_core::model::properties::written::use_older_names;
+use crm_core::model::status;
 use crm_core::scheduler::model::Release;
 use crm_messaging::config::{Editor, entries};
 use crm_remote::credentials::{AUTHKEY, KEPT_AUTHKEY};
@@ -26,7 +27,7 @@ pub fn export(session: &mut Session, call: &Call<'_>) -> Outcome {
     // Corosync's own files are in use, and cluster.conf is only a partial copy.
     let keeps_corosync = call.get(0).is_none() && on_corosync::is_selected();
     let mut document = session.access.cib()?;
-    document.retain(|part| part.name() != "status");
+    status::remove_section(&mut document);
     let hidden = document.descendants().filter(|e| e.attr("value") == Some("lrm://")).count();
     use_older_names(&mut document);
     let conf = with_encryption(&of_new_cluster(&conf_file::read_config()?));
@@ -120,23 +121,6 @@ fn commands_to_return(keeps_corosync: bool, disabled: &BTreeSet<String>) -> Vec<
         .push(format!("# if they were removed, install {daemons} and the package with crm_mon"));
     commands.push(format!("systemctl enable --now {daemons}{others}"));
     commands
-}
-
-/// Gives cluster properties the names that every release of Pacemaker knows. Where both names are set, the newer
-/// one was in force.
-pub(crate) fn use_older_names(document: &mut Element) {
-    let Some(sets) = document.at_mut(&["configuration", "crm_config"]) else { return };
-    let renamed = |pair: &Element| older_name(pair.attr("name")?);
-    let taken: Vec<&str> =
-        sets.children().flat_map(Element::children).filter_map(renamed).collect();
-    for set in sets.children_mut() {
-        set.retain(|pair| pair.attr("name").is_none_or(|name| !taken.contains(&name)));
-        for pair in set.children_mut() {
-            if let Some(name) = renamed(pair) {
-                pair.set_attr("name", name);
-            }
-        }
-    }
 }
 
 /// The daemon always encrypts; Corosync does so only when its configuration asks for it, and only with knet.

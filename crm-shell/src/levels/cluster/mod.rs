@@ -447,14 +447,8 @@ fn stop(session: &mut Session, call: &Call<'_>) -> Outcome {
         Err(error) => return Err(error.into()),
     };
     let groups = before.groups_on(&before.local_node).join(", ");
-    if !groups.is_empty()
-        && !session.options.force
-        && Configuration::new(&session.access.cib()?).property("maintenance-mode") == Some("true")
-    {
-        let text = format!(
-            "not stopped: in maintenance mode {groups} would stay in use, and this node would be fenced"
-        );
-        return Err(Message::error(text).help("end maintenance mode first, or use -F").into());
+    if !groups.is_empty() && !session.options.force {
+        refuse_in_maintenance(&Configuration::new(&session.access.cib()?), &groups)?;
     }
     if takes_the_quorum(session, &before)? {
         session
@@ -583,4 +577,35 @@ fn enable(session: &mut Session, call: &Call<'_>) -> Outcome {
 fn disable(session: &mut Session, call: &Call<'_>) -> Outcome {
     only_here(session, call)?;
     boot("disable")
+}
+
+/// In maintenance mode a stop leaves the resources running. A node that leaves while it is in these process groups,
+/// such as those of DLM, gets fenced.
+fn refuse_in_maintenance(configuration: &Configuration, groups: &str) -> Outcome {
+    if !configuration.properties().is_on("maintenance-mode") {
+        return Ok(());
+    }
+    let text = format!(
+        "not stopped: in maintenance mode {groups} would stay in use, and this node would be fenced"
+    );
+    Err(Message::error(text).help("end maintenance mode first, or use -F").into())
+}
+
+#[cfg(test)]
+mod tests {
+    use crm_core::cib::parse;
+    use crm_core::model::properties::written;
+
+    use super::{Configuration, refuse_in_maintenance};
+
+    #[test]
+    fn a_node_in_a_process_group_does_not_stop_in_maintenance_mode_however_it_is_spelled() {
+        let is_refused = |value| {
+            let mut cib = parse("<cib><configuration/></cib>").unwrap();
+            written::set(&mut cib, "maintenance-mode", value);
+            refuse_in_maintenance(&Configuration::new(&cib), "dlm:controld").is_err()
+        };
+        assert_eq!(["true", "yes", "On", "1"].map(Some).map(is_refused), [true; 4]);
+        assert_eq!([Some("no"), None].map(is_refused), [false; 2]);
+    }
 }

@@ -5,6 +5,7 @@ use std::process::{Command as Process, Stdio};
 
 use crm_client::files::read_text;
 use crm_core::cib::{Child, Element};
+use crm_core::edit::empty_configuration;
 use crm_language::configuration::{Configuration, Object};
 use crm_language::draft::Method;
 use crm_language::message::Message;
@@ -227,9 +228,6 @@ pub fn edit(session: &mut Session, call: &Call<'_>) -> Outcome {
     }
 }
 
-/// The sections that every document has.
-const ALWAYS: &[&str] = &["crm_config", "nodes", "resources", "constraints"];
-
 /// Objects as a `cib` document without status.
 pub fn cib_xml(
     base: &Element,
@@ -254,7 +252,8 @@ pub fn cib_xml(
                 inside.any(|d| d.id().is_some_and(|id| chosen.contains(&id)))
             });
         }
-        configuration.retain(|s| ALWAYS.contains(&s.name()) || !s.nodes().is_empty());
+        let required = empty_configuration();
+        configuration.retain(|s| required.child(s.name()).is_some() || !s.nodes().is_empty());
     }
     if let Some(resources) = configuration.child_mut("resources") {
         // As crmsh prints them: templates before what is made of them.

@@ -4,10 +4,10 @@ use crm_api::proto::CleanupRequest;
 use crm_client::overview::NodeRow;
 use crm_client::resources::names::require_node;
 use crm_client::{Action as Request, Error};
+use crm_core::cib::attributes::value_of;
 use crm_core::cib::{Element, remote};
 use crm_core::model::attributes::{AttributeChange, set_utilization};
-use crm_core::model::status::remote_state;
-use crm_core::scalar::is_true;
+use crm_core::model::status::{self, Join, remote_state};
 use crm_language::message::Message;
 use crm_language::{Style, pair};
 use serde_json::{Map, Value, json};
@@ -197,7 +197,7 @@ fn show(session: &mut Session, call: &Call<'_>) -> Outcome {
         return session.printer.print_json(&all);
     }
     let editor = open(session)?;
-    let status = editor.base.child("status");
+
     let mut out = String::new();
     let mut configuration = editor.now.root().clone();
     for node in remote::nodes(editor.now.root()) {
@@ -216,10 +216,12 @@ fn show(session: &mut Session, call: &Call<'_>) -> Outcome {
         let kind = node.attr("type").filter(|t| *t != "normal").unwrap_or("member");
         let id = node.id().unwrap_or_default();
         let label = if id == name { name.clone() } else { format!("{name}({id})") };
-        let state = status.and_then(|s| s.children().find(|n| n.attr("uname") == Some(&name)));
-        let online = state.is_some_and(|s| match kind {
-            "remote" => is_true(s.attr("in_ccm")),
-            _ => s.attr("crmd") == Some("online") && s.attr("join") == Some("member"),
+        let online = status::node_named(&editor.base, &name).is_some_and(|state| {
+            let it = state.membership();
+            match kind {
+                "remote" => it.is_present == Some(true),
+                _ => it.has_daemon && it.join == Join::Member,
+            }
         });
         let offline = if online { "" } else { "(offline)" };
         out.push_str(&format!("{label}: {kind}{offline}\n"));
@@ -354,11 +356,8 @@ pub fn delete(session: &mut Session, call: &Call<'_>) -> Outcome {
         ))
         .into());
     }
-    let state = editor
-        .base
-        .child("status")
-        .and_then(|s| s.children().find(|n| n.attr("uname") == Some(&node)));
-    if state.is_some_and(|s| s.attr("crmd") == Some("online")) && !session.options.force {
+    let state = status::node_named(&editor.base, &node);
+    if state.is_some_and(|state| state.membership().has_daemon) && !session.options.force {
         return Err(Message::error(format!("cannot delete {node}: it is online"))
             .help(format!("stop the cluster on {node} first, or use -F"))
             .into());
@@ -403,19 +402,16 @@ fn values(session: &mut Session, call: &Call<'_>, transient: bool) -> Outcome {
         ("show", None) => {
             check_node(session, &node, "attribute")?;
             let editor = open(session)?;
-            let section = if transient {
-                editor.base.child("status")
+            let value = if transient {
+                status::node_named(&editor.base, &node).and_then(|state| state.attribute(&name))
             } else {
-                editor.now.root().child("nodes")
+                let mut entries =
+                    editor.now.root().child("nodes").into_iter().flat_map(Element::children);
+                entries
+                    .find(|it| it.attr("uname") == Some(&node))
+                    .and_then(|it| value_of(it, &name))
             };
-            let owner = section.and_then(|s| s.children().find(|n| n.attr("uname") == Some(&node)));
-            let sets = owner.into_iter().flat_map(Element::descendants);
-            let value = sets
-                .filter(|s| s.name() == "instance_attributes")
-                .flat_map(Element::children)
-                .find(|p| p.attr("name") == Some(&name))
-                .and_then(|p| p.attr("value"))
-                .map(str::to_string);
+            let value = value.map(str::to_string);
             let Some(value) = value else {
                 return Err(Message::error(format!("{node}: {name} not found"))
                     .at(call.place(2))

@@ -4,6 +4,8 @@ use crm_api::proto::{AttributeUpdate, CleanupRequest};
 use crm_client::resources::names::{named, primitives};
 use crm_client::{Action, Scope, resources};
 use crm_core::cib::Element;
+use crm_core::model::status::history::base;
+use crm_core::model::status::{self, NodeState, failures};
 use crm_language::message::Message;
 use serde_json::json;
 
@@ -61,7 +63,8 @@ pub(super) fn failcount(session: &mut Session, call: &Call<'_>) -> Outcome {
                 let value = json!({ "resource": id, "node": node, "value": value });
                 return session.printer.print_json(&value);
             }
-            session.printer.print(&format!("scope=status name=fail-count-{id} value={value}"));
+            let name = failures::Kind::Count.name(id, None);
+            session.printer.print(&format!("scope=status name={name} value={value}"));
             Ok(())
         }
         "delete" => {
@@ -101,7 +104,7 @@ pub(super) fn failcount(session: &mut Session, call: &Call<'_>) -> Outcome {
             };
             session.access.update_attribute(&AttributeUpdate {
                 node: node.clone(),
-                name: format!("fail-count-{id}#{operation}_{interval}"),
+                name: failures::Kind::Count.name(id, Some((operation, interval))),
                 value: Some(value.replace("inf", "INFINITY")),
                 transient: true,
                 ..AttributeUpdate::default()
@@ -126,20 +129,12 @@ fn interval_ms(text: &str) -> Option<u64> {
 
 /// The sum of the fail counts of some primitives on a node, INFINITY included.
 fn fail_count(cib: &Element, node: &str, ids: &[String]) -> String {
-    let states = cib.child("status").into_iter().flat_map(Element::children);
-    let mine = states.filter(|s| s.attr("uname") == Some(node));
+    let counts = status::node_named(cib, node).into_iter().flat_map(NodeState::fail_counts);
     let mut sum = 0i64;
-    for pair in mine.flat_map(Element::descendants).filter(|e| e.name() == "nvpair") {
-        let name = pair.attr("name").unwrap_or_default();
-        let counted =
-            name.strip_prefix("fail-count-").and_then(|rest| rest.split(['#', ':']).next());
-        if !ids.iter().any(|id| Some(id.as_str()) == counted) {
-            continue;
-        }
-        match pair.attr("value") {
-            Some("INFINITY") => return "INFINITY".into(),
-            Some(v) => sum = sum.saturating_add(v.parse().unwrap_or(0)),
-            None => {}
+    for (_, value) in counts.filter(|(name, _)| ids.iter().any(|id| id == base(name.resource))) {
+        match value {
+            "INFINITY" => return "INFINITY".into(),
+            value => sum = sum.saturating_add(value.parse().unwrap_or(0)),
         }
     }
     sum.to_string()

@@ -8,8 +8,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use crm_core::cib::Element;
-use crm_core::cib::attributes::{PairName, set_pair};
-use crm_core::model::properties::{Properties, names_of};
+use crm_core::model::properties::{Properties, names_of, written};
 use crm_language::message::Message;
 use crm_sbd::settings::{self, MOST_DISKS};
 use crm_sbd::{Disk, Settings, Timeouts, Trials, Tried, watchdogs};
@@ -363,14 +362,7 @@ fn purge(session: &mut Session, call: &Call<'_>) -> Outcome {
         let mut configuration =
             base.child("configuration").cloned().unwrap_or_else(|| Element::new("configuration"));
         for name in names_of("stonith-watchdog-timeout") {
-            let timeout = PairName {
-                tag: "cluster_property_set",
-                set: None,
-                default_set: "cib-bootstrap-options",
-                id: None,
-                name,
-            };
-            set_pair(configuration.child_or_insert("crm_config"), &timeout, None);
+            written::set(&mut configuration, name, None);
         }
         session.access.commit(&base, &configuration, "crm sbd purge")?;
     }

@@ -3,6 +3,7 @@
 use crm_client::render::status::ctime;
 use crm_client::{Error, TicketChange};
 use crm_core::cib::Element;
+use crm_core::model::status::tickets::{self, Ticket};
 use crm_language::message::Message;
 use serde_json::json;
 
@@ -28,37 +29,32 @@ fn ticket(session: &mut Session, call: &Call<'_>) -> Outcome {
     }
     editor::settle(session)?;
     session.editor = None;
-    let tickets = open(session)?.base.at(&["status", "tickets"]);
-    let all: Vec<Element> = tickets.into_iter().flat_map(Element::children).cloned().collect();
+    let cib = Element::clone(&open(session)?.base);
+    let all: Vec<Ticket<'_>> = tickets::all(&cib).collect();
     session.editor = None;
     match action.as_str() {
         "show" | "time" => {
             let mut out = String::new();
             for t in &all {
-                let id = t.id().unwrap_or_default();
+                let id = t.id();
                 if name.as_deref().is_some_and(|n| n != id) {
                     continue;
                 }
-                let last = t.attr("last-granted").and_then(|l| l.parse::<i64>().ok());
                 if action == "time" {
-                    out.push_str(&match last {
+                    out.push_str(&match t.last_granted() {
                         Some(at) => format!("ticket {id} last time granted on {}\n", ctime(at)),
                         None => format!("ticket {id} was never granted\n"),
                     });
                     continue;
                 }
-                let granted = if t.attr("granted") == Some("true") { "granted" } else { "revoked" };
-                let standby = if t.attr("standby") == Some("true") { ", in standby" } else { "" };
+                let granted = if t.is_granted() { "granted" } else { "revoked" };
+                let standby = if t.is_standby() { ", in standby" } else { "" };
                 out.push_str(&format!("ticket {id} is {granted}{standby}\n"));
             }
             if session.printer.json {
                 let mut tickets = all;
-                tickets.retain(|t| name.is_none() || name.as_deref() == t.id());
-                let value = |t: &Element| {
-                    let yes = |what: &str| t.attr(what) == Some("true");
-                    let last = t.attr("last-granted").and_then(|l| l.parse::<i64>().ok());
-                    json!({ "name": t.id(), "granted": yes("granted"), "standby": yes("standby"), "last_granted": last })
-                };
+                tickets.retain(|t| name.is_none() || name.as_deref() == Some(t.id()));
+                let value = |t: &Ticket<'_>| json!({ "name": t.id(), "granted": t.is_granted(), "standby": t.is_standby(), "last_granted": t.last_granted() });
                 return session.printer.print_json(&tickets.iter().map(value).collect::<Vec<_>>());
             }
             if let (true, Some(name)) = (out.is_empty(), name) {

@@ -4,6 +4,7 @@ use crm_client::predict::{self, Snapshot};
 use crm_client::render::status::result_text;
 use crm_client::resources::{constraints, operations::recorded};
 use crm_core::cib::Element;
+use crm_core::model::status::{self, failures};
 use crm_core::redact::attribute_value;
 use crm_language::configuration::Configuration;
 use serde_json::{Value, json};
@@ -47,16 +48,14 @@ fn operations(cib: &Element, resource: Option<&str>, node: Option<&str>) -> Vec<
 
 /// The permanent and transient attributes of the nodes whose name is `wanted`.
 fn attributes(cib: &Element, wanted: impl Fn(&str) -> bool) -> Vec<Value> {
-    let sections = [cib.at(&["configuration", "nodes"]), cib.child("status")];
+    let entries = cib.at(&["configuration", "nodes"]).into_iter().flat_map(Element::children);
+    let permanent = entries.filter_map(|entry| Some((entry.attr("uname")?, entry, "permanent")));
+    let transient = status::node_states(cib)
+        .filter_map(|state| Some((state.name()?, state.attribute_owner()?, "transient")));
     let mut all = Vec::new();
-    for entry in sections.into_iter().flatten().flat_map(Element::children) {
-        let Some(node) = entry.attr("uname").filter(|node| wanted(node)) else { continue };
-        for set in entry.child("transient_attributes").unwrap_or(entry).children() {
-            let scope = match (set.name(), entry.name()) {
-                ("utilization", _) => "utilization",
-                (_, "node") => "permanent",
-                _ => "transient",
-            };
+    for (node, owner, lifetime) in permanent.chain(transient).filter(|(node, ..)| wanted(node)) {
+        for set in owner.children() {
+            let scope = if set.name() == "utilization" { "utilization" } else { lifetime };
             for (name, value) in
                 set.children().filter_map(|pair| pair.attr("name").zip(pair.attr("value")))
             {
@@ -78,10 +77,8 @@ pub fn resource(call: &Call) -> Result<Reply> {
     let operations = operations(&cib, Some(name), None);
     let mut fail_counts = attributes(&cib, |_| true);
     fail_counts.retain(|attribute| {
-        let counted = attribute["name"].as_str().and_then(|name| name.strip_prefix("fail-count-"));
-        counted
-            .and_then(|name| name.split('#').next())
-            .is_some_and(|id| operations.iter().any(|op| op["resource"] == id))
+        let counted = attribute["name"].as_str().and_then(failures::Name::parse_count);
+        counted.is_some_and(|name| operations.iter().any(|op| op["resource"] == name.resource))
     });
     // An orphan has a history, but no configuration.
     let constraints = object.as_ref().map(|_| constraints(&configuration, name));

@@ -4,6 +4,7 @@
 use crm_client::predict::Effect;
 use crm_client::predict::outlook::Outlook;
 use crm_core::cib::Element;
+use crm_core::model::status;
 use serde_json::{Value, json};
 
 use super::Call;
@@ -13,16 +14,14 @@ use crate::error::{Error, Result};
 /// A digest of the membership, the quorum and the predicted outcome. Reasons are left out, since they may quote
 /// the time.
 pub fn of(cib: &Element, outlook: &Outlook) -> String {
-    let states = cib.child("status").into_iter().flat_map(Element::children);
-    let nodes: Value = states
-        .filter(|state| state.name() == "node_state")
-        .map(|state| json!(["uname", "in_ccm", "crmd", "join"].map(|name| state.attr(name))))
+    let nodes: Value = status::node_states(cib)
+        .map(|state| json!([state.name(), format!("{:?}", state.standing())]))
         .collect();
     let actions = |effects: &[Effect]| -> Value {
         effects.iter().map(|e| json!([e.action, e.subject, e.place, e.blocked])).collect()
     };
     let Outlook { effects, pending, placement, .. } = outlook;
-    let quorum = cib.attr("have-quorum");
+    let quorum = status::has_quorum(cib);
     digest(json!([quorum, nodes, actions(effects), actions(pending), placement]).to_string())
 }
 

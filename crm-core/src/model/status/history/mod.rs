@@ -92,6 +92,11 @@ pub fn base(resource: &str) -> &str {
     }
 }
 
+/// The resource whose last failure the entry with this ID keeps; none for any other entry.
+pub(crate) fn failed_resource(entry_id: &str) -> Option<&str> {
+    entry_id.strip_suffix(LAST_FAILURE)
+}
+
 /// The agent of a resource.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Agent<'a> {

@@ -1,6 +1,7 @@
 //! Interpreting one entry (I-135 to I-151), and what remains after all of them (I-157 to I-169).
 
 use crate::Score;
+use crate::model::status::history::failed_resource;
 use crate::scheduler::input::fencing::mark_for_fencing;
 use crate::scheduler::input::ops::recorded_config;
 use crate::scheduler::input::{demands, digests, failcount};
@@ -426,7 +427,7 @@ fn pending(cluster: &mut Cluster, entry: Entry, task: &Task) {
 fn expiry(cluster: &mut Cluster, entry: Entry) -> bool {
     let Entry { rsc, node, history, at } = entry;
     let op = entry.op(cluster);
-    let last_failure = op.id.ends_with("_last_failure_0");
+    let last_failure = failed_resource(&op.id).is_some();
     let result = op.rc;
     let (probe, interval, last_change) = (op.is_probe(), op.interval, op.last_change);
     let timed = op.task == Some(Task::Start) || op.task == Some(Task::Monitor);

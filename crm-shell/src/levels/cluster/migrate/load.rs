@@ -9,8 +9,8 @@ use crm_api::proto::{SecretUpdate, StateReply};
 use crm_api::trouble::Trouble;
 use crm_client::access::AccessError;
 use crm_client::paths::postponed_import;
-use crm_core::cib::attributes::{PairName, set_pair};
 use crm_core::cib::{Element, needs_upgrade, upgrade};
+use crm_core::model::properties::written;
 
 use super::pacemaker::{failed, primitives, read_cib, write};
 use crate::daemon;
@@ -112,15 +112,7 @@ fn bring(session: &mut Session, mut document: Element, from: &Path, replaces: bo
             from.display()
         ));
     }
-    let maintenance = PairName {
-        tag: "cluster_property_set",
-        set: None,
-        default_set: "cib-bootstrap-options",
-        id: None,
-        name: "maintenance-mode",
-    };
-    let properties = document.child_or_insert("configuration").child_or_insert("crm_config");
-    set_pair(properties, &maintenance, Some("true"));
+    written::set(&mut document, "maintenance-mode", Some("true"));
     for _ in 0..ATTEMPTS {
         let base = session.access.cib()?;
         if primitives(&base) > 0 && !replaces {

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use crm_client::files;
 use crm_core::cib::{self, Element};
+use crm_core::model::status;
 use crm_language::configuration::Configuration;
 
 use crate::session::{Failure, Outcome};
@@ -53,7 +54,7 @@ pub fn read_cib(path: &Path) -> Result<Element, Failure> {
     if document.name() != "cib" || document.child("configuration").is_none() {
         return Err(format!("{}: it is not a CIB", path.display()).into());
     }
-    document.retain(|part| part.name() != "status");
+    status::remove_section(&mut document);
     Ok(document)
 }
 

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use crm_client::render::names::node_list;
 use crm_core::cib::{self, Element};
+use crm_core::model::properties::written;
 use crm_language::configuration::Configuration;
 use crm_language::legacy;
 use crm_messaging::config::{Severity, TotemConf};
@@ -105,10 +106,7 @@ impl Plan {
     }
 
     fn examine_document(&mut self, facts: &Facts, document: &Element) {
-        let sets =
-            document.at(&["configuration", "crm_config"]).into_iter().flat_map(Element::children);
-        for pair in sets.flat_map(Element::children) {
-            let [name, value] = ["name", "value"].map(|it| pair.attr(it).unwrap_or_default());
+        for (name, value) in written::pairs(document) {
             if let Some(today) = legacy::today(name, value) {
                 self.add(Level::Note, format!("property {name} is left out: {today}"));
             }

@@ -30,7 +30,7 @@ fn a_dampened_value_is_visible_to_clients_before_it_takes_effect() {
     set(&mut attributes, &mut cx, "n2", Some(500));
     let query = AttributeQuery { name: "pingd".into(), transient: true, ..Default::default() };
     assert_eq!(attributes.query(&cx, &query).len(), 1);
-    assert_eq!(status::transient(cx.document(), N2, "pingd"), None);
+    assert_eq!(transient(cx.document(), N2, "pingd"), None);
     pass(&mut cx, 500);
     assert!(matches!(
         output(|out| attributes.apply_dampened(&cx, out)).sent()[..],

@@ -24,7 +24,11 @@ pub fn merge_node_states(cx: &mut StatusWriter<'_>, exchange: &Exchange) {
             status.node(node, &names[node]).set_boot(&hello.boot);
         }
         for (node, sent) in exchange.node_states.iter().filter(|(node, _)| !is_fresh(node)) {
-            status.node(node, &names[node]).adopt_contents(NodeState::from_xml(sent));
+            let mut state = status.node(node, &names[node]);
+            match sent {
+                Some(sent) => state.adopt_contents(NodeState::from_xml(sent)),
+                None => state.erase_contents(),
+            }
         }
         // The recorded feature set may be that of the daemon before an upgrade.
         for (node, hello) in hellos.iter().filter(|(_, hello)| !hello.feature_set.is_empty()) {

@@ -29,7 +29,7 @@ pub struct Exchange {
     /// The length of that state, if it was sent in parts.
     parts_bytes: u64,
     /// The `node_state` that each receiver has sent for itself.
-    pub(super) node_states: BTreeMap<NodeId, Element>,
+    pub(super) node_states: BTreeMap<NodeId, Option<Element>>,
     /// The secrets that the receivers have sent.
     secrets: Vec<Secret>,
 }
@@ -115,8 +115,7 @@ impl Membership {
             {
                 let rejoin: Rejoin =
                     self.transfer.assemble(from, rejoin.parts_bytes).unwrap_or(rejoin);
-                let state =
-                    parse(&rejoin.node_state).unwrap_or_else(|_| Element::new("node_state"));
+                let state = parse(&rejoin.node_state).ok();
                 e.node_states.insert(from, state);
                 e.secrets.extend(rejoin.secrets);
                 self.check_exchange(local, out);

@@ -78,7 +78,7 @@ def machine() -> str:
 
 
 def measure(row: Row, run: Run) -> report.Result:
-    print(f'{row.name}: {row.title}, in {row.unit}', file=sys.stderr)
+    print(f'{row.name}: {row.title} ({row.unit})', file=sys.stderr)
     before = os.getloadavg()[0]
     samples = {name: [round(value, 4) for value in values] for name, values in row.measure(run).items()}
     ours_first = dict(sorted(samples.items(), key=lambda item: not item[0].startswith('crm')))

@@ -19,6 +19,7 @@ use super::describe::{describe, multiply_active};
 use super::graph::{limits, probe_before_leaving, probe_before_promoting};
 use super::hold::Hold;
 use super::input::{self, has_lost_node, is_left_alone, misses_a_member, pending};
+use super::maintenance;
 use super::migrations;
 use super::overdue::{self, Overdue};
 use super::planner::{Planner, Urgency};
@@ -450,6 +451,7 @@ impl Coordinator {
         );
         let is_reduced = self.withhold_busy(cx, &mut executor)
             | withhold_absent(cx, &mut executor)
+            | maintenance::withhold(cx, &mut executor)
             | remote::unsupported(cx).map(|is_remote| executor.withhold(is_remote)).is_some()
             | self.withhold_for_migrations(cx, &mut executor)
             | self.withhold_stops(cx, &mut executor);

@@ -10,6 +10,7 @@ mod graph;
 mod hold;
 mod input;
 mod load;
+mod maintenance;
 mod migrations;
 mod overdue;
 mod planner;

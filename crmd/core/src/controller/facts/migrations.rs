@@ -13,6 +13,7 @@ use crate::controller::context::{Context, StatusWriter};
 use crate::controller::events::Event;
 use crate::controller::history;
 use crate::controller::outbox::Outbox;
+use crate::controller::roster::removed::may_run_resources;
 use crate::controller::status::{self, Standing};
 
 /// The migrations in progress.
@@ -123,12 +124,15 @@ fn next_step(cx: &Context, migration: &Migration) -> Step {
         Some(_) => !is_active(cx, source, resource),
         None => is_down(cx, source),
     };
+    // A target in maintenance keeps its resources when it goes offline, and returns with the history from before.
+    let may_keep_it =
+        matches!(target, Host::Member(node) if may_run_resources(cx.document(), *node));
     if has_on_target(is_arrival) || is_deleted() {
         Step::End
     } else if has_on_target(history::is_pending_once) || !(*has_left_source || is_gone()) {
         // An operation that is pending on the target may have run before the arrival.
         Step::Wait
-    } else if is_down(cx, target) || is_active(cx, target, resource) {
+    } else if (is_down(cx, target) && !may_keep_it) || is_active(cx, target, resource) {
         Step::End
     } else if !has_left_source {
         Step::ProbeTarget

@@ -53,7 +53,10 @@ pub(super) fn adjust_input(
             assume_active(input, state);
         }
         // A request to shut down would keep the node from being connected again. Its daemon repeats it if it still runs.
-        if is_cut_off && state.phase() != Phase::Lost && status::is_shutting_down(cib, name) {
+        if is_cut_off
+            && status::is_shutting_down(cib, name)
+            && (state.phase() != Phase::Lost || is_disconnected_guest(cib, state))
+        {
             status::set_transient(input, name, "shutdown", None);
         }
     }
@@ -61,6 +64,15 @@ pub(super) fn adjust_input(
     add_unseen_guests(cib, input);
     super::unseen::spare_remote_nodes(cx, input);
     awaited::keep_stopped(input);
+}
+
+/// Whether a guest runs nothing, and its connection has been stopped. Unlike a lost remote node, no member probes it.
+fn is_disconnected_guest(cib: &Element, state: RemoteState<'_>) -> bool {
+    let name = state.name();
+    state.container().is_some()
+        && !remote_state::has_active_resources(cib, name)
+        && !remote_state::histories(cib, name)
+            .any(|(member, ..)| remote_state::is_started_on(cib, name, member))
 }
 
 /// A running guest that this partition has never reached may run anything, like one whose connection was given up.

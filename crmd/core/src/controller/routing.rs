@@ -406,6 +406,7 @@ impl Controller {
             Body::Load(load) => self.coordination.on_load(from, &load),
             Body::Nodes(message) => {
                 let list = Listing::from(&message);
+                self.reconfiguration.on_delivered(list.id);
                 facts::nodes::on_node_list(&mut cx.status(), &list, out);
                 match message.in_effect {
                     true => self.on_list_announced(list),
@@ -461,7 +462,11 @@ impl Controller {
     /// The outcome of a fencing job has been delivered.
     fn on_fenced(&mut self, fenced: &Fenced) {
         let (cx, out) = (&mut self.context, &mut self.out);
-        match self.fencing.record(&mut cx.status(), fenced) {
+        let recorded = match self.reconfiguration.is_disputed(cx, &fenced.target) {
+            true => Recorded::UnknownNode,
+            false => self.fencing.record(&mut cx.status(), fenced),
+        };
+        match recorded {
             Recorded::Duplicate => return,
             Recorded::UnknownNode => {}
             Recorded::Remote { is_off } => {

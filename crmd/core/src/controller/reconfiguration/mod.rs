@@ -22,12 +22,15 @@ use super::events::Event;
 use super::membership::Capability;
 use super::outbox::Outbox;
 use super::requests::{Asker, answer};
-use super::roster::removed::removal_obstacle;
-use super::{Effect, Listing, Refusal, Reply, RequestId, watchdogs};
+use super::roster::removed::{in_status, removal_obstacle};
+use super::{Effect, Listing, Refusal, Reply, RequestId, status, watchdogs};
 use crate::nodelist::with_listing;
 
 const OLDER: &str = "a member has an older release, or this node has not synchronized with the others yet: \
                      the node list cannot change while the cluster runs";
+
+const TOO_FEW_DISKS: &str = "with that node list too few members could write to their disks: repair the disks \
+    first; 'crm status' shows which have failed";
 
 const ONLY_WATCHDOGS: &str = "this would leave two nodes with two_node and no fencing but their watchdogs: both would \
     keep quorum in a partition, and neither would be reset. Add a fence device, an sbd disk or a quorum device first";
@@ -41,7 +44,7 @@ pub struct Reconfiguration {
     askers: Vec<Asker>,
     /// Local clients whose list is in effect on the coordinator, but not on this node yet.
     clients: Vec<RequestId>,
-    /// The list that each member had when the view began.
+    /// The list that each member had when the view began, until the newest of them has been delivered.
     member_lists: BTreeMap<NodeId, ListId>,
 }
 
@@ -104,6 +107,12 @@ impl Reconfiguration {
         }
         let all = votes(nodes);
         let present = votes(nodes.iter().filter(|node| cx.is_member(node.id)));
+        // Neither this change nor any later commit could be acknowledged.
+        let has_failed =
+            |node: &&NodeConf| cx.is_member(node.id) && cx.cib.has_failed_disk(node.id);
+        if present - votes(nodes.iter().filter(has_failed)) < present.min(all / 2 + 1) {
+            return Err(TOO_FEW_DISKS.into());
+        }
         let device = cx.roster.device_votes(all);
         let expected = next.quorum.expected_votes.max(all);
         if 2 * (present + device) > expected + device || (is_pair && expected == 2 && present == 1)
@@ -201,13 +210,34 @@ impl Reconfiguration {
         if !cx.all_support(Capability::Eras) {
             return;
         }
-        let lists = std::mem::take(&mut self.member_lists);
+        self.member_lists.retain(|node, _| cx.membership.is_active(*node));
+        let lists = &self.member_lists;
         let newest = lists.values().max().copied().unwrap_or_default();
         let first = lists.iter().find(|(_, list)| **list == newest).map(|(node, _)| *node);
-        let is_missed = lists.values().any(|list| *list < newest);
-        if is_missed && first == Some(cx.local()) && newest == cx.roster.newest().id {
+        if self.do_lists_differ() && first == Some(cx.local()) {
             out.send(Body::Nodes(cx.roster.newest().into()));
         }
+    }
+
+    /// A node list has been delivered.
+    pub fn on_delivered(&mut self, list: ListId) {
+        if self.member_lists.values().all(|known| *known <= list) {
+            self.member_lists.clear();
+        }
+    }
+
+    fn do_lists_differ(&self) -> bool {
+        self.member_lists.values().min() != self.member_lists.values().max()
+    }
+
+    /// Whether only some members may know a node of this name yet. None of them writes a state for it then (C3).
+    pub fn is_disputed(&self, cx: &Context, name: &str) -> bool {
+        let cib = cx.document();
+        self.do_lists_differ()
+            && cx.all_support(Capability::Release03)
+            && !cx.is_remote_node(name)
+            && !in_status(cib).any(|(_, known)| known == name)
+            && !status::node_entries(cib).any(|entry| entry.attr("uname") == Some(name))
     }
 }
 

@@ -42,3 +42,27 @@ fn members_count_by_a_new_node_list_from_the_same_message_on() {
         assert_eq!(votes(&members), [nodes; 3]);
     }
 }
+
+/// Only the first member has the list with n4 when the record of a fencing of n4 is delivered.
+#[test]
+fn a_record_for_a_node_that_only_some_members_know_is_written_by_none() {
+    let (mut members, list) = (controllers(&[]), changed_list(4));
+    members[0].adopt_node_list(list.clone());
+    let ahead = Hello { list_ring: list.id.ring, list_step: list.id.step, ..Hello::default() };
+    let hellos = BTreeMap::from([(N1, ahead), (N2, Hello::default()), (N3, Hello::default())]);
+    let record = Body::Fenced(crm_messaging::proto::peer::Fenced {
+        target: "n4".into(),
+        action: "reboot".into(),
+        ..Default::default()
+    });
+    for member in &mut members {
+        let has_state =
+            |it: &Controller| status::node_state(it.context.document(), NodeId(4)).is_some();
+        member.reconfiguration.on_hellos(&hellos);
+        handle(member, message(N1, record.clone()));
+        assert!(!has_state(member));
+        handle(member, message(N1, Body::Nodes((&list).into())));
+        handle(member, message(N1, record.clone()));
+        assert!(has_state(member));
+    }
+}

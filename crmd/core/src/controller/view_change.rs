@@ -156,7 +156,8 @@ impl Controller {
         }
         cib::log_dropped_commits(cx, &before, out);
         self.commits.note_dropped(cx, &before);
-        cx.authority.note_synchronized(&exchange.hellos);
+        let local = cx.local();
+        cx.authority.note_synchronized(local, &exchange.hellos, |node| cx.cib.is_listed(node));
         let forgotten = facts::nodes::forgotten(cx, &exchange.hellos);
         let kept = removed::still_active(cx, &exchange.hellos, forgotten);
         cx.roster.keep_without_vote(kept);

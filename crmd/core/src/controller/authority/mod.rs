@@ -52,10 +52,18 @@ impl Authority {
         self.is_current
     }
 
-    /// Members have synchronized: the replica is current if that of any of them was.
-    pub fn note_synchronized(&mut self, hellos: &BTreeMap<NodeId, Hello>) {
-        let is_current = |hello: &Hello| hello.current.unwrap_or(hello.last_quorate > 0);
-        self.is_current |= hellos.values().any(is_current);
+    /// Members have synchronized: the replica is current if that of any of them was. A removed node is no evidence,
+    /// because commits have been acknowledged without it since its removal.
+    pub fn note_synchronized(
+        &mut self,
+        local: NodeId,
+        hellos: &BTreeMap<NodeId, Hello>,
+        is_listed: impl Fn(NodeId) -> bool,
+    ) {
+        let is_current = |(node, hello): (&NodeId, &Hello)| {
+            is_listed(*node) && hello.current.unwrap_or(hello.last_quorate > 0)
+        };
+        self.is_current = (self.is_current && is_listed(local)) || hellos.iter().any(is_current);
         self.has_met |= hellos.len() > 1;
         self.is_forked &= hellos.len() == 1;
     }

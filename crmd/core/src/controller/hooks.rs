@@ -3,7 +3,7 @@
 //! [`Inspector`] reads the internal facts that invariants are stated in. [`Tamper`] plants the few bugs that cannot be
 //! planted by falsifying an input or an effect, and lowers thresholds that a small cluster would never reach.
 
-use crm_core::cib::{Element, Version};
+use crm_core::cib::Element;
 use crm_messaging::group::{ListId, NodeId, RingId, View};
 
 use super::Controller;
@@ -71,15 +71,15 @@ impl<'a> Inspector<'a> {
         self.0.context.roster.newest().id
     }
 
+    /// The votes in that list, which its ring may not have yet.
+    pub fn newest_votes(&self) -> impl Iterator<Item = (NodeId, u32)> + use<'a> {
+        self.0.context.roster.newest().nodes.iter().map(|node| (node.id, node.votes))
+    }
+
     /// Whether it knows of a member that cannot write to its disk.
     pub fn knows_failed_disk(&self) -> bool {
         let cx = &self.0.context;
         cx.members().iter().any(|node| cx.cib.has_failed_disk(*node))
-    }
-
-    /// Whether it may have shown this version for a commit that was not kept.
-    pub fn may_have_dropped(&self, version: Version) -> bool {
-        self.0.commits.may_have_dropped(version)
     }
 
     /// Whether a non-recurring operation is running on its node.

@@ -2,8 +2,14 @@
 
 use crm_core::cib::{Child, Element, parse};
 
+use super::edits::{
+    end_node_maintenance, remove_meta, request_restart, set_meta, set_node_attribute,
+};
 use super::scenario::{Fencing, Scenario};
 use super::*;
+
+/// The top-level resources that commands name. Not every scenario has the clones.
+const RESOURCES: [&str; 5] = ["a", "b", "g", "all", "disks"];
 
 /// A cluster, and what its clients have been promised.
 pub struct Run {
@@ -154,6 +160,27 @@ pub const WORK: &[Event] = &[
         let failed_only = r.w.random(2) == 0;
         r.w.clean_up(n, "", failed_only);
     }),
+    ("node maintenance", 3, always, |r, n| {
+        let (name, value) = (r.any_name(), (r.w.random(4) > 0).then_some("true"));
+        r.w.change(n, |configuration| {
+            set_node_attribute(configuration, &name, "maintenance", value)
+        });
+    }),
+    ("resource stopped or started", 2, always, |r, n| {
+        let (id, stops) = (r.any_resource(), r.w.random(3) > 0);
+        r.w.change(n, |configuration| match stops {
+            true => set_meta(configuration, id, "target-role", "Stopped"),
+            false => remove_meta(configuration, id, "target-role"),
+        });
+    }),
+    ("resource restart", 2, always, |r, n| {
+        let id = r.any_resource();
+        r.w.change(n, |configuration| request_restart(configuration, id));
+    }),
+    ("refresh of one resource", 2, always, |r, n| {
+        let id = r.any_resource();
+        r.w.clean_up(n, id, false);
+    }),
     ("reload", 1, always, |r, n| r.w.reload(n)),
     ("announced restart", 4, always, |r, n| r.w.announce_restart(n)),
     (
@@ -222,6 +249,10 @@ impl Run {
 
     fn any_name(&mut self) -> String {
         format!("n{}", self.any_node())
+    }
+
+    fn any_resource(&mut self) -> &'static str {
+        RESOURCES[usize::try_from(self.w.random(RESOURCES.len() as u64)).unwrap()]
     }
 
     fn wait(&mut self, at_most: u64) {
@@ -354,7 +385,7 @@ fn maintenance(configuration: &mut Element) {
 }
 
 /// Moves `b`, or clears that.
-fn prefer(configuration: &mut Element, node: &str) {
+pub fn prefer(configuration: &mut Element, node: &str) {
     let constraints = configuration.child_or_insert("constraints");
     let is_move = |constraint: &Element| constraint.id() == Some("cli-prefer-b");
     if constraints.position(is_move).is_some() {
@@ -366,12 +397,14 @@ fn prefer(configuration: &mut Element, node: &str) {
     constraints.push(parse(&text).unwrap());
 }
 
-/// Ends moves, standby and maintenance mode.
+/// Ends moves, stops, standby and maintenance.
 pub fn revert(configuration: &mut Element) {
     configuration.child_or_insert("constraints").retain(|c| c.id() != Some("cli-prefer-b"));
     for node in configuration.child_or_insert("nodes").children_mut() {
         node.retain(|set| set.id().is_none_or(|set| !set.starts_with("standby-")));
     }
+    RESOURCES.into_iter().for_each(|id| remove_meta(configuration, id, "target-role"));
+    end_node_maintenance(configuration);
     set_property(configuration, "maintenance-mode", None);
 }
 
@@ -392,7 +425,7 @@ fn standby(configuration: &mut Element, name: &str) {
     }
 }
 
-fn parameter(configuration: &mut Element, value: &str) {
+pub fn parameter(configuration: &mut Element, value: &str) {
     let resources = configuration.child_mut("resources");
     let Some(a) = resources.and_then(|all| all.find_child_mut(|r| r.id() == Some("a"))) else {
         return;

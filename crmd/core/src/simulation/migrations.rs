@@ -3,6 +3,7 @@
 use crm_core::cib::{Element, parse};
 
 use super::chaos::set_property;
+use super::edits::set_node_attribute;
 use super::scenario::{Arrival, Fencing, Quorum, Scenario};
 use super::*;
 use crate::controller::{facts, history};
@@ -125,4 +126,49 @@ fn a_machine_that_has_arrived_keeps_running_when_its_source_restarts() {
     w.run_while(5_000, |w| w.is_up(N1));
     w.heal_and_rest();
     assert_eq!((w.runs_where("vm"), w.starts("vm")), (vec![N1], starts));
+}
+
+#[test]
+fn a_machine_keeps_running_on_a_target_in_maintenance_when_its_source_is_lost() {
+    let mut w = cluster(3, Fencing::Power, Arrival::Early, N2);
+    let starts = w.starts("vm");
+    w.change(N1, |configuration| send_to(configuration, N1));
+    w.run_to("the migration", |w| w.is_pending(N2, "migrate_to", "vm"));
+    w.change(N1, |it| set_node_attribute(it, "n1", "maintenance", Some("true")));
+    w.run_for(100);
+    w.crash(N2);
+    w.run_for(5_000);
+    w.heal_and_rest();
+    assert_eq!((w.runs_where("vm"), w.starts("vm")), (vec![N1], starts));
+}
+
+/// The source stops the machine when it loses quorum. The target is in maintenance, and returns after its lease.
+#[test]
+fn a_target_in_maintenance_is_probed_when_it_returns() {
+    let mut w = cluster(3, Fencing::Off, Arrival::Early, N2);
+    w.change(N1, |configuration| send_to(configuration, N1));
+    w.run_to("the migration", |w| w.is_pending(N2, "migrate_to", "vm"));
+    w.change(N1, |it| set_node_attribute(it, "n1", "maintenance", Some("true")));
+    w.run_for(3_000);
+    w.scatter();
+    w.run_for(3_000);
+    w.split(&[N1]);
+    w.run_for(5_000);
+    w.heal_and_rest();
+    assert_eq!(w.runs_where("vm"), [N1]);
+}
+
+/// After the failure, the machine counts as active on the target too, and so as unmanaged.
+#[test]
+fn a_source_does_not_leave_with_a_machine_whose_target_restarts() {
+    let scenario = Scenario::new(2, Quorum::Majority, Fencing::Power);
+    let mut w = Scenario { migration: Some(Arrival::Late), policy: "freeze", ..scenario }.build(1);
+    migrate(&mut w, N1);
+    w.stop(N1);
+    w.run_to("the migration", |w| w.is_pending(N1, "migrate_to", "vm"));
+    w.announce_restart(N2);
+    w.run_for(5_000);
+    assert!(w.is_up(N1) && !w.is_up(N2));
+    w.heal_and_rest();
+    w.all_run_once(&["vm"]);
 }

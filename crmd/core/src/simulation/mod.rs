@@ -9,6 +9,7 @@ mod cold_starts;
 mod coverage;
 mod digest;
 mod durability;
+mod edits;
 mod interruptions;
 mod large;
 mod leases;

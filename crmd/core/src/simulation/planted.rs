@@ -63,6 +63,8 @@ pub enum Bug {
     LeavesAtOnce,
     /// D7: there is always something to do.
     NeverContent,
+    /// D8: a resource that is taken out of management is stopped.
+    UnmanagedIsStopped,
     /// One of two nodes keeps feeding its watchdog by its quorum, without the sbd disk.
     QuorumReplacesSbdDisk,
     /// `two_node` stays as it was when the daemon started.
@@ -109,6 +111,7 @@ impl Bug {
             Bug::PendingForgotten => "D4: ",
             Bug::LeavesAtOnce => " leaves with ",
             Bug::NeverContent => "D7: ",
+            Bug::UnmanagedIsStopped => "D8: ",
             Bug::TwoNodeReadOnce => "no failover",
             Bug::WitnessIsMissingDisk => "no commit after the failover",
             Bug::RestartIsReboot => "lost an attribute",
@@ -197,6 +200,12 @@ impl Bug {
             }
             Bug::UnorderedStops if cib.attr("have-quorum") == Some("0") => {
                 remove(cib, &|e| e.name() == "rsc_order")
+            }
+            Bug::UnmanagedIsStopped => {
+                if let Some(pair) = cib.find_id_mut("g-is-managed-v") {
+                    pair.set_attr("name", "target-role");
+                    pair.set_attr("value", "Stopped");
+                }
             }
             Bug::NeverContent => {
                 remove(cib, &|e| e.name() == "lrm_resource" && e.id() == Some("b"))
@@ -474,6 +483,11 @@ fn d7_plans_without_an_end() {
 fn finds_in_whole_clusters(bug: Bug, within: usize, can_show: fn(&Scenario) -> bool) {
     let candidates = (0..).filter(|seed| can_show(&Scenario::draw(*seed))).take(within);
     finds_among(bug, candidates, |seed, bug| drop(life(seed, bug)));
+}
+
+#[test]
+fn d8_a_command_that_restarts_too_much() {
+    finds_in_whole_clusters(Bug::UnmanagedIsStopped, 60, |s| s.nodes == 1);
 }
 
 fn is_pair(scenario: &Scenario) -> bool {

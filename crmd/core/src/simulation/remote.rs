@@ -13,12 +13,13 @@ mod watchdogs;
 
 use std::fmt::Write as _;
 
-use crm_core::cib::attributes::{AttributeChange, set_attribute};
 use crm_core::cib::{Element, parse};
 
 use super::chaos::set_property;
 use super::coverage::Coverage;
+use super::edits::{set_meta, set_node_attribute};
 use super::scenario::{Fencing, Quorum, Scenario};
+use super::world::LONGEST_MIGRATION;
 use super::*;
 
 /// The fixed seeds. Together they draw every fault, command and final check.
@@ -52,6 +53,7 @@ struct Layout {
     is_sticky: bool,
     /// The instances of the promotable clone are groups.
     clones_group: bool,
+    guest_migrates: bool,
 }
 
 impl Layout {
@@ -117,6 +119,9 @@ impl Layout {
             <expression id='dbs-role-e' attribute='#uname' operation='defined'/></rule></rsc_location>";
         add(configuration, "resources", &resources);
         add(configuration, "constraints", &constraints);
+        if self.guest_migrates {
+            set_meta(configuration, "vm", "allow-migrate", "true");
+        }
         if self.is_sticky {
             let sticky = "<meta_attributes id='all'><nvpair id='all-s' name='resource-stickiness' value='50'/>";
             add(configuration, "rsc_defaults", &format!("{sticky}</meta_attributes>"));
@@ -218,12 +223,6 @@ fn toggle_move(w: &mut World, member: NodeId, resource: &str, to: &str) {
 
 fn set_standby(configuration: &mut Element, node: &str, value: Option<&str>) {
     set_node_attribute(configuration, node, "standby", value);
-}
-
-fn set_node_attribute(configuration: &mut Element, node: &str, name: &str, value: Option<&str>) {
-    let mut cib = Element::new("cib").with_child(configuration.clone());
-    set_attribute(&mut cib, &AttributeChange { node, name, value, ..AttributeChange::default() });
-    configuration.clone_from(cib.child("configuration").unwrap());
 }
 
 const WORK: &[Event] = &[
@@ -340,9 +339,13 @@ fn check_undisturbed(w: &mut World, what: &str, fault: impl FnOnce(&mut World)) 
 
 /// The service of a crashed host runs elsewhere soon after the detection, and the host rejoins without a cleanup.
 fn check_failover(w: &mut World) {
-    let fencings = w.remotes.fencings;
+    let (fencings, known) = (w.remotes.fencings, w.operations.len());
     w.on_host("r1", "it crashes", |host, _| host.crash());
     w.run_while(DETECTION + 1_500, |w| w.places("s1").is_empty());
+    // The same plan may put the service on the guest, and migrate that first.
+    if w.operations[known..].iter().any(|(_, _, what)| what == "migrate_to vm") {
+        w.run_while(LONGEST_MIGRATION, |w| w.places("s1").is_empty());
+    }
     assert_eq!(w.places("s1").len(), 1, "no failover from r1 in time: {:?}", w.troubles());
     await_complete(w, "after the failover");
     assert_eq!(w.remotes.fencings, fencings + 1, "r1 is fenced once");
@@ -365,10 +368,16 @@ fn drawn_cluster(seed: u64, nodes: u32, fencing: Fencing) -> World {
     let quorum = if nodes == 2 { Quorum::TwoNode } else { Quorum::Majority };
     let policy = if seed % 5 == 4 { "freeze" } else { "stop" };
     build(&Scenario { policy, ..Scenario::new(nodes, quorum, fencing) }, seed, |w| {
-        let [has_monitors, has_reconnect_interval, is_sticky] =
-            [("monitors", 2), ("reconnect interval", 4), ("stickiness", 2)]
+        let [has_monitors, has_reconnect_interval, is_sticky, guest_migrates] =
+            [("monitors", 2), ("reconnect interval", 4), ("stickiness", 2), ("guest migrates", 3)]
                 .map(|(field, odds)| w.draw(field, odds) == 0);
-        Layout { has_monitors, has_reconnect_interval, is_sticky, clones_group: seed % 3 == 1 }
+        Layout {
+            has_monitors,
+            has_reconnect_interval,
+            is_sticky,
+            clones_group: seed % 3 == 1,
+            guest_migrates,
+        }
     })
 }
 
@@ -437,6 +446,7 @@ const PLAIN: Layout = Layout {
     has_reconnect_interval: false,
     is_sticky: false,
     clones_group: false,
+    guest_migrates: false,
 };
 
 fn plain_cluster(nodes: u32, fencing: Fencing) -> World {
@@ -452,18 +462,6 @@ fn administer(w: &mut World, edit: impl FnOnce(&mut Element)) {
     let id = w.change(w.coordinator_id(), edit);
     w.rest();
     assert!(w.acknowledged(id), "{:?}", w.troubles());
-}
-
-/// Sets a meta attribute of a top-level resource.
-fn set_meta(configuration: &mut Element, id: &str, name: &str, value: &str) {
-    let set = format!("{id}-{name}");
-    let text = format!(
-        "<meta_attributes id='{set}'><nvpair id='{set}-v' name='{name}' value='{value}'/></meta_attributes>"
-    );
-    let resources = configuration.child_or_insert("resources");
-    let resource = resources.find_child_mut(|r| r.id() == Some(id)).unwrap();
-    resource.retain(|part| part.id() != Some(&set));
-    resource.push(parse(&text).unwrap());
 }
 
 /// A member and the remote hosts that it holds lose their uplink.

@@ -94,11 +94,11 @@ const LONG_LEASE: u64 = 2 * SLOW_STOP + 1_000;
 /// Long enough for many partitions to heal.
 const FENCE_DELAY: u64 = 2_500;
 
-const CLONE: &str =
-    "<clone id='all'><primitive id='p' class='ocf' provider='heartbeat' type='Dummy'/></clone>";
-const DISK: &str = "<clone id='disks'><meta_attributes id='disks-m'>\
-    <nvpair id='disks-p' name='promotable' value='true'/></meta_attributes>\
-    <primitive id='disk' class='ocf' provider='heartbeat' type='Stateful'/></clone>";
+const P: &str = "<primitive id='p' class='ocf' provider='heartbeat' type='Dummy'/>";
+const Q: &str = "<primitive id='q' class='ocf' provider='heartbeat' type='Dummy'/>";
+const DISK: &str = "<primitive id='disk' class='ocf' provider='heartbeat' type='Stateful'/>";
+const PROMOTABLE: &str = "<meta_attributes id='disks-m'>\
+    <nvpair id='disks-p' name='promotable' value='true'/></meta_attributes>";
 const ON_DISK: &str = "<rsc_location id='promotable' rsc='disks'><rule id='promotable-r' role='Promoted' score='10'>\
     <expression id='promotable-e' attribute='#uname' operation='defined'/></rule></rsc_location>\
     <rsc_colocation id='g-with-disk' rsc='g' with-rsc='disks' with-rsc-role='Promoted' score='INFINITY'/>\
@@ -121,6 +121,8 @@ pub struct Scenario {
     /// The group depends on a promotable clone.
     pub promotable: bool,
     pub clone: bool,
+    /// The instances of both clones are groups.
+    pub cloned_groups: bool,
     pub ticket: bool,
     /// A stop of `d` takes seconds.
     pub slow_stop: bool,
@@ -143,6 +145,7 @@ impl Scenario {
             policy: "stop",
             promotable: false,
             clone: false,
+            cloned_groups: false,
             ticket: false,
             slow_stop: false,
             fence_delay: false,
@@ -174,6 +177,7 @@ impl Scenario {
             policy: POLICIES[index("policy", POLICIES.len())],
             promotable: index("promotable", 2) == 0,
             clone: index("clone", 4) == 0,
+            cloned_groups: index("cloned groups", 2) == 0,
             ticket: index("ticket", 3) == 0,
             slow_stop: index("slow_stop", 4) == 0,
             fence_delay: index("fence_delay", 3) == 0,
@@ -194,6 +198,8 @@ impl Scenario {
         let flags = [
             (self.promotable, "promotable clone"),
             (self.clone, "clone"),
+            (self.clone && self.cloned_groups, "cloned group"),
+            (self.promotable && self.cloned_groups, "promotable group"),
             (self.ticket, "ticket"),
             (self.slow_stop, "slow stop"),
             (self.gated, "location rule"),
@@ -264,13 +270,24 @@ impl Scenario {
     }
 
     fn configure(&self, configuration: &mut Element) {
+        fn part(is: bool, text: &str) -> &str {
+            if is { text } else { "" }
+        }
         let has_device = matches!(self.fencing, Fencing::Power | Fencing::Fabric | Fencing::Sbd);
-        let part = |is: bool, text: &'static str| if is { text } else { "" };
+        let (instance, disk) = match self.cloned_groups {
+            true => (
+                format!("<group id='pq'>{P}{Q}</group>"),
+                format!("<group id='stack'>{DISK}</group>"),
+            ),
+            false => (P.to_string(), DISK.to_string()),
+        };
+        let clone = format!("<clone id='all'>{instance}</clone>");
+        let disks = format!("<clone id='disks'>{PROMOTABLE}{disk}</clone>");
         let resources = [
             PRIMITIVES,
             part(has_device, if self.fencing == Fencing::Sbd { SBD_DEVICE } else { DEVICE }),
-            part(self.clone, CLONE),
-            part(self.promotable, DISK),
+            part(self.clone, &clone),
+            part(self.promotable, &disks),
             part(self.ticket, WITH_TICKET),
             part(self.gated, GATED),
             &self.migration.map(machine).unwrap_or_default(),

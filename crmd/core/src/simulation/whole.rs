@@ -3,10 +3,14 @@
 //!
 //! The world checks its invariants after every step. A majority makes progress while a fault lasts. After everything is
 //! repaired the cluster comes to rest, with every resource running once and every acknowledged change kept. It must then
-//! get through a daemon restart without any change, and through the loss of a node within a bounded time.
+//! get through a daemon restart and commands without needless changes, and through the loss of a node within a bounded time.
 
+mod commands;
 mod corosync;
+mod progress;
 mod races;
+
+use crm_core::cib::restart;
 
 use super::chaos::{FAULTS, Run, WORK, revert, set_property};
 use super::coverage::Coverage;
@@ -18,54 +22,12 @@ const SERVICES: [&str; 4] = ["a", "b", "c", "d"];
 /// The fixed seeds. Together they draw every configuration and every fault.
 const SEEDS: std::ops::Range<u64> = 9_000_000..9_000_160;
 
-/// The default of `sync_timeout`.
-const DEVICE_WAIT: u64 = 30_000;
-
 /// Watchdogs alone do not count as fencing with `two_node`, and nothing is started.
 fn has_usable_fencing(scenario: Scenario, w: &World) -> bool {
     scenario.fencing != Fencing::Watchdog || !w.conf().quorum.two_node
 }
 
 impl Run {
-    /// A majority that has had working machines for a while acknowledges a commit.
-    fn check_progress(&mut self) {
-        // A daemon that hung may have been started again a moment ago.
-        let mut healthy = 0;
-        for _ in 0..60 {
-            self.w.run_for(500);
-            healthy = if self.w.healthy_majority().is_some() { healthy + 1 } else { 0 };
-            if healthy == 24 {
-                break;
-            }
-        }
-        self.w.check_quorum_policy(25_000);
-        let Some(node) = self.w.healthy_majority().filter(|_| healthy == 24) else { return };
-        // Other options can deny a majority its quorum, and a new node's disk is no evidence of past commits.
-        let is_plain =
-            matches!(self.scenario.quorum, Quorum::Majority | Quorum::TwoNode | Quorum::Weighted);
-        if self.scenario.spares > 0 || !(is_plain || self.w.is_quorate(node)) {
-            return;
-        }
-        let id = self.commit(node);
-        self.w.run_for(3_000);
-        if !is_plain && !self.w.answers.contains_key(&id) {
-            // A ring that needs the quorum device stands still until that has decided or has timed out.
-            self.w.run_while(DEVICE_WAIT, |w| !w.answers.contains_key(&id));
-            if !self.w.is_up(node) || !self.w.is_quorate(node) {
-                return;
-            }
-        }
-        if self.w.healthy_majority().is_some() && self.w.is_up(node) {
-            let states = self.w.states();
-            assert!(
-                self.w.acknowledged(id),
-                "no progress: {:?}; {states:?}",
-                self.w.answers.get(&id)
-            );
-            self.w.seen.note("checked: progress during a fault");
-        }
-    }
-
     /// Repairs everything, and reverts what administrators did to placement.
     fn recover(&mut self) {
         let w = &mut self.w;
@@ -74,8 +36,15 @@ impl Run {
         let id = w.change(node, revert);
         w.heal_and_rest();
         assert!(w.acknowledged(id), "no commit after the repair: {:?}", w.troubles());
-        w.clean_up(w.coordinator_id(), "", false);
+        // Only failures, because probing everything again would repair a wrong history.
+        w.clean_up(w.coordinator_id(), "", true);
         w.heal_and_rest();
+        // If a disk has failed, the commit that completes a restart is repeated only after some seconds.
+        let restarts = |w: &World| !restart::pending_in(w.coordinator().replica().cib()).is_empty();
+        if restarts(w) {
+            w.run_while(6_000, restarts);
+            w.rest();
+        }
         match has_usable_fencing(self.scenario, w) {
             true => w.all_run_once(&SERVICES),
             false => assert_eq!(w.running("a"), 0),
@@ -83,6 +52,8 @@ impl Run {
         if self.scenario.migration.is_some() && has_usable_fencing(self.scenario, w) {
             w.all_run_once(&["vm"]);
         }
+        w.history_is_true();
+        w.versions_have_caught_up();
         w.fencing_is_recorded_once();
         assert!(w.coordinator().state_reply().idle, "D7");
         let is_lost = |(id, name): &&(u64, String)| {
@@ -204,7 +175,7 @@ pub fn life(seed: u64, bug: Option<Bug>) -> Coverage {
         run.fault();
         let pause = run.w.draw("pauses", 2_500);
         run.w.run_for(pause);
-        if round == 6 && run.w.draw("progress check", 4) == 0 {
+        if round == 6 {
             run.check_progress();
         }
     }
@@ -212,6 +183,7 @@ pub fn life(seed: u64, bug: Option<Bug>) -> Coverage {
     run.recover();
     if has_usable_fencing(scenario, &run.w) {
         run.check_restart();
+        run.check_commands();
         match run.w.random(5) {
             0 => run.check_maintenance(),
             _ => run.check_failover(),
@@ -241,6 +213,7 @@ fn expected() -> Vec<String> {
     let all = Scenario {
         promotable: true,
         clone: true,
+        cloned_groups: true,
         ticket: true,
         slow_stop: true,
         fence_delay: true,
@@ -267,6 +240,7 @@ fn expected() -> Vec<String> {
         .flat_map(|scenario| scenario.facts())
         .chain(FAULTS.iter().map(|(name, ..)| format!("fault: {name}")))
         .chain(WORK.iter().map(|(name, ..)| format!("work: {name}")))
+        .chain(commands::expected())
         .chain(outcomes.map(String::from))
         .chain(["node list: grown", "node list: shrunk"].map(String::from))
         .collect()

@@ -9,8 +9,10 @@ mod faults;
 mod guardians;
 mod invariants;
 mod machines;
+mod majority;
 mod node_lists;
 mod power;
+mod quorum_policy;
 mod remotes;
 mod rings;
 mod safety;
@@ -45,6 +47,7 @@ use crate::controller::{
 };
 use crate::storage::{Job, Writer};
 use crate::watch::End;
+pub use agents::LONGEST_MIGRATION;
 pub use corosync::Flaw;
 use crm_messaging::proto::peer::Finding;
 use disks::Disk;
@@ -82,7 +85,7 @@ enum Later {
     Write(Box<Job>),
     /// The ring has noticed that this node is silent.
     Missed(NodeId),
-    /// The agent was killed at its time-out; the service is as it was.
+    /// The agent was killed at its timeout.
     TimedOut(Box<Operation>, u64),
 }
 
@@ -92,6 +95,8 @@ struct Node {
     writer: Writer,
     /// The version that it has shown last.
     shown: (Version, crate::controller::replica::Chain),
+    /// It has dropped the commit of that version, and has not passed the version yet.
+    has_dropped: bool,
     /// Messages it has sent and the ring has not ordered.
     unsent: VecDeque<Bytes>,
     /// How much of its ring's order it has taken.
@@ -194,6 +199,8 @@ pub struct World {
     seen_all: BTreeSet<NodeId>,
     /// The documents of two members when they were last found equal.
     agreed: BTreeMap<(NodeId, NodeId), (Element, Element)>,
+    /// Reads that were sent when a node dropped a commit: when, and the version that the node had shown.
+    reads: BTreeMap<u64, (Ms, Version)>,
     /// Nodes whose messages are those of the version before eras.
     pub before_eras: BTreeSet<NodeId>,
     /// Disks that take nothing: an error, or no answer at all.
@@ -211,7 +218,7 @@ pub struct World {
     wall: Ms,
     /// Something is wrong with every daemon.
     pub bug: Option<Bug>,
-    /// Starts follow their order, and none is ordered twice. Not so where a test breaks things in between.
+    /// Starts follow their order. Not so where a test breaks things in between.
     pub is_strict: bool,
     /// Nothing may be started or stopped.
     pub maintenance: bool,
@@ -270,6 +277,7 @@ pub struct World {
     /// How often an operator has confirmed that a node is off.
     confirmations: u64,
     pub safety: safety::Safety,
+    quorum_policy: quorum_policy::QuorumPolicy,
     pub remotes: remotes::Remotes,
     pub seen: Coverage,
     /// Everything is told.
@@ -318,6 +326,7 @@ impl World {
             waits_for_all: true,
             seen_all: BTreeSet::new(),
             agreed: BTreeMap::new(),
+            reads: BTreeMap::new(),
             before_eras: BTreeSet::new(),
             full_disk: BTreeSet::new(),
             hung_disk: BTreeSet::new(),
@@ -360,6 +369,7 @@ impl World {
             hanging_stop: None,
             confirmations: 0,
             safety: Default::default(),
+            quorum_policy: Default::default(),
             remotes: Default::default(),
             seen: Coverage::default(),
             log: crm_sim::seeds::is_replay(),
@@ -403,9 +413,13 @@ impl World {
         Now { mono: Duration::from_millis(self.now), wall_ms: self.wall + self.now }
     }
 
+    /// Whether the main loop of a daemon stands still.
+    fn hangs(&self, node: NodeId) -> bool {
+        self.frozen.contains(&node) || self.stopped.contains_key(&node)
+    }
+
     fn feed(&mut self, node: NodeId, input: Input) {
-        let hangs = self.frozen.contains(&node) || self.stopped.contains_key(&node);
-        if self.has_wires() && hangs {
+        if self.has_wires() && self.hangs(node) {
             // Nobody hears the client.
             return;
         }
@@ -511,6 +525,9 @@ impl World {
                 let delay = 1 + self.draw("plans", 5) + self.slow_plan;
                 self.schedule_at(node, delay, Later::Plan(generation, Box::new(cib), now_s));
             }
+            Effect::Reply(id, reply) if self.reads.contains_key(&id.0) => {
+                self.check_read(id, &reply)
+            }
             Effect::Reply(id, reply) => {
                 let fenced = matches!(&reply, Reply::Fence(reply) if reply.success);
                 let good = fenced || matches!(reply, Reply::Done | Reply::Committed(_));
@@ -522,17 +539,8 @@ impl World {
             Effect::Leave => {
                 // D6: nothing runs on a node that leaves, unless it has said that it comes back.
                 // A device that is also started on a node in maintenance is left alone; no process runs for it.
-                // Nor is a service stopped that also runs on a node whose daemon restarts, where it is unmanaged. Only
-                // `no-quorum-policy=ignore` lets it run twice.
-                let is_unmanaged = |r: &str| {
-                    !["p", "disk"].contains(&r)
-                        && self.runs_where(r).iter().filter(|n| **n != node).any(|n| {
-                            self.nodes.get(n).is_none_or(|n| n.inspect().has_announced_restart())
-                        })
-                };
                 let stays = |(n, r): &&(NodeId, String)| {
                     *n == node
-                        && !is_unmanaged(r)
                         && (r != "fence" || (self.running(r) == 1 && !self.safety.checks_stack))
                 };
                 let mine: Vec<_> = self.active.iter().filter(stays).collect();
@@ -733,6 +741,7 @@ impl World {
             self.run_watchdogs();
             self.run_remotes();
             self.follow_lists();
+            self.check_quorum_policy();
             if until == end {
                 break;
             }

@@ -199,3 +199,19 @@ fn a_cleanup_erases_a_failed_move_of_a_connection() {
     recover(&mut w);
     assert!(!has_failed_move(&w));
 }
+
+/// The migration delays the stop of the connection, so the daemon exits first.
+#[test]
+fn a_guest_that_is_lost_during_its_shutdown_is_connected_again() {
+    let scenario = Scenario::new(3, Quorum::Majority, Fencing::Power);
+    let mut w = build(&scenario, 1, |_| Layout { guest_migrates: true, ..PLAIN });
+    let source = w.location("vm");
+    toggle_move(&mut w, N1, "vm", &format!("n{}", other_than(source)));
+    w.run_to("the migration", |w| w.is_pending(source, "migrate_to", "vm"));
+    w.on_host("g1", "its daemon stops", |host, _| host.is_leaving = true);
+    w.run_to("the guest is idle", |w| w.remotes.hosts["g1"].services.is_empty());
+    w.run_for(100);
+    w.on_host("g1", "its daemon dies", |host, _| host.kill_daemon());
+    w.run_to("the guest is lost", |w| phase(w, "g1") == Phase::Lost);
+    recover(&mut w);
+}

@@ -100,8 +100,7 @@ fn life(seed: u64, flaw: Option<Flaw>) -> Coverage {
         }
         let pause = run.w.draw("pauses", 3 * token);
         run.w.run_for(pause);
-        // The check allows for a silence of 3 s.
-        if round == 6 && run.w.engine_delay() < 3_000 {
+        if round == 6 {
             run.w.await_corosync();
             run.check_progress();
         }
@@ -111,6 +110,7 @@ fn life(seed: u64, flaw: Option<Flaw>) -> Coverage {
     run.recover();
     if has_usable_fencing(scenario, &run.w) {
         run.check_restart();
+        run.check_commands();
         match run.w.random(5) {
             0 => run.check_maintenance(),
             _ => run.check_failover(),

@@ -226,3 +226,43 @@ fn survivors_that_ignore_quorum_do_not_fence_each_other() {
         w.all_run_once(&SERVICES);
     }
 }
+
+/// After a split brain, the group and its promoted disk are on both nodes. The copy on N2 cannot be stopped for now.
+#[test]
+fn nothing_is_stopped_under_a_resource_that_also_runs_on_a_restarting_node() {
+    let scenario = Scenario::new(2, Quorum::TwoNode, Fencing::Off);
+    let mut w = Scenario { policy: "ignore", promotable: true, ..scenario }.build(1);
+    w.split(&[N2]);
+    w.run_to("the group runs twice", |w| w.running("d") == 2);
+    w.rest();
+    w.slow_plan = 2_000;
+    w.merge_all();
+    w.run_to("the merge", |w| {
+        let members = inspect(w.controller_of(N2)).view().map_or(0, |view| view.members.len());
+        members == 2 && w.controller_of(N2).is_in_sync()
+    });
+    w.announce_restart(N2);
+    w.run_to("n2 has left", |w| !w.is_up(N2));
+    w.slow_plan = 0;
+    w.stop(N1);
+    w.run_for(5_000);
+    assert!(w.is_up(N1) && w.running("d") == 2 && w.safety.promoted.contains(&N1));
+    w.boot(N2);
+    w.run_to("n1 has left", |w| !w.is_up(N1));
+    w.heal_and_rest();
+    w.all_run_once(&SERVICES);
+}
+
+/// Three of four disks would be needed, and the new node has none yet.
+#[test]
+fn a_join_that_would_stall_all_commits_is_refused() {
+    let mut run = Run::new(Scenario { spares: 1, ..three(Fencing::Power) }, 1);
+    run.w.full_disk.insert(N2);
+    run.commit(N1);
+    run.w.run_to("the disk has failed", |w| inspect(w.controller_of(N1)).knows_failed_disk());
+    run.w.add_node(N1);
+    run.w.run_for(1_000);
+    let id = run.commit(N1);
+    run.w.run_to("a commit", |w| w.acknowledged(id));
+    assert!(!run.w.listed().contains(&N4));
+}

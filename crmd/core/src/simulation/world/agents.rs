@@ -5,6 +5,9 @@ use super::*;
 /// The parameter of a resource that arrives when `migrate_to` begins, and not when it ends.
 const MOVES_EARLY: &str = "moves_early";
 
+/// `migrate_to` takes between half of this and all of it.
+pub const LONGEST_MIGRATION: Ms = 2_000;
+
 impl World {
     pub(super) fn execute(&mut self, node: NodeId, op: Box<Operation>) {
         let Some(n) = self.nodes.get_mut(&node) else { return };
@@ -16,18 +19,11 @@ impl World {
         if service && changes {
             self.check_operation(node, &op.action, &op.resource);
         }
-        if self.is_strict && service && op.action == "start" {
-            let starts = |later: &Later| match later {
-                Later::Ended(o, _) | Later::TimedOut(o, _) => {
-                    o.resource == op.resource && o.action == "start"
-                }
-                _ => false,
-            };
-            let twice = self.nodes.iter().find(|(_, n)| n.later.values().any(starts));
-            assert!(twice.is_none(), "D4: {} is starting already", op.resource);
-            if self.bug == Some(Bug::StartsCountEarly) {
-                self.report(node, op.clone(), call, 0);
-            }
+        if service && matches!(&*op.action, "start" | "promote") {
+            self.check_is_only_activation(node, &op);
+        }
+        if service && op.action == "start" && self.bug == Some(Bug::StartsCountEarly) {
+            self.report(node, op.clone(), call, 0);
         }
         let Some(n) = self.nodes.get_mut(&node) else { return };
         if op.interval.is_zero() {
@@ -38,6 +34,9 @@ impl World {
             let hangs = op.action == "stop"
                 && self.hanging_stop == Some(&op.resource)
                 && self.runs(node, &op.resource);
+            if hangs {
+                self.safety.note_stop((node, op.resource.clone()), false);
+            }
             let delay = if slow || hangs { 60_000 } else { 1 + self.draw("agents", 40) };
             let delay = match self.slow_stop {
                 Some((r, ms)) if op.action == "stop" && r == op.resource && self.runs(node, r) => {
@@ -75,7 +74,7 @@ impl World {
         if op.params.contains_key(MOVES_EARLY) {
             self.migrate(source, op);
         }
-        1_000 + self.random(1_000)
+        LONGEST_MIGRATION / 2 + self.random(LONGEST_MIGRATION / 2)
     }
 
     /// Moves a resource as a hypervisor does, without any operation on the target. Returns whether it has moved.
@@ -94,6 +93,8 @@ impl World {
         }
         self.works_with.insert((target, op.resource.clone()), own_parameters(op));
         self.active.insert((target, op.resource.clone()));
+        self.quorum_policy.note_activation(&World::name(target), "start", &op.resource);
+        self.move_guest(&op.resource, target);
         self.seen.note("live migration");
         true
     }
@@ -127,14 +128,14 @@ impl World {
                 i32::from(self.broken_start == Some(&op.resource))
             }
             "stop" if self.broken_stop == Some(&op.resource) && self.active.contains(&place) => {
-                self.safety.stop_ended(place, false);
+                self.safety.note_stop(place, false);
                 1
             }
             "stop" => {
                 if self.sees(node, &op) {
                     self.active.remove(&place);
                 }
-                self.safety.stop_ended(place, true);
+                self.safety.note_stop(place, true);
                 0
             }
             "migrate_to" if op.params.contains_key(MOVES_EARLY) => {

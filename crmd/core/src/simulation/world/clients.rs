@@ -63,7 +63,7 @@ impl World {
 
     fn confirm_at(&mut self, node: NodeId, target: NodeId) {
         self.confirmations += 1;
-        self.safety.cleaned_up();
+        self.safety.forget_failed_stops(|on, _| on == target);
         let request =
             proto::FenceRequest { node: World::name(target), confirm: true, ..Default::default() };
         self.request(node, Request::Fence(request));
@@ -209,7 +209,7 @@ impl World {
 
     /// A client of a node has history forgotten; an empty `resource` means every one.
     pub fn clean_up(&mut self, node: NodeId, resource: &str, failed_only: bool) {
-        self.safety.cleaned_up();
+        self.safety.forget_failed_stops(|_, id| resource.is_empty() || id == resource);
         let request = proto::CleanupRequest {
             resource: resource.into(),
             failed_only,

@@ -223,10 +223,11 @@ impl World {
 
     /// The effect's job is done a little later, after all that was given to the disk before.
     pub(super) fn write_disk(&mut self, node: NodeId, effect: Effect) {
-        if self.hung_disk.contains(&node) {
+        // A daemon that has given up performs no further effect.
+        let Some(n) = self.nodes.get(&node).filter(|_| !self.hung_disk.contains(&node)) else {
             return;
-        }
-        let replica = Arc::new(self.nodes[&node].controller.replica().clone());
+        };
+        let replica = Arc::new(n.controller.replica().clone());
         let job = match effect {
             Effect::Store(entry) => Job::Append(entry, replica),
             Effect::Mark(mark, version) => Job::Mark(mark, version, replica),

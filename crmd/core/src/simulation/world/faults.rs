@@ -244,7 +244,12 @@ impl World {
 
     pub(super) fn timed_out(&mut self, node: NodeId, op: Box<Operation>, call: u64) {
         if op.action == "stop" {
-            self.safety.stop_ended((node, op.resource.clone()), false);
+            self.safety.note_stop((node, op.resource.clone()), false);
+        }
+        // The service of a start that is killed may have come up.
+        if op.action == "start" && self.safety.checks_stack && self.draw("killed starts", 2) == 0 {
+            self.works_with.insert((node, op.resource.clone()), super::own_parameters(&op));
+            self.active.insert((node, op.resource.clone()));
         }
         let result = OperationResult {
             operation: *op,

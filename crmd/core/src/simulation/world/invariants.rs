@@ -1,6 +1,11 @@
-//! What holds after every step (C3, D1); agents and devices check R1, R2 and D6 themselves.
+//! What holds after every step (C2, C3, D1), and at rest (D3, R3).
+
+use crm_core::scheduler;
 
 use super::*;
+
+/// How long readers wait for a version that is later than a dropped one.
+const READER_TIMEOUT: Ms = 2_000;
 
 /// Whether two elements are equal, given two earlier versions that were. Only what has changed since is compared.
 fn still_equal(a: &Element, b: &Element, before: Option<(&Element, &Element)>) -> bool {
@@ -23,18 +28,61 @@ impl World {
         }
     }
 
-    /// C2: while a daemon runs, its version does not go back, and stands for one configuration only.
+    /// C2: while a daemon runs, its version does not go back, and stands for one configuration only. If the cluster has
+    /// dropped the commit that a node has shown, readers wait instead.
     fn version_does_not_go_back(&mut self, id: NodeId) {
         let Some(n) = self.nodes.get_mut(&id) else { return };
-        let (now, chain) = (n.controller.replica().version(), n.controller.replica().chain());
-        if n.inspect().may_have_dropped(now.configuration()) {
-            // Readers wait; where no commit can be made for long, they are the stated exception.
+        let (replica, (before, had)) = (n.controller.replica(), n.shown);
+        let (now, chain) = (replica.version(), replica.chain());
+        if now >= before && (before.configuration() != now.configuration() || had == chain) {
+            (n.shown, n.has_dropped) = ((now, chain), false);
             return;
         }
-        let (before, had) = std::mem::replace(&mut n.shown, (now, chain));
-        let goes_back =
-            now < before || (before.configuration() == now.configuration() && had != chain);
-        assert!(!goes_back || !self.before_eras.is_empty(), "C2: {id} goes back to {now}");
+        assert!(!replica.has((before.configuration(), had)), "C2: {id} goes back to {now}");
+        if !std::mem::replace(&mut n.has_dropped, true) {
+            self.number += 1;
+            let read = RequestId(self.number + 1_000_000);
+            self.reads.insert(read.0, (self.now, before.configuration()));
+            let request = Request::QueryCib { section: String::new() };
+            self.feed(id, Input::Client { id: read, request });
+        }
+    }
+
+    /// C2: a reader gets a later version than the dropped one, unless it has waited in vain.
+    pub(super) fn check_read(&mut self, id: RequestId, reply: &Reply) {
+        let (Some((asked, shown)), Reply::Cib { version, .. }) = (self.reads.remove(&id.0), reply)
+        else {
+            return;
+        };
+        let is_later = version.configuration() > shown;
+        assert!(
+            is_later || self.now >= asked + READER_TIMEOUT,
+            "C2: a reader gets {version} after {shown}"
+        );
+        self.seen.note("checked: read after a dropped commit");
+    }
+
+    /// C2: in a repaired cluster, every node has passed the versions that it has shown.
+    pub fn versions_have_caught_up(&self) {
+        for (id, n) in &self.nodes {
+            assert!(!n.has_dropped, "C2: {id} stays behind {}", n.shown.0);
+        }
+    }
+
+    /// D3: at rest, the operation history shows each resource exactly where it runs.
+    pub fn history_is_true(&self) {
+        let cib = self.coordinator().replica().cib();
+        let cluster = scheduler::status(&SchedulerInput::new(cib, Moment::default()));
+        let mut recorded = BTreeSet::new();
+        for resource in
+            cluster.resources.iter().filter(|it| it.is_primitive() && !it.is_fence_device)
+        {
+            let nodes = resource.active_on.iter().map(|node| cluster[*node].name.to_string());
+            recorded.extend(nodes.map(|node| (node, resource.xml_id.to_string())));
+        }
+        let services = self.active.iter().filter(|(_, id)| id != "fence");
+        let real = services.map(|(node, id)| (World::name(*node), id.clone())).collect();
+        assert_eq!(recorded, real, "D3: the history differs from what runs");
     }
 
     /// Members that have applied the same messages have the same document (C3) and name the same coordinator, which

@@ -54,6 +54,7 @@ impl World {
                 .with_lease(lease),
             writer,
             shown: Default::default(),
+            has_dropped: false,
             unsent: VecDeque::new(),
             taken: 0,
             ring: RingId { seq: 0, representative: node },
@@ -99,6 +100,7 @@ impl World {
         self.guardians.forget(node);
         self.self_fencing.forget(node);
         self.safety.is_off(node, self.now);
+        self.quorum_policy.forget(&World::name(node));
         self.files.entry(node).and_modify(|files| files.last_run = LastRun::Left);
         if self.isolated.remove(&node) {
             self.connect();

@@ -31,6 +31,11 @@ impl Files {
         let (counts, last_run) = (conf.list, LastRun::Left);
         Files { conf, next: None, is_told: false, counts, asks_at: 0, last_run }
     }
+
+    /// The node list in effect, and the one that is about to replace it.
+    pub fn lists(&self) -> impl Iterator<Item = &ClusterConf> {
+        std::iter::once(&self.conf).chain(&self.next)
+    }
 }
 
 fn node_conf(node: NodeId, votes: u32) -> NodeConf {
@@ -124,7 +129,7 @@ impl World {
     /// Writes lists that count into cluster.conf, and lets daemons without quorum ask for newer ones.
     pub(super) fn follow_lists(&mut self) {
         for node in self.nodes.keys().copied().collect::<Vec<_>>() {
-            let hangs = self.frozen.contains(&node) || self.stopped.contains_key(&node);
+            let hangs = self.hangs(node);
             let Some(counts) = self.list_in_effect(node).filter(|_| !hangs) else { continue };
             let files = self.files.get_mut(&node).unwrap();
             files.counts = files.counts.max(counts);
@@ -158,19 +163,22 @@ impl World {
         }
     }
 
-    /// What the manual says to do if a removal has taken effect only on the removed node.
-    pub(super) fn copy_conf_of_removed_node(&mut self) {
-        let (newest, listed) = (self.conf().clone(), self.listed());
-        let has_it =
-            |node: &NodeId| self.files.get(node).is_some_and(|f| f.conf.list == newest.list);
+    /// If a removal has taken effect only on the removed node, the others lack its vote. The administrator powers it off,
+    /// and runs `crm cluster continue`.
+    pub(super) fn continue_without_removed_node(&mut self) {
+        let (newest, listed) = (self.conf().list, self.listed());
+        let has_it = |node: &NodeId| self.files.get(node).is_some_and(|f| f.conf.list == newest);
         if listed.iter().any(has_it) || self.nodes.values().any(|n| n.quorate) {
             return;
         }
         self.seen.note("documented repair of an interrupted removal");
-        for node in listed {
-            self.files.entry(node).and_modify(|files| files.conf = newest.clone());
-            self.restart_daemon(node);
+        let has_finished = self.files.iter().filter(|(_, files)| files.conf.list == newest);
+        for removed in has_finished.map(|(node, _)| *node).collect::<Vec<_>>() {
+            self.confirm_off(removed);
         }
+        self.run_for(1_000);
+        let request = proto::FenceRequest { continue_without_absent: true, ..Default::default() };
+        self.request(listed[0], Request::Fence(request));
     }
 
     /// `wait_for_all` includes a machine whose join was interrupted. The status says to confirm that it is off.

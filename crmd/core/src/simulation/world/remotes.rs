@@ -69,6 +69,38 @@ impl World {
         }
     }
 
+    /// A resource has migrated. Its guest, if it has one, keeps running.
+    pub(super) fn move_guest(&mut self, resource: &str, target: NodeId) {
+        let hosts = self.remotes.hosts.values_mut();
+        for host in hosts.filter(|host| host.container.as_deref() == Some(resource)) {
+            host.place = Some(target);
+        }
+    }
+
+    /// A host has received an operation from a member.
+    fn begin_on_host(&mut self, member: NodeId, name: &str, op: &Operation) {
+        match op.action.as_str() {
+            "start" | "promote" => {
+                self.check_host_activation(name, op);
+                self.quorum_policy.note_activation(name, &op.action, &op.resource);
+            }
+            "stop" | "demote" => self.note_deactivation(member, name, &op.action, &op.resource),
+            _ => {}
+        }
+    }
+
+    /// R1 and R2: a start or a promotion on a host begins or ends.
+    fn check_host_activation(&self, name: &str, op: &Operation) {
+        let resource = &op.resource;
+        if op.action == "promote" {
+            self.check_exclusive(name, resource, true);
+        } else if !op.params.contains_key("CRM_meta_clone") {
+            self.check_exclusive(name, resource, false);
+            let members = self.runs_where(resource);
+            assert!(members.is_empty(), "R1: {resource} starts on {name} and runs on {members:?}");
+        }
+    }
+
     /// An agent on a member has finished.
     pub(super) fn check_against_hosts(&mut self, node: NodeId, op: &Operation) {
         self.follow_guests();
@@ -78,7 +110,7 @@ impl World {
     }
 
     /// R1 and R2: `resource` has been started or promoted on the node `on`.
-    fn check_exclusive(&self, on: &str, resource: &str, is_promotion: bool) {
+    pub(super) fn check_exclusive(&self, on: &str, resource: &str, is_promotion: bool) {
         let verb = if is_promotion { "is promoted" } else { "starts" };
         let conflicts = |services: &BTreeMap<String, bool>| {
             services.get(resource).is_some_and(|is_promoted| *is_promoted || !is_promotion)

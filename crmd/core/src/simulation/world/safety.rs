@@ -1,14 +1,18 @@
-//! The invariants R1 to R8 and C1, judged by what agents and devices really do.
+//! The invariants R1 to R3, R5 to R8, C1 and D4, judged by what agents and devices really do.
 //!
 //! Where the manual promises nothing, the exception is here, with its reason.
 
+use crm_core::cib::attributes::value_of;
+
 use super::*;
 use crate::controller::history;
+use crate::controller::replica::Chain;
 use crate::controller::status::{self, property, property_is_on};
 
 /// Orders that were given before a member learned of maintenance mode may still arrive for so long.
 const IN_FLIGHT: Ms = 1_000;
-/// A request for fencing may be answered by a fencing that happened so long before, whose record was still on its way.
+/// A request for fencing may be answered by a fencing that happened so long before, whose record was still on its way,
+/// unless the target has started a resource since.
 const RECORD_DELAY: Ms = 30_000;
 
 /// What the checks remember.
@@ -18,16 +22,22 @@ pub struct Safety {
     pub checks_stack: bool,
     pub has_disk: bool,
     pub promoted: BTreeSet<NodeId>,
-    /// Since when each daemon's configuration has maintenance mode.
+    /// Since when each daemon's configuration has maintenance mode, for the cluster or for its node.
     maintenance_since: BTreeMap<NodeId, Ms>,
-    /// Resources whose last stop has failed or timed out.
+    /// The configuration for which that was last determined.
+    examined: BTreeMap<NodeId, Chain>,
+    /// Resources whose last stop has failed, hangs or has timed out.
     unstoppable: BTreeSet<(NodeId, String)>,
-    /// Who had a failed stop on record when it lost that node.
-    witnesses: BTreeSet<(NodeId, NodeId)>,
+    /// Members that had a failed stop on record when they lost a node: the member, that node, and the resource.
+    witnesses: BTreeSet<(NodeId, NodeId, String)>,
+    /// The nodes that have been a member when an era opened.
+    pub has_opened_era: BTreeSet<NodeId>,
     /// The newest acknowledged commit, and the ring in which it was acknowledged.
     acknowledged: Option<(RingId, Version)>,
     /// When each machine was last powered off or isolated.
     off_at: BTreeMap<NodeId, Ms>,
+    /// The machines that have started a resource since.
+    reactivated: BTreeSet<NodeId>,
     /// Requests for fencing, with target and time.
     pub fence_requests: BTreeMap<u64, (NodeId, Ms)>,
 }
@@ -36,12 +46,14 @@ impl Safety {
     pub fn is_off(&mut self, node: NodeId, now: Ms) {
         self.promoted.remove(&node);
         self.unstoppable.retain(|(on, _)| *on != node);
-        self.off_at.insert(node, now);
+        self.witnesses.retain(|(witness, ..)| *witness != node);
+        self.was_idle(node, now);
     }
 
     /// A machine has had neither a daemon nor resources until now, so a fencing request has had its effect.
     pub fn was_idle(&mut self, node: NodeId, now: Ms) {
         self.off_at.insert(node, now);
+        self.reactivated.remove(&node);
     }
 
     /// Whether a recent fencing request is unanswered. Older ones were lost with their daemon.
@@ -49,11 +61,15 @@ impl Safety {
         self.fence_requests.values().any(|(_, asked)| now < asked + 30_000)
     }
 
-    pub fn stop_ended(&mut self, place: (NodeId, String), succeeded: bool) {
+    pub fn note_stop(&mut self, place: (NodeId, String), succeeded: bool) {
         match succeeded {
             true => self.unstoppable.remove(&place),
             false => self.unstoppable.insert(place),
         };
+    }
+
+    pub fn is_unstoppable(&self, node: NodeId, resource: &str) -> bool {
+        self.unstoppable.iter().any(|(on, id)| *on == node && id == resource)
     }
 
     /// An administrator has chosen to continue without the node that has the newest commits.
@@ -61,9 +77,9 @@ impl Safety {
         self.acknowledged = None;
     }
 
-    /// An administrator has erased failures: the cluster knows of no failed stop any more.
-    pub fn cleaned_up(&mut self) {
-        self.witnesses.clear();
+    /// An administrator has erased the failed stops on these nodes, of these resources.
+    pub fn forget_failed_stops(&mut self, is_erased: impl Fn(NodeId, &str) -> bool) {
+        self.witnesses.retain(|(_, node, resource)| !is_erased(*node, resource));
     }
 }
 
@@ -72,11 +88,11 @@ impl World {
         self.nodes[&node].controller.replica().cib()
     }
 
-    fn has_fencing(&self, node: NodeId) -> bool {
+    pub(super) fn has_fencing(&self, node: NodeId) -> bool {
         property_is_on(self.cib_of(node), "stonith-enabled", true)
     }
 
-    fn policy(&self, node: NodeId) -> &str {
+    pub(super) fn policy(&self, node: NodeId) -> &str {
         property(self.cib_of(node), "no-quorum-policy").unwrap_or("stop")
     }
 
@@ -93,22 +109,24 @@ impl World {
         if !self.safety.checks_stack || !self.is_up(node) {
             return;
         }
-        // The status is not stored, and that of another partition may replace it.
-        if !view.joined.is_empty() || !view.quorate {
-            return self.safety.witnesses.retain(|(witness, _)| *witness != node);
-        }
-        for (lost, _) in &view.departed {
-            let is_failed_stop = |op: &Element| {
-                op.id().is_some_and(|id| id.ends_with("_last_0"))
-                    && op.attr("operation") == Some("stop")
-                    && op.attr("rc-code") == Some("1")
-            };
-            if history::resources(self.cib_of(node), *lost)
-                .flat_map(Element::children)
-                .any(is_failed_stop)
-            {
-                self.safety.witnesses.insert((node, *lost));
-            }
+        // The status is not stored. That of another partition may replace it, unless a majority has stayed together.
+        let stayed = view.members.difference(&view.joined).filter_map(|it| self.conf().node(*it));
+        let is_kept = view.joined.is_empty()
+            || 2 * stayed.map(|it| it.votes).sum::<u32>() > view.expected_votes;
+        let is_kept = is_kept && view.quorate && !view.joined.contains(&node);
+        self.safety.witnesses.retain(|(witness, lost, _)| {
+            *witness != node || (is_kept && !view.members.contains(lost))
+        });
+        let is_failed_stop = |op: &Element| {
+            op.id().is_some_and(|id| id.ends_with("_last_0"))
+                && op.attr("operation") == Some("stop")
+                && op.attr("rc-code") == Some("1")
+        };
+        for (lost, _) in view.departed.iter().filter(|_| is_kept) {
+            let histories = history::resources(self.nodes[&node].controller.replica().cib(), *lost);
+            let failed = histories.filter(|it| it.children().any(is_failed_stop));
+            let ids = failed.filter_map(Element::id);
+            self.safety.witnesses.extend(ids.map(|id| (node, *lost, id.to_string())));
         }
     }
 
@@ -116,9 +134,18 @@ impl World {
     pub(super) fn note_configuration(&mut self, node: NodeId) {
         let Some(n) = self.nodes.get(&node).filter(|_| self.safety.checks_stack) else { return };
         let (replica, safety) = (n.controller.replica(), &mut self.safety);
-        match property_is_on(replica.cib(), "maintenance-mode", false) {
-            true => _ = safety.maintenance_since.entry(node).or_insert(self.now),
-            false => _ = safety.maintenance_since.remove(&node),
+        if safety.examined.insert(node, replica.chain()) != Some(replica.chain()) {
+            let name = World::name(node);
+            let own =
+                status::node_entries(replica.cib()).find(|it| it.attr("uname") == Some(&name));
+            let is_on = own.and_then(|entry| value_of(entry, "maintenance")) == Some("true");
+            match is_on || property_is_on(replica.cib(), "maintenance-mode", false) {
+                true => _ = safety.maintenance_since.entry(node).or_insert(self.now),
+                false => _ = safety.maintenance_since.remove(&node),
+            }
+        }
+        if n.controller.is_in_sync() && replica.mark().era == n.inspect().ring() {
+            safety.has_opened_era.insert(node);
         }
         let version = crate::controller::replica::version_at(replica.mark().acknowledged.index);
         if safety.acknowledged.is_none_or(|(_, known)| version > known) {
@@ -135,8 +162,8 @@ impl World {
         let is_removed = self.safety.checks_stack && !self.listed().contains(&other);
         // A node that was removed while it was off keeps its cluster.conf, and `wait_for_all: 0` gives it quorum.
         let is_unaware = is_removed || !self.listed().contains(&node);
-        let starts_alone = |node: &NodeId| self.files[node].conf.starts_alone;
-        if self.safety.checks_stack && is_unaware && [node, other].iter().all(starts_alone) {
+        let starts_alone = || self.may_start_alone(node) || self.may_start_alone(other);
+        if self.safety.checks_stack && is_unaware && starts_alone() {
             return self.seen.note("documented overlap with a removed node that starts alone");
         }
         // While a minority still fences the other side, a node that was down can join that side.
@@ -150,11 +177,15 @@ impl World {
         }
         if self.safety.checks_stack && !self.has_fencing(node) {
             // The administrator's override: both sides run everything.
-            let is_override = self.policy(node) == "ignore" || self.conf().starts_alone;
+            let is_override = self.policy(node) == "ignore"
+                || self.may_start_alone(node)
+                || self.may_start_alone(other);
             // A lease cannot stop what its agent cannot stop, and the others know that only if they were told in time.
-            let is_unknown_failure = !self.safety.witnesses.contains(&(node, other))
-                && (self.safety.unstoppable.contains(&(other, resource.to_string()))
-                    || self.is_stop_stuck(other, resource));
+            let mut members =
+                self.nodes[&node].inspect().view().into_iter().flat_map(|v| &v.members);
+            let is_known = members
+                .any(|member| self.safety.witnesses.contains(&(*member, other, resource.into())));
+            let is_unknown_failure = !is_known && self.safety.is_unstoppable(other, resource);
             if is_override || is_unknown_failure {
                 return self.seen.note("documented overlap without fencing");
             }
@@ -166,12 +197,33 @@ impl World {
         }
     }
 
-    fn is_stop_stuck(&self, node: NodeId, resource: &str) -> bool {
-        let hangs =
-            |later: &Later| matches!(later, Later::TimedOut(op, _) if op.resource == resource);
-        self.hanging_stop == Some(resource)
-            || self.broken_stop == Some(resource)
-            || self.nodes.get(&node).is_some_and(|n| n.later.values().any(hangs))
+    /// With `wait_for_all: 0`, one of two nodes acts without having met the other. Larger clusters need a majority.
+    fn may_start_alone(&self, node: NodeId) -> bool {
+        self.files[&node].lists().any(|conf| conf.starts_alone && conf.quorum.two_node)
+    }
+
+    /// R1 and D4: a start or a promotion begins. It can have its effect at any time until it ends, even if it times out.
+    pub(super) fn check_is_only_activation(&mut self, node: NodeId, op: &Operation) {
+        let (action, resource) = (op.action.as_str(), op.resource.as_str());
+        self.safety.reactivated.insert(node);
+        assert!(!self.is_pending(node, action, resource), "D4: {action} of {resource} is repeated");
+        if action == "start" && op.params.contains_key("CRM_meta_clone") {
+            return;
+        }
+        self.check_exclusive(&World::name(node), resource, action == "promote");
+        let ring = |node: NodeId| self.nodes[&node].inspect().ring();
+        let mut rivals = Vec::new();
+        for other in (1..=self.count).map(NodeId).filter(|other| *other != node) {
+            let is_pending = self.is_pending(other, action, resource);
+            assert!(
+                !is_pending || ring(other) != ring(node),
+                "D4: {action} of {resource} is ordered on {node} while it is pending on {other}"
+            );
+            let has_it = self.runs(other, resource)
+                && (action == "start" || self.safety.promoted.contains(&other));
+            rivals.extend((is_pending || has_it).then_some(other));
+        }
+        rivals.into_iter().for_each(|other| self.check_overlap(node, other, resource));
     }
 
     /// R4 to R7: an agent is about to change a resource.
@@ -189,6 +241,8 @@ impl World {
         let promoted = self.safety.promoted.contains(&node);
         let in_order = match (action, resource) {
             ("start", "d") => self.runs(node, "c"),
+            ("start", "q") => self.runs(node, "p"),
+            ("stop", "p") => !self.runs(node, "p") || !self.runs(node, "q"),
             ("start", "c") => promoted || !self.safety.has_disk,
             ("promote", "disk") => self.runs(node, "disk"),
             ("stop", "c") => !self.runs(node, "c") || !self.runs(node, "d"),
@@ -196,85 +250,45 @@ impl World {
             ("stop", "disk") => !promoted,
             _ => true,
         };
-        // After a split brain, a resource that is also active on a node that restarts, or whose lease is still running,
-        // is unmanaged on every node.
-        let is_blocked = || {
-            let controller = self.nodes.get(&node).map(|n| &n.controller);
-            let restarts =
-                controller.is_some_and(|c| status::away(c.replica().cib()).next().is_some());
-            let is_absent = |other: &NodeId| {
-                controller.is_some_and(|c| {
-                    status::standing(c.replica().cib(), *other) != Some(status::Standing::Member)
-                })
-            };
-            let runs_on_absent = |(on, name): &(NodeId, String)| {
-                matches!(name.as_str(), "c" | "d") && is_absent(on) && !self.has_fencing(node)
-            };
-            (restarts || self.active.iter().any(runs_on_absent)) && self.policy(node) == "ignore"
-        };
         assert!(
-            in_order || is_blocked(),
+            in_order,
             "R5: {action} of {resource} on {node}, which runs {:?}",
             self.runs_on(node)
         );
-        if matches!(action, "start" | "promote") {
-            let may = self.nodes[&node].inspect().has_quorum()
-                || matches!(self.policy(node), "freeze" | "demote" | "ignore");
-            assert!(may, "R4: {action} of {resource} on {node} without quorum");
+        match action {
+            "start" | "promote" => self.check_may_activate(node, action, resource),
+            _ => self.note_deactivation(node, &World::name(node), action, resource),
         }
-        // An outdated node may restart in place what was running there.
-        if action == "promote" || (action == "start" && resource == "b") {
-            self.check_is_current(node, "activates a resource");
-        }
+    }
+
+    /// The newest acknowledged commit, if a node lacks it although its partition has formed since.
+    pub(super) fn missed_commit(&self, node: NodeId) -> Option<Version> {
+        let ((ring, version), n) = (self.safety.acknowledged?, &self.nodes[&node]);
+        let has = n.controller.replica().version().configuration();
+        (n.inspect().ring().seq > ring.seq && has < version).then_some(version)
     }
 
     /// C1: a partition that formed after a commit was acknowledged does not act without it.
     pub(super) fn check_is_current(&self, node: NodeId, what: &str) {
-        let Some((ring, version)) = self.safety.acknowledged else { return };
-        let controller = &self.nodes[&node].controller;
+        let Some(version) = self.missed_commit(node) else { return };
         // Both are the administrator's decision to act without knowing.
-        let accepts = self.conf().starts_alone || self.policy(node) == "ignore";
+        let accepts = self.may_start_alone(node) || self.policy(node) == "ignore";
         // Fabric fencing leaves its target running, and nothing tells it that it was fenced.
-        let is_later = inspect(controller).has_quorum()
-            && inspect(controller).ring().seq > ring.seq
-            && !self.isolated.contains(&node);
-        let has = controller.replica().version().configuration();
-        assert!(
-            accepts || !is_later || has >= version,
-            "C1: {node} {what} at {has}; {version} was acknowledged"
-        );
+        let acts = self.nodes[&node].inspect().has_quorum() && !self.isolated.contains(&node);
+        let has = self.controller_of(node).replica().version().configuration();
+        assert!(accepts || !acts, "C1: {node} {what} at {has}; {version} was acknowledged");
     }
 
     /// R3: a client is told that a node is fenced only if it was.
     pub(super) fn check_fence_reply(&mut self, id: RequestId, reply: &Reply) {
         let Some((target, asked)) = self.safety.fence_requests.remove(&id.0) else { return };
         let is_off = !self.is_up(target) && self.runs_on(target).is_empty();
-        let was_off = self.safety.off_at.get(&target).is_some_and(|at| at + RECORD_DELAY >= asked);
+        let was_off = self.safety.off_at.get(&target).is_some_and(|&at| {
+            at >= asked
+                || (at + RECORD_DELAY >= asked && !self.safety.reactivated.contains(&target))
+        });
         let claimed = matches!(reply, Reply::Fence(reply) if reply.success);
         let is_true = is_off || was_off || self.isolated.contains(&target);
         assert!(!claimed || is_true, "R3: {target} is reported as fenced, and was not");
-    }
-
-    /// R4: nodes that have long been without quorum have done what `no-quorum-policy` says.
-    pub fn check_quorum_policy(&self, for_at_least: Ms) {
-        for (&node, n) in &self.nodes {
-            let is_long = n.inquorate_since.is_some_and(|since| self.now >= since + for_at_least);
-            let hangs = self.frozen.contains(&node) || self.stopped.contains_key(&node);
-            let is_exempt = hangs
-                || !n.controller.is_in_sync()
-                || n.controller.back_within().is_some()
-                // After a failed stop, only its fencing recovers a node.
-                || (self.has_fencing(node) && self.safety.unstoppable.iter().any(|(on, _)| *on == node))
-                || self.is_in_maintenance(node);
-            // Without fencing a node stops everything, whatever the policy.
-            let policy = match self.policy(node) {
-                "freeze" | "demote" if !self.has_fencing(node) => "stop",
-                policy => policy,
-            };
-            if is_long && !is_exempt && matches!(policy, "stop" | "demote") {
-                let runs = self.runs(node, "a");
-                assert!(!runs, "R4: {node} still runs a without quorum ({policy})");
-            }
-        }
     }
 }

@@ -44,6 +44,7 @@ impl World {
                 running.entry(op.resource).or_default().promoted = false;
             } else {
                 running.remove(&op.resource);
+                self.safety.note_stop((node, op.resource.clone()), true);
                 self.active.remove(&(node, op.resource));
             }
         }

@@ -88,8 +88,8 @@ impl World {
 
     /// What the main loop of a daemon reports now, if it runs.
     fn health_of(&self, node: NodeId) -> Option<Health> {
-        let hangs = self.frozen.contains(&node) || self.stopped.contains_key(&node);
-        let daemon = self.nodes.get(&node).filter(|n| !hangs && !n.inspect().has_left())?;
+        let daemon =
+            self.nodes.get(&node).filter(|n| !self.hangs(node) && !n.inspect().has_left())?;
         let health = daemon.controller.health_with(self.withholds_view(node));
         let contested = health.contested && self.bug != Some(Bug::QuorumReplacesSbdDisk);
         Some(Health { contested, ..health })

@@ -1,6 +1,7 @@
 //! Random trouble, and its end.
 
 use super::*;
+use crate::simulation::edits::end_node_maintenance;
 
 impl World {
     pub fn trouble(&mut self) {
@@ -93,12 +94,16 @@ impl World {
                 let removed: Vec<NodeId> =
                     self.nodes.keys().copied().filter(|n| !listed.contains(n)).collect();
                 removed.into_iter().for_each(|node| self.crash(node));
-                self.copy_conf_of_removed_node();
+                self.continue_without_removed_node();
                 self.confirm_unfinished_join();
                 // Without fencing, a failed stop blocks a shutdown until it is cleaned up.
                 let stopping = self.nodes.iter().find(|(_, n)| n.inspect().is_stopping());
                 if let Some(node) = stopping.map(|(node, _)| *node) {
                     self.clean_up(node, "", true);
+                    // So does a resource that is also active on a node in maintenance, until that ends.
+                    if self.runs_on(node).iter().any(|id| self.runs_in_maintenance(id, node)) {
+                        self.change(node, end_node_maintenance);
+                    }
                 }
             }
             self.start_all();
@@ -116,6 +121,11 @@ impl World {
             }
         }
         panic!("the nodes do not all come back: {:?}", self.states());
+    }
+
+    /// Whether a resource runs on a node other than `except` that is in maintenance.
+    fn runs_in_maintenance(&self, resource: &str, except: NodeId) -> bool {
+        self.runs_where(resource).into_iter().any(|on| on != except && self.is_in_maintenance(on))
     }
 
     /// Whether exactly the listed nodes run, and are one partition with quorum.
@@ -179,28 +189,5 @@ impl World {
         let breaks_tie = conf.quorum_options.tie_breaker.is_some() && conf.nodes[0].id != node;
         let total = conf.quorum.expected_votes;
         2 * others > total || (2 * others == total && (has_third_vote || breaks_tie))
-    }
-
-    /// A node of a majority that is whole: all hear each other, all daemons run, and their disks work.
-    pub fn healthy_majority(&self) -> Option<NodeId> {
-        let runs = |n: &NodeId| {
-            let stops = self.nodes[n].inspect().is_stopping();
-            let hangs = self.frozen.contains(n) || self.stopped.contains_key(n);
-            !stops && !hangs && !self.full_disk.contains(n) && !self.disk_is_busy(*n)
-        };
-        let able: Vec<NodeId> = self.nodes.keys().copied().filter(runs).collect();
-        let disturbed = self.wires.as_ref().is_some_and(|rings| rings.network.loss > 0);
-        let hears = |a: NodeId| able.iter().filter(move |b| !self.is_cut(a, **b));
-        let is_whole = |a: &&NodeId| {
-            let group: Vec<NodeId> = hears(**a).copied().collect();
-            let all = group.iter().all(|b| hears(*b).copied().eq(group.iter().copied()));
-            let others = self.nodes.keys().filter(|n| !able.contains(n));
-            // One that is ill may be among them.
-            let ill = others.into_iter().any(|n| !self.is_cut(**a, *n));
-            let votes: u32 =
-                group.iter().filter_map(|n| self.conf().node(*n)).map(|n| n.votes).sum();
-            all && !ill && votes * 2 > self.conf().quorum.expected_votes
-        };
-        able.iter().find(is_whole).copied().filter(|_| !disturbed)
     }
 }

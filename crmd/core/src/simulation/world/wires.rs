@@ -57,6 +57,8 @@ impl World {
         if let Some(model) = self.model() {
             model.with(node, |adapter| adapter.continue_without(off));
         } else if let Some(rings) = &mut self.wires {
+            // These nodes know nothing of it. If they are started again, they may have the votes for a quorum of their own.
+            rings.record.allows_rivals = true;
             rings.with(node, |ring, _| ring.continue_without(off));
         }
     }

@@ -230,18 +230,11 @@ impl World {
             job.due = self.now + guardians::ms(op.interval);
             host.jobs.push(job);
         }
-        let is_clone = op.params.contains_key("CRM_meta_clone");
-        if op.action == "promote" && rc == 0 {
-            self.check_exclusive(name, &op.resource, true);
-        } else if op.action == "start" && !is_clone {
+        if op.action == "start" && !op.params.contains_key("CRM_meta_clone") {
             *self.starts.entry(op.resource.clone()).or_default() += 1;
-            self.check_exclusive(name, &op.resource, false);
-            let members = self.runs_where(&op.resource);
-            assert!(
-                members.is_empty(),
-                "R1: {} starts on {name} and runs on {members:?}",
-                op.resource
-            );
+        }
+        if matches!(&*op.action, "start" | "promote") && rc == 0 {
+            self.check_host_activation(name, &op);
         }
         if is_heard {
             let result = OperationResult {

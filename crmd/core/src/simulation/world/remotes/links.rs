@@ -135,8 +135,7 @@ impl World {
             leaving.filter(|name| self.remotes.holders(name).is_empty()).cloned().collect();
         alone.iter().for_each(|name| self.on_host(name, "its daemon exits", Host::exit));
         for member in (1..=self.count).map(NodeId) {
-            let hangs = self.frozen.contains(&member) || self.stopped.contains_key(&member);
-            let inbox = if hangs { None } else { self.remotes.inbox.remove(&member) };
+            let inbox = if self.hangs(member) { None } else { self.remotes.inbox.remove(&member) };
             inbox.into_iter().flatten().for_each(|input| self.feed(member, input));
         }
     }
@@ -209,6 +208,9 @@ impl World {
 
     fn deliver(&mut self, member: NodeId, link: &mut Link) {
         while let Some(command) = link.to_host.pop_front() {
+            if let Command::Execute(op) = &command {
+                self.begin_on_host(member, &link.target.node, op);
+            }
             let duration = 1 + self.draw("remote agents", 80);
             let host = self.remotes.hosts.get_mut(&link.target.node).expect("the host exists");
             if let Command::CheckWatchdog(value) = &command {

@@ -440,7 +440,11 @@ impl Controller {
 
     /// The outcome of a fencing job has been delivered.
     fn on_fenced(&mut self, fenced: &Fenced) {
-        match self.fencing.record(&mut self.context.status(), fenced) {
+        let recorded = match self.reconfiguration.is_disputed(&self.context, &fenced.target) {
+            true => Recorded::UnknownNode,
+            false => self.fencing.record(&mut self.context.status(), fenced),
+        };
+        match recorded {
             Recorded::Duplicate => return,
             Recorded::UnknownNode => {}
             Recorded::Node(target) => self.step(|c| c.route_fencing(&target, fenced)),

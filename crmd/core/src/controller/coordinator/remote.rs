@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crm_core::cib::Element;
 use crm_core::cib::remote::{self, imply_meta, is_connection_agent};
-use crm_core::model::status::remote_state::Phase;
+use crm_core::model::status::remote_state::{Phase, RemoteState};
 use crm_core::model::status::{self, StatusMut, planning, remote_state};
 use crm_core::scalar::is_true;
 use crm_core::transition::{Action, ActionId, ActionKind, Graph, Presence};
@@ -54,7 +54,10 @@ pub(super) fn adjust_input(
             planning::assume_active(input, name);
         }
         // A request to shut down would keep the node from being connected again. Its daemon repeats it if it still runs.
-        if is_cut_off && state.phase() != Phase::Lost && status::is_shutting_down(cib, name) {
+        if is_cut_off
+            && status::is_shutting_down(cib, name)
+            && (state.phase() != Phase::Lost || is_disconnected_guest(cib, state))
+        {
             StatusMut::new(input).set_transient(name, "shutdown", None);
         }
     }
@@ -62,6 +65,14 @@ pub(super) fn adjust_input(
     add_unseen_guests(cib, input);
     super::unseen::spare_remote_nodes(cx, input);
     planning::keep_awaited_stopped(input);
+}
+
+/// Whether a guest runs nothing, and its connection has been stopped. Unlike a lost remote node, no member probes it.
+fn is_disconnected_guest(cib: &Element, state: RemoteState<'_>) -> bool {
+    let name = state.name();
+    state.container().is_some()
+        && !remote_state::has_active_resources(cib, name)
+        && !remote_state::histories(cib, name).any(|(.., history)| history.is_started())
 }
 
 /// A running guest that this partition has never reached may run anything, like one whose connection was given up.

@@ -16,9 +16,11 @@ use crate::controller::roster::removed;
 impl Reconfiguration {
     /// A list has been delivered, as a change or as the announcement that it is in effect.
     pub fn on_list(&mut self, cx: &mut ListWriter<'_>, message: &NodeList, out: &mut Outbox) {
+        let list = Listing::from(message);
+        self.on_delivered(list.id);
         match message.in_effect {
-            true => self.on_announced(cx, message.into(), out),
-            false => self.adopt(cx, message.into(), out),
+            true => self.on_announced(cx, list, out),
+            false => self.adopt(cx, list, out),
         }
     }
 

@@ -322,6 +322,11 @@ impl Detector {
         self.peer(node)?.heard.map(|heard| self.omitted.real_age(heard, now))
     }
 
+    /// Whether a node has announced that it leaves.
+    pub fn has_left(&self, place: usize) -> bool {
+        self.peers[place].gone
+    }
+
     /// Whether a node is known to run release 0.2 or an earlier one.
     pub fn is_older(&self, node: NodeId) -> bool {
         self.peer(node).is_some_and(|peer| peer.level == Some(0))
@@ -434,7 +439,14 @@ impl Detector {
             _ => self.timing.dead_after,
         };
         let quiet = |heard: Time| now.since(heard) > brief;
-        let off = peer.declared_dead && peer.heard.is_none_or(quiet);
+        // While another member is interrupted too, a new ring would lack that one, which keeps its whole timeout.
+        let is_settled = |other: usize| {
+            let peer = &self.peers[other];
+            peer.declared_dead || peer.gone || self.hears(self.me, other, brief / 2, now)
+        };
+        let off = peer.declared_dead
+            && peer.heard.is_none_or(quiet)
+            && survivors.without(self.me).iter().all(is_settled);
         let has_listened = now.since(last.max(self.listens_since)) > brief.min(LONGEST_GRACE);
         let overdue = has_listened && self.omitted.real_age(last, now) > self.timing.dead_after;
         now.since(last) > limit || off || overdue

@@ -334,8 +334,8 @@ impl Ring {
         self.detector.refused(node);
     }
 
-    /// A device reports that a node is off: it is given up as soon as it has missed a few probes. If it is
-    /// heard after this (it was switched on again meanwhile), nothing happens.
+    /// A device reports that a node is off: it is given up as soon as it has missed a few probes and
+    /// the other members are heard. If it is heard after this (it was switched on again meanwhile), nothing happens.
     pub fn declare_dead(&mut self, node: NodeId) {
         self.detector.declared_dead(node);
     }

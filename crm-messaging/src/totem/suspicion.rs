@@ -18,6 +18,9 @@ impl Ring {
         let (timeout, suspect_after) =
             (self.config.timing.dead_after, self.config.timing.suspect_after());
         for place in (members - restarted).without(self.me).iter() {
+            if self.detector.has_left(place) {
+                continue;
+            }
             let node = self.roster.node(place);
             let last = self.detector.last_heard(place, members, self.since);
             let silence = match self.suspects.get(&node).map(|before| last.since(*before)) {

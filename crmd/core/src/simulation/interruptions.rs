@@ -133,6 +133,36 @@ fn without_proof_the_timeout_is_awaited_and_nothing_more() {
 }
 
 #[test]
+fn a_power_loss_does_not_shorten_the_timeout_of_another_node() {
+    for (seed, cut) in (0..).zip([500, 1_000, 2_000, 2_800]) {
+        let mut w =
+            cluster(Scenario::new(3, Quorum::Majority, Fencing::Power), seed, Timing::default());
+        let (home, starts) = (w.location("a"), w.starts("a"));
+        let others: Vec<NodeId> = w.listed().into_iter().filter(|node| *node != home).collect();
+        w.crash(others[0]);
+        w.run_for(200);
+        w.split(&[others[1]]);
+        w.run_for(cut);
+        w.merge_all();
+        let known = w.operations.len();
+        w.run_for(5_000);
+        assert_eq!((w.fencings, w.is_up(others[1])), (1, true), "{cut} ms");
+        assert!(w.operations[..known].iter().all(|(.., what)| what != "stop a"), "{cut} ms");
+        assert!(w.starts("a") == starts || w.location("a") != home, "{cut} ms: a was restarted");
+    }
+}
+
+#[test]
+fn a_clean_stop_is_no_suspicion() {
+    let mut w = power_fenced(0, Timing::default());
+    w.run_for(10_000);
+    w.stop(NodeId(2));
+    w.run_for(5_000);
+    let suspicions = w.coordinator().state_reply().suspicions;
+    assert!(!w.is_up(NodeId(2)) && suspicions.iter().all(|node| node.count == 0), "{suspicions:?}");
+}
+
+#[test]
 fn a_hung_node_that_is_powered_off_later_ends_the_wait_then() {
     let mut w = power_fenced(1, long_timeout());
     let time = failover_time(&mut w, |w, node| {

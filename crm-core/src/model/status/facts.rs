@@ -5,6 +5,7 @@
 //!   <migration resource="vm" source="1" target="2"/>
 //!   <removed node="3" name="n3"/>
 //!   <departed node="2"/>
+//!   <unfenced node="4"/>
 //!   <watchdog node="remote1" timeout="10s"/>
 //! </facts>
 //! ```
@@ -35,6 +36,11 @@ pub enum Fact<N> {
     },
     /// A node has stopped cleanly, and has not been fenced or confirmed as off since.
     Departed {
+        /// Its number.
+        node: N,
+    },
+    /// A node was lost, and has neither returned nor been fenced. An edit of cluster.conf must not make it harmless.
+    Unfenced {
         /// Its number.
         node: N,
     },
@@ -78,6 +84,7 @@ impl<N: From<u32> + Display> Fact<N> {
             }),
             REMOVED => Fact::Removed { node: node()?, name: text("name")? },
             "departed" => Fact::Departed { node: node()? },
+            "unfenced" => Fact::Unfenced { node: node()? },
             "watchdog" => Fact::Watchdog { node: text("node")?, timeout: text("timeout")? },
             _ => return None,
         })
@@ -96,6 +103,7 @@ impl<N: From<u32> + Display> Fact<N> {
                 Element::new(REMOVED).with("node", node.to_string()).with("name", name)
             }
             Fact::Departed { node } => Element::new("departed").with("node", node.to_string()),
+            Fact::Unfenced { node } => Element::new("unfenced").with("node", node.to_string()),
             Fact::Watchdog { node, timeout } => {
                 Element::new("watchdog").with("node", node).with("timeout", timeout)
             }
@@ -116,6 +124,11 @@ pub fn has_short_lived(cib: &Element) -> bool {
 /// Whether a node has stopped cleanly, and may be up without its daemon.
 pub fn has_departed(cib: &Element, node: u32) -> bool {
     all(cib).any(|fact| fact == Fact::Departed { node })
+}
+
+/// Whether a node was lost, and may still run resources.
+pub fn is_unfenced(cib: &Element, node: u32) -> bool {
+    all(cib).any(|fact| fact == Fact::Unfenced { node })
 }
 
 impl StatusMut<'_> {
@@ -143,6 +156,7 @@ mod tests {
             Fact::Migration(migration),
             Fact::Removed { node: 3u32, name: "n3".into() },
             Fact::Departed { node: 2u32 },
+            Fact::Unfenced { node: 4u32 },
             Fact::Watchdog { node: "r1".into(), timeout: "10s".into() },
         ];
         let stored: String = facts.iter().map(|fact| fact.to_xml().to_string()).collect();

@@ -53,6 +53,29 @@ fn a_removed_node_that_is_lost_during_its_handover_is_fenced() {
 }
 
 #[test]
+fn a_lost_node_that_is_deleted_from_the_file_stays_unclean_after_a_power_loss() {
+    let (mut w, ..) = three(Fencing::Power);
+    let lost = NodeId(3);
+    w.fencing_works = false;
+    w.freeze_machine(lost);
+    w.run_for(5_000);
+    for node in [N1, N2] {
+        w.edit_conf(node, world::cluster_conf(&[1, 1], "two_node: 1"));
+        w.crash(node);
+    }
+    [N1, N2].into_iter().for_each(|node| w.boot(node));
+    w.run_for(30_000);
+    assert!(w.is_quorate(N1) && w.runs_on(N1).iter().chain(&w.runs_on(N2)).all(|it| it == "fence"));
+    let deletion = w.delete_entry(N1, lost);
+    w.run_for(1_000);
+    assert!(!w.answers[&deletion]);
+    w.crash(lost);
+    w.confirm_off(lost);
+    w.rest();
+    w.all_run_once(&["a", "b", "c", "d"]);
+}
+
+#[test]
 fn a_removal_that_leaves_two_nodes_with_only_watchdogs_is_refused() {
     let (mut w, removed, other) = three(Fencing::Watchdog);
     let id = w.remove_node(other, removed);

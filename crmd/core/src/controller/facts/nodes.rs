@@ -1,11 +1,11 @@
-//! Facts about nodes: a removal, a clean departure, and the watchdog of a remote node.
+//! Facts about nodes: a removal, a clean departure, a loss without fencing, and the watchdog of a remote node.
 
 use std::collections::BTreeMap;
 
 use crm_core::cib::{Element, remote};
-use crm_core::model::status::Standing;
 use crm_core::model::status::remote_state::{self, RemoteState};
 use crm_core::model::status::saved::Memory;
+use crm_core::model::status::{self, Standing};
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::Hello;
 
@@ -81,6 +81,7 @@ pub fn on_view(cx: &mut StatusWriter<'_>, left: &[NodeId], out: &mut Outbox) {
     let remotes: Vec<String> = remotes.into_iter().flatten().map(|node| node.name).collect();
     let is_obsolete = |fact: &Fact| match fact {
         Fact::Departed { node } => cx.is_member(*node) || left.contains(node),
+        Fact::Unfenced { node } => cx.is_member(*node) || !configuration::has_entry(cib, *node),
         Fact::Watchdog { node, .. } => {
             !remotes.contains(node) && remote_state::find(cib, node).is_none()
         }
@@ -91,17 +92,27 @@ pub fn on_view(cx: &mut StatusWriter<'_>, left: &[NodeId], out: &mut Outbox) {
     let accepted: Vec<_> = remote_state::all(cib).filter_map(accepted_timeout).collect();
     let departed = left.iter().filter(|node| configuration::has_entry(cib, **node));
     let departed: Vec<Fact> = departed.map(|&node| Fact::Departed { node }).collect();
+    let is_lost = |node: &NodeId| {
+        let is_expected =
+            cx.standing(*node) == Some(Standing::Lost) && status::is_expected(cib, *node);
+        is_expected && cx.is_fencing_enabled() && configuration::has_entry(cib, *node)
+    };
+    let lost = in_status(cib).map(|(node, _)| node).filter(is_lost);
+    let mut lost: Vec<Fact> = lost.map(|node| Fact::Unfenced { node }).collect();
     edit(cx, out, |facts| {
         facts.retain(|fact| !obsolete.contains(fact));
+        lost.retain(|fact| !facts.contains(fact));
+        facts.extend(lost);
         facts.extend(departed);
         accepted.into_iter().for_each(|(node, timeout)| set_watchdog(facts, node, timeout));
     });
 }
 
-/// A member that is confirmed as off no longer counts as having left by itself.
+/// A member that is confirmed as off no longer counts as having left by itself, nor as unfenced.
 pub fn on_fenced(cx: &mut StatusWriter<'_>, target: &FencedNode, out: &mut Outbox) {
     if let Some(node) = target.member().filter(|_| target.confirmed_down.is_some()) {
-        edit(cx, out, |facts| facts.retain(|fact| *fact != Fact::Departed { node }));
+        let ended = [Fact::Departed { node }, Fact::Unfenced { node }];
+        edit(cx, out, |facts| facts.retain(|fact| !ended.contains(fact)));
     }
 }
 

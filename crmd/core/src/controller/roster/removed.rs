@@ -75,12 +75,18 @@ pub fn still_active(
     all.filter(|(node, _)| !cx.nodes().contains_key(node)).collect()
 }
 
+/// Whether nothing is known of a node. Its state may exist only to record that its fencing has failed.
+fn is_unseen(cib: &Element, node: NodeId) -> bool {
+    status::node_state(cib, node).is_none_or(|state| state.membership().is_present.is_none())
+}
+
 /// Why a node cannot be removed now: it is not available to hand over what it may run.
 pub fn removal_obstacle(cx: &Context, node: NodeId) -> Option<String> {
-    let (cib, standing, name) = (cx.document(), cx.standing(node), cx.name_of(node));
+    let (cib, standing) = (cx.document(), cx.standing(node));
+    let name = name_in_cib(cib, node).map_or_else(|| cx.name_of(node), str::to_string);
     let hands_over = cx.membership.is_active(node) && standing != Some(Standing::Away);
-    let awaits_startup_fencing = standing.is_none()
-        && cx.nodes().contains_key(&node)
+    let awaits_startup_fencing = is_unseen(cib, node)
+        && (cx.nodes().contains_key(&node) || is_unlisted_and_unfenced(cx, node))
         && has_entry(cib, node)
         && cx.fences_unknown_nodes()
         && configuration::has_resources(cib);
@@ -106,7 +112,22 @@ pub fn deletion_obstacle(cx: &Context, new: &Element) -> Option<String> {
     let is_deleted = |node: &&NodeId| {
         !cx.is_member(**node) && has_entry(cx.document(), **node) && !has_entry(new, **node)
     };
-    cx.nodes().keys().filter(is_deleted).find_map(|node| removal_obstacle(cx, *node))
+    let entries =
+        node_entries(cx.document()).filter_map(|entry| entry.id()?.parse().ok().map(NodeId));
+    let unlisted: Vec<NodeId> =
+        entries.filter(|node| is_unlisted_and_unfenced(cx, *node)).collect();
+    cx.nodes()
+        .keys()
+        .chain(&unlisted)
+        .filter(is_deleted)
+        .find_map(|node| removal_obstacle(cx, *node))
+}
+
+/// Whether a lost node was deleted from cluster.conf by hand, and all daemons have restarted since.
+fn is_unlisted_and_unfenced(cx: &Context, node: NodeId) -> bool {
+    !cx.nodes().contains_key(&node)
+        && is_unseen(cx.document(), node)
+        && status::facts::is_unfenced(cx.document(), node.0)
 }
 
 /// Gives the scheduler's input an entry for each node that may run resources, if the configuration has lost it.
@@ -125,12 +146,17 @@ pub fn restore_entries(cx: &Context, input: &mut Element) {
     }
 }
 
-/// Shows entries of machines that are not in the cluster as offline. Without a state they would count as unclean.
+/// Shows entries of machines that are not in the cluster as offline. Without a state they would count as unclean,
+/// which is right only for one that was lost and never fenced.
 pub fn mark_unlisted(cx: &Context, cib: &mut Element) {
     let is_unlisted = |entry: &&Element| {
         entry.attr("type").is_none_or(|kind| kind == "member" || kind == "normal")
             && entry.attr("uname").is_some_and(|name| cx.node_named(name).is_none())
             && entry.id().is_some_and(|id| status::node_state(cib, id).is_none())
+            && !entry
+                .id()
+                .and_then(|id| id.parse().ok())
+                .is_some_and(|id| is_unlisted_and_unfenced(cx, NodeId(id)))
     };
     let identity = |entry: &Element| Some((entry.id()?.into(), entry.attr("uname")?.into()));
     let unlisted: Vec<(String, String)> =

@@ -9,9 +9,11 @@ use crate::access::{AccessError, Note};
 use crate::client::Client;
 use crate::conflict;
 use crate::error::{Error, Reason, Result};
-use crate::problems::{Daemon, failover_advice, manages_nothing};
+use crate::problems::{Daemon, failover_advice, manages_nothing, newly_unfenceable};
 use crate::question::Question;
 use crate::render::status::duration;
+use crm_core::rules::Moment;
+use crm_language::message::Message;
 
 /// How often a commit is merged with concurrent ones.
 const MERGES: usize = 5;
@@ -128,6 +130,7 @@ impl Client<'_> {
         if after.property("stonith-enabled").and_then(boolean) == Some(false) {
             self.warn_if_unmanaged();
         }
+        self.warn_if_unfenceable(before, after);
         let is_changed = |name: &str| before.property(name) != after.property(name);
         if (is_changed("stonith-enabled") || is_changed("no-quorum-policy"))
             && let Some(daemon) = Daemon::ask(self.access)
@@ -135,6 +138,16 @@ impl Client<'_> {
             && let Some(advice) = failover_advice(&cib, &daemon)
         {
             self.note(advice);
+        }
+    }
+
+    /// Most commits do not concern a fence device, and must not pay for two more readings of the configuration.
+    fn warn_if_unfenceable(&mut self, before: &Configuration, after: &Configuration) {
+        if self.access.is_live() && fencing_parts(before) != fencing_parts(after) {
+            let now = Moment { epoch: crate::predict::now(), offset: 0 };
+            for problem in newly_unfenceable(&before.document(), &after.document(), now) {
+                self.report(Message::warning(problem.text).help(problem.help));
+            }
         }
     }
 
@@ -199,4 +212,22 @@ impl Client<'_> {
             }
         }
     }
+}
+
+/// The top-level resources that have a fence device, and the location constraints of those and their parts.
+fn fencing_parts(configuration: &Configuration) -> Vec<&Element> {
+    let section = |name| configuration.root().child(name).into_iter().flat_map(Element::children);
+    let is_device = |part: &Element| part.attr("class") == Some("stonith");
+    let mut parts: Vec<&Element> = section("resources")
+        .filter(|top| is_device(top) || top.descendants().any(is_device))
+        .collect();
+    let ids: Vec<&str> = parts
+        .iter()
+        .flat_map(|top| top.descendants().chain([*top]))
+        .filter_map(Element::id)
+        .collect();
+    parts.extend(
+        section("constraints").filter(|it| it.attr("rsc").is_some_and(|id| ids.contains(&id))),
+    );
+    parts
 }

@@ -1,7 +1,8 @@
-//! Healthy two-node clusters that will not fail over.
+//! Two-node clusters that will not fail over, or will not start again after a reboot.
 
 use crm_core::cib::Element;
 use crm_core::model::properties::Properties;
+use crm_core::model::status::{self, Standing};
 use crm_messaging::config::ClusterConf;
 
 use super::Daemon;
@@ -12,14 +13,32 @@ const WITNESS: &str = "add a witness (a quorum device) or a third node";
 /// That may be intended, so it is not a problem that fails a health check.
 pub fn failover_advice(cib: &Element, daemon: &Daemon) -> Option<String> {
     let members = &daemon.state()?.members;
-    if members.len() != 2 || members.iter().any(|member| !member.online) || daemon.manages_nothing()
-    {
+    if members.len() != 2 || daemon.manages_nothing() {
         return None;
     }
     let conf = ClusterConf::parse("cluster.conf", &daemon.conf).ok()?;
     // The file of this machine says nothing about another cluster that the socket leads to.
     let is_own = conf.nodes.iter().all(|node| members.iter().any(|m| m.name == node.name));
-    is_own.then(|| for_pair(cib, &conf))?
+    match members.iter().find(|member| !member.online) {
+        _ if !is_own => None,
+        None => for_pair(cib, &conf),
+        Some(peer) => for_last_node(cib, &conf, &peer.name),
+    }
+}
+
+/// A peer that has stopped cleanly is not fenced at the next start, so the last node waits for it.
+fn for_last_node(cib: &Element, conf: &ClusterConf, peer: &str) -> Option<String> {
+    let properties = Properties::in_force(cib);
+    let has_stopped = status::node_named(cib, peer)
+        .is_some_and(|it| it.standing() == Standing::Left && !it.was_fenced());
+    let would_fence = properties.is_on("fencing-enabled") && properties.is_on("startup-fencing");
+    let waits = conf.quorum.wait_for_all && properties.get("no-quorum-policy") != Some("ignore");
+    (has_stopped && would_fence && waits).then(|| {
+        format!(
+            "while {peer} is stopped, the other node starts no services after a reboot, and waits for 'crm cluster \
+             continue'. If {peer} stays off, confirm that now: 'crm node clearstate {peer}'"
+        )
+    })
 }
 
 fn for_pair(cib: &Element, conf: &ClusterConf) -> Option<String> {
@@ -68,6 +87,27 @@ mod tests {
              value='{value}'/></cluster_property_set></crm_config></configuration></cib>"
         ));
         failover_advice(&cib.unwrap(), &Daemon { reply: Ok(state), conf })
+    }
+
+    #[test]
+    fn the_last_node_is_told_that_it_will_wait_for_a_stopped_peer() {
+        let node =
+            |n| format!("node {{\n name: n{n}\n nodeid: {n}\n ring0_addr: 127.0.0.{n}\n}}\n");
+        let advice = |quorum: &str, standing| {
+            let text = format!(
+                "totem {{\n}}\nquorum {{\n{quorum}\n}}\nnodelist {{\n{}{}}}\n",
+                node(1),
+                node(2)
+            );
+            let mut cib = Element::new("cib");
+            status::StatusMut::new(&mut cib).set_standing(2u32, "n2", standing);
+            for_last_node(&cib, &ClusterConf::parse("cluster.conf", &text).unwrap(), "n2")
+        };
+        assert!(
+            advice("two_node: 1", Standing::Left).unwrap().contains("'crm node clearstate n2'")
+        );
+        assert_eq!(advice("two_node: 1", Standing::Fenced), None);
+        assert_eq!(advice("two_node: 1\nwait_for_all: 0", Standing::Left), None);
     }
 
     #[test]

@@ -1,8 +1,10 @@
 //! Whether the configuration can fence every node.
 
+use crm_core::cib::Element;
 use crm_core::devices::{Device, Devices};
 use crm_core::rules::Moment;
-use crm_core::scheduler::model::{NodeIx, NodeKind};
+use crm_core::scheduler::model::{Cluster, NodeIx, NodeKind, Resource};
+use crm_core::scheduler::{self, Input};
 use crm_lrm::stonith::{HostCheck, host_check, is_static_host};
 
 use super::remote::is_deleted;
@@ -23,23 +25,83 @@ pub(super) fn check(it: &Assessment, now: Moment, all: &mut Vec<Problem>) {
         let help = "define one: 'crm configure primitive NAME stonith:AGENT params ...'";
         all.push(Problem::new(Code::NoFenceDevice, "", text, help));
     } else if several && !options.have_watchdog {
-        let devices = Devices::new(&it.cib, now);
-        // A guest is fenced by stopping its resource.
-        let needs_device = |ix: &&NodeIx| {
-            it.cluster[**ix].kind == NodeKind::Member
-                || it.cluster.is_plain_remote(**ix) && !is_deleted(&it.cluster, **ix)
-        };
-        for &node in it.cluster.node_order.iter().filter(needs_device) {
-            let name = &*it.cluster[node].name;
-            if !devices.iter().any(|device| may_fence(device, name)) {
-                let text = format!(
-                    "no fencing device lists {name}: if it fails, its resources cannot be recovered"
-                );
-                let help = "add it to the host list of a device, then run 'crm cluster fence-test'";
-                all.push(Problem::new(Code::NodeNotFenceable, name, text, help));
-            }
-        }
+        all.extend(unfenceable(&it.cib, &it.cluster, now));
     }
+}
+
+/// The nodes that no device can fence from another member.
+fn unfenceable(cib: &Element, cluster: &Cluster, now: Moment) -> Vec<Problem> {
+    let devices = Devices::new(cib, now);
+    let members: Vec<&str> = cluster
+        .nodes
+        .iter()
+        .filter(|node| node.kind == NodeKind::Member)
+        .map(|node| &*node.name)
+        .collect();
+    let is_stopped =
+        |rsc: &&Resource| rsc.is_fence_device && !rsc.orphan && devices.find(&rsc.xml_id).is_none();
+    let stopped = cluster.resources.iter().find(is_stopped);
+    let problem = |name: &str| {
+        let able: Vec<Device<'_>> =
+            devices.iter().filter(|device| may_fence(*device, name)).collect();
+        let may_run = |device: &Device<'_>| {
+            members.iter().any(|other| *other != name && !device.preference(other).is_forbidden())
+        };
+        let (reason, help) = match (able.first(), stopped) {
+            (Some(_), _) if members == [name] || able.iter().any(may_run) => return None,
+            (Some(device), _) => (
+                format!("{} may not run on any node that could fence {name}", device.id()),
+                format!(
+                    "change the location constraints of {}, then run 'crm cluster fence-test'",
+                    device.id()
+                ),
+            ),
+            (None, Some(Resource { xml_id: id, .. })) => (
+                format!("no enabled fencing device lists {name}"),
+                format!(
+                    "run 'crm resource start {id}', or add {name} to the host list of a device"
+                ),
+            ),
+            (None, None) => (
+                format!("no fencing device lists {name}"),
+                "add it to the host list of a device, then run 'crm cluster fence-test'".into(),
+            ),
+        };
+        let text = format!("{reason}: if it fails, its resources cannot be recovered");
+        Some(Problem::new(Code::NodeNotFenceable, name, text, help))
+    };
+    // A guest is fenced by stopping its resource.
+    let needs_device = |ix: &&NodeIx| {
+        cluster[**ix].kind == NodeKind::Member
+            || cluster.is_plain_remote(**ix) && !is_deleted(cluster, **ix)
+    };
+    cluster
+        .node_order
+        .iter()
+        .filter(needs_device)
+        .filter_map(|&ix| problem(&cluster[ix].name))
+        .collect()
+}
+
+/// The nodes that can be fenced with the configuration `before`, and not with `after`. The documents need no status.
+pub fn newly_unfenceable(before: &Element, after: &Element, now: Moment) -> Vec<Problem> {
+    let of = |cib: &Element| {
+        let cluster = scheduler::status(&Input::new(cib, now));
+        let needs_devices =
+            cluster.options.fencing && !cluster.options.have_watchdog && cluster.nodes.len() > 1;
+        (if needs_devices { unfenceable(cib, &cluster, now) } else { Vec::new() }, cluster)
+    };
+    let mut problems = of(after).0;
+    if !problems.is_empty() {
+        let (known, cluster) = of(before);
+        let was_covered = |name: &String| {
+            cluster.options.fencing
+                && cluster.node_named(name).is_some()
+                && !known.iter().any(|old| old.subject.as_ref() == Some(name))
+        };
+        problems.retain(|problem| problem.subject.as_ref().is_some_and(was_covered));
+    }
+    problems
 }
 
 /// False only if the parameters rule the node out. A device that has to be asked is trusted here;
@@ -56,5 +118,36 @@ fn may_fence(device: Device<'_>, node: &str) -> bool {
             })
         }
         HostCheck::DynamicList | HostCheck::Status | HostCheck::None => true,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_change_that_leaves_a_node_without_a_usable_device_is_named() {
+        let cib = |hosts: &str, meta: &str, constraints: &str| {
+            crm_core::cib::parse(&format!(
+                "<cib validate-with='pacemaker-3.9'><configuration><nodes><node id='1' uname='n1'/>\
+                 <node id='2' uname='n2'/></nodes><resources><primitive id='bmc' class='stonith' type='fence_x'>\
+                 <instance_attributes id='i'><nvpair id='h' name='pcmk_host_list' value='{hosts}'/>\
+                 </instance_attributes><meta_attributes id='m'>{meta}</meta_attributes></primitive></resources>\
+                 <constraints>{constraints}</constraints></configuration></cib>"
+            ))
+            .unwrap()
+        };
+        let healthy = cib("n1 n2", "", "");
+        let new = |before: &Element, after: &Element| {
+            let all = newly_unfenceable(before, after, Moment::default());
+            Vec::from_iter(all.into_iter().map(|it| format!("{} ({})", it.text, it.help)))
+        };
+        let banned =
+            cib("n1 n2", "", "<rsc_location id='l' rsc='bmc' node='n2' score='-INFINITY'/>");
+        assert!(matches!(&new(&healthy, &banned)[..], [it] if it.contains("could fence n1")));
+        assert!(matches!(&new(&healthy, &cib("n1", "", ""))[..], [it] if it.contains("lists n2")));
+        let stopped = cib("n1 n2", "<nvpair id='r' name='target-role' value='Stopped'/>", "");
+        assert!(new(&healthy, &stopped)[0].contains("'crm resource start bmc'"));
+        assert!(new(&banned, &banned).is_empty() && new(&banned, &healthy).is_empty());
     }
 }

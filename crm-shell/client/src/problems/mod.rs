@@ -31,11 +31,13 @@ use crm_core::scheduler::model::Cluster;
 use crm_core::scheduler::{self, Input, Schedule};
 use serde::Serialize;
 
-use crate::access::{Access, AccessError};
+use crate::access::{Access, AccessError, Sight};
+use crate::acl_filter::Filter;
 
 pub use code::{Code, Scope, Severity};
 pub use daemon::{Daemon, manages_nothing, realtime_advice};
 pub use failover::failover_advice;
+pub(crate) use fencing::newly_unfenceable;
 pub use remote::Attachment;
 pub use reported::runs_only_corosync;
 

@@ -119,7 +119,8 @@ fn offline(it: &Assessment, name: &str, daemon: Option<&Daemon>) -> Problem {
         return problem;
     }
     if was_fenced(it, name) {
-        let text = format!("{name} is offline: it was fenced, and has not rejoined");
+        let text =
+            format!("{name} is offline: it was fenced or confirmed as off, and has not rejoined");
         let help = format!(
             "'crm history events' shows why; power {name} on, and run 'crm cluster start' there unless it starts at boot"
         );

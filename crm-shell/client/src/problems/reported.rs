@@ -24,6 +24,7 @@ pub(super) fn reported(state: &StateReply, report: &TroubleReport) -> Problem {
     // A node on which Corosync runs must not be confirmed as off, which the second sentence of these suggests.
     if let Trouble::MayHaveCommits { nodes }
     | Trouble::LostCopy { nodes }
+    | Trouble::AwaitsStopped { nodes }
     | Trouble::StartedAlone { nodes } = &trouble
         && let Some(powered) = nodes.iter().find(|node| runs_only_corosync(state, node))
     {
@@ -87,7 +88,12 @@ fn classify<'a>(trouble: &'a Trouble, local: &'a str) -> (Code, &'a str, String)
         | T::HeldByFailedStop { node, .. } => {
             (Code::FencingUnconfirmed, node, confirm(std::slice::from_ref(node)))
         }
-        T::StartedAlone { nodes } => (Code::FencingUnconfirmed, first(nodes), confirm(nodes)),
+        T::Listening { nodes, .. } => {
+            (Code::NodeOffline, first(nodes), format!("to continue at once, {}", confirm(nodes)))
+        }
+        T::StartedAlone { nodes } | T::AwaitsStopped { nodes } => {
+            (Code::FencingUnconfirmed, first(nodes), confirm(nodes))
+        }
         T::NotYetFenced { node } => {
             (Code::NodeUnclean, node, "'crm history latest' shows the progress".into())
         }

@@ -1,9 +1,11 @@
 //! `cluster continue`: the nodes that are left continue without the others.
 
 use crm_api::proto::FenceRequest;
+use crm_api::proto::StateReply;
 use crm_client::problems::runs_only_corosync;
 use crm_client::quorum::continue_without_absent;
 use crm_language::message::Message;
+use crm_messaging::config::ClusterConf;
 
 use super::migrate;
 use crate::command::Call;
@@ -46,4 +48,27 @@ pub fn continue_here(session: &mut Session, _: &Call<'_>) -> Outcome {
          remove it with 'crm cluster remove'. Until then, repeat this command if a daemon restarts"
     ));
     migrate::load::resume(session)
+}
+
+/// Asks before the restart of a daemon whose quorum rests on a confirmation, which its successor does not know of.
+pub(super) fn allows_restart(session: &mut Session, state: &StateReply) -> Outcome {
+    let Ok(conf) = ClusterConf::load(&crm_client::paths::cluster_conf()) else { return Ok(()) };
+    let is_online =
+        |name: &str| state.members.iter().any(|member| member.online && member.name == name);
+    let online =
+        conf.nodes.iter().filter(|node| is_online(&node.name)).map(|node| node.id).collect();
+    let has_votes =
+        conf.node_list().settled_electorate(&online).is_won_by(&online, state.device_works());
+    // A file with other nodes has been edited since the daemon read it, and says nothing about its quorum.
+    if !state.quorate || has_votes || online.len() != 1 || conf.nodes.len() != state.members.len() {
+        return Ok(());
+    }
+    let risk = "this node has quorum only because the others were confirmed as off. A restart ends that, and stops \
+        the resources until the next 'crm cluster continue'";
+    match session.ask(&format!("{}{}. Restart", risk[..1].to_uppercase(), &risk[1..])) {
+        true => Ok(()),
+        false => Err(Message::error(format!("not restarted: {risk}"))
+            .help("remove the lost nodes with 'crm cluster remove NODE' first, or use -F")
+            .into()),
+    }
 }

@@ -516,6 +516,7 @@ fn restart(session: &mut Session, call: &Call<'_>) -> Outcome {
             .help("bring the missing nodes back first, or use -F")
             .into());
     }
+    continuation::allows_restart(session, &before)?;
     state_disk::allows_restart(session)?;
     session.access.shutdown(Some(RESTART_WITHIN))?;
     // What an agent is doing runs to its end first.

@@ -129,7 +129,8 @@ impl Controller {
         warnings.extend(super::membership::warnings(cx));
         warnings.extend(cx.cib.warnings(&cx.roster));
         warnings.extend(self.commits.warning(cx).map(Trouble::Other));
-        warnings.extend(cx.outdated_warning().or_else(|| cx.read_only_warning()));
+        let waiting = self.listening.warning(cx).or_else(|| cx.outdated_warning());
+        warnings.extend(waiting.or_else(|| cx.read_only_warning()));
         warnings.extend(cx.lacks_required_fencing().then_some(Trouble::NeedsFencing));
         warnings.extend(cx.mixed_quorum_warning());
         warnings.extend(self.watchdogs.warnings(cx));

@@ -82,6 +82,8 @@ fn may_commit(state: &StateReply) -> bool {
             Trouble::MayHaveCommits { .. }
                 | Trouble::LostCopy { .. }
                 | Trouble::StartedAlone { .. }
+                | Trouble::AwaitsStopped { .. }
+                | Trouble::Listening { .. }
         )
     };
     let is_in_sync =

@@ -7,6 +7,7 @@
 
 use std::time::Duration;
 
+use crm_api::trouble::Trouble;
 use crm_core::scalar::milliseconds;
 
 use crate::controller::cib::configuration;
@@ -60,6 +61,19 @@ impl Listening {
             Phase::Listening { latest: at, .. } | Phase::Ending(at) => Some(at),
             Phase::Starting | Phase::Over => None,
         }
+    }
+
+    /// What this node waits for, and how much longer.
+    pub fn warning(&self, cx: &Context) -> Option<Trouble> {
+        let left = match self.phase {
+            Phase::Listening { latest, .. } => latest.saturating_sub(cx.now.mono),
+            Phase::Ending(_) => Duration::ZERO,
+            Phase::Starting | Phase::Over => return None,
+        };
+        Some(Trouble::Listening {
+            nodes: cx.roster.names(&cx.cib.absent_nodes()),
+            seconds: left.as_secs(),
+        })
     }
 
     /// How many clients are waiting.

@@ -122,7 +122,8 @@ impl Authority {
     }
 }
 
-fn fences_unknown_nodes(cib: &Element) -> bool {
+/// Whether a node of which nothing is known is fenced before anything starts.
+pub fn fences_unknown_nodes(cib: &Element) -> bool {
     property_is_on(cib, "stonith-enabled", true) && property_is_on(cib, "startup-fencing", true)
 }
 
@@ -305,7 +306,12 @@ impl Context {
         if !self.is_in_sync() || !(self.is_outdated() || waits && absent.iter().any(is_unknown)) {
             return None;
         }
-        Some(Trouble::StartedAlone { nodes: self.roster.names(&absent) })
+        let nodes = self.roster.names(&absent);
+        let have_stopped = absent.iter().all(|node| facts::has_departed(self.document(), node.0));
+        Some(match have_stopped && !self.is_outdated() {
+            true => Trouble::AwaitsStopped { nodes },
+            false => Trouble::StartedAlone { nodes },
+        })
     }
 
     /// The warning while this partition has quorum and still may not commit.

@@ -4,7 +4,7 @@ mod state;
 
 use std::rc::Rc;
 
-use crm_client::predict::{self, now};
+use crm_client::predict::{Outlook, Predictor, now};
 use crm_client::{Commit, Terms};
 use crm_core::cib::Element;
 use crm_core::rules::Moment;
@@ -258,6 +258,19 @@ pub fn agreed(session: &mut Session) -> Result<bool, Failure> {
     Ok(!disturbs || session.ask("This affects running resources. Commit"))
 }
 
+/// What a commit of the open configuration would cause.
+///
+/// # Errors
+/// The configuration cannot be read.
+pub fn outlook(session: &mut Session) -> Result<Outlook, Failure> {
+    open(session)?;
+    let Session { editor: Some(editor), access, .. } = session else {
+        return Ok(Outlook::default());
+    };
+    let predictor = Predictor::new(access.as_mut(), &editor.base)?;
+    Ok(predictor.change(&predictor.configured(editor.now.root()), &[])?)
+}
+
 /// Shows the difference and its consequences; true if something that runs would be touched.
 ///
 /// # Errors
@@ -266,11 +279,10 @@ pub fn announce(session: &mut Session) -> Result<bool, Failure> {
     let hidden = session.options.hidden();
     let editor = open(session)?;
     let mut out = crm_language::diff::configurations(&editor.start, &editor.now, &hidden);
-    let effects = predict::of_change(&editor.base, &editor.now)?;
-    if !effects.is_empty() {
-        out.push_str("\nThis will cause:\n");
-        predict::write(&effects, &mut out);
+    let outlook = outlook(session)?;
+    if !outlook.is_empty() {
+        out.push_str(&format!("\nThis will cause:\n{}", outlook.text(false)));
     }
     session.printer.print(&out);
-    Ok(effects.iter().any(|e| e.disturbs))
+    Ok(outlook.disturbs())
 }

@@ -2,12 +2,7 @@
 
 use crm_api::proto::TroubleReport;
 use crm_api::trouble::Trouble;
-use crm_client::predict::{self, Event, Outcome as Foreseen, Snapshot};
-use crm_client::problems::Daemon;
 use crm_client::resources::places::Places;
-
-use crm_core::cib::remote::remote_resources;
-use crm_core::model::status::planning::remove_remote_nodes;
 use crm_language::is_member;
 use crm_language::message::Message;
 
@@ -16,6 +11,7 @@ use crate::conf_file::on_corosync;
 use crate::editor::{self, open};
 use crate::failure::{Failure, Outcome};
 use crate::session::Session;
+use crm_client::predict::{self, Fault, Outlook, Place, Predictor, Question, Snapshot};
 
 /// `why`
 pub fn why(session: &mut Session, call: &Call<'_>) -> Outcome {
@@ -32,13 +28,15 @@ fn explain(session: &mut Session, call: &Call<'_>, of_node: bool) -> Outcome {
     session.editor = None;
     let name = call.arguments[0].text.clone();
     let on = call.arguments.get(1).map(|a| a.text.as_str());
-    let cib = current(session)?;
-    let (report, checks) =
-        (predict::why(cib, &name, on, of_node), crate::import::why::explanations(cib, &name, on));
+    let predictor = predictor(session)?;
+    let report = predictor.why(&name, on, of_node);
+    let checks =
+        session.asked_about.as_ref().map(|cib| crate::import::why::explanations(cib, &name, on));
+    let checks = checks.unwrap_or_default();
     let reports = troubles_about(session, &name);
     let troubles: Vec<&str> = reports.iter().map(|report| &*report.text).collect();
     let (mut text, mut json) = match report {
-        Ok(report) => report,
+        Ok(report) => (report.text, report.json),
         // The daemon knows of nodes that have never come into the cluster, and of resources that it ignores.
         Err(_) if on.is_none() && reports.iter().any(|report| report.trouble().mentions(&name)) => {
             (String::new(), serde_json::json!({}))
@@ -75,18 +73,12 @@ fn troubles_about(session: &mut Session, name: &str) -> Vec<TroubleReport> {
     reports
 }
 
-/// The CIB as it is now. While it stays the same, further questions reuse what was read of it.
-pub(crate) fn current(session: &mut Session) -> Result<&Snapshot, Failure> {
-    let mut cib = session.access.cib()?;
-    let has_remote_nodes =
-        cib.child("configuration").is_some_and(|all| !remote_resources(all).is_empty());
-    if has_remote_nodes
-        && Daemon::ask(session.access.as_mut()).is_some_and(|d| d.ignores_remote_nodes())
-    {
-        remove_remote_nodes(&mut cib);
-    }
+/// A predictor for the CIB as it is now. While that stays the same, further questions reuse what was read of it.
+pub(crate) fn predictor(session: &mut Session) -> Result<Predictor<'_>, Failure> {
+    let cib = session.access.cib()?;
     session.asked_about.take_if(|known| **known != cib);
-    Ok(session.asked_about.get_or_insert_with(|| Snapshot::new(cib)))
+    let cib = session.asked_about.get_or_insert_with(|| Snapshot::new(cib));
+    Ok(Predictor::new(session.access.as_mut(), cib)?)
 }
 
 /// `simulate`
@@ -95,14 +87,22 @@ pub fn simulate(session: &mut Session, call: &Call<'_>) -> Outcome {
     session.editor = None;
     let words = call.texts();
     let named: Vec<String> = words[1..].to_vec();
-    let event = match (words[0].as_str(), named.as_slice()) {
-        ("node-loss", [_, ..]) => Event::NodeLoss(known_nodes(session, &named, call)?),
-        ("node-up", [_, ..]) => Event::NodeUp(known_nodes(session, &named, call)?),
-        ("quorum-loss", []) => Event::QuorumLoss,
+    let failing = |faults| Question { faults, ..Question::default() };
+    let question = match (words[0].as_str(), named.as_slice()) {
+        ("node-loss", [_, ..]) => failing(
+            known_nodes(session, &named, call)?
+                .into_iter()
+                .map(|node| Fault::Node { node })
+                .collect(),
+        ),
+        ("node-up", [_, ..]) => {
+            Question { nodes_up: known_nodes(session, &named, call)?, ..Question::default() }
+        }
+        ("quorum-loss", []) => failing(vec![Fault::Quorum]),
         ("failure", [rsc]) => {
             let (instance, nodes) = place_of(session, rsc, call)?;
             match nodes.as_slice() {
-                [node] => Event::Failure(instance, node.clone()),
+                [node] => failing(vec![Fault::Resource { resource: instance, node: node.clone() }]),
                 [] => return Err(format!("{rsc} runs nowhere, so it cannot fail").into()),
                 several => {
                     let text = format!(
@@ -116,12 +116,11 @@ pub fn simulate(session: &mut Session, call: &Call<'_>) -> Outcome {
         ("failure", [rsc, node]) => {
             let (instance, _) = place_of(session, rsc, call)?;
             known_nodes(session, std::slice::from_ref(node), call)?;
-            Event::Failure(instance, node.clone())
+            failing(vec![Fault::Resource { resource: instance, node: node.clone() }])
         }
         _ => return Err(call.usage()),
     };
-    let base = current(session)?;
-    let outcome = predict::pretend(base, &event)?;
+    let outcome = predictor(session)?.events(&question)?;
     session.editor = None;
     print_outcome(session, &outcome)
 }
@@ -163,19 +162,32 @@ fn place_of(
     Ok((id, nodes))
 }
 
-fn print_outcome(session: &mut Session, outcome: &Foreseen) -> Outcome {
+/// Each instance with its nodes.
+fn rows(places: &[Place]) -> Vec<(&str, String)> {
+    let nodes = |place: &Place| match (place.nodes.join(", "), place.is_promoted) {
+        (nodes, _) if nodes.is_empty() => "-".to_string(),
+        (nodes, true) => nodes + " (promoted)",
+        (nodes, false) => nodes,
+    };
+    places.iter().map(|place| (place.instance.as_str(), nodes(place))).collect()
+}
+
+fn print_outcome(session: &mut Session, outlook: &Outlook) -> Outcome {
+    let (before, after) = (rows(&outlook.before), rows(&outlook.after));
     if session.printer.json {
+        let Outlook { casualties, notes, quorate, .. } = outlook;
+        let effects = Vec::from_iter(outlook.pending.iter().chain(&outlook.effects));
         let json = serde_json::json!({
-            "effects": outcome.effects, "before": outcome.before, "after": outcome.after,
+            "effects": effects, "before": before, "after": after, "casualties": casualties, "notes": notes,
+            "quorate": quorate,
         });
         return session.printer.print_json(&json);
     }
-    let mut out = String::from("What would happen:\n");
-    predict::write(&outcome.effects, &mut out);
-    out.push_str("\nWhere everything would run:\n");
-    let width = outcome.before.iter().map(|(r, _)| r.len()).max().unwrap_or(0);
-    for (resource, before) in &outcome.before {
-        let after = outcome.after.iter().find(|(r, _)| r == resource).map_or("-", |(_, n)| n);
+    let mut out =
+        format!("What would happen:\n{}\nWhere everything would run:\n", outlook.text(true));
+    let width = before.iter().map(|(r, _)| r.len()).max().unwrap_or(0);
+    for (resource, before) in &before {
+        let after = after.iter().find(|(r, _)| r == resource).map_or("-", |(_, n)| n);
         let arrow = if after == before { before.clone() } else { format!("{before} -> {after}") };
         out.push_str(&format!("  {resource:width$}  {arrow}\n"));
     }
@@ -209,15 +221,14 @@ pub fn preview(session: &mut Session) -> Outcome {
     let editor = open(session)?;
     let changes = crm_language::diff::changes(&editor.start, &editor.now, &hidden);
     let mut out = crm_language::diff::configurations(&editor.start, &editor.now, &hidden);
-    let effects = predict::of_change(&editor.base, &editor.now)?;
-    out.push_str("\nWhat it would cause:\n");
-    predict::write(&effects, &mut out);
+    let outlook = editor::outlook(session)?;
+    out.push_str(&format!("\nWhat it would cause:\n{}", outlook.text(false)));
     if let (false, Some(editor)) = (session.interactive, &mut session.editor) {
         // The end of a batch must not commit what it only wanted to see.
         editor.now = editor.pending.clone().unwrap_or_else(|| editor.start.clone());
     }
     if json {
-        let value = serde_json::json!({ "changes": changes, "effects": effects });
+        let value = serde_json::json!({ "changes": changes, "effects": outlook.effects, "notes": outlook.notes });
         session.printer.print_json(&value)?;
     } else {
         session.printer.print(&out);

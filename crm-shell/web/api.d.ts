@@ -142,6 +142,9 @@ type ResourceReport = {
   obstacles: { node: string; because: Reason[]; remedy: string | null }[];
   scores: Score[];
   promotion: { node: string | null; score: string } | null;
+  /** The problems of the resource that come before its placement. */
+  problems?: Problem[];
+  notes?: string[];
   parts: ResourceReport[];
 };
 
@@ -178,14 +181,26 @@ type ResourceDetails = {
 
 type NodeDetails = { explanation: string; attributes: Attribute[]; operations: Operation[] };
 
-type Effect = { action: string; subject: string; place: string; blocked: boolean; disturbs: boolean; because: Reason[] };
+/** A `likely` effect depends on what an agent will do, such as the promotion score that it sets. */
+type Effect = {
+  action: string;
+  subject: string;
+  place: string;
+  blocked: boolean;
+  disturbs: boolean;
+  likely: boolean;
+  because: Reason[];
+};
 
 /** An action of a transition graph; `after` has the indices of the steps that it waits for. */
 type Step = { operation: string; resource: string | null; node: string; text: string; blocked: boolean; after: Count[] };
 
 type Instance = { node: string; promoted: boolean };
 
-/** What a transition would do. `pending` effects are due even without the change; `more` steps are left out. */
+/**
+ * What the cluster would do until it is stable. `pending` effects are due even without the change; `more` steps are left out.
+ * `casualties` are the services that do not survive simulated failures. `reliable` is false if a part of the CIB was not read.
+ */
 type Outlook = {
   effects: Effect[];
   pending: Effect[];
@@ -193,6 +208,10 @@ type Outlook = {
   more: Count;
   probes: Count;
   placement: { resource: string; before: Instance[]; after: Instance[] }[];
+  casualties: WeakPoint[];
+  notes: string[];
+  quorate: boolean;
+  reliable: boolean;
 };
 
 type Change = {
@@ -339,7 +358,7 @@ type SimulationRequest = { nodes_fail?: string[]; nodes_up?: string[]; failures?
 /** With pairs, also every two failures at once. With resources, only their services are reported. */
 type AssessmentRequest = { pairs?: boolean; resources?: string[] };
 /** The cluster keeps or recovers a service by itself in the first three cases. */
-type Survival = "degraded" | "restarted" | "moved" | "at-risk" | "lost" | "runs-twice";
+type Survival = "degraded" | "restarted" | "moved" | "at-risk" | "lost" | "may-run-twice" | "runs-twice";
 type SimulatedFault = {
   kind: "node" | "partition" | "fence-device" | "witness" | "quorum" | "resource" | "restart";
   node?: string;

@@ -19,6 +19,7 @@ use crate::model::properties::Properties;
 use crate::xpath::{Index, XPath};
 
 pub use change::Denied;
+pub use sight::graft;
 
 /// Users whom nothing is denied.
 const EXEMPT: [&str; 2] = ["root", "hacluster"];

@@ -70,8 +70,8 @@ fn by_key(element: &Element) -> BTreeMap<Key<'_>, &Element> {
     element.children().map(|c| (key(c), c)).collect()
 }
 
-/// Does to `full` what leads from `seen` to `wanted`.
-fn graft(full: &Element, seen: &Element, wanted: &Element) -> Element {
+/// Applies to `full` the changes that lead from `seen`, the visible part of it, to `wanted`.
+pub fn graft(full: &Element, seen: &Element, wanted: &Element) -> Element {
     if seen == wanted {
         return full.clone();
     }

@@ -105,6 +105,11 @@ impl Executor {
         &self.graph
     }
 
+    /// Gives the graph back.
+    pub fn into_graph(self) -> Graph {
+        self.graph
+    }
+
     /// The actions to initiate now. They count as in flight from here on; pseudo actions are
     /// completed on the way and not returned.
     pub fn start_ready(&mut self) -> Vec<ActionIx> {

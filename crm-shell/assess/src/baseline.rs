@@ -1,40 +1,28 @@
 //! The cluster before any failure.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::sync::OnceLock;
 
+use crm_core::Score;
 use crm_core::cib::{Element, upgrade};
+use crm_core::model::status::StatusMut;
 use crm_core::model::status::simulated::{Missing, StatusEditor};
-use crm_core::rules::Moment;
 use crm_core::scheduler::model::{Cluster, NodeKind, Resource, Role, RscIx, Task};
 use crm_core::scheduler::{self, Input, Recorded};
-use crm_messaging::config::{ClusterConf, Severity};
+use crm_messaging::config::Severity;
 
-use crate::attributes::of_healthy_network;
-use crate::durations::{Durations, UNRECORDED};
+use crate::agents::of_healthy_network;
+use crate::durations::UNRECORDED;
 use crate::fault::Fault;
-use crate::fencing::{DEVICE_TIME, Fencing, Request};
-use crate::quorum::Voting;
-use crate::recovery::{Partition, Rules, Until, set_attribute};
+use crate::fencing::{DEVICE_TIME, Request};
+use crate::recovery::{Transition, Until};
+use crate::rules::{Rules, Settings, members};
 use crate::services::{Services, hosts, key};
 use crate::words::{count, list, seconds};
-use crate::{Error, Name, Nodes, ms};
+use crate::{Error, Name, Nodes};
 
 /// Partitions are simulated for at most this many online nodes, which can split in 15 ways.
 const SMALL_CLUSTER: usize = 5;
-
-/// What the CIB does not contain.
-#[derive(Clone, Debug, Default)]
-pub struct Settings {
-    /// The time, for rules and failure timeouts.
-    pub now: Moment,
-    /// The cluster.conf; without it, the defaults of `crm cluster init` are assumed.
-    pub conf: Option<ClusterConf>,
-    /// The quorum device does not work at present.
-    pub is_witness_down: bool,
-    /// How long a fence device takes, instead of the defaults.
-    pub fence_time: Option<Duration>,
-}
 
 /// A cluster that has carried out all pending actions.
 pub struct Baseline {
@@ -51,15 +39,13 @@ pub struct Baseline {
     pub(crate) has_witness: bool,
     /// The nodes that have failed, and whose resources are not recovered yet.
     pub(crate) unclean: Nodes,
-    /// The errors in cluster.conf that disable a setting.
-    conf_errors: Vec<String>,
-    assumptions: Vec<String>,
-    is_fence_time_assumed: bool,
-}
-
-fn members(cluster: &Cluster, online: bool) -> Nodes {
-    let all = cluster.nodes.iter().filter(|node| node.kind == NodeKind::Member);
-    all.filter(|node| node.online == online).map(|node| node.name.clone()).collect()
+    pub(crate) is_frozen: bool,
+    pub(crate) settings: Settings,
+    /// The CIB had no online node, so all were started.
+    pub(crate) was_stopped: bool,
+    pub(crate) assumptions: Vec<String>,
+    /// The mandatory colocations between services: the dependent, and the one that it needs.
+    colocations: OnceLock<BTreeSet<(Name, Name)>>,
 }
 
 /// The interval of the most frequent monitor for the current role of a primitive.
@@ -74,24 +60,21 @@ pub(crate) fn monitor_interval(resource: &Resource) -> Option<u32> {
     monitors.map(|op| op.interval).filter(|interval| *interval > 0).min()
 }
 
-fn unscored(cluster: &Cluster) -> BTreeSet<Name> {
-    let is_scored = |resource: &Resource| {
-        let name = format!("master-{}", resource.xml_id);
-        cluster.nodes.iter().any(|node| node.attributes.keys().any(|own| own.starts_with(&name)))
-    };
-    let active = cluster
-        .resources
-        .iter()
-        .filter(|r| r.promotable && r.is_primitive() && !r.active_on.is_empty());
-    active.filter(|resource| !is_scored(resource)).map(|resource| key(resource).clone()).collect()
-}
-
 impl Baseline {
     /// Reads a CIB. If it has no online node, as a saved configuration has not, all nodes are started.
     ///
     /// # Errors
     /// The schema is unknown, or the CIB and cluster.conf do not belong together.
     pub fn new(cib: &Element, settings: &Settings) -> Result<Baseline, Error> {
+        Ok(Baseline::settle(cib, settings, Until::Idle)?.0)
+    }
+
+    /// As [`new`](Baseline::new), with the pending transitions if `until` keeps them.
+    pub(crate) fn settle(
+        cib: &Element,
+        settings: &Settings,
+        until: Until,
+    ) -> Result<(Baseline, Vec<Transition>), Error> {
         let mut cib = upgrade(cib)?;
         let mut assumptions = Vec::new();
         let mut recorded = Recorded::of(&cib);
@@ -101,14 +84,13 @@ impl Baseline {
         let mut cluster = read(&cib, &recorded);
         let is_stopped = members(&cluster, true).is_empty();
         if is_stopped {
-            cib.set_attr("have-quorum", "1");
+            StatusMut::new(&mut cib).set_quorum(true);
             let attributes = of_healthy_network(&cluster);
             for node in members(&cluster, false) {
                 StatusEditor::new(&mut cib).node_up(&node, Missing::default(), false)?;
                 for (name, value) in &attributes {
-                    set_attribute(&mut StatusEditor::new(&mut cib), &node, name, |_| {
-                        value.to_string()
-                    })?;
+                    StatusEditor::new(&mut cib)
+                        .update_transient(&node, name, |_| value.to_string())?;
                 }
             }
             cluster = read(&cib, &recorded);
@@ -121,27 +103,14 @@ impl Baseline {
                 assumptions.push(format!("Every node has full connectivity: {values}."));
             }
         }
-        let online = members(&cluster, true);
-        let voting = match &settings.conf {
-            Some(conf) => Voting::configured(conf, &online)?,
-            None => Voting::assumed(&cluster, &online),
-        };
+        let rules = Rules::new(&cib, &cluster, settings)?;
         if settings.conf.is_none() {
-            let votes = if voting.is_two_node() { "two_node" } else { "one vote per node" };
+            let votes = if rules.voting.is_two_node() { "two_node" } else { "one vote per node" };
             assumptions.push(format!(
                 "No cluster.conf: {votes}, no witness, default timeouts (see --conf)."
             ));
         }
-        let has_witness = voting.has_witness() && !settings.is_witness_down;
-        let rules = Rules {
-            now: settings.now,
-            fencing: Fencing::new(&cib, &cluster, &voting, &online, settings.fence_time.map(ms)),
-            voting,
-            durations: Durations::read(&cluster),
-            unscored: unscored(&cluster),
-        };
-        let has_quorum = cluster.options.have_quorum;
-        let mut all = Partition { members: online, has_quorum, has_witness, broken_devices: &[] };
+        let mut all = rules.partition(&cluster);
         // After the loss of a node, the pending actions may be waiting for an administrator.
         let has_lost_node = !is_stopped
             && cluster
@@ -162,12 +131,13 @@ impl Baseline {
             .map(|node| node.name.clone())
             .collect();
         let unsettled = cib.clone();
-        let pending = rules.recover(&mut cib, &recorded, &mut all, 0, Until::Idle)?;
+        let pending = rules.recover(&mut cib, &recorded, &mut all, 0, until)?;
+        unclean.extend(rules.unconfirmed.iter().cloned());
         if cib != unsettled {
             recorded = Recorded::of(&cib);
             cluster = read(&cib, &recorded);
         }
-        if !is_stopped && !pending.events.is_empty() {
+        if !is_stopped && !pending.timeline.events.is_empty() {
             unclean.extend(unconfirmed);
             assumptions.push(
                 "The cluster has pending actions, which are assumed to succeed first.".into(),
@@ -181,22 +151,42 @@ impl Baseline {
             let place = |node: &Name| ((key(&cluster[rsc]).to_string(), node.to_string()), rsc);
             instances.extend(hosts(&cluster, &cluster[rsc]).map(place));
         }
-        let remarks = settings.conf.iter().flat_map(|conf| &conf.warnings);
-        let errors = remarks.filter(|remark| remark.severity == Severity::Error);
-        Ok(Baseline {
+        let baseline = Baseline {
             services: Services::read(&cluster, actual.as_ref()),
             unclean,
-            conf_errors: errors.map(|error| error.message.clone()).collect(),
             members: members(&cluster, true),
-            is_fence_time_assumed: settings.fence_time.is_none(),
+            has_witness: all.has_witness,
+            is_frozen: all.is_frozen,
+            settings: settings.clone(),
+            was_stopped: is_stopped,
+            colocations: OnceLock::new(),
             cib,
             recorded,
             cluster,
             rules,
             instances,
-            has_witness,
             assumptions,
-        })
+        };
+        Ok((baseline, pending.transitions))
+    }
+
+    /// The services that must run on the same node as this one, directly or through others.
+    pub(crate) fn dependents(&self, service: &Name) -> BTreeSet<&Name> {
+        let all = self.colocations.get_or_init(|| {
+            let constraints = scheduler::check(&self.rules.input(&self.cib, &self.recorded));
+            let top = |rsc| constraints[constraints.top_of(rsc)].id.clone();
+            let mandatory = constraints.colocations.iter().filter(|it| it.score >= Score::INFINITY);
+            mandatory.map(|it| (top(it.dependent), top(it.primary))).collect()
+        });
+        let (mut found, mut open) = (BTreeSet::new(), vec![service]);
+        while let Some(needed) = open.pop() {
+            for (dependent, _) in all.iter().filter(|(_, primary)| primary == needed) {
+                if dependent != service && found.insert(dependent) {
+                    open.push(dependent);
+                }
+            }
+        }
+        found
     }
 
     pub(crate) fn offline(&self) -> Nodes {
@@ -264,8 +254,13 @@ impl Baseline {
     fn unfenceable(&self, broken: &[&str]) -> Vec<&Name> {
         let fails = |target: &&Name| {
             let others = self.members.iter().filter(|node| node != target).cloned().collect();
-            let request = Request { target, members: &others, has_quorum: true, broken, delay: 0 };
-            self.rules.fencing.fence(&self.rules.voting, &request).is_err()
+            let request =
+                Request { target, members: &others, has_quorum: true, broken, time: 0, delay: 0 };
+            !self
+                .rules
+                .fencing
+                .fence(&self.rules.voting, &request)
+                .is_ok_and(|it| it.pretense.is_none())
         };
         let is_needed = self.cluster.options.fencing && self.members.len() > 1;
         self.members.iter().filter(|_| is_needed).filter(fails).collect()
@@ -279,8 +274,9 @@ impl Baseline {
                 "{node} is unclean. If the cluster cannot fence it, power it off and run 'crm node clearstate {node}'."
             ));
         }
-        for error in &self.conf_errors {
-            warnings.push(format!("A setting in cluster.conf has no effect: {error}."));
+        let remarks = self.settings.conf.iter().flat_map(|conf| &conf.warnings);
+        for error in remarks.filter(|remark| remark.severity == Severity::Error) {
+            warnings.push(format!("A setting in cluster.conf has no effect: {}.", error.message));
         }
         for (device, nodes) in &self.rules.fencing.failed {
             warnings.push(format!("Fence device {device} has failed on {}.", list(nodes)));
@@ -311,7 +307,7 @@ impl Baseline {
     pub(crate) fn assumptions(&self) -> Vec<String> {
         let mut all = self.assumptions.clone();
         if !self.devices().is_empty() {
-            if self.is_fence_time_assumed {
+            if self.settings.fence_time.is_none() {
                 let time = seconds(DEVICE_TIME);
                 all.push(format!(
                     "A fence device takes {time}, and sbd twice as long (see --fence-time)."

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use crm_core::Score;
+use crm_core::model::status::failures::Kind;
 use crm_core::scheduler::model::Cluster;
+use crmd_core::controller::rules::Device;
 
 use crate::{Name, Nodes};
 
@@ -14,9 +16,36 @@ pub fn shortcoming(kind: &str, is_reachable: bool) -> Option<&'static str> {
         "ssh" | "external/ssh" if !is_reachable => Some("cannot fence an unresponsive node"),
         "fence_kdump" | "external/kdumpcheck" => Some("succeeds only after a kernel panic"),
         "suicide" => Some("cannot fence another node"),
-        "null" => Some("reports success without fencing, so resources can run twice"),
         _ => None,
     }
+}
+
+/// Whether an agent reports success without acting on its target.
+pub fn fences_nothing(kind: &str) -> bool {
+    matches!(kind, "null" | "fence_dummy" | "fence_heuristics_ping")
+}
+
+/// The parameters that identify the machine of an agent for a management controller, which can fence only that one.
+pub fn machine(device: &Device) -> Option<[Option<&String>; 4]> {
+    const AGENTS: [&str; 12] = [
+        "external/ipmi",
+        "fence_amt",
+        "fence_amt_ws",
+        "fence_idrac",
+        "fence_ilo",
+        "fence_ilo3",
+        "fence_ilo4",
+        "fence_ilo5",
+        "fence_imm",
+        "fence_ipmilan",
+        "fence_ipmilanplus",
+        "fence_redfish",
+    ];
+    let param = |name: &str| device.params.get(name);
+    let address = param("ip").or(param("ipaddr"))?;
+    // A host map can replace the address.
+    (AGENTS.contains(&device.kind.as_str()) && param("pcmk_host_map").is_none())
+        .then(|| [Some(address), param("ipport"), param("target"), param("systems_uri")])
 }
 
 /// By device, the nodes on which it has failed and has not been started again.
@@ -25,7 +54,7 @@ pub fn failures(cluster: &Cluster) -> BTreeMap<String, Nodes> {
     let devices = || cluster.resources.iter().filter(|r| r.is_fence_device && !r.orphan);
     for device in devices() {
         // Older clusters do not name the operation.
-        let names = ["#start_0", ""].map(|op| format!("fail-count-{}{op}", device.xml_id));
+        let names = [Some(("start", 0)), None].map(|op| Kind::Count.name(&device.xml_id, op));
         for &node in &cluster.node_order {
             let mut instances = devices().filter(|r| r.xml_id == device.xml_id);
             let has_failed = match instances.find(|r| r.active_on.contains(&node)) {

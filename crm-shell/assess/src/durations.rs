@@ -37,6 +37,11 @@ impl Durations {
         self.0.contains_key(&resource.xml_id)
     }
 
+    /// The longest recorded duration of exactly this operation.
+    pub fn recorded(&self, resource: &Resource, operation: &str) -> Option<Ms> {
+        self.0.get(&resource.xml_id)?.get(operation).copied()
+    }
+
     /// The CIB keeps only the last operation of a resource on each node, so its slowest one stands in for the others.
     pub fn of(&self, resource: &Resource, operation: &str) -> Ms {
         if !TIMED.contains(&operation) {

@@ -6,11 +6,11 @@ use std::sync::OnceLock;
 use crm_core::cib::Element;
 use crm_core::rules::Moment;
 use crm_core::scheduler::model::{Cluster, Role};
-use crm_lrm::stonith::{HostCheck, host_check, is_static_host, listed};
+use crm_lrm::stonith::{HostCheck, host_check, is_static_host, listed, word};
 use crm_messaging::group::NodeId;
 use crmd_core::controller::rules::{Device, fence_levels, watchdog_timeout};
 
-use crate::devices::{failures, shortcoming};
+use crate::devices::{failures, fences_nothing, machine, shortcoming};
 use crate::quorum::Voting;
 use crate::report::Cause;
 use crate::words::list;
@@ -20,6 +20,9 @@ use crate::{Ms, Name, Nodes, ms};
 pub const DEVICE_TIME: Ms = 5_000;
 /// Twice the default watchdog timeout: sbd's `msgwait`, and the shortest wait for a watchdog.
 const RESET_TIME: Ms = 10_000;
+
+/// How long the target of sbd takes to find the message in its slot.
+const SLOT_TIME: Ms = 1_000;
 
 /// The devices of each attempt, in order.
 type Levels = Vec<Vec<Device>>;
@@ -52,15 +55,24 @@ pub struct Request<'a> {
     pub members: &'a Nodes,
     pub has_quorum: bool,
     pub broken: &'a [&'a str],
+    /// When it asks for that.
+    pub time: Ms,
     /// `priority-fencing-delay`, if it applies.
     pub delay: Ms,
 }
 
-/// Fencing that succeeds. Times count from the request.
+/// Fencing that is reported as successful.
+#[derive(Clone)]
 pub struct Success {
     /// When the working device is started.
     pub begins: Ms,
+    /// Until when the target can still start a fence device of its own.
+    pub strikes: Ms,
     pub ends: Ms,
+    /// The target boots again.
+    pub reboots: bool,
+    /// Why the target is still alive, if it is.
+    pub pretense: Option<Cause>,
 }
 
 fn is_sbd(kind: &str) -> bool {
@@ -70,6 +82,11 @@ fn is_sbd(kind: &str) -> bool {
 /// Whether a device fences a host; none if only the device can answer that.
 fn covers(device: &Device, host: &str) -> Option<bool> {
     agent_covers(&device.kind, &device.params, host)
+}
+
+/// Whether the parameters of a device name a host.
+fn lists(device: &Device, host: &str) -> bool {
+    host_check(&device.params, None) != HostCheck::None && covers(device, host) == Some(true)
 }
 
 fn agent_covers(kind: &str, params: &Params, host: &str) -> Option<bool> {
@@ -155,6 +172,16 @@ impl Fencing {
                 format!("add a device that can power {target} off (IPMI, a power switch), or sbd"),
             ));
         }
+        if let Some((node, other)) = self.confused_with(device, target) {
+            let mistake = match other.id == *id {
+                true => format!("{id} has one address for {target} and {node}"),
+                false => format!("{id} has the same address as {}, the device of {node}", other.id),
+            };
+            return Some((
+                format!("{target} cannot be fenced reliably: {mistake}"),
+                "give each node a device with the address of its own management controller".into(),
+            ));
+        }
         let failed = self.failed.get(id)?;
         let executors = device.executors.iter().filter(|node| ids.contains(node));
         let names: Vec<&String> = executors.filter_map(|node| self.members.get(node)).collect();
@@ -164,6 +191,39 @@ impl Fencing {
                 format!("repair {id}, then run 'crm resource cleanup {id}'"),
             )
         })
+    }
+
+    /// Another node whose device controls the same machine as this one.
+    fn confused_with(&self, device: &Device, target: &str) -> Option<(&String, &Device)> {
+        let own = machine(device).filter(|_| lists(device, target))?;
+        self.members.values().filter(|node| *node != target).find_map(|node| {
+            let mut devices = self.levels(node, true).iter().flatten();
+            Some((node, devices.find(|other| machine(other) == Some(own) && lists(other, node))?))
+        })
+    }
+
+    /// The result of a level that works, and whose first delay begins at `start`.
+    fn success(&self, level: &[Device], target: &str, start: Ms, time: Ms) -> Success {
+        let begins = start.saturating_add(level.first().map_or(0, |device| ms(device.delay)));
+        let ends = start.saturating_add(time);
+        let is_poison = level.iter().all(|device| is_sbd(&device.kind));
+        let powers_on =
+            |device: &Device| !device.unfences && word(&device.params, "reboot") != "off";
+        let idle =
+            level.first().filter(|_| level.iter().all(|device| fences_nothing(&device.kind)));
+        let pretense = idle.map(|Device { id, kind, .. }| {
+            Cause::new(
+                format!("{target} cannot be fenced: {id} ({kind}) reports success without fencing"),
+                format!("replace {id} with a device that can power {target} off, or put both into one fencing level"),
+            )
+        });
+        Success {
+            begins,
+            strikes: if is_poison { begins.saturating_add(SLOT_TIME).min(ends) } else { ends },
+            ends,
+            reboots: &*self.action == "reboot" && level.iter().all(powers_on),
+            pretense,
+        }
     }
 
     fn time_of(&self, device: &Device) -> Ms {
@@ -176,7 +236,7 @@ impl Fencing {
         let ids: Vec<NodeId> = members.iter().filter_map(|node| voting.id(node)).collect();
         let has_lowest = voting.id(target).is_none_or(|target| ids.iter().any(|id| *id <= target));
         let mut cause = Cause::default();
-        let mut elapsed = delay;
+        let mut elapsed = request.time.saturating_add(delay);
         let others: Vec<&Name> = members.iter().filter(|node| ***node != *target).collect();
         if others.is_empty() {
             let reason = format!("{target} has to be fenced, and no other node is left to do that");
@@ -189,7 +249,6 @@ impl Fencing {
             let is_stranded =
                 |device: &&Device| !device.executors.iter().any(|id| ids.contains(id));
             let is_broken = |device: &&Device| request.broken.contains(&device.id.as_str());
-            let first_delay = level.first().map_or(0, |device| ms(device.delay));
             let time = level.iter().fold(0, |sum: Ms, device| {
                 sum.saturating_add(ms(device.delay)).saturating_add(self.time_of(device))
             });
@@ -212,18 +271,25 @@ impl Fencing {
                     "add a second fence device or sbd as a fallback (fencing_topology)".into(),
                 );
             } else {
-                let [begins, ends] = [first_delay, time].map(|time| elapsed.saturating_add(time));
-                return Ok(Success { begins, ends });
+                return Ok(self.success(level, target, elapsed, time));
             }
         }
         if let Some(wait) =
             self.watchdog.filter(|_| request.has_quorum && voting.id(target).is_some())
         {
-            return Ok(Success { begins: elapsed, ends: elapsed.saturating_add(wait) });
+            let ends = elapsed.saturating_add(wait);
+            return Ok(Success {
+                begins: elapsed,
+                strikes: ends,
+                ends,
+                reboots: true,
+                pretense: None,
+            });
         }
         for (id, (kind, params)) in &self.disabled {
             if agent_covers(kind, params, target) != Some(false)
                 && shortcoming(kind, false).is_none()
+                && !fences_nothing(kind)
             {
                 cause
                     .reasons

@@ -1,32 +1,43 @@
-//! Failure analysis: which services survive which failures, where they go, and how long they are down.
+//! The predictor: what a cluster will do about a change, and which services survive which failures.
 //!
-//! A [`Baseline`] is the cluster after all pending actions. Each scenario applies one or two [`Fault`]s to a copy of its
-//! CIB, decides quorum and fencing for every partition, and runs the scheduler until nothing changes. The actions,
-//! timed with their recorded durations, give each service's outage. Nothing here does I/O or reads a clock.
+//! [`predict`] answers one question, and [`assess`] asks about every failure. Both decide quorum, leases and fencing
+//! for each partition with the daemon's rules, and run the scheduler and the coordinator's executor until the cluster is
+//! stable. The actions, timed with their recorded durations, give each service's outage. Nothing here does I/O or reads
+//! a clock.
 
-mod attributes;
+mod agents;
 mod baseline;
 mod cause;
+mod dates;
 mod devices;
 mod durations;
 mod fault;
 mod fencing;
+mod hazards;
+mod outcome;
+mod prediction;
 mod quorum;
 mod recovery;
 mod report;
+mod rules;
 mod scenario;
 mod services;
 mod survey;
 #[cfg(test)]
 mod tests;
 mod text;
+mod timeline;
 mod words;
 
-pub use baseline::{Baseline, Settings};
+pub use baseline::Baseline;
+pub use cause::explain;
 pub use fault::Fault;
+pub use prediction::{Place, Prediction, Question, placement, predict, replay};
+pub use recovery::Transition;
 pub use report::{Cause, Finding, Impact, Report, Scenario, ServiceSummary, Verdict};
+pub use rules::Settings;
 pub use survey::{Progress, STACK_BYTES, Scope, assess, regressions};
-pub use text::{headline, render};
+pub use text::{consequence, headline, render};
 
 /// The name of a node or resource.
 type Name = std::sync::Arc<str>;

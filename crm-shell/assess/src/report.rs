@@ -14,10 +14,12 @@ pub enum Verdict {
     Restarted,
     /// It is started or promoted on another node.
     Moved,
-    /// It depends on the outcome of a fence race, which all nodes can lose.
+    /// The nodes can fence each other, at the same time or in turn.
     AtRisk,
     /// It stays down until an administrator acts.
     Lost,
+    /// It runs twice if a stop takes as long as its timeout allows, or if a node that was not really fenced is alive.
+    MayRunTwice,
     /// It runs, or is promoted, on both sides of a partition.
     RunsTwice,
 }

@@ -1,121 +1,62 @@
-//! One scenario: its faults are applied, each partition reacts, and the reactions are combined.
+//! One scenario: its faults are applied, and each partition reacts.
 
-use std::cell::LazyCell;
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
 use crm_core::cib::Element;
 use crm_core::lease;
-use crm_core::model::properties::{Properties, override_value};
+use crm_core::model::properties::Properties;
+use crm_core::model::status::failures::Kind;
 use crm_core::model::status::simulated::{Missing, Outcome, StatusEditor, Subject};
 use crm_core::model::status::{Standing, StatusMut};
 use crm_core::scheduler::input::op_config;
-use crm_core::scheduler::model::{NodeKind, OnFail, QuorumPolicy, Requires, Role, RscIx, Task};
-use crm_core::scheduler::{self, Input, Plan};
+use crm_core::scheduler::model::{OnFail, QuorumPolicy, Role, RscIx, Task};
 use crm_core::transition::AgentRef;
 use crmd_core::controller::rules::LEASE_MARGIN;
 
 use crate::baseline::{Baseline, monitor_interval};
-use crate::cause::{INJECTED, explain};
+use crate::cause::INJECTED;
 use crate::fault::Fault;
-use crate::recovery::{Partition, Recovery, Until, set_attribute};
-use crate::report::{Cause, Impact, Scenario, Verdict};
-use crate::services::{Event, Part, key};
-use crate::words::list;
-use crate::{Error, Ms, Name, Nodes, ms};
-
-/// Two sides can kill each other if their fence devices start within this time.
-const RACE_WINDOW: Ms = 1_000;
+use crate::recovery::{Recovery, Until};
+use crate::rules::Partition;
+use crate::services::{Event, key};
+use crate::{Error, Name, Nodes, ms};
 
 /// A primitive that has failed on a node.
-struct Failure {
-    rsc: RscIx,
-    node: Name,
+pub struct Failure {
+    pub rsc: RscIx,
+    pub node: Name,
     /// It cannot be started there again.
-    is_permanent: bool,
+    pub is_permanent: bool,
     /// It is the connection to a remote node that has crashed, and cannot be started anywhere.
-    is_node_loss: bool,
+    pub is_node_loss: bool,
+    /// The keys of the instances that need it, if the cluster leaves it failed and them beside it.
+    pub starved: BTreeSet<Name>,
 }
 
 /// The faults of a scenario, sorted by what they act on.
-struct Damage<'a> {
+pub struct Damage<'a> {
     /// The surviving cluster nodes, by partition.
-    sides: Vec<Nodes>,
-    failures: Vec<Failure>,
-    devices: Vec<&'a str>,
-    has_witness: bool,
-    has_quorum: bool,
-    events: Vec<Event>,
+    pub sides: Vec<Nodes>,
+    pub failures: Vec<Failure>,
+    pub devices: Vec<&'a str>,
+    pub has_witness: bool,
+    pub has_quorum: bool,
+    pub events: Vec<Event>,
 }
 
 /// A partition after its reaction.
-struct Side<'a> {
-    partition: Partition<'a>,
-    recovery: Recovery,
+pub struct Side<'a> {
+    pub partition: Partition<'a>,
+    pub recovery: Recovery,
     /// The input of its last transition.
-    cib: Element,
+    pub cib: Element,
     /// Unreachable nodes whose resources it does not recover without a confirmation.
-    held: Nodes,
+    pub held: Nodes,
 }
 
 impl Baseline {
-    /// Simulates faults that happen at the same time.
-    ///
-    /// # Errors
-    /// The CIB is inconsistent.
-    pub fn simulate(&self, faults: &[Fault]) -> Result<Scenario, Error> {
-        self.simulate_for(faults, &|_| true)
-    }
-
-    /// As [`simulate`](Baseline::simulate), with only the impacts that are `wanted`: explanations are expensive.
-    pub(crate) fn simulate_for(
-        &self,
-        faults: &[Fault],
-        wanted: &dyn Fn(&Impact) -> bool,
-    ) -> Result<Scenario, Error> {
-        let damage = self.damage(faults);
-        let (sides, race) = self.react(&damage)?;
-        let mut events = damage.events.clone();
-        let is_alive = |node: &Name| sides.iter().any(|side| side.partition.members.contains(node));
-        // Nodes that the surviving side fences because of a failed resource are no fault.
-        let is_fenced_peer = |node: &Name| {
-            damage.sides.len() == 1 && damage.sides[0].contains(node) && !sides.is_empty()
-        };
-        let gone = self.members.iter().filter(|node| !is_alive(node) && !is_fenced_peer(node));
-        events.extend(gone.map(|node| Event::fault(None, node.clone())));
-        for side in &sides {
-            let is_own = |event: &&Event| {
-                event.resource.is_none()
-                    || side.partition.members.contains(&event.node)
-                    || !self.members.contains(&event.node)
-            };
-            events.extend(side.recovery.events.iter().filter(is_own).cloned());
-        }
-        let plan = LazyCell::new(|| {
-            let input =
-                Input { record: true, ..self.rules.input(&sides.first()?.cib, &self.recorded) };
-            Some(scheduler::schedule(&input).plan)
-        });
-        let mut impacts = self.services.impacts(events);
-        if let Some(cause) = &race {
-            self.put_at_risk(&mut impacts, cause);
-        }
-        impacts.retain(|(impact, _)| wanted(impact));
-        for (impact, missing) in &mut impacts {
-            match (impact.verdict, missing) {
-                (Verdict::Lost, Some(part)) => {
-                    impact.cause = self.why_lost(part, &damage, &sides, || plan.as_ref())
-                }
-                (Verdict::RunsTwice, _) => impact.cause = self.why_twice(),
-                _ => {}
-            }
-        }
-        let mut impacts: Vec<Impact> = impacts.into_iter().map(|(impact, _)| impact).collect();
-        impacts.sort_by_key(|impact| (Reverse(impact.verdict), impact.collateral));
-        let failure = faults.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and ");
-        Ok(Scenario { failure, faults: faults.to_vec(), impacts })
-    }
-
-    fn damage<'a>(&self, faults: &'a [Fault]) -> Damage<'a> {
+    pub(crate) fn damage<'a>(&self, faults: &'a [Fault]) -> Damage<'a> {
         let mut damage = Damage {
             sides: vec![self.members.clone()],
             failures: Vec::new(),
@@ -136,7 +77,13 @@ impl Baseline {
                         .filter(|n| n.is_remote());
                     let failure = remote.and_then(|node| node.connection).and_then(|rsc| {
                         let node = self.cluster[*self.cluster[rsc].active_on.first()?].name.clone();
-                        Some(Failure { rsc, node, is_permanent: false, is_node_loss: true })
+                        Some(Failure {
+                            rsc,
+                            node,
+                            is_permanent: false,
+                            is_node_loss: true,
+                            starved: BTreeSet::new(),
+                        })
                     });
                     damage.failures.extend(failure);
                 }
@@ -158,7 +105,17 @@ impl Baseline {
                         (Name::from(node.as_str()), matches!(fault, Fault::Restart { .. }));
                     damage.events.push(Event::fault(Some(resource.as_str().into()), node.clone()));
                     damage.failures.retain(|failure| failure.rsc != rsc || failure.node != node);
-                    damage.failures.push(Failure { rsc, node, is_permanent, is_node_loss: false });
+                    let starved = self.starved_by(rsc, &node);
+                    damage.events.extend(
+                        starved.iter().map(|key| Event::fault(Some(key.clone()), node.clone())),
+                    );
+                    damage.failures.push(Failure {
+                        rsc,
+                        node,
+                        is_permanent,
+                        is_node_loss: false,
+                        starved,
+                    });
                 }
             }
         }
@@ -166,7 +123,23 @@ impl Baseline {
         damage
     }
 
-    fn partition<'a>(&self, damage: &'a Damage<'a>, members: &Nodes) -> Partition<'a> {
+    /// The instances that stay beside a failed one that they need, because nothing recovers it.
+    fn starved_by(&self, rsc: RscIx, node: &Name) -> BTreeSet<Name> {
+        let on_fail = |interval| op_config(&self.cluster, rsc, &Task::Monitor, interval).on_fail;
+        let is_left = matches!(
+            monitor_interval(&self.cluster[rsc]).map(on_fail),
+            None | Some(OnFail::Ignore | OnFail::Block)
+        );
+        let Some(service) = self.services.of_key(key(&self.cluster[rsc])).filter(|_| is_left)
+        else {
+            return BTreeSet::new();
+        };
+        let names = self.dependents(&service.name);
+        let dependents = self.services.running.iter().filter(|other| names.contains(&other.name));
+        dependents.flat_map(|other| other.keys_on(node)).cloned().collect()
+    }
+
+    pub(crate) fn partition<'a>(&self, damage: &'a Damage<'a>, members: &Nodes) -> Partition<'a> {
         let voting = &self.rules.voting;
         let has_witness = damage.has_witness && voting.is_supported(members, &damage.sides);
         let is_unchanged = *members == self.members && has_witness == self.has_witness;
@@ -176,12 +149,17 @@ impl Baseline {
             members: members.clone(),
             has_quorum,
             has_witness,
+            is_frozen: self.is_frozen,
             broken_devices: &damage.devices,
         }
     }
 
-    /// The partitions that remain, those with quorum first; and the cause of a fence race.
-    fn react<'a>(&self, damage: &'a Damage<'a>) -> Result<(Vec<Side<'a>>, Option<Cause>), Error> {
+    /// The reaction of each partition that is not reset at once, those with quorum first.
+    pub(crate) fn react<'a>(
+        &self,
+        damage: &'a Damage<'a>,
+        until: Until,
+    ) -> Result<Vec<Side<'a>>, Error> {
         let options = &self.cluster.options;
         let resets = self.rules.fencing.resets_without_quorum
             || options.fencing && options.quorum_policy == QuorumPolicy::Suicide;
@@ -190,31 +168,7 @@ impl Baseline {
         partitions.retain(|partition| partition.has_quorum || !resets || !options.have_quorum);
         partitions
             .sort_by_key(|partition| (!partition.has_quorum, Reverse(partition.members.len())));
-        let mut sides = Vec::new();
-        for partition in partitions {
-            sides.push(self.recover(damage, partition)?);
-        }
-        let first_shot =
-            |side: &Side<'_>| side.recovery.fenced.values().min().copied().unwrap_or(Ms::MAX);
-        let Some(winner) = sides.iter().min_by_key(|side| first_shot(side)) else {
-            return Ok((sides, None));
-        };
-        let (fenced, members) = (winner.recovery.fenced.clone(), winner.partition.members.clone());
-        let is_rival = |side: &Side<'_>| {
-            let shots = side.recovery.fenced.iter().filter(|(target, _)| members.contains(*target));
-            shots.map(|(_, time)| *time).min().is_some_and(|shot| {
-                let is_late = |node: &Name| {
-                    fenced.get(node).is_none_or(|time| time.saturating_add(RACE_WINDOW) > shot)
-                };
-                side.partition.members.iter().any(is_late)
-            })
-        };
-        let race = sides.iter().any(is_rival).then(|| self.why_race());
-        for side in &mut sides {
-            side.partition.members.retain(|node| !fenced.contains_key(node));
-        }
-        sides.retain(|side| !side.partition.members.is_empty());
-        Ok((sides, race))
+        partitions.into_iter().map(|partition| self.recover(damage, partition, until)).collect()
     }
 
     /// Shows a partition the faults as its daemons would record them, and lets it react.
@@ -222,11 +176,11 @@ impl Baseline {
         &self,
         damage: &Damage<'_>,
         mut partition: Partition<'a>,
+        until: Until,
     ) -> Result<Side<'a>, Error> {
         let (cluster, voting) = (&self.cluster, &self.rules.voting);
         let mut cib = self.cib.clone();
-        let options = &cluster.options;
-        let has_leases = !options.fencing && options.quorum_policy != QuorumPolicy::Ignore;
+        let has_leases = self.rules.has_leases;
         let lost: Vec<&Name> = self.members.difference(&partition.members).collect();
         let mut start = if lost.is_empty() { 0 } else { voting.decision_time(&partition.members) };
         let node = |name: &str| cluster.node_named(name).map(|ix| &cluster[ix]);
@@ -238,20 +192,17 @@ impl Baseline {
             let properties = Properties::at(&cib, self.rules.now, cluster.release);
             start += ms(lease::duration(properties.get(lease::PROPERTY)) + LEASE_MARGIN);
         }
-        if has_leases && !partition.has_quorum {
-            // Without fencing, a partition without quorum stops its resources under every policy but `ignore`.
-            override_value(&mut cib, "no-quorum-policy", "stop");
-        }
-        cib.set_attr("have-quorum", if partition.has_quorum { "1" } else { "0" });
+        partition.is_frozen |= !held.is_empty() && voting.is_two_node();
+        StatusMut::new(&mut cib).set_quorum(partition.has_quorum);
         if lost.iter().any(|name| node(name).is_some_and(|node| node.is_dc))
             && let Some(successor) = partition.members.first().and_then(|name| node(name))
         {
-            cib.set_attr("dc-uuid", &successor.id);
+            StatusMut::new(&mut cib).set_coordinator(Some(&*successor.id));
         }
         let mut status = StatusEditor::new(&mut cib).like(cluster.release);
         for name in &lost {
             if held.contains(*name) {
-                set_attribute(&mut status, name, "maintenance", |_| "true".into())?;
+                status.update_transient(name, "maintenance", |_| "true".into())?;
             } else if cluster.options.fencing {
                 StatusMut::new(status.cib()).set_standing_of(name, Standing::Lost);
             } else {
@@ -265,16 +216,16 @@ impl Baseline {
                 start = start.max(interval.into());
             }
             for member in partition.members.iter().filter(|_| failure.is_node_loss) {
-                self.count_failure(&mut status, failure.rsc, member, "start_0", true)?;
+                self.count_failure(&mut status, failure.rsc, member, ("start", 0), true)?;
             }
         }
         let recovery =
-            self.rules.recover(&mut cib, &self.recorded, &mut partition, start, Until::Stable)?;
+            self.rules.recover(&mut cib, &self.recorded, &mut partition, start, until)?;
         Ok(Side { partition, recovery, cib, held })
     }
 
     /// The interval of the monitor that finds a failure. A broken connection needs none.
-    fn detection(&self, failure: &Failure) -> Option<u32> {
+    pub(crate) fn detection(&self, failure: &Failure) -> Option<u32> {
         monitor_interval(&self.cluster[failure.rsc]).or(failure.is_node_loss.then_some(1))
     }
 
@@ -311,9 +262,9 @@ impl Baseline {
         // An earlier failure would leave its digest in the entry.
         status.forget_last_failure(node, subject.id);
         status.record(node, Missing::default(), subject, &monitor)?;
-        self.count_failure(status, failure.rsc, node, &format!("monitor_{interval}"), false)?;
+        self.count_failure(status, failure.rsc, node, ("monitor", interval.into()), false)?;
         if failure.is_permanent {
-            self.count_failure(status, failure.rsc, node, "start_0", true)?;
+            self.count_failure(status, failure.rsc, node, ("start", 0), true)?;
         }
         Ok(())
     }
@@ -323,7 +274,7 @@ impl Baseline {
         status: &mut StatusEditor<'_>,
         rsc: RscIx,
         node: &str,
-        operation: &str,
+        operation: (&str, u64),
         is_fatal: bool,
     ) -> Result<(), Error> {
         let count = |old: &str| match is_fatal {
@@ -332,153 +283,11 @@ impl Baseline {
         };
         let (name, now) = (key(&self.cluster[rsc]), self.rules.now.epoch);
         // The scheduler reads one of the two forms, depending on the feature set of the CIB.
-        for suffix in [format!("{name}#{operation}"), name.to_string()] {
-            set_attribute(status, node, &format!("fail-count-{suffix}"), count)?;
-            set_attribute(status, node, &format!("last-failure-{suffix}"), |_| now.to_string())?;
+        for operation in [Some(operation), None] {
+            status.update_transient(node, &Kind::Count.name(name, operation), count)?;
+            status
+                .update_transient(node, &Kind::Time.name(name, operation), |_| now.to_string())?;
         }
         Ok(())
-    }
-
-    /// After a fence race no service is safe.
-    fn put_at_risk(&self, impacts: &mut Vec<(Impact, Option<&Part>)>, cause: &Cause) {
-        impacts.retain(|(impact, _)| !impact.verdict.survives());
-        let others = self
-            .services
-            .running
-            .iter()
-            .filter(|s| impacts.iter().all(|(i, _)| *i.service != *s.name));
-        let at_risk: Vec<Impact> = others
-            .map(|service| Impact {
-                service: service.name.to_string(),
-                verdict: Verdict::AtRisk,
-                nodes: Vec::new(),
-                outage_ms: None,
-                collateral: false,
-                restarted: Vec::new(),
-                cause: cause.clone(),
-            })
-            .collect();
-        impacts.extend(at_risk.into_iter().map(|impact| (impact, None)));
-    }
-
-    fn why_race(&self) -> Cause {
-        let cluster = &self.cluster;
-        let has_idle_delay = cluster.options.priority_fencing_delay > 0;
-        let remedy = match self.rules.voting.is_two_node() {
-            true if self.rules.fencing.has_base_delay() => {
-                "remove pcmk_delay_base from the device for one node, or add a witness (quorum device)"
-            }
-            true if has_idle_delay => {
-                "priority-fencing-delay has no effect while both nodes have the same priority: set the meta \
-                 attribute priority on a resource, or pcmk_delay_max=10s on the fence devices"
-            }
-            true => "set pcmk_delay_max=10s on the fence devices, or add a witness (quorum device)",
-            false => "crm configure property no-quorum-policy=stop",
-        };
-        Cause::new("both sides fence each other at the same time, and both can lose", remedy)
-    }
-
-    fn why_twice(&self) -> Cause {
-        let remedy = "enable fencing, and use no-quorum-policy=stop";
-        let needs_no_quorum = self.cluster.resources.iter().any(|resource| {
-            resource.is_primitive()
-                && !resource.is_fence_device
-                && resource.requires == Requires::Nothing
-        });
-        match self.cluster.options.quorum_policy {
-            QuorumPolicy::Ignore => {
-                Cause::new("no-quorum-policy is ignore, and nothing fences the other side", remedy)
-            }
-            _ if needs_no_quorum => Cause::new(
-                "it starts without quorum or fencing (meta attribute requires)",
-                "remove 'requires'",
-            ),
-            _ => Cause::new("it starts while the other side may still run it", remedy),
-        }
-    }
-
-    /// Why the cluster does not react to the failure of a primitive, if it does not.
-    fn why_ignored(&self, failure: &Failure) -> Option<Cause> {
-        let resource = &self.cluster[failure.rsc];
-        let name = &resource.xml_id;
-        let Some(interval) = self.detection(failure) else {
-            // The monitors of two roles need different intervals.
-            let (what, arguments) = match resource.role {
-                Role::Promoted => (" for the promoted role", ":Promoted 9s"),
-                _ => ("", " 10s"),
-            };
-            let reason = format!("{name} has no monitor{what}, so its failure is not detected");
-            return Some(Cause::new(reason, format!("crm configure monitor {name}{arguments}")));
-        };
-        let policy = match op_config(&self.cluster, failure.rsc, &Task::Monitor, interval).on_fail {
-            OnFail::Ignore => "ignore",
-            OnFail::Block => "block",
-            OnFail::Stop => "stop",
-            _ => return None,
-        };
-        Some(Cause::new(
-            format!("the monitor of {name} has on-fail={policy}"),
-            "use on-fail=restart",
-        ))
-    }
-
-    fn why_lost<'p>(
-        &self,
-        part: &Part,
-        damage: &Damage<'_>,
-        sides: &[Side<'_>],
-        plan: impl FnOnce() -> Option<&'p Plan>,
-    ) -> Cause {
-        let is_part = |failure: &&Failure| {
-            let resource = &self.cluster[failure.rsc];
-            let hosts_it = |guest: &RscIx| self.cluster[*guest].is_remote_connection;
-            part.keys.contains(key(resource)) || resource.fillers.iter().any(hosts_it)
-        };
-        if let Some(cause) =
-            damage.failures.iter().filter(is_part).find_map(|failure| self.why_ignored(failure))
-        {
-            return cause;
-        }
-        let Some(largest) = damage.sides.iter().max_by_key(|side| side.len()) else {
-            let has_more =
-                self.cluster.nodes.iter().any(|node| node.kind == NodeKind::Member && !node.online);
-            let remedy = if has_more {
-                format!("bring {} back online", list(self.offline()))
-            } else {
-                "add a node".into()
-            };
-            return Cause::new("no node is left", remedy);
-        };
-        let ignores_quorum = self.cluster.options.quorum_policy == QuorumPolicy::Ignore;
-        let Some(side) = sides.first().filter(|side| side.partition.has_quorum || ignores_quorum)
-        else {
-            return match damage.has_quorum {
-                true => {
-                    let members = sides.first().map_or(largest, |side| &side.partition.members);
-                    self.rules.voting.shortfall(members, damage.has_witness, &self.offline())
-                }
-                false if !self.cluster.options.have_quorum => Cause::new(
-                    "the cluster has no quorum",
-                    "bring enough nodes online to regain it",
-                ),
-                false => {
-                    Cause { reasons: vec!["no-quorum-policy applies".into()], remedies: Vec::new() }
-                }
-            };
-        };
-        if !side.held.is_empty() && self.rules.voting.is_two_node() {
-            let reason = format!(
-                "without fencing or a witness, failover waits for 'crm node clearstate {}'",
-                list(&side.held)
-            );
-            return Cause::new(reason, "configure fencing, or add a witness (quorum device)");
-        }
-        if let Some(cause) = &side.recovery.unfenced {
-            return cause.clone();
-        }
-        let Some(plan) = plan() else { return Cause::default() };
-        let is_instance =
-            |&rsc: &RscIx| plan[rsc].is_primitive() && part.keys.contains(key(&plan[rsc]));
-        explain(plan, plan.all_resources().filter(is_instance).collect(), part.is_promoted)
     }
 }

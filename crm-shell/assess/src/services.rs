@@ -24,7 +24,8 @@ pub enum Change {
 /// Something that changes what runs.
 #[derive(Clone, Debug)]
 pub struct Event {
-    pub time: Ms,
+    pub begins: Ms,
+    pub ends: Ms,
     /// None stops everything on the node.
     pub resource: Option<Name>,
     pub node: Name,
@@ -35,7 +36,15 @@ pub struct Event {
 
 impl Event {
     pub fn fault(resource: Option<Name>, node: Name) -> Event {
-        Event { time: 0, resource, node, change: Change::Stop, is_fault: true }
+        Event { begins: 0, ends: 0, resource, node, change: Change::Stop, is_fault: true }
+    }
+
+    /// When clients notice it: a service is unavailable from the beginning of its stop to the end of its start.
+    fn time(&self) -> Ms {
+        match self.change {
+            Change::Start | Change::Promote => self.ends,
+            Change::Stop | Change::Demote => self.begins,
+        }
     }
 }
 
@@ -144,10 +153,15 @@ impl Services {
         all
     }
 
+    /// The running service that a primitive belongs to.
+    pub fn of_key(&self, key: &str) -> Option<&Service> {
+        self.by_key.get(key).map(|&at| &self.running[at])
+    }
+
     /// The services that the events affect, each with the part that it lacks in the end.
     pub fn impacts(&self, mut events: Vec<Event>) -> Vec<(Impact, Option<&Part>)> {
         self.stop_guests(&mut events);
-        events.sort_by_key(|event| event.time);
+        events.sort_by_key(|event| event.time());
         let mut relevant: BTreeMap<usize, Vec<&Event>> = BTreeMap::new();
         for event in &events {
             let services = match &event.resource {
@@ -234,6 +248,11 @@ impl Service {
         (may_promote && self.extent().1 == 0).then(|| format!("the promoted role of {}", self.name))
     }
 
+    /// The keys of its instances on a node.
+    pub fn keys_on<'a>(&'a self, node: &'a Name) -> impl Iterator<Item = &'a Name> {
+        self.instances.keys().filter(move |(_, own)| own == node).map(|(key, _)| key)
+    }
+
     /// Where it runs, or is promoted.
     pub fn nodes(&self) -> Vec<String> {
         self.nodes_in(&self.instances)
@@ -280,8 +299,10 @@ impl Service {
                 }
             }
             match (self.missing(&instances), down_since) {
-                (Some(_), None) => down_since = Some(event.time),
-                (None, Some(since)) => (outage, down_since) = (outage + (event.time - since), None),
+                (Some(_), None) => down_since = Some(event.time()),
+                (None, Some(since)) => {
+                    (outage, down_since) = (outage + (event.time() - since), None)
+                }
                 _ => {}
             }
         }

@@ -8,11 +8,12 @@ use std::thread;
 
 use crm_core::cib::Element;
 
-use crate::Error;
-use crate::baseline::{Baseline, Settings};
+use crate::baseline::Baseline;
 use crate::fault::Fault;
 use crate::report::{Cause, Finding, Impact, Report, Scenario, ServiceSummary, Verdict};
+use crate::rules::Settings;
 use crate::words::list;
+use crate::{Error, dates};
 
 /// The most pairs of failures that a report describes.
 const PAIRS: usize = 2_000;
@@ -113,12 +114,33 @@ pub fn assess(baseline: &Baseline, scope: &Scope, progress: Progress<'_>) -> Res
     let chosen: BTreeSet<&str> = scope.resources.iter().map(owner).collect::<Result<_, _>>()?;
     let is_chosen = |service: &str| chosen.is_empty() || chosen.contains(service);
     let faults = baseline.faults();
-    let runner =
-        Runner::new(faults.len() + if scope.pairs { pairs(&faults).count() } else { 0 }, progress);
+    let at = |now| Baseline::new(&baseline.cib, &Settings { now, ..baseline.settings.clone() });
+    let times = dates::other_times(&baseline.cib, baseline.settings.now).into_iter();
+    let later: Vec<Baseline> = times.map(at).collect::<Result<_, _>>()?;
+    let losses =
+        later.iter().flat_map(|then| then.node_faults().into_iter().map(move |it| (then, it)));
+    let losses: Vec<(&Baseline, Fault)> = losses.collect();
+    let pair_count = if scope.pairs { pairs(&faults).count() } else { 0 };
+    let runner = Runner::new(faults.len() + losses.len() + pair_count, progress);
     let single = |fault: &Fault| {
         baseline.simulate_for(std::slice::from_ref(fault), &|i| is_chosen(&i.service)).map(Some)
     };
     let (mut scenarios, _) = runner.run(faults.iter(), usize::MAX, single)?;
+    let singles = scenarios.len();
+    let later_loss = |(then, fault): (&Baseline, Fault)| {
+        let faults = [fault];
+        let now =
+            scenarios.iter().filter(|now| now.faults == faults).flat_map(Scenario::casualties);
+        let known: BTreeSet<&String> = now.map(|impact| &impact.service).collect();
+        let is_new = |it: &Impact| {
+            !it.verdict.survives() && is_chosen(&it.service) && !known.contains(&it.service)
+        };
+        let mut scenario = then.simulate_for(&faults, &is_new)?;
+        scenario.failure += &format!(" at {}", dates::text(then.settings.now));
+        Ok((!scenario.impacts.is_empty()).then_some(scenario))
+    };
+    let (dated, _) = runner.run(losses.into_iter(), usize::MAX, later_loss)?;
+    scenarios.extend(dated);
     let services = summaries(baseline, &scenarios, is_chosen);
     let mut down: BTreeMap<&str, &str> =
         baseline.services.down.iter().map(|(service, text)| (&**service, text.as_str())).collect();
@@ -133,7 +155,7 @@ pub fn assess(baseline: &Baseline, scope: &Scope, progress: Progress<'_>) -> Res
     }
     down.retain(|service, _| is_chosen(service));
     warnings.extend(baseline.warnings());
-    if scope.pairs && scenarios.len() == faults.len() {
+    if scope.pairs && singles == faults.len() {
         let casualties: Vec<BTreeSet<&str>> = scenarios
             .iter()
             .map(|single| single.casualties().map(|i| i.service.as_str()).collect())
@@ -207,7 +229,7 @@ fn summaries(
 }
 
 /// Merges services that share a cause, and then failures that have the same effect.
-fn findings(scenarios: &[Scenario]) -> Vec<Finding> {
+pub(crate) fn findings(scenarios: &[Scenario]) -> Vec<Finding> {
     let mut all: Vec<Finding> = Vec::new();
     let mut known = BTreeMap::new();
     for scenario in scenarios {

@@ -1,5 +1,8 @@
 //! The layouts that users run, each with the mistakes that are typical of it.
 
+mod all_clear;
+mod questions;
+
 use crm_core::cib::{Element, parse};
 use crm_messaging::config::ClusterConf;
 
@@ -345,7 +348,7 @@ fn a_failure_that_no_monitor_sees_is_not_recovered() {
     layout.resources = layout.resources.replace("interval='5s'", "interval='5s' enabled='false'");
     finds(
         &layout.report(),
-        &["disk fails on n1: disks stays down | disk has no monitor for the promoted role"],
+        &["disk fails on n1: disks, web stay down | disk has no monitor for the promoted role"],
     );
     let mut layout = Layout::web(2);
     layout.resources = primitive("web", "").replace("interval=", "on-fail='block' interval=");
@@ -396,7 +399,7 @@ fn first_line(report: &Report) -> String {
 
 #[test]
 fn some_agents_cannot_fence_a_crashed_node() {
-    for kind in ["meatware", "ssh", "external/ssh", "fence_kdump", "suicide", "null"] {
+    for kind in ["meatware", "ssh", "external/ssh", "fence_kdump", "suicide"] {
         let mut layout = Layout::web(3);
         layout.devices = device("weak", &[]).replace("fence_x", kind);
         finds(&layout.report(), &[&format!("n1 fails*n1 cannot be fenced: weak ({kind})")]);

@@ -90,6 +90,16 @@ pub fn headline(finding: &Finding) -> String {
     headline_within(finding, SHORT)
 }
 
+/// What happens to the services of a finding, such as `web stays down`.
+pub fn consequence(finding: &Finding) -> String {
+    consequence_within(finding, SHORT)
+}
+
+fn consequence_within(finding: &Finding, limits: Limits) -> String {
+    let verb = verb(finding.verdict, finding.services.len());
+    format!("{} {verb}", list_of(&finding.services, limits.names))
+}
+
 fn headline_within(finding: &Finding, limits: Limits) -> String {
     let shown = match finding.failures.len() {
         all if all <= limits.names => all,
@@ -99,8 +109,7 @@ fn headline_within(finding: &Finding, limits: Limits) -> String {
     if shown < finding.failures.len() {
         failures += &format!(", or {} more", finding.failures.len() - shown);
     }
-    let verb = verb(finding.verdict, finding.services.len());
-    format!("{failures}: {} {verb}", list_of(&finding.services, limits.names))
+    format!("{failures}: {}", consequence_within(finding, limits))
 }
 
 fn describe(finding: &Finding, limits: Limits) -> Vec<String> {
@@ -116,6 +125,7 @@ fn verb(verdict: Verdict, subjects: usize) -> &'static str {
         Verdict::Moved => ["moves", "move"],
         Verdict::AtRisk => ["may stay down", "may stay down"],
         Verdict::Lost => ["stays down", "stay down"],
+        Verdict::MayRunTwice => ["may run twice", "may run twice"],
         Verdict::RunsTwice => ["runs twice", "run twice"],
     };
     forms[usize::from(subjects != 1)]

@@ -35,6 +35,7 @@
 //! ```
 
 pub mod access;
+mod acl_filter;
 mod action;
 mod apply;
 mod changeset;

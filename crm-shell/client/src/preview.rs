@@ -2,8 +2,6 @@
 
 use crm_core::cib::Element;
 use crm_core::model::status::planning::assume_probes;
-use crm_core::model::status::{Standing, StatusMut};
-use crm_core::transition::Injections;
 use crm_language::configuration::Configuration;
 use crm_language::diff::{self, Change};
 
@@ -13,8 +11,7 @@ use crate::changeset::Changeset;
 use crate::client::{Client, Settings};
 use crate::commit::Terms;
 use crate::error::Result;
-use crate::predict::outlook::Outlook;
-use crate::predict::{document, now};
+use crate::predict::{Fault, Outlook, Predictor, Question, Snapshot, document};
 use crate::resources::names::require_node;
 
 /// What a request would do.
@@ -42,26 +39,29 @@ impl Client<'_> {
             Action::Restart(ids) => self.rehearse(cib, &Action::Stop(ids.clone()))?,
             _ => self.rehearse(cib, action)?,
         };
-        let (mut changed, mut injections) = (written.clone(), Injections::default());
-        match action {
-            Action::Fence(node) => injections.nodes_fail.push(node.clone()),
-            Action::ConfirmFencing(node) => {
-                _ = StatusMut::new(&mut changed).set_standing_of(node, Standing::Fenced)
+        let (snapshot, mut changed) = (Snapshot::new(cib.clone()), written.clone());
+        let predictor = Predictor::new(self.access, &snapshot)?;
+        let outlook = match action {
+            Action::Fence(node) => {
+                let faults = vec![Fault::Node { node: node.clone() }];
+                predictor.events(&Question { faults, ..Question::default() })?
             }
-            Action::Cleanup(_) | Action::Refresh(_) => assume_probes(&mut changed, cib),
-            _ => {}
-        }
-        let (mut outlook, settled) = Outlook::of(&changed, &injections, now())?;
-        outlook.separate(cib, now())?;
-        if let Action::Restart(ids) = action {
-            // The second half restores the configuration, or starts a resource that was stopped.
-            changed = match outlook.effects.is_empty() {
-                true => self.rehearse(cib, &Action::Start(ids.clone()))?,
-                false => cib.clone(),
-            };
-            let restored = document(&settled, Configuration::new(&changed).root())?;
-            outlook.append(Outlook::of(&restored, &injections, now())?.0);
-        }
+            Action::ConfirmFencing(node) => predictor
+                .events(&Question { confirmed_off: vec![node.clone()], ..Question::default() })?,
+            Action::Restart(ids) => {
+                // The second half restores the configuration, or starts a resource that was stopped.
+                changed = match predictor.change(&written, &[])?.effects.is_empty() {
+                    true => self.rehearse(cib, &Action::Start(ids.clone()))?,
+                    false => cib.clone(),
+                };
+                predictor.change(&written, std::slice::from_ref(&changed))?
+            }
+            Action::Cleanup(_) | Action::Refresh(_) => {
+                assume_probes(&mut changed, cib);
+                predictor.change(&changed, &[])?
+            }
+            _ => predictor.change(&changed, &[])?,
+        };
         let changes = diff::changes(&before, &Configuration::new(&changed), &self.settings.hidden);
         Ok(Preview { written, changes, outlook })
     }
@@ -73,8 +73,9 @@ impl Client<'_> {
     pub fn preview_changeset(&mut self, changeset: &Changeset) -> Result<Preview> {
         let Changeset { cib, draft } = changeset;
         let written = document(cib, draft.now.root())?;
-        let mut outlook = Outlook::of(&written, &Injections::default(), now())?.0;
-        outlook.separate(cib, now())?;
+        let snapshot = Snapshot::new(cib.clone());
+        let predictor = Predictor::new(self.access, &snapshot)?;
+        let outlook = predictor.change(&predictor.configured(draft.now.root()), &[])?;
         let changes = diff::changes(&draft.start, &draft.now, &self.settings.hidden);
         Ok(Preview { written, changes, outlook })
     }

@@ -8,14 +8,12 @@ use std::time::{Duration, Instant};
 use crm_assess::{Baseline, Scope, Settings};
 use crm_client::access::{Access, FileAccess};
 use crm_client::sys::{Interrupts, interrupted};
-use crm_core::cib::Element;
 use crm_language::message::Message;
 use crm_messaging::config::ClusterConf;
 use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::session::{Call, Failure, Outcome, Session};
-use crate::what_if::current;
-use crm_client::predict::environment::settings;
+use crm_client::predict::{Predictor, Snapshot};
 
 /// The text of `help assess`.
 pub const HELP: &str = "\
@@ -81,22 +79,21 @@ fn parse(call: &Call<'_>) -> Result<Options, Failure> {
     Ok(options)
 }
 
-fn baseline(session: &mut Session, options: &Options) -> Result<Baseline, Failure> {
-    let mut file = options.cib.as_ref().map(|path| FileAccess::new(path.into()));
-    let (cib, access): (Element, &mut dyn Access) = match &mut file {
-        Some(_) if options.cib.as_ref().is_some_and(|path| path.ends_with(".crm")) => {
-            let help = "convert it: cibadmin --empty > new.xml; CIB_file=new.xml crm configure load update FILE";
-            return Err(Message::error("assess: --cib takes XML, not crm syntax")
-                .help(help)
-                .into());
-        }
-        Some(file) => (file.cib()?, file),
-        None => (Element::clone(current(session)?), session.access.as_mut()),
-    };
-    if cib.child("configuration").is_none() {
-        return Err("assess: this is not a CIB: it has no configuration section".into());
+/// The file that the options name, if any.
+fn file(options: &Options) -> Result<Option<FileAccess>, Failure> {
+    if options.cib.as_ref().is_some_and(|path| path.ends_with(".crm")) {
+        let help = "convert it: cibadmin --empty > new.xml; CIB_file=new.xml crm configure load update FILE";
+        return Err(Message::error("assess: --cib takes XML, not crm syntax").help(help).into());
     }
-    let mut settings = Settings { fence_time: options.fence_time, ..settings(access, &cib) };
+    Ok(options.cib.as_ref().map(|path| FileAccess::new(path.into())))
+}
+
+fn baseline(predictor: &Predictor<'_>, options: &Options) -> Result<Baseline, Failure> {
+    if let Some(name) = options.scope.resources.iter().find(|name| !predictor.shows(name)) {
+        return Err(crm_assess::Error::UnknownService(name.clone()).into());
+    }
+    let (cib, settings) = predictor.baseline_input()?;
+    let mut settings = Settings { fence_time: options.fence_time, ..settings };
     if let Some(path) = &options.conf {
         let text = crm_client::files::read_cluster_conf(Path::new(path))
             .map_err(|error| format!("{path}: {error}"))?;
@@ -112,7 +109,17 @@ pub fn assess(session: &mut Session, call: &Call<'_>) -> Outcome {
     let options = parse(call)?;
     crate::editor::settle(session)?;
     let begin = Instant::now();
-    let baseline = baseline(session, &options)?;
+    let mut file = file(&options)?;
+    let access: &mut dyn Access = match &mut file {
+        Some(file) => file,
+        None => session.access.as_mut(),
+    };
+    let cib = Snapshot::new(access.cib()?);
+    if cib.child("configuration").is_none() {
+        return Err("assess: this is not a CIB: it has no configuration section".into());
+    }
+    let predictor = Predictor::new(access, &cib)?;
+    let baseline = baseline(&predictor, &options)?;
     // Ctrl-C prints what is known so far. The prompt notes it by itself.
     let _interrupts = (session.attended && !session.interactive).then(|| Interrupts::noted(false));
     let is_watched = session.printer.terminal && session.printer.captured.is_none();
@@ -125,7 +132,8 @@ pub fn assess(session: &mut Session, call: &Call<'_>) -> Outcome {
     };
     let report = crm_assess::assess(&baseline, &options.scope, &progress);
     bar.get().into_iter().for_each(ProgressBar::finish_and_clear);
-    let report = report?;
+    let mut report = report?;
+    predictor.filter_report(&mut report);
     if session.printer.json {
         session.printer.print_json(&report)?;
     } else {

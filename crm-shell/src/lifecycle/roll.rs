@@ -21,7 +21,7 @@ use crate::failure::{Failure, Outcome};
 use crate::session::Session;
 use crate::setup::init;
 use crm_client::predict::as_it_is;
-use crm_client::predict::forecast;
+use crm_client::predict::{Predictor, Snapshot};
 
 const RECORD: &str = crm_client::problems::unfinished::ROLL;
 /// How long each step may take unless `--timeout` is given.
@@ -327,7 +327,7 @@ impl Roll {
         let may_catch_up = !position.done.is_empty() && !session.options.force;
         let what = format!("a replica that can take over from {node}");
         let (before, shortfall) = wait_for(session, &what, self.timeout, |session| {
-            let (before, shortfall) = forecast_drain(&session.access.cib()?, node)?;
+            let (before, shortfall) = forecast_drain(session, node)?;
             // A replica that was just patched can be promoted only after it has synchronized.
             let waits = may_catch_up && matches!(shortfall, Some(Shortfall::Promotion(_)));
             Ok((!waits).then_some((before, shortfall)))
@@ -364,9 +364,8 @@ impl Roll {
 /// Refuses a roll that would stop halfway, before it changes anything. Promotions are checked when a node's turn
 /// comes, since a replica may have caught up by then.
 fn require_capacity(session: &mut Session, nodes: &[String]) -> Outcome {
-    let cib = session.access.cib()?;
     for node in nodes {
-        if let (_, Some(shortfall @ Shortfall::Stopped(_))) = forecast_drain(&cib, node)? {
+        if let (_, Some(shortfall @ Shortfall::Stopped(_))) = forecast_drain(session, node)? {
             refuse_load(session, node, &shortfall)?;
         }
     }
@@ -379,10 +378,11 @@ fn refuse_load(session: &mut Session, node: &str, shortfall: &Shortfall) -> Outc
 }
 
 /// The present load, and what of it would be lost with a node in standby.
-fn forecast_drain(cib: &Element, node: &str) -> Result<(Load, Option<Shortfall>), Failure> {
-    let mut drained = cib.clone();
+fn forecast_drain(session: &mut Session, node: &str) -> Result<(Load, Option<Shortfall>), Failure> {
+    let cib = &Snapshot::new(session.access.cib()?);
+    let mut drained = Element::clone(cib);
     set_standby(&mut drained, node, "on");
-    let after = as_it_is(&forecast::settled(cib, drained.child_or_insert("configuration"))?)?;
+    let after = as_it_is(&Predictor::new(session.access.as_mut(), cib)?.settled(&drained)?)?;
     let before = Load::of(&as_it_is(cib)?);
     let shortfall = before.shortfall(&Load::of(&after));
     Ok((before, shortfall))

@@ -21,12 +21,13 @@ import {
 } from "./widgets.js";
 
 /** @type {Record<Survival, [tone: import("./widgets.js").Tone, text: string]>} */
-const VERDICTS = {
+export const VERDICTS = {
   degraded: ["info", "Loses an instance"],
   restarted: ["ok", "Restarts"],
   moved: ["ok", "Moves"],
   "at-risk": ["warn", "May stay down"],
   lost: ["bad", "Stays down"],
+  "may-run-twice": ["bad", "May run twice"],
   "runs-twice": ["bad", "Runs twice"],
 };
 /** Findings, and impacts of one failure, that are shown before the list is expanded. */

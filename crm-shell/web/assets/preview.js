@@ -61,7 +61,7 @@ export function effectTable(effects) {
     .map((effect) => [
       badge(
         effect.blocked ? "bad" : effect.disturbs ? "warn" : "ok",
-        sentence(effect.action) + (effect.blocked ? " (blocked)" : ""),
+        sentence(effect.action) + (effect.blocked ? " (blocked)" : effect.likely ? " (likely)" : ""),
       ),
       h("b", {}, effect.subject),
       span("nowrap", effect.place.replace("->", "→")),
@@ -100,9 +100,12 @@ export function transitionGraph({ steps, more, probes }, progress) {
 
 /** @param {Outlook} outlook */
 export function outlookView(outlook) {
-  const { effects, pending } = outlook;
+  const { effects, pending, notes, reliable } = outlook;
   return [
-    effects.length ? effectTable(effects) : notice("info", "No resource starts, stops or moves because of this."),
+    effects.length
+      ? effectTable(effects)
+      : reliable && notice("info", "No resource starts, stops or moves because of this."),
+    notes.map((note) => notice("warn", note)),
     pending.length > 0 &&
       h("details", {}, h("summary", {}, `${count(pending.length, "action")} due anyway`), effectTable(pending)),
     transitionGraph(outlook),
@@ -117,6 +120,13 @@ export function resultOf(step, events) {
       ? event.text.replace(/:\d+ on /, " on ").startsWith(`${text}:`)
       : event.kind === "fencing" && event.node === step.node && (event.failed || Boolean(event.action));
   return events.findLast(isResult);
+}
+
+/** The starts, stops and role changes that no step has predicted. @param {Step[]} steps @param {ClusterEvent[]} events */
+function unpredicted(steps, events) {
+  const predicted = (/** @type {ClusterEvent} */ event) => steps.some((step) => resultOf(step, [event]));
+  const changes = events.filter((event) => /^(start|stop|promote|demote|migrate_to) \S+ on \S+:/.test(event.text));
+  return changes.filter((event) => !predicted(event)).map((event) => event.text.replace(/: .*/, ""));
 }
 
 /** Whether the status shows the result of a step; for users who may not read events. @param {Step} step @param {Overview} overview */
@@ -147,9 +157,7 @@ const eventsSince = (since) =>
 export async function follow(target, signal, outlook, apply) {
   const start = isLive() ? await eventsSince(Number.MAX_SAFE_INTEGER) : null;
   let isApplied = false;
-  // To a user from whom a parameter is hidden, its resource always seems due for a restart.
-  const isOutstanding = (/** @type {Overview["plan"]["steps"][0]} */ { state, text }) =>
-    state !== "blocked" && (start || !outlook?.pending.some(({ subject }) => text.split(" ")[1] === subject));
+  const isOutstanding = (/** @type {Overview["plan"]["steps"][0]} */ { state }) => state !== "blocked";
   const draw = async (/** @type {Overview} */ overview) => {
     const wasApplied = isApplied;
     const events = start && (await eventsSince(start.now_ms).catch(() => null))?.events;
@@ -166,6 +174,7 @@ export async function follow(target, signal, outlook, apply) {
     const failed = events?.find((event) => event.failed && event.kind !== "transition");
     const done = progress.filter((state) => state === "done").length;
     const critical = overview.troubles.filter((problem) => problem.severity === "critical");
+    const extra = outlook && !outlook.more ? unpredicted(outlook.steps, events ?? []) : [];
     let summary = notice(
       "busy",
       wasApplied ? "The cluster is working…" : "Applying…",
@@ -180,6 +189,8 @@ export async function follow(target, signal, outlook, apply) {
         "Applied, but not as predicted",
         `${done} of ${count(progress.length, "predicted step")} ran.`,
       );
+    else if (isOver && extra.length)
+      summary = notice("warn", "Applied, but not as predicted", `These steps ran too: ${extra.slice(0, 30).join(", ")}.`);
     else if (isOver)
       summary = notice(critical.length ? "warn" : "ok", critical.length ? "Applied, and problems remain" : "Finished");
     if (!isRefused)

@@ -1,10 +1,29 @@
 // Simulated failures, and the placement that would result.
 
 import { post } from "./api.js";
+import { VERDICTS } from "./assessment.js";
 import { div, h, span, update } from "./dom.js";
 import { watch } from "./live.js";
 import { outlookView } from "./preview.js";
-import { badge, button, card, count, failure, heading, icon, nodeBadge, notice } from "./widgets.js";
+import { badge, button, card, count, failure, heading, icon, nodeBadge, notice, sentence } from "./widgets.js";
+
+/** What the predictor says about the services and the quorum. @param {Outlook} outlook */
+function verdict({ casualties, placement, quorate, reliable }) {
+  const lost = placement.filter(({ before, after }) => before.length && !after.length).map(({ resource }) => resource);
+  const findings = casualties.map(({ verdict, services, reasons, remedies }) =>
+    notice(
+      "bad",
+      `${services.slice(0, 30).join(", ")}: ${VERDICTS[verdict][1].toLowerCase()}`,
+      [...reasons, ...remedies.map((remedy) => `Remedy: ${remedy}`)].map(sentence).join(". "),
+    ),
+  );
+  return [
+    !quorate && notice("warn", "The cluster would have no quorum"),
+    findings,
+    lost.length > 0 && notice("bad", `${count(lost.length, "resource")} would run nowhere`, lost.slice(0, 30).join(", ")),
+    reliable && !findings.length && !lost.length && notice("ok", "Every running resource would still run"),
+  ];
+}
 
 /** @type {import("./main.js").Page} */
 export function whatIfPage(root, signal, [first]) {
@@ -105,29 +124,22 @@ export function whatIfPage(root, signal, [first]) {
   /** @type {() => void} */
   const redraw = watch(signal, async ({ nodes }) => {
     const chosen = nodes.filter((node) => faults.has(`node ${node.name}`));
-    const left = nodes.filter((node) => isDown(node) === chosen.includes(node)).length;
-    // With exactly half of the nodes, two_node or a quorum device decides. The button overrides the assumption.
-    const isMinority = chosen.length > 0 && 2 * left < nodes.length;
-    const isQuorumLost = isMinority !== faults.has("quorum");
     /** @type {SimulationRequest} */
     const request = {
       nodes_fail: chosen.filter((node) => !isDown(node)).map((node) => node.name),
       nodes_up: chosen.filter(isDown).map((node) => node.name),
       failures: [...faults].filter((fault) => fault.startsWith("{")).map((fault) => JSON.parse(fault)),
-      quorum_loss: isQuorumLost,
+      quorum_loss: faults.has("quorum"),
     };
     const head = heading(
       "What if",
       "Click a node or a resource to simulate its failure. The cluster is not touched.",
-      button([icon("bolt"), "Lose quorum"], toggle("quorum"), { "aria-pressed": String(isQuorumLost) }),
+      button([icon("bolt"), "Lose quorum"], toggle("quorum"), { "aria-pressed": String(faults.has("quorum")) }),
       button("Reset", reset, { disabled: !faults.size }),
     );
     try {
       /** @type {Outlook} */
       const outlook = await post("simulations", request);
-      const lost = outlook.placement
-        .filter(({ before, after }) => before.length && !after.length)
-        .map(({ resource }) => resource);
       update(
         root,
         head,
@@ -145,17 +157,7 @@ export function whatIfPage(root, signal, [first]) {
               "The cluster has not settled",
               "No failure is simulated. The changes shown are those that are due anyway.",
             ),
-          faults.size > 0 &&
-            (lost.length
-              ? notice("bad", `${count(lost.length, "resource")} would run nowhere`, lost.slice(0, 30).join(", "))
-              : notice("ok", "Every running resource would still run")),
-          chosen.length > 0 &&
-            2 * left <= nodes.length &&
-            notice(
-              "warn",
-              `No majority: ${left} of ${nodes.length} nodes would remain`,
-              `This simulation assumes that quorum is ${isQuorumLost ? "lost" : "kept, as with two_node or a quorum device"}. The button “Lose quorum” changes that.`,
-            ),
+          faults.size > 0 && verdict(outlook),
         ),
         (faults.size > 0 || outlook.effects.length > 0) &&
           card("What the cluster would do", div("pad stack", outlookView(outlook))),

@@ -123,9 +123,10 @@ pub struct Note {
 }
 
 /// How much of the CIB the user may read.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub enum Sight {
     /// All of it.
+    #[default]
     Whole,
     /// A part. The process acts for that user, and has this whole CIB.
     PartOf(Element),

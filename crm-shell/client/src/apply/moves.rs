@@ -7,7 +7,7 @@ use crm_language::{Kind, SchemaVersion, World as _};
 use crate::client::{Client, WAIT};
 use crate::commit::Terms;
 use crate::error::{Error, Reason, Result};
-use crate::predict::{Snapshot, forecast, of_change};
+use crate::predict::{Predictor, Snapshot};
 use crate::resources::moves::{Lifetime, constraint};
 use crate::resources::names::{
     is_promotable, members, owner, require_node, require_resource, targets,
@@ -55,8 +55,11 @@ impl Client<'_> {
             stale.extend(leftovers(now, &family, Some(node)).into_iter().filter(is_ban));
             now.delete(&stale)?;
             now.put_constraint(constraint(&id, node, false, role, lifetime.map(Lifetime::end)));
-            let arrives =
-                !is_live || is_on(&forecast::settled(cib, now.root())?, &id, node, promoted);
+            let arrives = !is_live || {
+                let snapshot = Snapshot::new(cib.clone());
+                let predictor = Predictor::new(this.access, &snapshot)?;
+                is_on(&predictor.settled(&predictor.configured(now.root()))?, &id, node, promoted)
+            };
             if wait && !arrives && !this.settings.force {
                 let help = format!("'crm why {id} {node}' shows the reason; nothing was changed");
                 return Err(Reason::new(format!("{id} cannot move to {node} now"))
@@ -82,7 +85,7 @@ impl Client<'_> {
     /// Waits until a resource runs on its target, and removes the constraint if it stays there without it.
     fn arrive(&mut self, id: &str, node: &str, promoted: bool, terms: &mut Terms) -> Result<()> {
         self.wait(WAIT)?;
-        let otherwise = self.change(terms, |_, cib, now| {
+        let otherwise = self.change(terms, |this, cib, now| {
             if !is_on(cib, id, node, promoted) {
                 let text =
                     format!("{id} does not run on {node}; the constraint cli-prefer-{id} stays");
@@ -92,7 +95,9 @@ impl Client<'_> {
             }
             let mut without = now.clone();
             without.delete(&[format!("cli-prefer-{id}")])?;
-            let effects = of_change(&Snapshot::new(cib.clone()), &without)?;
+            let snapshot = Snapshot::new(cib.clone());
+            let predictor = Predictor::new(this.access, &snapshot)?;
+            let effects = predictor.change(&predictor.configured(without.root()), &[])?.effects;
             let otherwise = effects.into_iter().find(|effect| effect.disturbs);
             if otherwise.is_none() {
                 *now = without;

@@ -19,7 +19,7 @@ pub fn take(access: &mut dyn Access, cib: &Element) -> Result<Overview> {
     }
     let cib = upgrade(cib).map_err(|error| Error::invalid(error.to_string()))?;
     let seen = if access.is_live() { ask(access) } else { Seen::default() };
-    Ok(overview(&cib, &seen, now()))
+    Ok(overview(&cib, &Seen { sight: access.sight()?, ..seen }, now()))
 }
 
 /// What the daemon adds to the CIB. Events are optional; a missing state is reported as a problem.
@@ -40,6 +40,7 @@ fn ask(access: &mut dyn Access) -> Seen {
             .collect(),
         revisions: access.revisions(None).map(|reply| reply.revisions).unwrap_or_default(),
         daemon: Daemon::ask(access),
+        ..Seen::default()
     }
 }
 

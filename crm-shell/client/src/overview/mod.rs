@@ -204,6 +204,8 @@ pub struct Seen {
     pub joined: Vec<Happening>,
     /// Commits that are remembered, newest first.
     pub revisions: Vec<Revision>,
+    /// How much of the CIB the user may read.
+    pub sight: crate::access::Sight,
 }
 
 impl Seen {
@@ -216,7 +218,7 @@ impl Seen {
 pub fn overview(cib: &Element, seen: &Seen, now: i64) -> Overview {
     let state = seen.state();
     let events = &seen.events;
-    let assessment = Assessment::new(cib, seen.daemon.as_ref(), now);
+    let assessment = Assessment::for_user(cib, seen.sight.clone(), seen.daemon.as_ref(), now);
     let Assessment { cib, schedule, problems, quorate, .. } = &assessment;
     let cluster = &*assessment.cluster;
     let property = |name: &str| Properties::in_force(cib).text(name);
@@ -228,7 +230,13 @@ pub fn overview(cib: &Element, seen: &Seen, now: i64) -> Overview {
     let mut leftovers = leftovers(cib, now);
     leftovers.iter_mut().for_each(|left| left.date(&seen.revisions));
     let mut resources = resources(cluster, problems);
+    resources.retain(|row| assessment.filter.shows(&row.name));
     let is_probing = problems.iter().any(|problem| problem.code == Code::ResourceProbing);
+    let mut plan = plan(cluster, &schedule.graph, is_probing);
+    plan.steps.retain(|step| assessment.filter.shows_text(&step.text));
+    for step in plan.steps.iter_mut().filter(|_| !assessment.filter.shows_reasons()) {
+        step.reason = None;
+    }
     for left in &leftovers {
         let verb = if left.forbids { "banned from" } else { "moved to" };
         if let Some(row) = resources.iter_mut().find(|r| r.name == left.resource) {
@@ -245,7 +253,7 @@ pub fn overview(cib: &Element, seen: &Seen, now: i64) -> Overview {
         resources,
         tickets: tickets(cluster),
         leftovers,
-        plan: plan(cluster, &schedule.graph, is_probing),
+        plan,
         recent: if events.is_empty() {
             recent_operations(cluster)
         } else {

@@ -1,15 +1,15 @@
-//! What an assessment needs to know besides the CIB.
+//! What a prediction needs to know besides the CIB.
 
 use std::collections::BTreeSet;
 
 use crate::access::Access;
-use crm_api::proto::FileQuery;
+use crm_api::proto::{FileQuery, StateReply};
+use crm_api::trouble::Trouble;
 use crm_assess::Settings;
 use crm_core::cib::Element;
-use crm_core::rules::Moment;
 use crm_messaging::config::ClusterConf;
 
-use super::now;
+use super::document::moment;
 
 /// This machine's cluster.conf, if it lists exactly the cluster nodes of the CIB.
 fn local_conf(cib: &Element) -> Option<ClusterConf> {
@@ -30,22 +30,25 @@ fn served_conf(access: &mut dyn Access, node: &str) -> Option<ClusterConf> {
 
 /// The settings that can be read without the daemon.
 pub fn local_settings(cib: &Element) -> Settings {
-    Settings {
-        now: Moment { epoch: now(), offset: 0 },
-        conf: local_conf(cib),
-        ..Settings::default()
-    }
+    Settings { now: moment(), conf: local_conf(cib), ..Settings::default() }
 }
 
 /// The quorum settings and the state of the witness, as far as they can be read. A report names what is assumed instead.
-pub fn settings(access: &mut dyn Access, cib: &Element) -> Settings {
-    let state = access.is_live().then(|| access.state(None).ok()).flatten();
+pub(super) fn settings_of(
+    access: &mut dyn Access,
+    cib: &Element,
+    state: Option<&StateReply>,
+) -> Settings {
+    let has_started_alone = |state: &StateReply| {
+        state.typed_troubles().iter().any(|trouble| matches!(trouble, Trouble::StartedAlone { .. }))
+    };
     Settings {
-        now: Moment { epoch: now(), offset: 0 },
-        conf: local_conf(cib).or_else(|| served_conf(access, &state.as_ref()?.local_node)),
+        now: moment(),
+        conf: local_conf(cib).or_else(|| served_conf(access, &state?.local_node)),
         is_witness_down: state
-            .and_then(|state| state.device)
-            .is_some_and(|device| device.in_trouble),
+            .and_then(|state| state.device.as_ref())
+            .is_some_and(|it| it.in_trouble),
+        is_outdated: state.is_some_and(|state| state.quorate && has_started_alone(state)),
         fence_time: None,
     }
 }

@@ -1,16 +1,18 @@
-//! One transition as data for a drawing: its effects, its graph, and the placement before and after it.
+//! A prediction as a user sees it: the effects, the graph of the steps, and the placement before and after.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crm_assess::{Finding, Place, Prediction, Transition};
 use crm_core::cib::Element;
 use crm_core::rules::Moment;
-use crm_core::scheduler::model::{Cluster, Role};
-use crm_core::scheduler::{self, Input};
-use crm_core::transition::{ActionIx, Graph, Injections, Mark, inject, simulate};
+use crm_core::scheduler::Recorded;
+use crm_core::transition::{ActionIx, Mark};
 use serde::Serialize;
 
 use super::Error;
-use super::{Effect, agents, document, effects, end_waiting, monitor_interval, without_awaited};
+use super::document::upgraded;
+use super::effect::{self, Effect};
+use crate::acl_filter::Filter;
 use crate::plan::{is_step, words};
 
 /// The most steps of a graph; the others are counted.
@@ -36,24 +38,29 @@ pub struct Step {
 /// An active instance of a resource.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct Instance {
-    node: String,
-    promoted: bool,
+    /// Where it is active.
+    pub node: String,
+    /// It has the promoted role.
+    pub promoted: bool,
 }
 
 /// Where a primitive runs.
 #[derive(Clone, Debug, Serialize)]
 pub struct Placement {
-    resource: String,
-    before: Vec<Instance>,
-    after: Vec<Instance>,
+    /// Its id.
+    pub resource: String,
+    /// Its instances now.
+    pub before: Vec<Instance>,
+    /// Its instances once the cluster is stable.
+    pub after: Vec<Instance>,
 }
 
-/// What a transition would do.
-#[derive(Clone, Debug, Serialize)]
+/// What the cluster would do until it is stable.
+#[derive(Clone, Debug, Default, Serialize)]
 pub struct Outlook {
     /// The actions with their reasons.
     pub effects: Vec<Effect>,
-    /// The effects that [`Outlook::separate`] found to be due anyway.
+    /// The effects that are due anyway.
     pub pending: Vec<Effect>,
     /// The graph, without probes, recurring monitors and pseudo-actions.
     pub steps: Vec<Step>,
@@ -63,112 +70,173 @@ pub struct Outlook {
     pub probes: usize,
     /// Every primitive.
     pub placement: Vec<Placement>,
-}
-
-/// The injection for a failed monitor of a primitive.
-pub fn failure(cib: &Element, resource: &str, node: &str) -> String {
-    format!("{resource}_monitor_{}@{node}=1", monitor_interval(cib, resource))
-}
-
-fn input(cib: &Element, time: i64) -> Input<'_> {
-    Input { record: true, show_scores: false, ..Input::new(cib, Moment { epoch: time, offset: 0 }) }
-}
-
-fn upgraded(cib: &Element) -> Result<Element, Error> {
-    let empty = Element::new("configuration");
-    document(cib, cib.child("configuration").unwrap_or(&empty))
+    /// The services that do not survive the failures.
+    pub casualties: Vec<Finding>,
+    /// What the cluster waits for, and what the prediction assumes.
+    pub notes: Vec<String>,
+    /// Whether the cluster has quorum in the end.
+    pub quorate: bool,
+    /// False if the whole CIB could not be read: anything may then be missing.
+    pub reliable: bool,
+    /// The instances now.
+    #[serde(skip)]
+    pub before: Vec<Place>,
+    /// The instances once the cluster is stable.
+    #[serde(skip)]
+    pub after: Vec<Place>,
 }
 
 impl Outlook {
-    /// Schedules `cib` at `time`, after the injections. Also returns the CIB after the transition.
+    /// The one transition that the scheduler made of a stored input, at its time.
     ///
     /// # Errors
-    /// The schema is unknown, or an injection names an unknown node or resource.
-    pub fn of(
-        cib: &Element,
-        injections: &Injections,
-        time: i64,
-    ) -> Result<(Outlook, Element), Error> {
-        let failed = Error::Simulation;
-        let mut cib = upgraded(cib)?;
-        let mut before = instances(&scheduler::status(&input(&cib, time)));
-        let injections = &end_waiting(&mut cib, injections);
-        let agents = agents(&cib);
-        let agent_of = |id: &str| agents.iter().find(|(n, _)| n == id).map(|(_, a)| a.clone());
-        inject(&mut cib, injections, &agent_of, time).map_err(|e| failed(e.to_string()))?;
-        let schedule = scheduler::schedule(&input(&without_awaited(&cib), time));
-        let known = |name: &str| schedule.plan.named(name).is_some();
-        simulate(&schedule.graph, &mut cib, &known, &[], injections.missing(), time)
-            .map_err(|e| failed(e.to_string()))?;
-        let mut after = instances(&scheduler::status(&input(&cib, time)));
-        let names: BTreeSet<String> = before.keys().chain(after.keys()).cloned().collect();
-        let place = |resource: String| Placement {
-            before: before.remove(&resource).unwrap_or_default(),
-            after: after.remove(&resource).unwrap_or_default(),
-            resource,
-        };
-        let placement = names.into_iter().map(place).collect();
-        let (steps, more, probes) = steps(&schedule.graph);
-        let effects = effects(&schedule.plan);
-        Ok((Outlook { effects, pending: Vec::new(), steps, more, probes, placement }, cib))
+    /// The schema is unknown, or the input is inconsistent.
+    pub fn of_input(input: &Element, time: i64) -> Result<Outlook, Error> {
+        let input = upgraded(input)?;
+        let (before, prediction) =
+            crm_assess::replay(&input, &Recorded::of(&input), Moment { epoch: time, offset: 0 })?;
+        let mut outlook = Outlook::default();
+        outlook.append(&prediction, &Filter::Open);
+        Ok(outlook.finish(before, &prediction, &Filter::Open))
     }
 
-    /// Moves to `pending` the effects that the unchanged CIB has too.
-    ///
-    /// # Errors
-    /// The schema is unknown.
-    pub fn separate(&mut self, unchanged: &Element, time: i64) -> Result<(), Error> {
-        if self.effects.is_empty() {
-            return Ok(());
+    /// Whether something that runs would be interrupted, or may be.
+    pub fn disturbs(&self) -> bool {
+        !self.reliable || self.effects.iter().any(|effect| effect.disturbs)
+    }
+
+    /// Whether there is nothing to say.
+    pub fn is_empty(&self) -> bool {
+        self.effects.is_empty() && self.notes.is_empty()
+    }
+
+    /// The effects as indented lines, then the casualties and the notes. `with_pending` includes what is due anyway.
+    pub fn text(&self, with_pending: bool) -> String {
+        let pending = self.pending.iter().filter(|_| with_pending);
+        let (effects, mut out) = (Vec::from_iter(pending.chain(&self.effects)), String::new());
+        if effects.is_empty() {
+            out.push_str(if self.reliable { "  nothing\n" } else { "  unknown\n" });
         }
-        let unchanged = without_awaited(&upgraded(unchanged)?);
-        let due = effects(&scheduler::schedule(&input(&unchanged, time)).plan);
-        let all = std::mem::take(&mut self.effects).into_iter();
-        (self.pending, self.effects) = all.partition(|e| due.iter().any(|d| d.is_like(e)));
-        Ok(())
+        effect::write(&effects, &mut out);
+        for finding in &self.casualties {
+            out.push_str(&format!("\n{}\n", crm_assess::consequence(finding)));
+            out.extend(finding.cause.reasons.iter().map(|text| format!("  reason: {text}\n")));
+            out.extend(finding.cause.remedies.iter().map(|text| format!("  remedy: {text}\n")));
+        }
+        if !self.notes.is_empty() {
+            out.push('\n');
+        }
+        out.extend(self.notes.iter().map(|note| format!("Note: {note}\n")));
+        out
     }
 
-    /// Appends the transition that follows this one.
-    pub fn append(&mut self, next: Outlook) {
+    /// Adds what follows the transitions so far.
+    pub(super) fn append(&mut self, prediction: &Prediction, filter: &Filter) {
+        self.pending.extend(effect::of(&prediction.due));
+        self.effects.extend(effect::of(&prediction.transitions));
+        for transition in &prediction.transitions {
+            self.drop_blocked_steps();
+            self.append_steps(transition, filter);
+        }
+        for note in &prediction.notes {
+            if !self.notes.contains(note) {
+                self.notes.push(note.clone());
+            }
+        }
+    }
+
+    fn append_steps(&mut self, transition: &Transition, filter: &Filter) {
         let offset = self.steps.len();
         let awaited: BTreeSet<usize> = self.steps.iter().flat_map(|s| s.after.clone()).collect();
         let last: Vec<usize> = (0..offset).filter(|at| !awaited.contains(at)).collect();
-        for mut step in next.steps {
+        let (steps, more, probes) = steps(transition, filter, MAX_STEPS.saturating_sub(offset));
+        for mut step in steps {
             step.after.iter_mut().for_each(|at| *at += offset);
             if step.after.is_empty() {
                 step.after.clone_from(&last);
             }
             self.steps.push(step);
         }
-        for (own, later) in self.placement.iter_mut().zip(next.placement) {
-            own.after = later.after;
+        (self.more, self.probes) = (self.more + more, self.probes + probes);
+    }
+
+    /// Removes the blocked steps, and renumbers the others.
+    fn drop_blocked_steps(&mut self) {
+        let kept = self.steps.iter().enumerate().filter(|(_, step)| !step.blocked);
+        let index: BTreeMap<usize, usize> = kept.map(|(at, _)| at).zip(0..).collect();
+        self.steps.retain(|step| !step.blocked);
+        for step in &mut self.steps {
+            step.after = step.after.iter().filter_map(|at| index.get(at).copied()).collect();
         }
-        self.effects.extend(next.effects);
-        self.more += next.more;
-        self.probes += next.probes;
+    }
+
+    /// Moves to `pending` the effects that these transitions of the unchanged CIB have too.
+    pub(super) fn separate(&mut self, unchanged: &[Transition]) {
+        let due: BTreeSet<_> = effect::of(unchanged).iter().map(Effect::identity).collect();
+        self.pending.extend(self.effects.extract_if(.., |effect| due.contains(&effect.identity())));
+    }
+
+    /// Adds the state after the last prediction, and removes what the user may not see.
+    pub(super) fn finish(
+        mut self,
+        before: Vec<Place>,
+        last: &Prediction,
+        filter: &Filter,
+    ) -> Outlook {
+        [self.before, self.after] = [before, last.placement()].map(|mut places| {
+            places.retain(|place| filter.shows(&place.primitive));
+            places
+        });
+        let [mut before, mut after] = [&self.before, &self.after].map(|places| instances(places));
+        let names: BTreeSet<String> = before.keys().chain(after.keys()).cloned().collect();
+        let place = |resource: String| Placement {
+            before: before.remove(&resource).unwrap_or_default(),
+            after: after.remove(&resource).unwrap_or_default(),
+            resource,
+        };
+        self.placement = names.into_iter().map(place).collect();
+        self.casualties.clone_from(&last.casualties);
+        self.casualties.iter_mut().for_each(|finding| filter.finding(finding));
+        effect::filter(&mut self.effects, filter);
+        effect::filter(&mut self.pending, filter);
+        let notes = self.notes.len();
+        self.notes.retain(|note| filter.shows_text(note));
+        if self.notes.len() < notes {
+            self.notes.push("The result also depends on a resource that you may not see.".into());
+        }
+        self.reliable = !matches!(filter, Filter::Blind);
+        let has_reasons = !self.effects.is_empty() || !self.casualties.is_empty();
+        self.notes
+            .extend(filter.note().filter(|_| has_reasons || !self.reliable).map(str::to_string));
+        self.quorate = last.has_quorum;
+        self
     }
 }
 
-fn instances(cluster: &Cluster) -> BTreeMap<String, Vec<Instance>> {
+fn instances(places: &[Place]) -> BTreeMap<String, Vec<Instance>> {
     let mut all: BTreeMap<String, Vec<Instance>> = BTreeMap::new();
-    for resource in cluster.resources.iter().filter(|r| r.is_primitive() && !r.orphan) {
-        let promoted = resource.role == Role::Promoted;
-        let own = all.entry(resource.xml_id.to_string()).or_default();
-        let nodes = resource.active_on.iter().map(|&node| cluster[node].name.to_string());
-        own.extend(nodes.map(|node| Instance { node, promoted }));
+    for Place { primitive, nodes, is_promoted, .. } in places {
+        let instance = |node: &String| Instance { node: node.clone(), promoted: *is_promoted };
+        all.entry(primitive.clone()).or_default().extend(nodes.iter().map(instance));
     }
     all.values_mut().for_each(|instances| instances.sort());
     all
 }
 
 /// The steps, and the numbers of omitted steps and of probes.
-fn steps(graph: &Graph) -> (Vec<Step>, usize, usize) {
+fn steps(
+    Transition { graph, stalled, .. }: &Transition,
+    filter: &Filter,
+    room: usize,
+) -> (Vec<Step>, usize, usize) {
     // A resource that is to stop has a start without a node.
     let actions = graph.actions().filter(|(_, action)| is_step(action) && action.node.is_some());
     let (probes, mut shown): (Vec<_>, Vec<_>) =
         actions.partition(|(_, a)| a.operation == "monitor");
-    let more = shown.len().saturating_sub(MAX_STEPS);
-    shown.truncate(MAX_STEPS);
+    let all = shown.len();
+    shown.retain(|(_, a)| a.resource.as_ref().is_none_or(|resource| filter.shows(&resource.id)));
+    shown.truncate(room);
+    let more = all - shown.len();
     let index: BTreeMap<ActionIx, usize> = shown.iter().map(|(ix, _)| *ix).zip(0..).collect();
     let steps = shown.iter().map(|(ix, action)| {
         let (mut after, mut seen, mut open) =
@@ -185,7 +253,12 @@ fn steps(graph: &Graph) -> (Vec<Step>, usize, usize) {
             resource: action.resource.as_ref().map(|resource| resource.id.clone()),
             node: action.node.as_ref().map(|node| node.name.clone()).unwrap_or_default(),
             text: words(action),
-            blocked: action.mark == Mark::Blocked,
+            blocked: action.mark == Mark::Blocked
+                || action
+                    .owner
+                    .as_deref()
+                    .or(action.node.as_ref().map(|n| &*n.name))
+                    .is_some_and(|it| stalled.contains(it)),
             after,
         }
     });

@@ -114,6 +114,8 @@ pub struct Assessment {
     pub problems: Vec<Problem>,
     /// See [`manages_nothing`]. `cluster` and `schedule` then have maintenance mode and fencing on.
     manages_nothing: bool,
+    /// What the user may learn.
+    pub(crate) filter: Filter,
 }
 
 impl Assessment {
@@ -143,8 +145,15 @@ impl Assessment {
             Some(state) => Some(state.quorate),
             None => status::has_quorum(&cib),
         };
-        let mut it =
-            Assessment { cib, cluster, schedule, quorate, problems: Vec::new(), manages_nothing };
+        let mut it = Assessment {
+            cib,
+            cluster,
+            schedule,
+            quorate,
+            problems: Vec::new(),
+            manages_nothing,
+            filter: Filter::Open,
+        };
         let mut all = daemon.map(Daemon::problems).unwrap_or_default();
         it.settings(&mut all);
         all.extend(unfinished::check(&it.cib));
@@ -156,6 +165,39 @@ impl Assessment {
         all.sort_by_key(|problem| std::cmp::Reverse(problem.severity));
         it.problems = all;
         it
+    }
+
+    /// As [`new`](Assessment::new), for a user who may have read only a part of the CIB. A hidden resource would look
+    /// like an orphan, and a hidden constraint or fence device would be missing from the plan.
+    pub fn for_user(cib: &Element, sight: Sight, daemon: Option<&Daemon>, now: i64) -> Assessment {
+        let mut it = Assessment::new(cib, daemon, now);
+        let (filter, whole) = Filter::new(sight, cib);
+        if let Some(whole) = whole.and_then(|whole| upgrade(&whole).ok()) {
+            let whole = Assessment::new(&whole, daemon, now);
+            (it.problems, it.schedule.graph) = (whole.problems, whole.schedule.graph);
+            it.problems
+                .retain(|problem| problem.subject.as_ref().is_none_or(|name| filter.shows(name)));
+            for problem in
+                it.problems.iter_mut().filter(|problem| !filter.shows_text(&problem.text))
+            {
+                let subject = problem.subject.as_deref().unwrap_or("the cluster");
+                problem.text =
+                    format!("{subject}: {} The reason is hidden from you.", problem.code.meaning());
+            }
+        } else if !matches!(filter, Filter::Open) {
+            let is_orphan = |name: &str| {
+                it.cluster.resources.iter().any(|rsc| rsc.orphan && *rsc.xml_id == *name)
+            };
+            it.problems.retain(|problem| {
+                let needs_devices =
+                    matches!(problem.code, Code::NoFenceDevice | Code::NodeNotFenceable);
+                let subject =
+                    problem.subject.as_deref().filter(|_| problem.scope == Scope::Resource);
+                !needs_devices && !subject.is_some_and(is_orphan)
+            });
+            it.schedule.graph = Default::default();
+        }
+        Assessment { filter, ..it }
     }
 
     /// Whether this node has no configuration, and cannot be given one before others have joined, as during an import.
@@ -182,17 +224,17 @@ impl Assessment {
 }
 
 /// The document with the adjustments that the coordinator makes before it plans.
-fn as_planned(cib: &Element, daemon: &Daemon) -> Element {
+pub(crate) fn as_planned(cib: &Element, daemon: &Daemon) -> Element {
     let mut planned = cib.clone();
     clock::pin(cib, &mut planned);
     planning::remove_abandoned_restarts(&mut planned);
     forget_devices_of_stopped_nodes(&mut planned);
-    if daemon.manages_nothing() {
+    let properties = Properties::in_force(cib);
+    if daemon.manages_nothing() && !properties.is_on("fencing-enabled") {
         override_value(&mut planned, "maintenance-mode", "true");
         // Without fencing the scheduler takes the resources of an offline node for stopped.
         override_value(&mut planned, "stonith-enabled", "true");
     }
-    let properties = Properties::in_force(cib);
     for (node, resources) in daemon.holds() {
         let node = node.as_str();
         hold_on_remote_node(&mut planned, node, |id| resources.iter().any(|held| held == id));
@@ -249,5 +291,5 @@ pub fn assess(cib: &Element, access: &mut dyn Access) -> Result<Assessment, Acce
     let cib = upgrade(cib).map_err(|error| AccessError::Invalid(error.to_string()))?;
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
     let now = i64::try_from(now).unwrap_or(i64::MAX);
-    Ok(Assessment::new(&cib, Daemon::ask(access).as_ref(), now))
+    Ok(Assessment::for_user(&cib, access.sight()?, Daemon::ask(access).as_ref(), now))
 }

@@ -4,6 +4,7 @@ use std::sync::Mutex;
 use std::time::Instant;
 
 use crm_assess::{Baseline, Scope};
+use crm_client::predict::{Predictor, Snapshot};
 use crm_messaging::config::ClusterConf;
 
 use super::{Call, Reply, strings};
@@ -17,19 +18,24 @@ static RUNNING: Mutex<()> = Mutex::new(());
 pub fn assess(call: &Call) -> Result<Reply> {
     let deadline = Instant::now() + limits::ASSESSMENT;
     let _running = crate::lock(&RUNNING);
-    let (cib, _) = call.connect().cib()?;
-    let mut access = call.app.cluster.access(&call.identity.user);
-    let mut settings = crm_client::predict::environment::settings(access.as_mut(), &cib);
+    let mut connection = call.connect();
+    let seen = Snapshot::new(connection.cib()?.0);
+    let predictor = Predictor::new(connection.access.as_mut(), &seen)?;
+    let (cib, mut settings) = predictor.baseline_input()?;
     if let Cluster::Report { cib, .. } = &call.app.cluster {
         settings.conf = ClusterConf::load(&cib.with_file_name("cluster.conf")).ok();
     }
     let scope = Scope { pairs: call.flag("pairs"), resources: strings(&call.body["resources"]) };
     let report = Baseline::new(&cib, &settings).and_then(|baseline| {
+        if let Some(name) = scope.resources.iter().find(|name| !predictor.shows(name)) {
+            return Err(crm_assess::Error::UnknownService(name.clone()));
+        }
         crm_assess::assess(&baseline, &scope, &|_, _| Instant::now() < deadline)
     });
-    let report = report.map_err(|error| match error {
+    let mut report = report.map_err(|error| match error {
         crm_assess::Error::UnknownService(_) => Error::not_found(error.to_string()),
         _ => Error::invalid(error.to_string()),
     })?;
+    predictor.filter_report(&mut report);
     Ok(serde_json::to_value(report)?.into())
 }

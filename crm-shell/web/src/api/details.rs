@@ -1,6 +1,7 @@
 //! One resource or node.
 
-use crm_client::predict::{self, Snapshot};
+use crm_client::access::Access;
+use crm_client::predict::{Predictor, Snapshot};
 use crm_client::render::status::result_text;
 use crm_client::resources::{constraints, operations::recorded};
 use crm_core::cib::Element;
@@ -13,9 +14,17 @@ use super::{Call, Reply, name, objects};
 use crate::error::{Error, Result};
 
 /// The explanation as text and as JSON.
-fn why(cib: &Element, name: &str, of_node: bool) -> Result<(String, Value)> {
+fn why(
+    access: &mut dyn Access,
+    cib: &Element,
+    name: &str,
+    of_node: bool,
+) -> Result<(String, Value)> {
     let kind = if of_node { "node" } else { "resource" };
-    let report = predict::why(&Snapshot::new(cib.clone()), name, None, of_node).ok();
+    // The connection that has read the CIB knows whether a part of it is hidden.
+    let cib = Snapshot::new(cib.clone());
+    let report = Predictor::new(access, &cib)?.why(name, None, of_node).ok();
+    let report = report.map(|explanation| (explanation.text, explanation.json));
     let report = report.filter(|(_, report)| report.get(kind).is_some());
     report.ok_or_else(|| Error::not_found(format!("there is no {kind} {name}")))
 }
@@ -70,7 +79,7 @@ pub fn resource(call: &Call) -> Result<Reply> {
     let name = name(call.parameter("name"))?;
     let mut connection = call.connect();
     let (cib, _) = connection.cib()?;
-    let (explanation, why) = why(&cib, name, false)?;
+    let (explanation, why) = why(connection.access.as_mut(), &cib, name, false)?;
     let configuration = Configuration::new(&cib);
     let style = objects::style(&configuration, connection.settings.hidden);
     let object = configuration.find_resource(name);
@@ -95,7 +104,7 @@ pub fn node(call: &Call) -> Result<Reply> {
     let mut connection = call.connect();
     let (cib, _) = connection.cib()?;
     Ok(json!({
-        "explanation": why(&cib, name, true)?.0,
+        "explanation": why(connection.access.as_mut(), &cib, name, true)?.0,
         "attributes": attributes(&cib, |node| node == name),
         "operations": operations(&cib, None, Some(name)),
     })

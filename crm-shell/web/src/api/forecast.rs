@@ -1,8 +1,7 @@
 //! Ties a write to its preview. The revision covers only the configuration; what a change does also depends on
 //! the state of the nodes and resources.
 
-use crm_client::predict::Effect;
-use crm_client::predict::outlook::Outlook;
+use crm_client::predict::{Effect, Outlook};
 use crm_core::cib::Element;
 use crm_core::model::status;
 use serde_json::{Value, json};

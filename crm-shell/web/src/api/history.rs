@@ -4,7 +4,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use crm_api::proto::EventQuery;
 use crm_client::history::{History, Source};
-use crm_client::predict::outlook::Outlook;
+use crm_client::predict::Outlook;
 use crm_client::revisions::{self, Step};
 use serde_json::{Value, json};
 
@@ -69,7 +69,7 @@ pub fn transition(call: &Call) -> Result<Reply> {
     let outlook = input.map_err(Error::from).and_then(|input| {
         let time = input.attr("execution-date").and_then(|time| time.parse().ok());
         let time = time.or(i64::try_from(found.begun_ms / 1000).ok()).unwrap_or_default();
-        Ok(Outlook::of(&input, &Default::default(), time)?.0)
+        Ok(Outlook::of_input(&input, time)?)
     });
     Ok(json!({
         "number": number, "node": found.node, "begun_ms": found.begun_ms, "ended_ms": found.ended_ms,

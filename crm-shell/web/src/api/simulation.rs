@@ -1,10 +1,8 @@
-//! Failures: simulated by the scheduler, or real ones in the demo.
+//! Failures: predicted ones, or real ones in the demo.
 
 use std::time::Duration;
 
-use crm_client::predict::now;
-use crm_client::predict::outlook::{Outlook, failure};
-use crm_core::transition::Injections;
+use crm_client::predict::{Fault, Predictor, Question, Snapshot};
 use crm_lab::console::Controls;
 use crm_language::configuration::Configuration;
 use serde_json::json;
@@ -14,15 +12,13 @@ use crate::cluster::Cluster;
 use crate::error::{Error, Result};
 
 pub fn simulate(call: &Call) -> Result<Reply> {
-    let (cib, _) = call.connect().cib()?;
+    let mut connection = call.connect();
+    let cib = Snapshot::new(connection.cib()?.0);
     let configuration = Configuration::new(&cib);
-    let mut injections = Injections {
-        nodes_fail: strings(&call.body["nodes_fail"]),
-        nodes_up: strings(&call.body["nodes_up"]),
-        quorum: call.flag("quorum_loss").then(|| "false".into()),
-        ..Injections::default()
-    };
-    let mut nodes = [injections.nodes_fail.clone(), injections.nodes_up.clone()].concat();
+    let (failing, nodes_up) = (strings(&call.body["nodes_fail"]), strings(&call.body["nodes_up"]));
+    let mut nodes = [failing.clone(), nodes_up.clone()].concat();
+    let mut faults: Vec<Fault> = failing.into_iter().map(|node| Fault::Node { node }).collect();
+    faults.extend(call.flag("quorum_loss").then_some(Fault::Quorum));
     let failures = items(&call.body["failures"]);
     if nodes.len() + failures.len() > crate::http::limits::FAULTS {
         return Err(Error::invalid("too many simulated failures"));
@@ -36,13 +32,15 @@ pub fn simulate(call: &Call) -> Result<Reply> {
         {
             return Err(Error::not_found(format!("there is no primitive resource {resource}")));
         }
-        injections.operations.push(failure(&cib, resource, node));
+        faults.push(Fault::Resource { resource: resource.into(), node: node.into() });
         nodes.push(node.into());
     }
     if let Some(node) = nodes.iter().find(|node| !configuration.has_node(node)) {
         return Err(Error::not_found(format!("there is no node {node}")));
     }
-    Ok(serde_json::to_value(Outlook::of(&cib, &injections, now())?.0)?.into())
+    let predictor = Predictor::new(connection.access.as_mut(), &cib)?;
+    let outlook = predictor.events(&Question { nodes_up, faults, ..Question::default() })?;
+    Ok(serde_json::to_value(outlook)?.into())
 }
 
 fn controls(call: &Call) -> Result<&Controls> {

@@ -6,6 +6,9 @@ use crm_core::cib::Element;
 use crm_core::rules::Moment;
 use crm_messaging::group::NodeId;
 
+pub use super::authority::fences_unknown_nodes;
+pub use super::coordinator::graph::{limits, probe_before_promoting};
+pub use super::coordinator::input::{freeze, planning_view};
 pub use super::fencing::devices::Device;
 use super::fencing::devices::{Step, Wanted, attempts};
 pub use super::leases::MARGIN as LEASE_MARGIN;

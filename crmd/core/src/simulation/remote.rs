@@ -14,7 +14,6 @@ mod watchdogs;
 use std::fmt::Write as _;
 
 use crm_core::cib::{Element, parse};
-use crm_core::model::attributes::{AttributeChange, set_attribute};
 
 use super::chaos::set_property;
 use super::coverage::Coverage;

@@ -494,6 +494,7 @@ impl World {
             Effect::Fence(task) => {
                 self.check_is_current(node, "fences");
                 let device = 50 + self.draw("devices", 300) + self.device_busy_for(&task.device);
+                let device = device + self.power.switching_time;
                 let delay = watchdog_wait(&task).map_or(device, guardians::ms);
                 self.fence_delays.push(task.delay);
                 let wait = guardians::ms(task.delay);

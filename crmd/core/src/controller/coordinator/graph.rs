@@ -13,7 +13,7 @@ const BATCH_LIMIT: usize = 256;
 
 /// How many actions may be in flight, by the cluster properties. Without `node-action-limit`, the executors apply their
 /// own limits.
-pub(super) fn limits(cib: &Element) -> Limits {
+pub fn limits(cib: &Element) -> Limits {
     let number = |name: &str, without: usize| {
         let value = property(cib, name).and_then(|v| v.trim().parse().ok());
         value.filter(|n: &usize| *n > 0).unwrap_or(without)
@@ -27,7 +27,7 @@ pub(super) fn limits(cib: &Element) -> Limits {
 
 /// A resource is promoted only when all its probes are done. The scheduler orders just starts after probes, as Pacemaker's
 /// does, so it would promote a running instance beside a promoted one on a node whose daemon has only restarted.
-pub(super) fn probe_before_promoting(mut graph: Graph) -> Graph {
+pub fn probe_before_promoting(mut graph: Graph) -> Graph {
     let mut probes: BTreeMap<&str, Vec<ActionIx>> = BTreeMap::new();
     let mut promotions = Vec::new();
     for (ix, action) in graph.included() {

@@ -67,7 +67,7 @@ pub(super) fn scheduler_input(cx: &Context) -> Element {
 }
 
 /// Makes the scheduler keep what runs, and do nothing else.
-fn freeze(input: &mut Element) {
+pub fn freeze(input: &mut Element) {
     StatusMut::new(input).set_quorum(false);
     override_value(input, "no-quorum-policy", "freeze");
 }
@@ -77,7 +77,7 @@ fn freeze(input: &mut Element) {
 /// Without fencing, a partition without quorum stops its resources under every policy but `ignore`. On the other side,
 /// a lost node is shown as in maintenance until its lease has expired, so that its resources are left alone. So is a
 /// node whose daemon restarts, and an offline node on which resources are held. Their monitors cannot be cancelled.
-fn planning_view(cib: &Element, quorate: bool, nodes: &BTreeMap<NodeId, String>) -> Element {
+pub fn planning_view(cib: &Element, quorate: bool, nodes: &BTreeMap<NodeId, String>) -> Element {
     let mut view = status::published(cib);
     clock::pin(cib, &mut view);
     planning::forget_devices_of_stopped_nodes(&mut view);

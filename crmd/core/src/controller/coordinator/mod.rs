@@ -6,9 +6,9 @@
 
 mod active;
 mod describe;
-mod graph;
+pub(super) mod graph;
 mod hold;
-mod input;
+pub(super) mod input;
 mod load;
 mod maintenance;
 mod migrations;

@@ -188,6 +188,7 @@ impl World {
     }
 
     pub(super) fn report(&mut self, node: NodeId, op: Box<Operation>, call: u64, rc: i32) {
+        let slow = self.slow_stop.filter(|(id, _)| op.action == "stop" && *id == op.resource);
         let result = OperationResult {
             operation: *op,
             call_id: CallId(call),
@@ -198,7 +199,7 @@ impl World {
             stderr: Vec::new(),
             queue_time: Duration::ZERO,
             metadata: None,
-            exec_time: Duration::from_millis(3),
+            exec_time: Duration::from_millis(slow.map_or(3, |(_, time)| time)),
         };
         self.feed(node, Input::Operation(Box::new(result)));
     }

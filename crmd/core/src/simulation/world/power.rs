@@ -26,6 +26,8 @@ pub struct Power {
     pub status: Status,
     /// How many queries there were.
     pub queries: u64,
+    /// How much longer a fence device takes.
+    pub switching_time: Ms,
 }
 
 impl World {
@@ -51,6 +53,18 @@ impl World {
     pub fn pause_machine(&mut self, node: NodeId, time: Ms) {
         self.stop_process(node, time);
         self.guardians.paused_until.insert(node, self.now + time);
+    }
+
+    /// The fence devices that have received their command: when each strikes, who has run it, and its target.
+    pub fn fencings_in_flight(&self) -> Vec<(Ms, NodeId, String)> {
+        let all = self.nodes.iter().flat_map(|(node, n)| n.later.iter().map(move |it| (*node, it)));
+        let begun = all.filter_map(|(node, ((at, _), later))| match later {
+            Later::Fenced(task, begins) if *begins <= self.now => {
+                Some((*at, node, task.target.clone()))
+            }
+            _ => None,
+        });
+        begun.collect()
     }
 
     /// What a fenced or restarted node, or a touched resource, would change.

@@ -76,6 +76,7 @@ const COROSYNC: &str = "/usr/sbin/corosync";
 const COROSYNC_CONF: &str = "/etc/corosync/corosync.conf";
 
 fn main() -> ExitCode {
+    crm_client::access::on_slow_request(crm_shell::progress::report_slow_request);
     let words: Vec<String> =
         std::env::args_os().map(|w| w.to_string_lossy().into_owned()).collect();
     let (called, arguments) = words.split_first().map_or(("crm", &[][..]), |(c, a)| (&**c, a));

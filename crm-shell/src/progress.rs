@@ -1,5 +1,6 @@
 //! Long waits say on a terminal what is waited for.
 
+use std::io::{IsTerminal as _, Write as _};
 use std::time::Duration;
 
 use indicatif::ProgressBar;
@@ -8,6 +9,19 @@ use crate::printer::Printer;
 
 /// How often the line moves, so that it is seen that something goes on.
 const TICK: Duration = Duration::from_millis(200);
+
+/// Reports on a terminal that the daemon is slow to answer.
+pub fn report_slow_request(timeout: Duration) {
+    let (mut terminal, seconds) = (std::io::stderr(), timeout.as_secs());
+    if terminal.is_terminal() {
+        // The answer matters more than this line.
+        let _ = writeln!(
+            terminal,
+            "INFO: still waiting for the daemon of this node, for {seconds} s at most. It may be waiting for the \
+             coordinator, or for the disks of a majority; 'crm status' on another node shows which nodes are missing"
+        );
+    }
+}
 
 /// A line at the bottom of the terminal. It goes away with this value; without a terminal there is
 /// none.

@@ -1,7 +1,7 @@
 //! The generated reference pages match the program's tables. `cargo xtask generate` updates them.
 
-use crm_client::exit::Exit;
 use crm_shell::help;
+use crm_tools::exit::Exit;
 
 fn is_up_to_date(name: &str, wanted: &str) {
     let page = format!("{}/docs/reference/{name}", env!("CARGO_MANIFEST_DIR"));

@@ -9,7 +9,7 @@ use std::{fs, io};
 /// names it, or the closest one that it is in; `""` is the crate itself.
 type Layers = &'static [&'static [&'static str]];
 
-const CRATES: [(&str, Layers); 4] = [
+const CRATES: [(&str, Layers); 5] = [
     (
         "crm-core",
         &[
@@ -30,9 +30,9 @@ const CRATES: [(&str, Layers); 4] = [
     (
         "crm-shell/client",
         &[
-            &["exit", "paths", "sys", "files", "neighbours"],
+            &["paths", "sys", "files", "neighbours"],
             &["access"],
-            &["render"],
+            &["describe", "summary"],
             &["problems", "quorum", "plan"],
             &["predict"],
             &["question", "error", "conflict"],
@@ -40,6 +40,7 @@ const CRATES: [(&str, Layers); 4] = [
             &[""],
         ],
     ),
+    ("crm-shell/tools", &[&["exit"], &["render"], &[""]]),
     ("crm-shell", &[&[""], &["completion"]]),
 ];
 

@@ -8,10 +8,10 @@ use crm_language::vocabulary::boolean;
 use crate::access::{AccessError, Note};
 use crate::client::Client;
 use crate::conflict;
+use crate::describe::duration;
 use crate::error::{Error, Reason, Result};
 use crate::problems::{Daemon, failover_advice, manages_nothing};
 use crate::question::Question;
-use crate::render::status::duration;
 
 /// How often a commit is merged with concurrent ones.
 const MERGES: usize = 5;

@@ -6,7 +6,9 @@ mod load;
 use std::time::Duration;
 
 use crm_api::proto::StateReply;
-use crm_client::render::names::node_list;
+use crm_client::describe::node_list;
+use crm_client::predict::as_it_is;
+use crm_client::predict::forecast;
 use crm_core::cib::{Element, remote};
 use crm_core::model::attributes::{AttributeChange, set_attribute};
 use crm_core::model::properties::written;
@@ -20,8 +22,6 @@ use crate::conf_file;
 use crate::failure::{Failure, Outcome};
 use crate::session::Session;
 use crate::setup::init;
-use crm_client::predict::as_it_is;
-use crm_client::predict::forecast;
 
 const RECORD: &str = crm_client::problems::unfinished::ROLL;
 /// How long each step may take unless `--timeout` is given.

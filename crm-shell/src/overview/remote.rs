@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use crm_client::describe::{FEW, node_list};
 use crm_client::overview::{NodeRow, Overview, ResourceRow};
-use crm_client::render::names::{FEW, node_list};
 
 /// Nodes that share one line of the status.
 pub(super) struct Group<'a> {

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use comfy_table::{
     Attribute, Cell, Color, ColumnConstraint, ContentArrangement, LineStyle, Table, Width, presets,
 };
+use crm_client::describe::{FEW, node_list};
+use crm_client::describe::{ago, ctime};
 use crm_client::overview::{Happening, NodeRow, Overview, Place, ResourceRow, UNCLEAN};
 use crm_client::plan::StepState;
 use crm_client::problems::{Code, Problem, Severity};
-use crm_client::render::names::{FEW, node_list};
-use crm_client::render::status::{ago, ctime};
 
 use super::remote;
 

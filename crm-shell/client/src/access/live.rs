@@ -1,10 +1,10 @@
 //! The CIB of the running cluster, through the daemon's socket.
 
-use std::io::{IsTerminal as _, Write as _};
 use std::os::fd::AsFd as _;
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 use std::pin::{Pin, pin};
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use crm_api::client::{self, Client, ConnectError};
@@ -22,10 +22,18 @@ use super::{Access, AccessError, Note, Result, Sight, Updates, refuse_unfit, use
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// For requests that end when their reader has enough.
 const FOR_EVER: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
-/// After this time a person is told what a command waits for.
+/// After this time a request counts as slow.
 const SILENT_WAIT: Duration = Duration::from_secs(4);
 /// Updates that have been read and wait for the socket.
 const READ_AHEAD: usize = 1024;
+
+static ON_SLOW_REQUEST: OnceLock<fn(Duration)> = OnceLock::new();
+
+/// Has `notify` called, with the request's timeout, when the daemon has not answered for a few seconds. Only the first
+/// call in a process has an effect.
+pub fn on_slow_request(notify: fn(Duration)) {
+    ON_SLOW_REQUEST.get_or_init(|| notify);
+}
 
 /// The daemon on this node. Connects at the first request and stays connected.
 pub struct LiveAccess {
@@ -163,26 +171,16 @@ impl LiveAccess {
 fn wait_for(runtime: &Runtime, limit: Duration, request: Pin<&mut dyn Future<Output = ()>>) {
     runtime.block_on(async {
         let mut request = pin!(tokio::time::timeout(limit, request));
-        // Who sets another limit waits for the cluster on purpose, and says so itself.
-        if limit == REQUEST_TIMEOUT && std::io::stderr().is_terminal() {
+        // A request with another limit is expected to take long.
+        if let Some(notify) = ON_SLOW_REQUEST.get().filter(|_| limit == REQUEST_TIMEOUT) {
             if tokio::time::timeout(SILENT_WAIT, &mut request).await.is_ok() {
                 return;
             }
-            say_what_is_awaited();
+            notify(limit);
         }
         // The caller sees whether there is an answer.
         let _ = request.await;
     });
-}
-
-fn say_what_is_awaited() {
-    let seconds = REQUEST_TIMEOUT.as_secs();
-    // The answer matters more than this line.
-    let _ = writeln!(
-        std::io::stderr(),
-        "INFO: still waiting for the daemon of this node, for {seconds} s at most. It may be waiting for the \
-         coordinator, or for the disks of a majority; 'crm status' on another node shows which nodes are missing"
-    );
 }
 
 fn denied(text: String) -> AccessError {

@@ -15,7 +15,7 @@ use crm_core::model::status::{self, NodeState};
 
 pub use file::FileAccess;
 pub use file::is_in_group;
-pub use live::LiveAccess;
+pub use live::{LiveAccess, on_slow_request};
 
 /// On a remote node the socket exists only while a member is connected.
 fn no_daemon(socket: &std::path::Path, reason: &str) -> String {

@@ -1,7 +1,7 @@
 //! Tickets.
 
 use crm_api::proto::TicketUpdate;
-use crm_core::model::status::tickets;
+use crm_core::model::status::tickets::{self, Switch, Ticket};
 
 use crate::action::TicketChange;
 use crate::client::Client;
@@ -11,7 +11,7 @@ use crate::question::Question;
 impl Client<'_> {
     pub(super) fn change_ticket(&mut self, name: &str, change: TicketChange) -> Result<()> {
         let cib = self.cib_for_change()?;
-        let is_granted = tickets::find(&cib, name).is_some_and(|ticket| ticket.is_granted());
+        let is_granted = tickets::find(&cib, name).is_some_and(Ticket::is_granted);
         match change {
             // No site knows which tickets the others hold.
             TicketChange::Grant if !is_granted => {
@@ -22,17 +22,17 @@ impl Client<'_> {
             }
             _ => {}
         }
-        let (attribute, value) = match change {
-            TicketChange::Grant => ("granted", Some(true)),
-            TicketChange::Revoke => ("granted", Some(false)),
-            TicketChange::Delete => ("granted", None),
-            TicketChange::Standby => ("standby", Some(true)),
-            TicketChange::Activate => ("standby", Some(false)),
+        let switch = match change {
+            TicketChange::Grant => Switch::Grant,
+            TicketChange::Revoke | TicketChange::Delete => Switch::Revoke,
+            TicketChange::Standby => Switch::Standby,
+            TicketChange::Activate => Switch::Activate,
         };
+        let (attribute, value) = switch.pair();
         let mut update = TicketUpdate { ticket: name.into(), ..TicketUpdate::default() };
-        match value {
-            Some(value) => update.set.extend([(attribute.to_string(), value.to_string())]),
-            None => update.unset.push(attribute.into()),
+        match change {
+            TicketChange::Delete => update.unset.push(attribute.into()),
+            _ => update.set.extend([(attribute.to_string(), value.to_string())]),
         }
         Ok(self.access.update_ticket(&update)?)
     }

@@ -5,10 +5,12 @@ mod daemon;
 mod nodes;
 mod since;
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use crm_api::proto::{Revision, StateReply};
 use crm_core::cib::Element;
+use crm_core::model::instances::{self, State};
 use crm_core::model::properties::Properties;
 use crm_core::rules::Moment;
 use crm_core::scheduler;
@@ -16,12 +18,13 @@ use crm_core::scheduler::model::{Cluster, History, NodeIx, Role, RscIx, Task, Va
 use serde::Serialize;
 
 use self::since::{Cause, Since};
+use crate::describe::node_list;
+use crate::describe::{
+    agent_name, configured_role, is_active, offset_time, printable_id, result_text,
+};
 use crate::plan::{Plan, plan};
 use crate::problems::{
     Assessment, Attachment, Code, Daemon, Problem, Scope, Severity, failover_advice,
-};
-use crate::render::status::{
-    agent_name, configured_role, is_active, offset_time, printable_id, result_text,
 };
 
 pub use daemon::take;
@@ -406,6 +409,13 @@ fn notes(cluster: &Cluster, rsc: RscIx) -> Vec<String> {
     if resource.is_primitive() && resource.active_on.len() > 1 {
         notes.push("active more than once".to_string());
     }
+    // The row of a clone or bundle has one state for all its instances.
+    if matches!(resource.variant, Variant::Clone(_) | Variant::Bundle(_)) {
+        let mut failed = instances::of(cluster, rsc);
+        failed.retain(|it| it.state == State::Failed && !cluster[it.node].unclean);
+        let nodes: BTreeSet<&str> = failed.iter().map(|it| &*cluster[it.node].name).collect();
+        notes.extend((!nodes.is_empty()).then(|| format!("failed on {}", node_list(nodes, " "))));
+    }
     notes
 }
 
@@ -466,8 +476,8 @@ fn recent_operations(cluster: &Cluster) -> Vec<Happening> {
                 continue;
             }
             let took = op.exec_time.filter(|ms| *ms > 0);
-            let took = took
-                .map_or(String::new(), |ms| format!(" ({})", crate::render::status::duration(ms)));
+            let took =
+                took.map_or(String::new(), |ms| format!(" ({})", crate::describe::duration(ms)));
             let result = if failed { result_text(op.rc) } else { "ok" };
             let id = history.rsc.map_or(&*history.id, |r| printable_id(&cluster[r]));
             all.push(Happening {

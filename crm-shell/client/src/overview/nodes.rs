@@ -3,8 +3,8 @@
 use crm_core::scheduler::model::{Node, NodeIx};
 
 use super::{NodeRow, Seen};
+use crate::describe::{node_state_words, printable_id};
 use crate::problems::{Assessment, Attachment};
-use crate::render::status::{node_state_words, printable_id};
 
 pub(super) fn rows(
     assessment: &Assessment,

@@ -9,8 +9,6 @@ use std::cell::OnceCell;
 use std::ops::Deref;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use crate::problems::Attachment;
-use crate::render::transition::{Line, RscLine, summary};
 use crm_core::cib::{Element, upgrade};
 use crm_core::explain::{self, Reason};
 use crm_core::model::status::{StatusMut, planning, remote_state};
@@ -20,6 +18,9 @@ use crm_core::scheduler::{self, Input, Plan, Recorded};
 use crm_core::transition::{AgentRef, Injections, inject, simulate};
 use crm_language::configuration::Configuration;
 use serde::Serialize;
+
+use crate::problems::Attachment;
+use crate::summary::{Line, RscLine, summary};
 
 /// Why there is no prediction.
 #[derive(Debug, thiserror::Error)]

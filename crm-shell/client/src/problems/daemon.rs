@@ -6,7 +6,7 @@ use crm_api::trouble::Trouble;
 use super::reported::{WATCH, reported, runs_only_corosync};
 use super::{Code, Problem, Scope};
 use crate::access::Access;
-use crate::render::status::duration;
+use crate::describe::duration;
 use crate::{files, paths};
 
 /// What a running cluster adds to its CIB.

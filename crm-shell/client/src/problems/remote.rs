@@ -6,7 +6,7 @@ use crm_core::scheduler::model::{Cluster, NodeIx, Role, RscIx};
 use serde::Serialize;
 
 use super::{Code, Problem};
-use crate::render::status::configured_role;
+use crate::describe::configured_role;
 
 /// How a node that is not a member is attached to the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

@@ -10,9 +10,8 @@ use crm_core::transition::OpKey;
 use super::remote::{awaits_guest, connects_offline_node};
 use super::reported::WATCH;
 use super::{Assessment, Code, Daemon, Problem};
-use crate::render::names::node_list;
-use crate::render::report::{Style, write_text};
-use crate::render::status::{View, configured_role, failure_items, failures_element, printable_id};
+use crate::describe::{self, node_list};
+use crate::describe::{configured_role, printable_id};
 
 /// How many different reasons one line gives.
 const REASONS: usize = 3;
@@ -365,18 +364,13 @@ fn maintenance(it: &Assessment, top: RscIx) -> Option<Problem> {
 }
 
 fn failed_operations(it: &Assessment, all: &mut Vec<Problem>) {
-    let view = View::default();
-    let Some(records) = failures_element(&it.cluster, &view) else { return };
-    for (line, record) in failure_items(&it.cluster, &view, false).iter().zip(records.children()) {
-        let mut text = String::new();
-        write_text(&mut text, line, Style::Plain, 0);
-        let key = record.attr("op_key").or(record.id()).unwrap_or_default();
-        let name = OpKey::parse(key).map_or(key, |key| key.resource);
-        let node = record.attr("node").unwrap_or_default();
+    for (history, op) in describe::failed_operations(&it.cluster) {
+        let name = OpKey::parse(&op.key).map_or(&*op.key, |key| key.resource);
+        let node = &it.cluster[history.node].name;
         let help = format!(
             "see 'crm history agents {name}' on {node}; fix the cause, then 'crm resource cleanup {name}'"
         );
-        let text = text.trim().trim_start_matches("* ");
+        let text = describe::failure_text(&it.cluster, op, node);
         all.push(Problem::new(Code::OperationFailed, name, text, help));
     }
 }

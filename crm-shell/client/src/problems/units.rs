@@ -13,7 +13,7 @@ use crm_language::units::Unit;
 
 use super::{Assessment, Code, Problem};
 use crate::access::Access;
-use crate::render::names::node_list;
+use crate::describe::node_list;
 
 /// What the nodes have reported about the units of the resources.
 #[derive(Debug, Default)]

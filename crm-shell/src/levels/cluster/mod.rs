@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use crm_api::proto::{Deaf, StateReply};
 use crm_client::access::AccessError;
-use crm_client::render::status::ctime;
+use crm_client::describe::ctime;
 use crm_language::configuration::Configuration;
 use crm_language::message::Message;
 use crm_messaging::config::ClusterConf;

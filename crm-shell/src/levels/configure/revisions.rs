@@ -2,7 +2,7 @@
 
 use crm_api::proto::{Revision, Version};
 use crm_client::access::Note;
-use crm_client::render::status::offset_time;
+use crm_client::describe::offset_time;
 use crm_client::revisions::{Step, number, to_json, version};
 use crm_client::{Action, Client, Reversion, Terms};
 use crm_core::cib::Element;

@@ -6,7 +6,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crm_client::render::status::{configured_role, result_text};
+use crm_client::describe::{configured_role, result_text};
+use crm_client::predict;
 use crm_core::scheduler::model::{Cluster, NodeIx, Role, RscIx, View as _};
 use crm_language::message::Message;
 use crm_lrm::operation::{AgentName, ExecutionStatus, Operation};
@@ -16,7 +17,6 @@ use crate::editor::open;
 use crate::failure::{Failure, Outcome};
 use crate::levels::ra;
 use crate::session::Session;
-use crm_client::predict;
 
 /// How long an agent may take: as long as somebody who asked by hand may wait.
 const TIMEOUT: Duration = Duration::from_secs(120);

@@ -5,9 +5,9 @@ pub mod links;
 use std::path::PathBuf;
 
 use crm_api::proto::{Event, EventQuery, FileQuery, Member};
+use crm_client::describe::ctime;
 use crm_client::history::report;
 use crm_client::paths;
-use crm_client::render::status::ctime;
 use crm_language::message::Message;
 use crm_messaging::config::{
     Ambiguous, ClusterConf, Editor, Entry, NodeConf, entries, unknown_path, with_nodes,

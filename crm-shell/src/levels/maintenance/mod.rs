@@ -1,6 +1,6 @@
 //! Maintenance mode.
 
-use crm_client::render::status::result_text;
+use crm_client::describe::result_text;
 use crm_language::message::Message;
 use crm_lrm::operation::ExecutionStatus;
 

@@ -1,5 +1,7 @@
 //! Nodes.
 
+mod clearstate;
+
 use crm_api::proto::CleanupRequest;
 use crm_client::overview::NodeRow;
 use crm_client::resources::names::require_node;
@@ -16,7 +18,6 @@ use crate::change::change;
 use crate::command::{Action, Argument, Call, Command};
 use crate::editor::{self, open};
 use crate::failure::{Failure, Outcome};
-use crate::levels::cluster::migrate;
 use crate::request;
 use crate::session::Session;
 
@@ -98,7 +99,7 @@ pub const COMMANDS: &[Command] = &[
         "confirm that a node is off, after you have made sure",
         (1, Some(1)),
         NODE,
-        Action::Run(clearstate),
+        Action::Run(clearstate::run),
     ),
     Command::new(
         "delete",
@@ -327,16 +328,6 @@ fn fence(session: &mut Session, call: &Call<'_>) -> Outcome {
         Err(error) => return Err(explain(session, "fence", error)),
     }
     Ok(())
-}
-
-fn clearstate(session: &mut Session, call: &Call<'_>) -> Outcome {
-    let action = Request::ConfirmFencing(call.arguments[0].text.clone());
-    let applied = request::attempt(session, &action)?.map_err(|error| match error {
-        Error::Declined(_) => "clearstate: not done without a confirmation (-F or -y)".into(),
-        _ => explain(session, "clearstate", error),
-    })?;
-    session.printer.print(&applied.fencing.unwrap_or_default());
-    migrate::load::resume(session)
 }
 
 /// `node delete <node>`.

@@ -330,7 +330,7 @@ fn operations(session: &mut Session, call: &Call<'_>) -> Outcome {
     for op in all {
         let rc = op.exit_code.map_or("?".into(), |code| code.to_string());
         let every = Some(op.interval_ms).filter(|ms| *ms != 0).map(|ms| format!(" every {ms} ms"));
-        let (name, every) = (op.operation.unwrap_or_default(), every.unwrap_or_default());
+        let (name, every) = (op.operation, every.unwrap_or_default());
         out.push_str(&format!("{}: {name}{every} on {}: rc={rc}\n", op.resource, op.node));
     }
     session.printer.print(&out);

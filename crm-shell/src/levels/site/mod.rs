@@ -1,6 +1,6 @@
 //! Tickets.
 
-use crm_client::render::status::ctime;
+use crm_client::describe::ctime;
 use crm_client::{Error, TicketChange};
 use crm_core::cib::Element;
 use crm_core::model::status::tickets::{self, Ticket};

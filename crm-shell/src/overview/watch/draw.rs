@@ -1,8 +1,8 @@
 //! The screen of a model.
 
+use crm_client::describe::{ago, ctime};
 use crm_client::overview::{Happening, Overview};
 use crm_client::plan::{Step, StepState};
-use crm_client::render::status::{ago, ctime};
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::style::{Color, Modifier, Style};

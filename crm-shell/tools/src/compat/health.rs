@@ -1,8 +1,7 @@
 //! What the commands say of the daemon: that it answers, under the name that Pacemaker's has.
 
+use crm_client::describe::offset_time;
 use crm_core::cib::Element;
-
-use crm_client::render::status::offset_time;
 
 /// The line for people.
 pub(super) fn line(now: i64) -> String {

@@ -7,8 +7,8 @@ use crm_core::cib::Element;
 use crm_core::scheduler::model::Release;
 
 use super::console::{Console, Sink, Stream};
-use crm_client::exit::Exit;
-use crm_client::render::report::{Part, Style, write_text};
+use crate::exit::Exit;
+use crate::render::report::{Part, Style, write_text};
 
 /// The version of the output's schema that we follow.
 pub fn api_version(release: Release) -> &'static str {

@@ -1,7 +1,7 @@
 //! One resource or node.
 
+use crm_client::describe::result_text;
 use crm_client::predict::{self, Snapshot};
-use crm_client::render::status::result_text;
 use crm_client::resources::{constraints, operations::recorded};
 use crm_core::cib::Element;
 use crm_core::model::status::{self, failures};

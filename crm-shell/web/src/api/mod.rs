@@ -7,6 +7,7 @@ mod catalog;
 mod configuration;
 mod details;
 mod forecast;
+mod health;
 mod history;
 mod objects;
 pub mod openapi;
@@ -176,9 +177,9 @@ impl Route {
 
 #[rustfmt::skip]
 pub const ROUTES: &[Route] = &[
-    route("/health", "Health", status::health, "Whether this node is a member of a partition with quorum")
+    route("/health", "Health", health::node, "Whether this node is a member of a partition with quorum")
         .class(Class::Public).cross_origin(),
-    route("/resources/{name}/health", "Health", status::resource_health, "Whether a resource is active on this node")
+    route("/resources/{name}/health", "Health", health::resource, "Whether a resource is active on this node")
         .class(Class::Public).query(&[("role", r#""started" | "promoted" | "unpromoted" | "Started" | "Promoted" | "Unpromoted""#)]),
     route("/api/v1/openapi.json", "unknown", |_| Ok(openapi::document().into()), "This document").class(Class::Public),
 

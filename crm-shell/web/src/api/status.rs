@@ -1,7 +1,7 @@
-//! The overview and the health checks.
+//! The overview.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
 use axum::http::StatusCode;
@@ -14,12 +14,11 @@ use serde_json::{Value, json};
 
 use super::{Call, Reply};
 use crate::app::App;
-use crate::auth::users;
 use crate::connection::Connection;
 use crate::error::Result;
 use crate::overviews::Snapshot;
 
-fn snapshot(app: &App, user: &str) -> Result<Arc<Snapshot>> {
+pub(super) fn snapshot(app: &App, user: &str) -> Result<Arc<Snapshot>> {
     app.overviews.get(user, app.changes.sequence(), || take(app, user))
 }
 
@@ -43,7 +42,8 @@ fn take(app: &App, user: &str) -> Result<Snapshot> {
         sequence,
         taken: Instant::now(),
         overview,
-        inside,
+        cib,
+        instances: OnceLock::new(),
         node,
         body: body.to_string().into(),
     })
@@ -89,59 +89,4 @@ pub fn summary(call: &Call) -> Result<Reply> {
         "resources_running": resources().filter(|row| !row.places.is_empty() && !row.trouble).count(),
     })
     .into())
-}
-
-/// Why a check has failed. Anybody can ask, so the reasons are fixed texts.
-type Check<T> = std::result::Result<T, &'static str>;
-
-fn verdict(check: Check<()>) -> Result<Reply> {
-    let status = if check.is_ok() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
-    Ok(Reply {
-        status,
-        ..json!({ "healthy": check.is_ok(), "reason": check.err().unwrap_or("ok") }).into()
-    })
-}
-
-fn quorate(app: &App) -> Check<Arc<Snapshot>> {
-    let is_available = app.cluster.is_live() && app.changes.is_available();
-    let snapshot = is_available.then(|| snapshot(app, users::own()).ok()).flatten();
-    let snapshot = snapshot.ok_or("the daemon does not answer")?;
-    if snapshot.overview.quorate == Some(true) { Ok(snapshot) } else { Err("no quorum") }
-}
-
-pub fn health(call: &Call) -> Result<Reply> {
-    verdict(quorate(&call.app).map(drop))
-}
-
-pub fn resource_health(call: &Call) -> Result<Reply> {
-    verdict(
-        quorate(&call.app).and_then(|snapshot| {
-            is_active(&snapshot, call.parameter("name"), call.parameter("role"))
-        }),
-    )
-}
-
-fn is_active(snapshot: &Snapshot, name: &str, role: &str) -> Check<()> {
-    const INACTIVE: &str = "the resource is not active on this node";
-    let name = snapshot.inside.get(name).map_or(name, String::as_str);
-    let mut rows = snapshot.overview.resources.iter().skip_while(|row| row.name != name);
-    let resource = rows.next().ok_or(INACTIVE)?;
-    // A group needs all its members.
-    for row in rows.take_while(|row| row.depth > resource.depth).chain([resource]) {
-        let place = row
-            .places
-            .iter()
-            .find(|place| Some(&place.node) == snapshot.node.as_ref())
-            .ok_or(INACTIVE)?;
-        if matches!(&*row.state, "FAILED" | "starting" | "stopping") {
-            return Err(INACTIVE);
-        }
-        let wanted =
-            if role.is_empty() && row.kind == "promotable clone" { "promoted" } else { role };
-        if !matches!(wanted, "" | "started" | "Started") && !place.role.eq_ignore_ascii_case(wanted)
-        {
-            return Err("the resource has another role on this node");
-        }
-    }
-    Ok(())
 }

@@ -9,8 +9,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use crm_client::describe::offset_time;
 use crm_client::predict::now;
-use crm_client::render::status::offset_time;
 use nix::sys::socket::{getsockopt, sockopt::PeerCredentials};
 use nix::unistd::{Group, Uid, chown};
 use serde::{Deserialize, Serialize};

@@ -3,9 +3,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crm_client::render::report::{Part, Style, write_text};
-use crm_client::render::status::{View, status_part};
-use crm_client::render::transition::step_part;
 use crm_core::cib::{Element, parse};
 use crm_core::model::status::simulated::Missing;
 use crm_core::rules::Moment;
@@ -14,6 +11,9 @@ use crm_core::transition::{
     Action, ActionId, ActionKind, AgentRef, Graph, GraphSettings, Mark, NodeRef, Presence,
     ResourceRef, simulate,
 };
+use crm_tools::render::report::{Part, Style, write_text};
+use crm_tools::render::status::{View, status_part};
+use crm_tools::render::transition::step_part;
 
 /// The wall clock of a replay, in seconds of the epoch.
 const NOW: i64 = 1_795_000_000;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crm_client::render::names::node_list;
+use crm_client::describe::node_list;
 use crm_core::cib::{self, Element};
 use crm_core::model::properties::written;
 use crm_language::configuration::Configuration;

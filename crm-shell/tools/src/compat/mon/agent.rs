@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::process::{Child, Command, Stdio};
 
+use crm_client::describe::{result_text, status_text};
 use crm_core::cib::Element;
 use crm_core::model::status;
 use crm_core::model::status::fencing::State;
@@ -14,7 +15,6 @@ use crm_core::transition::OpKey;
 
 use super::fencing::attempts;
 use super::options::Options;
-use crm_client::render::status::{result_text, status_text};
 
 /// How many programs may be at work at once; then the next ones wait.
 const MOST: usize = 32;

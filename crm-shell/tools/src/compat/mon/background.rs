@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 
 use super::options::Options;
 use crate::compat::console::{Console, Sink};
-use crm_client::exit::Exit;
+use crate::exit::Exit;
 
 /// Says to the process in the background that it is the one. It never starts another one, and what
 /// it starts itself does not get to see this.

@@ -1,14 +1,14 @@
 //! What was fenced, from the history that the cluster keeps in the status.
 
+use crm_client::access::Access;
+use crm_client::describe::offset_time;
 use crm_core::cib::Element;
 use crm_core::model::status::StatusMut;
 use crm_core::model::status::fencing::{self, State};
 
 use super::Scene;
 use super::sections::Section;
-use crm_client::access::Access;
-use crm_client::render::report::Part;
-use crm_client::render::status::offset_time;
+use crate::render::report::Part;
 
 fn word(state: State) -> &'static str {
     match state {

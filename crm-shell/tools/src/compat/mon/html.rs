@@ -4,8 +4,8 @@ use crm_core::scheduler::model::NodeIx;
 
 use super::options::Options;
 use super::{Scene, health, text};
-use crm_client::render::report::Part;
-use crm_client::render::status::{display_name, node_line};
+use crate::render::report::Part;
+use crate::render::status::{display_name, node_line};
 
 const STYLE: &str = ".bold { font-weight: bold }\n\
     .online { color: green }\n\

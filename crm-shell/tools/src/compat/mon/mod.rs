@@ -15,22 +15,22 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use crm_client::access::{self, Access, FileAccess};
+use crm_client::problems;
 use crm_core::cib::Element;
 use crm_core::rules::Moment;
 use crm_core::scheduler::model::{Cluster, Location, NodeIx, RscIx};
 use crm_core::scheduler::{self, Configured, Input};
+use options::{Form, Options, Request};
+use sections::Section;
 
 use super::console::{Console, Process, Sink};
 use super::health;
 use super::output::{ToFile, request};
 use super::{is_unchecked, not_validated};
-use crm_client::access::{self, Access, FileAccess};
-use crm_client::exit::Exit;
-use crm_client::problems;
-use crm_client::render::report::{Style, write_text};
-use crm_client::render::status::{Counts, View, counts};
-use options::{Form, Options, Request};
-use sections::Section;
+use crate::exit::Exit;
+use crate::render::report::{Style, write_text};
+use crate::render::status::{Counts, View, counts};
 
 /// The program's name in messages.
 const NAME: &str = "crm_mon";

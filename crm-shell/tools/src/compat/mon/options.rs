@@ -2,8 +2,8 @@
 
 use super::sections::{Section, Sections};
 use crate::compat::options::{COMMON, Group, Parsed, Value, long, opt, parse};
-use crm_client::exit::Exit;
-use crm_client::render::status::Detail;
+use crate::exit::Exit;
+use crate::render::status::Detail;
 
 const NONE: Value = Value::None;
 

@@ -1,11 +1,11 @@
 //! `crm_mon -s`: one line and an exit status for monitoring systems (O-140).
 
+use crm_client::problems::{Code, Problem, Severity, worst};
 use crm_core::scheduler::model::NodeKind;
 
 use super::Scene;
-use crm_client::exit::Exit;
-use crm_client::problems::{Code, Problem, Severity, worst};
-use crm_client::render::status::display_name;
+use crate::exit::Exit;
+use crate::render::status::display_name;
 
 /// How many problems the line names.
 const NAMED: usize = 5;

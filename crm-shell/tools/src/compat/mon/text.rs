@@ -1,15 +1,16 @@
 //! The display as text (O-123 to O-133, O-140).
 
+use crm_client::describe::is_active;
 use crm_core::model::status::fencing::State;
 use crm_core::scheduler::model::RscIx;
 
 use super::Scene;
 use super::sections::Section;
-use crm_client::render::report::Part;
-use crm_client::render::status::{
+use crate::render::report::Part;
+use crate::render::status::{
     Detail, Headline, attribute_items, ban_items, brief_node_items, failure_items, has_history,
-    headline_items, is_active, maintenance_notice, node_items, node_line, operation_items,
-    resource_items, resource_line, single_items, ticket_items,
+    headline_items, maintenance_notice, node_items, node_line, operation_items, resource_items,
+    resource_line, single_items, ticket_items,
 };
 
 /// All sections, with an empty line between two.
@@ -164,7 +165,7 @@ fn grouped(scene: &Scene<'_>) -> Vec<Part> {
 #[cfg(test)]
 mod tests {
     use crate::compat::mon::cluster_of;
-    use crm_client::render::status::{View, node_items};
+    use crate::render::status::{View, node_items};
 
     #[test]
     fn a_cluster_without_nodes_has_no_node_list() {

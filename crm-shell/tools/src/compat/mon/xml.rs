@@ -7,7 +7,7 @@ use super::text::headline;
 use super::{Scene, health};
 use crate::compat::older_api;
 use crate::compat::output::api_version;
-use crm_client::render::status::{
+use crate::render::status::{
     attributes_element, bans_element, failures_element, history_element, nodes_element,
     resources_element, summary_element, tickets_element,
 };

@@ -5,6 +5,8 @@ use std::fs::File;
 use std::io::Read;
 use std::os::unix::fs::FileExt as _;
 
+use crm_client::access;
+use crm_client::sys;
 use crm_core::cib::schema::{Schema, validate};
 use crm_core::cib::{self, CURRENT_SCHEMA, Element, ParseLimits, upgrade};
 use crm_core::model::status;
@@ -13,9 +15,7 @@ use crm_core::scheduler::model::Release;
 use crm_core::scheduler::{Recorded, Recorder};
 
 use super::options::Source;
-use crm_client::access;
-use crm_client::exit::Exit;
-use crm_client::sys;
+use crate::exit::Exit;
 
 /// Why there is no input: the line for standard error and the exit code.
 pub type Refusal = (String, Exit);

@@ -8,11 +8,12 @@ mod run;
 use std::process::ExitCode;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use super::console::{Console, Process, Sink};
-use super::output::{Output, ToFile, request};
-use crm_client::exit::Exit;
 use options::Request;
 use run::Remains;
+
+use super::console::{Console, Process, Sink};
+use super::output::{Output, ToFile, request};
+use crate::exit::Exit;
 
 /// The program's name in messages.
 const NAME: &str = "crm_simulate";

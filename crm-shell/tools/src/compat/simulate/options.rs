@@ -5,8 +5,8 @@ use crm_core::transition::Injections;
 
 use crate::compat::options::{COMMON, Group, Parsed, Value, long, opt, parse};
 use crate::compat::output::Format;
-use crm_client::exit::Exit;
-use crm_client::render::report::Style;
+use crate::exit::Exit;
+use crate::render::report::Style;
 
 const NODE: Value = Value::Required("NODE");
 const FILE: Value = Value::Required("FILE");

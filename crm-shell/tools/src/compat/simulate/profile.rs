@@ -9,8 +9,8 @@ use crm_core::scheduler::{self, Input};
 
 use super::wall_clock;
 use crate::compat::output::Output;
-use crm_client::exit::Exit;
-use crm_client::render::report::Part;
+use crate::exit::Exit;
+use crate::render::report::Part;
 
 /// Times every `*.xml` file, `repeat` runs each.
 pub fn profile(directory: &str, repeat: u32, output: &mut Output<'_>) -> Exit {

@@ -1,5 +1,7 @@
 //! The sequence of one run and of its output (O-40 to O-43).
 
+use crm_client::access;
+use crm_client::summary::summary;
 use crm_core::cib::upgrade_fully;
 use crm_core::cib::{Child, Element};
 use crm_core::explain;
@@ -17,16 +19,15 @@ use super::options::{Options, Source};
 use super::{NAME, wall_clock};
 use crate::compat::output::Output;
 use crate::compat::{is_unchecked, not_validated};
-use crm_client::access;
-use crm_client::exit::Exit;
-use crm_client::render::report::Part;
-use crm_client::render::status::{
+use crate::exit::Exit;
+use crate::render::report::Part;
+use crate::render::status::{
     Detail, View, attribute_items, attributes_element, counts, failure_items, failures_element,
     history_element, nodes_element, operation_items, resources_element, status_part,
 };
-use crm_client::render::transition::{
+use crate::render::transition::{actions_element, summary_items};
+use crate::render::transition::{
     change_element, change_items, note_lines, score_element, score_text, step_element, step_part,
-    summary,
 };
 
 /// What a run leaves in memory. A process that is about to end should not take the time to give it
@@ -330,8 +331,8 @@ fn show_decisions(schedule: &Schedule, options: &Options, output: &mut Output<'_
     if !output.is_quiet() {
         let summary = summary(plan);
         output.space();
-        output.text(&Part::list("Transition Summary", summary.items()));
-        output.element(summary.element());
+        output.text(&Part::list("Transition Summary", summary_items(&summary)));
+        output.element(actions_element(&summary));
     }
 }
 

@@ -8,8 +8,8 @@ use crm_lrm::BuiltIn;
 use super::super::health;
 use super::super::options::{COMMON, Group, Value, opt};
 use super::{Done, Failure, IGNORED, Run, Tool, now};
-use crm_client::exit::Exit;
-use crm_client::render::report::Style;
+use crate::exit::Exit;
+use crate::render::report::Style;
 
 const CRMADMIN: Tool = Tool {
     name: "crmadmin",

@@ -4,6 +4,7 @@ use std::io::{BufRead as _, Read as _};
 use std::process::ExitCode;
 
 use crm_api::proto::{Attribute, AttributeUpdate};
+use crm_client::access::AccessError;
 use crm_core::cib::Element;
 use crm_core::scalar::milliseconds;
 use crm_lrm::BuiltIn;
@@ -12,9 +13,8 @@ use regex::Regex;
 use super::super::options::{COMMON, Group, Parsed, Value, opt};
 use super::attribute::{Target, arithmetic};
 use super::{Done, Failure, Run, Tool, WAIT, check_wait, usage};
-use crm_client::access::AccessError;
-use crm_client::exit::Exit;
-use crm_client::render::report::Style;
+use crate::exit::Exit;
+use crate::render::report::Style;
 
 const NAME: &str = "attrd_updater";
 /// The longest line of `--from-stdin`, in bytes.

@@ -16,8 +16,8 @@ use super::{
     DENIED, Done, Failure, IGNORED, MULTIPLE, NO_RIGHT, Run, Tool, WAIT, check_wait, choices,
     described, usage,
 };
-use crm_client::exit::Exit;
-use crm_client::render::report::Style;
+use crate::exit::Exit;
+use crate::render::report::Style;
 
 const QUERY: Opt = opt('G', "query", Value::None, "Show the value");
 const UPDATE: Opt = opt('v', "update", Value::Required("VALUE"), "Set the value");

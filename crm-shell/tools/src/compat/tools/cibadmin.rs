@@ -4,6 +4,8 @@ use std::cmp::Ordering;
 use std::io::{IsTerminal, Write as _};
 use std::process::ExitCode;
 
+use crm_client::access::is_in_group;
+use crm_client::files::read_document;
 use crm_core::acl::{self, Policy};
 use crm_core::cib::schema::Schema;
 use crm_core::cib::{Child, Element, PatchError, Version, parse, upgrade_to};
@@ -19,10 +21,8 @@ use super::super::options::{Group, NEWER_FORMS, PLAIN, Value, long, opt};
 use super::access_marks::{Form, marked};
 use super::mended::mended;
 use super::{Cause, Done, Failure, IGNORED, Run, Tool, now, patchset, usage};
-use crm_client::access::is_in_group;
-use crm_client::exit::Exit;
-use crm_client::files::read_document;
-use crm_client::render::report::Style;
+use crate::exit::Exit;
+use crate::render::report::Style;
 
 const CIBADMIN: Tool = Tool {
     name: "cibadmin",

@@ -12,8 +12,8 @@ use super::super::options::{COMMON, Group, Value, opt};
 use super::super::{VERSION, health};
 use super::described::{description, device_parameters, options};
 use super::{Done, Failure, IGNORED, Run, Tool, now};
-use crm_client::exit::Exit;
-use crm_client::render::report::Style;
+use crate::exit::Exit;
+use crate::render::report::Style;
 
 /// The release whose answers these are, and the feature set of its documents.
 const RELEASE: &str = "2.1.5";

@@ -9,8 +9,8 @@ use crm_lrm::BuiltIn;
 
 use super::super::options::{COMMON, Group, NEWER_FORMS, PLAIN, Value, opt};
 use super::{Done, Failure, Run, Tool, now};
-use crm_client::exit::Exit;
-use crm_client::render::report::Style;
+use crate::exit::Exit;
+use crate::render::report::Style;
 
 const ISO8601: Tool = Tool {
     name: "iso8601",

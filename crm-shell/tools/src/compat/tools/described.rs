@@ -8,7 +8,7 @@ use crm_language::meta;
 use crm_language::properties::{Kind, PROPERTIES, Property, find};
 
 use super::{Done, Run, usage};
-use crm_client::exit::Exit;
+use crate::exit::Exit;
 
 /// Cluster options that few have a reason to set.
 const ADVANCED: [&str; 8] = [

@@ -2,6 +2,7 @@
 
 use std::process::ExitCode;
 
+use crm_client::files::read_text;
 use crm_core::cib::{Element, parse};
 use crm_core::scheduler::model::Release;
 use crm_lrm::BuiltIn;
@@ -9,9 +10,8 @@ use crm_lrm::BuiltIn;
 use super::super::options::{Group, NEWER_FORMS, PLAIN, Value, opt};
 use super::cibadmin::{digest, escaped};
 use super::{Done, Failure, Run, Tool, patchset};
-use crm_client::exit::Exit;
-use crm_client::files::read_text;
-use crm_client::render::report::Style;
+use crate::exit::Exit;
+use crate::render::report::Style;
 
 const CRM_DIFF: Tool = Tool {
     name: "crm_diff",

@@ -8,8 +8,8 @@ use nix::errno::Errno;
 
 use super::super::options::{COMMON, Group, Value, opt};
 use super::{Done, Run, Tool};
-use crm_client::exit::Exit;
-use crm_client::render::report::Style;
+use crate::exit::Exit;
+use crate::render::report::Style;
 
 const CRM_ERROR: Tool = Tool {
     name: "crm_error",

@@ -4,15 +4,14 @@ use std::process::ExitCode;
 
 use crm_core::model::status::failures::Kind;
 use crm_lrm::BuiltIn;
-
 use regex::Regex;
 
 use super::super::options::{Group, PLAIN, Value, old, opt};
 use super::attribute::{OLD, Target};
 use super::resource::{configured, not_found};
 use super::{Done, Failure, Run, Tool, usage};
-use crm_client::exit::Exit;
-use crm_client::render::report::Style;
+use crate::exit::Exit;
+use crate::render::report::Style;
 
 const CRM_FAILCOUNT: Tool = Tool {
     name: "crm_failcount",

@@ -10,8 +10,8 @@ use crm_lrm::BuiltIn;
 
 use super::super::options::{Group, PLAIN, Value, opt};
 use super::{Done, Failure, Run, Tool};
-use crm_client::exit::Exit;
-use crm_client::render::report::Style;
+use crate::exit::Exit;
+use crate::render::report::Style;
 
 const HA_LOGGER: Tool = Tool {
     name: "ha_logger",

@@ -4,6 +4,7 @@ use std::io::BufRead as _;
 use std::process::ExitCode;
 
 use crm_api::proto::SecretUpdate;
+use crm_client::paths;
 use crm_core::cib::Element;
 use crm_core::cib::attributes::{PairName, set_pair};
 use crm_lrm::BuiltIn;
@@ -12,9 +13,8 @@ use crm_lrm::secrets::{self, REFERENCE};
 use super::super::options::{Group, PLAIN, Value, opt};
 use super::resource::{configured, edit};
 use super::{Done, Failure, Run, Tool};
-use crm_client::exit::Exit;
-use crm_client::paths;
-use crm_client::render::report::Style;
+use crate::exit::Exit;
+use crate::render::report::Style;
 
 const CIBSECRET: Tool = Tool {
     name: "cibsecret",

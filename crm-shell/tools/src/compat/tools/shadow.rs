@@ -4,6 +4,8 @@ use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Command, ExitCode};
 
+use crm_client::access::{self, shadow};
+use crm_client::files;
 use crm_core::cib::{Element, parse};
 use crm_core::scheduler::model::Release;
 use crm_lrm::BuiltIn;
@@ -11,10 +13,8 @@ use crm_lrm::BuiltIn;
 use super::super::console::Process;
 use super::super::options::{Group, NEWER_FORMS, PLAIN, Value, opt};
 use super::{Done, Failure, Run, Surroundings, Tool, cibadmin, patchset};
-use crm_client::access::{self, shadow};
-use crm_client::exit::Exit;
-use crm_client::files;
-use crm_client::render::report::Style;
+use crate::exit::Exit;
+use crate::render::report::Style;
 
 const CRM_SHADOW: Tool = Tool {
     name: "crm_shadow",

@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 use std::process::ExitCode;
 
 use crm_api::proto::TicketUpdate;
+use crm_client::describe::ctime;
 use crm_core::cib::Element;
 use crm_core::model::status::tickets::{self, Switch, Ticket};
 use crm_lrm::BuiltIn;
 
 use super::super::options::{Group, NEWER_FORMS, PLAIN, Value, opt};
 use super::{Done, Failure, IGNORED, Run, Tool, usage};
-use crm_client::exit::Exit;
-use crm_client::render::report::Style;
-use crm_client::render::status::ctime;
+use crate::exit::Exit;
+use crate::render::report::Style;
 
 const NAME: &str = "crm_ticket";
 

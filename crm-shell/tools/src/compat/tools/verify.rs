@@ -4,6 +4,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use crm_client::files::read_document;
 use crm_core::cib::schema::validate;
 use crm_core::cib::{Element, needs_upgrade, parse, upgrade};
 use crm_core::model::status;
@@ -15,10 +16,9 @@ use crm_lrm::BuiltIn;
 use super::super::options::{COMMON, Group, Value, opt};
 use super::super::{is_unchecked, not_validated};
 use super::{Done, Failure, Run, Tool};
-use crm_client::exit::Exit;
-use crm_client::files::read_document;
-use crm_client::render::report::Style;
-use crm_client::render::transition::note_lines;
+use crate::exit::Exit;
+use crate::render::report::Style;
+use crate::render::transition::note_lines;
 
 const CRM_VERIFY: Tool = Tool {
     name: "crm_verify",

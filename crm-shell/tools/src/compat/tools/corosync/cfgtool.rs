@@ -5,14 +5,14 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use crm_api::proto::{FileCopy, FileQuery, ReloadRequest};
+use crm_client::{files, paths};
 use crm_lrm::BuiltIn;
 
 use super::super::super::options::{Group, Value, long, opt};
 use super::super::{Done, Failure, IGNORED, Run, Tool};
 use super::{Node, Ring};
-use crm_client::exit::Exit;
-use crm_client::render::report::Style;
-use crm_client::{files, paths};
+use crate::exit::Exit;
+use crate::render::report::Style;
 
 /// How long the daemons may take to write a new node list into their files.
 const WRITTEN_WITHIN: Duration = Duration::from_secs(10);

@@ -6,14 +6,14 @@
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 
+use crm_client::paths;
 use crm_lrm::BuiltIn;
 
 use super::super::super::options::{Group, Value, opt};
 use super::super::{Done, Failure, IGNORED, Run, Tool};
 use super::Ring;
-use crm_client::exit::Exit;
-use crm_client::paths;
-use crm_client::render::report::Style;
+use crate::exit::Exit;
+use crate::render::report::Style;
 
 const CMAPCTL: Tool = Tool {
     name: "corosync-cmapctl",

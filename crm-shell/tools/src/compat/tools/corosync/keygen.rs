@@ -5,13 +5,13 @@ use std::io::Read as _;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use crm_client::{files, paths};
 use crm_lrm::BuiltIn;
 
 use super::super::super::options::{Group, Value, opt};
 use super::super::{Done, Failure, IGNORED, Run, Tool};
-use crm_client::exit::Exit;
-use crm_client::render::report::Style;
-use crm_client::{files, paths};
+use crate::exit::Exit;
+use crate::render::report::Style;
 
 const KEYGEN: Tool = Tool {
     name: "corosync-keygen",

@@ -9,13 +9,13 @@ mod quorumtool;
 use std::process::ExitCode;
 
 use crm_api::proto::StateReply;
+use crm_client::{access, paths};
 use crm_lrm::BuiltIn;
 use crm_messaging::config::ClusterConf;
 
 use super::super::console::Process;
 use super::{Failure, Run, Surroundings, Tool};
-use crm_client::exit::Exit;
-use crm_client::{access, paths};
+use crate::exit::Exit;
 
 pub(super) use cfgtool::cfgtool;
 pub(super) use cmapctl::cmapctl;

@@ -3,16 +3,16 @@
 use std::fmt::Write as _;
 use std::process::ExitCode;
 
+use crm_client::describe::ctime;
+use crm_client::quorum::continue_without_absent;
 use crm_lrm::BuiltIn;
 use crm_messaging::group::NodeId;
 
 use super::super::super::options::{Group, Value, opt};
 use super::super::{Done, Failure, Run, Tool, now};
 use super::{Node, Ring, VERSION};
-use crm_client::exit::Exit;
-use crm_client::quorum::continue_without_absent;
-use crm_client::render::report::Style;
-use crm_client::render::status::ctime;
+use crate::exit::Exit;
+use crate::render::report::Style;
 
 const QUORUMTOOL: Tool = Tool {
     name: "corosync-quorumtool",

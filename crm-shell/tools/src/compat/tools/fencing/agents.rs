@@ -7,7 +7,7 @@ use crm_lrm::FenceDevice;
 use super::super::{Done, Failure, Run};
 use super::devices::{agent, asking, options};
 use super::{list, no_such, timeout};
-use crm_client::exit::Exit;
+use crate::exit::Exit;
 
 /// `--list-installed`.
 pub(super) fn installed(run: &mut Run<'_>, _: &str) -> Done {

@@ -11,7 +11,7 @@ use crm_lrm::{FenceDevice, Lrm, LrmConfig};
 
 use super::super::{Done, Failure, Run, now, usage};
 use super::{NAME, list, no_such, timeout};
-use crm_client::exit::Exit;
+use crate::exit::Exit;
 
 /// The description of what `--register` adds, by which `--deregister` knows it.
 const REGISTERED: &str = "registered by stonith_admin";

@@ -1,14 +1,14 @@
 //! What was fenced, as the cluster has recorded it in the status.
 
 use crm_api::proto;
+use crm_client::describe::{ctime, offset_time};
 use crm_core::cib::Element;
 use crm_core::model::status::fencing::State;
 
 use super::super::{Done, Run};
 use super::found;
 use crate::compat::mon::fencing::{self, Attempt};
-use crm_client::exit::Exit;
-use crm_client::render::status::{ctime, offset_time};
+use crate::exit::Exit;
 
 /// `--history`.
 pub(super) fn show(run: &mut Run<'_>, node: &str) -> Done {

@@ -5,7 +5,7 @@ use crm_core::cib::attributes::xml_id;
 
 use super::super::{Done, Failure, Run};
 use super::{NAME, number};
-use crm_client::exit::Exit;
+use crate::exit::Exit;
 
 /// `--register-level`.
 pub(super) fn register(run: &mut Run<'_>, target: &str) -> Done {

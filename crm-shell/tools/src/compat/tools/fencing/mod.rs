@@ -14,8 +14,8 @@ use crm_lrm::BuiltIn;
 
 use super::super::options::{Group, Value, long, opt};
 use super::{Done, Failure, Run, Tool, usage};
-use crm_client::exit::Exit;
-use crm_client::render::report::Style;
+use crate::exit::Exit;
+use crate::render::report::Style;
 
 const NAME: &str = "stonith_admin";
 /// For everything, unless `--timeout` says otherwise.

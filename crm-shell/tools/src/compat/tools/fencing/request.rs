@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use crm_api::proto;
+use crm_client::access::AccessError;
 use crm_core::model::status::fencing::State;
 use crm_core::scalar::milliseconds;
 
 use super::super::{Done, Failure, Run, now, usage};
 use super::{NAME, number, timeout};
 use crate::compat::mon::fencing;
-use crm_client::access::AccessError;
-use crm_client::exit::Exit;
+use crate::exit::Exit;
 
 /// `--fence`, `--reboot` and `--unfence`.
 pub(super) fn fence(run: &mut Run<'_>, node: &str, action: &str) -> Done {

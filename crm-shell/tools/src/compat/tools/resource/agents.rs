@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use crm_client::describe::{exit_text, status_words};
 use crm_core::cib::{Child, Element, parse};
 use crm_core::scalar::milliseconds;
 use crm_language::agents::{Agents, Installed, block_on};
@@ -13,8 +14,7 @@ use crm_lrm::schedule::RunEnd;
 use super::super::{Done, Failure, Run, usage};
 use super::show::{names, performing};
 use super::{NAME, asked, resource};
-use crm_client::exit::Exit;
-use crm_client::render::status::{exit_text, status_words};
+use crate::exit::Exit;
 
 /// How long an agent may take where nothing is said.
 const TIMEOUT: Duration = Duration::from_secs(20);

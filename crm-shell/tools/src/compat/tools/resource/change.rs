@@ -1,5 +1,6 @@
 //! Parameters, and the end of resources.
 
+use crm_client::resources::validation::new_findings;
 use crm_core::cib::Element;
 use crm_core::cib::attributes::{PairName, set_pair};
 use crm_core::scheduler::model::RscIx;
@@ -9,8 +10,7 @@ use crm_language::configuration::Configuration;
 
 use super::super::{Done, Failure, MULTIPLE, Run, choices, now, usage};
 use super::{KINDS, NAME, configured, edit, named, not_found, resource, set_tag};
-use crm_client::exit::Exit;
-use crm_client::resources::validation::new_findings;
+use crate::exit::Exit;
 
 /// `--set-parameter` and `--delete-parameter`.
 pub(super) fn parameter(run: &mut Run<'_>) -> Done {

@@ -7,8 +7,8 @@ use crm_core::scheduler::{self, Constraints, Input};
 
 use super::super::{Done, Run, now};
 use super::{asked, resource};
-use crm_client::exit::Exit;
-use crm_client::render::report::Part;
+use crate::exit::Exit;
+use crate::render::report::Part;
 
 /// What is gathered while colocations are followed.
 struct Report<'a> {

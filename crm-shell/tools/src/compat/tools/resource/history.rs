@@ -12,7 +12,7 @@ use super::super::attribute::Target;
 use super::super::{Done, Failure, Run, cluster, now, usage};
 use super::show::{active, performing};
 use super::{NAME, asked, configured, instances, named, node, not_found, resource, why};
-use crm_client::exit::Exit;
+use crate::exit::Exit;
 
 /// `--cleanup` and `--refresh`.
 pub(super) fn cleanup(run: &mut Run<'_>) -> Done {

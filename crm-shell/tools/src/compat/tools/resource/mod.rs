@@ -18,8 +18,8 @@ use crm_lrm::BuiltIn;
 
 use super::super::options::{COMMON, Group, Value, long, opt};
 use super::{Done, Failure, Run, Tool, cluster, described, usage};
-use crm_client::exit::Exit;
-use crm_client::render::report::Style;
+use crate::exit::Exit;
+use crate::render::report::Style;
 
 const CRM_RESOURCE: Tool = Tool {
     name: NAME,

@@ -1,12 +1,12 @@
 //! `--move`, `--ban` and `--clear`: constraints that stay until somebody takes them away.
 
-use crm_client::exit::Exit;
 use crm_client::resources::moves::{constraint, end_after};
 use crm_core::cib::Element;
 
 use super::super::{Done, Failure, Run, cluster, usage};
 use super::show::{active, performing};
 use super::{NAME, configured, edit, node, not_found, resource};
+use crate::exit::Exit;
 
 /// When a constraint ends, as `--lifetime` says.
 fn lifetime(run: &mut Run<'_>) -> Result<Option<String>, Failure> {

@@ -2,14 +2,14 @@
 
 use std::time::{Duration, Instant};
 
+use crm_client::resources::restart::{Restart, are_over};
 use crm_core::cib::Element;
 use crm_core::scalar::milliseconds;
 
 use super::super::{Done, Run};
 use super::show::{active, performing};
 use super::{NAME, asked, edit, resource};
-use crm_client::exit::Exit;
-use crm_client::resources::restart::{Restart, are_over};
+use crate::exit::Exit;
 
 /// How long to wait where nothing is said.
 const PATIENCE: Duration = Duration::from_secs(3600);

@@ -1,5 +1,6 @@
 //! What is configured, what runs where, and what has been done.
 
+use crm_client::describe::{agent_name, ctime, printable_id, status_words};
 use crm_core::cib::{Child, Element};
 use crm_core::model::status;
 use crm_core::scheduler::model::View as _;
@@ -7,12 +8,9 @@ use crm_core::scheduler::model::{Agent, Cluster, HistoryOp, NodeIx, Release, Rol
 
 use super::super::{Done, Failure, Run, cluster};
 use super::{NAME, asked, configured, instances, named, node, not_found, resource, set_tag};
-use crm_client::exit::Exit;
-use crm_client::render::report::Part;
-use crm_client::render::status::{
-    View, agent_name, ctime, printable_id, resource_items, resource_line, resources_element,
-    status_words,
-};
+use crate::exit::Exit;
+use crate::render::report::Part;
+use crate::render::status::{View, resource_items, resource_line, resources_element};
 
 /// `--list`.
 pub(super) fn list(run: &mut Run<'_>) -> Done {

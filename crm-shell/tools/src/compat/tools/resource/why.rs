@@ -1,6 +1,7 @@
 //! `--why`: whether resources run, and the simplest reasons why not. Ours says more:
 //! `crm resource why`.
 
+use crm_client::describe::configured_role;
 use crm_core::cib::Element;
 use crm_core::scalar::is_true;
 use crm_core::scheduler::model::View as _;
@@ -8,8 +9,8 @@ use crm_core::scheduler::model::{Cluster, HealthStrategy, NodeIx, Role, RscIx};
 
 use super::super::{Done, Run, cluster};
 use super::{asked, node};
-use crm_client::exit::Exit;
-use crm_client::render::status::{Health, configured_role, health};
+use crate::exit::Exit;
+use crate::render::status::{Health, health};
 
 /// Runs the command.
 pub(super) fn show(run: &mut Run<'_>) -> Done {

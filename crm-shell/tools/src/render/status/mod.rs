@@ -10,23 +10,19 @@ mod headline;
 mod nodes;
 mod operations;
 mod resources;
-mod when;
 mod xml;
 
 pub use attributes::{attribute_items, attributes_element};
 
-pub use facts::{
-    Counts, agent_name, configured_role, counts, exit_text, is_active, printable_id, result_text,
-};
-pub use failures::{failure_items, failures_element, status_text, status_words};
+pub use facts::{Counts, counts};
+pub use failures::{failure_items, failures_element};
 pub use headline::{
     Headline, ban_items, bans_element, headline_items, maintenance_notice, summary_element,
     ticket_items, tickets_element,
 };
-pub use nodes::{Health, display_name, health, node_items, node_line, status as node_state_words};
+pub use nodes::{Health, display_name, health, node_items, node_line};
 pub use operations::{Detail, fail_count, has_history, history_element, operation_items};
 pub use resources::{brief_node_items, resource_items, resource_line, single_items};
-pub use when::{ago, ctime, duration, duration_in, offset_time};
 pub use xml::{nodes_element, resources_element};
 
 use std::collections::BTreeMap;

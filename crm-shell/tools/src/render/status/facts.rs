@@ -1,43 +1,12 @@
 //! Questions that several forms of status output ask of a resource.
 
-use super::View;
-use crate::exit::Exit;
+use crm_client::describe::{configured_role, is_active, is_masked};
 use crm_core::scheduler::model::View as _;
 use crm_core::scheduler::model::{
-    Agent, Cluster, HistoryOp, NodeIx, Release, Resource, Role, RscIx, Task, Variant,
+    Cluster, HistoryOp, NodeIx, Release, Resource, Role, RscIx, Task, Variant,
 };
 
-/// The id without the instance number, unless the number tells instances apart.
-pub fn printable_id(rsc: &Resource) -> &str {
-    if rsc.unique { &rsc.id } else { &rsc.xml_id }
-}
-
-/// `CLASS[:PROVIDER]:TYPE`.
-pub fn agent_name(agent: &Agent) -> String {
-    match &agent.provider {
-        Some(provider) if &*agent.class == "ocf" => {
-            format!("{}:{provider}:{}", agent.class, agent.kind)
-        }
-        Some(_) | None => format!("{}:{}", agent.class, agent.kind),
-    }
-}
-
-/// Whether the resource runs; of a collective, whether `all` of it does, or any of it.
-pub fn is_active(cluster: &Cluster, rsc: RscIx, all: bool) -> bool {
-    let resource = &cluster[rsc];
-    if resource.is_primitive() {
-        return resource.active_on.iter().any(|&node| {
-            let node = &cluster[node];
-            node.unclean || node.online || !resource.managed
-        });
-    }
-    let mut parts = resource.children.iter();
-    if all {
-        parts.all(|&child| is_active(cluster, child, true))
-    } else {
-        parts.any(|&child| is_active(cluster, child, false))
-    }
-}
+use super::View;
 
 /// Whether the resource is the cluster's own and shown only with details (O-80).
 pub fn is_implicit(cluster: &Cluster, rsc: RscIx) -> bool {
@@ -74,11 +43,6 @@ pub fn shown_role(cluster: &Cluster, rsc: RscIx) -> Role {
         Role::Started if in_promotable(cluster, rsc) => Role::Unpromoted,
         role => role,
     }
-}
-
-/// The target role as configured.
-pub fn configured_role(resource: &Resource) -> Option<Role> {
-    resource.meta.get("target-role").and_then(Role::parse)
 }
 
 /// The target role of a clone: its own, or that of what it makes instances of.
@@ -157,49 +121,6 @@ pub fn failed_probe(cluster: &Cluster, rsc: RscIx, node: Option<NodeIx>) -> Opti
         let named = op.has_key || cluster.release == Release::V3 && by_id();
         (named && is_masked(op) && about && there).then_some(op)
     })
-}
-
-/// A probe that found that the resource cannot be here at all: not installed, or not usable as
-/// configured. It shows with the resource and not as a failure.
-pub fn is_masked(op: &HistoryOp) -> bool {
-    op.is_probe() && (matches!(op.rc, 2 | 5) || op.status == 7)
-}
-
-/// Words for an exit code (O-131).
-pub fn result_text(rc: i32) -> &'static str {
-    match rc {
-        0 => "ok",
-        1 => "error",
-        2 => "invalid parameter",
-        3 => "unimplemented feature",
-        4 => "insufficient privileges",
-        5 => "not installed",
-        6 => "not configured",
-        7 => "not running",
-        8 => "promoted",
-        9 => "promoted (failed)",
-        189 => "not supported (DEPRECATED STATUS)",
-        190 => "OCF_DEGRADED",
-        191 => "promoted (degraded)",
-        192 => "cancelled (DEPRECATED STATUS)",
-        193 => "unknown",
-        194 => "not supported (DEPRECATED STATUS)",
-        195 => "interrupted by signal (DEPRECATED STATUS)",
-        196 => "pending (DEPRECATED STATUS)",
-        197 => "cancelled (DEPRECATED STATUS)",
-        198 => "timeout (DEPRECATED STATUS)",
-        199 => "other error (DEPRECATED STATUS)",
-        _ => "unknown",
-    }
-}
-
-/// The same in the words of the cluster's release.
-pub fn exit_text(release: Release, rc: i32) -> &'static str {
-    match (release, u8::try_from(rc)) {
-        (Release::V2, _) => result_text(rc),
-        (Release::V3, Ok(rc)) => Exit(rc).text(),
-        (Release::V3, Err(_)) => "Unknown exit status",
-    }
 }
 
 /// Resource instances in all (O-43).

@@ -1,12 +1,12 @@
 //! The Cluster Summary (O-124), tickets (O-132) and bans (O-133).
 
+use crm_client::describe::ctime;
 use crm_core::cib::Element;
 use crm_core::model::properties::Properties;
 use crm_core::scheduler::model::{
     Cluster, Location, NodeIx, NodeKind, QuorumPolicy, Release, Role,
 };
 
-use super::when::ctime;
 use super::{Counts, View, display_name};
 use crate::render::report::Part;
 

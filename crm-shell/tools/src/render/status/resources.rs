@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use crm_client::describe::{agent_name, configured_role, exit_text, is_active, printable_id};
 use crm_core::scheduler::model::View as _;
 use crm_core::scheduler::model::{Cluster, NodeIx, Release, Resource, Role, RscIx, Variant};
 
 use super::facts::{
-    active_nodes, agent_name, any_in, clone_role, configured_role, exit_text, failed_probe,
-    in_promotable, is_active, is_disabled, is_implicit, is_listed, pending_flag, pending_state,
-    printable_id, role, shown_role,
+    active_nodes, any_in, clone_role, failed_probe, in_promotable, is_disabled, is_implicit,
+    is_listed, pending_flag, pending_state, role, shown_role,
 };
 use super::{View, display_name};
 use crate::render::report::Part;

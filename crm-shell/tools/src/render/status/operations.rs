@@ -1,11 +1,11 @@
 //! Fail counts and the history of operations (O-128, O-129).
 
+use crm_client::describe::ctime;
+use crm_client::describe::{exit_text, printable_id};
 use crm_core::cib::Element;
 use crm_core::scheduler::input::failcount;
 use crm_core::scheduler::model::{Cluster, History, HistoryOp, NodeIx, Release, RscIx, Task};
 
-use super::facts::{exit_text, printable_id};
-use super::when::ctime;
 use super::{View, display_name};
 use crate::render::report::Part;
 

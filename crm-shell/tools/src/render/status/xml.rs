@@ -1,12 +1,11 @@
 //! Nodes and resources as XML (O-150, O-151).
 
+use crm_client::describe::{agent_name, is_active, printable_id};
 use crm_core::cib::Element;
 use crm_core::scheduler::model::{Cluster, NodeIx, NodeKind, Release, Resource, RscIx, Variant};
 
 use super::View;
-use super::facts::{
-    agent_name, any_in, is_active, is_disabled, is_listed, pending_state, printable_id, shown_role,
-};
+use super::facts::{any_in, is_disabled, is_listed, pending_state, shown_role};
 use super::nodes::{Health, feature_set, health};
 use super::resources::{in_maintenance, is_elsewhere};
 

@@ -2,11 +2,10 @@
 
 use std::sync::Arc;
 
+use crm_client::describe::duration_in;
 use crm_core::cib::{Child, Element};
 use crm_core::scheduler::ScoreLine;
 use crm_core::scheduler::model::{Cluster, Note, Release};
-
-use crate::render::status::duration_in;
 
 /// One line of text.
 pub fn score_text(cluster: &Cluster, line: &ScoreLine) -> String {

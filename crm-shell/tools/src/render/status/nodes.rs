@@ -1,5 +1,6 @@
 //! The node list (O-70 to O-74).
 
+use crm_client::describe::node_state_words;
 use crm_core::scheduler::model::{
     Cluster, FEATURE_SET, HealthStrategy, Node, NodeIx, NodeKind, Release,
 };
@@ -55,7 +56,7 @@ pub fn node_line(cluster: &Cluster, view: &View, ix: NodeIx) -> String {
     };
     let version = feature_set(cluster, &cluster[ix]).filter(|_| view.detail);
     let version = version.map(|version| format!(", feature set {version}")).unwrap_or_default();
-    format!("{} {name}: {}{health}{version}", kind(cluster, ix), status(cluster, ix))
+    format!("{} {name}: {}{health}{version}", kind(cluster, ix), node_state_words(cluster, ix))
 }
 
 /// What kind of node, as lines begin.
@@ -64,33 +65,6 @@ pub(super) fn kind(cluster: &Cluster, ix: NodeIx) -> &'static str {
         NodeKind::Remote if cluster.is_guest(ix) => "GuestNode",
         NodeKind::Remote => "RemoteNode",
         NodeKind::Member | NodeKind::Ping => "Node",
-    }
-}
-
-/// The state of a node in words (O-73).
-pub fn status(cluster: &Cluster, ix: NodeIx) -> &'static str {
-    let node = &cluster[ix];
-    if node.unclean {
-        return match (node.online, node.pending) {
-            (true, _) => "UNCLEAN (online)",
-            (false, true) => "UNCLEAN (pending)",
-            (false, false) => "UNCLEAN (offline)",
-        };
-    }
-    if node.pending {
-        return "pending";
-    }
-    if node.standby_on_fail && node.online {
-        return "standby (on-fail)";
-    }
-    match (node.standby, node.maintenance, node.online) {
-        (true, _, true) if !node.running.is_empty() => "standby (with active resources)",
-        (true, _, true) => "standby",
-        (true, _, false) => "OFFLINE (standby)",
-        (false, true, true) => "maintenance",
-        (false, true, false) => "OFFLINE (maintenance)",
-        (false, false, true) => "online",
-        (false, false, false) => "OFFLINE",
     }
 }
 

@@ -1,12 +1,9 @@
 //! The Transition Summary: one line for each thing that changes (O-90 to O-97).
 
-use crm_core::cib::Element;
 use crm_core::scheduler::Plan;
 use crm_core::scheduler::model::{
     Action, ActionIx, Key, MultipleActive, NodeIx, Role, RscIx, Task, Variant, View as _,
 };
-
-use crate::render::report::Part;
 
 /// A line about a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,7 +34,7 @@ pub struct RscLine {
     /// It is needed and cannot be done now.
     pub blocked: bool,
     /// The same as attributes of an XML element.
-    attributes: Vec<(&'static str, String)>,
+    pub attributes: Vec<(&'static str, String)>,
 }
 
 /// One line.
@@ -63,53 +60,6 @@ pub fn summary(plan: &Plan) -> Summary {
         collect(plan, rsc, &mut lines);
     }
     Summary { lines }
-}
-
-impl Summary {
-    /// The lines as list items, aligned as O-93 has it.
-    pub fn items(&self) -> Vec<Part> {
-        let (mut wide, mut deep) = (5, 5);
-        for line in &self.lines {
-            if let Line::Resource(line) = line {
-                if line.resource.len() > wide {
-                    wide = line.resource.len() + 2;
-                }
-                deep = deep.max(line.details.len());
-            }
-        }
-        let text = |line: &Line| match line {
-            Line::Node(line) => format!("{} {} '{}'", line.task, line.node, line.reason),
-            Line::Resource(line) => {
-                let suffix = line.suffix.as_ref().map_or(String::new(), |s| format!("  {s}"));
-                let (verb, rsc, details) = (line.verb, &line.resource, &line.details);
-                format!("{verb:<8}   {rsc:<wide$}   ( {details:>deep$} ){suffix}")
-            }
-        };
-        self.lines.iter().map(|line| Part::item(text(line))).collect()
-    }
-
-    /// The element `actions`.
-    pub fn element(&self) -> Element {
-        let mut list = Element::new("actions");
-        for line in &self.lines {
-            list.push(match line {
-                Line::Node(line) => Element::new("node_action")
-                    .with("task", &line.task)
-                    .with("node", &line.node)
-                    .with("reason", &line.reason),
-                Line::Resource(line) => {
-                    let mut element = Element::new("rsc_action")
-                        .with("action", line.verb.to_lowercase())
-                        .with("resource", &line.resource);
-                    for (name, value) in &line.attributes {
-                        element.set_attr(name, value);
-                    }
-                    element
-                }
-            });
-        }
-        list
-    }
 }
 
 fn node_lines(plan: &Plan) -> Vec<Line> {

@@ -6,7 +6,7 @@ mod load;
 use std::time::Duration;
 
 use crm_api::proto::StateReply;
-use crm_client::render::names::node_list;
+use crm_client::describe::node_list;
 use crm_core::cib::{Element, remote};
 use crm_core::model::attributes::{AttributeChange, set_attribute};
 use crm_core::model::properties::written;

@@ -8,7 +8,7 @@ use crm_core::scheduler::model::ActionIx;
 use serde::Serialize;
 
 use crate::acl_filter::{Filter, hidden_resources};
-use crate::render::transition::{Line, summary};
+use crate::summary::{Line, summary};
 
 /// One thing that would happen.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

@@ -1,8 +1,8 @@
 //! One resource or node.
 
 use crm_client::access::Access;
+use crm_client::describe::result_text;
 use crm_client::predict::{Predictor, Snapshot};
-use crm_client::render::status::result_text;
 use crm_client::resources::{constraints, operations::recorded};
 use crm_core::cib::Element;
 use crm_core::model::status::{self, failures};

@@ -15,6 +15,7 @@ use crate::controller::cib::calls::{self, Host};
 use crate::controller::context::{Context, StatusWriter};
 use crate::controller::events::Event;
 use crate::controller::outbox::Outbox;
+use crate::controller::roster::removed::may_run_resources;
 
 /// The migrations in progress.
 pub fn all(cib: &Element) -> impl Iterator<Item = Migration> + '_ {
@@ -124,12 +125,17 @@ fn next_step(cx: &Context, migration: &Migration) -> Step {
         Some(history) => !history.is_active(),
         None => is_down(cx, source),
     };
+    // A target in maintenance keeps its resources when it goes offline, and returns with the history from before.
+    let may_keep_it =
+        matches!(target, Host::Member(node) if may_run_resources(cx.document(), *node));
     if on_target.is_some_and(|history| history.operations().any(is_arrival)) || is_deleted() {
         Step::End
     } else if on_target.is_some_and(ResourceHistory::is_busy) || !(*has_left_source || is_gone()) {
         // An operation that is pending on the target may have run before the arrival.
         Step::Wait
-    } else if is_down(cx, target) || on_target.is_some_and(ResourceHistory::is_active) {
+    } else if (is_down(cx, target) && !may_keep_it)
+        || on_target.is_some_and(ResourceHistory::is_active)
+    {
         Step::End
     } else if !has_left_source {
         Step::ProbeTarget

@@ -233,7 +233,7 @@ fn written_in<'a>(
 }
 
 /// The sources of a crate by module, without those of tests.
-fn modules(root: &Path) -> io::Result<BTreeMap<Vec<String>, String>> {
+pub(crate) fn modules(root: &Path) -> io::Result<BTreeMap<Vec<String>, String>> {
     let (mut found, mut left) = (BTreeMap::new(), vec![(root.to_path_buf(), Vec::new())]);
     while let Some((dir, module)) = left.pop() {
         for entry in fs::read_dir(&dir)? {

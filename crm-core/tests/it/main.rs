@@ -3,4 +3,5 @@
 mod chains;
 mod layers;
 mod limits;
+mod names;
 mod rules;

@@ -23,7 +23,7 @@ pub fn check(session: &Session, budget: Duration) -> Result<Vec<Message>, Failur
     let deadline = Instant::now() + budget;
     let Some(editor) = &session.editor else { return Ok(Vec::new()) };
     // Without a status there is no cluster to make less resilient, only a file that is being written.
-    if editor.base.at(&["status", "node_state"]).is_none() {
+    if crm_core::model::status::node_states(&editor.base).next().is_none() {
         return Ok(Vec::new());
     }
     let before = document(&editor.base, editor.start.root())?;

@@ -51,7 +51,9 @@ mod tests {
             format!("node {{\nnodeid: {n}\nring0_addr: 10.0.0.{n}\nquorum_votes: {votes}\n}}\n")
         };
         let nodes: String = (1..).zip(votes).map(node).collect();
-        let text = format!("quorum {{\n{quorum}\n}}\nnodelist {{\n{nodes}}}\n");
+        let text = format!(
+            "totem {{\ncluster_name: t\n}}\nquorum {{\n{quorum}\n}}\nnodelist {{\n{nodes}}}\n"
+        );
         let conf = ClusterConf::parse("f", &text).unwrap();
         let members: BTreeSet<NodeId> = conf.nodes.iter().map(|node| node.id).collect();
         let is_needed = |node: &&NodeId| conf.needs_for_quorum(&members, **node, device_works);

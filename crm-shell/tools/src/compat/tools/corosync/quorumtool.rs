@@ -207,7 +207,8 @@ mod tests {
     #[test]
     fn the_votes_of_a_quorum_device_are_expected_and_count_while_it_works() {
         let votes = |in_trouble: bool| {
-            let text = "quorum {\ndevice {\nmodel: net\nvotes: 1\nnet {\nhost: 10.0.0.9\n}\n}\n}\nnodelist {\n\
+            let text = "totem {\ncluster_name: t\n}\n\
+                        quorum {\ndevice {\nmodel: net\nvotes: 1\nnet {\nhost: 10.0.0.9\n}\n}\n}\nnodelist {\n\
                         node {\nnodeid: 1\nring0_addr: 10.0.0.1\n}\nnode {\nnodeid: 2\nring0_addr: 10.0.0.2\n}\n}\n";
             let state = StateReply {
                 quorate: true,

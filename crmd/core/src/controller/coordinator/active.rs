@@ -451,6 +451,7 @@ impl Coordinator {
         );
         let is_reduced = self.withhold_busy(cx, &mut executor)
             | withhold_absent(cx, &mut executor)
+            | withhold_outdated_fencing(cx, &mut executor)
             | maintenance::withhold(cx, &mut executor)
             | remote::unsupported(cx).map(|is_remote| executor.withhold(is_remote)).is_some()
             | self.withhold_for_migrations(cx, &mut executor)
@@ -551,6 +552,23 @@ fn withhold_absent(cx: &Context, executor: &mut Executor) -> bool {
             && remote::executor_of(action).is_some_and(|node| absent.contains(node))
     });
     true
+}
+
+/// Omits fencing in an outdated partition. The scheduler sees no quorum there, but would still fence a member on which a
+/// stop has failed. Returns whether it omits any.
+fn withhold_outdated_fencing(cx: &Context, executor: &mut Executor) -> bool {
+    let is_fencing = |action: &Action| {
+        action.operation == "stonith"
+            && action.kind != ActionKind::Pseudo
+            && action.meta("stonith_action") != Some("on")
+    };
+    let is_reduced = cx.has_quorum()
+        && cx.is_outdated()
+        && executor.graph().included().any(|(_, action)| is_fencing(action));
+    if is_reduced {
+        executor.withhold(is_fencing);
+    }
+    is_reduced
 }
 
 /// The target and the action of each fencing action in a graph.

@@ -5,12 +5,13 @@ use crm_core::transition::{Action, ActionKind, Executor};
 
 use super::input::pending;
 use super::remote::{ANNOUNCE, is_on_connection};
+use crate::controller::cib::remote_state::Host;
 use crate::controller::context::Context;
 use crate::controller::facts::{self, Migration};
 
 /// Omits the departure of the target, where the resource would run unnoticed. While a guest's virtual machine is being
-/// probed, the scheduler takes the guest for stopped, so nothing is started or promoted either. Returns whether it omits
-/// any action.
+/// probed, the scheduler takes the guest for stopped, so nothing is started or promoted either. A partition that cannot
+/// fence a lost target does not restart the resource, which may have arrived there. Returns whether it omits any action.
 pub(super) fn withhold(cx: &Context, executor: &mut Executor) -> bool {
     let mut is_reduced = false;
     for migration in facts::migrations::all(cx.document()) {
@@ -18,10 +19,17 @@ pub(super) fn withhold(cx: &Context, executor: &mut Executor) -> bool {
         let is_guest_unknown =
             operations.iter().any(|name| name == "monitor") && runs_guest(cx, &migration.resource);
         let target = cx.name_of_host(&migration.target);
+        let may_have_arrived = !cx.may_act()
+            && !cx.ignores_quorum()
+            && matches!(migration.target, Host::Member(node) if !cx.is_member(node));
+        let is_migrating = |action: &Action| {
+            action.resource.as_ref().is_some_and(|it| it.id == migration.resource)
+        };
         let must_wait = |action: &Action| match action.operation.as_str() {
             "do_shutdown" => {
                 !operations.is_empty() && action.node.as_ref().is_some_and(|n| n.name == target)
             }
+            "start" if may_have_arrived && is_migrating(action) => true,
             "start" | "promote" => {
                 is_guest_unknown && action.kind == ActionKind::RscOp && !is_on_connection(action)
             }

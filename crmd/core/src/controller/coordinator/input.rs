@@ -82,10 +82,16 @@ fn planning_view(cib: &Element, quorate: bool, nodes: &BTreeMap<NodeId, String>)
     let mut view = private::published(cib);
     clock::pin(cib, &mut view);
     forget_devices_of_stopped_nodes(&mut view);
+    let fencing = property_is_on(cib, "stonith-enabled", true);
+    let policy = property(cib, "no-quorum-policy").unwrap_or("stop");
+    let only_stops = !quorate && !matches!(policy, "ignore" | "freeze" | "demote");
     for (&node, name) in nodes {
         let held = holds::in_force(cib, node);
         if !held.is_empty() {
             holds::show(&mut view, node, name, &held);
+        } else if only_stops && is_left_alone(cib, node) {
+            // Stops would wait for probes that the node cannot run.
+            holds::forbid_probes(&mut view, node, name);
         }
         if is_left_alone(cib, node) {
             history::forget_all_recurring(&mut view, node);
@@ -93,8 +99,6 @@ fn planning_view(cib: &Element, quorate: bool, nodes: &BTreeMap<NodeId, String>)
             status::set_transient(&mut view, name, "maintenance", Some("true"));
         }
     }
-    let fencing = property_is_on(cib, "stonith-enabled", true);
-    let policy = property(cib, "no-quorum-policy").unwrap_or("stop");
     if !(quorate || fencing || matches!(policy, "ignore" | "stop")) {
         override_value(&mut view, "no-quorum-policy", "stop");
     }

@@ -128,6 +128,11 @@ pub(in crate::controller) fn show(
         };
         history::record_result(view, node, name, &probe);
     }
+    forbid_probes(view, node, name);
+}
+
+/// Keeps the scheduler from probing a node.
+pub(in crate::controller) fn forbid_probes(view: &mut Element, node: NodeId, name: &str) {
     let no_probes = Element::new("rsc_location")
         .with("id", format!("lease-no-probes-{node}"))
         .with("rsc-pattern", ".*")

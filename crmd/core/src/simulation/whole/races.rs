@@ -253,6 +253,33 @@ fn nothing_is_stopped_under_a_resource_that_also_runs_on_a_restarting_node() {
     w.all_run_once(&SERVICES);
 }
 
+/// N3 commits as one of two nodes, and fails. N2 has been off, and meets only the node that was removed before.
+#[test]
+fn a_removed_node_does_not_vouch_for_the_configuration() {
+    let mut run = Run::new(Scenario::new(3, Quorum::TwoNode, Fencing::Power), 1);
+    let w = &mut run.w;
+    prefer(w, &[("b", N1, 100)]);
+    w.crash(N2);
+    w.run_for(3_000);
+    // Its hanging stop keeps the daemon of the removed node running.
+    (w.hanging_stop, w.fencing_works) = (Some("b"), false);
+    let id = w.remove_node(N3, N1);
+    w.run_to("the removal", |w| w.acknowledged(id));
+    w.run_for(500);
+    w.split(&[N1]);
+    w.run_for(1_500);
+    let id = run.commit(N3);
+    let w = &mut run.w;
+    w.run_to("a commit by n3 alone", |w| w.acknowledged(id));
+    w.crash(N3);
+    w.merge_all();
+    w.boot(N2);
+    w.run_to("n2 has quorum", |w| w.is_quorate(N2));
+    let calls = w.fence_calls.len();
+    w.run_for(25_000);
+    assert!(w.runs_on(N2).is_empty() && w.fence_calls.len() == calls, "{:?}", w.fence_calls);
+}
+
 /// Three of four disks would be needed, and the new node has none yet.
 #[test]
 fn a_join_that_would_stall_all_commits_is_refused() {
@@ -265,4 +292,22 @@ fn a_join_that_would_stall_all_commits_is_refused() {
     let id = run.commit(N1);
     run.w.run_to("a commit", |w| w.acknowledged(id));
     assert!(!run.w.listed().contains(&N4));
+}
+
+/// The cleanup erases the history of a node that then restarts, so the plan has probes that cannot run.
+#[test]
+fn a_minority_stops_its_clone_instances_while_another_node_restarts() {
+    let scenario = Scenario::new(5, Quorum::Majority, Fencing::Power);
+    let mut w = Scenario { promotable: true, cloned_groups: true, ..scenario }.build(1);
+    let home = w.location("c");
+    let others: Vec<NodeId> = w.listed().into_iter().filter(|node| *node != home).collect();
+    let (peer, restarting) = (others[0], others[3]);
+    w.clean_up(restarting, "", false);
+    w.announce_restart(restarting);
+    w.run_to("it has left", |w| !w.is_up(restarting));
+    w.run_for(1_000);
+    w.fencing_works = false;
+    w.split(&[home, peer]);
+    w.run_for(5_000);
+    assert!(w.runs_on(home).is_empty() && w.runs_on(peer).is_empty(), "{:?}", w.runs_where("disk"));
 }

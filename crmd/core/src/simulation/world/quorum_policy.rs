@@ -1,5 +1,7 @@
 //! R4 and C1: what a partition may start, and what it has to stop without quorum.
 
+use crm_core::scheduler;
+
 use super::*;
 use crate::controller::history;
 
@@ -14,8 +16,8 @@ const SYNC_TIME: Ms = 40_000;
 pub struct QuorumPolicy {
     /// The starts and promotions that a frozen partition may repeat to recover a resource: node, action and resource.
     recoverable: BTreeSet<(String, String, String)>,
-    /// Since when each node has had resources to stop, and since when it has also been in sync.
-    obliged: BTreeMap<NodeId, (Ms, Ms)>,
+    /// Since when each node has had resources to stop, since when it has also been in sync, and in which ring.
+    obliged: BTreeMap<NodeId, (Ms, Ms, RingId)>,
 }
 
 impl QuorumPolicy {
@@ -88,20 +90,22 @@ impl World {
         }
         let mut obliged = BTreeMap::new();
         for (&node, n) in &self.nodes {
-            let Some(inquorate) = n.inquorate_since else { continue };
+            if n.inquorate_since.is_none() {
+                continue;
+            }
             let mut owed = self.resources_to_stop(node);
             if owed.is_empty() || self.cannot_stop_resources(node) {
                 continue;
             }
-            let now = self.now;
-            let (since, in_sync) =
-                self.quorum_policy.obliged.get(&node).copied().unwrap_or((now, now));
-            let in_sync = if n.controller.is_in_sync() { in_sync.max(inquorate) } else { now };
+            let (now, ring) = (self.now, n.inspect().ring());
+            let known = self.quorum_policy.obliged.get(&node).copied();
+            let (since, in_sync, before) = known.unwrap_or((now, now, ring));
+            let in_sync = if n.controller.is_in_sync() && before == ring { in_sync } else { now };
             if now < (since + SYNC_TIME).min(in_sync) + STOP_TIME {
-                obliged.insert(node, (since, in_sync));
+                obliged.insert(node, (since, in_sync, ring));
                 continue;
             }
-            owed.retain(|id| !self.stops_after_lost_node(node, id));
+            owed.retain(|id| !self.stops_after_lost_node(node, id) && !self.is_unmanaged(node, id));
             let policy = self.policy(node);
             assert!(owed.is_empty(), "R4: {node} still runs {owed:?} without quorum ({policy})");
         }
@@ -153,6 +157,15 @@ impl World {
                     .flat_map(Element::children)
                     .any(is_promoted)
             })
+    }
+
+    /// R6: by the status of a node, a resource is active on another one that is in maintenance. That is so for a machine
+    /// that has arrived from there.
+    fn is_unmanaged(&self, node: NodeId, resource: &str) -> bool {
+        let cib = self.controller_of(node).replica().cib();
+        let cluster = scheduler::status(&SchedulerInput::new(cib, Moment::default()));
+        let found = cluster.resource(resource).map(|it| &cluster[it]);
+        found.is_some_and(|it| it.active_on.iter().any(|on| cluster[*on].maintenance))
     }
 
     fn cannot_stop_resources(&self, node: NodeId) -> bool {

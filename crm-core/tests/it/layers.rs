@@ -32,7 +32,7 @@ const CRATES: [(&str, Layers); 5] = [
         &[
             &["paths", "sys", "files", "neighbours"],
             &["access"],
-            &["describe", "summary"],
+            &["describe", "summary", "acl_filter"],
             &["problems", "quorum", "plan"],
             &["predict"],
             &["question", "error", "conflict"],

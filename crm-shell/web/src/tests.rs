@@ -256,7 +256,8 @@ async fn a_preview_shows_the_graph_and_changes_nothing() {
         console.post("actions/preview", json!({ "action": "refresh", "target": "db" })).await.body;
     assert_eq!(refresh["outlook"]["effects"], json!([]), "a probe is expected to find it running");
     let outlook = console.post("simulations", json!({ "nodes_fail": ["n1"] })).await.body;
-    assert_eq!(outlook["placement"][0]["after"], json!([{ "node": "n2", "promoted": false }]));
+    assert_eq!(outlook["placement"][0]["after"], json!([]), "a pair without fencing waits");
+    assert_eq!(outlook["casualties"][0]["services"], json!(["db"]));
     assert_eq!(console.stored(), CIB);
 }
 

@@ -141,12 +141,12 @@ impl Predictor<'_> {
             let names = parts.iter().flat_map(|&part| [&plan[part].id, &plan[part].xml_id]);
             names.into_iter().any(|name| problem.is_about(Scope::Resource, name))
         };
+        // Otherwise the report begins with the part that does not run.
+        let runs = plan.leaves(rsc).iter().all(|&leaf| plan[leaf].assigned.is_some());
         let is_news = |problem: &Problem| match problem.code {
             Code::ResourceUnclean | Code::ResourceNotPromoted => true,
-            Code::ResourceStopped => is_waiting || !plan[rsc].is_primitive(),
-            Code::OperationFailed | Code::ResourceBlocked | Code::CloneDegraded => {
-                !plan[rsc].is_primitive()
-            }
+            Code::ResourceStopped => is_waiting,
+            Code::OperationFailed => runs && !plan[rsc].is_primitive(),
             _ => false,
         };
         let mut problems: Vec<Problem> =

@@ -72,6 +72,11 @@ pub(in crate::controller) fn show(
         status.forget_resource(node, resource);
         status.record_result(node, name, &probe, &Outcome { call_id: 1, rc, ..Outcome::default() });
     }
+    forbid_probes(view, node, name);
+}
+
+/// Keeps the scheduler from probing a node.
+pub(in crate::controller) fn forbid_probes(view: &mut Element, node: NodeId, name: &str) {
     let no_probes = Element::new("rsc_location")
         .with("id", format!("lease-no-probes-{node}"))
         .with("rsc-pattern", ".*")

@@ -233,9 +233,13 @@ fn executor(
 
 fn start(carried: Carried, link: Supervisor) -> Result<End, String> {
     let places = Places::from_environment();
+    // An unconfigured machine gets its error before anything is created.
+    ClusterConf::load(&places.config)?;
+    let key = AuthKey::load(&places.authkey).map_err(|e| e.to_string())?;
+    // Recovery may replace cluster.conf, and must not touch a change that a running daemon has staged.
+    let _lock = lock(&places)?;
     let next_nodes = nodelist::recover(&places.config, &places.state)?;
     let conf = ClusterConf::load(&places.config)?;
-    let key = AuthKey::load(&places.authkey).map_err(|e| e.to_string())?;
     let hostname = nix::unistd::gethostname().map_err(|e| e.to_string())?;
     let addresses = local_addresses().map_err(|e| format!("no network interfaces: {e}"))?;
     let local = recall_local(&conf, &hostname.to_string_lossy(), &addresses, &places.state)
@@ -253,7 +257,7 @@ fn start(carried: Carried, link: Supervisor) -> Result<End, String> {
             Severity::Warning | Severity::Note => tracing::warn!("{remark}"),
         }
     }
-    let _lock = prepare_directories(&places, &carried)?;
+    prepare_directories(&places, &carried)?;
     if let Err(error) = remember_local(&local, &hostname.to_string_lossy(), &places.state) {
         tracing::warn!("cannot record this node's ID in {}: {error}", places.state.display());
     }
@@ -436,20 +440,14 @@ async fn serve(
     Ok(end)
 }
 
-/// Makes the directories, takes the lock that only one daemon has, and the links agents call.
-fn prepare_directories(
-    places: &Places,
-    carried: &Carried,
-) -> Result<nix::fcntl::Flock<std::fs::File>, String> {
-    let failed = |directory: &Path, e| format!("cannot make {}: {e}", directory.display());
-    modes::close(&places.state).map_err(|e| failed(&places.state, e))?;
-    modes::share(&places.run).map_err(|e| failed(&places.run, e))?;
+/// Creates the state directory, and the links that agents call.
+fn prepare_directories(places: &Places, carried: &Carried) -> Result<(), String> {
+    modes::close(&places.state).map_err(|e| cannot_make(&places.state, &e))?;
     // Only our own directory: what is around a file that was put elsewhere is not ours.
     let own = Path::new("/etc/crm");
     let written = if places.config.starts_with(own) { own } else { &places.config };
     modes::protect(written).iter().for_each(|trouble| tracing::warn!("{trouble}"));
     let bin = places.run.join("bin");
-    let lock = lock(places)?;
     if let Err(error) = (carried.make_links)(&bin) {
         tracing::warn!("agents will not find our commands: {error}");
     }
@@ -457,14 +455,18 @@ fn prepare_directories(
     if let Err(error) = std::fs::create_dir_all("/run/resource-agents") {
         tracing::debug!("cannot make /run/resource-agents: {error}");
     }
-    Ok(lock)
+    Ok(())
 }
 
-/// The lock that only one daemon has.
+fn cannot_make(path: &Path, error: &std::io::Error) -> String {
+    format!("cannot make {}: {error}", path.display())
+}
+
+/// Creates the run directory, and takes the lock that only one daemon has.
 fn lock(places: &Places) -> Result<nix::fcntl::Flock<std::fs::File>, String> {
+    modes::share(&places.run).map_err(|e| cannot_make(&places.run, &e))?;
     let path = places.run.join("crmd.lock");
-    let file =
-        std::fs::File::create(&path).map_err(|e| format!("cannot make {}: {e}", path.display()))?;
+    let file = std::fs::File::create(&path).map_err(|e| cannot_make(&path, &e))?;
     nix::fcntl::Flock::lock(file, nix::fcntl::FlockArg::LockExclusiveNonblock)
         .map_err(|_| format!("another crmd is running with {}", places.run.display()))
 }

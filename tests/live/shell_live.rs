@@ -484,7 +484,9 @@ fn nodes(stage: &Stage) -> Result<(), Failed> {
     // The others take it out of their files while they run.
     stage.sh("m1", "crm corosync del-node m3")?;
     for host in ["m1", "m2"] {
-        stage.sh(host, "! grep -w m3 /etc/crm/cluster.conf && crm corosync del-node m3")?;
+        let is_rewritten = || stage.sh(host, "! grep -w m3 /etc/crm/cluster.conf").is_ok();
+        stage.until("m3 leaves cluster.conf", is_rewritten)?;
+        stage.sh(host, "crm corosync del-node m3")?;
     }
     stage.sh("m1", "if crm node show | grep m3; then crm node delete m3; fi")?;
     stage.sh("m2", "crm -F cluster restart")?;
@@ -509,7 +511,10 @@ fn nodes(stage: &Stage) -> Result<(), Failed> {
     let replaced =
         "grep replacing /run/own.log && [ ! -e /run/crm/started-by-init ] && crm cluster status";
     stage.until("the daemon in the foreground answers", || stage.sh("m3", replaced).is_ok())?;
-    stage.sh("m3", "kill -0 $(cat /run/own.pid) && crm crmd 2>&1 | grep 'another crmd'").map(drop)
+    // A second daemon leaves alone what the first has staged.
+    let second = "kill -0 $(cat /run/own.pid) && touch /var/lib/crm/cluster.conf.next && \
+        crm crmd 2>&1 | grep 'another crmd' && test -e /var/lib/crm/cluster.conf.next";
+    stage.sh("m3", second).map(drop)
 }
 
 fn background(stage: &Stage) -> Result<(), Failed> {

@@ -13,9 +13,11 @@ use super::scenario::{Fencing, Scenario};
 use super::*;
 
 /// Longer than any recovery.
-const LONG: u64 = 30_000;
+const LONG: u64 = 33_000;
 /// How much longer it takes for a fenced node to boot, to listen for its peers, and to fence them.
 const RETURN: u64 = 25_000;
+/// When the coordinators plan again after a failure.
+const RECHECKS: [u64; 2] = [24_000, 26_000];
 const BOOT_TIME: u64 = 3_000;
 const SLOW_FENCING: u64 = 3_000;
 /// The number of changes before the failure.
@@ -95,7 +97,7 @@ fn cluster(seed: u64, random: &mut Rng) -> World {
             device.push(set("instance_attributes", "pcmk_delay_max", delay));
         }
     });
-    w.rest();
+    settle(&mut w);
     // Last man standing, the ping nodes and the watchdogs need time to be in force.
     w.run_for(5_000);
     w.trace(
@@ -216,6 +218,30 @@ fn draw_change(configuration: &mut Element, nodes: &[NodeId], random: &mut Rng) 
     text
 }
 
+/// Makes the coordinators plan again, as `cluster-recheck-interval` does. A second plan can move a resource, because
+/// the first one has changed the number of resources on a node.
+fn recheck(w: &mut World) {
+    let time = w.time().to_string();
+    for node in w.listed() {
+        if w.is_up(node) {
+            w.set_own_transient(node, "recheck", &time);
+        }
+    }
+}
+
+/// Lets the cluster come to rest, including what only a later plan finds.
+fn settle(w: &mut World) {
+    for _ in 0..4 {
+        let known = w.operations.len();
+        w.rest();
+        recheck(w);
+        w.rest();
+        if w.operations.len() == known {
+            break;
+        }
+    }
+}
+
 /// Commits a change. Exactly the predicted operations have to run, and everything has to end where it was predicted.
 fn compare_change(w: &mut World, random: &mut Rng) {
     let mut cib: Element = w.coordinator().replica().cib().clone();
@@ -245,7 +271,7 @@ fn compare_change(w: &mut World, random: &mut Rng) {
     let known = w.operations.len();
     let request =
         w.change(w.coordinator_id(), |all| all.clone_from(cib.child("configuration").unwrap()));
-    w.rest();
+    settle(w);
     assert!(w.acknowledged(request), "{change} is refused");
     let operations = w.operations[known..].iter().filter(|(.., text)| is_disturbing(text));
     let actual: BTreeSet<_> = operations.map(|(_, node, text)| (*node, text.clone())).collect();
@@ -278,6 +304,9 @@ fn observe(w: &mut World, services: &[&str], reboots: bool) -> Vec<u64> {
         was_up.retain(|node| w.is_up(*node));
         w.run_for(100);
         let now = w.time();
+        if RECHECKS.contains(&(now - begin)) {
+            recheck(w);
+        }
         // A power switch completes its command even if the node that gave it has died.
         in_flight.extend(w.fencings_in_flight().into_iter().filter(|_| w.power.switching_time > 0));
         for (_, executor, target) in in_flight.extract_if(.., |(at, ..)| *at <= now) {
@@ -348,6 +377,7 @@ fn compare_failure(w: &mut World, random: &mut Rng) -> BTreeSet<Verdict> {
     let names: Vec<&str> = services.iter().map(|summary| &*summary.service).collect();
     let down_until = observe(w, &names, reboots);
     let is_race = predicted.impacts.iter().any(|impact| impact.verdict == Verdict::AtRisk);
+    let acts_alone = action.get("no-quorum-policy") == Some("ignore") || w.conf().starts_alone;
     for (summary, outage) in services.iter().zip(down_until) {
         let (name, failure) = (&summary.service, &predicted.failure);
         let impact = predicted.impacts.iter().find(|impact| impact.service == *name);
@@ -365,12 +395,15 @@ fn compare_failure(w: &mut World, random: &mut Rng) -> BTreeSet<Verdict> {
                 "false all-clear: {failure}: {name} is interrupted"
             );
         }
-        // Chance decides a race.
-        if !is_race {
+        // Chance decides a race, and a node that returns may run what its peer cannot.
+        let may_return =
+            reboots && acts_alone && impact.is_some_and(|it| it.verdict == Verdict::Lost);
+        if !is_race && !may_return {
             assert_eq!(actual, wanted, "{failure}: {name}: {impact:?}");
         }
         // In a partition, the losing side keeps a service for a while, and its outage begins later.
-        let is_timed = faults.iter().all(|fault| matches!(fault, Fault::Node { .. }));
+        let is_timed =
+            outage < RECHECKS[0] && faults.iter().all(|fault| matches!(fault, Fault::Node { .. }));
         if let Some(expected) =
             impact.filter(|i| is_timed && !i.collateral).and_then(|impact| impact.outage_ms)
         {
@@ -404,4 +437,22 @@ fn no_prediction_is_a_false_all_clear() {
             "{seen:?}"
         );
     }
+}
+
+/// The ring reports a loss of quorum with a view of each node alone, in which `d` would lack `b`.
+#[test]
+fn a_frozen_minority_keeps_what_depends_on_another_of_its_nodes() {
+    let plain = Scenario::new(5, scenario::Quorum::Majority, Fencing::Power);
+    let mut w = Scenario { policy: "freeze", ..plain }.build(1);
+    w.change(NodeId(1), |configuration| {
+        let order = parse("<rsc_order id='o' first='b' then='g'/>").unwrap();
+        configuration.child_or_insert("constraints").push(order);
+    });
+    settle(&mut w);
+    let (minority, known) = ([w.location("b"), w.location("d")], w.operations.len());
+    assert_ne!(minority[0], minority[1]);
+    w.fencing_works = false;
+    w.split(&minority);
+    w.run_for(10_000);
+    assert!(w.operations[known..].iter().all(|(.., what)| what != "stop d"));
 }

@@ -9,8 +9,14 @@ use crate::controller::leases::{HUNG_MARGIN, MARGIN, longest_lease};
 use crate::controller::membership::Exchange;
 use crate::controller::wire::ring_from_wire;
 
-/// How long a partition that regains quorum, or ignores its loss, waits for nodes that are still absent.
+/// How long a partition that regains quorum, or keeps its resources without it, waits for nodes that are still absent.
 const STRAGGLERS: Duration = Duration::from_millis(700);
+
+/// Whether a partition without quorum keeps its resources running.
+fn keeps_resources(cx: &Context) -> bool {
+    cx.ignores_quorum()
+        || cx.is_fencing_enabled() && cx.property("no-quorum-policy") == Some("freeze")
+}
 
 #[derive(Debug, Default)]
 pub(super) struct Hold {
@@ -55,7 +61,7 @@ impl Hold {
                 cx.replica().mark().is_last() && absent().any(|node| cx.standing(*node).is_none());
             // Links recover one after the other, so an absent node may be only a moment behind.
             self.until = self.until.filter(|_| is_cold).max(Some(now + STRAGGLERS));
-        } else if had_quorum && !cx.has_quorum() && cx.ignores_quorum() && cx.nodes().len() > 2 {
+        } else if had_quorum && !cx.has_quorum() && keeps_resources(cx) && cx.nodes().len() > 2 {
             // The ring reports a loss of quorum with a view of this node alone, and finds the other survivors afterwards.
             self.until = self.until.max(Some(now + STRAGGLERS));
         }

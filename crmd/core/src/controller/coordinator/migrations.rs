@@ -5,9 +5,9 @@ use crm_core::transition::{Action, ActionKind, Executor};
 
 use super::input::pending;
 use super::remote::{ANNOUNCE, is_on_connection};
-use crm_core::model::status::Host;
 use crate::controller::context::Context;
 use crate::controller::facts::{self, Migration};
+use crm_core::model::status::Host;
 
 /// Omits the departure of the target, where the resource would run unnoticed. While a guest's virtual machine is being
 /// probed, the scheduler takes the guest for stopped, so nothing is started or promoted either. A partition that cannot

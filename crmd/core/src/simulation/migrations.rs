@@ -175,15 +175,18 @@ fn a_source_does_not_leave_with_a_machine_whose_target_restarts() {
 
 #[test]
 fn a_frozen_source_does_not_restart_a_machine_that_may_have_arrived() {
-    let scenario = Scenario::new(3, Quorum::Majority, Fencing::Power);
-    let mut w = Scenario { migration: Some(Arrival::Early), policy: "freeze", ..scenario }.build(1);
-    migrate(&mut w, N2);
-    w.change(N1, |configuration| send_to(configuration, N1));
-    w.run_to("the migration", |w| w.is_pending(N2, "migrate_to", "vm"));
-    // The other nodes do not notice, so the machine stays on the target.
-    [N1, N3].into_iter().for_each(|node| w.stop_process(node, 8_000));
-    w.run_for(5_000);
-    assert_eq!((w.is_quorate(N2), w.runs_where("vm")), (false, vec![N1]));
-    w.heal_and_rest();
-    w.all_run_once(&["vm"]);
+    for (node, action) in [(N2, "migrate_to"), (N1, "migrate_from")] {
+        let scenario = Scenario::new(3, Quorum::Majority, Fencing::Power);
+        let mut w =
+            Scenario { migration: Some(Arrival::Early), policy: "freeze", ..scenario }.build(1);
+        migrate(&mut w, N2);
+        w.change(N1, |configuration| send_to(configuration, N1));
+        w.run_to("the migration", |w| w.is_pending(node, action, "vm"));
+        // The other nodes do not notice, so the machine stays on the target.
+        [N1, N3].into_iter().for_each(|other| w.stop_process(other, 8_000));
+        w.run_for(5_000);
+        assert_eq!((w.is_quorate(N2), w.runs_where("vm")), (false, vec![N1]));
+        w.heal_and_rest();
+        w.all_run_once(&["vm"]);
+    }
 }

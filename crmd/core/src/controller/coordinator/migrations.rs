@@ -1,5 +1,7 @@
 //! What a plan has to omit while it is not known where a migrating resource is.
 
+use std::collections::BTreeSet;
+
 use crm_core::cib::remote;
 use crm_core::transition::{Action, ActionKind, Executor};
 
@@ -8,28 +10,22 @@ use super::remote::{ANNOUNCE, is_on_connection};
 use crate::controller::cib::remote_state::Host;
 use crate::controller::context::Context;
 use crate::controller::facts::{self, Migration};
+use crate::controller::history;
 
 /// Omits the departure of the target, where the resource would run unnoticed. While a guest's virtual machine is being
-/// probed, the scheduler takes the guest for stopped, so nothing is started or promoted either. A partition that cannot
-/// fence a lost target does not restart the resource, which may have arrived there. Returns whether it omits any action.
+/// probed, the scheduler takes the guest for stopped, so nothing is started or promoted either. Returns whether it omits
+/// any action.
 pub(super) fn withhold(cx: &Context, executor: &mut Executor) -> bool {
-    let mut is_reduced = false;
+    let mut is_reduced = withhold_restarts(cx, executor);
     for migration in facts::migrations::all(cx.document()) {
         let operations = operations(cx, executor, &migration);
         let is_guest_unknown =
             operations.iter().any(|name| name == "monitor") && runs_guest(cx, &migration.resource);
         let target = cx.name_of_host(&migration.target);
-        let may_have_arrived = !cx.may_act()
-            && !cx.ignores_quorum()
-            && matches!(migration.target, Host::Member(node) if !cx.is_member(node));
-        let is_migrating = |action: &Action| {
-            action.resource.as_ref().is_some_and(|it| it.id == migration.resource)
-        };
         let must_wait = |action: &Action| match action.operation.as_str() {
             "do_shutdown" => {
                 !operations.is_empty() && action.node.as_ref().is_some_and(|n| n.name == target)
             }
-            "start" if may_have_arrived && is_migrating(action) => true,
             "start" | "promote" => {
                 is_guest_unknown && action.kind == ActionKind::RscOp && !is_on_connection(action)
             }
@@ -41,6 +37,32 @@ pub(super) fn withhold(cx: &Context, executor: &mut Executor) -> bool {
             is_reduced = true;
         }
     }
+    is_reduced
+}
+
+/// A partition that cannot fence a lost target does not restart the resource, which may have arrived there. Returns whether
+/// it omits any action.
+fn withhold_restarts(cx: &Context, executor: &mut Executor) -> bool {
+    if cx.may_act() || cx.ignores_quorum() {
+        return false;
+    }
+    let cib = cx.document();
+    let mut arrived: BTreeSet<String> = facts::migrations::all(cib)
+        .filter(|it| matches!(it.target, Host::Member(node) if !cx.is_member(node)))
+        .map(|it| it.resource)
+        .collect();
+    // The order for `migrate_from` ends the fact.
+    for node in cx.nodes().keys().filter(|node| !cx.is_member(**node)) {
+        let arrivals = history::pending(cib, *node)
+            .filter(|(_, op)| op.attr("operation") == Some("migrate_from"));
+        arrived.extend(arrivals.map(|(resource, _)| resource.to_string()));
+    }
+    let is_restart = |action: &Action| {
+        action.operation == "start"
+            && action.resource.as_ref().is_some_and(|it| arrived.contains(&it.id))
+    };
+    let is_reduced = executor.graph().included().any(|(_, action)| is_restart(action));
+    executor.withhold(is_restart);
     is_reduced
 }
 

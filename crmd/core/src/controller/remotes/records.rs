@@ -164,10 +164,24 @@ fn moved(cx: &mut StatusWriter<'_>, holder: &str, change: &RemoteChange, out: &m
     }
 }
 
+/// Whether a connection is stopped because of a failed start elsewhere, before its node has been probed. Such a node may
+/// run anything until it is fenced.
+fn is_given_up_unprobed(cx: &StatusWriter<'_>, name: &str) -> bool {
+    let cib = cx.document();
+    let is_failed_start =
+        |op: &Element| history::is_last_failure(op) && op.attr("operation") == Some("start");
+    cx.all_support(Capability::Release03)
+        && cx.is_fencing_enabled()
+        && remote_state::find(cib, name).is_some_and(|state| state.container().is_none())
+        && history::resources(cib, name).next().is_none()
+        && remote_state::histories(cib, name).any(|(_, _, it)| it.children().any(is_failed_start))
+}
+
 fn stopped(cx: &mut StatusWriter<'_>, name: &str, out: &mut Outbox) {
     let is_leaving = status::is_shutting_down(cx.document(), name);
     // Unmanaged resources outlive the connection.
-    let is_busy = remote_state::has_active_resources(cx.document(), name);
+    let is_busy = remote_state::has_active_resources(cx.document(), name)
+        || (!is_leaving && is_given_up_unprobed(cx, name));
     cx.update(|cib| {
         let state = set_phase(cib, name, if is_busy { Phase::Released } else { Phase::Stopped });
         state.retain(|part| part.name() != "transient_attributes");

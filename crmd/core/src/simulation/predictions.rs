@@ -447,6 +447,9 @@ fn a_frozen_minority_keeps_what_depends_on_another_of_its_nodes() {
     w.change(NodeId(1), |configuration| {
         let order = parse("<rsc_order id='o' first='b' then='g'/>").unwrap();
         configuration.child_or_insert("constraints").push(order);
+        // Otherwise the minority rebalances what it runs.
+        edits::set_meta(configuration, "b", "resource-stickiness", "100");
+        edits::set_meta(configuration, "g", "resource-stickiness", "100");
     });
     settle(&mut w);
     let (minority, known) = ([w.location("b"), w.location("d")], w.operations.len());

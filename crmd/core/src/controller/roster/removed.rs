@@ -7,7 +7,9 @@
 use std::collections::BTreeMap;
 
 use crm_core::cib::Element;
+use crm_core::cib::attributes::value_of;
 use crm_core::model::status::{self, Standing, StatusMut};
+use crm_core::scalar::is_true;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::Hello;
 
@@ -90,13 +92,22 @@ pub fn removal_obstacle(cx: &Context, node: NodeId) -> Option<String> {
         && has_entry(cib, node)
         && cx.fences_unknown_nodes()
         && configuration::has_resources(cib);
-    if hands_over
-        && property_is_on(cib, "maintenance-mode", false)
-        && status::is_known_to_run(cib, node)
-    {
-        return Some(format!(
-            "{name} cannot hand over its resources in maintenance mode: run 'crm maintenance off' first"
-        ));
+    if hands_over && status::is_known_to_run(cib, node) {
+        let obstacle = |command: &str| {
+            format!(
+                "{name} cannot hand over its resources in maintenance mode: run '{command}' first"
+            )
+        };
+        if property_is_on(cib, "maintenance-mode", false) {
+            return Some(obstacle("crm maintenance off"));
+        }
+        let entry = node_entries(cib).find(|it| identity(it).is_some_and(|(id, _)| id == node));
+        if is_true(entry.and_then(|it| value_of(it, "maintenance"))) {
+            return Some(obstacle(&format!("crm node ready {name}")));
+        }
+        if is_true(status::transient(cib, node, "maintenance")) {
+            return Some(obstacle(&format!("crm node status-attr {name} delete maintenance")));
+        }
     }
     if hands_over || !(may_run_resources(cib, node) || awaits_startup_fencing) {
         return None;

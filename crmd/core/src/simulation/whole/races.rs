@@ -4,6 +4,7 @@ use crm_core::cib::parse;
 
 use super::*;
 use crate::controller::hooks::inspect;
+use crate::simulation::edits;
 use crate::simulation::world::some_variant;
 
 const N1: NodeId = NodeId(1);
@@ -310,4 +311,24 @@ fn a_minority_stops_its_clone_instances_while_another_node_restarts() {
     w.split(&[home, peer]);
     w.run_for(5_000);
     assert!(w.runs_on(home).is_empty() && w.runs_on(peer).is_empty(), "{:?}", w.runs_where("disk"));
+}
+
+/// The node would leave with its resources running, and the next cold start would forget them.
+#[test]
+fn a_node_in_maintenance_is_not_removed_while_it_runs_resources() {
+    let mut w = three(Fencing::Power).build(1);
+    prefer(&mut w, &[("b", N3, 100)]);
+    w.change(N1, |configuration| {
+        edits::set_node_attribute(configuration, "n3", "maintenance", Some("true"))
+    });
+    w.rest();
+    let refused = w.remove_node(N1, N3);
+    w.rest();
+    assert!(!w.acknowledged(refused));
+    assert_eq!((w.listed().len(), w.runs_where("b")), (3, vec![N3]));
+
+    w.change(N1, edits::end_node_maintenance);
+    w.rest();
+    w.remove_node(N1, N3);
+    w.run_to("b has moved", |w| matches!(w.runs_where("b")[..], [N1 | N2]));
 }

@@ -163,12 +163,17 @@ fn daemon(stage: &Stage, host: &str, signal: Signal) -> Result<(), Failed> {
 fn dies(stage: &Stage) -> Result<(), Failed> {
     solo(stage)?;
     let mut t = editing(stage, "typed")?;
-    daemon(stage, "solo", Signal::SIGSTOP)?;
+    // The preview needs the daemon, so the daemon is stopped at the question that follows it.
+    t.line("location away old -inf: solo")?;
+    t.prompt("configure*2# ")?;
     t.line("commit")?;
+    t.expect("This affects running resources")?;
+    daemon(stage, "solo", Signal::SIGSTOP)?;
+    t.press("y\r")?;
     // The commit is on its way to a daemon that will not read it any more.
-    t.expect("This will cause:")?;
+    t.expect("still waiting")?;
     daemon(stage, "solo", Signal::SIGKILL)?;
-    let said = t.prompt("configure*1# ")?;
+    let said = t.prompt("configure*2# ")?;
     for words in ["the commit was not answered", "what you typed is still here", "'commit'"] {
         if !said.contains(words) {
             return Err(format!("no {words:?} in {said:?}").into());
@@ -181,6 +186,8 @@ fn dies(stage: &Stage) -> Result<(), Failed> {
         return Err(format!("half done: {now}").into());
     }
     t.line("commit")?;
+    t.expect("This affects running resources")?;
+    t.press("y\r")?;
     t.prompt("configure# ")?;
     stage.sh("solo", "crm configure show typed")?;
     t.line("quit")?;

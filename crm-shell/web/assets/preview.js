@@ -190,7 +190,11 @@ export async function follow(target, signal, outlook, apply) {
         `${done} of ${count(progress.length, "predicted step")} ran.`,
       );
     else if (isOver && extra.length)
-      summary = notice("warn", "Applied, but not as predicted", `These steps ran too: ${extra.slice(0, 30).join(", ")}.`);
+      summary = notice(
+        "warn",
+        "Applied, but not as predicted",
+        `These steps ran too: ${extra.slice(0, 30).join(", ")}.`,
+      );
     else if (isOver)
       summary = notice(critical.length ? "warn" : "ok", critical.length ? "Applied, and problems remain" : "Finished");
     if (!isRefused)

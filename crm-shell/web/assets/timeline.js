@@ -284,10 +284,7 @@ export function timelinePage(root, signal) {
         resources.length > MAX_LANES &&
           div("pad muted", `${resources.length - MAX_LANES} more resources; filter to see them.`),
       ),
-      card(
-        "Events in this period",
-        eventTable(visible.filter((event) => event.failed || event.action !== "monitor")),
-      ),
+      card("Events in this period", eventTable(visible.filter((event) => event.failed || event.action !== "monitor"))),
     );
   }
 

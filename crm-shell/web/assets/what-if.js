@@ -20,7 +20,8 @@ function verdict({ casualties, placement, quorate, reliable }) {
   return [
     !quorate && notice("warn", "The cluster would have no quorum"),
     findings,
-    lost.length > 0 && notice("bad", `${count(lost.length, "resource")} would run nowhere`, lost.slice(0, 30).join(", ")),
+    lost.length > 0 &&
+      notice("bad", `${count(lost.length, "resource")} would run nowhere`, lost.slice(0, 30).join(", ")),
     reliable && !findings.length && !lost.length && notice("ok", "Every running resource would still run"),
   ];
 }

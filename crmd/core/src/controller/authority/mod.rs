@@ -210,6 +210,11 @@ impl Context {
         self.property("no-quorum-policy") == Some("ignore")
     }
 
+    /// Whether a partition without quorum is frozen. Without fencing, `freeze` acts as `stop`.
+    pub fn freezes_without_quorum(&self) -> bool {
+        self.is_fencing_enabled() && self.property("no-quorum-policy") == Some("freeze")
+    }
+
     pub fn is_fencing_enabled(&self) -> bool {
         property_is_on(self.document(), "stonith-enabled", true)
     }

@@ -14,8 +14,7 @@ const STRAGGLERS: Duration = Duration::from_millis(700);
 
 /// Whether a partition without quorum keeps its resources running.
 fn keeps_resources(cx: &Context) -> bool {
-    cx.ignores_quorum()
-        || cx.is_fencing_enabled() && cx.property("no-quorum-policy") == Some("freeze")
+    cx.ignores_quorum() || cx.freezes_without_quorum()
 }
 
 #[derive(Debug, Default)]

@@ -25,7 +25,7 @@ pub(super) fn has_no_rival(cx: &Context) -> bool {
 /// Whether this partition has to stop or demote the services behind a link. A node with a watchdog needs no orders for
 /// that, and must not keep a link: a majority counts on its reset.
 pub(super) fn must_stop_services(cx: &Context, target: &Target) -> bool {
-    let is_frozen = cx.is_fencing_enabled() && cx.property("no-quorum-policy") == Some("freeze");
+    let is_frozen = cx.freezes_without_quorum();
     let has_watchdog = target.watchdog.as_deref().is_some_and(|value| value != NO_WATCHDOG);
     !(cx.has_quorum() || is_frozen || has_watchdog)
 }

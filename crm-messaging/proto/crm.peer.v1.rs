@@ -184,6 +184,9 @@ pub struct Hello {
     /// What gives the sender quorum in one half of the cluster. Empty from older releases.
     #[prost(string, tag = "161")]
     pub tie_breaker: ::prost::alloc::string::String,
+    /// The node has not been in a partition that may act since it booted or stopped cleanly.
+    #[prost(bool, tag = "162")]
+    pub is_newcomer: bool,
 }
 /// What a machine says to a member over TCP, sealed by a secret that both have.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -118,6 +118,7 @@ pub struct Adapter {
     peers: Peers,
     ring: Option<Ring>,
     verdict: Option<(CorosyncRing, bool)>,
+    verdict_since: Duration,
     round: Round,
     candidacy: Candidacy,
     numbers: Numbers,
@@ -149,6 +150,7 @@ impl Adapter {
             peers: Peers::default(),
             ring: None,
             verdict: None,
+            verdict_since: now,
             round: Round::new(),
             candidacy: Candidacy::default(),
             numbers: Numbers::new(config.numbers),
@@ -259,7 +261,11 @@ impl Adapter {
         }
         match notice {
             Notice::Message { from, data } => self.receive(now, from, &data),
-            Notice::Verdict { ring, quorate } => self.verdict = Some((ring, quorate)),
+            Notice::Verdict { ring, quorate } => {
+                if self.verdict.replace((ring, quorate)) != self.verdict {
+                    self.verdict_since = now;
+                }
+            }
             Notice::Group { members, ended } => {
                 self.peers.set_members(&members);
                 for process in

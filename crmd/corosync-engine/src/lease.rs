@@ -76,12 +76,14 @@ impl Grants {
     }
 
     /// How long a quorate view must be withheld. `absent` are the nodes outside it that may have a daemon, `lease` is this
-    /// node's own, and Corosync's ring has existed at least since `ring_since`.
+    /// node's own, and Corosync's ring has existed at least since `ring_since`. If the view needs the vote of a quorum device,
+    /// `vote_since` is when it got that vote.
     pub fn wait(
         &self,
         absent: &[NodeId],
         lease: Duration,
         ring_since: Duration,
+        vote_since: Option<Duration>,
         now: Duration,
     ) -> Wait {
         let watchdog = self.watchdogs.values().copied().max().unwrap_or_default();
@@ -95,6 +97,7 @@ impl Grants {
             granted_ms: granted.map(|(heard, lease)| left(*heard, *lease)).max().unwrap_or(0),
             inherited_ms: left(self.started, lease),
             limit_ms: left(ring_since, lease),
+            device_ms: vote_since.map_or(0, |since| left(since, lease)),
         }
     }
 
@@ -111,5 +114,7 @@ pub fn delay(proposal: &Proposal) -> Duration {
     let is_known = proposal.members.values().any(|offer| offer.is_quorate);
     let inherited = waits().map(|wait| wait.inherited_ms).max().filter(|_| !is_known).unwrap_or(0);
     let limit = waits().map(|wait| wait.limit_ms).min().unwrap_or(0);
-    from_ms(granted.max(inherited.min(limit)))
+    // Absent nodes may have had the device's vote before, and have granted leases to each other.
+    let device = waits().map(|wait| wait.device_ms).min().unwrap_or(0);
+    from_ms(granted.max(inherited.min(limit)).max(device))
 }

@@ -91,6 +91,12 @@ impl Votes {
         (self.off, self.seen_all) = (nodes, true);
     }
 
+    /// Whether the members can have quorum only with the vote of a quorum device.
+    pub fn needs_device(&self, members: &BTreeSet<NodeId>) -> bool {
+        let is_majority = |list: &NodeList| 2 * votes_of(list, members) > list.votes.values().sum();
+        self.lists().any(|list| list.options.device.is_some() && !is_majority(list))
+    }
+
     pub fn ballot(&self, members: &BTreeSet<NodeId>) -> Ballot {
         let is_accounted_for = |node: &NodeId| members.contains(node) || self.off.contains(node);
         let lacks_none =

@@ -108,6 +108,9 @@ pub struct Wait {
     /// At most, by the time for which the sender has seen the current ring.
     #[prost(uint32, tag = "3")]
     pub limit_ms: u32,
+    /// Until the leases have expired that were granted before the view got the vote of a quorum device.
+    #[prost(uint32, tag = "4")]
+    pub device_ms: u32,
 }
 
 /// A frame within a view. Without a sequence number it is only an echo or a heartbeat.

@@ -268,6 +268,11 @@ impl ListWriter<'_> {
         self.0.cib.add_votes(self.0.roster.newest());
     }
 
+    /// The same for a list that other members had before this view.
+    pub fn catch_up_on_votes(&mut self) {
+        self.0.cib.catch_up_on_votes(self.0.roster.newest());
+    }
+
     /// The newest list took effect without this node.
     pub fn adopt_votes(&mut self) {
         self.0.cib.adopt_votes(self.0.roster.newest());

@@ -193,6 +193,7 @@ impl Controller {
         self.step(|c| {
             facts::nodes::on_view(&mut c.context.status(), &left, &mut c.out);
             facts::follow(&mut c.context.status(), &mut c.out);
+            facts::migrations::on_view(&mut c.context.status(), &mut c.out);
         });
         self.step(|c| c.remotes.on_sync(&mut c.context.status(), &mut c.out));
         self.coordination

@@ -227,6 +227,11 @@ impl Member {
         self.next_votes = Some(votes);
     }
 
+    /// The same for a list that other members had before this view. What they know about its new nodes has been compared.
+    pub fn catch_up_on_votes(&mut self, votes: BTreeMap<NodeId, u32>) {
+        self.next_votes = Some(votes);
+    }
+
     /// It counts, and the one before does not any more.
     pub fn settle_votes(&mut self) {
         let Some(votes) = self.next_votes.take() else { return };

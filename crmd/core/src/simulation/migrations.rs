@@ -191,3 +191,86 @@ fn a_frozen_source_does_not_restart_a_machine_that_may_have_arrived() {
         w.all_run_once(&["vm"]);
     }
 }
+
+/// Returns when the machine has arrived, and the daemon of its source has left for a restart before `migrate_from`.
+fn restart_source(w: &mut World, source: NodeId, target: NodeId) {
+    w.change(source, |configuration| send_to(configuration, target));
+    w.run_to("the migration", |w| w.is_pending(source, "migrate_to", "vm"));
+    w.announce_restart(source);
+    w.run_to("the source has left", |w| !w.is_up(source));
+    assert_eq!(w.runs_where("vm"), [target]);
+}
+
+#[test]
+fn a_target_without_quorum_stops_a_machine_whose_source_restarts() {
+    let mut w = cluster(3, Fencing::Power, Arrival::Late, N1);
+    restart_source(&mut w, N1, N2);
+    w.crash(N3);
+    w.run_for(5_000);
+    assert_eq!((w.is_quorate(N2), w.running("vm")), (false, 0));
+}
+
+#[test]
+fn a_source_without_quorum_stops_a_machine_whose_target_restarts() {
+    let mut w = cluster(3, Fencing::Power, Arrival::Late, N1);
+    w.change(N1, |configuration| send_to(configuration, N2));
+    w.run_to("the migration", |w| w.is_pending(N1, "migrate_to", "vm"));
+    w.announce_restart(N2);
+    w.run_to("the migration has failed", |w| !w.is_pending(N1, "migrate_to", "vm"));
+    assert_eq!(w.runs_where("vm"), [N1]);
+    w.crash(N3);
+    w.run_for(5_000);
+    assert_eq!((w.is_quorate(N1), w.running("vm")), (false, 0));
+}
+
+/// With `wait_for_all: 0`, the source starts a second copy while it is alone.
+#[test]
+fn a_second_copy_on_the_target_is_found_when_the_source_returns() {
+    let scenario = Scenario::new(2, Quorum::TwoNodeWithoutWaiting, Fencing::Off);
+    let mut w = Scenario { migration: Some(Arrival::Early), ..scenario }.build(1);
+    migrate(&mut w, N2);
+    restart_source(&mut w, N2, N1);
+    // Its replica is the one that is kept.
+    w.change(N1, |configuration| send_to(configuration, N2));
+    w.run_for(1_000);
+    w.change(N1, |configuration| set_property(configuration, "batch-limit", Some("50")));
+    w.run_for(1_000);
+    w.split(&[N2]);
+    w.boot(N2);
+    w.run_to("the second copy", |w| w.running("vm") == 2);
+    w.heal_and_rest();
+    assert_eq!(w.running("vm"), 1);
+}
+
+/// The machine counts as active on both nodes, and so as unmanaged, when its source stops.
+#[test]
+fn a_target_in_maintenance_is_probed_when_the_source_has_left() {
+    let mut w = cluster(3, Fencing::Off, Arrival::Late, N3);
+    w.change(N1, |configuration| send_to(configuration, N2));
+    w.run_to("the migration", |w| w.is_pending(N3, "migrate_to", "vm"));
+    w.change(N1, |it| set_node_attribute(it, "n2", "maintenance", Some("true")));
+    w.stop(N3);
+    w.run_to("the source has left", |w| !w.is_up(N3));
+    w.run_for(5_000);
+    assert_eq!(w.runs_where("vm"), [N2]);
+}
+
+/// The cleanup has the source probed after `migrate_to`, so no stop follows there. The scheduler would restart a guest for
+/// as long as that entry remains.
+#[test]
+fn a_probe_of_the_source_ends_a_migration() {
+    let mut w = cluster(3, Fencing::Power, Arrival::Late, N1);
+    w.change(N1, |configuration| send_to(configuration, N2));
+    w.run_to("the migration", |w| w.is_pending(N1, "migrate_to", "vm"));
+    w.clean_up(N1, "vm", false);
+    w.run_for(50);
+    // The coordinator starts afresh, and finds no record of the running operation.
+    w.restart_daemon(N3);
+    w.run_to("the probe", |w| w.is_pending(N1, "monitor", "vm"));
+    assert!(w.is_pending(N1, "migrate_to", "vm"));
+    w.run_for(5_000);
+    w.rest();
+    let on_source = history::resource(w.coordinator().replica().cib(), N1, "vm").unwrap();
+    assert_eq!(Vec::from_iter(on_source.operations().map(|op| op.name())), ["monitor"]);
+    assert_eq!(w.runs_where("vm"), [N2]);
+}

@@ -14,6 +14,7 @@ mod interruptions;
 mod large;
 mod leases;
 mod migrations;
+mod minorities;
 mod planted;
 mod predictions;
 mod properties;

@@ -217,12 +217,13 @@ impl Adapter {
         let known = self.votes.listed().into_iter().chain(self.grants.nodes());
         let absent: Vec<NodeId> =
             known.filter(|node| !members.contains(node)).filter(may_have_daemon).collect();
+        let vote_since = self.votes.needs_device(&members).then_some(self.verdict_since);
         let enter = Enter {
             round: proposal.id,
             past: self.view.past,
             verdict,
             ballot: self.votes.ballot(&members),
-            wait: self.grants.wait(&absent, self.timing.lease(), ring.since, now),
+            wait: self.grants.wait(&absent, self.timing.lease(), ring.since, vote_since, now),
         };
         self.grants.grant(proposal, now);
         self.numbers.next = proposal.number + 1;

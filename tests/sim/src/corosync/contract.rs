@@ -21,6 +21,8 @@ struct Place {
     digest: u64,
     is_behind_gap: bool,
     undelivered: VecDeque<Bytes>,
+    /// An operator has told it to continue without the votes of other nodes.
+    is_forced: bool,
 }
 
 /// What the members of one view have been told.
@@ -44,6 +46,10 @@ pub struct Contract {
 impl Contract {
     pub fn start(&mut self, node: NodeId) {
         self.places.insert(node, Place::default());
+    }
+
+    pub fn continue_without(&mut self, node: NodeId) {
+        self.places.entry(node).or_default().is_forced = true;
     }
 
     pub fn sent(&mut self, node: NodeId, message: &Bytes) {
@@ -89,8 +95,11 @@ impl Contract {
             last.is_none_or(|last| last.seq < view.ring.seq),
             "the ring of {node} goes from {last:?} to {view:?}"
         );
+        let is_forced = |member| self.places.get(member).is_some_and(|place| place.is_forced);
         assert!(
-            !view.quorate || 2 * view.votes >= view.expected_votes,
+            !view.quorate
+                || 2 * view.votes >= view.expected_votes
+                || view.members.iter().any(is_forced),
             "a minority of daemons has quorum: {view:?}"
         );
         let record = self.views.entry(view.ring).or_insert_with(|| Record {

@@ -177,6 +177,12 @@ impl Model {
         }
     }
 
+    /// An operator has confirmed these nodes as off, and has told a daemon to continue without them.
+    pub fn continue_without(&mut self, node: NodeId, off: BTreeSet<NodeId>) {
+        self.contract.continue_without(node);
+        self.with(node, |adapter| adapter.continue_without(off));
+    }
+
     /// Calls the adapter of a daemon, if that runs.
     pub fn with(&mut self, node: NodeId, call: impl FnOnce(&mut Adapter)) {
         if let Some(daemon) = self.daemons.get_mut(&node) {

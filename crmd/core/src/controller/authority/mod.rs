@@ -8,7 +8,7 @@
 
 mod listening;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crm_api::trouble::Trouble;
 use crm_core::cib::Element;
@@ -39,6 +39,8 @@ pub struct Authority {
     is_forked: bool,
     /// What the next daemon will find.
     recorded: LastRun,
+    /// The members that were [newcomers](Authority::is_newcomer) when they synchronized, until the partition may act.
+    newcomers: BTreeSet<NodeId>,
 }
 
 impl Authority {
@@ -52,6 +54,17 @@ impl Authority {
     /// Whether this node's configuration is known to be the newest.
     pub fn is_current(&self) -> bool {
         self.is_current
+    }
+
+    /// Whether this node has not been in a partition that may act since it booted or stopped cleanly. Other partitions may
+    /// take it for down, and would not fence it.
+    pub fn is_newcomer(&self) -> bool {
+        self.recorded == LastRun::Left
+    }
+
+    /// The members to which that applies.
+    pub fn newcomers(&self) -> &BTreeSet<NodeId> {
+        &self.newcomers
     }
 
     /// Members have synchronized: the replica is current if that of any of them was. A removed node is no evidence,
@@ -68,6 +81,8 @@ impl Authority {
         self.is_current = (self.is_current && is_listed(local)) || hellos.iter().any(is_current);
         self.has_met |= hellos.len() > 1;
         self.is_forked &= hellos.len() == 1;
+        let newcomers = hellos.iter().filter(|(_, hello)| hello.is_newcomer);
+        self.newcomers = newcomers.map(|(node, _)| *node).collect();
     }
 
     /// The other members have excluded this node, because its configuration has forked from theirs.
@@ -80,6 +95,7 @@ impl Authority {
     /// an older configuration there, and must meet a peer first.
     pub fn note_active(&mut self, has_failed_disk: bool, out: &mut Outbox) {
         self.is_current = true;
+        self.newcomers.clear();
         self.record(if has_failed_disk { LastRun::Restarting } else { LastRun::Active }, out);
     }
 

@@ -301,6 +301,11 @@ impl Cib {
         self.protocol.add_votes(list.nodes.iter().map(|node| (node.id, node.votes)).collect());
     }
 
+    /// The same for a list that other members had before this view.
+    pub fn catch_up_on_votes(&mut self, list: &Listing) {
+        self.protocol.catch_up_on_votes(list.nodes.iter().map(|it| (it.id, it.votes)).collect());
+    }
+
     /// This list took effect while this node was offline.
     pub fn adopt_votes(&mut self, list: &Listing) {
         self.protocol.adopt_votes(list.nodes.iter().map(|node| (node.id, node.votes)).collect());

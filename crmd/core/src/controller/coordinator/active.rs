@@ -22,6 +22,7 @@ use super::hold::Hold;
 use super::input::{self, has_lost_node, is_left_alone, misses_a_member, pending};
 use super::maintenance;
 use super::migrations;
+use super::minority;
 use super::overdue::{self, Overdue};
 use super::planner::{Planner, Urgency};
 use super::related::Related;
@@ -454,6 +455,7 @@ impl Coordinator {
             | withhold_absent(cx, &mut executor)
             | withhold_outdated_fencing(cx, &mut executor)
             | maintenance::withhold(cx, &mut executor)
+            | minority::withhold(cx, &mut executor)
             | remote::unsupported(cx).map(|is_remote| executor.withhold(is_remote)).is_some()
             | self.withhold_for_migrations(cx, &mut executor)
             | self.withhold_stops(cx, &mut executor);

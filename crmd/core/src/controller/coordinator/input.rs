@@ -8,7 +8,7 @@ use crm_core::model::status::history::{self, Operation, ResourceHistory};
 use crm_core::model::status::{self, Standing, StatusMut, planning, remote_state};
 use crm_messaging::group::NodeId;
 
-use super::remote;
+use super::{minority, remote};
 use crate::controller::Settings;
 use crate::controller::cib::calls::Host;
 use crate::controller::cib::configuration::{self, property, property_is_on};
@@ -57,6 +57,7 @@ pub(super) fn scheduler_input(cx: &Context) -> Element {
     });
     removed::restore_entries(cx, &mut input);
     removed::mark_unlisted(cx, &mut input);
+    minority::keep_newcomers_idle(cx, &mut input);
     if cx.is_outdated() || cx.awaits_confirmation() {
         freeze(&mut input);
     }
@@ -77,6 +78,7 @@ pub fn freeze(input: &mut Element) {
 /// Without fencing, a partition without quorum stops its resources under every policy but `ignore`. On the other side,
 /// a lost node is shown as in maintenance until its lease has expired, so that its resources are left alone. So is a
 /// node whose daemon restarts, and an offline node on which resources are held. Their monitors cannot be cancelled.
+/// With fencing, a partition that has to stop its resources does not see those of other nodes.
 pub fn planning_view(cib: &Element, quorate: bool, nodes: &BTreeMap<NodeId, String>) -> Element {
     let mut view = status::published(cib);
     clock::pin(cib, &mut view);
@@ -98,6 +100,9 @@ pub fn planning_view(cib: &Element, quorate: bool, nodes: &BTreeMap<NodeId, Stri
             status.set_standing(node, name, Standing::Member);
             status.set_transient(name, "maintenance", Some("true"));
         }
+    }
+    if !quorate && fencing && !matches!(policy, "ignore" | "freeze") {
+        minority::hide_unreachable_resources(cib, &mut view);
     }
     if !(quorate || fencing || matches!(policy, "ignore" | "stop")) {
         override_value(&mut view, "no-quorum-policy", "stop");

@@ -12,6 +12,7 @@ pub(super) mod input;
 mod load;
 mod maintenance;
 mod migrations;
+mod minority;
 mod overdue;
 mod planner;
 mod related;

@@ -50,8 +50,8 @@ pub fn on_order(cx: &mut StatusWriter<'_>, source: &Host, order: &Order, out: &m
     });
 }
 
-/// A resource has been stopped, which ends its migrations from and to that node. The scheduler would take a remaining
-/// `migrate_to` for an unfinished migration as soon as the history of the target is erased.
+/// A resource has been stopped, or a probe has not found it, which ends its migrations from and to that node. The scheduler
+/// would take a remaining `migrate_to` for an unfinished migration as soon as the history of the target is erased.
 pub fn on_stopped(cx: &mut StatusWriter<'_>, node: &Host, resource: &str) {
     let is_paired = |op: Operation<'_>| {
         let source = op.migration_source().and_then(|name| cx.host_named(name));
@@ -81,6 +81,36 @@ pub(super) fn distrust_targets(cx: &mut StatusWriter<'_>) {
     });
 }
 
+/// A view has begun. The target is probed ahead of time where the resource may never be seen to leave the source:
+///
+/// - The source has no record of the migration any more. It may have started the resource again in another partition.
+/// - The source is unreachable, and this partition has to stop what has arrived (R4).
+pub fn on_view(cx: &mut StatusWriter<'_>, out: &mut Outbox) {
+    for migration in all(cx.document()).collect::<Vec<_>>() {
+        let (Host::Member(source), Host::Member(target)) = (&migration.source, &migration.target)
+        else {
+            continue;
+        };
+        let [on_source, on_target] = [source, target]
+            .map(|node| history::resource(cx.document(), *node, &migration.resource));
+        let is_untraceable = match cx.is_member(*source) {
+            true => !on_source.is_some_and(|history| history.operations().any(is_departure)),
+            false => !cx.has_quorum(),
+        };
+        let is_taken_for_stopped = on_target.is_some_and(|history| !history.is_active());
+        if is_untraceable && is_taken_for_stopped && cx.is_member(*target) {
+            probe_target(cx, &migration, out);
+        }
+    }
+}
+
+fn probe_target(cx: &mut StatusWriter<'_>, migration: &Migration, out: &mut Outbox) {
+    let Migration { resource, target, .. } = migration;
+    cx.update(|status| status.forget_resource(target, resource));
+    out.replan(format!("{resource} may have arrived on {}", cx.name_of_host(target)));
+    out.raise(Event::HistoryErased { node: target.clone(), resource: resource.clone() });
+}
+
 /// What follows from the histories for a migration.
 #[derive(Debug, PartialEq, Eq)]
 enum Step {
@@ -91,16 +121,19 @@ enum Step {
 
 pub(super) fn follow(cx: &mut StatusWriter<'_>, out: &mut Outbox) {
     for migration in all(cx.document()).collect::<Vec<_>>() {
+        let on_source = history::resource(cx.document(), &migration.source, &migration.resource);
+        if on_source.is_some_and(|history| !history.is_active()) {
+            // No stop follows a probe that has found nothing.
+            on_stopped(cx, &migration.source, &migration.resource);
+        }
         let step = next_step(cx, &migration);
         if step == Step::Wait {
             continue;
         }
-        let Migration { resource, target, has_left_source, .. } = &migration;
+        let Migration { resource, has_left_source, .. } = &migration;
         let mut next = None;
         if step == Step::ProbeTarget {
-            cx.update(|status| status.forget_resource(target, resource));
-            out.replan(format!("{resource} may have arrived on {}", cx.name_of_host(target)));
-            out.raise(Event::HistoryErased { node: target.clone(), resource: resource.clone() });
+            probe_target(cx, &migration, out);
             next = Some(Fact::Migration(Migration { has_left_source: true, ..migration.clone() }));
         } else if *has_left_source {
             out.replan(format!("the migration of {resource} has ended"));
@@ -121,10 +154,8 @@ fn next_step(cx: &Context, migration: &Migration) -> Step {
         let resources = cx.document().at(&["configuration", "resources"]);
         on_source.is_none() && resources.and_then(|r| r.find_id(history::base(resource))).is_none()
     };
-    let is_gone = || match on_source {
-        Some(history) => !history.is_active(),
-        None => is_down(cx, source),
-    };
+    // A source that has left with the resource unmanaged still has the history from before.
+    let is_gone = || on_source.is_some_and(|history| !history.is_active()) || is_down(cx, source);
     // A target in maintenance keeps its resources when it goes offline, and returns with the history from before.
     let may_keep_it =
         matches!(target, Host::Member(node) if may_run_resources(cx.document(), *node));

@@ -73,5 +73,6 @@ pub fn hello(cx: &Context, own: Introduction) -> Hello {
         excluded: cx.cib.ruled_out().iter().map(|node| node.0).collect(),
         effective_list: cx.roster.changed_list().map(Into::into),
         tie_breaker: cx.tie_breaker().into(),
+        is_newcomer: cx.authority.is_newcomer(),
     }
 }

@@ -17,6 +17,12 @@ impl Reconfiguration {
     /// A list has been delivered, as a change or as the announcement that it is in effect.
     pub fn on_list(&mut self, cx: &mut ListWriter<'_>, message: &NodeList, out: &mut Outbox) {
         let list = Listing::from(message);
+        // A member that has missed the list must end up with the same absent nodes ruled out as the others (C3).
+        let was_missed = self.member_lists.values().any(|known| *known >= list.id);
+        if was_missed && cx.roster_mut().adopt(list.clone(), out) {
+            cx.catch_up_on_votes();
+            self.pass_after = Some(cx.replica().version().configuration());
+        }
         self.on_delivered(list.id);
         match message.in_effect {
             true => self.on_announced(cx, list, out),

@@ -1,4 +1,5 @@
 use crm_core::model::status;
+use crm_messaging::group::View;
 
 use super::*;
 use crate::controller::testing::*;
@@ -68,4 +69,18 @@ fn a_record_for_a_node_that_only_some_members_know_is_written_by_none() {
         handle(member, message(N1, record.clone()));
         assert!(has_state(member));
     }
+}
+
+/// Whether n4 is ruled out decides whether a half of the nodes may commit.
+#[test]
+fn a_member_that_has_missed_a_new_node_rules_out_the_same_nodes_as_the_others() {
+    let (mut members, list) = (controllers(&[]), changed_list(4));
+    for member in &mut members[..2] {
+        member.reconfiguration.adopt(&mut member.context.lists(), list.clone(), &mut member.out);
+    }
+    // Only the first two members have the list when the era opens.
+    let next = View { joined: [N1, N2, N3].into(), ..view(2, 3) };
+    install(&mut members, &next);
+    assert!(members[2].context.may_commit() && members[2].context.roster.newest().id == list.id);
+    assert_eq!(members[0].context.cib.ruled_out(), members[2].context.cib.ruled_out());
 }

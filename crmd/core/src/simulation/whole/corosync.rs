@@ -131,6 +131,22 @@ fn one_of_two_nodes_without_its_sbd_disk_resets_itself_while_its_view_is_withhel
     w.run_to("the failover", |w| SERVICES.iter().all(|id| w.runs_where(id) == [N1]));
 }
 
+/// The first node has renewed its own lease, and feeds its watchdog until that has expired.
+#[test]
+fn a_half_that_gets_the_vote_of_the_device_waits_for_the_lease_of_the_other() {
+    let mut w = start(Scenario::new(2, Quorum::Ffsplit, Fencing::Sbd), 1, 3000, None).w;
+    w.split(&[N2]);
+    w.run_to("a node has lost quorum", |w| !w.is_quorate(N1) || !w.is_quorate(N2));
+    let (first, second) = if w.is_quorate(N1) { (N1, N2) } else { (N2, N1) };
+    w.self_fencing.no_disk.insert(first);
+    w.run_to("the first has the vote", |w| w.withholds_view(first));
+    w.run_to("the leases of the old view have expired", |w| !w.withholds_view(first));
+    assert!(w.is_up(first) && w.is_up(second));
+    w.pause_corosync(first, 60_000);
+    w.run_to("the second has quorum", |w| w.is_quorate(second));
+    assert!(!w.is_up(first));
+}
+
 #[test]
 fn a_lone_node_whose_disk_lacks_commits_does_not_act_after_a_restart() {
     let run = start(Scenario::new(2, Quorum::TwoNode, Fencing::Power), 1, 1000, None);

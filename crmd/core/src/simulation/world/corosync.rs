@@ -110,12 +110,19 @@ impl World {
         let Some(Engine { model, .. }) = self.corosync.as_deref() else { return 0 };
         let timing = model.corosync.timing;
         let detection = timing.token + timing.consensus + timing.token / 4;
-        guardians::ms(model.watchdog.map_or(detection, |timeout| timing.lease() + timeout))
+        // With a quorum device, the wait for leases begins with the verdict.
+        let has_device = self.conf().quorum_options.device.is_some();
+        let lease = timing.lease() + if has_device { detection } else { Duration::ZERO };
+        guardians::ms(model.watchdog.map_or(detection, |timeout| lease + timeout))
     }
 
     /// Corosync is stopped by a signal, and the daemon above it is not.
     pub fn pause_corosync(&mut self, node: NodeId, time: Ms) {
         self.model().unwrap().corosync.pause(node, ms(time));
+    }
+
+    pub(super) fn is_corosync_paused(&self, node: NodeId) -> bool {
+        self.corosync.as_ref().is_some_and(|it| it.model.corosync.paused_since(node).is_some())
     }
 
     /// Corosync dies, and the daemon exits with an error. Its resources keep running.

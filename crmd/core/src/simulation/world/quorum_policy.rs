@@ -1,6 +1,5 @@
 //! R4 and C1: what a partition may start, and what it has to stop without quorum.
 
-use crm_core::model::status::history;
 use crm_core::scheduler;
 
 use super::*;
@@ -8,7 +7,8 @@ use super::*;
 /// How long a synchronized node may take to stop its resources: a start that times out or the `dc-deadtime` of a new
 /// daemon, and then a slow stop.
 const STOP_TIME: Ms = 25_000;
-/// How long it may take to synchronize: `join-integration-timeout` and `join-finalization-timeout`.
+/// How long it may take to synchronize: `join-integration-timeout` and `join-finalization-timeout`. That also covers the
+/// lease after which a daemon orders its messages without a paused Corosync.
 const SYNC_TIME: Ms = 40_000;
 
 /// What the checks remember.
@@ -100,12 +100,13 @@ impl World {
             let (now, ring) = (self.now, n.inspect().ring());
             let known = self.quorum_policy.obliged.get(&node).copied();
             let (since, in_sync, before) = known.unwrap_or((now, now, ring));
-            let in_sync = if n.controller.is_in_sync() && before == ring { in_sync } else { now };
+            let is_ordering = n.controller.is_in_sync() && !self.is_corosync_paused(node);
+            let in_sync = if is_ordering && before == ring { in_sync } else { now };
             if now < (since + SYNC_TIME).min(in_sync) + STOP_TIME {
                 obliged.insert(node, (since, in_sync, ring));
                 continue;
             }
-            owed.retain(|id| !self.stops_after_lost_node(node, id) && !self.is_unmanaged(node, id));
+            owed.retain(|id| !self.is_unmanaged(node, id));
             let policy = self.policy(node);
             assert!(owed.is_empty(), "R4: {node} still runs {owed:?} without quorum ({policy})");
         }
@@ -127,36 +128,6 @@ impl World {
             }
         }
         running
-    }
-
-    /// R5 orders the stop of a promotable clone after the demotion of its promoted instance. That cannot happen on a lost
-    /// node, which a minority does not fence. A guest that runs an instance waits as well.
-    fn stops_after_lost_node(&self, node: NodeId, resource: &str) -> bool {
-        let clone = match resource {
-            "disk" => "disk",
-            "vm" => "db",
-            _ => return false,
-        };
-        let n = &self.nodes[&node];
-        let is_member =
-            |other: &NodeId| n.inspect().view().is_some_and(|it| it.members.contains(other));
-        let members = (1..=self.count).map(NodeId).filter(|it| !is_member(it));
-        let hosts =
-            self.remotes.hosts.keys().filter(|it| !self.remotes.holders(it).iter().any(is_member));
-        let mut lost = members.map(|it| it.to_string()).chain(hosts.cloned());
-        let is_promoted = |op: history::Operation<'_>| match op.name() {
-            _ if !op.is_last() => false,
-            "demote" => op.exit_code() != Some(0),
-            operation => operation == "promote" || op.exit_code() == Some(8),
-        };
-        self.has_fencing(node)
-            && lost.any(|id| {
-                let histories = history::resources(n.controller.replica().cib(), id.as_str());
-                histories
-                    .filter(|it| it.id() == clone)
-                    .flat_map(|it| it.operations())
-                    .any(is_promoted)
-            })
     }
 
     /// R6: by the status of a node, a resource is active on another one that is in maintenance. That is so for a machine

@@ -55,7 +55,7 @@ impl World {
     /// The ring of a node counts without these nodes. The ideal ring has a fixed quorum, so it stays as it is.
     pub(super) fn continue_without(&mut self, node: NodeId, off: BTreeSet<NodeId>) {
         if let Some(model) = self.model() {
-            model.with(node, |adapter| adapter.continue_without(off));
+            model.continue_without(node, off);
         } else if let Some(rings) = &mut self.wires {
             // These nodes know nothing of it. If they are started again, they may have the votes for a quorum of their own.
             rings.record.allows_rivals = true;

@@ -1,0 +1,83 @@
+//! What a partition without quorum plans differently from Pacemaker, in a cluster with fencing.
+
+use std::collections::BTreeSet;
+
+use crm_core::cib::Element;
+use crm_core::model::status::history::{self, ResourceHistory};
+use crm_core::model::status::{self, NodeState, Standing, StatusMut, remote_state};
+use crm_core::rules::Moment;
+use crm_core::scheduler::model::Requires;
+use crm_core::scheduler::{self, Input};
+use crm_core::transition::{Action, ActionKind, Executor};
+use crm_messaging::group::NodeId;
+
+use crate::controller::context::Context;
+use crate::controller::leases::holds;
+
+/// A minority can neither stop a resource on an unreachable node nor fence that node, so a stop that is ordered after
+/// either would never run (R4). Resources that start without quorum stay visible, so that they are not started again.
+pub(super) fn hide_unreachable_resources(cib: &Element, view: &mut Element) {
+    let is_reachable = |node: u32| status::standing(cib, node) == Some(Standing::Member);
+    let mut unreachable = BTreeSet::new();
+    for state in status::node_states(cib).filter(|state| state.remote().is_none()) {
+        let Some((node, name)) = state.number().zip(state.name()) else { continue };
+        if state.standing() == Standing::Away {
+            // As a member in maintenance, it would make a resource unmanaged that has been migrating to or from it.
+            StatusMut::new(view).set_standing(node, name, Standing::Lost);
+        }
+        if !is_reachable(node) && holds::in_force(cib, NodeId(node)).is_empty() {
+            unreachable.insert(name);
+        }
+    }
+    let is_connected = |name: &str| {
+        let mut histories = remote_state::histories(cib, name);
+        histories.any(|(node, _, history)| is_reachable(node) && history.is_active())
+    };
+    let remote = remote_state::all(cib).map(|state| state.name());
+    unreachable.extend(remote.filter(|name| !is_connected(name)));
+
+    let cluster = scheduler::status(&Input::new(view, Moment::default()));
+    let unrestricted = cluster.resources.iter().filter(|it| it.requires == Requires::Nothing);
+    let unrestricted: BTreeSet<String> = unrestricted.map(|it| it.xml_id.to_string()).collect();
+    StatusMut::new(view).change_nodes(
+        |state: NodeState<'_>| state.name().is_some_and(|name| unreachable.contains(name)),
+        |mut state| state.retain_resources(|it| unrestricted.contains(history::base(it.id()))),
+    );
+}
+
+/// The members of a frozen minority that must not take over a resource. A majority may take them for down, and would
+/// recover the resource after fencing only the node that ran it before (R1).
+fn frozen_newcomers(cx: &Context) -> impl Iterator<Item = (NodeId, String)> {
+    let is_frozen = !cx.has_quorum() && cx.freezes_without_quorum();
+    let newcomers = cx.authority.newcomers().iter();
+    let newcomers = newcomers.filter(move |node| is_frozen && cx.is_member(**node));
+    newcomers.map(|node| (*node, cx.name_of(*node)))
+}
+
+/// Shows those members as in standby, unless that would stop a resource that a probe has found there.
+pub(super) fn keep_newcomers_idle(cx: &Context, input: &mut Element) {
+    for (node, name) in frozen_newcomers(cx) {
+        if !history::resources(cx.document(), node).any(ResourceHistory::is_started) {
+            StatusMut::new(input).set_transient(&name, "standby", Some("true"));
+        }
+    }
+}
+
+/// Omits what would still activate a resource on one of them. Returns whether it omits any action.
+pub(super) fn withhold(cx: &Context, executor: &mut Executor) -> bool {
+    let newcomers: BTreeSet<String> = frozen_newcomers(cx).map(|(_, name)| name).collect();
+    if newcomers.is_empty() {
+        return false;
+    }
+    let activates = |action: &Action| {
+        let node = match action.operation.as_str() {
+            "start" | "promote" => action.node.as_ref().map(|node| node.name.as_str()),
+            "migrate_to" => action.meta("migrate_target"),
+            _ => None,
+        };
+        action.kind == ActionKind::RscOp && node.is_some_and(|node| newcomers.contains(node))
+    };
+    let is_reduced = executor.graph().included().any(|(_, action)| activates(action));
+    executor.withhold(activates);
+    is_reduced
+}

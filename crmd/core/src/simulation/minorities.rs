@@ -1,0 +1,86 @@
+//! What a partition without quorum stops and moves, in a cluster with fencing.
+
+use crm_core::cib::parse;
+
+use super::edits::set_meta;
+use super::scenario::{Fencing, Quorum, Scenario};
+use super::*;
+
+const N1: NodeId = NodeId(1);
+const N2: NodeId = NodeId(2);
+const N3: NodeId = NodeId(3);
+
+fn constrain(w: &mut World, constraints: &[&str]) {
+    w.change(N1, |configuration| {
+        let section = configuration.child_or_insert("constraints");
+        constraints.iter().for_each(|text| section.push(parse(text).unwrap()));
+    });
+    w.rest();
+}
+
+const A_ON_N1: &str = "<rsc_location id='a-home' rsc='a' node='n1' score='100'/>";
+const B_ON_N2: &str = "<rsc_location id='b-home' rsc='b' node='n2' score='100'/>";
+const B_ON_N3: &str = "<rsc_location id='b-first' rsc='b' node='n3' score='200'/>";
+
+#[test]
+fn a_stop_does_not_wait_for_a_demotion_or_a_stop_on_a_lost_node() {
+    let scenario = Scenario::new(3, Quorum::Majority, Fencing::Power);
+    let mut w = Scenario { promotable: true, ..scenario }.build(1);
+    let group = "<rsc_location id='g-home' rsc='g' node='n2' score='INFINITY'/>";
+    constrain(&mut w, &[A_ON_N1, B_ON_N2, group, "<rsc_order id='a-b' first='a' then='b'/>"]);
+    assert!(w.safety.promoted.contains(&N2) && w.runs_where("b") == [N2]);
+    assert!(w.runs_where("a") == [N1] && w.runs_where("disk").contains(&N1));
+    [N2, N3].into_iter().for_each(|node| w.crash(node));
+    w.run_for(5_000);
+    assert_eq!(w.runs_on(N1).into_iter().find(|id| id != "fence"), None);
+}
+
+#[test]
+fn a_resource_that_needs_no_quorum_is_not_taken_from_a_lost_node() {
+    let mut w = Scenario::new(3, Quorum::Majority, Fencing::Power).build(1);
+    w.change(N1, |configuration| set_meta(configuration, "b", "requires", "nothing"));
+    w.rest();
+    constrain(&mut w, &[B_ON_N2]);
+    w.fencing_works = false;
+    w.split(&[N1]);
+    w.run_for(5_000);
+    assert_eq!(w.runs_where("b"), [N2]);
+}
+
+/// The majority has seen N3 stop, so it recovers `b` as soon as it has fenced N2.
+#[test]
+fn a_frozen_minority_moves_nothing_to_a_node_that_has_booted_since() {
+    for has_resource in [false, true] {
+        let scenario = Scenario::new(5, Quorum::Majority, Fencing::Power);
+        let mut w = Scenario { policy: "freeze", clone: true, ..scenario }.build(1);
+        constrain(&mut w, &[A_ON_N1, B_ON_N2, B_ON_N3]);
+        w.stop(N3);
+        w.run_to("n3 has left", |w| !w.is_up(N3) && w.runs_where("b") == [N2]);
+        w.fencing_works = false;
+        w.split(&[N2, N3]);
+        w.run_to("n2 has no quorum", |w| !w.is_quorate(N2));
+        w.boot(N3);
+        if has_resource {
+            w.start_outside_cluster(N3, "p");
+        }
+        w.run_for(10_000);
+        assert!(!w.runs_where("b").contains(&N3));
+        assert!(has_resource || w.runs_where("b") == [N2]);
+        w.fencing_works = true;
+        w.run_to("the recovery", |w| !w.is_up(N2) && w.running("b") == 1);
+    }
+}
+
+#[test]
+fn a_frozen_minority_recovers_a_resource_on_a_node_that_has_had_quorum() {
+    let scenario = Scenario::new(5, Quorum::Majority, Fencing::Power);
+    let mut w = Scenario { policy: "freeze", ..scenario }.build(1);
+    w.change(N1, |configuration| set_meta(configuration, "a", "migration-threshold", "1"));
+    w.rest();
+    constrain(&mut w, &[A_ON_N1]);
+    w.fencing_works = false;
+    w.split(&[N1, N2]);
+    w.run_for(3_000);
+    w.break_resource("a");
+    w.run_to("a has moved", |w| w.runs_where("a") == [N2]);
+}

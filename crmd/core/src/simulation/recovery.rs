@@ -519,7 +519,7 @@ fn a_device_that_answers_one_coordinator_tells_nothing_to_the_next() {
     });
 }
 
-/// Also with disks that take nothing for a while, and daemons that hang until their guardians kill them.
+/// Also with disks that take nothing for a while, and daemons that hang until their supervisors kill them.
 #[test]
 fn disks_that_fail_and_daemons_that_hang_change_nothing_either() {
     seeds::run(7_000_000..7_000_012, 6, |seed| {

@@ -6,7 +6,6 @@ mod corosync;
 mod devices;
 mod disks;
 mod faults;
-mod guardians;
 mod invariants;
 mod machines;
 mod majority;
@@ -19,6 +18,7 @@ mod safety;
 mod saved;
 mod self_fencing;
 mod situations;
+mod supervisors;
 mod trouble;
 mod wires;
 mod witness;
@@ -51,11 +51,11 @@ pub use agents::LONGEST_MIGRATION;
 pub use corosync::Flaw;
 use crm_messaging::proto::peer::Finding;
 use disks::Disk;
-use guardians::Guardians;
 pub use node_lists::cluster_conf;
 pub use power::Status;
 pub use self_fencing::{MSGWAIT, WATCHDOG};
 pub use situations::some_variant;
+use supervisors::Supervisors;
 
 /// Of an agent.
 type Parameters = BTreeMap<String, String>;
@@ -254,7 +254,7 @@ pub struct World {
     pub lost_result: Option<&'static str>,
     /// Nodes that have had an input since the invariants were checked.
     touched: BTreeSet<NodeId>,
-    guardians: Guardians,
+    supervisors: Supervisors,
     /// The real rings; without them messages go through an ordered channel.
     wires: Option<Box<crm_sim::ring::World>>,
     /// The Corosync engine, which then takes the place of those rings.
@@ -354,7 +354,7 @@ impl World {
             slow_plan: 0,
             lost_result: None,
             touched: BTreeSet::new(),
-            guardians: Guardians::default(),
+            supervisors: Supervisors::default(),
             wires: None,
             corosync: None,
             stopped: BTreeMap::new(),
@@ -495,9 +495,9 @@ impl World {
                 self.check_is_current(node, "fences");
                 let device = 50 + self.draw("devices", 300) + self.device_busy_for(&task.device);
                 let device = device + self.power.switching_time;
-                let delay = watchdog_wait(&task).map_or(device, guardians::ms);
+                let delay = watchdog_wait(&task).map_or(device, supervisors::ms);
                 self.fence_delays.push(task.delay);
-                let wait = guardians::ms(task.delay);
+                let wait = supervisors::ms(task.delay);
                 self.schedule_at(node, wait + delay, Later::Fenced(task, self.now + wait));
             }
             Effect::CancelFence(job) => self.cancel_fence(node, job),
@@ -595,7 +595,7 @@ impl World {
                 self.declare_dead(node, other);
             }
             Effect::EndStarts => self.end_starts(node),
-            Effect::Guard(instruction) => self.instruct_guardian(node, instruction),
+            Effect::Guard(instruction) => self.instruct_supervisor(node, instruction),
             Effect::SetNodes(list) => self.set_nodes(node, &list),
             Effect::StopWaiting => self.stop_waiting(node),
             Effect::ContinueWithout(off) => self.continue_without(node, off),
@@ -657,14 +657,14 @@ impl World {
             !self.frozen.contains(n) && !self.stuck.contains(n) && !self.stopped.contains_key(n)
         };
         let ids: Vec<NodeId> = self.nodes.keys().copied().filter(works).collect();
-        let guardian = self.guardians.next().filter(|(at, _)| *at <= until);
+        let supervisor = self.supervisors.next().filter(|(at, _)| *at <= until);
         let goes_on = self.stopped.values().copied().min().filter(|at| *at <= until);
         if ids.is_empty() {
-            let next = guardian.map(|(at, _)| at).into_iter().chain(goes_on).min();
+            let next = supervisor.map(|(at, _)| at).into_iter().chain(goes_on).min();
             while self.run_rings(next.unwrap_or(until)) {}
             self.now = self.now.max(next.unwrap_or(until));
-            if let Some((_, node)) = guardian.filter(|(at, _)| Some(*at) == next) {
-                self.ask_guardian(node);
+            if let Some((_, node)) = supervisor.filter(|(at, _)| Some(*at) == next) {
+                self.ask_supervisor(node);
             }
             return next.is_some();
         }
@@ -690,7 +690,7 @@ impl World {
                 Some((tick.into_iter().chain(work).min()?, *n))
             })
             .min();
-        let first = next.iter().chain(&guardian).map(|(at, _)| *at).chain(goes_on).min();
+        let first = next.iter().chain(&supervisor).map(|(at, _)| *at).chain(goes_on).min();
         let first = first.unwrap_or(until).min(until).max(self.now);
         if self.run_rings(first) {
             return true;
@@ -699,9 +699,9 @@ impl World {
             self.now = first;
             return true;
         }
-        if let Some((at, node)) = guardian.filter(|g| next.is_none_or(|n| g.0 <= n.0)) {
+        if let Some((at, node)) = supervisor.filter(|g| next.is_none_or(|n| g.0 <= n.0)) {
             self.now = self.now.max(at);
-            self.ask_guardian(node);
+            self.ask_supervisor(node);
             return true;
         }
         let Some((at, node)) = next.filter(|(at, _)| *at <= until) else {

@@ -47,7 +47,7 @@ impl World {
         let own = self.nodes[&node].controller.replica();
         let place = |copy: &Replica| (copy.mark().era, copy.version().configuration());
         let is_off = |other: &NodeId| {
-            !self.is_up(*other) && !self.guardians.runs(*other) && self.runs_on(*other).is_empty()
+            !self.is_up(*other) && !self.supervisors.runs(*other) && self.runs_on(*other).is_empty()
         };
         let has_no_more = |other: &NodeId| {
             self.stored(*other).is_some_and(|copy| !copy.mark().alone && place(&copy) <= place(own))

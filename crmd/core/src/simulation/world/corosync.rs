@@ -81,7 +81,7 @@ impl World {
         // Corosync retransmits lost packets, but under such pressure it also drops messages.
         engine.model.corosync.loss = rings.network.loss / 4;
         engine.model.run_until(ms(until));
-        self.now = self.now.max(guardians::ms(engine.model.now()));
+        self.now = self.now.max(supervisors::ms(engine.model.now()));
         self.distribute()
     }
 
@@ -113,7 +113,7 @@ impl World {
         // With a quorum device, the wait for leases begins with the verdict.
         let has_device = self.conf().quorum_options.device.is_some();
         let lease = timing.lease() + if has_device { detection } else { Duration::ZERO };
-        guardians::ms(model.watchdog.map_or(detection, |timeout| lease + timeout))
+        supervisors::ms(model.watchdog.map_or(detection, |timeout| lease + timeout))
     }
 
     /// Corosync is stopped by a signal, and the daemon above it is not.

@@ -203,7 +203,7 @@ impl World {
 
     /// The daemon ends at once (killed, or a panic); the services run on, and it does not return.
     pub fn kill_only_the_daemon(&mut self, node: NodeId) {
-        self.guardians.cannot_start.insert(node);
+        self.supervisors.cannot_start.insert(node);
         self.kill_daemon(node);
         self.daemon_ended(node, End::Died(137));
     }

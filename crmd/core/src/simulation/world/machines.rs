@@ -74,7 +74,7 @@ impl World {
         };
         self.self_fencing.daemon_starts(node);
         self.nodes.insert(node, entry);
-        self.guardian(node);
+        self.supervisor(node);
         self.start_ring(node, quorum);
         self.form(&[node], &BTreeSet::new());
     }
@@ -97,7 +97,7 @@ impl World {
         self.stopped.remove(&node);
         self.stuck.remove(&node);
         self.seen_all.remove(&node);
-        self.guardians.forget(node);
+        self.supervisors.forget(node);
         self.self_fencing.forget(node);
         self.safety.is_off(node, self.now);
         self.quorum_policy.forget(&World::name(node));

@@ -39,7 +39,7 @@ impl World {
             rings.with(node, |ring, now| ring.set_timing(timing, now));
         }
         if !self.nodes.is_empty() {
-            self.run_for(guardians::ms(CHANGE));
+            self.run_for(supervisors::ms(CHANGE));
         }
     }
 
@@ -52,7 +52,7 @@ impl World {
     /// The daemon and its supervisor do not run for a time, while the watchdog does.
     pub fn pause_machine(&mut self, node: NodeId, time: Ms) {
         self.stop_process(node, time);
-        self.guardians.paused_until.insert(node, self.now + time);
+        self.supervisors.paused_until.insert(node, self.now + time);
     }
 
     /// The fence devices that have received their command: when each strikes, who has run it, and its target.
@@ -77,7 +77,7 @@ impl World {
     pub(super) fn query_power(&mut self, node: NodeId, query: PowerQuery) {
         self.power.queries += 1;
         let is_slow = self.power.status == Status::Slow;
-        let time = if is_slow { guardians::ms(query.timeout) } else { ANSWER };
+        let time = if is_slow { supervisors::ms(query.timeout) } else { ANSWER };
         self.schedule_at(node, time, Later::PowerStatus(Box::new(query)));
     }
 
@@ -98,8 +98,9 @@ impl World {
 
     pub(super) fn answer_query(&mut self, node: NodeId, query: PowerQuery) {
         let target = (1..=self.count).map(NodeId).find(|n| World::name(*n) == query.target);
-        let is_on =
-            |it: NodeId| self.is_up(it) || self.guardians.runs(it) || !self.runs_on(it).is_empty();
+        let is_on = |it: NodeId| {
+            self.is_up(it) || self.supervisors.runs(it) || !self.runs_on(it).is_empty()
+        };
         let status = match self.power.status {
             Status::Honest if target.is_some_and(is_on) => PowerStatus::On,
             Status::AlwaysOn => PowerStatus::On,

@@ -63,7 +63,7 @@ impl SelfFencing {
                 let ms = Duration::from_millis;
                 let msgwait = self.sbd.then_some(ms(MSGWAIT));
                 let time = handover_time(time + ms(MARGIN), ms(WATCHDOG), msgwait);
-                self.deadlines.insert(node, now + guardians::ms(time));
+                self.deadlines.insert(node, now + supervisors::ms(time));
             }
             (None, Some(_)) => {}
             (_, None) => _ = self.deadlines.remove(&node),
@@ -100,11 +100,11 @@ impl World {
         let (health, now, timeout) =
             (self.health_of(node), self.mono(), Duration::from_millis(WATCHDOG));
         let has_left = self.nodes.get(&node).is_some_and(|n| n.inspect().has_left());
-        if !self.guardians.runs(node) || has_left {
+        if !self.supervisors.runs(node) || has_left {
             self.self_fencing.feeders.remove(&node);
             return true;
         }
-        if self.now < self.guardians.resumes_at(node) {
+        if self.now < self.supervisors.resumes_at(node) {
             return true;
         }
         if self.self_fencing.unconfigured.contains(&node) {
@@ -129,7 +129,7 @@ impl World {
             permission.heard(now, health.permits_feeding(fencing.sbd));
         }
         if self.now >= *next {
-            *next = self.now + guardians::ms(Permission::interval(timeout));
+            *next = self.now + supervisors::ms(Permission::interval(timeout));
             if reads && fencing.poisoned.contains(&node) {
                 return false;
             } else if reads {
@@ -153,7 +153,7 @@ impl World {
                 Input::Watchdog(Watchdog { armed: Some(timeout), ..Watchdog::default() }),
             );
         }
-        self.guardian(node).hurry(Some(timeout));
+        self.supervisor(node).hurry(Some(timeout));
         true
     }
 }

@@ -45,7 +45,7 @@ impl World {
     /// The daemon and its supervisor stop running for an hour; resources and the watchdog do not.
     pub fn freeze_machine(&mut self, node: NodeId) {
         self.stop_process(node, 3_600_000);
-        self.guardians.forget(node);
+        self.supervisors.forget(node);
     }
 
     /// Everything is switched on and connected.

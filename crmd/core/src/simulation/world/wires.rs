@@ -174,7 +174,7 @@ impl World {
         self.wires.as_ref().is_some_and(|rings| cut(&rings.network.cut))
     }
 
-    /// The daemon's process is stopped for a time; its guardian and its services are not.
+    /// The daemon's process is stopped for a time; its supervisor and its services are not.
     pub fn stop_process(&mut self, node: NodeId, time: Ms) {
         // The ring of a stopped process sleeps until the end of the first stop, and its main loop must not wake before.
         if self.stopped.contains_key(&node) {

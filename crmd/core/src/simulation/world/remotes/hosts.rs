@@ -227,7 +227,7 @@ impl World {
                 format_args!("{} {} for {}: {rc}", op.action, op.resource, client.0),
             );
         } else {
-            job.due = self.now + guardians::ms(op.interval);
+            job.due = self.now + supervisors::ms(op.interval);
             host.jobs.push(job);
         }
         if op.action == "start" && !op.params.contains_key("CRM_meta_clone") {

@@ -70,7 +70,7 @@ impl World {
                 self.number += 1;
                 let link = Link {
                     id: self.number,
-                    deadline: self.now + guardians::ms(target.timeout),
+                    deadline: self.now + supervisors::ms(target.timeout),
                     target: *target,
                     is_probe,
                     daemon: None,
@@ -177,7 +177,7 @@ impl World {
             host.cancel(|_| true);
             host.unconfirmed.clear();
         });
-        (link.daemon, link.deadline) = (daemon, now + guardians::ms(link.target.dead_after));
+        (link.daemon, link.deadline) = (daemon, now + supervisors::ms(link.target.dead_after));
         events.push(Event::Connected { uptime: Some(Duration::from_millis(now - since)) });
         None
     }
@@ -200,7 +200,7 @@ impl World {
         if host.is_leaving && !std::mem::replace(&mut link.has_heard_shutdown, true) {
             events.push(Event::ShutdownRequested);
         }
-        link.deadline = self.now + guardians::ms(link.target.dead_after);
+        link.deadline = self.now + supervisors::ms(link.target.dead_after);
         self.remotes.hosts.get_mut(&link.target.node).expect("the host exists").renewed = self.now;
         self.deliver(member, link);
         None

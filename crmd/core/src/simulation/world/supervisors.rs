@@ -1,4 +1,4 @@
-//! The guardian of each daemon, with the decisions of the real one.
+//! The supervisor of each daemon, with the decisions of the real one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -13,9 +13,9 @@ use crate::watch::{Act, End, Instruction, Pulse, Watch};
 const LEAST_LEASE: Ms = 500;
 
 #[derive(Default)]
-pub struct Guardians {
+pub struct Supervisors {
     all: BTreeMap<NodeId, Watch>,
-    /// When what a daemon has left is stopped whose guardian has ended with it.
+    /// When what a daemon has left is stopped whose supervisor has ended with it.
     left: BTreeMap<NodeId, Ms>,
     /// Until when the next daemon has to be with the others.
     leases: BTreeMap<NodeId, Ms>,
@@ -31,7 +31,7 @@ pub(super) fn ms(time: Duration) -> Ms {
     Ms::try_from(time.as_millis()).unwrap()
 }
 
-impl Guardians {
+impl Supervisors {
     /// The machine has lost its power.
     pub fn forget(&mut self, node: NodeId) {
         self.all.remove(&node);
@@ -65,10 +65,10 @@ impl World {
         Duration::from_millis(self.now)
     }
 
-    /// The guardian of a node: it is there before its daemon.
-    pub(super) fn guardian(&mut self, node: NodeId) -> &mut Watch {
+    /// The supervisor of a node: it is there before its daemon.
+    pub(super) fn supervisor(&mut self, node: NodeId) -> &mut Watch {
         let now = self.mono();
-        let Guardians { all, left, .. } = &mut self.guardians;
+        let Supervisors { all, left, .. } = &mut self.supervisors;
         all.entry(node).or_insert_with(|| {
             let mut watch = Watch::new(now);
             assert_eq!(watch.due(now), Some(Act::Start));
@@ -78,27 +78,28 @@ impl World {
     }
 
     pub(super) fn take_lease(&mut self, node: NodeId) -> Duration {
-        // Tests replace daemons without their guardian, which would have noted this.
-        let running = self.guardians.all.get(&node).and_then(|watch| watch.time_left(self.mono()));
+        // Tests replace daemons without their supervisor, which would have noted this.
+        let running =
+            self.supervisors.all.get(&node).and_then(|watch| watch.time_left(self.mono()));
         let least = running.map_or(LEAST_LEASE, ms).min(LEAST_LEASE);
-        let until = self.guardians.leases.remove(&node).unwrap_or(self.now + least);
+        let until = self.supervisors.leases.remove(&node).unwrap_or(self.now + least);
         Duration::from_millis(until.max(self.now))
     }
 
-    pub(super) fn instruct_guardian(&mut self, node: NodeId, instruction: Instruction) {
+    pub(super) fn instruct_supervisor(&mut self, node: NodeId, instruction: Instruction) {
         if !self.is_up(node) {
             // Said by a daemon on its way out.
             return;
         }
-        self.trace(node, format_args!("its guardian has the {instruction:?}"));
+        self.trace(node, format_args!("its supervisor has the {instruction:?}"));
         let now = self.mono();
         let (quorate, patience) = (self.nodes[&node].quorate, self.time_to_exclusion(node));
-        let watch = self.guardian(node);
+        let watch = self.supervisor(node);
         watch.instructed(now, instruction);
         watch.felt(now, Pulse { quorate, patience });
     }
 
-    /// The guardian of every node has armed its watchdog.
+    /// The supervisor of every node has armed its watchdog.
     pub fn arm_watchdogs(&mut self, timeout: Duration) {
         for node in self.nodes.keys().copied().collect::<Vec<_>>() {
             let watchdog = Watchdog { armed: Some(timeout), ..Watchdog::default() };
@@ -115,22 +116,22 @@ impl World {
     /// The daemon is no more; the machine is.
     pub(super) fn daemon_ended(&mut self, node: NodeId, end: End) {
         let now = self.mono();
-        let Some(watch) = self.guardians.all.get_mut(&node) else { return };
+        let Some(watch) = self.supervisors.all.get_mut(&node) else { return };
         let act = watch.ended(now, end);
         if let Some(left) = watch.time_left(now) {
-            self.guardians.leases.insert(node, self.now + ms(left));
+            self.supervisors.leases.insert(node, self.now + ms(left));
         }
         if let Some(Act::Exit { release_after, .. }) = act {
-            self.guardians.all.remove(&node);
+            self.supervisors.all.remove(&node);
             if let Some(after) = release_after {
-                self.guardians.left.insert(node, self.now + ms(after));
+                self.supervisors.left.insert(node, self.now + ms(after));
             }
         }
     }
 
-    /// The guardian of a node looks what is due.
-    pub(super) fn ask_guardian(&mut self, node: NodeId) {
-        if self.guardians.left.remove(&node).is_some() {
+    /// The supervisor of a node looks what is due.
+    pub(super) fn ask_supervisor(&mut self, node: NodeId) {
+        if self.supervisors.left.remove(&node).is_some() {
             self.release(node);
         }
         let now = self.mono();
@@ -138,7 +139,7 @@ impl World {
         let runs = self.nodes.get(&node).filter(|_| !self.stopped.contains_key(&node));
         let daemon = runs.map(|n| (n.quorate, n.controller.health().quorate));
         let patience = self.time_to_exclusion(node);
-        while let Some(watch) = self.guardians.all.get_mut(&node) {
+        while let Some(watch) = self.supervisors.all.get_mut(&node) {
             if let Some((ring, main_loop)) = daemon {
                 watch.felt(now, Pulse { quorate: ring, patience });
                 if !hangs {
@@ -146,9 +147,9 @@ impl World {
                 }
             }
             let act = watch.due(now);
-            act.iter().for_each(|act| self.trace(node, format_args!("its guardian: {act:?}")));
+            act.iter().for_each(|act| self.trace(node, format_args!("its supervisor: {act:?}")));
             match act {
-                Some(Act::Start) if self.guardians.cannot_start.contains(&node) => {
+                Some(Act::Start) if self.supervisors.cannot_start.contains(&node) => {
                     self.daemon_ended(node, End::Died(137));
                 }
                 Some(Act::Start) => {
@@ -164,7 +165,7 @@ impl World {
                     let ring = self.nodes.get(&node).and_then(|n| self.rings.get(&n.ring));
                     let mates = ring.iter().flat_map(|ring| &ring.members).copied();
                     let mates = mates.filter(|mate| *mate != node).collect();
-                    self.guardians.mates.insert(node, mates);
+                    self.supervisors.mates.insert(node, mates);
                     self.kill_daemon(node);
                     self.daemon_ended(node, End::Died(137));
                 }
@@ -176,7 +177,7 @@ impl World {
 
     /// A daemon comes back to those that it was with.
     fn start_again(&mut self, node: NodeId) {
-        let mates = self.guardians.mates.remove(&node).unwrap_or_default();
+        let mates = self.supervisors.mates.remove(&node).unwrap_or_default();
         if self.is_up(node) {
             // Somebody else was faster.
             return;

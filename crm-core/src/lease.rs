@@ -3,21 +3,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::scalar::milliseconds;
+use crate::model::properties::Properties;
 use crate::scheduler::Constraints;
 use crate::scheduler::input::op_timeout;
 use crate::scheduler::model::{Resource, RscIx, Task};
 
-/// The cluster property that sets the lease.
-pub const PROPERTY: &str = "quorum-lease";
 /// The default, which is also the minimum.
 pub const DEFAULT: Duration = Duration::from_millis(500);
 /// The maximum.
 pub const MAX: Duration = Duration::from_secs(3600);
 
-/// The lease for a value of [`PROPERTY`].
-pub fn duration(value: Option<&str>) -> Duration {
-    value.and_then(milliseconds).map_or(DEFAULT, Duration::from_millis).clamp(DEFAULT, MAX)
+/// The lease that `quorum-lease` sets.
+pub fn duration(properties: &Properties<'_>) -> Duration {
+    properties.quorum_lease().clamp(DEFAULT, MAX)
 }
 
 /// The name of an operation (`demote` or `stop`) of a primitive in a [`StopOrder`]. Clone instances share one name.
@@ -172,7 +170,8 @@ impl StopOrder {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cib::parse;
+    use crate::cib::{Element, parse};
+    use crate::model::properties::written;
     use crate::rules::Moment;
     use crate::scheduler::{Input, check};
 
@@ -226,6 +225,11 @@ mod tests {
     #[test]
     fn the_lease_has_bounds() {
         let values = [None, Some("soon"), Some("0"), Some("90s"), Some("48h")];
-        assert_eq!(values.map(duration), [DEFAULT, DEFAULT, DEFAULT, Duration::from_secs(90), MAX]);
+        let lease = |value| {
+            let mut cib = Element::new("cib");
+            written::set(&mut cib, "quorum-lease", value);
+            duration(&Properties::in_force(&cib))
+        };
+        assert_eq!(values.map(lease), [DEFAULT, DEFAULT, DEFAULT, Duration::from_secs(90), MAX]);
     }
 }

@@ -959,6 +959,12 @@ pub struct Step {
     /// It did not come to its end.
     #[prost(bool, tag = "6")]
     pub failed: bool,
+    /// How many actions it has, if `detail` does not list all of them.
+    #[prost(uint32, optional, tag = "80")]
+    pub action_count: ::core::option::Option<u32>,
+    /// The nodes that it fences or unfences.
+    #[prost(string, repeated, tag = "81")]
+    pub fenced: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// A client's question that members answer from their own machines, each by a Finding.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -9,6 +9,7 @@ use crm_client::access::{Access, AccessError, socket_path};
 use crm_client::{Client, Error, WAIT};
 use crm_language::message::Message;
 use crm_lrm::neighbors;
+use nix::fcntl::{Flock, FlockArg};
 
 use crate::printer::Printer;
 use crate::progress::Progress;
@@ -116,18 +117,26 @@ pub fn start_here(session: &mut Session) -> Outcome {
         .process_group(0)
         .spawn()
         .map_err(|e| wrong("the daemon cannot be started", e))?;
-    wait_until_up(session, Duration::from_secs(30), || match daemon.try_wait() {
-        Ok(Some(_)) => {
-            let why = std::fs::read_to_string(&said).unwrap_or_default();
-            // A supervisor was faster; its daemon will answer.
-            if why.contains("another crmd is running") {
-                return Ok(());
-            }
-            Err(format!("the daemon does not start: {}", why.trim().trim_start_matches("crmd: "))
-                .into())
+    let mut has_rival = false;
+    wait_until_up(session, Duration::from_secs(30), || {
+        if !matches!(daemon.try_wait(), Ok(Some(_))) {
+            return Ok(());
         }
-        _ => Ok(()),
+        // A supervisor was faster; its daemon will answer.
+        has_rival = has_rival || is_locked();
+        if has_rival {
+            return Ok(());
+        }
+        let why = std::fs::read_to_string(&said).unwrap_or_default();
+        Err(format!("the daemon does not start: {}", why.trim().trim_start_matches("crmd: "))
+            .into())
     })
+}
+
+/// Whether a daemon of this node holds the lock that only one can have.
+pub(crate) fn is_locked() -> bool {
+    let file = std::fs::File::open(socket_path().with_file_name("crmd.lock"));
+    file.is_ok_and(|file| Flock::lock(file, FlockArg::LockSharedNonblock).is_err())
 }
 
 /// Whether the system's service manager has a unit for us.

@@ -7,6 +7,7 @@ use std::rc::Rc;
 use crm_client::predict::{Outlook, Predictor, now};
 use crm_client::{Commit, Terms};
 use crm_core::cib::Element;
+use crm_core::model::properties::name::VERSION;
 use crm_core::rules::Moment;
 use crm_language::configuration::Consequence;
 use crm_language::draft::{self, Editing, Verdict};
@@ -93,7 +94,7 @@ pub fn define(session: &mut Session, words: &[Word], source: &Rc<Source>) -> Out
 /// Properties with a `dc-version` were printed by a cluster, not typed. Those that today's schema refuses are converted
 /// as `load` does it, and each is named. A batch fails instead, as it does in crmsh, and is told of `load`.
 fn convert_pasted_dump(session: &mut Session, statement: &mut Statement) -> Outcome {
-    let is_dump = statement.element.children().any(|pair| pair.attr("name") == Some("dc-version"));
+    let is_dump = statement.element.children().any(|pair| pair.attr("name") == Some(VERSION));
     if !session.interactive || !is_dump || open(session)?.now.schema() < SchemaVersion(3, 0) {
         return Ok(());
     }

@@ -106,8 +106,18 @@ type Overview = {
   unconfirmed: { revision: string; author: string; left_ms: Count }[];
   tickets: { name: string; state: string }[];
   leftovers: { id: string; resource: string; node: string; forbids: boolean; author: string | null }[];
-  plan: { steps: { depth: Count; text: string; reason: string | null; state: string }[]; more: Count };
+  plan: { steps: PlannedStep[]; more: Count };
   recent: { time: number; node: string; text: string; failed: boolean }[];
+};
+
+type PlannedStep = {
+  depth: Count;
+  operation: string;
+  resource: string | null;
+  node: string | null;
+  text: string;
+  reason: string | null;
+  state: string;
 };
 
 type Summary = {
@@ -409,6 +419,8 @@ type ClusterEvent = {
   resource?: string;
   action?: string;
   exit_code?: number;
+  action_count?: Count;
+  fenced?: string[];
   input?: string;
   failed?: boolean;
 };

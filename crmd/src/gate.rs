@@ -236,7 +236,7 @@ impl Gate {
 
 /// Whether everybody on a node may see the status.
 pub fn is_open(cib: &Element) -> bool {
-    Properties::in_force(cib).is_on("status-for-everyone")
+    Properties::in_force(cib).is_status_public()
 }
 
 /// What everybody may see: not what resources, devices and alerts are called with, nor who may do what.

@@ -318,10 +318,10 @@ fn start(carried: Carried, link: Supervisor) -> Result<End, String> {
         let secrets = crm_lrm::secrets::all(&places.state.join("secrets"));
         let lease = supervisor::take_lease(&places.run).unwrap_or(LEAST_LEASE);
         let controller = Controller::new(settings, replica);
-        ring.quorum = controller.initial_quorum();
+        ring.list.config = controller.initial_quorum();
         // Left by `cluster start --wait-for-all`, for this start only.
         let waits_for_all = std::fs::remove_file(places.run.join("wait-for-all")).is_ok();
-        ring.quorum.wait_for_all |= waits_for_all;
+        ring.list.config.wait_for_all |= waits_for_all;
         let controller = if waits_for_all { controller.waiting_for_all() } else { controller };
         let controller = match &next_nodes {
             Some(next) => controller.with_next_nodes(next),

@@ -11,8 +11,8 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use crm_messaging::config::AuthKey;
 use crm_messaging::engine::{EngineConfig, Events, Handle, Peer, start};
-use crm_messaging::group::{Event, ListId, NodeId};
-use crm_messaging::quorum::{QuorumConfig, QuorumOptions};
+use crm_messaging::group::{Event, NodeId};
+use crm_messaging::quorum::{NodeList, QuorumConfig};
 use crm_messaging::totem::Timing;
 
 const NODES: u32 = 3;
@@ -37,13 +37,11 @@ fn rings(dir: &std::path::Path) -> Vec<(Handle, Events)> {
                 nodes: nodes.clone(),
                 cluster_name: "bench".to_owned(),
                 key: AuthKey::new(vec![1; 32]).unwrap(),
-                quorum: QuorumConfig {
-                    expected_votes: NODES,
-                    two_node: false,
-                    wait_for_all: false,
+                list: NodeList {
+                    votes: (1..=NODES).map(|id| (NodeId(id), 1)).collect(),
+                    config: QuorumConfig { expected_votes: NODES, ..Default::default() },
+                    ..NodeList::default()
                 },
-                quorum_options: QuorumOptions::default(),
-                list: ListId::default(),
                 every_link: false,
                 isolates_without_carrier: false,
                 multicast: [].into(),

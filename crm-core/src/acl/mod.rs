@@ -55,7 +55,7 @@ pub fn is_exempt(user: &str) -> bool {
 
 /// Whether a document has its lists in force: the property `enable-acl`.
 pub fn are_enabled(cib: &Element) -> bool {
-    Properties::in_force(cib).is_on("enable-acl")
+    Properties::in_force(cib).enforces_acls()
 }
 
 impl Policy {

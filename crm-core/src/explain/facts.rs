@@ -1,6 +1,7 @@
 //! Facts about resources and nodes in words, and what they follow from.
 
 use crate::Score;
+use crate::model::properties::name;
 use crate::scheduler::Plan;
 use crate::scheduler::model::{
     Cause, Contribution, Fact, HistoryIx, NodeFact, NodeIx, Reason, Remark, Role, RscIx, View,
@@ -91,10 +92,10 @@ fn unmanaged(plan: &Plan, rsc: RscIx) -> Clause {
     let options = &plan.options;
     if options.fencing && !options.have_fence_device {
         let text = "no resource starts without a fence device (stonith-enabled)";
-        return Clause::new(text, Origin::Option { name: "stonith-enabled" });
+        return Clause::new(text, Origin::Option { name: name::FENCING });
     }
     let text = format!("{name} is not managed (maintenance-mode or stop-orphan-resources)");
-    Clause::new(text, Origin::Option { name: "maintenance-mode" })
+    Clause::new(text, Origin::Option { name: name::MAINTENANCE })
 }
 
 /// A fact about a node.
@@ -320,7 +321,7 @@ fn stopped(plan: &Plan, rsc: RscIx) -> Step {
     let name = &r.id;
     if plan.options.stop_all {
         let text = "everything is to be stopped (stop-all-resources)";
-        return (Some(Clause::new(text, Origin::Option { name: "stop-all-resources" })), None);
+        return (Some(Clause::new(text, Origin::Option { name: name::STOP_ALL })), None);
     }
     if is_to_stop(plan, rsc) {
         return (None, Some(Reason::Resource(rsc, Fact::NextRole)));
@@ -371,7 +372,7 @@ pub(super) fn obstacle(plan: &Plan, rsc: RscIx, node: NodeIx) -> Step {
     }
     if own.is_none() && plan[rsc].allowed.get(node).is_none() {
         let text = "nothing allows it there, and symmetric-cluster is false";
-        return (Some(Clause::new(text, Origin::Option { name: "symmetric-cluster" })), None);
+        return (Some(Clause::new(text, Origin::Option { name: name::SYMMETRIC })), None);
     }
     let parent = plan[rsc].parent;
     let banned_by = own.or_else(|| parent.and_then(|p| Some((p, ban(plan, p, node)?))));
@@ -462,12 +463,12 @@ pub(super) fn remedy(chain: &[Clause]) -> Option<String> {
             format!("find out why '{id}' failed on {node}, then clean it up")
         }
         Origin::Node { node } => format!("make {node} available"),
-        Origin::Option { name: "no-quorum-policy" } => {
+        Origin::Option { name: name::QUORUM_POLICY } => {
             "bring enough nodes online to regain quorum".into()
         }
-        Origin::Option { name: "stonith-enabled" } => "configure a fence device".into(),
-        Origin::Option { name: "stop-all-resources" } => "unset stop-all-resources".into(),
-        Origin::Option { name: "symmetric-cluster" } => {
+        Origin::Option { name: name::FENCING } => "configure a fence device".into(),
+        Origin::Option { name: name::STOP_ALL } => "unset stop-all-resources".into(),
+        Origin::Option { name: name::SYMMETRIC } => {
             "add a location constraint that allows a node".into()
         }
         Origin::Option { name } => format!("check the option {name}"),

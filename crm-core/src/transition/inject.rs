@@ -1,6 +1,7 @@
 //! Events that a user asks to pretend before scheduling: nodes coming and going, tickets, results.
 
 use crate::cib::Element;
+use crate::model::properties::name::HAVE_WATCHDOG;
 use crate::model::properties::written;
 use crate::model::status::tickets::Switch;
 use crate::scheduler::model::Release;
@@ -157,12 +158,11 @@ pub fn inject(
 }
 
 fn set_watchdog(editor: &mut StatusEditor<'_>, value: &str) {
-    const NAME: &str = "have-watchdog";
-    let old = written::pairs(editor.cib()).find(|(name, _)| *name == NAME);
+    let old = written::pairs(editor.cib()).find(|(name, _)| *name == HAVE_WATCHDOG);
     match old.map(|(_, old)| old == value) {
         Some(true) => return,
-        Some(false) => written::set(editor.cib(), NAME, Some(value)),
-        None => written::maintain(editor.cib(), NAME, value, true),
+        Some(false) => written::set(editor.cib(), HAVE_WATCHDOG, Some(value)),
+        None => written::maintain(editor.cib(), HAVE_WATCHDOG, value, true),
     }
     editor.configuration_changed();
 }

@@ -3,6 +3,8 @@
 use std::path::Path;
 use std::{fs, io};
 
+use crm_core::model::properties::{PROPERTIES, find};
+
 use crate::layers::modules;
 
 /// Names that mean nothing else. They count anywhere in a string, so that XPaths and formatted names are found.
@@ -53,6 +55,9 @@ const ACCESSES: [&str; 11] = [
     "attr(\"granted\")",
 ];
 
+/// In [`ALLOWED`], the name of any cluster property. Those count where they are a whole string.
+const PROPERTY: &str = "any property";
+
 /// Where they may occur: a crate and a module with those inside it, the names (none: all), and why.
 const ALLOWED: &[(&str, &str, &[&str], &str)] = &[
     ("crm-core", "model", &[], "the model"),
@@ -68,7 +73,22 @@ const ALLOWED: &[(&str, &str, &[&str], &str)] = &[
         &[],
         "reads histories in one pass, without building their elements",
     ),
-    ("crm-core", "transition::xml", &["node_in_maintenance"], "Pacemaker's transition graph"),
+    ("crm-core", "scheduler::input::options", &[PROPERTY], "Pacemaker's validation and warnings"),
+    (
+        "crm-core",
+        "scheduler::actions::fencing",
+        &["priority-fencing-delay"],
+        "an action's parameter",
+    ),
+    ("crm-core", "scheduler::input::digests", &["stonith-timeout"], "a device's parameter"),
+    ("crm-core", "scheduler::model", &[PROPERTY], "Pacemaker's transition graph; explanations"),
+    (
+        "crm-core",
+        "transition::xml",
+        &["node_in_maintenance", PROPERTY],
+        "Pacemaker's transition graph",
+    ),
+    ("crm-lrm", "stonith::request", &["stonith-timeout"], "a device's parameter"),
     ("crmd/proxy", "controld", &[], "Pacemaker's IPC messages"),
     (
         "crmd/proxy",
@@ -77,13 +97,21 @@ const ALLOWED: &[(&str, &str, &[&str], &str)] = &[
         "Pacemaker's IPC messages",
     ),
     ("resource-agents", "attribute", &["crm_config"], "an option of crm_attribute"),
+    ("resource-agents", "controld", &[PROPERTY], "arguments of crm_attribute"),
+    ("crm-shell/language", "check::semantic", &["stonith-timeout"], "a device's parameter"),
+    ("crm-shell/language", "legacy", &[PROPERTY], "converts old configurations"),
     ("crm-shell/language", "vocabulary", &[], "the grammar"),
     ("crm-shell/language", "configuration", &["crm_config"], "the grammar: the order of sections"),
     ("crm-shell/import", "heartbeat", &[], "an importer"),
+    ("crm-shell/import", "keepalived", &[PROPERTY], "an importer"),
+    ("crm-shell/import", "ldirectord", &[PROPERTY], "an importer"),
+    ("crm-shell/import", "rhcs", &[PROPERTY], "an importer"),
+    ("crm-shell/tools", "compat::older_api", &[PROPERTY], "Pacemaker's output"),
+    ("crm-shell/language", "described", &[PROPERTY], "Pacemaker's output"),
     (
         "crm-shell/tools",
         "render",
-        &["last-rc-change", "last-granted", "node_state"],
+        &["last-rc-change", "last-granted", "node_state", PROPERTY],
         "Pacemaker's output",
     ),
     (
@@ -115,7 +143,9 @@ fn names_in(text: &str) -> Vec<&'static str> {
     let unescaped = code.replace("\\\\", "").replace("'\"'", "").replace("\\\"", "");
     let strings: Vec<&str> = unescaped.split('"').skip(1).step_by(2).collect();
     let names = NAMES.into_iter().filter(|name| strings.iter().any(|text| text.contains(name)));
-    names.chain(ACCESSES.into_iter().filter(|access| code.contains(access))).collect()
+    let properties = PROPERTIES.iter().map(|it| it.name).filter(|name| strings.contains(name));
+    let accesses = ACCESSES.into_iter().filter(|access| code.contains(access));
+    names.chain(properties).chain(accesses).collect()
 }
 
 /// Every use in the workspace: the crate, the module and the name.
@@ -138,7 +168,8 @@ fn uses() -> io::Result<Vec<(String, String, &'static str)>> {
 fn only_the_model_knows_the_names_in_the_status_and_the_properties() {
     let covers = |allowed: &(&str, &str, &[&str], &str), used: &(String, String, &str)| {
         let is_inside = format!("{}::", used.1).starts_with(&format!("{}::", allowed.1));
-        allowed.0 == used.0 && is_inside && (allowed.2.is_empty() || allowed.2.contains(&used.2))
+        let is_meant = |name: &&str| *name == used.2 || *name == PROPERTY && find(used.2).is_some();
+        allowed.0 == used.0 && is_inside && (allowed.2.is_empty() || allowed.2.iter().any(is_meant))
     };
     let uses = uses().unwrap();
     let outside = uses.iter().filter(|used| !ALLOWED.iter().any(|allowed| covers(allowed, used)));
@@ -154,6 +185,7 @@ fn only_the_model_knows_the_names_in_the_status_and_the_properties() {
 #[test]
 fn names_count_in_strings_and_not_in_identifiers_comments_or_tests() {
     let text = "fn node_state() { f('\"', \"a \\\" b\", format!(\"fail-count-{id}\")); cib.child(\"status\") }\n\
+                get(\"batch-limit\"); warn(\"set enable-acl\");\n\
                 // \"in_ccm\"\n#[cfg(test)]\nmod tests { \"dc-uuid\" }";
-    assert_eq!(names_in(text), ["fail-count-", "child(\"status\")"]);
+    assert_eq!(names_in(text), ["fail-count-", "batch-limit", "child(\"status\")"]);
 }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crm_core::cib::Element;
+use crm_core::model::properties::name::LAST_REFRESH;
 use crm_core::model::properties::written;
 
 use crate::protocol::HeldRole;
@@ -34,7 +35,7 @@ fn objects(cib: &Element) -> BTreeMap<&str, &Element> {
     let objects = sections.flat_map(Element::children).filter(|it| !written::is_set(it));
     all.extend(objects.filter_map(|e| Some((e.attr("uname").or(e.id())?, e))));
     // The cluster sets these itself.
-    all.retain(|name, _| !DROPPED_PROPERTIES.contains(name) && *name != "last-lrm-refresh");
+    all.retain(|name, _| !DROPPED_PROPERTIES.contains(name) && *name != LAST_REFRESH);
     all
 }
 

@@ -164,7 +164,7 @@ impl Unnoticed {
         let owners = resources.descendants().filter(|it| it.find_id(&self.resource).is_some());
         let nodes = section("nodes").into_iter().flat_map(Element::children);
         let mut node = nodes.filter(|node| node.attr("uname") == Some(&self.node));
-        if Properties::in_force(cib).is_on("maintenance-mode")
+        if Properties::in_force(cib).is_in_maintenance()
             || node.any(|node| is_set(node, "instance_attributes", "maintenance"))
             || owners
                 .chain(section("rsc_defaults"))

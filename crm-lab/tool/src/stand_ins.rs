@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crm_client::resources::places::Places;
 use crm_core::cib::Element;
 use crm_core::cib::remote::names_connection;
+use crm_core::model::properties::name::{self, WATCHDOG_TIMEOUT};
 use crm_core::model::properties::{Properties, names_of, written};
 use crm_core::model::status::failures;
 use crm_core::redact::is_secret_name;
@@ -26,9 +27,13 @@ const ALERT: &str = "/opt/lab/alert";
 pub const ACTIONS: [&str; 8] =
     ["start", "stop", "monitor", "promote", "demote", "notify", "migrate_to", "migrate_from"];
 /// Properties that describe the production daemons or their hardware.
-pub const DROPPED_PROPERTIES: [&str; 5] =
-    ["dc-version", "cluster-infrastructure", "cluster-name", "have-watchdog", WATCHDOG];
-const WATCHDOG: &str = "stonith-watchdog-timeout";
+pub const DROPPED_PROPERTIES: [&str; 5] = [
+    name::VERSION,
+    name::INFRASTRUCTURE,
+    name::CLUSTER_NAME,
+    name::HAVE_WATCHDOG,
+    WATCHDOG_TIMEOUT,
+];
 /// Transient attributes that the cluster maintains itself, apart from fail counts.
 const OWN_ATTRIBUTES: [&str; 5] = ["master-", "shutdown", "terminate", "probe_complete", "#"];
 
@@ -159,10 +164,10 @@ impl Translation<'_> {
     /// Adds a fence device if fencing is enabled and production has none, or relies on watchdogs.
     fn provide_fencing(&mut self) {
         let properties = Properties::in_force(&self.configuration);
-        let enabled = properties.is_on("stonith-enabled");
+        let enabled = properties.is_fencing_enabled();
         // A negative timeout means twice the watchdog's own, which is 5 s by default.
         let watchdog = properties
-            .text(WATCHDOG)
+            .text(WATCHDOG_TIMEOUT)
             .map(|text| if text.starts_with('-') { "10s" } else { text })
             .and_then(crm_scalar::milliseconds)
             .filter(|ms| *ms > 0);
@@ -173,7 +178,7 @@ impl Translation<'_> {
         let (note, delay) = match (enabled, has_device, watchdog) {
             (false, ..) | (true, true, None) => return,
             (true, true, Some(_)) => {
-                let note = format!("the lab has no watchdogs, so {WATCHDOG} is left out");
+                let note = format!("the lab has no watchdogs, so {WATCHDOG_TIMEOUT} is left out");
                 return self.notes.push(note);
             }
             (true, false, Some(ms)) => (
@@ -451,7 +456,7 @@ mod tests {
     #[test]
     fn watchdogs_become_a_delayed_device() {
         let (rehearsal, notes) = translated("property stonith-watchdog-timeout=12s").unwrap();
-        assert!(!rehearsal.configuration.contains(WATCHDOG));
+        assert!(!rehearsal.configuration.contains(WATCHDOG_TIMEOUT));
         assert!(rehearsal.configuration.contains(r#"name="pcmk_delay_base" value="12s""#));
         assert!(notes[0].contains("watchdogs"), "{notes:?}");
     }

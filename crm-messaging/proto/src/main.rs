@@ -30,6 +30,9 @@ fn generate(source: &Path, file: &str, target: &Path) -> Result<(), Box<dyn Erro
     }
     let none = "#[serde(skip_serializing_if = \"Option::is_none\")]";
     code = code.field_attribute("crm.v1.Event.exit_code", none);
+    code = code.field_attribute("crm.v1.Event.action_count", none);
+    let empty = "#[serde(skip_serializing_if = \"Vec::is_empty\")]";
+    code = code.field_attribute("crm.v1.Event.fenced", empty);
     let no = "#[serde(skip_serializing_if = \"std::ops::Not::not\")]";
     code.field_attribute("crm.v1.Event.failed", no).compile_fds(files)?;
     Ok(())

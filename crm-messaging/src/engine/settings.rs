@@ -5,8 +5,8 @@ use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _};
 use std::path::PathBuf;
 
 use crate::config::{AuthKey, ClusterConf, IpVersion, Multicast};
-use crate::group::{ListId, NodeId};
-use crate::quorum::{NodeList, QuorumConfig, QuorumOptions};
+use crate::group::NodeId;
+use crate::quorum::NodeList;
 use crate::totem::Timing;
 
 /// A node of the list, as the ring sees it.
@@ -42,12 +42,8 @@ pub struct EngineConfig {
     pub cluster_name: String,
     /// The secret that members share.
     pub key: AuthKey,
-    /// How votes count.
-    pub quorum: QuorumConfig,
-    /// What changes who counts while the cluster runs.
-    pub quorum_options: QuorumOptions,
-    /// The number of the node list.
-    pub list: ListId,
+    /// Who counts, and how.
+    pub list: NodeList,
     /// The protocol's times.
     pub timing: Timing,
     /// Every packet goes over all links, not only over the first that works.
@@ -161,9 +157,7 @@ impl EngineConfig {
             local,
             cluster_name: conf.totem.first_name().to_owned(),
             key,
-            quorum: conf.quorum,
-            quorum_options: conf.quorum_options.clone(),
-            list: conf.list,
+            list: conf.node_list(),
             timing: Timing::from_conf(&conf.totem, nodes.len()),
             nodes,
             every_link: conf.totem.every_link,
@@ -174,16 +168,6 @@ impl EngineConfig {
             state_dir,
             realtime: conf.realtime,
         })
-    }
-
-    /// Who counts, and how.
-    pub fn node_list(&self) -> NodeList {
-        NodeList {
-            id: self.list,
-            votes: self.nodes.iter().map(|node| (node.id, node.votes)).collect(),
-            config: self.quorum,
-            options: self.quorum_options.clone(),
-        }
     }
 
     /// The numbers of all listed nodes.

@@ -67,7 +67,7 @@ impl Driver {
         shared: Arc<Shared>,
         events: EventSender,
     ) -> Result<Driver, StartError> {
-        let (ids, list) = (config.node_ids(), config.node_list());
+        let (ids, list) = (config.node_ids(), config.list.clone());
         let me = config.nodes.iter().find(|node| node.id == config.local);
         let own = me.map(|node| node.addresses.clone()).unwrap_or_default();
         let links = Wires::open(&own)?;
@@ -82,8 +82,8 @@ impl Driver {
         let ring = RingConfig {
             me: config.local,
             incarnation: sessions.incarnation(),
-            nodes: config.nodes.iter().map(|node| (node.id, node.votes)).collect(),
-            quorum: config.quorum,
+            nodes: config.list.votes.clone(),
+            quorum: config.list.config,
             timing: config.timing,
             max_packet: usize::from(config.mtu).saturating_sub(headers + OVERHEAD),
             window: links.iter().map(super::net::Link::window).min().unwrap_or(16),

@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use crm_messaging::config::AuthKey;
 use crm_messaging::engine::{EngineConfig, Events, Handle, MAX_MESSAGE, Peer, start};
-use crm_messaging::group::{Departure, Event, ListId, NodeId, SendError, View};
-use crm_messaging::quorum::{QuorumConfig, QuorumOptions};
+use crm_messaging::group::{Departure, Event, NodeId, SendError, View};
+use crm_messaging::quorum::{NodeList, QuorumConfig};
 use crm_messaging::totem::Timing;
 use crm_sim::ring::timing;
 
@@ -36,13 +36,11 @@ fn config(local: u32, addresses: &[SocketAddr], dir: &Path) -> EngineConfig {
         nodes: addresses.iter().enumerate().map(node).collect(),
         cluster_name: "test".to_owned(),
         key: AuthKey::new(vec![1; 32]).unwrap(),
-        quorum: QuorumConfig {
-            expected_votes: addresses.len() as u32,
-            two_node: false,
-            wait_for_all: false,
+        list: NodeList {
+            votes: (1..=addresses.len() as u32).map(|id| (NodeId(id), 1)).collect(),
+            config: QuorumConfig { expected_votes: addresses.len() as u32, ..Default::default() },
+            ..NodeList::default()
         },
-        quorum_options: QuorumOptions::default(),
-        list: ListId::default(),
         every_link: false,
         isolates_without_carrier: false,
         multicast: [].into(),

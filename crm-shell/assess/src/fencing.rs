@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::OnceLock;
 
 use crm_core::cib::Element;
+use crm_core::model::properties::Properties;
 use crm_core::rules::Moment;
 use crm_core::scheduler::model::{Cluster, Role};
 use crm_lrm::stonith::{HostCheck, host_check, is_static_host, listed, word};
 use crm_messaging::group::NodeId;
-use crmd_core::controller::rules::{Device, fence_levels, watchdog_timeout};
+use crmd_core::controller::rules::{Device, fence_levels};
 
 use crate::devices::{failures, fences_nothing, machine, shortcoming};
 use crate::quorum::Voting;
@@ -111,7 +112,8 @@ impl Fencing {
         online: &Nodes,
         device_time: Option<Ms>,
     ) -> Fencing {
-        let configured = watchdog_timeout(cib).map(|time| ms(time).max(RESET_TIME));
+        let configured =
+            Properties::in_force(cib).watchdog_timeout().map(|time| ms(time).max(RESET_TIME));
         let watchdog =
             configured.filter(|_| !voting.is_two_node() && cluster.options.have_watchdog);
         let has_sbd = cluster.resources.iter().any(|r| r.is_fence_device && is_sbd(&r.agent.kind));

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crm_core::model::properties::Properties;
 use crm_core::scheduler::model::QuorumPolicy;
-use crmd_core::controller::rules::fences_unknown_nodes;
 
 use crate::baseline::Baseline;
 use crate::fencing::{Request, Success};
@@ -136,7 +136,7 @@ impl Baseline {
             let request = Request { target, members, has_quorum, broken, time: 0, delay: 0 };
             self.rules.fencing.fence(&self.rules.voting, &request).is_ok()
         };
-        let (verdict, deed) = match fences_unknown_nodes(&self.cib) {
+        let (verdict, deed) = match Properties::in_force(&self.cib).fences_unknown_nodes() {
             false => (Verdict::RunsTwice, "starts the resources too (startup-fencing=false)"),
             true if winner.partition.members.iter().any(can_fence) => {
                 (Verdict::AtRisk, "fences the other side: the nodes keep rebooting each other")

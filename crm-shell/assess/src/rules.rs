@@ -7,7 +7,6 @@ use crm_core::cib::Element;
 use crm_core::model::properties::Properties;
 use crm_core::model::status::{self, Standing, planning};
 use crm_core::rules::Moment;
-use crm_core::scalar::milliseconds;
 use crm_core::scheduler::model::{Cluster, NodeKind, QuorumPolicy};
 use crm_core::scheduler::{Input, Recorded};
 use crm_core::transition::Limits;
@@ -96,10 +95,7 @@ impl Rules {
             durations: Durations::read(cluster),
             agents: Agents::read(cluster),
             limits: daemon::limits(cib),
-            transition_delay: properties
-                .get("transition-delay")
-                .and_then(milliseconds)
-                .unwrap_or(0),
+            transition_delay: ms(properties.transition_delay()),
             has_leases,
             unconfirmed: leased.map(|(_, name)| name.as_str().into()).collect(),
             has_witness: voting.has_witness() && !settings.is_witness_down,

@@ -190,7 +190,7 @@ impl Baseline {
         let held: Nodes = lost.iter().copied().filter(|name| is_held(name)).cloned().collect();
         if has_leases && partition.has_quorum && held.len() < lost.len() {
             let properties = Properties::at(&cib, self.rules.now, cluster.release);
-            start += ms(lease::duration(properties.get(lease::PROPERTY)) + LEASE_MARGIN);
+            start += ms(lease::duration(&properties) + LEASE_MARGIN);
         }
         partition.is_frozen |= !held.is_empty() && voting.is_two_node();
         StatusMut::new(&mut cib).set_quorum(partition.has_quorum);

@@ -121,7 +121,8 @@ pub enum Action {
     },
     /// Reboots a node by its fence device, and waits for the result.
     Fence(String),
-    /// Confirms that a node is powered off, so that its resources can be recovered.
+    /// Confirms that a node is powered off, so that its resources can be recovered. An import that has waited for it is
+    /// completed by [`Client::resume_import`](crate::Client::resume_import).
     ConfirmFencing(String),
     /// Changes a ticket of this site.
     Ticket(String, TicketChange),

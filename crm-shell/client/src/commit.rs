@@ -1,9 +1,9 @@
 //! Commits: the check of the expected revision, and merging with concurrent commits.
 
 use crm_core::cib::Element;
+use crm_core::model::properties::name;
 use crm_language::configuration::{Configuration, merge};
 use crm_language::diff;
-use crm_language::vocabulary::boolean;
 
 use crate::access::{AccessError, Note};
 use crate::client::Client;
@@ -127,12 +127,12 @@ impl Client<'_> {
     }
 
     fn advise_on_fencing(&mut self, before: &Configuration, after: &Configuration) {
-        if after.property("stonith-enabled").and_then(boolean) == Some(false) {
+        if !after.properties().is_fencing_enabled() {
             self.warn_if_unmanaged();
         }
         self.warn_if_unfenceable(before, after);
-        let is_changed = |name: &str| before.property(name) != after.property(name);
-        if (is_changed("stonith-enabled") || is_changed("no-quorum-policy"))
+        let is_changed = |name: &str| before.properties().get(name) != after.properties().get(name);
+        if (is_changed(name::FENCING) || is_changed(name::QUORUM_POLICY))
             && let Some(daemon) = Daemon::ask(self.access)
             && let Ok(cib) = self.access.cib()
             && let Some(advice) = failover_advice(&cib, &daemon)

@@ -9,6 +9,7 @@
 //! | read the state | [`Client::overview`], [`Client::cib`], [`history`], [`revisions`] |
 //! | predict or carry out an [`Action`] | [`Client::preview`], [`Client::apply`] |
 //! | edit the configuration | [`Client::changeset`], [`Client::preview_changeset`], [`Client::commit_changeset`] |
+//! | load a CIB of Pacemaker | [`Client::import`], [`Client::resume_import`] |
 //! | wait until the cluster is idle | [`Client::wait`] |
 //!
 //! ```
@@ -46,6 +47,7 @@ pub mod describe;
 mod error;
 pub mod files;
 pub mod history;
+pub mod import;
 pub mod neighbours;
 pub mod overview;
 pub mod paths;

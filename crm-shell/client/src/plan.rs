@@ -22,11 +22,50 @@ pub enum StepState {
     Blocked,
 }
 
+/// What an action does, and where.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Work {
+    /// `start`, `stop`, `probe`, `fence`, ...
+    pub operation: String,
+    /// None for fencing.
+    pub resource: Option<String>,
+    /// Where it runs, or the target of fencing; none for the start of a resource that has no place.
+    pub node: Option<String>,
+}
+
+impl Work {
+    fn new(operation: &str, resource: Option<&str>, node: Option<&str>) -> Work {
+        let operation = match operation {
+            "monitor" => "probe",
+            "stonith" => "fence",
+            other => other,
+        };
+        Work {
+            operation: operation.into(),
+            resource: resource.map(Into::into),
+            node: node.map(Into::into),
+        }
+    }
+
+    fn of(action: &Action) -> Work {
+        let resource = action.resource.as_ref().map(|resource| &*resource.id);
+        Work::new(&action.operation, resource, action.node.as_ref().map(|node| &*node.name))
+    }
+
+    fn words(&self) -> String {
+        let node = self.node.as_ref().map_or(String::new(), |node| format!(" on {node}"));
+        format!("{} {}{node}", self.operation, self.resource.as_deref().unwrap_or_default())
+    }
+}
+
 /// One action.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Step {
     /// How deep it is in the tree.
     pub depth: usize,
+    /// What it does.
+    #[serde(flatten)]
+    pub work: Work,
     /// `start vip on node1`
     pub text: String,
     /// Why, where the scheduler says so.
@@ -70,22 +109,23 @@ pub fn plan(cluster: &Cluster, graph: &Graph, is_probing: bool) -> Plan {
         below.get(&None).into_iter().flatten().rev().map(|ix| (*ix, 0)).collect();
     while let Some((ix, depth)) = stack.pop() {
         let Some(action) = shown.get(&ix) else { continue };
-        let text = words(action);
+        let (work, text) = (Work::of(action), words(action));
         let state = match () {
-            () if running.contains(&text) => StepState::Running,
+            () if running.contains(&work) => StepState::Running,
             () if action.mark == crm_core::transition::Mark::Blocked => StepState::Blocked,
             () => StepState::Waiting,
         };
-        steps.push(Step { depth, text, reason: action.reason.clone(), state });
+        steps.push(Step { depth, work, text, reason: action.reason.clone(), state });
         for child in below.get(&Some(ix)).into_iter().flatten().rev() {
             stack.push((*child, depth + 1));
         }
     }
-    let missing: Vec<&String> =
-        running.iter().filter(|r| !steps.iter().any(|s| s.text == **r)).collect();
-    let first = missing.into_iter().map(|text| Step {
+    let missing: Vec<&Work> =
+        running.iter().filter(|r| !steps.iter().any(|s| s.work == **r)).collect();
+    let first = missing.into_iter().map(|work| Step {
         depth: 0,
-        text: text.clone(),
+        work: work.clone(),
+        text: work.words(),
         reason: None,
         state: StepState::Running,
     });
@@ -139,26 +179,21 @@ fn parent(
 }
 
 pub(crate) fn words(action: &Action) -> String {
-    let node = action.node.as_ref().map_or(String::new(), |n| format!(" on {}", n.name));
     if action.operation == "stonith" {
         let name = action.node.as_ref().map_or("", |n| &*n.name);
         return format!("fence {name} ({})", action.meta("stonith_action").unwrap_or("reboot"));
     }
-    let operation = if action.operation == "monitor" { "probe" } else { &*action.operation };
-    let resource = action.resource.as_ref().map_or("", |r| &*r.id);
-    format!("{operation} {resource}{node}")
+    Work::of(action).words()
 }
 
-/// Operations that were ordered and are not answered, as [`words`] says them.
-fn running(cluster: &Cluster) -> Vec<String> {
+/// Operations that were ordered and are not answered.
+fn running(cluster: &Cluster) -> Vec<Work> {
     let mut all = Vec::new();
     for history in &cluster.histories {
         for op in history.ops.iter().filter(|op| op.status == -1 && op.interval == 0) {
             let Some(task) = &op.task else { continue };
             let node = op.on_node.as_deref().unwrap_or(&cluster[history.node].name);
-            let task = task.as_str();
-            let task = if task == "monitor" { "probe" } else { task };
-            all.push(format!("{task} {} on {node}", history.id));
+            all.push(Work::new(task.as_str(), Some(&history.id), Some(node)));
         }
     }
     all

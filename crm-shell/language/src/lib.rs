@@ -13,6 +13,7 @@ pub mod check;
 pub mod configuration;
 mod constraint;
 pub mod definitions;
+pub mod described;
 pub mod diff;
 pub mod draft;
 mod grammar;

@@ -6,6 +6,7 @@ mod stickiness;
 use std::collections::BTreeSet;
 
 use crm_core::cib::Element;
+use crm_core::model::properties::{find, name::FENCING_TIMEOUT, newer_name};
 use crm_core::scalar::milliseconds;
 
 use crate::Kind;
@@ -121,14 +122,12 @@ fn connections<'a>(
 }
 
 fn cluster(configuration: &Configuration, out: &mut Vec<Finding>) {
-    let on = |name: &str, default: bool| {
-        configuration.property(name).and_then(boolean).unwrap_or(default)
-    };
+    let properties = configuration.properties();
     let objects = configuration.objects();
     let device = |o: &Object<'_>| {
         configuration.resolved(o.element).is_some_and(|e| e.attr("class") == Some("stonith"))
     };
-    if !on("fencing-enabled", true) {
+    if !properties.is_fencing_enabled() {
         out.push(finding(
             "no-fencing",
             "property stonith-enabled",
@@ -143,7 +142,7 @@ fn cluster(configuration: &Configuration, out: &mut Vec<Finding>) {
             "define one: primitive NAME stonith:...",
         ));
     }
-    if configuration.property("no-quorum-policy") == Some("ignore") {
+    if properties.ignores_quorum() {
         out.push(finding(
             "quorum-ignored",
             "property no-quorum-policy",
@@ -151,7 +150,7 @@ fn cluster(configuration: &Configuration, out: &mut Vec<Finding>) {
             "use 'stop', and two_node in cluster.conf for a cluster of two",
         ));
     }
-    if on("maintenance-mode", false) {
+    if properties.is_in_maintenance() {
         out.push(finding(
             "maintenance",
             "property maintenance-mode",
@@ -278,16 +277,14 @@ fn fencing(
     let known = |name: &str| {
         parameter(name).or_else(|| metadata.parameter(name).and_then(|p| p.default.clone()))
     };
-    let property = |name: &str| {
-        let default = crate::properties::find(name).map(|p| p.default);
-        configuration.property(name).or(default).unwrap_or_default().to_string()
-    };
-    let action = property("fencing-action");
+    let properties = configuration.properties();
+    let action = properties.fencing_action();
     let given = parameter(&format!("pcmk_{action}_timeout"));
-    let from =
-        if given.is_some() { format!("pcmk_{action}_timeout") } else { "fencing-timeout".into() };
-    let given = given.unwrap_or_else(|| property("fencing-timeout"));
-    let advised = metadata.operation(&action, None, None).and_then(|a| a.timeout.clone());
+    let timeout = newer_name(FENCING_TIMEOUT).unwrap_or(FENCING_TIMEOUT);
+    let from = if given.is_some() { format!("pcmk_{action}_timeout") } else { timeout.into() };
+    let configured = properties.text(timeout).or(find(timeout).map(|it| it.default));
+    let given = given.unwrap_or_else(|| configured.unwrap_or_default().into());
+    let advised = metadata.operation(action, None, None).and_then(|a| a.timeout.clone());
     // What fence agents say of themselves: how long the power may take, and what they wait beside.
     let seconds = |name: &str| known(name).and_then(|v| milliseconds(&v)).unwrap_or(0);
     let own: u64 = ["power_timeout", "power_wait", "delay"].into_iter().map(seconds).sum();

@@ -1,5 +1,7 @@
 //! The meta attributes: what a resource, a clone or a group tells the cluster about itself.
 
+use crm_core::model::properties::name::REMOTE_FAILURE_TIMEOUT;
+
 use crate::properties::{Kind, Property};
 
 const fn m(name: &'static str, kind: Kind, default: &'static str, about: &'static str) -> Property {
@@ -70,7 +72,7 @@ pub const RESOURCE: &[Property] = &[
     ),
     m("remote-connect-timeout", Kind::Time, "60s", "timeout for connecting to the guest node"),
     m(
-        "remote-failure-timeout",
+        REMOTE_FAILURE_TIMEOUT,
         Kind::Time,
         "",
         "overrides the property for this remote or guest node",

@@ -4,6 +4,7 @@
 //! conversions that `configure upgrade` applies to a whole document.
 
 use crm_core::cib::{Child, Element, PairFate, pair_fate};
+use crm_core::model::properties::name::FENCING_ACTION;
 
 use crate::message::Message;
 use crate::{Kind, Reference, SchemaVersion, Statement, legacy};
@@ -61,7 +62,7 @@ fn pairs(element: &mut Element, parent: &str, id: &str, messages: &mut Vec<Messa
             pair.set_attr("name", new);
             messages.push(Message::info(format!("{id}: {name} is stored as {new}")));
         }
-        let is_action = tag == Kind::Property.tag() && name == "stonith-action";
+        let is_action = tag == Kind::Property.tag() && name == FENCING_ACTION;
         if is_action && pair.attr("value") == Some("poweroff") {
             pair.set_attr("value", "off");
             messages.push(Message::info(format!("{id}: {name}=poweroff is stored as off")));

@@ -3,7 +3,6 @@
 use crm_language::configuration::Configuration;
 use crm_language::lint::Finding;
 use crm_language::message::Message;
-use crm_language::vocabulary::boolean;
 use crm_messaging::config::{ClusterConf, EngineKind, with_nodes};
 use crm_messaging::config::{entries, without};
 
@@ -103,7 +102,7 @@ pub fn setting(path: &str) -> Result<Option<Vec<String>>, Failure> {
 
 /// Corrects the findings that assume leases, which this engine does not have.
 pub fn adjust_lint(configuration: &Configuration, findings: &mut Vec<Finding>) {
-    if configuration.property("stonith-enabled").and_then(boolean) != Some(false) {
+    if configuration.properties().is_fencing_enabled() {
         return;
     }
     findings.retain(|finding| finding.rule != "short-lease");

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use crm_core::cib::Element;
 use crm_core::edit::empty_configuration;
+use crm_core::model::properties::name::MAINTENANCE;
 use crm_core::model::status::history::Operation;
 use crm_core::model::status::{self, NodeState};
 use crm_import::cluster::Node;
@@ -209,7 +210,7 @@ fn commit_whole(session: &mut Session, import: &Import, own: &Node) -> Outcome {
     let is_first = !is_there(&session.access.cib()?);
     let pauses = is_first && needs_maintenance(import);
     if pauses {
-        config.properties.0.push(("maintenance-mode".into(), "true".into()));
+        config.properties.0.push((MAINTENANCE.into(), "true".into()));
     }
     daemon::wait_idle(session)?;
     commit(session, |cib| {
@@ -221,7 +222,7 @@ fn commit_whole(session: &mut Session, import: &Import, own: &Node) -> Outcome {
     if !is_first {
         session.note("the cluster already has the configuration");
     }
-    if editor::open(session)?.now.property("maintenance-mode") == Some("true") {
+    if editor::open(session)?.now.properties().is_in_maintenance() {
         session.note(format!(
             "the cluster is in maintenance mode, so it starts and stops nothing. When all nodes have joined, {} no \
              longer runs on any of them, and 'crm status' shows what runs, run 'crm maintenance off'",

@@ -8,6 +8,7 @@ use crm_api::proto::{AttributeUpdate, StateReply};
 use crm_client::access::AccessError;
 use crm_client::problems::manages_nothing;
 use crm_client::sys::{Hangups, Interrupts};
+use crm_core::model::properties::name::MAINTENANCE;
 use crm_core::model::properties::override_value;
 use crm_core::scheduler::model::Cluster;
 use crm_language::message::Message;
@@ -128,7 +129,7 @@ fn stop_resources(session: &mut Session, nodes: &[String]) -> Outcome {
 fn as_planned(session: &mut Session) -> Result<Cluster, Failure> {
     let mut cib = session.access.cib()?;
     if manages_nothing(&session.access.state(None)?) {
-        override_value(&mut cib, "maintenance-mode", "true");
+        override_value(&mut cib, MAINTENANCE, "true");
     }
     Ok(as_it_is(&cib)?)
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use crm_api::proto::{AttributeUpdate, StateReply};
 use crm_client::sys::Hangups;
 use crm_core::cib::Element;
+use crm_core::model::properties::name::{CLUSTER_NAME, MAINTENANCE};
 use crm_core::model::properties::written;
 use crm_core::model::status::{self, NodeState};
 use crm_language::configuration::Configuration;
@@ -22,7 +23,6 @@ use crate::levels::cluster::remote;
 use crate::session::Session;
 
 const RECORD: &str = crm_client::problems::unfinished::RENAME;
-const MAINTENANCE: &str = "maintenance-mode";
 const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The constraints, fence devices and fencing levels that name a node.
@@ -45,7 +45,7 @@ pub fn cluster(session: &mut Session, call: &Call<'_>) -> Outcome {
         ));
         return Ok(());
     }
-    commit(session, |cib| written::set_first(cib, "cluster-name", Some(name)))
+    commit(session, |cib| written::set_first(cib, CLUSTER_NAME, Some(name)))
 }
 
 /// `node rename <node> <name>`
@@ -124,8 +124,11 @@ fn rename(session: &mut Session, old: &str, new: &str) -> Outcome {
     session.note("entering maintenance mode; resources keep running");
     commit(session, |cib| {
         if record::read(cib, RECORD).is_none() {
-            let before =
-                Configuration::new(cib).property(MAINTENANCE).unwrap_or_default().to_owned();
+            let before = Configuration::new(cib)
+                .properties()
+                .get(MAINTENANCE)
+                .unwrap_or_default()
+                .to_owned();
             written::replace_set(
                 cib,
                 RECORD,

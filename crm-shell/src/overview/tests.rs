@@ -1,3 +1,4 @@
+use crm_api::proto::Event;
 use crm_api::proto::{Revision, StateReply};
 use crm_client::overview::*;
 use crm_client::plan::{Step, StepState};
@@ -243,13 +244,13 @@ fn on_a_terminal_no_line_is_wider_than_it() {
 
 #[test]
 fn a_node_that_joined_twice_and_never_left_is_there_for_longer() {
-    let joined = |time, node: &str, text: &str| Happening {
-        time,
+    let joined = |time: u64, node: &str, action: &str| Event {
+        time_ms: time * 1000,
         node: node.into(),
-        text: format!("{node} {text}"),
-        failed: false,
+        action: action.into(),
+        ..Event::default()
     };
-    let there = "is in the ring";
+    let there = Event::JOINED;
     let mut seen = Seen { joined: vec![joined(1000, "n1", there)], ..Seen::default() };
     let since = |seen: &Seen| {
         let overview = overview(&parse(CIB).unwrap(), seen, 1060);
@@ -258,7 +259,7 @@ fn a_node_that_joined_twice_and_never_left_is_there_for_longer() {
     assert_eq!(since(&seen), "1m00s");
     seen.joined.push(joined(1050, "n1", there));
     assert_eq!(since(&seen), ">10s");
-    seen.joined.extend([joined(1052, "n1", "has left"), joined(1055, "n1", there)]);
+    seen.joined.extend([joined(1052, "n1", ""), joined(1055, "n1", there)]);
     assert_eq!(since(&seen), "5s");
 }
 
@@ -288,7 +289,7 @@ fn standby_is_dated_by_its_commit_and_not_by_the_join() {
         objects: vec!["~n2".into()],
         ..Revision::default()
     };
-    let joined = Happening { time: 100, node: "n2".into(), text: "joined".into(), failed: false };
+    let joined = Event { time_ms: 100_000, node: "n2".into(), ..Event::default() };
     let seen = Seen {
         joined: vec![joined],
         revisions: vec![

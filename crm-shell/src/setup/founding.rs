@@ -4,7 +4,6 @@
 //! the foreground. By then `init` has started a daemon, which would refuse a node list that costs it quorum, and which
 //! holds the lock. A first node without resources has nothing to lose, so its daemon is restarted or replaced instead.
 
-use std::fs::File;
 use std::io::ErrorKind;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -15,7 +14,6 @@ use crm_client::paths;
 use crm_core::cib::Element;
 use crm_language::agents::Installed;
 use crm_messaging::config::NodeConf;
-use nix::fcntl::{Flock, FlockArg};
 
 use crate::failure::Outcome;
 use crate::session::{Options, Session};
@@ -99,15 +97,11 @@ pub fn make_way_for_daemon() {
 /// Waits until the daemon has exited and released its lock, which it does after closing its socket.
 fn await_exit(session: &mut Session, state: &StateReply) -> bool {
     let end = Instant::now() + STOP_WITHIN;
-    let is_locked = || {
-        let file = File::open(socket_path().with_file_name("crmd.lock"));
-        file.is_ok_and(|file| Flock::lock(file, FlockArg::LockSharedNonblock).is_err())
-    };
     if !daemon::has_ended(session, &state.incarnation, STOP_WITHIN) {
         return false;
     }
     // A supervisor may already have started the next one.
-    while is_locked() && session.access.state(None).is_err() && Instant::now() < end {
+    while daemon::is_locked() && session.access.state(None).is_err() && Instant::now() < end {
         std::thread::sleep(Duration::from_millis(50));
     }
     true

@@ -161,12 +161,9 @@ export function perform(request) {
       if (own.aborted) return;
       show(result, failure(refusal instanceof ApiError && refusal.status !== 409 ? refusal : error));
       footer.append(button("Preview again", () => preview()));
-      if (
-        !request.force &&
-        error instanceof ApiError &&
-        error.status === 422 &&
-        /force|-F/.test(JSON.stringify(error.messages))
-      ) {
+      // Only these change a parameter, which the checks may refuse.
+      const isChecked = action === "drain" || action === "restore";
+      if (isChecked && !request.force && error instanceof ApiError && error.status === 422) {
         footer.append(button("Preview with force", () => Object.assign(request, { force: true }) && preview()));
       }
     }

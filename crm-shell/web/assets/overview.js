@@ -179,8 +179,8 @@ export function linkStates(node, overview) {
 /** @param {NodeRow} node @param {Overview} overview @param {ReturnType<typeof families>} all */
 function nodeCard(node, overview, all) {
   const starting = overview.plan.steps
-    .filter((s) => s.state === "running" && s.text.startsWith("start ") && s.text.endsWith(` on ${node.name}`))
-    .map((s) => s.text.split(" ")[1]);
+    .filter((s) => s.state === "running" && s.operation === "start" && s.node === node.name)
+    .map((s) => s.resource);
   const isHere = (/** @type {ResourceRow} */ row) =>
     row.places.some((p) => p.node === node.name) || starting.includes(row.name);
   const own = all.filter(({ row, members }) => isHere(row) || members.some(isHere));

@@ -112,26 +112,31 @@ export function outlookView(outlook) {
   ];
 }
 
+/** The ID of a resource without the number of its clone instance. @param {string | null | undefined} id */
+const base = (id) => id?.replace(/:\d+$/, "") ?? "";
+
 /** The first event that reports the result of a step. @param {Step} step @param {ClusterEvent[]} events */
 export function resultOf(step, events) {
-  const text = step.text.replace(/:\d+ on /, " on ");
   const isResult = (/** @type {ClusterEvent} */ event) =>
-    step.resource
-      ? event.text.replace(/:\d+ on /, " on ").startsWith(`${text}:`)
-      : event.kind === "fencing" && event.node === step.node && (event.failed || Boolean(event.action));
+    event.node === step.node &&
+    (step.resource
+      ? event.kind === "operation" && event.action === step.operation && base(event.resource) === base(step.resource)
+      : event.kind === "fencing" && (event.failed || Boolean(event.action)));
   return events.findLast(isResult);
 }
 
 /** The starts, stops and role changes that no step has predicted. @param {Step[]} steps @param {ClusterEvent[]} events */
 function unpredicted(steps, events) {
   const predicted = (/** @type {ClusterEvent} */ event) => steps.some((step) => resultOf(step, [event]));
-  const changes = events.filter((event) => /^(start|stop|promote|demote|migrate_to) \S+ on \S+:/.test(event.text));
-  return changes.filter((event) => !predicted(event)).map((event) => event.text.replace(/: .*/, ""));
+  const changes = ["start", "stop", "promote", "demote", "migrate_to"];
+  return events
+    .filter((event) => event.kind === "operation" && changes.includes(event.action ?? "") && !predicted(event))
+    .map((event) => `${event.action} ${event.resource} on ${event.node}`);
 }
 
 /** Whether the status shows the result of a step; for users who may not read events. @param {Step} step @param {Overview} overview */
 function isVisible(step, overview) {
-  const id = step.resource?.replace(/:\d+$/, "") ?? "";
+  const id = base(step.resource);
   const place = overview.resources
     .find((row) => row.name === (overview.inside[id] ?? id))
     ?.places.find((p) => p.node === step.node);

@@ -590,6 +590,14 @@ pub struct Event {
     #[prost(sint32, optional, tag = "81")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub exit_code: ::core::option::Option<i32>,
+    /// At the beginning of a transition: how many actions it has, if `detail` does not list all of them.
+    #[prost(uint32, optional, tag = "82")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub action_count: ::core::option::Option<u32>,
+    /// At the beginning of a transition: the nodes that it fences or unfences. Empty from older daemons.
+    #[prost(string, repeated, tag = "83")]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub fenced: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// Which events; what is empty or 0 does not choose.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

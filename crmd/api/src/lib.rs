@@ -2,6 +2,7 @@
 
 pub mod client;
 mod event;
+mod fence;
 pub mod legacy;
 mod state;
 pub mod topic;

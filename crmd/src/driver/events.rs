@@ -43,6 +43,8 @@ pub(super) fn event(
         transition: step.number,
         input: step.input,
         detail: step.detail,
+        action_count: step.action_count,
+        fenced: step.fenced,
         failed,
         ..proto::Event::default()
     }

@@ -169,7 +169,7 @@ pub fn start(config: &EngineConfig, incarnation: u64) -> Result<Connection, Stri
         incarnation,
         keys: Keyring { current: config.key.clone(), others: Vec::new() },
         cluster_name: config.cluster_name.clone(),
-        list: config.node_list(),
+        list: config.list.clone(),
         timing: client.settings.timing,
         numbers,
     };

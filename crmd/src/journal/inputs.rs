@@ -5,8 +5,8 @@ use std::time::UNIX_EPOCH;
 
 use crm_api::proto::InputInfo;
 use crm_core::cib::Element;
+use crm_core::model::properties::Properties;
 use crmd_core::controller::Series;
-use crmd_core::controller::configuration::property;
 
 /// Bytes of all inputs together: on a large cluster the numbers alone would fill a disk.
 const MAX_BYTES: u64 = 256 << 20;
@@ -15,13 +15,12 @@ const SPARE_BYTES: u64 = 64 << 20;
 
 /// How many inputs of a series are kept, as Pacemaker 2.1 does: 0 keeps none, -1 all.
 fn series_max(cib: &Element, series: Series) -> Option<usize> {
-    let (name, default) = match series {
-        Series::Input => ("pe-input-series-max", 4000),
-        Series::Warn => ("pe-warn-series-max", 5000),
-        Series::Error => ("pe-error-series-max", -1),
-    };
-    let configured = property(cib, name).and_then(|v| v.trim().parse::<i64>().ok());
-    usize::try_from(configured.unwrap_or(default)).ok()
+    let limits = Properties::in_force(cib).input_limits();
+    match series {
+        Series::Input => limits.normal,
+        Series::Warn => limits.warnings,
+        Series::Error => limits.errors,
+    }
 }
 
 /// Writes one, then drops what is over the bounds, oldest first.

@@ -171,7 +171,7 @@ pub(super) fn denied(denied: Denied) -> Status {
 
 fn only_on_members(caller: &Caller) -> Status {
     Status::permission_denied(format!(
-        "the remote node {} may not do that: run the command on a cluster member",
+        "the remote node {} may not do that: it requires a cluster member",
         caller.name
     ))
 }

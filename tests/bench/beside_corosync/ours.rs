@@ -7,8 +7,8 @@ use bytes::Bytes;
 use crm_bench::peers::{Host, Lab};
 use crm_messaging::config::AuthKey;
 use crm_messaging::engine::{self, EngineConfig, Events, Handle, Peer};
-use crm_messaging::group::{Event, ListId, NodeId, SendError};
-use crm_messaging::quorum::{QuorumConfig, QuorumOptions};
+use crm_messaging::group::{Event, NodeId, SendError};
+use crm_messaging::quorum::{NodeList, QuorumConfig};
 use crm_messaging::totem::Timing;
 use tokio::sync::mpsc;
 
@@ -36,9 +36,11 @@ fn config(id: u32, addresses: &[String]) -> EngineConfig {
         nodes: (1..=NODES).map(peer).collect(),
         cluster_name: "bench".to_owned(),
         key: AuthKey::new(vec![7; 32]).unwrap(),
-        quorum: QuorumConfig { expected_votes: NODES as u32, two_node: false, wait_for_all: false },
-        quorum_options: QuorumOptions::default(),
-        list: ListId::default(),
+        list: NodeList {
+            votes: (1..=NODES as u32).map(|id| (NodeId(id), 1)).collect(),
+            config: QuorumConfig { expected_votes: NODES as u32, ..Default::default() },
+            ..NodeList::default()
+        },
         every_link: false,
         isolates_without_carrier: false,
         multicast: [].into(),

@@ -1,6 +1,7 @@
 //! The commands that the status advises when too few nodes are left are accepted, and bring the service back.
 
 use libtest_mimic::Failed;
+use serde_json::{Value, json};
 
 use super::{bare, has};
 use crate::stage::Stage;
@@ -51,7 +52,8 @@ pub(super) fn last_of_four(stage: &Stage) -> Result<(), Failed> {
     stage.sh("a", "crm configure property batch-limit=8 && test -e /run/counted").map(drop)
 }
 
-pub(super) fn restore(stage: &Stage) -> Result<(), Failed> {
+/// Imports the backup of two nodes on one of them, where the import then waits for the other.
+fn import_alone(stage: &Stage) -> Result<(), Failed> {
     form(stage, &["a", "b"])?;
     has(&stage.sh("a", "crm status")?, "does not fail over by itself")?;
     let commit = "crm configure property no-quorum-policy=freeze 2>&1";
@@ -61,8 +63,34 @@ pub(super) fn restore(stage: &Stage) -> Result<(), Failed> {
     stage.sh("a", &format!("{STOP} && rm -r /etc/crm /var/lib/crm/*"))?;
 
     stage.sh("a", "crm cluster import /srv/backup")?;
-    has(&stage.sh("a", "! crm cluster health 2>&1")?, "'crm node clearstate b'")?;
+    has(&stage.sh("a", "! crm cluster health 2>&1")?, "'crm node clearstate b'")
+}
+
+pub(super) fn restore(stage: &Stage) -> Result<(), Failed> {
+    import_alone(stage)?;
     has(&stage.sh("a", "crm -F node clearstate b 2>&1")?, "1 resources are taken over")?;
+    stage.sh("a", "crm maintenance off")?;
+    until(stage, "test -e /run/counted")
+}
+
+pub(super) fn restore_in_console(stage: &Stage) -> Result<(), Failed> {
+    import_alone(stage)?;
+    stage.sh("a", "setsid crm web --no-tls --listen 127.0.0.1:7630 > /srv/web.log 2>&1 &")?;
+    until(stage, "crm web token create test > /srv/token")?;
+    let api = |path: &str, options: &str| {
+        let headers =
+            r#"-H "Authorization: Bearer $(cat /srv/token)" -H 'Content-Type: application/json'"#;
+        stage.sh(
+            "a",
+            &format!(
+                "curl -sS --noproxy '*' {headers} http://127.0.0.1:7630/api/v1/{path} {options}"
+            ),
+        )
+    };
+    let overview: Value = serde_json::from_str(&api("overview", "")?)?;
+    let action =
+        json!({ "action": "confirm-fencing", "target": "b", "revision": overview["revision"] });
+    has(&api("actions", &format!("-d '{action}'"))?, "1 resources are taken over")?;
     stage.sh("a", "crm maintenance off")?;
     until(stage, "test -e /run/counted")
 }

@@ -7,9 +7,11 @@
 //! A running cluster evaluates those rules by [its own clock](clock), which is the same on all members.
 
 pub mod clock;
+pub mod name;
 mod table;
 #[cfg(test)]
 mod tests;
+mod values;
 pub mod written;
 
 use std::cmp::Reverse;
@@ -22,13 +24,14 @@ use crate::scalar::parse_bool;
 use crate::scheduler::model::{Options, Release};
 use clock::Reading;
 pub use table::{Kind, PROPERTIES, Property, find, names, names_of, newer_name, older_name};
+pub use values::{ActionLimits, InputLimits};
 
 const BOOTSTRAP: &str = "cib-bootstrap-options";
 pub(crate) const SECTION: &str = "crm_config";
 const SET: &str = "cluster_property_set";
 const FENCING: &str = "fencing-enabled";
 
-/// The properties of a document at one time.
+/// The properties of a document at one time. Decisions use the typed methods; reading by name is for display.
 #[derive(Debug)]
 pub struct Properties<'a> {
     references: References<'a>,

@@ -81,6 +81,33 @@ fn values_have_one_spelling() {
 }
 
 #[test]
+fn unset_and_invalid_values_have_the_default_in_the_table() {
+    let invalid: Vec<String> = names().map(|name| set(name, "", "", name, "soon")).collect();
+    for cib in [document(&[]), document(&invalid)] {
+        let p = Properties::in_force(&cib);
+        let times = [
+            p.fencing_timeout(),
+            p.priority_fencing_delay(),
+            p.cluster_delay(),
+            p.transition_delay(),
+            p.recheck_interval().unwrap(),
+            p.integration_timeout(),
+            p.finalization_timeout(),
+            p.shutdown_timeout(),
+        ];
+        assert_eq!(times.map(|time| time.as_secs()), [60, 0, 60, 0, 900, 10, 30, 1200]);
+        assert_eq!((p.max_fencing_attempts(), p.quorum_policy()), (10, QuorumPolicy::Stop));
+        let kept = InputLimits { normal: Some(4000), warnings: Some(5000), errors: None };
+        assert_eq!(p.input_limits(), kept);
+        assert_eq!(
+            [p.watchdog_timeout(), p.cold_start_wait(), p.node_pending_timeout()],
+            [None; 3]
+        );
+        assert!(p.fences_unknown_nodes() && p.probes_at_startup() && !p.relies_on_leases());
+    }
+}
+
+#[test]
 fn a_date_changes_a_property_only_through_a_commit() {
     let cib = document(&[set("a", "", AFTERNOON, FENCING, "false")]);
     let mut input = cib.clone();

@@ -1,5 +1,6 @@
 //! What a resource's own actions mean for each other.
 
+use crate::model::properties::name;
 use crate::scheduler::model::{
     Key, Marks, NodeIx, OrderFlags, OrderRule, OrderSide, PlacementStrategy, Reason, Role, RscIx,
     Task, Variant,
@@ -91,7 +92,7 @@ fn load_stopped(plan: &mut Plan, node: NodeIx) -> crate::scheduler::model::Actio
     let key = Key::LoadStopped(node);
     let ix = node_action(plan, key, Task::other(&name), Some(node), false);
     plan[ix].marks.set(Marks::PSEUDO | Marks::RUNNABLE);
-    let reason = Reason::Setting("placement-strategy", "room is made before something comes");
+    let reason = Reason::Setting(name::PLACEMENT, "room is made before something comes");
     plan.run.journal.needed(ix, reason);
     ix
 }

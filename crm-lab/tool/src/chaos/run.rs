@@ -278,7 +278,7 @@ impl Run<'_> {
             return say("PASSED: no invariant was violated".into());
         };
         say(format!("FAILED in round {}: {violation}", self.round))?;
-        if !Properties::in_force(cib).is_on("stonith-enabled") {
+        if !Properties::in_force(cib).is_fencing_enabled() {
             say(
                 "fencing is disabled, so nothing stops the resources of an unreachable node".into()
             )?;

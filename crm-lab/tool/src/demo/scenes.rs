@@ -182,9 +182,11 @@ fn short_interruption(stage: &Stage, tell: &mut Narrator) -> Outcome {
     if !stage.gains(begin).is_empty() || !stage.serves(node) {
         return Err(format!("the service on {node} was restarted"));
     }
-    let events = stage.crm(others(node)[0], &["history", "events"])?;
-    for (_, event) in events.lines().filter_map(|line| line.split_once(" suspicion ")) {
-        tell.quote("crm history events", event.trim());
+    let events = stage.crm(others(node)[0], &["--json", "history", "events"])?;
+    let events: Vec<serde_json::Value> =
+        serde_json::from_str(&events).map_err(|e| e.to_string())?;
+    for event in events.iter().filter(|event| event["kind"] == "suspicion") {
+        tell.quote("crm history events", event["text"].as_str().unwrap_or_default());
     }
     tell.figure("interrupted", &format!("nothing was fenced, and the service stayed on {node}"));
     Ok(())

@@ -195,7 +195,7 @@ fn from_status(status: &Status) -> AccessError {
         Code::NotFound => AccessError::NotFound(message),
         Code::DeadlineExceeded => AccessError::Undecided(message),
         Code::Unavailable | Code::Unknown | Code::Cancelled => AccessError::Lost(message),
-        Code::PermissionDenied if crate::paths::is_remote_node() && !message.contains("member") => {
+        Code::PermissionDenied if crate::paths::is_remote_node() => {
             denied(format!("{message}; this is a remote node, so run the command on a member"))
         }
         Code::PermissionDenied | Code::Unauthenticated => denied(message),

@@ -1,6 +1,7 @@
 //! Maintenance mode of the cluster or of one resource.
 
 use crm_core::cib::Element;
+use crm_core::model::properties::{name, written};
 use crm_language::configuration::Configuration;
 use crm_language::vocabulary::boolean;
 use crm_language::{Kind, Statement};
@@ -21,9 +22,7 @@ impl Client<'_> {
             Some(id) if now.find_resource(id).is_none() => Err(Error::NoSuchResource(id.into())),
             Some(id) => Ok(now.set_value(id, "meta_attributes", "maintenance", &value)?),
             None => {
-                let pair =
-                    Element::new("nvpair").with("name", "maintenance-mode").with("value", &value);
-                let set = Element::new(Kind::Property.tag()).with_child(pair);
+                let set = written::statement(name::MAINTENANCE, &value);
                 Ok(now.add(Statement::new(Kind::Property, set)).map(drop)?)
             }
         })?;
@@ -41,7 +40,7 @@ impl Client<'_> {
 fn still_in_maintenance(configuration: &Configuration, id: Option<&str>) -> Vec<(String, String)> {
     let is_on = |value: Option<&str>| value.and_then(boolean) == Some(true);
     let mut all = Vec::new();
-    if is_on(configuration.property("maintenance-mode")) {
+    if configuration.properties().is_in_maintenance() {
         all.push(("the cluster".to_owned(), "maintenance off".to_owned()));
     }
     let asked = id.and_then(|id| configuration.find_resource(id));

@@ -8,7 +8,7 @@ use crate::client::{Client, WAIT};
 use crate::commit::Terms;
 use crate::error::{Error, Reason, Result};
 use crate::predict::{Predictor, Snapshot};
-use crate::resources::moves::{Lifetime, constraint};
+use crate::resources::moves::{Lifetime, constraint, is_leftover, preference_id};
 use crate::resources::names::{
     is_promotable, members, owner, require_node, require_resource, targets,
 };
@@ -51,7 +51,7 @@ impl Client<'_> {
             let family = relatives(now, &id);
             let is_ban = |name: &String| name.starts_with("cli-ban-");
             let mut stale = leftovers(now, &family, None);
-            stale.retain(|name| !is_ban(name) && *name != format!("cli-prefer-{id}"));
+            stale.retain(|name| !is_ban(name) && *name != preference_id(&id));
             stale.extend(leftovers(now, &family, Some(node)).into_iter().filter(is_ban));
             now.delete(&stale)?;
             now.put_constraint(constraint(&id, node, false, role, lifetime.map(Lifetime::end)));
@@ -94,7 +94,7 @@ impl Client<'_> {
                 ))));
             }
             let mut without = now.clone();
-            without.delete(&[format!("cli-prefer-{id}")])?;
+            without.delete(&[preference_id(id)])?;
             let snapshot = Snapshot::new(cib.clone());
             let predictor = Predictor::new(this.access, &snapshot)?;
             let effects = predictor.change(&predictor.configured(without.root()), &[])?.effects;
@@ -134,7 +134,7 @@ impl Client<'_> {
                 Some(node) => require_node(now, node).map(|()| node.to_string())?,
                 None => only_node(cib, &id, verb, is_allowed).map_err(|why| why.about(resource))?,
             };
-            let prefer = format!("cli-prefer-{id}");
+            let prefer = preference_id(&id);
             if now.find(&prefer).is_some_and(|o| o.element.attr("node") == Some(&node)) {
                 now.delete(&[prefer])?;
             }
@@ -208,21 +208,9 @@ fn relatives(configuration: &Configuration, id: &str) -> Vec<String> {
 
 /// The constraints that moves and bans of these resources have left, optionally only those about one node.
 fn leftovers(configuration: &Configuration, ids: &[String], node: Option<&str>) -> Vec<String> {
-    let is_leftover = |name: &str, id: &String| {
-        name == format!("cli-prefer-{id}")
-            || name == format!("cli-standby-{id}")
-            || name.starts_with(&format!("cli-ban-{id}-on-"))
-    };
-    let is_on_node = |e: &Element| {
-        let by_rule =
-            || e.descendants().find(|x| x.attr("attribute") == Some("#uname"))?.attr("value");
-        node.is_none() || e.attr("node").or_else(by_rule) == node
-    };
     let mut all = configuration.objects();
     all.retain(|o| {
-        o.kind == Kind::Location
-            && ids.iter().any(|id| is_leftover(o.id, id))
-            && is_on_node(o.element)
+        o.kind == Kind::Location && ids.iter().any(|id| is_leftover(o.element, id, node))
     });
     all.iter().map(|object| object.id.to_owned()).collect()
 }

@@ -81,12 +81,6 @@ impl Client<'_> {
             self.require_nodes(&[node.into()])?;
         }
         self.require(Question::IsPoweredOff(node.into()))?;
-        let (node, action) = (node.into(), "off".into());
-        Ok(self.access.fence(&FenceRequest {
-            node,
-            action,
-            confirm: true,
-            ..Default::default()
-        })?)
+        Ok(self.access.fence(&FenceRequest::confirmation(node))?)
     }
 }

@@ -25,18 +25,13 @@ pub struct Transition {
     pub failed: bool,
     /// What it did, one action a line; empty if only its input is known.
     pub actions: Vec<String>,
+    /// How many actions it had; of a large one only the first are named.
+    pub count: usize,
+    /// The nodes that it was to fence.
+    pub fenced: Vec<String>,
 }
 
 impl Transition {
-    /// How many actions it had; of a large one only the first are named.
-    pub fn count(&self) -> usize {
-        let named = self.actions.len();
-        let more = self.actions.last().and_then(|last| {
-            last.strip_prefix("and ")?.strip_suffix(" more")?.parse::<usize>().ok()
-        });
-        more.map_or(named, |more| named - 1 + more)
-    }
-
     /// Resources, nodes and failures that it was about.
     pub fn tags(&self, events: &[Event]) -> BTreeSet<String> {
         let inside = |e: &&Event| {
@@ -50,8 +45,8 @@ impl Transition {
                 tags.insert("failed".into());
             }
         }
-        for fenced in self.actions.iter().filter_map(|a| a.strip_prefix("fence ")) {
-            tags.extend(["fencing".to_string(), fenced.to_string()]);
+        for fenced in &self.fenced {
+            tags.extend(["fencing".to_string(), fenced.clone()]);
         }
         tags.remove("");
         tags
@@ -63,6 +58,7 @@ pub(super) fn gather(events: &[Event], inputs: &[Kept]) -> Vec<Transition> {
     let mut all: Vec<Transition> = Vec::new();
     for event in events.iter().filter(|e| e.kind == "transition" && e.transition > 0) {
         if !event.input.is_empty() {
+            let Event { action_count, fenced, .. } = event.clone().completed();
             all.push(Transition {
                 number: event.transition,
                 input: event.input.clone(),
@@ -72,6 +68,8 @@ pub(super) fn gather(events: &[Event], inputs: &[Kept]) -> Vec<Transition> {
                 end: if event.failed { event.text.clone() } else { String::new() },
                 failed: event.failed,
                 actions: event.detail.lines().map(str::to_string).collect(),
+                count: action_count.map_or(event.detail.lines().count(), |n| n as usize),
+                fenced,
             });
         } else if let Some(begun) = all
             .iter_mut()
@@ -94,6 +92,8 @@ pub(super) fn gather(events: &[Event], inputs: &[Kept]) -> Vec<Transition> {
                 end: "its events are no longer known".into(),
                 failed: false,
                 actions: Vec::new(),
+                count: 0,
+                fenced: Vec::new(),
             });
         }
     }
@@ -114,8 +114,10 @@ mod tests {
             detail: detail.into(),
             ..Event::default()
         };
-        let count = |detail: &str| gather(&[begun(detail)], &[])[0].count();
+        let count = |detail: &str| gather(&[begun(detail)], &[])[0].count;
         assert_eq!(count("start a on n1\nstart b on n1"), 2);
         assert_eq!(count("start a on n1\nand 30 more"), 31);
+        let counted = Event { action_count: Some(40), ..begun("start a on n1\n...") };
+        assert_eq!(gather(&[counted], &[])[0].count, 40);
     }
 }

@@ -32,7 +32,7 @@ fn ask(access: &mut dyn Access) -> Seen {
     let kinds = ["membership", "quorum", "dc", "transition", "operation", "fencing", "commit"];
     Seen {
         events: worth_seeing(events(&kinds, 200)).into_iter().map(happening).collect(),
-        joined: events(&["membership"], 100).into_iter().map(happening).collect(),
+        joined: events(&["membership"], 100),
         standby: events(&["attribute"], 100)
             .into_iter()
             .filter(|event| event.action() == "standby")

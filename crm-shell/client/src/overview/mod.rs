@@ -8,10 +8,9 @@ mod since;
 use std::collections::BTreeSet;
 use std::fmt;
 
-use crm_api::proto::{Revision, StateReply};
+use crm_api::proto::{Event, Revision, StateReply};
 use crm_core::cib::Element;
 use crm_core::model::instances::{self, State};
-use crm_core::model::properties::Properties;
 use crm_core::rules::Moment;
 use crm_core::scheduler;
 use crm_core::scheduler::model::{Cluster, History, NodeIx, Role, RscIx, Task, Variant, View as _};
@@ -204,7 +203,7 @@ pub struct Seen {
     /// What happened, oldest first; without any, the operations of the status section stand in.
     pub events: Vec<Happening>,
     /// Nodes that joined or left, oldest first.
-    pub joined: Vec<Happening>,
+    pub joined: Vec<Event>,
     /// Commits that are remembered, newest first.
     pub revisions: Vec<Revision>,
     /// How much of the CIB the user may read.
@@ -224,7 +223,6 @@ pub fn overview(cib: &Element, seen: &Seen, now: i64) -> Overview {
     let assessment = Assessment::for_user(cib, seen.sight.clone(), seen.daemon.as_ref(), now);
     let Assessment { cib, schedule, problems, quorate, .. } = &assessment;
     let cluster = &*assessment.cluster;
-    let property = |name: &str| Properties::in_force(cib).text(name);
     let named = state.map(|s| s.cluster_name.clone()).filter(|n| !n.is_empty());
     let coordinator = match state {
         Some(state) => Some(state.dc.clone()).filter(|dc| !dc.is_empty()),
@@ -249,7 +247,9 @@ pub fn overview(cib: &Element, seen: &Seen, now: i64) -> Overview {
     }
     Overview {
         time: now,
-        cluster: named.or_else(|| property("cluster-name").map(str::to_string)).unwrap_or_default(),
+        cluster: named
+            .or_else(|| cluster.options.cluster_name.as_deref().map(str::to_string))
+            .unwrap_or_default(),
         troubles: problems.clone(),
         no_failover: seen.daemon.as_ref().and_then(|daemon| failover_advice(cib, daemon)),
         nodes: nodes::rows(&assessment, coordinator.as_deref(), seen),

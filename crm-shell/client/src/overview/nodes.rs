@@ -1,5 +1,6 @@
 //! The overview's table of nodes.
 
+use crm_api::proto::Event;
 use crm_core::scheduler::model::{Node, NodeIx};
 
 use super::{NodeRow, Seen};
@@ -60,7 +61,9 @@ fn membership_change(name: &str, seen: &Seen) -> Option<(i64, bool)> {
     let last = all.next()?;
     // Two joins without a departure: it is the reporting daemon that was restarted.
     let is_local = seen.state().is_some_and(|state| state.local_node == name);
-    Some((last.time, !is_local && all.next().is_some_and(|event| event.text == last.text)))
+    let is_join = |event: &Event| event.action() == Event::JOINED;
+    let is_repeated = is_join(last) && all.next().is_some_and(is_join);
+    Some((i64::try_from(last.time_ms / 1000).ok()?, is_repeated && !is_local))
 }
 
 /// The last time that the attribute `standby` was set or removed, by a commit or until the next reboot.

@@ -31,9 +31,8 @@ fn for_last_node(cib: &Element, conf: &ClusterConf, peer: &str) -> Option<String
     let properties = Properties::in_force(cib);
     let has_stopped = status::node_named(cib, peer)
         .is_some_and(|it| it.standing() == Standing::Left && !it.was_fenced());
-    let would_fence = properties.is_on("fencing-enabled") && properties.is_on("startup-fencing");
-    let waits = conf.quorum.wait_for_all && properties.get("no-quorum-policy") != Some("ignore");
-    (has_stopped && would_fence && waits).then(|| {
+    let waits = conf.quorum.wait_for_all && !properties.ignores_quorum();
+    (has_stopped && properties.fences_unknown_nodes() && waits).then(|| {
         format!(
             "while {peer} is stopped, the other node starts no services after a reboot, and waits for 'crm cluster \
              continue'. If {peer} stays off, confirm that now: 'crm node clearstate {peer}'"
@@ -44,11 +43,11 @@ fn for_last_node(cib: &Element, conf: &ClusterConf, peer: &str) -> Option<String
 fn for_pair(cib: &Element, conf: &ClusterConf) -> Option<String> {
     let (properties, options) = (Properties::in_force(cib), &conf.quorum_options);
     let [first, second] = &conf.nodes[..] else { return None };
-    if options.device.is_some() || properties.get("no-quorum-policy") == Some("ignore") {
+    if options.device.is_some() || properties.ignores_quorum() {
         return None;
     }
     if conf.quorum.two_node {
-        return (!properties.is_on("fencing-enabled")).then(|| {
+        return (!properties.is_fencing_enabled()).then(|| {
             format!(
                 "this cluster does not fail over by itself: without fencing, the surviving node waits for 'crm \
                  node clearstate NODE'. For automatic failover, enable fencing, or {WITNESS}"

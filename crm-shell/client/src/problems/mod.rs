@@ -21,7 +21,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use crm_core::cib::{Element, upgrade};
 use crm_core::model::attributes::{AttributeChange, set_attribute};
-use crm_core::model::properties::{Properties, clock, override_value};
+use crm_core::model::properties::{Properties, clock, name, override_value};
 use crm_core::model::status;
 use crm_core::model::status::planning::{
     self, forget_devices_of_stopped_nodes, hold_on_remote_node, remove_remote_nodes,
@@ -230,16 +230,16 @@ pub(crate) fn as_planned(cib: &Element, daemon: &Daemon) -> Element {
     planning::remove_abandoned_restarts(&mut planned);
     forget_devices_of_stopped_nodes(&mut planned);
     let properties = Properties::in_force(cib);
-    if daemon.manages_nothing() && !properties.is_on("fencing-enabled") {
-        override_value(&mut planned, "maintenance-mode", "true");
+    if daemon.manages_nothing() && !properties.is_fencing_enabled() {
+        override_value(&mut planned, name::MAINTENANCE, "true");
         // Without fencing the scheduler takes the resources of an offline node for stopped.
-        override_value(&mut planned, "stonith-enabled", "true");
+        override_value(&mut planned, name::FENCING, "true");
     }
     for (node, resources) in daemon.holds() {
         let node = node.as_str();
         hold_on_remote_node(&mut planned, node, |id| resources.iter().any(|held| held == id));
         // The scheduler would fence it for the resources that it has left running.
-        if properties.is_on("fencing-enabled") && !properties.is_on("maintenance-mode") {
+        if properties.is_fencing_enabled() && !properties.is_in_maintenance() {
             let (name, value) = ("maintenance", Some("true"));
             let change =
                 AttributeChange { node, name, value, delta: None, transient: false, set: "" };

@@ -71,14 +71,33 @@ pub fn end_after(span: jiff::Span) -> Result<String, jiff::Error> {
     Ok(now.checked_add(span)?.strftime("%Y-%m-%d %H:%M:%SZ").to_string())
 }
 
+/// The ID of the constraint that a move of a resource leaves.
+pub fn preference_id(resource: &str) -> String {
+    format!("cli-prefer-{resource}")
+}
+
+/// The ID of the constraint that a ban leaves.
+pub fn ban_id(resource: &str, node: &str) -> String {
+    format!("cli-ban-{resource}-on-{node}")
+}
+
+/// Whether a move or a ban of this resource has left a constraint; optionally only one about this node.
+pub fn is_leftover(constraint: &Element, resource: &str, node: Option<&str>) -> bool {
+    let id = constraint.id().unwrap_or_default();
+    let is_named = id == preference_id(resource)
+        || id == format!("cli-standby-{resource}")
+        || id.starts_with(&ban_id(resource, ""));
+    let by_rule = || {
+        constraint.descendants().find(|it| it.attr("attribute") == Some("#uname"))?.attr("value")
+    };
+    is_named && (node.is_none() || constraint.attr("node").or_else(by_rule) == node)
+}
+
 /// The constraint that a move to a node (score INFINITY) and a ban from it leave; with an `end`,
 /// until then.
 pub fn constraint(name: &str, node: &str, ban: bool, role: &str, end: Option<&str>) -> Element {
-    let (id, score) = if ban {
-        (format!("cli-ban-{name}-on-{node}"), "-INFINITY")
-    } else {
-        (format!("cli-prefer-{name}"), "INFINITY")
-    };
+    let (id, score) =
+        if ban { (ban_id(name, node), "-INFINITY") } else { (preference_id(name), "INFINITY") };
     let location =
         Element::new("rsc_location").with("id", &id).with("rsc", name).with("role", role);
     let Some(end) = end else { return location.with("node", node).with("score", score) };

@@ -2,6 +2,7 @@
 //! `crm_verify` asks it.
 
 use crm_core::cib::{Element, upgrade};
+use crm_core::model::properties::name::WATCHDOG_TIMEOUT;
 use crm_core::model::properties::{names_of, written};
 use crm_core::model::status;
 use crm_core::rules::Moment;
@@ -61,8 +62,7 @@ pub fn check(configuration: &Configuration, now: Moment) -> Vec<Finding> {
 
 fn asks_for_watchdogs(document: &Element) -> bool {
     written::pairs(document).any(|(name, value)| {
-        names_of("stonith-watchdog-timeout").any(|it| it == name)
-            && !matches!(value, "" | "0" | "0s")
+        names_of(WATCHDOG_TIMEOUT).any(|it| it == name) && !matches!(value, "" | "0" | "0s")
     })
 }
 

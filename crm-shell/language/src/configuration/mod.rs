@@ -249,11 +249,6 @@ impl Configuration {
         Properties::at(&self.root, now, self.release)
     }
 
-    /// The value of one of them, in its standard spelling.
-    pub fn property(&self, name: &str) -> Option<&str> {
-        self.properties().get(name)
-    }
-
     /// The primitive with what its template adds to it; `None` if the template is missing.
     pub fn resolved(&self, primitive: &Element) -> Option<Element> {
         let Some(template) = primitive.attr("template") else { return Some(primitive.clone()) };

@@ -6,21 +6,20 @@ use crm_core::scheduler;
 
 use super::{Finding, finding};
 use crate::configuration::Configuration;
-use crate::vocabulary::boolean;
 
 /// How many operations a finding names.
 const NAMED: usize = 8;
 
 pub(super) fn check(configuration: &Configuration) -> Option<Finding> {
-    let fencing = configuration.property("fencing-enabled").and_then(boolean).unwrap_or(true);
-    if fencing || configuration.property("no-quorum-policy") == Some("ignore") {
+    let properties = configuration.properties();
+    if !properties.relies_on_leases() {
         return None;
     }
     let document = configuration.document();
     let input = scheduler::Input::new(&document, Moment::default());
     let order = StopOrder::of(&scheduler::check(&input));
     let (steps, needed) = order.longest();
-    let lease = lease::duration(configuration.property(lease::PROPERTY));
+    let lease = lease::duration(&properties);
     if needed <= lease {
         return None;
     }

@@ -7,9 +7,9 @@ use crm_client::quorum::continue_without_absent;
 use crm_language::message::Message;
 use crm_messaging::config::ClusterConf;
 
-use super::migrate;
 use crate::command::Call;
 use crate::failure::Outcome;
+use crate::request::with_client;
 use crate::session::Session;
 
 /// `cluster continue`
@@ -34,20 +34,14 @@ pub fn continue_here(session: &mut Session, _: &Call<'_>) -> Outcome {
         return Err("continue: not done without a confirmation (-F or -y)".into());
     }
     for node in absent {
-        let (node, action) = (node.to_string(), "off".to_string());
-        session.access.fence(&FenceRequest {
-            node,
-            action,
-            confirm: true,
-            ..Default::default()
-        })?;
+        session.access.fence(&FenceRequest::confirmation(node))?;
     }
     continue_without_absent(session.access.as_mut())?;
     session.note(format!(
         "the cluster continues without {names}. Connect each to the cluster network before you power it on, or \
          remove it with 'crm cluster remove'. Until then, repeat this command if a daemon restarts"
     ));
-    migrate::load::resume(session)
+    Ok(with_client(session, |client| client.resume_import())?)
 }
 
 /// Asks before the restart of a daemon whose quorum rests on a confirmation, which its successor does not know of.

@@ -10,7 +10,7 @@ mod agents;
 pub(super) mod environment;
 mod facts;
 mod findings;
-pub mod load;
+mod load;
 pub(super) mod pacemaker;
 mod plan;
 pub mod units;

@@ -4,7 +4,6 @@ mod adopted_dlm;
 pub mod compare;
 mod continuation;
 pub mod crash_test;
-mod differences;
 mod export;
 pub mod fence_test;
 pub mod geo;
@@ -486,8 +485,8 @@ fn takes_the_quorum(session: &mut Session, state: &StateReply) -> Result<bool, F
     let cib = session.access.cib()?;
     let configuration = Configuration::new(&cib);
     // In maintenance mode nothing is stopped, whoever has the quorum.
-    Ok(configuration.property("no-quorum-policy") != Some("ignore")
-        && configuration.property("maintenance-mode") != Some("true")
+    Ok(!configuration.properties().ignores_quorum()
+        && !configuration.properties().is_in_maintenance()
         && !crm_client::problems::manages_nothing(state))
 }
 
@@ -583,7 +582,7 @@ fn disable(session: &mut Session, call: &Call<'_>) -> Outcome {
 /// In maintenance mode a stop leaves the resources running. A node that leaves while it is in these process groups,
 /// such as those of DLM, gets fenced.
 fn refuse_in_maintenance(configuration: &Configuration, groups: &str) -> Outcome {
-    if !configuration.properties().is_on("maintenance-mode") {
+    if !configuration.properties().is_in_maintenance() {
         return Ok(());
     }
     let text = format!(

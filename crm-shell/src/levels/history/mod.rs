@@ -243,8 +243,8 @@ fn transitions(session: &mut Session, _call: &Call<'_>) -> Outcome {
             history::time(t.begun_ms),
             t.input,
             t.node,
-            t.count(),
-            if t.count() == 1 { "" } else { "s" }
+            t.count,
+            if t.count == 1 { "" } else { "s" }
         ));
         if session.history.detail {
             t.actions.iter().for_each(|l| out.push_str(&format!("{:>26}{l}\n", "")));

@@ -5,7 +5,6 @@ use crm_client::{Action, Error};
 use super::explain;
 use crate::command::Call;
 use crate::failure::Outcome;
-use crate::levels::cluster::migrate;
 use crate::request;
 use crate::session::Session;
 
@@ -16,5 +15,5 @@ pub(super) fn run(session: &mut Session, call: &Call<'_>) -> Outcome {
         _ => explain(session, "clearstate", error),
     })?;
     session.printer.print(&applied.fencing.unwrap_or_default());
-    migrate::load::resume(session)
+    Ok(request::with_client(session, |client| client.resume_import())?)
 }

@@ -145,7 +145,7 @@ fn info(session: &mut Session, call: &Call<'_>) -> Outcome {
         [kind, class, provider] => format!("{class}:{provider}:{kind}"),
         _ => words[0].clone(),
     };
-    if let Some(text) = crm_tools::compat::tools::daemon_metadata(&name) {
+    if let Some(text) = crm_language::described::daemon_metadata(&name) {
         let metadata = Metadata::parse(&text)?;
         if session.printer.json {
             return session.printer.print_json(&catalog::daemon_json(&name, &metadata));

@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use crm_core::cib::Element;
-use crm_core::model::properties::{Properties, names_of, written};
+use crm_core::model::properties::{Properties, name, names_of, written};
 use crm_language::message::Message;
 use crm_sbd::settings::{self, MOST_DISKS};
 use crm_sbd::{Disk, Settings, Timeouts, Trials, Tried, watchdogs};
@@ -89,7 +89,7 @@ fn property(cib: &Element, name: &str) -> Option<String> {
 fn in_force(session: &mut Session) -> Result<Vec<(&'static str, String)>, Failure> {
     // A cluster that does not run yet has none.
     let Ok(cib) = session.access.cib() else { return Ok(Vec::new()) };
-    let names = ["have-watchdog", "stonith-watchdog-timeout", "stonith-enabled", "stonith-timeout"];
+    let names = [name::HAVE_WATCHDOG, name::WATCHDOG_TIMEOUT, name::FENCING, name::FENCING_TIMEOUT];
     Ok(names.into_iter().filter_map(|name| Some((name, property(&cib, name)?))).collect())
 }
 
@@ -358,10 +358,10 @@ fn purge(session: &mut Session, call: &Call<'_>) -> Outcome {
     }
     text = with_variable(&text, "SBD_WATCHDOG_DEV", Some("/dev/null"));
     let base = session.access.cib()?;
-    if property(&base, "stonith-watchdog-timeout").is_some() {
+    if property(&base, name::WATCHDOG_TIMEOUT).is_some() {
         let mut configuration =
             base.child("configuration").cloned().unwrap_or_else(|| Element::new("configuration"));
-        for name in names_of("stonith-watchdog-timeout") {
+        for name in names_of(name::WATCHDOG_TIMEOUT) {
             written::set(&mut configuration, name, None);
         }
         session.access.commit(&base, &configuration, "crm sbd purge")?;

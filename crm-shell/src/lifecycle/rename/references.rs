@@ -1,6 +1,7 @@
 //! The places in a configuration that name a node.
 
 use crm_core::cib::Element;
+use crm_core::model::properties::name::CLUSTER_NAME;
 
 /// Parameters of fence devices that list nodes.
 const HOST_LISTS: &[&str] = &["pcmk_host_list", "hostlist", "hostname", "nodename"];
@@ -122,7 +123,7 @@ pub fn remaining(cib: &Element, old: &str) -> Vec<String> {
     let place = |element: &Element| {
         let text = element.attr("value").or(element.attr("target-pattern"))?;
         let is_other =
-            !matches!(element.attr("name"), Some(HOST_MAP | "port" | "plug" | "cluster-name"));
+            !matches!(element.attr("name"), Some(HOST_MAP | "port" | "plug" | CLUSTER_NAME));
         element.id().filter(|_| is_other && mentions(text)).map(str::to_owned)
     };
     cib.child("configuration")

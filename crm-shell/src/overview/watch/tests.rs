@@ -42,7 +42,13 @@ fn resource(name: &str, state: &str, node: &str) -> ResourceRow {
 }
 
 fn overview() -> Overview {
-    let step = |depth, text: &str, state| Step { depth, text: text.into(), reason: None, state };
+    let step = |depth, text: &str, state| Step {
+        depth,
+        work: Default::default(),
+        text: text.into(),
+        reason: None,
+        state,
+    };
     Overview {
         time: 1000,
         cluster: "shop".into(),

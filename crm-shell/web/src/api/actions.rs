@@ -2,14 +2,12 @@
 
 use crm_client::access::Note;
 use crm_client::resources::names::named;
-use crm_client::{Action, Preview, Scope, Terms, TicketChange, paths, revisions};
+use crm_client::{Action, Preview, Scope, Terms, TicketChange, revisions};
 use crm_core::cib::Element;
 use crm_language::configuration::Configuration;
-use crm_language::message::Message;
 use serde_json::{Value, json};
 
 use super::{Call, Reply, forecast, name, objects, written};
-use crate::cluster::Cluster;
 use crate::connection::Connection;
 use crate::error::{Error, Result};
 
@@ -150,12 +148,8 @@ pub fn apply(call: &Call) -> Result<Reply> {
     connection.messages.clear();
     let note = Note { command, reason: call.text("reason").into(), ..Note::default() };
     connection.with(|client| client.apply(&action, Terms { expected: Some(current), note }))?;
-    if matches!((&action, &call.app.cluster), (Action::ConfirmFencing(_), Cluster::Daemon(_)))
-        && paths::postponed_import().exists()
-    {
-        let text =
-            "an import from Pacemaker is waiting on this node; 'crm cluster continue' completes it";
-        connection.messages.push(Message::warning(text).to_json());
+    if matches!(action, Action::ConfirmFencing(_)) {
+        connection.with(|client| client.resume_import())?;
     }
     Ok(written(connection))
 }

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use crm_language::agents::Metadata;
+use crm_language::described::daemon_metadata;
 use crm_language::properties::{Kind, PROPERTIES, Property};
 use crm_language::wizard::Wizard;
 use crm_language::{catalog, meta, wizard};
-use crm_tools::compat::tools::daemon_metadata;
 use serde_json::{Value, json};
 
 use super::{Call, Reply, name};

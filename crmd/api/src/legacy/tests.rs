@@ -187,6 +187,7 @@ fn the_action_of_an_older_event_is_in_its_text() {
         ("fencing", "", "off of n2 failed: no route", "off"),
         ("fencing", "", "n2 cannot rely on its watchdog: it is busy", ""),
         ("membership", "", "n2 is in the ring", Event::JOINED),
+        ("membership", "", "remote node n2 is connected through n1", Event::JOINED),
         ("membership", "", "n2 is removed from the cluster", Event::REMOVED),
         ("membership", "", "n2 has left", ""),
     ];

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
 
 use crm_core::cib::Element;
+use crm_core::model::properties::Properties;
 use crm_core::model::status;
 use crm_core::model::status::remote_state::{self, RemoteState};
 use crm_core::model::status::{Standing, StatusMut};
@@ -18,7 +19,7 @@ use crm_messaging::proto::peer::Ring;
 use super::authority::{Authority, forfeits_last_place};
 use super::cib::calls::Host;
 use super::cib::replica::Replica;
-use super::cib::{self, Cib, configuration};
+use super::cib::{self, Cib};
 use super::membership::{self, Capability, Membership};
 use super::outbox::Outbox;
 use super::roster::Roster;
@@ -199,9 +200,9 @@ impl Context {
         self.replica().cib()
     }
 
-    /// The value of a cluster property.
-    pub fn property(&self, name: &str) -> Option<&str> {
-        configuration::property(self.document(), name)
+    /// The cluster properties in force.
+    pub fn properties(&self) -> Properties<'_> {
+        Properties::in_force(self.document())
     }
 
     pub fn standing(&self, node: NodeId) -> Option<Standing> {

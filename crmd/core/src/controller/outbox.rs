@@ -13,6 +13,18 @@ pub struct Outbox {
     last_request: u64,
 }
 
+fn event(
+    kind: &'static str,
+    node: &str,
+    resource: &str,
+    action: &str,
+    text: String,
+    failed: bool,
+) -> Effect {
+    let [node, resource, action] = [node, resource, action].map(str::to_string);
+    Effect::Event { kind, node, resource, text, failed, step: None, action, exit_code: None }
+}
+
 impl Outbox {
     pub fn push(&mut self, effect: Effect) {
         self.effects.push(effect);
@@ -56,17 +68,7 @@ impl Outbox {
         text: String,
         failed: bool,
     ) {
-        let (node, resource) = (node.to_string(), resource.to_string());
-        self.push(Effect::Event {
-            kind,
-            node,
-            resource,
-            text,
-            failed,
-            step: None,
-            action: String::new(),
-            exit_code: None,
-        });
+        self.push(event(kind, node, resource, "", text, failed));
     }
 
     /// Like [`Outbox::log_outcome`], for an event about a node that clients recognize by its action.
@@ -78,17 +80,7 @@ impl Outbox {
         text: String,
         failed: bool,
     ) {
-        let (node, resource, action) = (node.to_string(), String::new(), action.to_string());
-        self.push(Effect::Event {
-            kind,
-            node,
-            resource,
-            text,
-            failed,
-            step: None,
-            action,
-            exit_code: None,
-        });
+        self.push(event(kind, node, "", action, text, failed));
     }
 
     /// Writes a warning to the daemon's log only.

@@ -6,13 +6,11 @@ use crm_core::cib::Element;
 use crm_core::rules::Moment;
 use crm_messaging::group::NodeId;
 
-pub use super::authority::fences_unknown_nodes;
 pub use super::coordinator::graph::{limits, probe_before_promoting};
 pub use super::coordinator::input::{freeze, planning_view};
 pub use super::fencing::devices::Device;
 use super::fencing::devices::{Step, Wanted, attempts};
 pub use super::leases::MARGIN as LEASE_MARGIN;
-pub use super::watchdogs::configured_timeout as watchdog_timeout;
 
 /// The attempts to fence a node, in order, each with the devices that all have to succeed. The target's own watchdog is
 /// not among them. `is_first`: the members are the side that wins a fence race.

@@ -1,11 +1,10 @@
 //! Fencing that a rule switches off: either fencing or a lease protects a resource at all times (R1, R2).
 
 use crm_core::cib::parse;
-use crm_core::model::properties::clock;
+use crm_core::model::properties::{Properties, clock};
 
 use super::scenario::{Fencing, Quorum, Scenario};
 use super::*;
-use crate::controller::cib::configuration::relies_on_leases;
 
 /// A cluster whose fencing ends after this many seconds. With fencing, a node without quorum keeps its resources.
 fn fenced_for(seconds: i64) -> World {
@@ -25,7 +24,10 @@ fn fenced_for(seconds: i64) -> World {
 }
 
 fn uses_leases(w: &World) -> Vec<bool> {
-    w.listed().into_iter().map(|n| relies_on_leases(w.controller_of(n).replica().cib())).collect()
+    w.listed()
+        .into_iter()
+        .map(|n| Properties::in_force(w.controller_of(n).replica().cib()).relies_on_leases())
+        .collect()
 }
 
 #[test]
@@ -51,5 +53,8 @@ fn a_node_that_was_lost_before_that_date_is_still_fenced() {
     w.confirm_off(node);
     w.crash(node);
     w.rest();
-    assert!(w.location("d") != node && relies_on_leases(w.coordinator().replica().cib()));
+    assert!(
+        w.location("d") != node
+            && Properties::in_force(w.coordinator().replica().cib()).relies_on_leases()
+    );
 }

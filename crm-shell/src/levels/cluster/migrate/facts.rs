@@ -3,6 +3,7 @@
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
+use crm_client::import::{differences, primitives, read_cib};
 use crm_client::{files, paths};
 use crm_core::cib::Element;
 use crm_language::message::Message;
@@ -11,10 +12,10 @@ use crm_lrm::neighbors;
 use crm_messaging::config::ClusterConf;
 use crm_remote::credentials;
 
-use super::pacemaker::{Files, is_in_maintenance, primitives, read_cib};
+use super::pacemaker::{Files, is_in_maintenance};
 use super::{agents, environment, units};
 use crate::conf_file::{self, of_new_cluster, on_corosync};
-use crate::levels::cluster::{differences, export};
+use crate::levels::cluster::export;
 use crate::session::{Failure, Session};
 use crate::setup::init;
 
@@ -73,7 +74,7 @@ impl Facts {
         let text = of_new_cluster(&files::read_text(&path)?);
         let text = if keeps_corosync { on_corosync::for_cluster_conf(&text) } else { text };
         let conf = ClusterConf::parse(&path, &text).map_err(|wrong| wrong.to_string())?;
-        let document = read_cib(&theirs.cib);
+        let document = read_cib(&theirs.cib).map_err(Failure::from);
         let is_imported = conf_file::read_config().is_ok_and(|own| {
             let own = of_new_cluster(&own);
             own == text || export::with_encryption(&own) == text

@@ -4,8 +4,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use crm_client::files;
-use crm_core::cib::{self, Element};
-use crm_core::model::status;
+use crm_core::cib::Element;
 use crm_language::configuration::Configuration;
 
 use crate::session::{Failure, Outcome};
@@ -40,26 +39,8 @@ pub fn failed(path: &Path) -> impl Fn(std::io::Error) -> Failure + '_ {
     move |error| format!("{}: {error}", path.display()).into()
 }
 
-pub fn primitives(cib: &Element) -> usize {
-    let all = cib.at(&["configuration", "resources"]);
-    all.map_or(0, |all| all.descendants().filter(|e| e.name() == "primitive").count())
-}
-
-/// Their document, without the status.
-pub fn read_cib(path: &Path) -> Result<Element, Failure> {
-    let text = files::read_text(&path.display().to_string())?;
-    let wrong =
-        |e: cib::ParseError| format!("{}:{}:{}: {}", path.display(), e.line, e.column, e.message);
-    let mut document = cib::parse(&text).map_err(|e| Failure::from(wrong(e)))?;
-    if document.name() != "cib" || document.child("configuration").is_none() {
-        return Err(format!("{}: it is not a CIB", path.display()).into());
-    }
-    status::remove_section(&mut document);
-    Ok(document)
-}
-
 pub fn is_in_maintenance(document: &Element) -> bool {
-    Configuration::new(document).properties().is_on("maintenance-mode")
+    Configuration::new(document).properties().is_in_maintenance()
 }
 
 /// Writes a file in place of what is there. The usual place of corosync.conf may have a link to our own file.
@@ -85,7 +66,7 @@ mod tests {
                 "<cib><configuration><crm_config><cluster_property_set id='a'><nvpair id='b' \
                  name='maintenance-mode' value='{value}'/></cluster_property_set></crm_config></configuration></cib>"
             );
-            cib::parse(&text).unwrap()
+            crm_core::cib::parse(&text).unwrap()
         };
         assert!(is_in_maintenance(&document("true")) && !is_in_maintenance(&document("false")));
     }

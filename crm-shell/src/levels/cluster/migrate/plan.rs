@@ -112,8 +112,7 @@ impl Plan {
             }
         }
         let configuration = Configuration::new(document);
-        let fencing = configuration.property("stonith-enabled");
-        if fencing.is_some_and(|value| !crm_core::scalar::is_true(Some(value))) {
+        if !configuration.properties().is_fencing_enabled() {
             match facts.keeps_corosync {
                 true => self.add(
                     Level::Warning,

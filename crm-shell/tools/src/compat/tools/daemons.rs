@@ -4,13 +4,12 @@
 use std::process::ExitCode;
 
 use crm_core::cib::{Child, Element};
-use crm_core::scheduler::model::Release;
+use crm_language::described::daemon_metadata;
 use crm_lrm::BuiltIn;
 
 use super::super::console::{Console, Process};
 use super::super::options::{COMMON, Group, Value, opt};
 use super::super::{VERSION, health};
-use super::described::{description, device_parameters, options};
 use super::{Done, Failure, IGNORED, Run, Tool, now};
 use crate::exit::Exit;
 use crate::render::report::Style;
@@ -77,83 +76,6 @@ fn pacemaker(run: &mut Run<'_>) -> Done {
     Ok(Exit::OK)
 }
 
-/// The options of the cluster that Pacemaker's daemons describe, each where tools ask for it. Tools of this release
-/// know no newer names.
-const OPTIONS: [(&str, &str, &[&str]); 3] = [
-    ("pacemaker-based", "The configuration", &["enable-acl", "cluster-ipc-limit"]),
-    (
-        "pacemaker-controld",
-        "Membership and transitions",
-        &[
-            "dc-version",
-            "cluster-infrastructure",
-            "cluster-name",
-            "dc-deadtime",
-            "cluster-recheck-interval",
-            "load-threshold",
-            "node-action-limit",
-            "fence-reaction",
-            "election-timeout",
-            "shutdown-escalation",
-            "join-integration-timeout",
-            "join-finalization-timeout",
-            "transition-delay",
-            "stonith-watchdog-timeout",
-            "stonith-max-attempts",
-            "no-quorum-policy",
-            "shutdown-lock",
-        ],
-    ),
-    (
-        "pacemaker-schedulerd",
-        "What runs where",
-        &[
-            "no-quorum-policy",
-            "symmetric-cluster",
-            "maintenance-mode",
-            "start-failure-is-fatal",
-            "enable-startup-probes",
-            "shutdown-lock",
-            "shutdown-lock-limit",
-            "stonith-enabled",
-            "stonith-action",
-            "stonith-timeout",
-            "have-watchdog",
-            "concurrent-fencing",
-            "startup-fencing",
-            "priority-fencing-delay",
-            "cluster-delay",
-            "batch-limit",
-            "migration-limit",
-            "stop-all-resources",
-            "stop-orphan-resources",
-            "stop-orphan-actions",
-            "remove-after-stop",
-            "pe-error-series-max",
-            "pe-warn-series-max",
-            "pe-input-series-max",
-            "node-health-strategy",
-            "node-health-base",
-            "node-health-green",
-            "node-health-yellow",
-            "node-health-red",
-            "placement-strategy",
-        ],
-    ),
-];
-
-/// What one of Pacemaker's daemons would say about its options, in the form that agents have.
-pub fn daemon_metadata(daemon: &str) -> Option<String> {
-    let element = match OPTIONS.iter().find(|(name, _, _)| *name == daemon) {
-        Some((_, about, names)) => description(daemon, about, &options(names), Release::V2),
-        None if daemon == "pacemaker-fenced" => {
-            description(daemon, "Fence devices", &device_parameters(), Release::V2)
-        }
-        None => return None,
-    };
-    Some(format!("<?xml version=\"1.0\"?>\n{}", element.to_pretty()))
-}
-
 /// Answers `metadata` and `version`, and sends everybody else to the daemon that does the work.
 fn about(daemon: &'static str, arguments: &[String]) -> ExitCode {
     let mut process = Process;
@@ -192,16 +114,4 @@ pub(super) fn fenced(arguments: &[String], _: &[BuiltIn]) -> ExitCode {
 /// Runs `pacemaker-schedulerd`.
 pub(super) fn schedulerd(arguments: &[String], _: &[BuiltIn]) -> ExitCode {
     about("pacemaker-schedulerd", arguments)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::{OPTIONS, options};
-
-    #[test]
-    fn every_option_is_described() {
-        for (daemon, _, names) in OPTIONS {
-            assert_eq!(options(names).len(), names.len(), "{daemon}");
-        }
-    }
 }

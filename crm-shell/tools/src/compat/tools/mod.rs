@@ -43,7 +43,6 @@ use super::options::{Group, Opt, Parsed, Value, help, long, opt, parse};
 use super::output::{Format, Output, ToFile, request};
 use crate::exit::Exit;
 use crate::render::report::{Part, Style};
-pub use daemons::daemon_metadata;
 use daemons::{based, controld, fenced, pacemakerd, schedulerd};
 use dates::{crm_rule, iso8601};
 use diff::crm_diff;

@@ -8,7 +8,6 @@
 use std::time::Duration;
 
 use crm_api::trouble::Trouble;
-use crm_core::scalar::milliseconds;
 
 use crate::controller::cib::configuration;
 use crate::controller::context::Context;
@@ -129,8 +128,8 @@ impl Listening {
 impl Context {
     /// How long a cold start waits for absent nodes.
     pub fn cold_start_wait(&self) -> Duration {
-        match self.property("dc-deadtime").and_then(milliseconds) {
-            Some(ms) => Duration::from_millis(ms),
+        match self.properties().cold_start_wait() {
+            Some(wait) => wait,
             None if self.fences_unknown_nodes()
                 && configuration::has_resources(self.document()) =>
             {

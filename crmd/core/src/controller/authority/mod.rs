@@ -12,13 +12,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crm_api::trouble::Trouble;
 use crm_core::cib::Element;
+use crm_core::model::properties::Properties;
 use crm_core::model::status::{Standing, facts};
+use crm_core::scheduler::model::QuorumPolicy;
 use crm_messaging::config::EngineKind;
 use crm_messaging::group::{NodeId, View};
 use crm_messaging::proto::peer::Hello;
 use crm_messaging::quorum::QuorumConfig;
 
-use super::cib::configuration::property_is_on;
 use super::cib::{Cib, configuration};
 use super::context::Context;
 use super::events::FencedNode;
@@ -46,7 +47,8 @@ pub struct Authority {
 impl Authority {
     pub fn new(settings: &Settings, cib: &Element) -> Authority {
         // The status is not stored. With `two_node` only startup fencing makes up for not knowing what the other runs.
-        let is_safe = !settings.conf.quorum.two_node || fences_unknown_nodes(cib);
+        let is_safe =
+            !settings.conf.quorum.two_node || Properties::in_force(cib).fences_unknown_nodes();
         let is_current = settings.last_run == LastRun::Active && is_safe;
         Authority { is_current, recorded: settings.last_run, ..Authority::default() }
     }
@@ -138,20 +140,15 @@ impl Authority {
     }
 }
 
-/// Whether a node of which nothing is known is fenced before anything starts.
-pub fn fences_unknown_nodes(cib: &Element) -> bool {
-    property_is_on(cib, "stonith-enabled", true) && property_is_on(cib, "startup-fencing", true)
-}
-
 /// Whether a node whose disk says that it was the last one has to wait like any other.
 ///
 /// After a failed disk, that may be out of date. And a node that has stopped cleanly is neither fenced (D6) nor assumed to
 /// be still down: it may have been started since, behind a broken link.
 pub fn forfeits_last_place(settings: &Settings, cib: &Element) -> bool {
-    let acts_alone = settings.conf.starts_alone
-        || configuration::property(cib, "no-quorum-policy") == Some("ignore");
+    let properties = Properties::in_force(cib);
+    let acts_alone = settings.conf.starts_alone || properties.ignores_quorum();
     let would_fence_departed = || {
-        fences_unknown_nodes(cib)
+        properties.fences_unknown_nodes()
             && configuration::has_resources(cib)
             && settings.nodes.keys().any(|node| facts::has_departed(cib, node.0))
     };
@@ -223,26 +220,26 @@ impl Context {
     }
 
     pub fn ignores_quorum(&self) -> bool {
-        self.property("no-quorum-policy") == Some("ignore")
+        self.properties().ignores_quorum()
     }
 
     /// Whether a partition without quorum is frozen. Without fencing, `freeze` acts as `stop`.
     pub fn freezes_without_quorum(&self) -> bool {
-        self.is_fencing_enabled() && self.property("no-quorum-policy") == Some("freeze")
+        self.is_fencing_enabled() && self.properties().quorum_policy() == QuorumPolicy::Freeze
     }
 
     pub fn is_fencing_enabled(&self) -> bool {
-        property_is_on(self.document(), "stonith-enabled", true)
+        self.properties().is_fencing_enabled()
     }
 
     /// Whether a node of which nothing is known is fenced before anything starts.
     pub fn fences_unknown_nodes(&self) -> bool {
-        fences_unknown_nodes(self.document())
+        self.properties().fences_unknown_nodes()
     }
 
     /// Whether only time shows that a lost node has stopped its resources (R4).
     pub fn relies_on_leases(&self) -> bool {
-        configuration::relies_on_leases(self.document()) && !self.lacks_required_fencing()
+        self.properties().relies_on_leases() && !self.lacks_required_fencing()
     }
 
     /// Whether nothing is managed, because fencing is off and the engine does not end a quorum promptly enough for leases.

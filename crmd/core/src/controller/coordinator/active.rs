@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use crm_core::cib::Patch;
 use crm_core::model::status::{self, StatusMut, history};
-use crm_core::scalar::milliseconds;
 use crm_core::scheduler::{Input, schedule};
 use crm_core::transition::{Action, ActionKind, Ending, Executor, Graph};
 use crm_messaging::group::ListId;
@@ -319,8 +318,8 @@ impl Coordinator {
             cx.document().at(&["configuration", "resources"]).map_or(0, |all| all.nodes().len());
         let is_large = resources * cx.nodes().len() >= large_cluster;
         // That delay depends on what runs where.
-        let delay = cx.property("priority-fencing-delay").and_then(milliseconds);
-        if !is_large || delay.unwrap_or(0) > 0 || !has_lost_node(cx) || misses_a_member(cx) {
+        let delay = cx.properties().priority_fencing_delay();
+        if !is_large || !delay.is_zero() || !has_lost_node(cx) || misses_a_member(cx) {
             return;
         }
         let Some(document) = input::without_services(input::scheduler_input(cx)) else { return };
@@ -411,7 +410,7 @@ impl Coordinator {
     ) {
         let generation = planned.generation;
         // Numbers the transition, keeps its input on this node, and reports it to all members.
-        let mut announce = |series: Series, summary: String, detail: String, out: &mut Outbox| {
+        let mut announce = |series: Series, summary: String, described: Step, out: &mut Outbox| {
             counters.transition += 1;
             let number = counters.transition;
             out.push(Effect::KeepInput { generation, series, number });
@@ -420,9 +419,9 @@ impl Coordinator {
                 number,
                 text,
                 input,
-                detail,
                 failed: series == Series::Error,
                 ring: cx.wire_ring(),
+                ..described
             }));
             number
         };
@@ -432,7 +431,7 @@ impl Coordinator {
                 announce(
                     Series::Error,
                     format!("no plan could be made: {error}"),
-                    String::new(),
+                    Step::default(),
                     out,
                 );
                 return out.warn(error);
@@ -445,8 +444,7 @@ impl Coordinator {
         }
         let summary =
             format!("{} action{}", graph.work(), if graph.work() == 1 { "" } else { "s" });
-        let fences = graph.included().any(|(_, action)| action.operation == "stonith");
-        let (detail, duplicates) = (describe(&graph), multiply_active(&graph));
+        let (described, duplicates) = (describe(&graph), multiply_active(&graph));
         let mut executor = Executor::new(
             probe_before_promoting(probe_before_leaving(remote::add_announcements(cx, graph))),
             limits(cx.document()),
@@ -466,8 +464,8 @@ impl Coordinator {
                 let step = Step { text, failed: true, ring: cx.wire_ring(), ..Step::default() };
                 out.send(Body::Step(step));
             }
-            let number =
-                announce(if fences { Series::Warn } else { Series::Input }, summary, detail, out);
+            let series = if described.fenced.is_empty() { Series::Input } else { Series::Warn };
+            let number = announce(series, summary, described, out);
             self.transitions.begin(executor, number, is_reduced);
         }
     }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crm_core::transition::{Action, ActionIx, ActionKind, Graph};
+use crm_messaging::proto::peer::Step;
 
 use crate::controller::operations::every;
 
@@ -10,7 +11,7 @@ use crate::controller::operations::every;
 const DESCRIBED: usize = 100;
 
 /// The actions of a transition, one per line, without pseudo actions.
-pub(super) fn describe(graph: &Graph) -> String {
+pub(super) fn describe(graph: &Graph) -> Step {
     let work = |a: &&Action| a.kind != ActionKind::Pseudo;
     let actions: Vec<&Action> =
         in_order(graph).into_iter().filter_map(|ix| graph.get(ix)).filter(work).collect();
@@ -19,7 +20,13 @@ pub(super) fn describe(graph: &Graph) -> String {
     if actions.len() > DESCRIBED {
         lines.push(format!("and {} more", actions.len() - DESCRIBED));
     }
-    lines.join("\n")
+    let fencing = actions.iter().filter(|a| a.operation == "stonith");
+    Step {
+        detail: lines.join("\n"),
+        action_count: u32::try_from(actions.len()).ok().filter(|_| actions.len() > DESCRIBED),
+        fenced: fencing.filter_map(|a| Some(a.node.as_ref()?.name.clone())).collect(),
+        ..Step::default()
+    }
 }
 
 /// A line for each resource that the transition stops on several nodes, because it is active on all of them.

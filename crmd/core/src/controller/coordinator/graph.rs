@@ -3,10 +3,9 @@
 use std::collections::BTreeMap;
 
 use crm_core::cib::Element;
+use crm_core::model::properties::Properties;
 use crm_core::model::status::history;
 use crm_core::transition::{Action, ActionIx, Graph, Limits, Presence};
-
-use crate::controller::cib::configuration::property;
 
 /// The default of `batch-limit`: how many actions may be in flight.
 const BATCH_LIMIT: usize = 256;
@@ -14,14 +13,11 @@ const BATCH_LIMIT: usize = 256;
 /// How many actions may be in flight, by the cluster properties. Without `node-action-limit`, the executors apply their
 /// own limits.
 pub fn limits(cib: &Element) -> Limits {
-    let number = |name: &str, without: usize| {
-        let value = property(cib, name).and_then(|v| v.trim().parse().ok());
-        value.filter(|n: &usize| *n > 0).unwrap_or(without)
-    };
+    let limits = Properties::in_force(cib).action_limits();
     Limits {
-        all: number("batch-limit", BATCH_LIMIT),
-        node: number("node-action-limit", usize::MAX),
-        migrations: number("migration-limit", usize::MAX),
+        all: limits.cluster.unwrap_or(BATCH_LIMIT),
+        node: limits.node.unwrap_or(usize::MAX),
+        migrations: limits.migrations.unwrap_or(usize::MAX),
     }
 }
 

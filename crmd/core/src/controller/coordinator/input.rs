@@ -3,15 +3,16 @@
 use std::collections::BTreeMap;
 
 use crm_core::cib::Element;
-use crm_core::model::properties::{clock, override_value, written};
+use crm_core::model::properties::{Properties, clock, name, override_value, written};
 use crm_core::model::status::history::{self, Operation, ResourceHistory};
 use crm_core::model::status::{self, Standing, StatusMut, planning, remote_state};
+use crm_core::scheduler::model::QuorumPolicy;
 use crm_messaging::group::NodeId;
 
 use super::{minority, remote};
 use crate::controller::Settings;
 use crate::controller::cib::calls::Host;
-use crate::controller::cib::configuration::{self, property, property_is_on};
+use crate::controller::cib::configuration;
 use crate::controller::context::Context;
 use crate::controller::leases::holds;
 use crate::controller::roster::removed;
@@ -62,7 +63,7 @@ pub(super) fn scheduler_input(cx: &Context) -> Element {
         freeze(&mut input);
     }
     if cx.lacks_required_fencing() {
-        override_value(&mut input, "maintenance-mode", "true");
+        override_value(&mut input, name::MAINTENANCE, "true");
     }
     input
 }
@@ -70,7 +71,7 @@ pub(super) fn scheduler_input(cx: &Context) -> Element {
 /// Makes the scheduler keep what runs, and do nothing else.
 pub fn freeze(input: &mut Element) {
     StatusMut::new(input).set_quorum(false);
-    override_value(input, "no-quorum-policy", "freeze");
+    override_value(input, name::QUORUM_POLICY, "freeze");
 }
 
 /// The document with the adjustments for leases, restarts and holds.
@@ -83,9 +84,9 @@ pub fn planning_view(cib: &Element, quorate: bool, nodes: &BTreeMap<NodeId, Stri
     let mut view = status::published(cib);
     clock::pin(cib, &mut view);
     planning::forget_devices_of_stopped_nodes(&mut view);
-    let fencing = property_is_on(cib, "stonith-enabled", true);
-    let policy = property(cib, "no-quorum-policy").unwrap_or("stop");
-    let only_stops = !quorate && !matches!(policy, "ignore" | "freeze" | "demote");
+    let properties = Properties::in_force(cib);
+    let policy = properties.quorum_policy();
+    let only_stops = !quorate && matches!(policy, QuorumPolicy::Stop | QuorumPolicy::Suicide);
     for (&node, name) in nodes {
         let held = holds::in_force(cib, node);
         if !held.is_empty() {
@@ -101,11 +102,12 @@ pub fn planning_view(cib: &Element, quorate: bool, nodes: &BTreeMap<NodeId, Stri
             status.set_transient(name, "maintenance", Some("true"));
         }
     }
-    if !quorate && fencing && !matches!(policy, "ignore" | "freeze") {
+    let keeps_running = matches!(policy, QuorumPolicy::Ignore | QuorumPolicy::Freeze);
+    if !quorate && properties.is_fencing_enabled() && !keeps_running {
         minority::hide_unreachable_resources(cib, &mut view);
     }
-    if !(quorate || fencing || matches!(policy, "ignore" | "stop")) {
-        override_value(&mut view, "no-quorum-policy", "stop");
+    if !quorate && properties.relies_on_leases() && policy != QuorumPolicy::Stop {
+        override_value(&mut view, name::QUORUM_POLICY, "stop");
     }
     view
 }
@@ -134,14 +136,14 @@ pub(super) fn add_cluster_facts(
         }
     }
     let facts = [
-        ("have-watchdog", if watchdog { "true" } else { "false" }),
-        ("dc-version", &settings.version),
-        ("cluster-infrastructure", "corosync"),
-        ("cluster-name", &settings.cluster_name),
+        (name::HAVE_WATCHDOG, if watchdog { "true" } else { "false" }),
+        (name::VERSION, &settings.version),
+        (name::INFRASTRUCTURE, "corosync"),
+        (name::CLUSTER_NAME, &settings.cluster_name),
     ];
     for (name, value) in facts {
         // The administrator may have named the cluster otherwise.
-        written::maintain(configuration, name, value, name != "cluster-name");
+        written::maintain(configuration, name, value, name != name::CLUSTER_NAME);
     }
 }
 

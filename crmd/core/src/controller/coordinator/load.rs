@@ -18,9 +18,7 @@ pub(super) struct Loads(BTreeMap<NodeId, u32>);
 
 impl Loads {
     pub(super) fn publish(&self, cx: &Context, percent: u32, cores: u32, out: &mut Outbox) {
-        let threshold = cx
-            .property("load-threshold")
-            .and_then(|t| t.trim().trim_end_matches('%').trim().parse().ok());
+        let threshold = cx.properties().load_threshold();
         let operations = threshold.map_or(0, |threshold| limit(percent, threshold, cores));
         let published = self.0.get(&cx.local()).copied().unwrap_or(0);
         // A member from before eras does not know this message.

@@ -12,7 +12,7 @@ use crm_messaging::proto::peer::{Failure, Forget};
 
 use super::input::pending;
 use crate::controller::cib::calls::Host;
-use crate::controller::cib::configuration::{DEFAULT_TIMEOUT_MS, cluster_delay, property_is_on};
+use crate::controller::cib::configuration::DEFAULT_TIMEOUT_MS;
 use crate::controller::context::Context;
 use crate::controller::outbox::Outbox;
 
@@ -57,7 +57,7 @@ impl Overdue {
         if inherited.is_empty() {
             return;
         }
-        let timeout = longest_timeout(cx.document()) + cluster_delay(cx.document());
+        let timeout = longest_timeout(cx.document()) + cx.properties().cluster_delay();
         for (node, resource, key) in inherited {
             if now >= *self.deadlines.entry(key.to_string()).or_insert(now + timeout) {
                 give_up(cx, &node, resource, out);
@@ -78,7 +78,7 @@ pub(super) fn give_up(cx: &Context, node: &Host, resource: &str, out: &mut Outbo
         format!("{node} did not report the result of the {operation} of {resource} in time");
     out.warn(reason.clone());
     let resource = resource.to_string();
-    out.send(match property_is_on(cx.document(), "enable-startup-probes", true) {
+    out.send(match cx.properties().probes_at_startup() {
         true => Body::Forget(Forget { resource, node, history_only: true, ..Forget::default() }),
         false => Body::Failure(Failure {
             resource,

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crm_core::model::status::history;
-use crm_core::scalar::milliseconds;
 use crm_core::transition::Graph;
 
 use super::input::{has_lost_node, pending};
@@ -21,8 +20,6 @@ const COMMIT_SPACING: Duration = Duration::from_millis(50);
 const RERUN_LIMIT: Duration = Duration::from_secs(1);
 /// How soon stops that wait for probes are planned again.
 const PROBE_RECHECK: Duration = Duration::from_millis(100);
-/// The default of `cluster-recheck-interval`.
-const RECHECK_MS: u64 = 900_000;
 
 /// How soon a change has to be planned for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -215,12 +212,9 @@ impl Planner {
             return Duration::ZERO;
         }
         // A plan that is being made again has waited already.
-        let delay = cx
-            .property("transition-delay")
-            .and_then(milliseconds)
-            .filter(|_| self.trying_since.is_none());
+        let delay = self.trying_since.is_none().then(|| cx.properties().transition_delay());
         let waits = [
-            Some(due.since + Duration::from_millis(delay.unwrap_or(0))),
+            Some(due.since + delay.unwrap_or_default()),
             pending(cx).next().map(|_| due.since + DRAIN),
             self.last_soon.filter(|_| due.urgency == Urgency::Soon).map(|at| at + SPACING),
             self.last_commits.filter(|_| due.is_for_commits_only).map(|at| at + COMMIT_SPACING),
@@ -242,10 +236,8 @@ impl Planner {
         if is_outdated && self.trying_since.is_none_or(|since| now < since + RERUN_LIMIT) {
             return None;
         }
-        let interval =
-            cx.property("cluster-recheck-interval").and_then(milliseconds).unwrap_or(RECHECK_MS);
         self.trying_since = None;
-        self.recheck_at = (interval > 0).then(|| now + Duration::from_millis(interval));
+        self.recheck_at = cx.properties().recheck_interval().map(|interval| now + interval);
         self.recheck_by_s = graph.settings.recheck_by.and_then(|at| u64::try_from(at).ok());
         Some(planned.graph)
     }

@@ -11,7 +11,7 @@ use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Agent, Forget, Order};
 
 use super::remote;
-use crate::controller::cib::configuration::{DEFAULT_TIMEOUT_MS, cluster_delay};
+use crate::controller::cib::configuration::DEFAULT_TIMEOUT_MS;
 use crate::controller::context::Context;
 use crate::controller::fencing::same_purpose;
 use crate::controller::outbox::Outbox;
@@ -216,7 +216,7 @@ impl Transitions {
         } else {
             let timeout =
                 action.timeout_ms().unwrap_or(DEFAULT_TIMEOUT_MS) + action.start_delay_ms();
-            Err(Duration::from_millis(timeout) + cluster_delay(cx.document()))
+            Err(Duration::from_millis(timeout) + cx.properties().cluster_delay())
         };
         let Some(transition) = self.all_mut().find(|t| t.number == number) else { return false };
         match outcome {

@@ -24,15 +24,12 @@ use crate::controller::outbox::Outbox;
 use crate::controller::requests::Asker;
 use crate::controller::watchdogs::Watchdogs;
 
-/// The default of `stonith-timeout`.
-const STONITH_TIMEOUT_MS: u64 = 60_000;
 /// How long after a device's timeout its outcome may still arrive.
 const OUTCOME_MARGIN: Duration = Duration::from_secs(5);
 /// The wait after the first failure of a job. It doubles up to the maximum.
 const BACKOFF: Duration = Duration::from_secs(1);
 const MAX_BACKOFF: Duration = Duration::from_secs(60);
-/// The default of `stonith-max-attempts`, and the pause after so many failures.
-const MAX_ATTEMPTS: u32 = 10;
+/// The pause after `stonith-max-attempts` failures.
 const LONG_PAUSE: Duration = Duration::from_secs(5 * 60);
 
 #[derive(Debug, PartialEq, Eq)]
@@ -257,7 +254,7 @@ impl Job {
             delay = delay.max(quorum_left);
         }
         let timeout_ms =
-            cx.property("stonith-timeout").and_then(milliseconds).unwrap_or(STONITH_TIMEOUT_MS);
+            u64::try_from(cx.properties().fencing_timeout().as_millis()).unwrap_or(u64::MAX);
         let configured = |action: &str| {
             device
                 .params
@@ -295,8 +292,7 @@ impl Job {
 
     /// All attempts have failed. Schedules the next round, and returns the reason.
     fn back_off(&mut self, cx: &Context) -> String {
-        let limit = cx.property("stonith-max-attempts").and_then(|n| n.trim().parse().ok());
-        let limit = limit.filter(|n| *n > 0).unwrap_or(MAX_ATTEMPTS);
+        let limit = cx.properties().max_fencing_attempts();
         let mut message = match self.errors.is_empty() {
             true => format!("no fencing device is configured that could fence {}", self.target),
             false => self.errors.join("; "),

@@ -5,14 +5,13 @@ use std::time::Duration;
 
 use crm_core::cib::Element;
 use crm_core::lease::{self, StopOrder, step};
+use crm_core::model::properties::Properties;
 use crm_core::model::status::history::{Activity, Call, Outcome, TransitionKey, base};
 use crm_core::model::status::holds::{self, Hold, Lease};
 use crm_core::model::status::{self, Standing, StatusMut, history};
 use crm_core::rules::Moment;
 use crm_core::scheduler;
 use crm_messaging::group::NodeId;
-
-use crate::controller::cib::configuration;
 
 /// The exit code of a monitor that finds a promoted instance.
 const RC_PROMOTED: i32 = 8;
@@ -32,7 +31,7 @@ pub(in crate::controller) fn put(status: &mut StatusMut<'_>, node: NodeId, new: 
 
 /// The lease in the current configuration.
 pub(super) fn configured_lease(cib: &Element) -> Duration {
-    lease::duration(configuration::property(cib, lease::PROPERTY))
+    lease::duration(&Properties::in_force(cib))
 }
 
 /// The lease to wait for. An unreachable node does not know that the property has been lowered.
@@ -46,7 +45,7 @@ pub(in crate::controller) fn in_force(cib: &Element, node: NodeId) -> Vec<Hold<'
         Some(Standing::Member | Standing::Leased | Standing::Away) => false,
         Some(Standing::Left) => true,
         // With fencing, such a node is fenced instead.
-        _ => configuration::relies_on_leases(cib),
+        _ => Properties::in_force(cib).relies_on_leases(),
     };
     let all: Vec<Hold<'_>> = holds::on_member(cib, node).collect();
     if all.is_empty() || is_held() { all } else { Vec::new() }

@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use crm_core::cib::{Version, parse};
 use crm_core::model::status::{self, NodeState, Standing};
-use crm_core::scalar::milliseconds;
 use crm_messaging::group::{NodeId, RingId};
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{AttributeChange, Away};
@@ -23,8 +22,6 @@ use super::membership::Exchange;
 use super::outbox::Outbox;
 use crate::watch::Instruction;
 
-/// The default of `shutdown-escalation`.
-const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(20 * 60);
 /// The longest restart that may be announced, in seconds.
 const MAX_RESTART_S: u64 = 3600;
 /// How long a restarting daemon waits for the others to store its announcement.
@@ -231,8 +228,7 @@ impl Lifecycle {
 
     fn shutdown_deadline(&self, cx: &Context) -> Option<Duration> {
         let since = self.stopping_since.filter(|_| !self.has_ended())?;
-        let configured = cx.property("shutdown-escalation").and_then(milliseconds);
-        Some(since + configured.map_or(SHUTDOWN_TIMEOUT, Duration::from_millis))
+        Some(since + cx.properties().shutdown_timeout())
     }
 
     /// Abandons a clean stop that takes too long. The others recover what is left here, after fencing.
@@ -250,7 +246,7 @@ impl Lifecycle {
         if !target.is_dead || target.member() != Some(cx.local()) || self.is_aborted {
             return;
         }
-        let reboot = cx.property("fence-reaction") == Some("panic");
+        let reboot = cx.properties().panics_when_fenced();
         out.push(Effect::Guard(Instruction { stop_after: Some(Duration::ZERO), lease: None }));
         let what = if reboot { "it restarts" } else { "everything here is stopped" };
         self.abort(

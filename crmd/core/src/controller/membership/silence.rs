@@ -9,23 +9,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crm_api::trouble::Trouble;
-use crm_core::scalar::milliseconds;
+use crm_core::model::properties::Properties;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Hello, Silent};
 
 use super::{Env, Membership, Phase};
-use crate::controller::cib::configuration::property;
 use crate::controller::events::Event;
 use crate::controller::outbox::Outbox;
 use crate::controller::wire::ring_to_wire;
 
-/// The default of `join-integration-timeout`: how long a member may take to send its `Hello`.
-const INTEGRATION_TIMEOUT: Duration = Duration::from_secs(10);
-/// The default of `join-finalization-timeout`: how long it may take to send its state.
-const FINALIZATION_TIMEOUT: Duration = Duration::from_secs(30);
 /// A shorter wait causes no warning.
 const WARN_AFTER: Duration = Duration::from_secs(2);
+/// How often a member names the missing nodes again.
+const RETRY: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default)]
 pub(super) struct Silence {
@@ -38,13 +35,12 @@ pub(super) struct Silence {
 
 impl Membership {
     pub(super) fn restart_timeout(&mut self, env: Env<'_>) {
-        let cib = env.cib.replica().cib();
-        let time = |name| property(cib, name).and_then(milliseconds).map(Duration::from_millis);
+        let properties = Properties::in_force(env.cib.replica().cib());
         let timeout = match self.phase {
-            Phase::Exchange(_) => time("join-finalization-timeout").unwrap_or(FINALIZATION_TIMEOUT),
-            _ => time("join-integration-timeout").unwrap_or(INTEGRATION_TIMEOUT),
+            Phase::Exchange(_) => properties.finalization_timeout(),
+            _ => properties.integration_timeout(),
         };
-        let limit = time("node-pending-timeout").filter(|limit| !limit.is_zero());
+        let limit = properties.node_pending_timeout();
         self.silence.waiting_since = env.now;
         self.silence.deadline = Some(env.now + limit.map_or(timeout, |limit| timeout.min(limit)));
     }
@@ -79,7 +75,7 @@ impl Membership {
             return;
         }
         // In case the others cannot continue now, or the message is lost.
-        self.silence.deadline = Some(env.now + INTEGRATION_TIMEOUT);
+        self.silence.deadline = Some(env.now + RETRY);
         if !missing.contains(&env.roster.local()) && self.can_continue_without(env, &missing) {
             out.send(Body::Silent(Silent {
                 ring: Some(ring_to_wire(self.ring())),

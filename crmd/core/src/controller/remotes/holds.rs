@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use crm_api::trouble::Trouble;
 use crm_core::cib::Element;
 use crm_core::model::properties::clock;
+use crm_core::model::properties::name::MAINTENANCE;
 use crm_core::model::status::planning::hold_on_remote_node;
 use crm_core::model::status::remote_state::{Phase, RemoteState};
 use crm_core::model::status::{self, Standing, StatusMut, history, holds, remote_state};
@@ -36,7 +37,7 @@ pub(super) fn release(cx: &mut StatusWriter<'_>, node: &str, out: &mut Outbox) {
 pub(super) fn record(cx: &mut StatusWriter<'_>, nodes: &[&str], time_s: u64, out: &mut Outbox) {
     let cib = cx.document().clone();
     let unmanages = |pair: &Element| {
-        matches!(pair.attr("name"), Some("maintenance" | "maintenance-mode" | "is-managed"))
+        matches!(pair.attr("name"), Some("maintenance" | MAINTENANCE | "is-managed"))
     };
     if nodes.is_empty() || !cx.relies_on_leases() {
         return;

@@ -2,6 +2,7 @@
 
 use crm_core::cib::remote::names_connection;
 use crm_core::cib::{Element, remote};
+use crm_core::model::properties::Properties;
 use crm_core::model::status::history::{self, Operation};
 use crm_core::model::status::remote_state::{self, Connection, Phase, RemoteState};
 use crm_core::model::status::{self, NodeState, StatusMut};
@@ -12,7 +13,6 @@ use crm_messaging::proto::peer::remote_change::Kind;
 use super::holds;
 use crate::controller::alerts;
 use crate::controller::cib::calls::Host;
-use crate::controller::cib::configuration;
 use crate::controller::context::StatusWriter;
 use crate::controller::events::Change;
 use crate::controller::membership::{Capability, Exchange};
@@ -70,7 +70,7 @@ pub(super) fn may_reconnect(cib: &Element, name: &str) -> bool {
     let phase = remote_state::phase(cib, name);
     remote_state::is_accounted_for(cib, name)
         || (phase == Phase::Lost && !remote_state::has_active_resources(cib, name))
-        || (phase != Phase::Up && !configuration::property_is_on(cib, "stonith-enabled", true))
+        || (phase != Phase::Up && !Properties::in_force(cib).is_fencing_enabled())
 }
 
 fn connection<'a>(holder: &'a str, change: &'a RemoteChange) -> Connection<'a> {
@@ -114,7 +114,8 @@ fn connected(cx: &mut StatusWriter<'_>, holder: &str, change: &RemoteChange, out
     if phase != Phase::Up {
         alerts::remote_node(cx, name, "member", out);
     }
-    out.log("membership", name, "", format!("remote node {name} is connected through {holder}"));
+    let text = format!("remote node {name} is connected through {holder}");
+    out.log_action("membership", crm_api::proto::Event::JOINED, name, text, false);
     out.changed(Change::LinkEnded { node: name.into() });
     out.changed(Change::Connected { node: name.into() });
     if had_history || drops_attributes || is_leaving {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crm_core::cib::Element;
+use crm_core::model::properties::name::REMOTE_FAILURE_TIMEOUT;
 use crm_core::model::status::remote_state;
 use crm_core::scalar::milliseconds;
 use crm_remote::link::{DEFAULT_PORT, Target};
@@ -12,8 +13,6 @@ use crate::controller::context::Context;
 use crate::controller::replica::Chain;
 use crate::controller::watchdogs;
 
-/// The cluster property and the meta attribute with the time after which a silent node counts as lost.
-const FAILURE_TIMEOUT: &str = "remote-failure-timeout";
 /// Long enough for a network interruption of 3 s, which members tolerate too.
 const DEFAULT_FAILURE_TIMEOUT: Duration = Duration::from_secs(6);
 const MIN_FAILURE_TIMEOUT: Duration = Duration::from_millis(300);
@@ -49,7 +48,7 @@ impl FailureTimeouts {
         let groups = tops().filter(|top| top.name() == "group");
         let own = tops().chain(groups.flat_map(Element::children)).filter_map(|resource| {
             let mut pairs = resource.children_named("meta_attributes").flat_map(Element::children);
-            let pair = pairs.find(|pair| pair.attr("name") == Some(FAILURE_TIMEOUT))?;
+            let pair = pairs.find(|pair| pair.attr("name") == Some(REMOTE_FAILURE_TIMEOUT))?;
             Some(((resource.name() == "bundle", resource.id()?.into()), pair.attr("value")?.into()))
         });
         self.own = own.collect();
@@ -64,7 +63,7 @@ impl FailureTimeouts {
         let bundle = container.and(node.rsplit_once('-')).map(|(bundle, _)| (true, bundle));
         let mut owners = [(false, container.unwrap_or(node))].into_iter().chain(bundle);
         let own = owners.find_map(|(is_bundle, id)| self.own.get(&(is_bundle, id.into())));
-        let text = own.map(String::as_str).or_else(|| cx.property(FAILURE_TIMEOUT));
+        let text = own.map(String::as_str).or_else(|| cx.properties().text(REMOTE_FAILURE_TIMEOUT));
         let configured =
             text.and_then(milliseconds).filter(|ms| *ms > 0).map(Duration::from_millis);
         configured

@@ -6,7 +6,6 @@ use crm_core::model::status;
 
 use super::*;
 use crate::controller::Request;
-use crate::controller::cib::configuration;
 use crate::controller::testing::view;
 use cluster::Cluster;
 
@@ -357,7 +356,7 @@ fn no_monitor_is_cancelled_without_a_connection() {
     let commit = CommitRequest { change: Some(Change::Patch(patch.into())), ..Default::default() };
     cluster.request(Request::Commit(Box::new(commit)));
     cluster.settle();
-    assert_eq!(configuration::property(cluster.cib(), "maintenance-mode"), Some("true"));
+    assert!(crm_core::model::properties::Properties::in_force(cluster.cib()).is_in_maintenance());
     assert_eq!(remote_state::phase(cluster.cib(), "g1"), Phase::Lost);
     assert!(cluster.cib().find_id("web_monitor_10000").is_some());
     assert!(!cluster.planned.contains(&"g1 cancel web".into()), "{:?}", cluster.planned);

@@ -8,12 +8,13 @@ use std::collections::BTreeMap;
 
 use crm_core::cib::Element;
 use crm_core::cib::attributes::value_of;
+use crm_core::model::properties::Properties;
 use crm_core::model::status::{self, Standing, StatusMut};
 use crm_core::scalar::is_true;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::Hello;
 
-use crate::controller::cib::configuration::{self, has_entry, node_entries, property_is_on};
+use crate::controller::cib::configuration::{self, has_entry, node_entries};
 use crate::controller::context::Context;
 use crate::controller::leases::holds;
 use crate::controller::membership::Capability;
@@ -24,7 +25,7 @@ pub fn may_run_resources(cib: &Element, node: NodeId) -> bool {
         _ if !holds::in_force(cib, node).is_empty() => true,
         Some(Standing::Member | Standing::Pending | Standing::Leased | Standing::Away) => true,
         Some(Standing::Lost) => {
-            property_is_on(cib, "stonith-enabled", true) || status::is_known_to_run(cib, node)
+            Properties::in_force(cib).is_fencing_enabled() || status::is_known_to_run(cib, node)
         }
         Some(Standing::Left | Standing::Fenced) | None => false,
     }
@@ -98,7 +99,7 @@ pub fn removal_obstacle(cx: &Context, node: NodeId) -> Option<String> {
                 "{name} cannot hand over its resources in maintenance mode: run '{command}' first"
             )
         };
-        if property_is_on(cib, "maintenance-mode", false) {
+        if cx.properties().is_in_maintenance() {
             return Some(obstacle("crm maintenance off"));
         }
         let entry = node_entries(cib).find(|it| identity(it).is_some_and(|(id, _)| id == node));

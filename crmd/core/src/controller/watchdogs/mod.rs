@@ -13,14 +13,14 @@ use std::time::Duration;
 use crm_api::trouble::Trouble;
 use crm_core::cib::Version;
 use crm_core::devices::{Devices, is_sbd};
+use crm_core::model::properties::name::WATCHDOG_TIMEOUT;
 use crm_core::model::status::{self, Standing};
-use crm_core::scalar::milliseconds;
 use crm_messaging::group::{NodeId, RingId};
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{AttributeChange, FenceOutcome};
 
 use super::Watchdog;
-use super::cib::configuration::{self, property_is_on};
+use super::cib::configuration;
 use super::context::Context;
 use super::facts;
 use super::fencing::WATCHDOG;
@@ -139,7 +139,7 @@ impl Watchdogs {
         // A member has quorum, and keeps running unless its release understands the order.
         let resets = !cx.is_member(node) || published(cx, node, OBEYS).is_some();
         // Without a known timeout, no wait is long enough.
-        (have_watchdog(cx) && resets && !self.longest.is_zero())
+        (cx.properties().has_watchdog() && resets && !self.longest.is_zero())
             .then(|| configured.max(2 * self.longest))
     }
 
@@ -206,7 +206,7 @@ impl Watchdogs {
     /// the last known state holds.
     pub fn check_all_armed(&mut self, cx: &Context) -> bool {
         self.note_timeouts(cx);
-        let were_armed = have_watchdog(cx);
+        let were_armed = cx.properties().has_watchdog();
         let (present, absent): (BTreeSet<NodeId>, BTreeSet<NodeId>) =
             cx.nodes().keys().partition(|node| cx.is_member(**node));
         match were_armed {
@@ -230,7 +230,7 @@ impl Watchdogs {
         if !self.own.trouble.is_empty() {
             warnings.push(Trouble::OwnWatchdog { error: self.own.trouble.clone() });
         }
-        if cx.is_two_node() && configured_timeout(cx.document()).is_some() {
+        if cx.is_two_node() && cx.properties().watchdog_timeout().is_some() {
             warnings.push(Trouble::IdleWatchdogs);
         }
         for name in cx.nodes().values().filter(|name| self.ignores_sbd(cx, name)) {
@@ -260,7 +260,7 @@ impl Watchdogs {
 
 /// Whether a node that no device can fence is reset by its own watchdog.
 pub fn are_relied_on(cx: &Context) -> bool {
-    are_wanted(cx) && have_watchdog(cx)
+    are_wanted(cx) && cx.properties().has_watchdog()
 }
 
 /// Whether watchdogs are the only way to fence a node.
@@ -280,31 +280,16 @@ pub fn timeout_for_remote<'a>(cx: &'a Context, node: &str) -> Option<&'a str> {
         let params = device.params(None);
         params.contains_key("pcmk_host_list") && !crm_lrm::stonith::is_static_host(&params, node)
     });
-    cx.property("stonith-watchdog-timeout").map(str::trim).filter(|_| !is_excluded)
+    cx.properties().text(WATCHDOG_TIMEOUT).map(str::trim).filter(|_| !is_excluded)
 }
 
 fn are_wanted(cx: &Context) -> bool {
     effective_timeout(cx).is_some()
 }
 
-fn have_watchdog(cx: &Context) -> bool {
-    property_is_on(cx.document(), "have-watchdog", false)
-}
-
 /// With `two_node` the property has no effect: each node keeps quorum alone, so neither is reset.
 fn effective_timeout(cx: &Context) -> Option<Duration> {
-    configured_timeout(cx.document()).filter(|_| !cx.is_two_node())
-}
-
-/// `stonith-watchdog-timeout`: zero if the cluster derives it, none if it is off.
-pub fn configured_timeout(cib: &crm_core::cib::Element) -> Option<Duration> {
-    let is_enabled = property_is_on(cib, "stonith-enabled", true);
-    let text =
-        configuration::property(cib, "stonith-watchdog-timeout").filter(|_| is_enabled)?.trim();
-    if text.starts_with('-') {
-        return Some(Duration::ZERO);
-    }
-    milliseconds(text).map(Duration::from_millis).filter(|time| !time.is_zero())
+    cx.properties().watchdog_timeout().filter(|_| !cx.is_two_node())
 }
 
 fn send_attribute(cx: &Context, name: &str, value: &str, out: &mut Outbox) {

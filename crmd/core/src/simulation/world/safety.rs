@@ -3,10 +3,11 @@
 //! Where the manual promises nothing, the exception is here, with its reason.
 
 use crm_core::cib::attributes::value_of;
+use crm_core::model::properties::Properties;
 use crm_core::model::status::{self, history};
 
 use super::*;
-use crate::controller::cib::configuration::{node_entries, property, property_is_on};
+use crate::controller::cib::configuration::node_entries;
 use crate::controller::replica::Chain;
 
 /// Orders that were given before a member learned of maintenance mode may still arrive for so long.
@@ -89,11 +90,11 @@ impl World {
     }
 
     pub(super) fn has_fencing(&self, node: NodeId) -> bool {
-        property_is_on(self.cib_of(node), "stonith-enabled", true)
+        Properties::in_force(self.cib_of(node)).is_fencing_enabled()
     }
 
     pub(super) fn policy(&self, node: NodeId) -> &str {
-        property(self.cib_of(node), "no-quorum-policy").unwrap_or("stop")
+        Properties::in_force(self.cib_of(node)).get("no-quorum-policy").unwrap_or("stop")
     }
 
     pub(super) fn is_in_maintenance(&self, node: NodeId) -> bool {
@@ -136,7 +137,7 @@ impl World {
             let name = World::name(node);
             let own = node_entries(replica.cib()).find(|it| it.attr("uname") == Some(&name));
             let is_on = own.and_then(|entry| value_of(entry, "maintenance")) == Some("true");
-            match is_on || property_is_on(replica.cib(), "maintenance-mode", false) {
+            match is_on || Properties::in_force(replica.cib()).is_in_maintenance() {
                 true => _ = safety.maintenance_since.entry(node).or_insert(self.now),
                 false => _ = safety.maintenance_since.remove(&node),
             }

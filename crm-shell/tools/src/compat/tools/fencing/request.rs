@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crm_api::legacy::{FenceRefusal, fence_refusal};
 use crm_api::proto;
 use crm_client::access::AccessError;
 use crm_core::model::status::fencing::State;
@@ -40,11 +41,8 @@ pub(super) fn fence(run: &mut Run<'_>, node: &str, action: &str) -> Done {
 /// `--confirm`.
 pub(super) fn confirm(run: &mut Run<'_>, node: &str) -> Done {
     let request = proto::FenceRequest {
-        node: node.into(),
-        action: "off".into(),
-        confirm: true,
         timeout_ms: u64::try_from(timeout(run)?.as_millis()).unwrap_or(u64::MAX),
-        ..proto::FenceRequest::default()
+        ..proto::FenceRequest::confirmation(node)
     };
     let message = run.access.fence(&request).map_err(|error| match error {
         AccessError::Refused(text) => Failure::new(reason_code(&text), text),
@@ -89,12 +87,9 @@ fn refused(node: &str, action: &str, error: &AccessError) -> Failure {
 
 /// The code for what the cluster says: there is nobody to fence, nothing to fence with, or it may not.
 fn reason_code(reason: &str) -> Exit {
-    let begins = |words: &[&str]| words.iter().any(|word| reason.starts_with(word));
-    if begins(&["there is no node", "no fencing device"]) {
-        Exit::NO_SUCH
-    } else if begins(&["this partition has no quorum"]) {
-        Exit(106)
-    } else {
-        Exit::ERROR
+    match fence_refusal(reason) {
+        Some(FenceRefusal::UnknownNode | FenceRefusal::NoDevice) => Exit::NO_SUCH,
+        Some(FenceRefusal::NoQuorum) => Exit(106),
+        None => Exit::ERROR,
     }
 }

@@ -3,6 +3,7 @@
 use crm_api::proto;
 use crm_core::Score;
 use crm_core::cib::Element;
+use crm_core::model::properties::name::LAST_REFRESH;
 use crm_core::scalar::milliseconds;
 use crm_core::scheduler::digest::digest;
 use crm_core::scheduler::input::ops::op_params;
@@ -73,7 +74,7 @@ fn tell(run: &mut Run<'_>, cib: &Element, node: Option<&str>, forgotten: usize) 
     }
     if refreshes {
         // The option that tells tools when it was. Nothing depends on it.
-        let _ = Target::option("last-lrm-refresh").change(run, Some(&now().epoch.to_string()));
+        let _ = Target::option(LAST_REFRESH).change(run, Some(&now().epoch.to_string()));
     }
     Ok(Exit::OK)
 }

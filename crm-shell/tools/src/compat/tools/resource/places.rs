@@ -1,7 +1,8 @@
 //! `--move`, `--ban` and `--clear`: constraints that stay until somebody takes them away.
 
-use crm_client::resources::moves::{constraint, end_after};
+use crm_client::resources::moves::{ban_id, constraint, end_after, is_leftover, preference_id};
 use crm_core::cib::Element;
+use crm_core::cib::requests::requests;
 
 use super::super::{Done, Failure, Run, cluster, usage};
 use super::show::{active, performing};
@@ -80,8 +81,8 @@ fn place(run: &mut Run<'_>, name: &str, node: &str, ban: bool) -> Done {
         configuration.child_or_insert("constraints").push(constraint.clone());
     };
     // Bans from other nodes stay.
-    let prefers = |c: &mut Element| remove(c, &format!("cli-prefer-{name}"));
-    let bans = |c: &mut Element| remove(c, &format!("cli-ban-{name}-on-{node}"));
+    let prefers = |c: &mut Element| remove(c, &preference_id(name));
+    let bans = |c: &mut Element| remove(c, &ban_id(name, node));
     let steps: &[&dyn Fn(&mut Element)] = if ban { &[&add] } else { &[&prefers, &bans, &add] };
     let verb = if ban { "ban" } else { "move" };
     let command = format!("crm_resource --{verb} -r {name} -N {node}");
@@ -143,22 +144,6 @@ pub(super) fn ban(run: &mut Run<'_>) -> Done {
     place(run, &name, &node, true)
 }
 
-/// Whether one of these commands has left it.
-fn is_by_cli(constraint: &Element) -> bool {
-    constraint.id().is_some_and(|i| i.starts_with("cli-ban-") || i.starts_with("cli-prefer-"))
-}
-
-fn is_left_by_cli(constraint: &Element, name: &str, node: Option<&str>) -> bool {
-    let Some(id) = constraint.id() else { return false };
-    let bans = match node {
-        Some(node) => id == format!("cli-ban-{name}-on-{node}"),
-        None => id.starts_with(&format!("cli-ban-{name}-on-")),
-    };
-    let prefers = id == format!("cli-prefer-{name}")
-        && node.is_none_or(|n| constraint.attr("node").is_none_or(|on| on == n));
-    bans || prefers
-}
-
 /// `--clear`. With `--expired` no resource need be named.
 pub(super) fn clear(run: &mut Run<'_>) -> Done {
     let cib = run.cib()?;
@@ -175,24 +160,18 @@ pub(super) fn clear(run: &mut Run<'_>) -> Done {
             .is_some_and(|e| e < now)
     };
     let wanted = |c: &Element| match (&name, expired_only) {
-        (Some(name), false) => is_left_by_cli(c, name, node.as_deref()),
-        (name, _) => {
-            is_by_cli(c) && over(c) && name.as_deref().is_none_or(|n| c.attr("rsc") == Some(n))
-        }
+        (Some(name), false) => is_leftover(c, name, node.as_deref()),
+        (name, _) => over(c) && name.as_deref().is_none_or(|n| c.attr("rsc") == Some(n)),
     };
-    let constraints = cib.at(&["configuration", "constraints"]);
-    let removed: Vec<String> = constraints
-        .into_iter()
-        .flat_map(Element::children)
-        .filter(|c| wanted(c))
-        .filter_map(Element::id)
-        .map(str::to_string)
-        .collect();
+    let removed: Vec<String> =
+        requests(&cib).filter(|c| wanted(c)).filter_map(Element::id).map(str::to_string).collect();
     if removed.is_empty() {
         return Ok(Exit::OK);
     }
     let change = |configuration: &mut Element| {
-        configuration.child_or_insert("constraints").retain(|c| !wanted(c));
+        configuration
+            .child_or_insert("constraints")
+            .retain(|c| !removed.iter().any(|id| c.id() == Some(id)));
         Ok(())
     };
     edit(run, change, "crm_resource --clear")?;

@@ -250,8 +250,11 @@ impl World {
         }
     }
 
-    /// Asks a node to leave cleanly.
+    /// Asks a node to leave cleanly. A stopped process accepts no request.
     pub fn leave(&mut self, id: NodeId) {
+        if !self.runs(id) {
+            return;
+        }
         self.say(|| format!("{id:?} is to leave"));
         self.record.leaves(id, self.now);
         self.with(id, |ring, now| ring.leave(now));

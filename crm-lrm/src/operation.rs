@@ -112,9 +112,19 @@ impl ExitCode {
     /// Promoted, with less than its full strength (OCF 1.1).
     pub const DEGRADED_PROMOTED: Self = Self(191);
 
+    /// The code that a degraded result stands for; any other code is returned unchanged.
+    #[must_use]
+    pub fn undegraded(self) -> Self {
+        match self {
+            Self::DEGRADED => Self::OK,
+            Self::DEGRADED_PROMOTED => Self::RUNNING_PROMOTED,
+            other => other,
+        }
+    }
+
     /// Whether the resource is running as it should, in either role.
     pub fn is_running(self) -> bool {
-        [Self::OK, Self::RUNNING_PROMOTED, Self::DEGRADED, Self::DEGRADED_PROMOTED].contains(&self)
+        [Self::OK, Self::RUNNING_PROMOTED].contains(&self.undegraded())
     }
 }
 

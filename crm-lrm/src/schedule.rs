@@ -107,6 +107,8 @@ struct Call {
     state: CallState,
     /// When the run it waits or waited for was due.
     due: Moment,
+    /// When its first run was due.
+    first_due: Moment,
     started: Moment,
     runs: u64,
     /// The last report, with its [`degradation`].
@@ -183,6 +185,7 @@ impl Schedule {
                 operation: Arc::new(operation),
                 state: CallState::Waiting,
                 due,
+                first_due: due,
                 started: now,
                 runs: 0,
                 reported: None,
@@ -216,7 +219,7 @@ impl Schedule {
     }
 
     /// Runs the selected recurring calls now, because their resource may have failed. One that has already reported a
-    /// failure keeps its interval, so that the failure is not counted again.
+    /// failure keeps its interval.
     pub fn expedite(&mut self, wanted: impl Fn(&Operation) -> bool, now: Moment) {
         for id in self.select(wanted) {
             let Some(call) = self.calls.get_mut(&id) else { continue };
@@ -460,20 +463,20 @@ fn is_failure(operation: &Operation, end: &RunEnd) -> bool {
 
 /// When a recurring call runs next.
 ///
-/// Runs keep to a grid of the interval, so that delays do not add up; a run that overran skips
-/// the points it missed. The first gap is shortened by up to a half: resources started together
-/// must not be watched together for ever, and being watched early harms nobody.
+/// Runs keep to a grid of the interval, so that delays do not add up, and a run that takes too long skips the slots that
+/// it has missed. With `interval-origin`, the first run fixes that grid. Otherwise the first gap is shortened by up to a
+/// half, which spreads the monitors of resources that were started together.
 fn next_due(call: &Call, now: Moment) -> Moment {
     let interval = call.operation.interval;
-    if call.runs == 1 {
+    let has_origin = call.operation.params.contains_key("CRM_meta_interval_origin");
+    if call.runs == 1 && !has_origin {
         let share = u32::from(phase(&call.operation.resource));
         let early = interval.checked_mul(share).map_or(Duration::ZERO, |part| part / 512);
         return call.started.after(interval - early).max(now);
     }
-    let late = now.since(call.due).as_nanos();
-    let points = late / interval.as_nanos() + 1;
-    let skipped = u32::try_from(points).unwrap_or(u32::MAX);
-    call.due.after(interval.saturating_mul(skipped))
+    let origin = if has_origin { call.first_due } else { call.due };
+    let slots = now.since(origin).as_nanos() / interval.as_nanos() + 1;
+    origin.after(interval.saturating_mul(u32::try_from(slots).unwrap_or(u32::MAX)))
 }
 
 /// A number that differs between resources and is the same at every start (FNV-1a, folded).

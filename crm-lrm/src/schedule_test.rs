@@ -294,3 +294,18 @@ fn an_expedited_monitor_runs_at_once_and_reports_a_failure_once() {
     assert_eq!(effects(&mut schedule), ["start 1 a monitor", "report 1 Done 7"]);
     assert_eq!(schedule.next_wakeup(), Some(ms(60_005)));
 }
+
+#[test]
+fn a_monitor_with_an_origin_keeps_to_it() {
+    let mut schedule = Schedule::new(4);
+    let mut monitor = operation("a", "monitor", 100);
+    monitor.params.insert("CRM_meta_interval_origin".into(), "02:00".into());
+    monitor.start_delay = Duration::from_millis(30);
+    schedule.execute(monitor, ms(0));
+    schedule.advance(ms(34));
+    schedule.finished(CallId(1), end(0), ms(40));
+    assert_eq!(schedule.next_wakeup(), Some(ms(130)));
+    schedule.expedite(|_| true, ms(55));
+    schedule.finished(CallId(1), end(0), ms(60));
+    assert_eq!(schedule.next_wakeup(), Some(ms(130)), "an extra run does not shift the others");
+}

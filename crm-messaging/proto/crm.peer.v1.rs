@@ -441,6 +441,9 @@ pub struct AttributeChange {
     /// A new attribute is a capacity of the node.
     #[prost(bool, tag = "10")]
     pub utilization: bool,
+    /// It has no value, and only makes `delay_ms` the delay of the attribute on all members.
+    #[prost(bool, tag = "11")]
+    pub delay_only: bool,
 }
 /// Values that take effect together: they have waited long enough, or were set at the same time.
 #[derive(Clone, PartialEq, ::prost::Message)]

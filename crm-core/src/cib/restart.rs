@@ -2,11 +2,13 @@
 //!
 //! A restart stops a resource with a `target-role` in a meta attribute set of its own, which outranks the
 //! administrator's sets and leaves them untouched. The coordinator removes such a set when its resource has stopped or
-//! the cluster is idle, so the resource starts again even if the client that asked has gone.
+//! the cluster is idle, so the resource starts again even if the client that asked has gone. The restart of a clone on
+//! one node is a ban instead, which the coordinator removes when the cluster is idle.
 //!
 //! A partition that cannot commit could not remove them. It marks them as abandoned in the status, and plans without them.
 
 use super::Element;
+use super::attributes::xml_id;
 
 /// The id of a request is this prefix and the id of its resource.
 const PREFIX: &str = "cli-restart-";
@@ -49,9 +51,37 @@ pub fn request(resource: &mut Element) {
     }
 }
 
+/// Requests a restart of the instances of a clone or bundle on one node.
+pub fn request_on(configuration: &mut Element, resource: &str, node: &str) {
+    let id = xml_id(&format!("{PREFIX}{resource}-on-{node}"));
+    let constraints = configuration.child_or_insert("constraints");
+    constraints.retain(|constraint| constraint.id() != Some(&id));
+    let ban = Element::new("rsc_location").with("id", id).with("rsc", resource);
+    constraints.push(ban.with("node", node).with("score", "-INFINITY"));
+}
+
+fn is_ban(constraint: &Element) -> bool {
+    constraint.name() == "rsc_location" && constraint.id().is_some_and(|id| id.starts_with(PREFIX))
+}
+
+/// Removes from a `cib` element a request that [`pending_in`] lists, or those within the resource with this id.
+pub fn finish(cib: &mut Element, id: &str) {
+    if let Some(constraints) = cib.at_mut(&["configuration", "constraints"]) {
+        constraints.retain(|it| !(is_ban(it) && it.id() == Some(id)));
+    }
+    let resources = cib.at_mut(&["configuration", "resources"]);
+    resources.and_then(|all| all.find_id_mut(id)).into_iter().for_each(remove);
+}
+
+/// Removes all requests from a `cib` element.
+pub fn finish_all(cib: &mut Element) {
+    let ids: Vec<String> = pending_in(cib).into_iter().map(String::from).collect();
+    ids.iter().for_each(|id| finish(cib, id));
+}
+
 /// Removes the requests of a resource and its members, or of the whole `resources` section. Other attributes that
 /// were put into such a set meanwhile are kept.
-pub fn remove(resource: &mut Element) {
+fn remove(resource: &mut Element) {
     if pending(resource).is_empty() {
         return;
     }
@@ -63,16 +93,20 @@ pub fn remove(resource: &mut Element) {
 }
 
 /// The outermost resources at or below an element that wait for a restart.
-pub fn pending(element: &Element) -> Vec<&str> {
+fn pending(element: &Element) -> Vec<&str> {
     if has_request(element) {
         return element.id().into_iter().collect();
     }
     element.children().filter(|child| is_resource(child)).flat_map(pending).collect()
 }
 
-/// [`pending`] for a whole CIB.
+/// The ids of the outermost resources that wait for a restart, and of the bans that stand for one.
 pub fn pending_in(cib: &Element) -> Vec<&str> {
-    cib.at(&["configuration", "resources"]).map(pending).unwrap_or_default()
+    let mut all = cib.at(&["configuration", "resources"]).map(pending).unwrap_or_default();
+    let constraints =
+        cib.at(&["configuration", "constraints"]).into_iter().flat_map(Element::children);
+    all.extend(constraints.filter(|it| is_ban(it)).filter_map(Element::id));
+    all
 }
 
 #[cfg(test)]
@@ -95,6 +129,18 @@ mod tests {
         assert_eq!(resources.find_id("cli-restart-a").unwrap().children().count(), 1);
         remove(&mut resources);
         assert_eq!(resources, before);
+    }
+
+    #[test]
+    fn a_restart_on_one_node_ends_like_the_others() {
+        let text = format!("<cib><configuration>{RESOURCES}<constraints/></configuration></cib>");
+        let before = parse(&text).unwrap();
+        let mut cib = before.clone();
+        request(cib.find_id_mut("p").unwrap());
+        request_on(cib.child_or_insert("configuration"), "g", "n1");
+        assert_eq!(pending_in(&cib), ["p", "cli-restart-g-on-n1"]);
+        finish_all(&mut cib);
+        assert_eq!(cib, before);
     }
 
     #[test]

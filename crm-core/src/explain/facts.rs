@@ -431,16 +431,15 @@ fn banned(plan: &Plan, rsc: RscIx, node: NodeIx, cause: Cause) -> (Clause, Optio
 
 /// The operation whose failure bans a resource, or what it is in, from a node or from all.
 fn failure(plan: &Plan, rsc: RscIx, node: NodeIx) -> Option<Reason> {
-    let mut holder = Some(rsc);
-    while let Some(r) = holder {
-        let on = |n: NodeIx| plan.run.journal.of_resource(r, Fact::FailedOn(n));
-        let elsewhere = || plan.node_order.iter().copied().find_map(on);
-        if let Some(reason) = on(node).or_else(elsewhere) {
-            return Some(reason);
-        }
-        holder = plan[r].parent;
-    }
-    None
+    let holders = std::iter::successors(Some(rsc), |&r| plan[r].parent);
+    // The history of an anonymous clone on a node belongs to an arbitrary instance.
+    let leaves = plan.leaves(rsc);
+    let is_same =
+        |other: &RscIx| leaves.iter().any(|&leaf| plan[leaf].xml_id == plan[*other].xml_id);
+    let instances = plan.leaves(plan.top_of(rsc)).into_iter().filter(is_same);
+    let related: Vec<RscIx> = holders.chain(instances).collect();
+    let on = |n| related.iter().find_map(|&r| plan.run.journal.of_resource(r, Fact::FailedOn(n)));
+    on(node).or_else(|| plan.node_order.iter().copied().find_map(on))
 }
 
 /// The last failed operation of a resource on a node.

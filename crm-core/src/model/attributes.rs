@@ -1,6 +1,6 @@
 //! Permanent and transient node attributes: where they are in the document, and how they are changed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::status::remote_state;
 use crate::cib::attributes::{PairName, set_pair, value_in};
@@ -25,6 +25,36 @@ pub struct AttributeChange<'a> {
     pub transient: bool,
     /// Which set; empty for the default one.
     pub set: &'a str,
+}
+
+/// The node attributes on which the scheduler's decisions for one configuration depend.
+#[derive(Debug)]
+pub struct Decisive<'a>(BTreeSet<&'a str>);
+
+impl<'a> Decisive<'a> {
+    /// Finds those that the rules and colocations of a `cib` element read.
+    pub fn of(cib: &'a Element) -> Decisive<'a> {
+        let elements = cib.child("configuration").into_iter().flat_map(Element::descendants);
+        let named = elements.filter_map(|element| match element.name() {
+            "expression" => element.attr("attribute"),
+            "rule" => element.attr("score-attribute"),
+            "rsc_colocation" => element.attr("node-attribute"),
+            _ => None,
+        });
+        let built_in =
+            ["standby", "maintenance", "terminate", "resource-discovery-enabled", "site-name"];
+        Decisive(named.chain(built_in).collect())
+    }
+
+    /// Whether a new value of this attribute can make a plan wrong.
+    pub fn contains(&self, name: &str) -> bool {
+        self.0.contains(name) || name.starts_with("#health") || promoted_resource(name).is_some()
+    }
+}
+
+/// The resource whose promotion score an attribute is.
+pub fn promoted_resource(attribute: &str) -> Option<&str> {
+    attribute.strip_prefix("master-")
 }
 
 /// Makes a change in a `cib` element.
@@ -122,6 +152,19 @@ fn increased(old: Option<&str>, delta: i64) -> String {
 mod tests {
     use super::*;
     use crate::cib::parse;
+
+    #[test]
+    fn attributes_that_constraints_read_are_decisive() {
+        let cib = parse(
+            "<cib><configuration><constraints><rsc_colocation node-attribute='rack'/><rsc_location>\
+             <rule score-attribute='weight'><expression attribute='pingd'/></rule></rsc_location>\
+             </constraints></configuration></cib>",
+        );
+        let cib = cib.unwrap();
+        let decisive = Decisive::of(&cib);
+        assert!(["rack", "weight", "pingd"].iter().all(|name| decisive.contains(name)));
+        assert!(!decisive.contains("mood"));
+    }
 
     fn cib() -> Element {
         parse(

@@ -18,7 +18,9 @@ pub const ABORT_ALL: i32 = 1_000_000;
 pub enum Ending {
     /// As the scheduler expected.
     Done,
-    /// Otherwise: nothing that waits for it will start.
+    /// Its agent has reported something else. Of what waits for it, only the notifications that close it will start.
+    Unexpected,
+    /// Its outcome is unknown, or it could not be carried out: nothing that waits for it will start.
     Failed,
 }
 
@@ -45,7 +47,6 @@ pub struct Executor {
     in_flight: BTreeSet<ActionIx>,
     withheld: BTreeSet<ActionIx>,
     done: usize,
-    failed: usize,
     limits: Limits,
     /// Operations at a time on nodes that take fewer than others.
     rooms: BTreeMap<String, usize>,
@@ -82,7 +83,6 @@ impl Executor {
             in_flight: BTreeSet::new(),
             withheld: BTreeSet::new(),
             done: 0,
-            failed: 0,
             limits,
             rooms: BTreeMap::new(),
             abort: None,
@@ -170,11 +170,13 @@ impl Executor {
         }
         match outcome {
             Ending::Done => self.complete(ix),
-            Ending::Failed => {
-                self.failed += 1;
+            Ending::Unexpected | Ending::Failed => {
                 let key = self.graph.get(ix).map_or("", |a| &a.key).to_string();
                 self.abort(ABORT_ALL, &format!("{key} failed"));
             }
+        }
+        if outcome == Ending::Unexpected {
+            self.release_dependents(ix);
         }
         true
     }
@@ -246,6 +248,10 @@ impl Executor {
     fn complete(&mut self, ix: ActionIx) {
         let work = self.graph.get(ix).is_some_and(|a| a.kind != ActionKind::Pseudo);
         self.done += usize::from(work);
+        self.release_dependents(ix);
+    }
+
+    fn release_dependents(&mut self, ix: ActionIx) {
         for next in self.graph.dependents(ix) {
             let Some(left) = self.waiting.get_mut(&next) else { continue };
             *left = left.saturating_sub(1);
@@ -369,6 +375,27 @@ mod tests {
         assert_eq!(ids(&e, &more), [3]);
         e.finish(more[0], Ending::Done);
         assert!(e.is_over());
+    }
+
+    #[test]
+    fn notifications_follow_a_reported_failure_but_not_an_unknown_outcome() {
+        for (ending, following) in [(Ending::Unexpected, vec![3]), (Ending::Failed, vec![])] {
+            let mut e = executor(4, &[(1, 2), (2, 3), (1, 4)], |a| match a.id.0 {
+                2 => a.kind = ActionKind::Pseudo,
+                3 => a.priority = ABORT_ALL,
+                _ => {}
+            });
+            let first = e.start_ready();
+            e.finish(first[0], ending);
+            let more = e.start_ready();
+            assert_eq!((ids(&e, &more), e.progress().0), (following, 0));
+        }
+    }
+
+    #[test]
+    fn a_cycle_holds_up_its_actions_and_those_after_it() {
+        let e = executor(5, &[(1, 2), (2, 3), (3, 2), (3, 4), (1, 5)], |_| {});
+        assert_eq!(Vec::from_iter(e.graph().deadlocked().map(|a| a.id.0)), [2, 3, 4]);
     }
 
     #[test]

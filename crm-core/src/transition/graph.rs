@@ -314,6 +314,26 @@ impl Graph {
         self.neighbours(ix, Direction::Outgoing, |p| p == Presence::Trigger)
     }
 
+    /// The actions that never start, because they are in a cycle of triggers or wait for one.
+    pub fn deadlocked(&self) -> impl Iterator<Item = &Action> {
+        let mut waiting: BTreeMap<ActionIx, usize> =
+            self.included().map(|(ix, _)| (ix, 0)).collect();
+        for next in self.included().flat_map(|(ix, _)| self.dependents(ix)) {
+            waiting.entry(next).and_modify(|inputs| *inputs += 1);
+        }
+        let mut ready: Vec<ActionIx> =
+            waiting.iter().filter(|(_, inputs)| **inputs == 0).map(|(ix, _)| *ix).collect();
+        while let Some(ix) = ready.pop() {
+            waiting.remove(&ix);
+            for next in self.dependents(ix) {
+                let Some(inputs) = waiting.get_mut(&next) else { continue };
+                *inputs -= 1;
+                ready.extend((*inputs == 0).then_some(next));
+            }
+        }
+        waiting.into_keys().filter_map(|ix| self.get(ix))
+    }
+
     /// Everything ordered before the action at `ix`, effective or not, by ascending id.
     pub fn predecessors(&self, ix: ActionIx) -> Vec<(ActionIx, Presence)> {
         let mut found: Vec<_> = self

@@ -13,11 +13,9 @@ const EXPRESSIONS: usize = 64;
 /// The most times that are returned.
 const TIMES: usize = 8;
 
-/// The first full hour with each combination of results of the date expressions in constraints and resources.
+/// The first full hour with each combination of results of the date expressions in the configuration.
 pub fn other_times(cib: &Element, now: Moment) -> Vec<Moment> {
-    let sections =
-        ["constraints", "resources", "rsc_defaults"].map(|name| cib.at(&["configuration", name]));
-    let dates = sections.into_iter().flatten().flat_map(Element::descendants);
+    let dates = cib.child("configuration").into_iter().flat_map(Element::descendants);
     let dates = dates.filter(|element| element.name() == "date_expression").take(EXPRESSIONS);
     let alone = |date: &Element| Rule::parse(&Element::new("rule").with_child(date.clone()), &Some);
     let rules: Vec<Rule> = dates.map(alone).collect();

@@ -232,6 +232,23 @@ impl Fencing {
         self.device_time.unwrap_or(if is_sbd(&device.kind) { RESET_TIME } else { DEVICE_TIME })
     }
 
+    /// Whether some device can unfence a node.
+    pub fn unfence(&self, target: &str) -> Result<(), Cause> {
+        let levels = fence_levels(&self.cib, target, "on", &self.members, true, self.now);
+        let works = |it: &Device| covers(it, target) != Some(false) && !it.executors.is_empty();
+        match levels.iter().flatten().any(works) {
+            true => Ok(()),
+            false => Err(Cause::new(
+                format!(
+                    "{target} has to be unfenced before it runs anything, and no device can do that"
+                ),
+                format!(
+                    "add {target} to the hosts of a fence device, or remove provides=unfencing"
+                ),
+            )),
+        }
+    }
+
     /// Tries the levels in order, and then the target's watchdog.
     pub fn fence(&self, voting: &Voting, request: &Request<'_>) -> Result<Success, Cause> {
         let Request { target, members, delay, .. } = *request;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crm_core::model::properties::Properties;
-use crm_core::scheduler::model::QuorumPolicy;
+use crm_core::scheduler::model::{QuorumPolicy, Role, RscIx};
 
 use crate::baseline::Baseline;
 use crate::fencing::{Request, Success};
@@ -36,6 +36,9 @@ impl Baseline {
             if self.rules.has_leases && !old.partition.has_quorum && new.partition.has_quorum {
                 hazards.extend(self.overrun_lease(old, new));
             }
+        }
+        if !self.rules.has_leases {
+            hazards.extend(self.start_before_fencing(damage, winner, sides));
         }
         hazards.extend(self.return_after_fencing(damage, winner));
         let fenced = winner.recovery.timeline.fenced.clone();
@@ -115,6 +118,43 @@ impl Baseline {
         Some(Hazard { verdict, cause, services: Some(self.services_of(late.into_iter())) })
     }
 
+    /// What one side activates while a node on another side, which is neither fenced yet nor has stopped it, still runs it.
+    fn start_before_fencing(
+        &self,
+        damage: &Damage<'_>,
+        winner: &Side<'_>,
+        sides: &[Side<'_>],
+    ) -> Option<Hazard> {
+        let timeline = &winner.recovery.timeline;
+        let others = damage.sides.iter().filter(|side| side.is_disjoint(&winner.partition.members));
+        let overlaps = |event: &Event, node: &Name| {
+            let Some(key) = &event.resource else { return false };
+            let is_promotion = event.change == Change::Promote;
+            let old = self.instances.get(&(key.to_string(), node.to_string()));
+            let is_active = |rsc: RscIx| !is_promotion || self.cluster[rsc].role == Role::Promoted;
+            let ending = if is_promotion { Change::Demote } else { Change::Stop };
+            let own_side = sides.iter().filter(|side| side.partition.members.contains(node));
+            let mut stops = own_side.flat_map(|side| &side.recovery.timeline.events);
+            let stop = stops
+                .find(|it| (&it.resource, &it.node, it.change) == (&event.resource, node, ending));
+            let fencing = timeline.fenced.get(node).map(|it| it.strikes);
+            let end = fencing.into_iter().chain(stop.map(|it| it.ends)).min();
+            old.copied().is_some_and(is_active) && end.is_some_and(|end| event.begins < end)
+        };
+        let nodes: Vec<&Name> = others.flatten().collect();
+        let activations = timeline.events.iter().filter(|event| self.is_exclusive(event));
+        let early = activations.filter(|event| nodes.iter().any(|node| overlaps(event, node)));
+        let services = Some(self.services_of(early)).filter(|all| !all.is_empty())?;
+        let cause = match self.cluster.options.fencing {
+            true => Cause::new(
+                "it starts without waiting for the fencing of the other side (meta attribute requires)",
+                "remove 'requires', or set it to fencing",
+            ),
+            false => self.why_twice(),
+        };
+        Some(Hazard { verdict: Verdict::RunsTwice, cause, services: Some(services) })
+    }
+
     /// Nodes that were rebooted behind a broken link, and that act without having met the others.
     fn return_after_fencing(&self, damage: &Damage<'_>, winner: &Side<'_>) -> Option<Hazard> {
         let fenced = &winner.recovery.timeline.fenced;
@@ -173,8 +213,8 @@ impl Baseline {
                 "remove pcmk_delay_base from the device for one node, or add a witness (quorum device)"
             }
             true if has_idle_delay => {
-                "priority-fencing-delay has no effect while both nodes have the same priority: set the meta \
-                 attribute priority on a resource, or pcmk_delay_max=10s on the fence devices"
+                "priority-fencing-delay gives no head start if both nodes have the same priority, or a device's \
+                 delay cancels it: set the meta attribute priority on a resource, or pcmk_delay_max=10s on all fence devices"
             }
             true => "set pcmk_delay_max=10s on the fence devices, or add a witness (quorum device)",
             false => "crm configure property no-quorum-policy=stop",

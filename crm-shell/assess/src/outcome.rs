@@ -114,7 +114,7 @@ impl Baseline {
         }
     }
 
-    fn why_twice(&self) -> Cause {
+    pub(crate) fn why_twice(&self) -> Cause {
         let remedy = "enable fencing, and use no-quorum-policy=stop";
         let needs_no_quorum = self.cluster.resources.iter().any(|resource| {
             resource.is_primitive()

@@ -3,9 +3,8 @@
 use std::collections::BTreeSet;
 
 use crm_core::cib::Element;
-use crm_core::model::status::StatusMut;
-use crm_core::model::status::remote_state;
 use crm_core::model::status::simulated::{Missing, StatusEditor};
+use crm_core::model::status::{self, Standing, StatusMut, remote_state};
 use crm_core::rules::Moment;
 use crm_core::scheduler::model::{Cluster, Role};
 use crm_core::scheduler::{self, Input, Recorded, Schedule};
@@ -43,6 +42,8 @@ pub struct Place {
     pub nodes: Vec<String>,
     /// It has the promoted role.
     pub is_promoted: bool,
+    /// It is an instance of an anonymous clone, whose number means nothing.
+    pub is_anonymous: bool,
 }
 
 /// What the cluster does until it is stable.
@@ -87,6 +88,7 @@ fn placement_without(cluster: &Cluster, dead: &BTreeSet<(Option<Name>, Name)>) -
             primitive: resource.xml_id.to_string(),
             nodes: nodes.map(ToString::to_string).collect(),
             is_promoted: resource.role == Role::Promoted,
+            is_anonymous: !resource.unique && resource.id != resource.xml_id,
         }
     });
     places.collect()
@@ -207,9 +209,15 @@ fn change_members(cib: &mut Element, question: &Question) -> Result<bool, Error>
     for node in &question.nodes_up {
         if remote_state::find(cib, node).is_some_and(|state| state.is_awaited()) {
             StatusMut::new(cib).remote(node).set_awaited(false);
-        } else {
-            StatusEditor::new(cib).node_up(node, Missing::default(), false)?;
+            continue;
         }
+        // A node that was lost has been rebooted, and runs nothing.
+        let is_lost =
+            status::node_named(cib, node).is_some_and(|it| it.standing() == Standing::Lost);
+        if is_lost {
+            StatusEditor::new(cib).node_down(node, Missing::default())?;
+        }
+        StatusEditor::new(cib).node_up(node, Missing::default(), false)?;
     }
     for node in &question.confirmed_off {
         StatusEditor::new(cib).node_fenced(node, Missing::default())?;

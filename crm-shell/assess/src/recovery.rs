@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crm_core::cib::Element;
-use crm_core::model::status::StatusMut;
 use crm_core::model::status::simulated::{Missing, StatusEditor};
+use crm_core::model::status::{StatusMut, planning};
 use crm_core::scheduler::{self, Input, Plan, Recorded, Schedule};
 use crm_core::transition::{Action, ActionIx, ActionKind, Executor, Graph, Presence, simulate};
 use crmd_core::controller::rules::probe_before_promoting;
@@ -34,7 +34,7 @@ pub struct Transition {
     pub plan: Plan,
     /// The actions.
     pub graph: Graph,
-    /// The resources and fencing targets whose actions wait for a fencing that cannot succeed.
+    /// The resources and fencing targets whose actions wait for something that cannot be done.
     pub stalled: BTreeSet<String>,
     /// It depends on a value that an agent is assumed to set.
     pub is_likely: bool,
@@ -88,12 +88,12 @@ impl Rules {
                 let is_known = |name: &str| plan.named(name).is_some();
                 simulate(executed, cib, &is_known, &[], Missing::default(), self.now.epoch)?;
                 self.record_unfencing(cib, executed)?;
+                forget_outdated_digests(cib, executed);
                 recovery.assumed.extend(self.agents.act(cib, &plan, events)?);
                 self.remove_fenced(cib, partition, timeline);
             }
             if record {
-                let stalled =
-                    stalled(&graph, &done).filter(|_| timeline.unfenced.is_some()).collect();
+                let stalled = stalled(&graph, &done, timeline.unfenced.is_some());
                 recovery.transitions.push(Transition { plan, graph, stalled, is_likely });
             }
             if is_last {
@@ -144,14 +144,29 @@ fn signature(graph: &Graph, actions: &[ActionIx]) -> BTreeSet<(String, Option<St
     actions.iter().filter_map(|ix| graph.get(*ix)).map(name).collect()
 }
 
-/// The resource or the fencing target of each action that has not completed.
-fn stalled<'a>(graph: &'a Graph, done: &[ActionIx]) -> impl Iterator<Item = String> + use<'a> {
+/// The resources and fencing targets with a step that has not completed. Unless a fencing has failed, which holds up
+/// everything that matters, those that have made another step are left out: their stop does happen.
+fn stalled(graph: &Graph, done: &[ActionIx], is_unfenced: bool) -> BTreeSet<String> {
     let done: BTreeSet<ActionIx> = done.iter().copied().collect();
-    let left =
-        graph.included().filter(move |(ix, a)| a.kind != ActionKind::Pseudo && !done.contains(ix));
-    left.filter_map(|(_, a)| {
-        a.owner.as_deref().or(a.node.as_ref().map(|n| &*n.name)).map(str::to_string)
-    })
+    let subjects = |is_done: bool| -> BTreeSet<&str> {
+        let steps = graph.included().filter(|(ix, action)| {
+            let is_step = !matches!(&*action.operation, "monitor" | "notify" | "cancel");
+            action.kind != ActionKind::Pseudo && is_step && done.contains(ix) == is_done
+        });
+        steps
+            .filter_map(|(_, a)| a.owner.as_deref().or(a.node.as_ref().map(|n| &*n.name)))
+            .collect()
+    };
+    let begun = if is_unfenced { BTreeSet::new() } else { subjects(true) };
+    subjects(false).difference(&begun).map(ToString::to_string).collect()
+}
+
+fn forget_outdated_digests(cib: &mut Element, executed: &Graph) {
+    let starts =
+        executed.included().filter(|(_, a)| matches!(&*a.operation, "start" | "migrate_from"));
+    for (node, resource) in starts.filter_map(|(_, a)| a.node.as_ref().zip(a.resource.as_ref())) {
+        planning::forget_partial_digests(cib, &node.id, &resource.id);
+    }
 }
 
 /// Whether everything that stops or is demoted comes back on the same node, and nothing else starts.

@@ -114,7 +114,10 @@ pub fn assess(baseline: &Baseline, scope: &Scope, progress: Progress<'_>) -> Res
     let chosen: BTreeSet<&str> = scope.resources.iter().map(owner).collect::<Result<_, _>>()?;
     let is_chosen = |service: &str| chosen.is_empty() || chosen.contains(service);
     let faults = baseline.faults();
-    let at = |now| Baseline::new(&baseline.cib, &Settings { now, ..baseline.settings.clone() });
+    let at = |now| {
+        let cib = crm_core::model::properties::clock::at(&baseline.cib, now);
+        Baseline::new(&cib, &Settings { now, ..baseline.settings.clone() })
+    };
     let times = dates::other_times(&baseline.cib, baseline.settings.now).into_iter();
     let later: Vec<Baseline> = times.map(at).collect::<Result<_, _>>()?;
     let losses =

@@ -71,6 +71,12 @@ impl Timeline {
         if is_fencing(action) {
             return self.fence(rules, action, node, partition);
         }
+        if action.operation == "stonith"
+            && let Err(cause) = rules.fencing.unfence(node)
+        {
+            self.unfenced.get_or_insert(cause);
+            return None;
+        }
         let is_awaited = action.kind == ActionKind::RscOp && !action.is_recurring();
         let owner = action.owner.as_deref().filter(|_| is_awaited);
         let Some(resource) = owner.and_then(|id| plan.resource(id)).map(|rsc| &plan[rsc]) else {

@@ -1,5 +1,6 @@
 //! Classic traps: configurations that are valid, and do not do what their authors think.
 
+mod cycles;
 mod lease;
 mod stickiness;
 
@@ -41,6 +42,7 @@ fn finding(
 pub fn check(configuration: &Configuration, agents: &mut dyn Agents) -> Vec<Finding> {
     let mut out = Vec::new();
     cluster(configuration, &mut out);
+    out.extend(cycles::check(configuration));
     out.extend(lease::check(configuration));
     out.extend(stickiness::check(configuration));
     for object in configuration.objects() {
@@ -507,6 +509,18 @@ mod tests {
             assert!(all.contains(&rule), "{rule} {all:?}");
         }
         assert!(rules("property stonith-enabled=false").contains(&"no-fencing"));
+    }
+
+    #[test]
+    fn a_cycle_of_orders_is_found() {
+        let has_cycle = |more: &str| {
+            let text =
+                "primitive a Dummy\nprimitive b Dummy\nprimitive c Dummy\norder o Mandatory: a b";
+            rules(&format!("{text}\n{more}")).contains(&"order-cycle")
+        };
+        assert!(has_cycle("order p Optional: b a") && has_cycle("order p Mandatory: b c a"));
+        assert!(has_cycle("group g b a"));
+        assert!(!has_cycle("order p Mandatory: b:stop a:stop") && !has_cycle("group g a b"));
     }
 
     #[test]

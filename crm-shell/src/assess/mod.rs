@@ -7,7 +7,9 @@ use std::time::{Duration, Instant};
 
 use crm_assess::{Baseline, Scope, Settings};
 use crm_client::access::{Access, FileAccess};
+use crm_client::problems::{self, Code, units};
 use crm_client::sys::{Interrupts, interrupted};
+use crm_core::cib::Element;
 use crm_language::message::Message;
 use crm_messaging::config::ClusterConf;
 use indicatif::{ProgressBar, ProgressStyle};
@@ -119,6 +121,7 @@ pub fn assess(session: &mut Session, call: &Call<'_>) -> Outcome {
         return Err("assess: this is not a CIB: it has no configuration section".into());
     }
     let predictor = Predictor::new(access, &cib)?;
+    let conflicts = unit_conflicts(access, &cib)?;
     let baseline = baseline(&predictor, &options)?;
     // Ctrl-C prints what is known so far. The prompt notes it by itself.
     let _interrupts = (session.attended && !session.interactive).then(|| Interrupts::noted(false));
@@ -133,6 +136,7 @@ pub fn assess(session: &mut Session, call: &Call<'_>) -> Outcome {
     let report = crm_assess::assess(&baseline, &options.scope, &progress);
     bar.get().into_iter().for_each(ProgressBar::finish_and_clear);
     let mut report = report?;
+    report.warnings.extend(conflicts);
     predictor.filter_report(&mut report);
     if session.printer.json {
         session.printer.print_json(&report)?;
@@ -140,6 +144,20 @@ pub fn assess(session: &mut Session, call: &Call<'_>) -> Outcome {
         session.page(&crm_assess::render(&report, options.all));
     }
     if report.resilient { Ok(()) } else { Err(Failure::Said) }
+}
+
+/// Warnings about the systemd units that will fail, whereas the assessment assumes that operations succeed.
+fn unit_conflicts(access: &mut dyn Access, cib: &Snapshot) -> Result<Vec<String>, Failure> {
+    let is_unit = |it: &Element| matches!(it.attr("class"), Some("systemd" | "service"));
+    let resources = cib.at(&["configuration", "resources"]);
+    if !access.is_live() || !resources.is_some_and(|all| all.descendants().any(is_unit)) {
+        return Ok(Vec::new());
+    }
+    let found = units::survey(&problems::assess(cib, access)?, access).problems;
+    let conflicts = found.iter().filter(|problem| problem.code == Code::UnitConflict);
+    Ok(conflicts
+        .map(|it| format!("Not included in these results: {} ({}).", it.text, it.help))
+        .collect())
 }
 
 fn progress_bar(done: usize, total: usize) -> ProgressBar {

@@ -104,11 +104,7 @@ fn fence(cluster: &mut dyn Access, node: u32, failed_at: Option<u64>) -> Result<
     if last_fencing(&now, &name).is_some_and(|last| Some(last) != last_fencing(&before, &name)) {
         return Ok(());
     }
-    let action = if Configuration::new(&now).properties().fencing_action().ends_with("off") {
-        "off"
-    } else {
-        "reboot"
-    };
+    let action = Configuration::new(&now).properties().fencing_action();
     let request = FenceRequest {
         node: name.clone(),
         action: action.into(),

@@ -145,7 +145,7 @@ pub struct AttributeUpdate {
     /// Take `delay_ms` from now on even if another delay was said before.
     #[prost(bool, tag = "8")]
     pub change_delay: bool,
-    /// Change the delay alone.
+    /// Change the delay alone. Without a name, all values that wait take effect now.
     #[prost(bool, tag = "9")]
     pub delay_only: bool,
     /// Transient: if this is the first value of the attribute on any node, its values are never

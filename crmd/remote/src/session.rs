@@ -25,6 +25,8 @@ const PING_RESOURCE: &str = "crm-ping";
 const MAX_UNANSWERED: usize = 1 << 16;
 /// The longest exit reason that is passed on to the cluster, in characters.
 const MAX_REASON: usize = 1024;
+/// The pause before a probe is repeated that has found a unit starting or stopping.
+const PENDING_PAUSE: Duration = Duration::from_secs(1);
 
 /// What the driver has to do.
 #[derive(Debug)]
@@ -311,6 +313,14 @@ impl Session {
     fn on_result(&mut self, notification: &Element) {
         let key = notification.attr("lrmd_rsc_userdata_str").unwrap_or_default();
         let Some(operation) = self.operations.get(key).cloned() else { return };
+        // A systemd unit is starting or stopping. A recurring operation reports its result later, but a probe does not.
+        if notification.attr("lrmd_exec_op_status") == Some("-1") {
+            if operation.interval.is_zero() && operation.action == "monitor" {
+                let again = Operation { start_delay: PENDING_PAUSE, ..operation };
+                self.send(message::execute(&again), Awaited::Execution(again.key.clone()));
+            }
+            return;
+        }
         let result = result_of(operation, notification);
         if result.operation.interval.is_zero() || result.status == ExecutionStatus::Cancelled {
             self.operations.remove(key);

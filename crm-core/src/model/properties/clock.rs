@@ -131,3 +131,12 @@ pub fn advanced(cib: &Element, now: Moment) -> Option<Element> {
     }
     Some(new)
 }
+
+/// The document as it will be once the cluster's clock has reached this time.
+pub fn at(cib: &Element, time: Moment) -> Element {
+    let mut later = advanced(cib, time).unwrap_or_else(|| cib.clone());
+    let status = later.child_or_insert("status");
+    status.retain(|part| part.name() != PIN);
+    status.push(Element::new(PIN).with("time", time.epoch.to_string()));
+    later
+}

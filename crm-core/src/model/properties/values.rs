@@ -54,9 +54,12 @@ impl<'a> Properties<'a> {
         self.is_fencing_enabled() && self.is_on("startup-fencing")
     }
 
-    /// `fencing-action`, as it is written.
-    pub fn fencing_action(&self) -> &'a str {
-        self.text(name::FENCING_ACTION).unwrap_or("reboot")
+    /// `fencing-action`: `off`, also for `poweroff`, or else `reboot`.
+    pub fn fencing_action(&self) -> &'static str {
+        match self.text(name::FENCING_ACTION) {
+            Some("off" | "poweroff") => "off",
+            _ => "reboot",
+        }
     }
 
     /// `fencing-timeout`.

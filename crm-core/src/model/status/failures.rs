@@ -63,10 +63,20 @@ impl<'a> Name<'a> {
         Name::parse(attribute).filter(|name| name.kind == Kind::Count)
     }
 
+    /// Whether it is about this resource. A name without an instance number stands for all instances, on either side.
+    pub fn concerns(self, resource: &str) -> bool {
+        [resource, base(resource)].contains(&self.resource) || base(self.resource) == resource
+    }
+
     /// Whether it is about this operation, with this interval in milliseconds.
     pub fn is_of(self, operation: &str, interval_ms: u64) -> bool {
-        let own = self.operation.and_then(|text| text.rsplit_once('_'));
-        own.is_some_and(|(name, ms)| name == operation && ms.parse() == Ok(interval_ms))
+        self.operation_parts() == Some((operation, interval_ms))
+    }
+
+    /// The operation and its interval in milliseconds.
+    pub fn operation_parts(self) -> Option<(&'a str, u64)> {
+        let (name, ms) = self.operation?.rsplit_once('_')?;
+        Some((name, ms.parse().ok()?))
     }
 
     /// Whether the scheduler counts it for a resource (I-170, I-171). `any_instance`: the name may have any instance
@@ -103,7 +113,7 @@ pub enum Count<'a> {
 }
 
 impl StatusMut<'_> {
-    /// Counts the failure of an operation, and records its time in seconds of the epoch.
+    /// Counts the failure of an operation under the name of its history, and records its time in seconds of the epoch.
     pub fn count_failure(
         &mut self,
         node: impl StateId,
@@ -113,7 +123,7 @@ impl StatusMut<'_> {
         time_s: u64,
     ) {
         let node = &node.to_string();
-        let name = |kind: Kind| kind.name(base(resource), Some(operation));
+        let name = |kind: Kind| kind.name(resource, Some(operation));
         let (value, delta) = match count {
             Count::Increment => (None, Some(1)),
             Count::Set(score) => (Some(score), None),
@@ -131,7 +141,7 @@ impl StatusMut<'_> {
         operation: Option<(&str, u64)>,
     ) {
         let is_selected = |name: Name<'_>| {
-            (resource.is_empty() || base(name.resource) == base(resource))
+            (resource.is_empty() || name.concerns(resource))
                 && operation.is_none_or(|(operation, ms)| name.is_of(operation, ms))
         };
         if let Some(mut state) = self.existing_node(node) {

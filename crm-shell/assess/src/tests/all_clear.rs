@@ -145,3 +145,31 @@ fn a_ban_during_office_hours_is_found_at_night() {
         &["n1 fails at 2027-01-04 09:00: web stays down | vip cannot run on n2: location"],
     );
 }
+
+#[test]
+fn a_resource_that_needs_no_fencing_starts_before_its_node_is_fenced() {
+    for policy in ["stop", "freeze"] {
+        let requiring = |what| Layout {
+            resources: primitive("web", &pairs("meta_attributes", "web", &[("requires", what)])),
+            properties: vec![("no-quorum-policy", policy)],
+            ..Layout::web(3)
+        };
+        for what in ["nothing", "quorum"] {
+            finds(
+                &requiring(what).report(),
+                &["n1 is cut off: web runs twice | *attribute requires"],
+            );
+        }
+        finds(&requiring("fencing").report(), &[]);
+    }
+}
+
+#[test]
+fn a_date_can_change_a_cluster_property() {
+    let layout = Layout::web(3);
+    let window = "<crm_config><cluster_property_set id='night' score='1'><rule id='r' score='0'>\
+        <date_expression id='e' operation='date_spec'><date_spec id='s' hours='22'/></date_expression></rule>\
+        <nvpair id='m' name='maintenance-mode' value='true'/></cluster_property_set>";
+    let report = layout.assess(&edited(&layout.cib(), "<crm_config>", window), false);
+    finds(&report, &["n1 fails at *22:00: web stays down | *maintenance"]);
+}

@@ -139,3 +139,80 @@ fn a_fault_of_something_that_is_not_active_is_a_note() {
     let prediction = ask(&layout, &layout.cib(), &Question { faults, ..Question::default() });
     assert!(prediction.notes[0].contains("has no effect") && places(&prediction, "app") == ["n1"]);
 }
+
+/// The operations that would interrupt something, as `stop app n1`.
+fn interruptions(prediction: &Prediction) -> Vec<String> {
+    let steps = prediction.transitions.iter().flat_map(|transition| {
+        let stops = transition.graph.included().filter(|(_, action)| action.operation == "stop");
+        stops.filter_map(|(_, a)| {
+            let is_stalled = transition.stalled.contains(a.owner.as_deref()?);
+            let (id, node) = (&a.resource.as_ref()?.id, &a.node.as_ref()?.name);
+            (!is_stalled).then(|| format!("stop {id} {node}"))
+        })
+    });
+    steps.collect()
+}
+
+#[test]
+fn a_move_is_not_followed_by_a_restart_for_the_parameters_of_an_old_probe() {
+    let layout = Layout { resources: primitive("web", ""), ..Layout::web(2) };
+    let probe = "operation=\"monitor\" op-force-restart=\" state \" op-restart-digest=\"old\" ";
+    let cib = edited(
+        &layout.cib(),
+        "id=\"web_last_0\" operation_key=\"web_monitor_0\" operation=\"monitor\" ",
+        &format!("id=\"web_last_0\" operation_key=\"web_monitor_0\" {probe}"),
+    );
+    let cib = edited(&cib, "node=\"n1\" score", "node=\"n2\" score");
+    let mut stops = interruptions(&ask(&layout, &cib, &Question::default()));
+    stops.retain(|stop| stop.contains("web"));
+    assert_eq!(stops, ["stop web n1"]);
+}
+
+#[test]
+fn a_stop_that_waits_for_an_unmanaged_resource_does_not_happen() {
+    let mut layout = Layout::web(2);
+    layout.resources += &format!("<clone id='disks'>{}</clone>", primitive("disk", ""));
+    layout.constraints += "<rsc_order id='after' first='disks' then='web'/>";
+    let app = "<primitive id=\"app\" class=\"ocf\" provider=\"crm\" type=\"x\">";
+    let unmanaged = pairs("meta_attributes", "app", &[("is-managed", "false")]);
+    let cib = edited(&layout.cib(), app, &format!("{app}{unmanaged}"));
+    let cib = edited(&cib, "<constraints>", &format!("<constraints>{}", ban("off", "disks", "n1")));
+    let stops = interruptions(&ask(&layout, &cib, &Question::default()));
+    assert!(stops.iter().all(|stop| !stop.contains("disk")), "{stops:?}");
+}
+
+#[test]
+fn a_lost_node_returns_without_its_resources() {
+    let layout = Layout::web(3);
+    let lost = ask(&layout, &layout.cib(), &losing(&["n1", "n2"])).cib;
+    let question = Question { nodes_up: vec!["n1".into()], ..Question::default() };
+    let transitions = ask(&layout, &lost, &question).transitions;
+    let mut actions = transitions.iter().flat_map(|transition| transition.graph.included());
+    assert!(actions.any(|(_, action)| action.key == "app_start_0"));
+}
+
+#[test]
+fn an_instance_is_stopped_under_the_name_that_it_has_from_a_unique_clone() {
+    let mut layout = Layout::web(2);
+    layout.resources += &format!("<clone id='disks'>{}</clone>", primitive("disk", ""));
+    let cib = edited(&layout.cib(), "<lrm_resource id=\"disk\"", "<lrm_resource id=\"disk:1\"");
+    let stopped = "<lrm_resource id='disk' class='ocf' provider='crm' type='x'><lrm_rsc_op id='disk_last_0' \
+        operation_key='disk_stop_0' operation='stop' transition-key='1:1:0:x' transition-magic='0:0;1:1:0:x' \
+        call-id='99' rc-code='0' op-status='0' interval='0'/></lrm_resource></lrm_resources>";
+    let cib = edited(&cib, "</lrm_resources>", stopped);
+    let cib = edited(&cib, "<constraints>", &format!("<constraints>{}", ban("off", "disks", "n1")));
+    let mut stops = interruptions(&ask(&layout, &cib, &Question::default()));
+    stops.retain(|stop| stop.contains("disk"));
+    assert_eq!(stops, ["stop disk:1 n1"]);
+}
+
+#[test]
+fn nothing_starts_on_a_node_that_cannot_be_unfenced() {
+    let mut layout = Layout::web(2);
+    let unfencing = pairs("meta_attributes", "power", &[("provides", "unfencing")]);
+    layout.devices = device("power", &[("pcmk_host_list", "n2")])
+        .replace("</primitive>", &format!("{unfencing}</primitive>"));
+    let prediction = ask(&layout, &layout.cib(), &Question::default());
+    assert!(places(&prediction, "app").is_empty());
+    assert!(prediction.notes[0].starts_with("n1 has to be unfenced"), "{:?}", prediction.notes);
+}

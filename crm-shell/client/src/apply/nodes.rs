@@ -2,6 +2,7 @@
 
 use crm_api::proto::{AttributeUpdate, FenceRequest};
 use crm_core::model::attributes::{AttributeChange, set_attribute};
+use crm_core::model::properties::Properties;
 use crm_language::configuration::Configuration;
 
 use crate::access::AccessError;
@@ -59,8 +60,8 @@ impl Client<'_> {
     pub(super) fn fence(&mut self, node: &str) -> Result<String> {
         self.require_nodes(&[node.into()])?;
         self.require(Question::Fence(node.into()))?;
-        let request =
-            FenceRequest { node: node.into(), action: "reboot".into(), ..FenceRequest::default() };
+        let action = Properties::in_force(&self.cib_for_change()?).fencing_action().into();
+        let request = FenceRequest { node: node.into(), action, ..FenceRequest::default() };
         self.access.fence(&request).map_err(|error| match error {
             AccessError::Refused(reason) => Error::NotFenced { node: node.into(), reason },
             other => other.into(),

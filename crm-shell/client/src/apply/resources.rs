@@ -102,10 +102,6 @@ fn cancel_restarts(configuration: &mut Configuration, ids: &[String]) {
     if restart::pending_in(&cib).is_empty() {
         return;
     }
-    for id in ids {
-        let resource =
-            cib.at_mut(&["configuration", "resources"]).and_then(|all| all.find_id_mut(id));
-        resource.into_iter().for_each(restart::remove);
-    }
+    ids.iter().for_each(|id| restart::finish(&mut cib, id));
     *configuration = Configuration::new(&cib);
 }

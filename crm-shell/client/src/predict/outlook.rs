@@ -187,6 +187,7 @@ impl Outlook {
             places.retain(|place| filter.shows(&place.primitive));
             places
         });
+        keep_numbers(&self.before, &mut self.after);
         let [mut before, mut after] = [&self.before, &self.after].map(|places| instances(places));
         let names: BTreeSet<String> = before.keys().chain(after.keys()).cloned().collect();
         let place = |resource: String| Placement {
@@ -210,6 +211,27 @@ impl Outlook {
             .extend(filter.note().filter(|_| has_reasons || !self.reliable).map(str::to_string));
         self.quorate = last.has_quorum;
         self
+    }
+}
+
+/// Gives the instances of anonymous clones the numbers that they had on the same nodes. Every run of the scheduler numbers
+/// them anew, which would look like a move.
+fn keep_numbers(before: &[Place], after: &mut [Place]) {
+    let mut by_clone: BTreeMap<String, Vec<&mut Place>> = BTreeMap::new();
+    for place in after.iter_mut().filter(|place| place.is_anonymous) {
+        by_clone.entry(place.primitive.clone()).or_default().push(place);
+    }
+    let nodes: BTreeMap<_, _> = before.iter().map(|old| (&old.instance, &old.nodes)).collect();
+    for old in before.iter().filter(|place| place.is_anonymous && !place.nodes.is_empty()) {
+        let Some(all) = by_clone.get_mut(&old.primitive) else { continue };
+        let named = all.iter().position(|new| new.instance == old.instance);
+        let is_settled =
+            |new: &Place| !new.nodes.is_empty() && nodes.get(&new.instance) == Some(&&new.nodes);
+        let stayed = all.iter().position(|new| new.nodes == old.nodes && !is_settled(new));
+        if let Some((named, stayed)) = named.zip(stayed).filter(|(at, _)| !is_settled(all[*at])) {
+            all[named].instance =
+                std::mem::replace(&mut all[stayed].instance, old.instance.clone());
+        }
     }
 }
 

@@ -16,7 +16,8 @@ mod silences;
 pub mod unfinished;
 pub mod units;
 
-use std::sync::Arc;
+use std::collections::BTreeSet;
+use std::sync::{Arc, OnceLock};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use crm_core::cib::{Element, upgrade};
@@ -114,6 +115,8 @@ pub struct Assessment {
     pub problems: Vec<Problem>,
     /// See [`manages_nothing`]. `cluster` and `schedule` then have maintenance mode and fencing on.
     manages_nothing: bool,
+    /// See [`Assessment::stuck`].
+    stuck: OnceLock<BTreeSet<String>>,
     /// What the user may learn.
     pub(crate) filter: Filter,
 }
@@ -152,6 +155,7 @@ impl Assessment {
             quorate,
             problems: Vec::new(),
             manages_nothing,
+            stuck: OnceLock::new(),
             filter: Filter::Open,
         };
         let mut all = daemon.map(Daemon::problems).unwrap_or_default();
@@ -200,6 +204,14 @@ impl Assessment {
         Assessment { filter, ..it }
     }
 
+    /// The resources whose start is planned, but waits for a cycle of actions.
+    fn stuck(&self) -> &BTreeSet<String> {
+        self.stuck.get_or_init(|| {
+            let starts = self.schedule.graph.deadlocked().filter(|it| it.operation == "start");
+            starts.filter_map(|action| action.owner.clone()).collect()
+        })
+    }
+
     /// Whether this node has no configuration, and cannot be given one before others have joined, as during an import.
     fn awaits_configuration(&self, all: &[Problem]) -> bool {
         self.cluster.nodes.is_empty() && all.iter().any(|p| p.code == Code::ConfigurationReadOnly)
@@ -213,7 +225,11 @@ impl Assessment {
         }
         if self.cluster.options.maintenance && !self.manages_nothing {
             let text = "maintenance mode is on: resources are not monitored or recovered";
-            all.push(Problem::new(Code::Maintenance, "", text, "'crm maintenance off' ends it"));
+            let help = match all.iter().any(|p| p.code == Code::ConfigurationReadOnly) {
+                true => "it can be ended once the configuration can be changed again",
+                false => "'crm maintenance off' ends it",
+            };
+            all.push(Problem::new(Code::Maintenance, "", text, help));
         }
         if self.cluster.options.stop_all {
             let text = "stop-all-resources is on: no resource may run";

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crm_core::explain::{self, ResourceReport};
+use crm_core::model::status::history::base;
 use crm_core::scalar::is_true;
 use crm_core::scheduler::model::{Cause, NodeIx, Role, RscIx, Task, View as _};
 use crm_core::transition::OpKey;
@@ -114,7 +115,7 @@ impl Service<'_> {
         if self.leaves.iter().any(|&leaf| cluster[leaf].blocked) {
             let text =
                 format!("{name} is blocked: the cluster stopped managing it after a failure");
-            let help = format!("repair it, then 'crm resource cleanup {name}'");
+            let help = format!("repair it, then 'crm resource cleanup {}'", base(name));
             return Some(Problem::new(Code::ResourceBlocked, name, text, help));
         }
         for &leaf in self.leaves.iter().filter(|&&l| cluster[l].partial_migration.is_none()) {
@@ -186,6 +187,14 @@ impl Service<'_> {
         if let Some(held) = report.held.first() {
             let text = format!("{name} does not run: it cannot start on {node}: {}", held.text);
             return self.explained(Code::ResourceStopped, text);
+        }
+        if it.stuck().contains(&*cluster[leaf].id) {
+            let text = format!(
+                "{name} does not run: its start on {node} waits for a step that cannot run"
+            );
+            let help =
+                format!("'crm lint' finds cycles of orders, and 'crm why {name}' has the details");
+            return Problem::new(Code::ResourceStopped, name, text, help);
         }
         if let Some(nodes) = probes.filter(|_| active().next().is_none()) {
             let nodes = node_list(nodes.iter().copied(), ", ");
@@ -366,9 +375,9 @@ fn maintenance(it: &Assessment, top: RscIx) -> Option<Problem> {
 fn failed_operations(it: &Assessment, all: &mut Vec<Problem>) {
     for (history, op) in describe::failed_operations(&it.cluster) {
         let name = OpKey::parse(&op.key).map_or(&*op.key, |key| key.resource);
-        let node = &it.cluster[history.node].name;
+        let (node, id) = (&it.cluster[history.node].name, base(name));
         let help = format!(
-            "see 'crm history agents {name}' on {node}; fix the cause, then 'crm resource cleanup {name}'"
+            "see 'crm history agents {id}' on {node}; fix the cause, then 'crm resource cleanup {id}'"
         );
         let text = describe::failure_text(&it.cluster, op, node);
         all.push(Problem::new(Code::OperationFailed, name, text, help));

@@ -26,6 +26,8 @@ struct Instance {
 #[derive(Debug)]
 pub struct Restart {
     id: String,
+    /// Only the instances on this node are restarted.
+    node: Option<String>,
     before: Vec<Instance>,
 }
 
@@ -42,8 +44,15 @@ impl Restart {
                 "{id} cannot be restarted: {} is unmanaged, blocked or in maintenance",
                 base_name(&resource.id)
             )),
-            None => Ok(Restart { id: id.to_owned(), before: running(cib, id) }),
+            None => Ok(Restart { id: id.to_owned(), node: None, before: running(cib, id) }),
         }
+    }
+
+    /// Limits the restart of a clone or bundle to one node.
+    #[must_use]
+    pub fn on(mut self, node: &str) -> Restart {
+        self.before.retain(|instance| instance.node == node);
+        Restart { node: Some(node.into()), ..self }
     }
 
     /// The resource.
@@ -58,6 +67,9 @@ impl Restart {
 
     /// Adds the request to a `configuration` element.
     pub fn request(&self, configuration: &mut Element) {
+        if let Some(node) = &self.node {
+            return restart::request_on(configuration, &self.id, node);
+        }
         let resources = configuration.child_mut("resources");
         if let Some(resource) = resources.and_then(|all| all.find_id_mut(&self.id)) {
             restart::request(resource);
@@ -69,7 +81,8 @@ impl Restart {
     /// # Errors
     /// What did not.
     pub fn verify(&self, cib: &Element) -> std::result::Result<(), String> {
-        let after = running(cib, &self.id);
+        let mut after = running(cib, &self.id);
+        after.retain(|now| self.node.as_ref().is_none_or(|node| now.node == *node));
         if let Some(Instance { name, node, .. }) = after.iter().find(|now| now.failed) {
             return Err(format!("{name} has failed on {node}"));
         }
@@ -135,8 +148,6 @@ pub fn are_over(access: &mut dyn Access) -> Result<bool> {
         }
         std::thread::sleep(POLL);
     }
-    edit(access, "finish a restart", |cib| {
-        cib.at_mut(&["configuration", "resources"]).into_iter().for_each(restart::remove);
-    })?;
+    edit(access, "finish a restart", restart::finish_all)?;
     Ok(false)
 }

@@ -235,7 +235,8 @@ fn values(id: &str, resolved: &Element, agent: &str, metadata: &Metadata, out: &
             );
             continue;
         }
-        let kind = metadata.parameter(name).map_or("string", |p| p.kind.as_str());
+        let unlisted = if name == "pcmk_status_query" { "boolean" } else { "string" };
+        let kind = metadata.parameter(name).map_or(unlisted, |p| p.kind.as_str());
         let wrong = match kind {
             "boolean" => boolean(value).is_none().then_some("true or false"),
             "integer" => value.trim().parse::<i64>().is_err().then_some("a number"),

@@ -56,10 +56,15 @@ impl Editing<'_> {
     /// Checks the draft as of `now`: its changed objects, or `all` of them, and the configuration as a whole.
     pub fn verify(&mut self, all: bool, now: Moment) -> Verdict {
         let findings = self.object_findings(all);
-        let shape = check::schema(&self.draft.now);
+        let mut shape = check::schema(&self.draft.now);
         // The scheduler cannot read a document that violates the schema.
         let mut cluster =
             if shape.is_empty() { check::cluster(&self.draft.now, now) } else { Vec::new() };
+        if self.is_live && !all && !shape.is_empty() {
+            // A cluster's CIB is valid, but the part that a user may read can refer to what is hidden.
+            let known = check::schema(&self.draft.start);
+            shape.retain(|finding| known.iter().all(|old| old.text != finding.text));
+        }
         if self.force {
             cluster.iter_mut().for_each(|finding| finding.severity = Severity::Warning);
         }

@@ -92,23 +92,26 @@ pub(super) fn failcount(session: &mut Session, call: &Call<'_>) -> Outcome {
                 .at(call.place(3))
                 .into());
             }
-            let operation = words.get(4).map_or("monitor", String::as_str);
-            let interval = match words.get(5) {
-                Some(text) => interval_ms(text).ok_or_else(|| {
+            let interval = words.get(5).map(|text| {
+                interval_ms(text).ok_or_else(|| {
                     let text =
                         format!("failcount: expected an interval such as 10s, found '{text}'");
                     Failure::from(Message::error(text).at(call.place(5)))
-                })?,
-                None if operation == "monitor" => 10_000,
-                None => 0,
-            };
-            session.access.update_attribute(&AttributeUpdate {
-                node: node.clone(),
-                name: failures::Kind::Count.name(id, Some((operation, interval))),
-                value: Some(value.replace("inf", "INFINITY")),
-                transient: true,
-                ..AttributeUpdate::default()
-            })?;
+                })
+            });
+            let operation = words.get(4).map(String::as_str);
+            let value = value.replace("inf", "INFINITY");
+            let counts =
+                new_counts(&editor.base, node, id, operation, interval.transpose()?, &value);
+            for (name, value) in counts {
+                session.access.update_attribute(&AttributeUpdate {
+                    node: node.clone(),
+                    name,
+                    value: Some(value.into()),
+                    transient: true,
+                    ..AttributeUpdate::default()
+                })?;
+            }
             session.editor = None;
             Ok(())
         }
@@ -118,6 +121,33 @@ pub(super) fn failcount(session: &mut Session, call: &Call<'_>) -> Outcome {
             Err(Message::error(text).at(call.place(1)).into())
         }
     }
+}
+
+/// The attributes and values by which the selected fail counts of a resource add up to `value`. The first existing count
+/// gets it, and the others 0. If there is none, the operation defaults to a monitor of 10 s.
+fn new_counts<'a>(
+    cib: &Element,
+    node: &str,
+    id: &str,
+    operation: Option<&str>,
+    interval_ms: Option<u64>,
+    value: &'a str,
+) -> Vec<(String, &'a str)> {
+    let counts = status::node_named(cib, node).into_iter().flat_map(NodeState::fail_counts);
+    let mut names: Vec<String> = counts
+        .filter(|(name, _)| name.concerns(id))
+        .filter_map(|(name, _)| Some((name.resource, name.operation_parts()?)))
+        .filter(|(_, (name, ms))| {
+            operation.is_none_or(|it| it == *name) && interval_ms.is_none_or(|it| it == *ms)
+        })
+        .map(|(resource, operation)| failures::Kind::Count.name(resource, Some(operation)))
+        .collect();
+    if names.is_empty() {
+        let operation = operation.unwrap_or("monitor");
+        let interval_ms = interval_ms.unwrap_or(if operation == "monitor" { 10_000 } else { 0 });
+        names.push(failures::Kind::Count.name(id, Some((operation, interval_ms))));
+    }
+    names.into_iter().zip(std::iter::once(value).chain(std::iter::repeat("0"))).collect()
 }
 
 /// An interval as in an operation. Numbers from 1000 on without a unit are milliseconds, as the name of the fail

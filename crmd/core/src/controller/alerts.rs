@@ -42,7 +42,8 @@ pub fn fencing(cx: &Context, fenced: &Fenced, out: &mut Outbox) {
         fenced.action, fenced.target, fenced.job
     );
     let rc = if fenced.success { "0" } else { "1" };
-    let variables = [("task", &*fenced.action), ("desc", &*desc), ("rc", rc)];
+    // The action is in the description, as in Pacemaker.
+    let variables = [("task", "st_notify_fence"), ("desc", &*desc), ("rc", rc)];
     alert(cx, "fencing", &fenced.target, &variables, out);
 }
 

@@ -4,6 +4,7 @@ use crm_api::legacy;
 use crm_api::proto::{self, Member, QuorumDevice, StateReply, TroubleReport};
 use crm_api::trouble::Trouble;
 use crm_core::cib::remote::remote_resources;
+use crm_core::devices::Devices;
 use crm_core::model::status::{self, NodeState, Standing};
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::{Answer, FencingUnderWay};
@@ -160,12 +161,21 @@ fn with_node_names(cx: &Context, jobs: &[FencingUnderWay]) -> Vec<proto::Fencing
     jobs.iter().map(convert).collect()
 }
 
+/// Whether the last attempt on a node was to unfence it, and no device provides unfencing any more.
+fn is_about_obsolete_unfencing(cx: &Context, node: &str) -> bool {
+    let last = status::fencing::attempts(cx.document()).rfind(|attempt| attempt.target == node);
+    last.is_some_and(|attempt| attempt.action == "on")
+        && !Devices::new(cx.document(), cx.moment()).iter().any(|device| device.unfences())
+}
+
 /// The warnings that follow from the node states in the status.
 fn node_warnings(cx: &Context) -> Vec<Trouble> {
     let (cib, fencing) = (cx.document(), cx.is_fencing_enabled());
     let mut warnings = Vec::new();
     for (&node, name) in cx.nodes() {
         let error = status::node_state(cib, node).and_then(NodeState::fence_error);
+        let error =
+            error.filter(|_| !(cx.is_member(node) && is_about_obsolete_unfencing(cx, name)));
         warnings.extend(
             error.map(|error| Trouble::CannotBeFenced { node: name.clone(), error: error.into() }),
         );

@@ -15,6 +15,7 @@ mod large;
 mod leases;
 mod migrations;
 mod minorities;
+mod monitors;
 mod planted;
 mod predictions;
 mod properties;

@@ -130,3 +130,20 @@ fn a_watchdog_counts_as_checked_only_when_the_daemon_answers_afterwards() {
     assert!(matches!(&drain(&mut session).1[..], [Event::WatchdogChecked(time)] if time == "10s"));
     assert_eq!(session.unanswered(), 0);
 }
+
+#[test]
+fn a_pending_result_is_no_result() {
+    let mut session = connected();
+    for (interval_s, key, repeated) in [(10, "monitor", 0), (0, "probe", 1)] {
+        execute(&mut session, "monitor", interval_s, key);
+        let text = format!(
+            "<lrmd_notify lrmd_op='lrmd_rsc_exec' lrmd_rsc_userdata_str='{key}' lrmd_exec_rc='193' \
+             lrmd_exec_op_status='-1'/>"
+        );
+        session.receive(message::stamp(parse(&text).unwrap(), Kind::Notify, 0)).unwrap();
+        let (sent, events) = drain(&mut session);
+        assert_eq!((sent.len(), events.len()), (repeated, 0), "{key}");
+        notify(&mut session, key, 0);
+        assert!(matches!(drain(&mut session).1[..], [Event::Result(_)]), "{key}");
+    }
+}

@@ -20,25 +20,40 @@ pub struct Cleanup<'a> {
     pub keeps_counts: bool,
     /// The history stays, except for its last failure.
     pub keeps_history: bool,
+    /// The history is erased even if `operation` is not the one that has failed last, as in release 0.2.
+    pub erases_other_failures: bool,
 }
 
 impl<'a> Cleanup<'a> {
     fn counted_operation(&self) -> Option<(&'a str, u64)> {
         (!self.operation.is_empty()).then_some((self.operation, self.interval_ms.unwrap_or(0)))
     }
+
+    /// Whether it names an operation, and that is not the last failure in this history.
+    fn spares(&self, history: ResourceHistory<'_>) -> bool {
+        let is_other = |(name, interval_ms)| {
+            let is_named = |op: Operation<'_>| op.name() == name && op.interval_ms() == interval_ms;
+            !history.operations().any(|op| op.is_failure_record() && is_named(op))
+        };
+        let is_selective = self.failed_only && !self.keeps_history && !self.erases_other_failures;
+        is_selective && self.counted_operation().is_some_and(is_other)
+    }
+}
+
+impl Operation<'_> {
+    /// A failed migration is neither counted nor recorded as the last failure.
+    fn is_failure_record(self) -> bool {
+        let is_migration = matches!(self.name(), "migrate_to" | "migrate_from");
+        self.is_last_failure()
+            || (is_migration && self.exit_code() != Some(0) && !self.is_pending_once())
+    }
 }
 
 impl NodeState<'_> {
     /// Whether a resource has a recorded failure or a fail count on this node.
     pub fn has_failure(self, history: ResourceHistory<'_>) -> bool {
-        // A failed migration is neither counted nor recorded as the last failure.
-        let is_failed_migration = |op: Operation<'_>| {
-            matches!(op.name(), "migrate_to" | "migrate_from")
-                && op.exit_code() != Some(0)
-                && !op.is_pending_once()
-        };
-        self.fail_counts().any(|(name, _)| base(name.resource) == base(history.id()))
-            || history.operations().any(|op| op.is_last_failure() || is_failed_migration(op))
+        self.fail_counts().any(|(name, _)| name.concerns(history.id()))
+            || history.operations().any(Operation::is_failure_record)
     }
 }
 
@@ -75,7 +90,7 @@ impl StatusMut<'_> {
         let ids = super::resources(self.cib, node).map(|history| history.id().to_string());
         let is_named = |id: &String| [id.as_str(), base(id), ""].contains(&cleanup.resource);
         for id in ids.filter(is_named).collect::<Vec<_>>() {
-            // Instances share their fail count, so each is examined after the previous one has been cleaned.
+            // Instances may share a fail count, so each is examined after the previous one has been cleaned.
             let has_failed =
                 |state: NodeState<'_>| state.resource(&id).is_some_and(|it| state.has_failure(it));
             if cleanup.failed_only && !node_state(self.cib, node).is_some_and(has_failed) {
@@ -83,6 +98,9 @@ impl StatusMut<'_> {
             }
             if !cleanup.keeps_counts {
                 self.forget_counts(node, &id, cleanup.counted_operation());
+            }
+            if super::resource(self.cib, node, &id).is_some_and(|history| cleanup.spares(history)) {
+                continue;
             }
             match cleanup.keeps_history {
                 true => self.forget_last_failure(node, &id, cleanup.operation, cleanup.interval_ms),

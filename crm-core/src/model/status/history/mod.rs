@@ -84,7 +84,7 @@ pub fn operation_key(resource: &str, operation: &str, interval_ms: u64) -> Strin
     format!("{resource}_{operation}_{interval_ms}")
 }
 
-/// A resource without the number of its instance; failures are counted under this name.
+/// A resource without the number of its instance.
 pub fn base(resource: &str) -> &str {
     match resource.rsplit_once(':') {
         Some((base, n)) if !n.is_empty() && n.bytes().all(|b| b.is_ascii_digit()) => base,
@@ -275,6 +275,13 @@ impl<'a> ResourceHistory<'a> {
     /// See [`Operation::is_last_failure`].
     pub fn last_failure(self) -> Option<Operation<'a>> {
         self.operations().find(|op| op.is_last_failure())
+    }
+
+    /// The last failure, if it is the newest result of the recurring operation with this transition key.
+    pub fn lasting_failure(self, transition_key: &str) -> Option<Operation<'a>> {
+        // Of the entries of one call, the first is the newest.
+        let newest = self.operations().find(|op| op.transition_key() == Some(transition_key))?;
+        self.last_failure().filter(|failure| failure.magic() == newest.magic())
     }
 
     /// Whether a non-recurring operation is pending.

@@ -89,12 +89,15 @@ fn a_cleanup_erases_what_it_selects() {
         let mut cib = failed.clone();
         let mut status = StatusMut::new(&mut cib);
         let (cleaned, left) = (status.clean_up(1, &cleanup).join(" "), entries(&status).len());
-        (cleaned, left, transient(&cib, 1, "fail-count-ip#start_0") == Some("2"))
+        (cleaned, left, transient(&cib, 1, "fail-count-ip:0#start_0") == Some("2"))
     };
     let ip = Cleanup { resource: "ip", ..Cleanup::default() };
     assert_eq!(after(Cleanup::default()), ("ip:0 db".into(), 0, false));
     assert_eq!(after(Cleanup { resource: "", failed_only: true, ..ip }), ("ip:0".into(), 1, false));
     assert_eq!(after(Cleanup { keeps_counts: true, ..ip }), ("ip:0".into(), 1, true));
+    let of = |operation| after(Cleanup { operation, failed_only: true, ..ip });
+    assert_eq!(of("start"), ("ip:0".into(), 1, false));
+    assert_eq!(of("stop"), (String::new(), 3, true), "the failure of another operation stays");
     let counts = Cleanup { keeps_history: true, ..ip };
     assert_eq!(after(counts), ("ip:0".into(), 2, false));
     assert_eq!(after(Cleanup { operation: "stop", ..counts }), ("ip:0".into(), 3, true));
@@ -104,6 +107,19 @@ fn a_cleanup_erases_what_it_selects() {
     assert_eq!(status.clean_up_file("n1", &ip), [("ip:0".to_string(), "n1".to_string())]);
     status.clean_up_file("", &Cleanup { resource: "deleted", ..ip });
     assert_eq!(node_state(&failed, 1).unwrap().attributes().count(), 0);
+}
+
+#[test]
+fn each_instance_of_a_unique_clone_has_its_own_fail_count() {
+    let mut cib = cib();
+    let status = &mut StatusMut::new(&mut cib);
+    for resource in ["ip:0", "ip:1", "ip"] {
+        end(status, &Call { resource, ..call("start", 0, "5:1:0:dc") }, 3, 1);
+        status.count_failure(1, resource, ("start", 0), Count::Increment, 6);
+    }
+    status.forget_counts(1, "ip:1", None);
+    let counts = node_state(&cib, 1).unwrap().fail_counts();
+    assert_eq!(Vec::from_iter(counts.map(|(name, value)| (name.resource, value))), [("ip:0", "1")]);
 }
 
 #[test]

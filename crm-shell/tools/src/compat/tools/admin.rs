@@ -173,33 +173,37 @@ pub(super) fn crm_node(arguments: &[String], carried: &[BuiltIn]) -> ExitCode {
 }
 
 fn node(run: &mut Run<'_>) -> Done {
-    if run.options.has("name") {
+    // As in Pacemaker, the last command counts.
+    let commands = ["name", "remove", "cluster-id", "list", "partition", "quorum", "name-for-id"];
+    let mut given = run.options.options.iter().map(|(name, _)| *name);
+    let Some(command) = given.rfind(|name| commands.contains(name)) else {
+        return Ok(CRM_NODE.usage(run));
+    };
+    let value = run.options.last(command).unwrap_or_default().to_string();
+    if command == "name" {
         let name = run.local_node()?;
         run.say(&name);
         return Ok(Exit::OK);
     }
-    if let Some(name) = run.options.last("remove").map(str::to_string) {
-        return remove_node(run, &name);
-    }
-    let commands = ["cluster-id", "list", "partition", "quorum", "name-for-id"];
-    if !commands.iter().any(|c| run.options.has(c)) {
-        return Ok(CRM_NODE.usage(run));
+    if command == "remove" {
+        return remove_node(run, &value);
     }
     let mut state = run.access.state(None)?;
     state.members.sort_by(|a, b| a.name.cmp(&b.name));
-    if run.options.has("cluster-id") {
+    if command == "cluster-id" {
         let own = state.members.iter().find(|m| m.name == state.local_node);
         run.say(&own.map_or(0, |m| m.id).to_string());
-    } else if run.options.has("list") {
+    } else if command == "list" {
         for member in &state.members {
             let standing = if member.online { "member" } else { "lost" };
             run.say(&format!("{} {} {standing}", member.id, member.name));
         }
-    } else if run.options.has("partition") {
+    } else if command == "partition" {
         let names = state.members.iter().filter(|m| m.online).map(|m| format!("{} ", m.name));
         run.say(&names.collect::<String>());
-    } else if let Some(id) = run.options.last("name-for-id") {
-        let found = state.members.iter().find(|m| m.id.to_string() == id).map(|m| m.name.clone());
+    } else if command == "name-for-id" {
+        let found =
+            state.members.iter().find(|m| m.id.to_string() == value).map(|m| m.name.clone());
         match found {
             Some(name) => run.say(&name),
             None => return Err(Failure::new(Exit::NO_HOST, "Node is not known to cluster")),

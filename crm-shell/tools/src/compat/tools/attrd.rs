@@ -121,6 +121,10 @@ fn attrd(run: &mut Run<'_>) -> Done {
     }
     let command = Command::of(&run.options);
     if matches!(command, Command::Refresh) {
+        let all =
+            AttributeUpdate { transient: true, delay_only: true, ..AttributeUpdate::default() };
+        let node = run.node()?;
+        run.access.update_attribute(&AttributeUpdate { node, ..all })?;
         return Ok(Exit::OK);
     }
     let names = names(run, &command)?;

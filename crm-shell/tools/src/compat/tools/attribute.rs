@@ -191,8 +191,8 @@ enum Lifetime {
 fn lifetime(run: &Run<'_>) -> Result<Option<Lifetime>, Failure> {
     match run.options.last("lifetime") {
         None => Ok(None),
-        Some("forever") => Ok(Some(Lifetime::Forever)),
-        Some("reboot") => Ok(Some(Lifetime::Reboot)),
+        Some("forever" | "nodes") => Ok(Some(Lifetime::Forever)),
+        Some("reboot" | "status") => Ok(Some(Lifetime::Reboot)),
         Some(_) => Err(unknown_section()),
     }
 }
@@ -368,17 +368,29 @@ impl Target {
         };
         let section = match kind.as_deref() {
             None if !of_node => known("crm_config"),
-            None | Some("nodes" | "status") => None,
+            None | Some("nodes" | "forever" | "status" | "reboot") => None,
             Some("tickets") => return Err(no_such()),
             Some(name) => Some(known(name).ok_or_else(unknown_section)?),
         };
         if let Some(section) = section {
             return Ok(section);
         }
-        let node = run.node()?;
+        let mut node = run.node()?;
+        // Only a name in capitals is worth reading the CIB for: agents call this often.
+        if node != node.to_ascii_lowercase()
+            && let Ok(cib) = run.cib()
+            && node_id(&cib, &node).is_none()
+        {
+            let entries =
+                cib.at(&["configuration", "nodes"]).into_iter().flat_map(Element::children);
+            let mut names = entries.filter_map(|entry| entry.attr("uname"));
+            node = names
+                .find(|name| name.eq_ignore_ascii_case(&node))
+                .map_or(node.clone(), Into::into);
+        }
         let transient = match lifetime {
             Some(lifetime) => lifetime == Lifetime::Reboot,
-            None => promotion || kind.as_deref() == Some("status"),
+            None => promotion || matches!(kind.as_deref(), Some("status" | "reboot")),
         };
         Ok(Place::Node { node, transient, utilization: run.options.has("utilization") })
     }

@@ -17,7 +17,7 @@ use crm_messaging::proto::peer::AttributeChange;
 pub(super) struct Dampening {
     /// By attribute and node.
     waiting: BTreeMap<(String, String), AttributeChange>,
-    /// The delay of each attribute, as local clients last set it.
+    /// The delay of each attribute, as a client of any member last set it.
     delays: BTreeMap<String, Duration>,
     /// When this node applies the pending values of each attribute.
     due: BTreeMap<String, Duration>,
@@ -82,6 +82,11 @@ impl Dampening {
         if self.knows(name) {
             self.due.insert(name.to_string(), now);
         }
+    }
+
+    /// Makes all pending values due now.
+    pub(super) fn end_all_waits(&mut self, now: Duration) {
+        self.due.extend(self.waiting.keys().map(|(name, _)| (name.clone(), now)));
     }
 
     /// Whether no more values may wait.

@@ -18,6 +18,7 @@ use prost::Message as _;
 use super::cib::configuration;
 use super::context::{Context, StatusWriter};
 use super::events::{Change, FencedNode};
+use super::membership::Capability;
 use super::outbox::Outbox;
 use super::{Refusal, Reply, RequestId, alerts};
 
@@ -65,16 +66,22 @@ impl Attributes {
             return out.refuse(client, Refusal::NotNow, text);
         }
         let (name, requested) = (&update.name, update.delay_ms.map(Duration::from_millis));
+        let before = self.dampening.delay(name, None, false);
         if update.delay_only {
-            if transient::is_known(cx.document(), name) || self.dampening.knows(name) {
-                let before = self.dampening.delay(name, None, false);
-                if self.dampening.delay(name, requested, true) != before {
-                    self.dampening.end_wait(name, cx.now.mono);
-                }
+            if name.is_empty() {
+                self.dampening.end_all_waits(cx.now.mono);
+            } else if (transient::is_known(cx.document(), name) || self.dampening.knows(name))
+                && self.dampening.delay(name, requested, true) != before
+            {
+                self.dampening.end_wait(name, cx.now.mono);
+                self.share_delay(cx, name, out);
             }
             return out.reply(client, Reply::Done);
         }
         let delay = self.dampening.delay(name, requested, update.change_delay);
+        if delay != before {
+            self.share_delay(cx, name, out);
+        }
         let change = AttributeChange {
             request: out.next_request(),
             node: update.node,
@@ -86,11 +93,23 @@ impl Attributes {
             delay_ms: u64::try_from(delay.as_millis()).unwrap_or(u64::MAX),
             private: update.private,
             utilization: update.utilization,
+            delay_only: false,
         };
         self.clients.insert(change.request, client);
         match change.damped {
             true => out.send(Body::Attribute(change)),
             false => self.batch.push(change),
+        }
+    }
+
+    /// Tells the other members the new delay of an attribute, which applies to their updates too.
+    fn share_delay(&mut self, cx: &Context, name: &str, out: &mut Outbox) {
+        if cx.all_support(Capability::Release03) {
+            let delay = self.dampening.delay(name, None, false);
+            let (name, delay_ms) =
+                (name.into(), u64::try_from(delay.as_millis()).unwrap_or(u64::MAX));
+            let change = AttributeChange { name, delay_ms, delay_only: true, ..Default::default() };
+            out.send(Body::Attribute(change));
         }
     }
 
@@ -133,6 +152,10 @@ impl Attributes {
         change: &AttributeChange,
         out: &mut Outbox,
     ) {
+        if change.delay_only {
+            self.dampening.delay(&change.name, Some(Duration::from_millis(change.delay_ms)), true);
+            return;
+        }
         if !change.damped {
             return self.on_batch(cx, from, std::slice::from_ref(change), out);
         }
@@ -152,15 +175,15 @@ impl Attributes {
         changes: &[AttributeChange],
         out: &mut Outbox,
     ) {
+        let mut changed = Vec::new();
         for change in changes {
             let applied = self.apply(cx, change, out);
-            if applied.is_changed {
-                out.changed(Change::Attribute { name: change.name.clone() });
-            }
+            changed.extend(applied.is_changed.then_some(change));
             if from == cx.local() {
                 self.answer(change, applied.is_node_known, out);
             }
         }
+        report(cx, &changed, out);
     }
 
     /// Drops the dampened values of a remote node that is off, and sets the attributes that record an unfencing. The
@@ -275,6 +298,23 @@ impl Attributes {
             }));
         }
         found
+    }
+}
+
+/// Tells the coordinator of new values. One that the scheduler reads ends the transition at once: with its promotion
+/// score, for example, an agent says that its data must not become the primary's.
+fn report(cx: &Context, changed: &[&AttributeChange], out: &mut Outbox) {
+    let is_needed = cx.is_coordinator() && !changed.is_empty();
+    let decisive = is_needed.then(|| attributes::Decisive::of(cx.document()));
+    for AttributeChange { name, utilization, .. } in changed {
+        if !decisive.as_ref().is_some_and(|decisive| *utilization || decisive.contains(name)) {
+            out.changed(Change::Attribute { name: name.clone() });
+            continue;
+        }
+        if let Some(resource) = attributes::promoted_resource(name) {
+            out.changed(Change::History { resource: resource.into() });
+        }
+        out.replan(format!("the attribute {name} has changed"));
     }
 }
 

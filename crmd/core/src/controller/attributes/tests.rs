@@ -10,7 +10,7 @@ fn set(attributes: &mut Attributes, cx: &mut Context, node: &str, delay_ms: Opti
         attributes.update(cx, CLIENT, update, out);
         attributes.send_batch(out);
     });
-    let [Body::Attribute(change)] = &sent.sent()[..] else { panic!("{sent:?}") };
+    let [.., Body::Attribute(change)] = &sent.sent()[..] else { panic!("{sent:?}") };
     output(|out| attributes.on_change(&mut cx.status(), N1, change, out))
 }
 
@@ -36,4 +36,35 @@ fn a_dampened_value_is_visible_to_clients_before_it_takes_effect() {
         output(|out| attributes.apply_dampened(&cx, out)).sent()[..],
         [Body::Settle(_)]
     ));
+}
+
+#[test]
+fn a_value_that_the_scheduler_reads_ends_the_transition_at_once() {
+    let mut cx = context(&[]);
+    let mut attributes = Attributes::default();
+    let mut is_urgent = |name: &str| {
+        let (node, name, value) = ("n2".into(), name.into(), Some("1".into()));
+        let change = AttributeChange { node, name, value, ..Default::default() };
+        let events = output(|out| attributes.on_change(&mut cx.status(), N2, &change, out)).events;
+        events.iter().any(|event| matches!(event, Event::Changed(Change::Urgent { .. })))
+    };
+    assert_eq!(
+        ["master-db", "standby", "#health-cpu", "mood"].map(&mut is_urgent),
+        [true, true, true, false]
+    );
+}
+
+#[test]
+fn a_delay_from_another_member_applies_until_a_refresh() {
+    let (mut cx, mut attributes) = (context(&[]), Attributes::default());
+    let (name, delay_ms) = ("pingd".into(), 60_000);
+    let delay = AttributeChange { name, delay_ms, delay_only: true, ..Default::default() };
+    output(|out| attributes.on_change(&mut cx.status(), N2, &delay, out));
+    set(&mut attributes, &mut cx, "n2", None);
+    assert!(output(|out| attributes.apply_dampened(&cx, out)).is_empty());
+    assert_eq!(transient(cx.document(), N2, "pingd"), None);
+    let refresh = AttributeUpdate { transient: true, delay_only: true, ..Default::default() };
+    output(|out| attributes.update(&cx, CLIENT, refresh, out));
+    let sent = output(|out| attributes.apply_dampened(&cx, out)).sent();
+    assert!(matches!(sent[..], [Body::Settle(_)]));
 }

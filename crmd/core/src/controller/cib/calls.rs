@@ -1,9 +1,11 @@
 //! Orders and results, as the members exchange them, in terms of the [operation history](history).
 
+use crm_core::cib::Element;
 use crm_core::cib::remote::is_connection_agent;
 use crm_core::model::status::failures::Count;
 use crm_core::model::status::history::{self, Call, Outcome};
 use crm_core::model::status::{self, StatusMut};
+use crm_lrm::operation::ExitCode;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::{Agent, Order, Result as OpResult};
 
@@ -33,7 +35,23 @@ pub fn is_failure(result: &OpResult) -> bool {
 /// Whether a probe has found its resource active. The plan did not expect that, but nothing has failed.
 pub fn is_discovery(result: &OpResult) -> bool {
     let probe = result.operation == "monitor" && result.interval_ms == 0;
-    probe && result.status == 0 && matches!(result.rc, 0 | 8) && is_failure(result)
+    probe && result.status == 0 && ExitCode(result.rc).is_running() && is_failure(result)
+}
+
+/// What is new in a result. A lasting failure of a recurring operation is not counted again while the history shows it,
+/// and is not even reported unless its reason has changed.
+pub fn without_repetition(cib: &Element, node: &Host, mut result: OpResult) -> Option<OpResult> {
+    let recorded = history::resource(cib, node, &result.resource)
+        .filter(|_| result.interval_ms > 0)
+        .and_then(|history| history.lasting_failure(&result.key))
+        .filter(|op| (op.status(), op.exit_code()) == (Some(result.status), Some(result.rc)));
+    if let Some(recorded) = recorded {
+        if recorded.exit_reason().unwrap_or_default() == result.exit_reason {
+            return None;
+        }
+        result.count.clear();
+    }
+    Some(result)
 }
 
 /// Records an order as pending. See [`history::Order::keeps_monitors`].
@@ -67,12 +85,13 @@ pub fn record_order(
 }
 
 /// Records a result, and counts it if it is a failure that its order wants counted. Returns false, and records nothing,
-/// for a recurring operation that has been superseded.
+/// for a recurring operation that has been superseded. Release 0.2 does not `count_instances` of a unique clone apart.
 pub fn record_result(
     status: &mut StatusMut<'_>,
     node: &Host,
     name: &str,
     result: &OpResult,
+    count_instances: bool,
 ) -> bool {
     if !history::is_recorded(&result.operation) {
         return true;
@@ -106,7 +125,8 @@ pub fn record_result(
     };
     if let Some(count) = count.filter(|_| is_current && is_failure(result)) {
         let operation = (call.operation, call.interval_ms);
-        status.count_failure(node, call.resource, operation, count, call.time_s);
+        let resource = if count_instances { call.resource } else { history::base(call.resource) };
+        status.count_failure(node, resource, operation, count, call.time_s);
     }
     is_current
 }

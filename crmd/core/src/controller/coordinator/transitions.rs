@@ -7,10 +7,12 @@ use crm_core::model::status::history::{self, TransitionKey};
 use crm_core::scheduler::digest::recorded;
 use crm_core::scheduler::model::Table;
 use crm_core::transition::{ABORT_ALL, Action, ActionId, ActionIx, ActionKind, Ending, Executor};
+use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Agent, Forget, Order};
 
 use super::remote;
+use crate::controller::cib::calls::Host;
 use crate::controller::cib::configuration::DEFAULT_TIMEOUT_MS;
 use crate::controller::context::Context;
 use crate::controller::fencing::same_purpose;
@@ -211,7 +213,7 @@ impl Transitions {
             Err(ABSENT_TIMEOUT)
         } else if !self.send(cx, number, action, out) {
             Ok(Ending::Failed)
-        } else if action.is_confirmed_at_once() {
+        } else if action.is_confirmed_at_once() || is_postponed(action) {
             Ok(Ending::Done)
         } else {
             let timeout =
@@ -248,6 +250,9 @@ impl Transitions {
                 let order = order(cx, action, &key, self.fail_count(action));
                 if order.is_none() {
                     out.warn(format!("{} cannot be executed: no such node", action.key));
+                }
+                if is_postponed(action) && order.as_ref().is_some_and(|it| is_waiting(cx, it)) {
+                    return true;
                 }
                 order.map(Body::Order)
             }
@@ -296,7 +301,7 @@ impl Transitions {
             // The executor's own reason would call a probe that finds its resource a failure.
             transition.executor.abort(ABORT_ALL, reason);
         }
-        transition.finish(ix, if failure.is_some() { Ending::Failed } else { Ending::Done });
+        transition.finish(ix, if failure.is_some() { Ending::Unexpected } else { Ending::Done });
         current == Some(transition.number)
     }
 
@@ -388,6 +393,19 @@ impl Transitions {
         }
         is_loop
     }
+}
+
+/// Whether the first run of a recurring action is delayed. Nothing waits for it, because that may take a day.
+fn is_postponed(action: &Action) -> bool {
+    action.is_recurring() && action.start_delay_ms() > 0
+}
+
+/// Whether the same operation is already waiting for its first run. Every plan repeats it until then, and a new order
+/// would begin the delay anew.
+fn is_waiting(cx: &Context, order: &Order) -> bool {
+    let host = Host::of(NodeId(order.node), &order.remote);
+    history::pending(cx.document(), &host)
+        .any(|(_, op)| op.key() == Some(&order.operation_key) && op.digest() == Some(&order.digest))
 }
 
 /// Parses a transition key, if this daemon has issued it.

@@ -15,8 +15,8 @@ use super::events::{Event, ResourceEvent};
 use super::outbox::Outbox;
 use super::{Effect, Service};
 use orders::{
-    ACTIVATING, aim_at, cancelled_operation, finds_running, is_probe, operation_of, result_message,
-    service_of,
+    ACTIVATING, aim_at, cancelled_operation, finds_running, is_probe, needs_running_service,
+    operation_of, result_message, service_of,
 };
 
 /// How a loss of quorum changes the handling of results.
@@ -33,7 +33,7 @@ pub struct StopPolicy<'a> {
 pub struct Execution {
     /// Orders in progress, by transition key.
     orders: BTreeMap<String, Order>,
-    /// What each resource runs with: the parameters of its last start, reload or migration, or of the probe that found
+    /// What each resource runs with: the agent and parameters of its last start, reload or migration, or of the probe that found
     /// it. It is stopped with these, because its configuration may have changed or been deleted by then.
     running: BTreeMap<String, Service>,
     /// Resources whose parameters come from an earlier daemon. Their first probe uses those: with a configuration that
@@ -100,8 +100,8 @@ impl Execution {
 
     fn run_agent(&mut self, mut order: Order, out: &mut Outbox) {
         let probes_inherited = is_probe(&order) && self.inherited.contains(&order.resource);
-        if (order.operation == "stop" || probes_inherited)
-            && let Some(known) = self.running.get(&order.resource)
+        if let Some(known) = self.running.get(&order.resource)
+            && (probes_inherited || needs_running_service(&order, known))
         {
             aim_at(&mut order, known);
         }
@@ -204,16 +204,15 @@ impl Execution {
         }
     }
 
-    /// A probe misses a resource whose parameters were changed while its history was cleaned up. The resource would
-    /// keep running unnoticed, so the probe is repeated with the parameters of its start. Returns whether it is.
+    /// A probe misses a resource whose agent or parameters were changed while its history was cleaned up. The resource
+    /// would keep running unnoticed, so the probe is repeated with those of its start. Returns whether it is.
     fn probes_again(&mut self, order: &Order, result: &OperationResult, out: &mut Outbox) -> bool {
         let is_absent =
             result.status == ExecutionStatus::Done && result.exit == ExitCode::NOT_RUNNING;
         let differs = |known: &&Service| {
             is_probe(order)
                 && is_absent
-                && known.agent == order.agent
-                && known.parameters != service_of(order).parameters
+                && (known.agent != order.agent || known.parameters != service_of(order).parameters)
         };
         let Some(known) = self.running.get(&order.resource).filter(differs) else { return false };
         let mut again = order.clone();
@@ -260,7 +259,11 @@ impl Execution {
             };
             return self.conclude(cx, stop, &stopped, policy, out);
         }
-        let message = result_message(&order, result, cx.now.wall_ms);
+        let (node, message) =
+            (calls::Host::Member(cx.local()), result_message(&order, result, cx.now.wall_ms));
+        let Some(message) = calls::without_repetition(cx.document(), &node, message) else {
+            return;
+        };
         let has_output = !(result.stderr.is_empty() && result.stdout.is_empty());
         if has_output && calls::is_failure(&message) && !calls::is_discovery(&message) {
             out.push(Effect::LogOutput(Box::new(result.clone())));
@@ -285,7 +288,7 @@ impl Execution {
                 if !self.running.contains_key(resource) {
                     out.raise(Event::Resource(ResourceEvent::Adopted(resource.clone())));
                 }
-                let promoted = result.exit != ExitCode::OK;
+                let promoted = result.exit.undegraded() != ExitCode::OK;
                 self.set_running(resource, Some(Service { promoted, ..service_of(order) }), out);
             }
             ("demote", ExitCode::OK) => self.set_role(resource, false, out),

@@ -39,8 +39,7 @@ pub fn result_message(order: &Order, result: &OperationResult, wall_ms: u64) -> 
         exec_ms: ms(result.exec_time),
         queue_ms: ms(result.queue_time),
         digest: order.digest.clone(),
-        // A cancelled operation does not add to the fail count.
-        count: if is_cancelled { String::new() } else { order.count.clone() },
+        count: if is_counted(order, result) { order.count.clone() } else { String::new() },
         migrate_source: meta("CRM_meta_migrate_source"),
         migrate_target: meta("CRM_meta_migrate_target"),
         force_restart: restart.0,
@@ -48,6 +47,17 @@ pub fn result_message(order: &Order, result: &OperationResult, wall_ms: u64) -> 
         secure_params: secure.0,
         secure_digest: secure.1,
     }
+}
+
+/// Whether a result adds to the fail count if it is not the expected one. As in Pacemaker, a degraded resource in its
+/// expected role has not failed, and `on-fail=ignore` spares only operations that do not recur.
+fn is_counted(order: &Order, result: &OperationResult) -> bool {
+    let expected = history::TransitionKey::parse(&order.key).map_or(0, |key| key.target_rc);
+    let is_as_expected =
+        result.status == ExecutionStatus::Done && result.exit.undegraded().0 == expected;
+    let is_ignored = order.interval_ms == 0
+        && order.params.get("CRM_meta_on_fail").is_some_and(|it| it.eq_ignore_ascii_case("ignore"));
+    result.status != ExecutionStatus::Cancelled && !is_as_expected && !is_ignored
 }
 
 /// Whether a field of an order is a meta attribute, and not a parameter of the agent.
@@ -61,12 +71,23 @@ pub fn is_probe(order: &Order) -> bool {
 
 /// Whether a monitor has found its resource running.
 pub fn finds_running(result: &OperationResult) -> bool {
-    let seen = [ExitCode::OK, ExitCode::RUNNING_PROMOTED, ExitCode::FAILED_PROMOTED];
-    result.status == ExecutionStatus::Done && seen.contains(&result.exit)
+    result.status == ExecutionStatus::Done
+        && (result.exit.is_running() || result.exit == ExitCode::FAILED_PROMOTED)
 }
 
-/// Replaces the configured parameters in an order by those that its resource runs with.
+/// Whether an order has to use what its resource runs with, in place of the configuration. That is so for a stop, as in
+/// Pacemaker. After a change of the agent it is also so for what precedes the stop.
+pub fn needs_running_service(order: &Order, known: &Service) -> bool {
+    match order.operation.as_str() {
+        "stop" => true,
+        "demote" | "notify" => known.agent.is_some() && known.agent != order.agent,
+        _ => false,
+    }
+}
+
+/// Replaces the configured agent and parameters in an order by those that its resource runs with.
 pub fn aim_at(order: &mut Order, known: &Service) {
+    order.agent = known.agent.clone().or(order.agent.take());
     order.params.retain(|name, _| is_meta(name));
     order.params.extend(known.parameters.iter().map(|(n, v)| (n.clone(), v.clone())));
     if is_probe(order) {

@@ -1,6 +1,7 @@
 use std::time::Duration;
 
 use crm_lrm::operation::CallId;
+use crm_messaging::proto::peer::Agent;
 
 use super::*;
 use crate::controller::testing::*;
@@ -67,4 +68,60 @@ fn a_failed_stop_is_not_reported_while_it_is_retried() {
         );
         assert!(!execution.is_busy());
     }
+}
+
+fn agent_order(operation: &str, kind: &str) -> Order {
+    let agent = Agent { class: "ocf".into(), provider: "crm".into(), kind: kind.into() };
+    let (key, resource) = (operation.into(), "a".into());
+    Order { key, resource, operation: operation.into(), agent: Some(agent), ..Order::default() }
+}
+
+fn executed(output: Output) -> Operation {
+    match output.effects.into_iter().next_back() {
+        Some(Effect::Execute(operation)) => *operation,
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn the_agent_that_started_a_resource_takes_it_down() {
+    let (cx, mut execution) = (context(&[]), Execution::default());
+    let mut agent_of = |operation, configured| {
+        let order = agent_order(operation, configured);
+        executed(output(|out| execution.execute(&cx, order, out))).agent.kind
+    };
+    assert_eq!(agent_of("start", "Old"), "Old");
+    assert_eq!(["notify", "demote", "stop"].map(|it| agent_of(it, "New")), ["Old"; 3]);
+    assert_eq!(agent_of("start", "New"), "New");
+}
+
+#[test]
+fn a_probe_that_a_new_agent_misses_is_repeated_with_the_old_one() {
+    let (cx, mut execution) = (context(&[]), Execution::default());
+    let policy = StopPolicy { awaits_plan: false, retried: &BTreeSet::new() };
+    output(|out| execution.execute(&cx, agent_order("start", "Old"), out));
+    let probe = executed(output(|out| execution.execute(&cx, agent_order("monitor", "New"), out)));
+    let absent = result(probe, ExitCode::NOT_RUNNING);
+    let again = executed(output(|out| execution.on_result(&cx, &absent, policy, out)));
+    let found = output(|out| execution.on_result(&cx, &result(again, ExitCode::OK), policy, out));
+    let [Body::Result(found)] = &found.sent()[..] else { panic!("{found:?}") };
+    assert_eq!((found.rc, &found.agent), (0, &agent_order("start", "Old").agent));
+}
+
+#[test]
+fn degraded_results_and_ignored_starts_are_not_counted() {
+    let is_counted = |interval_ms, expected: i32, on_fail: &str, exit| {
+        let order = Order {
+            key: format!("1:1:{expected}:dc"),
+            params: [("CRM_meta_on_fail".into(), on_fail.into())].into(),
+            count: "++".into(),
+            interval_ms,
+            ..Order::default()
+        };
+        let result = result(operation_of(&order), ExitCode(exit));
+        !result_message(&order, &result, 0).count.is_empty()
+    };
+    assert_eq!([190, 191, 1].map(|exit| is_counted(10, 0, "", exit)), [false, true, true]);
+    assert_eq!([190, 191, 9].map(|exit| is_counted(10, 8, "", exit)), [true, false, true]);
+    assert_eq!([0, 10].map(|interval| is_counted(interval, 0, "ignore", 1)), [false, true]);
 }

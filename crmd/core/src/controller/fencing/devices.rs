@@ -220,8 +220,10 @@ fn steps(devices: Vec<Device>, action: &str) -> Vec<Step> {
 fn attempted_devices(cib: &Element, wanted: &Wanted<'_>) -> Vec<Vec<Device>> {
     let mut devices = devices(cib, wanted);
     let levels = topology(cib, wanted.target);
-    let unfencing: Vec<Device> =
-        devices.iter().filter(|d| wanted.action == "on" && d.unfences).cloned().collect();
+    let unfences = |d: &&Device| {
+        wanted.action == "on" && d.unfences && !is_for_other_nodes(&d.params, wanted.target)
+    };
+    let unfencing: Vec<Device> = devices.iter().filter(unfences).cloned().collect();
     if levels.is_empty() && !unfencing.is_empty() {
         return vec![unfencing];
     }
@@ -251,8 +253,8 @@ fn devices(cib: &Element, wanted: &Wanted<'_>) -> Vec<Device> {
 /// A device with the members that may run it.
 fn executable(cib: &Element, device: devices::Device<'_>, wanted: &Wanted<'_>) -> Device {
     let unfences = device.unfences();
-    // Unfencing must often run on the target itself, for example to register it on a shared disk.
-    let own = unfences && wanted.action == "on";
+    // A node may switch itself on. Unfencing must often run there, for example to register it on a shared disk.
+    let own = wanted.action == "on";
     let is_target = |name: &str| name.eq_ignore_ascii_case(wanted.target);
     let mut executors: Vec<(&NodeId, &String, Score)> = wanted
         .members
@@ -263,7 +265,7 @@ fn executable(cib: &Element, device: devices::Device<'_>, wanted: &Wanted<'_>) -
         .collect();
     executors.sort_by_key(|&(&node, name, score)| {
         let runs = runs_on(cib, node, device.id());
-        (!is_target(name), score < Score::ZERO, !runs, node != wanted.local, node)
+        (is_target(name) != unfences, score < Score::ZERO, !runs, node != wanted.local, node)
     });
     let params = device.params(executors.first().map(|(_, name, _)| name.as_str()));
     let others = executors.iter().map(|(node, name, _)| (**node, device.params(Some(name))));

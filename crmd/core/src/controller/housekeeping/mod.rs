@@ -184,11 +184,7 @@ pub fn check_confirmation(cx: &Context, request: &CommitRequest) -> Result<(), S
 
 fn finish_restarts(cx: &Context, ids: &[&str]) -> (Element, Commit) {
     let mut new = cx.document().clone();
-    if let Some(resources) = new.at_mut(&["configuration", "resources"]) {
-        for id in ids {
-            resources.find_id_mut(id).into_iter().for_each(restart::remove);
-        }
-    }
+    ids.iter().for_each(|id| restart::finish(&mut new, id));
     (new, by_cluster(format!("crmd: finish the restart of {}", ids.join(", "))))
 }
 

@@ -113,12 +113,12 @@ fn record(cx: &mut StatusWriter<'_>, from: NodeId, mut result: OpResult, out: &m
         && failed
         && result.operation == "start"
         && remote_state::is_accounted_for(cx.document(), &result.resource);
-    let mut is_current = true;
+    let (mut is_current, by_instance) = (true, cx.all_support(Capability::Release03));
     cx.update(|status| match result.operation.as_str() {
         "cancel" => status.forget_recurring(node, &result.resource, &result.operation_key),
         "delete" => status.forget_resource(node, &result.resource),
         _ => {
-            is_current = calls::record_result(status, node, &name, &result);
+            is_current = calls::record_result(status, node, &name, &result, by_instance);
             if spares_node {
                 status.record_connection_stop(&result.resource, |n| n == name, result.last_change);
             }
@@ -187,6 +187,7 @@ pub fn on_cleanup(
         failed_only: forget.failed_only,
         keeps_counts: forget.history_only,
         keeps_history: forget.counts_only,
+        erases_other_failures: !cx.all_support(Capability::Release03),
     };
     cx.update(|status| {
         for node in nodes.keys() {
@@ -242,7 +243,8 @@ pub fn on_failure(cx: &mut StatusWriter<'_>, from: NodeId, failure: &Failure, ou
         .and_then(|node| async_failure(cx.document(), &node, failure).map(|result| (node, result)));
     if let Some((node, result)) = &found {
         let name = cx.name_of_host(node);
-        cx.update(|status| _ = calls::record_result(status, node, &name, result));
+        let by_instance = cx.all_support(Capability::Release03);
+        cx.update(|status| _ = calls::record_result(status, node, &name, result, by_instance));
         let is_own =
             *node == Host::Member(cx.local()) || cx.holder_of_node(&name) == Some(cx.local());
         log_result(cx, &name, is_own, result, true, out);
@@ -298,6 +300,8 @@ fn outcome_word(result: &OpResult) -> String {
             0 => "ok".into(),
             7 => "not running".into(),
             8 => "promoted".into(),
+            190 => "degraded".into(),
+            191 => "promoted, but degraded".into(),
             rc => format!("failed with {rc}"),
         },
         other => format!("error {other}"),

@@ -14,8 +14,8 @@ use super::minority::Minority;
 use crate::controller::cib::calls;
 use crate::controller::context::Context;
 use crate::controller::execution::orders::{
-    ACTIVATING, aim_at, cancelled_operation, finds_running, is_probe, operation_of, result_message,
-    sent, service_of,
+    ACTIVATING, aim_at, cancelled_operation, finds_running, is_probe, needs_running_service,
+    operation_of, result_message, sent, service_of,
 };
 use crate::controller::outbox::Outbox;
 use crate::controller::{Effect, Service};
@@ -124,7 +124,6 @@ impl Link {
                 self.command(Command::Forget { resource }, out);
                 return out.send(Body::Result(done(cx, &order)));
             }
-            "stop" => self.running.get(&resource).into_iter().for_each(|s| aim_at(&mut order, s)),
             operation if ACTIVATING.contains(&operation) => {
                 self.running.insert(resource.clone(), service_of(&order));
             }
@@ -133,6 +132,11 @@ impl Link {
                 self.running.entry(resource.clone()).or_insert_with(|| service_of(&order));
             }
             _ => {}
+        }
+        if let Some(known) = self.running.get(&resource)
+            && needs_running_service(&order, known)
+        {
+            aim_at(&mut order, known);
         }
         if calls::ends_recurring(&order) {
             self.forget_recurring(&resource);
@@ -179,7 +183,11 @@ impl Link {
         } else if order.operation == "stop" && result.exit == ExitCode::OK {
             self.running.remove(&order.resource);
         }
-        out.send(Body::Result(result_message(&order, &result, cx.now.wall_ms)));
+        let node = calls::Host::of(cx.local(), &order.remote);
+        let message = result_message(&order, &result, cx.now.wall_ms);
+        if let Some(message) = calls::without_repetition(cx.document(), &node, message) {
+            out.send(Body::Result(message));
+        }
     }
 }
 

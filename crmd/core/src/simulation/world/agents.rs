@@ -66,7 +66,8 @@ impl World {
             return;
         }
         n.recurring.insert((op.resource.clone(), op.action.clone(), op.interval), (call, None));
-        self.schedule_at(node, 1, Later::Recur(op, call));
+        let delay = u64::try_from(op.start_delay.as_millis()).unwrap();
+        self.schedule_at(node, 1 + delay, Later::Recur(op, call));
     }
 
     /// Returns how long the agent takes.

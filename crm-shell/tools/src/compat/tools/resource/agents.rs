@@ -136,7 +136,12 @@ fn configured_subject(run: &mut Run<'_>) -> Result<Subject, Failure> {
         kind: of.kind.to_string(),
     };
     let params = cluster.params(rsc, cluster.node_named(&local));
-    let params = params.iter().map(|(n, v)| (n.to_string(), v.to_string())).collect();
+    let own = params.iter().map(|(n, v)| (n.to_string(), v.to_string()));
+    // Agents of clones refuse to run without some of these.
+    let meta = cluster[rsc].meta.iter();
+    let meta = meta.map(|(n, v)| (format!("CRM_meta_{}", n.replace('-', "_")), v.to_string()));
+    let feature_set = ("crm_feature_set".to_string(), cluster.release.feature_set().to_string());
+    let params = own.chain(meta).chain([feature_set]).collect();
     Ok(Subject { id: Some(id), agent, params })
 }
 

@@ -36,16 +36,30 @@ pub(super) fn restart(run: &mut Run<'_>) -> Done {
         run.out.error(&format!("{name} is not running anywhere and so cannot be restarted"));
         return Err(performing(Exit::NO_SUCH));
     }
+    let node = run.options.last("node").map(str::to_string);
+    let host = node.as_ref().map(|node| before.iter().find(|it| it.0.eq_ignore_ascii_case(node)));
+    if let (Some(node), Some(None)) = (&node, host) {
+        run.out.error(&format!("{name} is not running on {node} and so cannot be restarted"));
+        return Err(performing(Exit::NO_SUCH));
+    }
+    // Anything but a clone or bundle runs only there.
+    let top = &cluster[cluster.top_of(rsc)];
+    let host = host.flatten().filter(|_| top.variant.is_many()).map(|(host, _)| host);
+    let id = if host.is_some() { &top.xml_id } else { element.id().unwrap_or_default() };
     if !cluster[rsc].managed {
         run.out.error(&format!("Unmanaged resources cannot be restarted: {name}"));
         return Err(performing(Exit::ERROR));
     }
     // A file cannot carry out a request, and must not be left with one.
     run.access.state(None)?;
-    let restart = Restart::prepare(&cib, element.id().unwrap_or_default()).map_err(|why| {
+    let restart = Restart::prepare(&cib, id).map_err(|why| {
         run.out.error(&why);
         performing(Exit::ERROR)
     })?;
+    let restart = match host {
+        Some(host) => restart.on(host),
+        None => restart,
+    };
     let request = |configuration: &mut Element| {
         restart.request(configuration);
         Ok(())

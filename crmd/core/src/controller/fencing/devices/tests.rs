@@ -184,6 +184,20 @@ fn a_node_is_unfenced_by_all_devices_that_do_that_and_from_itself_first() {
     assert_eq!(ids, [vec!["b", "a"]]);
 }
 
+#[test]
+fn a_node_that_no_unfencing_device_lists_is_switched_on_by_its_own() {
+    let device = |id: &str, host: &str, meta: &str| {
+        format!(
+            "<primitive id='{id}' class='stonith' type='fence_x'>{meta}<instance_attributes id='{id}i'>\
+             <nvpair id='{id}h' name='pcmk_host_list' value='{host}'/></instance_attributes></primitive>"
+        )
+    };
+    let unfencing = "<meta_attributes id='u'><nvpair id='u1' name='provides' value='unfencing'/></meta_attributes>";
+    let cib = configured(&device("a", "n1", unfencing), &device("b", "n3", ""), "");
+    let first = ask(&cib, "n3", "on").remove(0).remove(0).device;
+    assert_eq!((&*first.id, first.executors), ("b", vec![NodeId(1), NodeId(3)]));
+}
+
 /// A device with `attributes`, and whatever else `resources` has beside it.
 fn configured(device: &str, resources: &str, constraints: &str) -> Element {
     let node = |n: u32, room: &str| {

@@ -1,0 +1,61 @@
+//! Recurring monitors whose first run is delayed, or that keep failing.
+
+use crm_core::cib::parse;
+
+use super::*;
+
+const DELAY: u64 = 60_000;
+
+/// A cluster in which the first member of the group is checked only after [`DELAY`].
+fn with_delayed_monitor() -> World {
+    let mut w = world(2, 1, true);
+    w.change(NodeId(1), |configuration| {
+        for (id, delay) in [("c", DELAY), ("d", 0)] {
+            let text = format!(
+                "<operations><op id='{id}m' name='monitor' interval='1s' start-delay='{delay}ms'/></operations>"
+            );
+            configuration.find_id_mut(id).unwrap().push(parse(&text).unwrap());
+        }
+    });
+    w.run_for(2_000);
+    w
+}
+
+#[test]
+fn a_delayed_monitor_does_not_hold_up_the_recovery_of_its_group() {
+    let mut w = with_delayed_monitor();
+    w.break_resource("d");
+    w.run_for(3_000);
+    w.all_run_once(&["c", "d"]);
+}
+
+#[test]
+fn new_plans_do_not_extend_the_delay_of_a_monitor() {
+    let mut w = with_delayed_monitor();
+    let node = w.location("c");
+    w.break_resource("c");
+    for round in 0..6 {
+        w.set_own_transient(node, "round", &round.to_string());
+        w.run_for(DELAY / 6);
+    }
+    assert_eq!(w.attribute(node, "fail-count-c#monitor_1000").as_deref(), Some("1"));
+    w.all_run_once(&["c", "d"]);
+}
+
+#[test]
+fn a_lasting_failure_is_found_again_when_it_has_expired() {
+    let mut w = world(2, 1, true);
+    let node = w.location("a");
+    w.change(node, |configuration| {
+        edits::set_meta(configuration, "a", "is-managed", "false");
+        edits::set_meta(configuration, "a", "failure-timeout", "20s");
+    });
+    w.rest();
+    w.break_resource("a");
+    w.run_for(10_000);
+    assert_eq!(w.attribute(node, "fail-count-a#monitor_1000").as_deref(), Some("1"));
+    w.run_for(25_000);
+    w.change(node, |configuration| edits::set_meta(configuration, "a", "is-managed", "true"));
+    w.run_for(5_000);
+    w.all_run_once(&["a"]);
+}

@@ -137,9 +137,12 @@ impl Baseline {
             let mut stops = own_side.flat_map(|side| &side.recovery.timeline.events);
             let stop = stops
                 .find(|it| (&it.resource, &it.node, it.change) == (&event.resource, node, ending));
-            let fencing = timeline.fenced.get(node).map(|it| it.strikes);
-            let end = fencing.into_iter().chain(stop.map(|it| it.ends)).min();
-            old.copied().is_some_and(is_active) && end.is_some_and(|end| event.begins < end)
+            let fencing = timeline.fenced.get(node);
+            // Without either, the final placement shows it. A stop that takes no time still races with the start.
+            old.copied().is_some_and(is_active)
+                && (fencing.is_some() || stop.is_some())
+                && fencing.is_none_or(|it| event.begins < it.strikes)
+                && stop.is_none_or(|it| event.begins <= it.ends)
         };
         let nodes: Vec<&Name> = others.flatten().collect();
         let activations = timeline.events.iter().filter(|event| self.is_exclusive(event));

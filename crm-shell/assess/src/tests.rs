@@ -541,5 +541,5 @@ fn the_remedy_for_a_fence_race_fits_the_configured_delays() {
     finds(&layout.report(), &["may stay down* | remove pcmk_delay_base"]);
     layout.devices = device("power", &[]);
     layout.properties.push(("priority-fencing-delay", "10s"));
-    finds(&layout.report(), &["may stay down* | priority-fencing-delay has no effect"]);
+    finds(&layout.report(), &["may stay down* | priority-fencing-delay gives no head start"]);
 }

@@ -227,7 +227,7 @@ pub const PROPERTIES: &[Property] = &[
         "node-action-limit",
         Kind::Integer,
         "0",
-        "maximum number of concurrent actions per node; 0: twice its CPU cores",
+        "maximum number of concurrent actions per node; 0: eight per CPU core, and at least 32",
     ),
     p(
         "node-health-base",

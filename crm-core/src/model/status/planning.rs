@@ -1,14 +1,12 @@
 //! Adjustments of the scheduler's input that the coordinator, the status display and predictions have in common. None
 //! of them is ever made to a cluster's own document.
 
-use std::collections::BTreeSet;
-
 use super::history::{self, LIST, Operation, ResourceHistory};
 use super::nodes::{Join, NodeState, node_state, node_states};
 use super::remote_state::RemoteState;
 use super::{SECTION, StatusMut, are_restarts_abandoned};
 use crate::cib::remote::{self, is_connection_agent};
-use crate::cib::{Child, Element, restart};
+use crate::cib::{Element, restart};
 
 /// The attribute of a remote node's state that makes the scheduler take its history for current although the node is
 /// offline, and leave those resources alone.
@@ -41,29 +39,6 @@ pub fn forget_devices_of_stopped_nodes(input: &mut Element) {
     };
     StatusMut::new(input).change_nodes(has_left, |mut state| {
         state.retain_resources(|history| history.agent().class != "stonith");
-    });
-}
-
-/// Lists the histories of active instances after the others. A clone that was globally unique has several histories on a
-/// node, and the scheduler addresses its operations to the last one: it would stop the wrong name again and again.
-pub fn prefer_active_instances(input: &mut Element) {
-    let is_ambiguous = |state: NodeState<'_>| {
-        let numbered = |it: &ResourceHistory<'_>| history::base(it.id()) != it.id();
-        let names: BTreeSet<&str> =
-            state.resources().filter(numbered).map(|it| history::base(it.id())).collect();
-        let mut instances = state.resources().filter(|it| names.contains(history::base(it.id())));
-        !names.is_empty()
-            && instances.any(|it| it.is_active())
-            && instances.any(|it| !it.is_active())
-    };
-    StatusMut::new(input).change_nodes(is_ambiguous, |state| {
-        let is_active =
-            |child: &Child| matches!(child, Child::Element(it) if ResourceHistory(it).is_active());
-        state
-            .0
-            .at_mut(&LIST)
-            .into_iter()
-            .for_each(|all| all.nodes_mut().sort_by_cached_key(is_active));
     });
 }
 

@@ -176,7 +176,8 @@ fn a_stop_that_waits_for_an_unmanaged_resource_does_not_happen() {
     let app = "<primitive id=\"app\" class=\"ocf\" provider=\"crm\" type=\"x\">";
     let unmanaged = pairs("meta_attributes", "app", &[("is-managed", "false")]);
     let cib = edited(&layout.cib(), app, &format!("{app}{unmanaged}"));
-    let cib = edited(&cib, "<constraints>", &format!("<constraints>{}", ban("off", "disks", "n1")));
+    let bans = ban("off", "disks", "n1") + &ban("away", "web", "n1");
+    let cib = edited(&cib, "<constraints>", &format!("<constraints>{bans}"));
     let stops = interruptions(&ask(&layout, &cib, &Question::default()));
     assert!(stops.iter().all(|stop| !stop.contains("disk")), "{stops:?}");
 }
@@ -189,21 +190,6 @@ fn a_lost_node_returns_without_its_resources() {
     let transitions = ask(&layout, &lost, &question).transitions;
     let mut actions = transitions.iter().flat_map(|transition| transition.graph.included());
     assert!(actions.any(|(_, action)| action.key == "app_start_0"));
-}
-
-#[test]
-fn an_instance_is_stopped_under_the_name_that_it_has_from_a_unique_clone() {
-    let mut layout = Layout::web(2);
-    layout.resources += &format!("<clone id='disks'>{}</clone>", primitive("disk", ""));
-    let cib = edited(&layout.cib(), "<lrm_resource id=\"disk\"", "<lrm_resource id=\"disk:1\"");
-    let stopped = "<lrm_resource id='disk' class='ocf' provider='crm' type='x'><lrm_rsc_op id='disk_last_0' \
-        operation_key='disk_stop_0' operation='stop' transition-key='1:1:0:x' transition-magic='0:0;1:1:0:x' \
-        call-id='99' rc-code='0' op-status='0' interval='0'/></lrm_resource></lrm_resources>";
-    let cib = edited(&cib, "</lrm_resources>", stopped);
-    let cib = edited(&cib, "<constraints>", &format!("<constraints>{}", ban("off", "disks", "n1")));
-    let mut stops = interruptions(&ask(&layout, &cib, &Question::default()));
-    stops.retain(|stop| stop.contains("disk"));
-    assert_eq!(stops, ["stop disk:1 n1"]);
 }
 
 #[test]

@@ -16,7 +16,7 @@ pub(super) fn check(configuration: &Configuration) -> Vec<Finding> {
     for object in &objects {
         let chains = match object.kind {
             Kind::Order => chains(object.element),
-            Kind::Group => vec![members(object.element, "primitive")],
+            Kind::Group => vec![members(object.element)],
             _ => continue,
         };
         for pair in chains.iter().flat_map(|chain| chain.windows(2)) {
@@ -49,10 +49,10 @@ fn chains(order: &Element) -> Vec<Vec<&str>> {
     let pair = pair.filter(|_| starts(order, "first-action") && starts(order, "then-action"));
     let sets = order.children_named("resource_set");
     let sets = sets.filter(|set| starts(set, "action") && set.attr("sequential") != Some("false"));
-    let sets = sets.map(|set| members(set, "resource_ref"));
+    let sets = sets.map(members);
     pair.map(|(first, then)| vec![first, then]).into_iter().chain(sets).collect()
 }
 
-fn members<'a>(parent: &'a Element, tag: &'a str) -> Vec<&'a str> {
-    parent.children_named(tag).filter_map(Element::id).collect()
+fn members(parent: &Element) -> Vec<&str> {
+    parent.children().filter_map(Element::id).collect()
 }

@@ -15,7 +15,7 @@ mod large;
 mod leases;
 mod migrations;
 mod minorities;
-mod monitors;
+mod operations;
 mod planted;
 mod predictions;
 mod properties;

@@ -84,7 +84,6 @@ pub fn planning_view(cib: &Element, quorate: bool, nodes: &BTreeMap<NodeId, Stri
     let mut view = status::published(cib);
     clock::pin(cib, &mut view);
     planning::forget_devices_of_stopped_nodes(&mut view);
-    planning::prefer_active_instances(&mut view);
     let properties = Properties::in_force(cib);
     let policy = properties.quorum_policy();
     let only_stops = !quorate && matches!(policy, QuorumPolicy::Stop | QuorumPolicy::Suicide);

@@ -425,19 +425,32 @@ fn cleanup(action: &Action, key: &TransitionKey, counts_only: bool) -> Option<Fo
     })
 }
 
+/// The name under which the resource of an action runs on a node. An instance of a clone that was globally unique keeps its
+/// number until it stops, which the scheduler does not always know: as in Pacemaker, it would stop the wrong name forever.
+fn running_name<'a>(cx: &'a Context, host: &Host, action: &'a Action) -> Option<&'a str> {
+    let id = action.resource.as_ref()?.id.as_str();
+    if action.meta("globally_unique") != Some("false") {
+        return Some(id);
+    }
+    let own = history::resources(cx.document(), host).filter(|it| history::base(it.id()) == id);
+    Some(own.filter(|it| it.is_active()).map(|it| it.id()).min().unwrap_or(id))
+}
+
 /// The order for an action; none if its node is unknown.
 fn order(cx: &Context, action: &Action, key: &TransitionKey, count: String) -> Option<Order> {
     let node = cx.node_named(remote::executor_of(action)?)?;
     let (resource, interval_ms) = (action.resource.as_ref(), action.interval_ms());
+    let remote = remote::node_of(cx, action).unwrap_or_default();
+    let name = running_name(cx, &Host::of(node, remote), action);
     let mut sent = Table::default();
     action.attributes.iter().for_each(|(n, v)| sent.set(n.as_str(), v.as_str()));
     let interval = u32::try_from(interval_ms).unwrap_or(u32::MAX);
     Some(Order {
         ring: cx.wire_ring(),
         node: node.0,
-        remote: remote::node_of(cx, action).unwrap_or_default().into(),
+        remote: remote.into(),
         key: key.to_string(),
-        resource: resource.map(|r| r.id.clone()).unwrap_or_default(),
+        resource: name.unwrap_or_default().into(),
         long_id: resource.and_then(|r| r.long_id.clone()).unwrap_or_default(),
         agent: resource.map(|r| Agent {
             class: r.agent.class.clone(),
@@ -445,9 +458,9 @@ fn order(cx: &Context, action: &Action, key: &TransitionKey, count: String) -> O
             kind: r.agent.kind.clone(),
         }),
         operation: action.operation.clone(),
-        operation_key: match resource.filter(|_| history::is_recorded(&action.operation)) {
+        operation_key: match name.filter(|_| history::is_recorded(&action.operation)) {
             // The graph's key has the number of an instance, which histories leave out.
-            Some(r) => history::operation_key(&r.id, &action.operation, interval_ms),
+            Some(name) => history::operation_key(name, &action.operation, interval_ms),
             None => action.key.clone(),
         },
         interval_ms: if action.operation == "cancel" { 0 } else { interval_ms },

@@ -220,10 +220,11 @@ fn steps(devices: Vec<Device>, action: &str) -> Vec<Step> {
 fn attempted_devices(cib: &Element, wanted: &Wanted<'_>) -> Vec<Vec<Device>> {
     let mut devices = devices(cib, wanted);
     let levels = topology(cib, wanted.target);
-    let unfences = |d: &&Device| {
-        wanted.action == "on" && d.unfences && !is_for_other_nodes(&d.params, wanted.target)
-    };
-    let unfencing: Vec<Device> = devices.iter().filter(unfences).cloned().collect();
+    let mut unfencing: Vec<Device> =
+        devices.iter().filter(|d| wanted.action == "on" && d.unfences).cloned().collect();
+    if unfencing.iter().all(|d| is_for_other_nodes(&d.params, wanted.target)) {
+        unfencing.clear();
+    }
     if levels.is_empty() && !unfencing.is_empty() {
         return vec![unfencing];
     }

@@ -1,4 +1,4 @@
-//! Recurring monitors whose first run is delayed, or that keep failing.
+//! Operations between plans: monitors that are delayed or keep failing, and the names of instances.
 
 use crm_core::cib::parse;
 
@@ -58,4 +58,23 @@ fn a_lasting_failure_is_found_again_when_it_has_expired() {
     w.change(node, |configuration| edits::set_meta(configuration, "a", "is-managed", "true"));
     w.run_for(5_000);
     w.all_run_once(&["a"]);
+}
+
+#[test]
+fn a_clone_that_was_unique_is_stopped_under_its_old_names() {
+    let mut w = world(2, 1, true);
+    let clone =
+        "<clone id='all'><primitive id='p' class='ocf' provider='heartbeat' type='Dummy'/></clone>";
+    let instances = |w: &World| ["p", "p:0", "p:1"].map(|name| w.runs_where(name).len());
+    w.change(NodeId(1), |configuration| {
+        configuration.child_or_insert("resources").push(parse(clone).unwrap());
+        edits::set_meta(configuration, "all", "globally-unique", "true");
+    });
+    w.rest();
+    assert_eq!(instances(&w), [0, 1, 1]);
+    for (name, value) in [("globally-unique", "false"), ("target-role", "Stopped")] {
+        w.change(NodeId(1), |configuration| edits::set_meta(configuration, "all", name, value));
+        w.rest();
+    }
+    assert_eq!(instances(&w), [0, 0, 0]);
 }

@@ -274,3 +274,19 @@ fn a_probe_of_the_source_ends_a_migration() {
     assert_eq!(Vec::from_iter(on_source.operations().map(|op| op.name())), ["monitor"]);
     assert_eq!(w.runs_where("vm"), [N2]);
 }
+
+/// In some variants, the clocks make the first probe of the target look newer than `migrate_to`.
+#[test]
+fn a_target_does_not_leave_with_a_machine_whose_source_restarts() {
+    for variant in 0..8 {
+        let mut w = cluster(3, Fencing::Power, Arrival::Late, N1);
+        (0..variant).for_each(|_| _ = w.draw("clocks", 2));
+        w.clocks_jump = true;
+        restart_source(&mut w, N1, N2);
+        w.stop(N2);
+        w.run_for(5_000);
+        assert!(w.is_up(N2));
+        w.heal_and_rest();
+        w.all_run_once(&["vm"]);
+    }
+}

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crm_core::cib::remote;
-use crm_core::model::status::{Host, history};
+use crm_core::model::status::{Host, Standing, history};
 use crm_core::transition::{Action, ActionKind, Executor};
 
 use super::input::pending;
@@ -21,9 +21,13 @@ pub(super) fn withhold(cx: &Context, executor: &mut Executor) -> bool {
         let is_guest_unknown =
             operations.iter().any(|name| name == "monitor") && runs_guest(cx, &migration.resource);
         let target = cx.name_of_host(&migration.target);
+        // The scheduler compares the clocks of both nodes, and may take an old probe of the target for a newer one.
+        let awaits_source = cx.has_quorum()
+            && matches!(migration.source, Host::Member(node) if cx.standing(node) == Some(Standing::Away));
         let must_wait = |action: &Action| match action.operation.as_str() {
             "do_shutdown" => {
-                !operations.is_empty() && action.node.as_ref().is_some_and(|n| n.name == target)
+                (awaits_source || !operations.is_empty())
+                    && action.node.as_ref().is_some_and(|n| n.name == target)
             }
             "start" | "promote" => {
                 is_guest_unknown && action.kind == ActionKind::RscOp && !is_on_connection(action)

@@ -126,7 +126,8 @@ summary() {
         else
             failed=$((failed + 1))
             head -n 2 "$file.log"
-            grep -n -A 40 -E '^failures:|^---- |^error|^FAIL |panicked at' "$file.log" | head -n 200
+            grep -v -E '^$|^ *Running |^running 0 tests|^test result: ok| [.][.][.] ok$' "$file.log" |
+                grep -A 25 -E '^failures:|^---- |^error|^FAIL |panicked at' | cut -c -300 | head -n 100
         fi
     done
     echo

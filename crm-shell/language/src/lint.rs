@@ -514,9 +514,8 @@ mod tests {
     #[test]
     fn a_cycle_of_orders_is_found() {
         let has_cycle = |more: &str| {
-            let text =
-                "primitive a Dummy\nprimitive b Dummy\nprimitive c Dummy\norder o Mandatory: a b";
-            rules(&format!("{text}\n{more}")).contains(&"order-cycle")
+            let all = "primitive a Dummy\nprimitive b Dummy\nprimitive c Dummy";
+            rules(&format!("{all}\n{more}\norder o Mandatory: a b")).contains(&"order-cycle")
         };
         assert!(has_cycle("order p Optional: b a") && has_cycle("order p Mandatory: b c a"));
         assert!(has_cycle("group g b a"));

@@ -254,8 +254,8 @@ fn devices(cib: &Element, wanted: &Wanted<'_>) -> Vec<Device> {
 /// A device with the members that may run it.
 fn executable(cib: &Element, device: devices::Device<'_>, wanted: &Wanted<'_>) -> Device {
     let unfences = device.unfences();
-    // A node may switch itself on. Unfencing must often run there, for example to register it on a shared disk.
-    let own = wanted.action == "on";
+    // Unfencing must often run on the target itself, for example to register it on a shared disk.
+    let own = unfences && wanted.action == "on";
     let is_target = |name: &str| name.eq_ignore_ascii_case(wanted.target);
     let mut executors: Vec<(&NodeId, &String, Score)> = wanted
         .members
@@ -266,7 +266,7 @@ fn executable(cib: &Element, device: devices::Device<'_>, wanted: &Wanted<'_>) -
         .collect();
     executors.sort_by_key(|&(&node, name, score)| {
         let runs = runs_on(cib, node, device.id());
-        (is_target(name) != unfences, score < Score::ZERO, !runs, node != wanted.local, node)
+        (!is_target(name), score < Score::ZERO, !runs, node != wanted.local, node)
     });
     let params = device.params(executors.first().map(|(_, name, _)| name.as_str()));
     let others = executors.iter().map(|(node, name, _)| (**node, device.params(Some(name))));

@@ -38,7 +38,7 @@ fn every_device_is_an_attempt_and_runs_best_where_it_is_started() {
     let got = ask(&cib("", ""), "n2", "off");
     let ids: Vec<_> =
         got.iter().map(|a| (a[0].device.id.as_str(), a[0].device.executors.clone())).collect();
-    assert_eq!(ids, [("b", vec![NodeId(1), NodeId(3)]), ("a", vec![NodeId(3), NodeId(1)])]);
+    assert_eq!(ids, [("b", vec![NodeId(1)]), ("a", vec![NodeId(3), NodeId(1)])]);
     assert_eq!(got[0][0].device.delay, Duration::from_secs(2));
 }
 

@@ -57,7 +57,7 @@ impl Health {
     /// Whether the watchdog has to be armed now. A node that has never been able to read its sbd disks needs one as
     /// well, as soon as it can be given resources.
     pub fn needs_watchdog(self, has_sbd_disks: bool) -> bool {
-        self.guarded || (has_sbd_disks && self.permits_feeding(true))
+        self.guarded || (has_sbd_disks && self.quorate)
     }
 }
 

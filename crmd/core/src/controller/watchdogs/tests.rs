@@ -30,3 +30,11 @@ fn a_node_that_fences_itself_stops_feeding_its_watchdog() {
     ));
     assert!(!watchdogs.health(&cx, false).permits_feeding(false));
 }
+
+/// The other side would write to its slot, take it for reset, and start its resources.
+#[test]
+fn a_node_that_never_read_its_disks_arms_its_watchdog_also_with_a_contested_quorum() {
+    let health = Health { quorate: true, guarded: false, contested: true };
+    assert!(health.needs_watchdog(true) && !health.permits_feeding(true));
+    assert!(!Health { quorate: false, ..health }.needs_watchdog(true));
+}

@@ -58,7 +58,7 @@ impl World {
     }
 
     /// Powers guests on and off with their resources.
-    fn follow_guests(&mut self) {
+    pub(super) fn follow_guests(&mut self) {
         for host in self.remotes.hosts.values_mut() {
             let Some(container) = &host.container else { continue };
             let place = self.active.iter().find(|(_, id)| id == container).map(|(node, _)| *node);

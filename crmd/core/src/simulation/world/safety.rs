@@ -208,6 +208,8 @@ impl World {
         if action == "start" && op.params.contains_key("CRM_meta_clone") {
             return;
         }
+        // A guest's host may have lost its power in this very step.
+        self.follow_guests();
         self.check_exclusive(&World::name(node), resource, action == "promote");
         let ring = |node: NodeId| self.nodes[&node].inspect().ring();
         let mut rivals = Vec::new();

@@ -290,3 +290,16 @@ fn a_target_does_not_leave_with_a_machine_whose_source_restarts() {
         w.all_run_once(&["vm"]);
     }
 }
+
+#[test]
+fn a_machine_is_recovered_only_once_after_a_failed_arrival() {
+    let mut w = cluster(2, Fencing::Power, Arrival::Early, N1);
+    let starts = w.starts("vm");
+    w.change(N1, |configuration| send_to(configuration, N2));
+    w.run_for(400);
+    w.break_resource("vm");
+    w.rest();
+    w.set_own_transient(N1, "unrelated", "1");
+    w.rest();
+    assert_eq!((w.runs_where("vm"), w.starts("vm")), (vec![N2], starts + 1));
+}

@@ -58,8 +58,19 @@ pub fn on_stopped(cx: &mut StatusWriter<'_>, node: &Host, resource: &str) {
         let on_source = source.and_then(|it| history::resource(cx.document(), &it, resource));
         on_source.is_some_and(|history| history.operations().any(is_departure))
     };
+    // Without the `migrate_to`, the scheduler would compare that failure with the stop by their clocks, and could take the
+    // resource for still active here.
+    let has_failed_arrival = || {
+        let name = cx.name_of_host(node);
+        let histories = status::node_states(cx.document()).filter_map(|it| it.resource(resource));
+        histories.flat_map(ResourceHistory::operations).any(|op| {
+            let has_failed = !op.is_pending() && !op.has_succeeded();
+            is_arrival(op) && has_failed && op.migration_source() == Some(&name)
+        })
+    };
     let is_over = |&op: &Operation<'_>| {
-        (is_departure(op) || (is_arrival(op) && !is_paired(op))) && op.has_succeeded()
+        ((is_departure(op) && !has_failed_arrival()) || (is_arrival(op) && !is_paired(op)))
+            && op.has_succeeded()
     };
     let recorded = history::resource(cx.document(), node, resource);
     let over = recorded.into_iter().flat_map(ResourceHistory::operations).filter(is_over);

@@ -251,7 +251,8 @@ fn compare_change(w: &mut World, random: &mut Rng) {
     // As in Pacemaker, a mandatory location puts all instances of a cloned group on one node, again and again.
     if !prediction.is_stable {
         return assert!(
-            change.contains("score='INFINITY'")
+            cib.descendants()
+                .any(|it| it.name() == "rsc_location" && it.attr("score") == Some("INFINITY"))
                 && cib.descendants().filter(|it| it.name() == "group").count() > 1,
             "{change} is said not to settle"
         );

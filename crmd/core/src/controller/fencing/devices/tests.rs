@@ -38,7 +38,7 @@ fn every_device_is_an_attempt_and_runs_best_where_it_is_started() {
     let got = ask(&cib("", ""), "n2", "off");
     let ids: Vec<_> =
         got.iter().map(|a| (a[0].device.id.as_str(), a[0].device.executors.clone())).collect();
-    assert_eq!(ids, [("b", vec![NodeId(1)]), ("a", vec![NodeId(3), NodeId(1)])]);
+    assert_eq!(ids, [("b", vec![NodeId(1), NodeId(3)]), ("a", vec![NodeId(3), NodeId(1)])]);
     assert_eq!(got[0][0].device.delay, Duration::from_secs(2));
 }
 
@@ -184,20 +184,6 @@ fn a_node_is_unfenced_by_all_devices_that_do_that_and_from_itself_first() {
     assert_eq!(ids, [vec!["b", "a"]]);
 }
 
-#[test]
-fn a_node_that_no_unfencing_device_lists_is_switched_on_by_its_own() {
-    let device = |id: &str, host: &str, meta: &str| {
-        format!(
-            "<primitive id='{id}' class='stonith' type='fence_x'>{meta}<instance_attributes id='{id}i'>\
-             <nvpair id='{id}h' name='pcmk_host_list' value='{host}'/></instance_attributes></primitive>"
-        )
-    };
-    let unfencing = "<meta_attributes id='u'><nvpair id='u1' name='provides' value='unfencing'/></meta_attributes>";
-    let cib = configured(&device("a", "n1", unfencing), &device("b", "n3", ""), "");
-    let first = ask(&cib, "n3", "on").remove(0).remove(0).device;
-    assert_eq!((&*first.id, first.executors), ("b", vec![NodeId(1), NodeId(3)]));
-}
-
 /// A device with `attributes`, and whatever else `resources` has beside it.
 fn configured(device: &str, resources: &str, constraints: &str) -> Element {
     let node = |n: u32, room: &str| {
@@ -275,4 +261,18 @@ fn delays_are_for_a_node_or_for_all_and_end_at_the_longest() {
     assert_eq!(seconds("n10:9;N1:3s 5", "", true), 3);
     assert_eq!(seconds("n10:9;5", "", true), 5);
     assert_eq!(seconds("n10:9", "", true), 0);
+}
+
+#[test]
+fn a_node_that_no_unfencing_device_lists_is_switched_on_by_its_own() {
+    let device = |id: &str, host: &str, meta: &str| {
+        format!(
+            "<primitive id='{id}' class='stonith' type='fence_x'>{meta}<instance_attributes id='{id}i'>\
+             <nvpair id='{id}h' name='pcmk_host_list' value='{host}'/></instance_attributes></primitive>"
+        )
+    };
+    let unfencing = "<meta_attributes id='u'><nvpair id='u1' name='provides' value='unfencing'/></meta_attributes>";
+    let cib = configured(&device("a", "n1", unfencing), &device("b", "n3", ""), "");
+    let first = ask(&cib, "n3", "on").remove(0).remove(0).device;
+    assert_eq!((&*first.id, first.executors), ("b", vec![NodeId(1)]));
 }

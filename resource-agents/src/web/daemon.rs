@@ -32,7 +32,12 @@ pub fn number_in(pid_file: &Path) -> Option<i32> {
 
 /// The main process, if it runs. A number that belongs to another program by now does not count.
 pub fn main_process(pid_file: &Path, program: &Path) -> Option<i32> {
-    number_in(pid_file).filter(|pid| runs(*pid) && is(*pid, program))
+    number_in(pid_file).filter(|pid| runs(*pid) && !is_exiting(*pid) && is(*pid, program))
+}
+
+/// A process releases its executable some time before it becomes a zombie.
+fn is_exiting(pid: i32) -> bool {
+    fs::read_link(format!("/proc/{pid}/exe")).is_err_and(|e| e.kind() == io::ErrorKind::NotFound)
 }
 
 fn is(pid: i32, program: &Path) -> bool {

@@ -18,7 +18,9 @@ use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use crate::operation::AgentName;
+use crate::operation::{AgentName, Implementation};
+
+const OWN_PROVIDER: &str = "crm";
 
 /// An agent that this executable carries.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -128,6 +130,12 @@ pub enum AgentError {
         /// Where.
         looked: String,
     },
+    /// The file is missing, and the built-in agent must not replace it.
+    #[error(
+        "`{0}` is not installed on this node, and the built-in agent cannot join instances that use the installed one; \
+         install its package here, then clean up the resource"
+    )]
+    NoSubstitution(AgentName),
     /// The name cannot be one.
     #[error("`{0}` is not a valid agent name: no part may start with a dot or contain a path")]
     BadName(AgentName),
@@ -165,6 +173,25 @@ impl Catalog {
             "service" => find(name, Interface::Lsb, [&paths.lsb]).or_else(|_| Ok(unit(&name.kind))),
             "stonith" => self.resolve_stonith(name),
             class => Err(AgentError::UnknownClass(class.to_owned())),
+        }
+    }
+
+    /// The agent for an operation that may demand an implementation, and which one it is if there is a choice.
+    pub fn resolve_as(
+        &self,
+        name: &AgentName,
+        demanded: Option<Implementation>,
+    ) -> Result<(Agent, Option<Implementation>), AgentError> {
+        let found = self.resolve(name)?;
+        let Some(substitute) = self.substitute(name) else { return Ok((found, None)) };
+        match (demanded, found.built_in) {
+            (Some(Implementation::Installed), true) => {
+                Err(AgentError::NoSubstitution(name.clone()))
+            }
+            (Some(Implementation::BuiltIn), _) | (None, true) => {
+                Ok((substitute, Some(Implementation::BuiltIn)))
+            }
+            (_, false) => Ok((found, Some(Implementation::Installed))),
         }
     }
 
@@ -251,19 +278,29 @@ impl Catalog {
         self.built_in.iter().filter(move |agent| agent.class == class)
     }
 
-    fn resolve_ocf(&self, name: &AgentName) -> Result<Agent, AgentError> {
-        let provider = name.provider.as_deref().unwrap_or("heartbeat");
+    /// The built-in OCF agent that answers to a name, under its own provider or another.
+    fn carried_as(&self, name: &AgentName) -> Option<Agent> {
         let mut carried = self.carried("ocf").filter(|agent| agent.kind == name.kind);
-        let ours = carried.find(|agent| answers(agent, provider)).map(|agent| Agent {
+        carried.find(|agent| answers(agent, provider_of(name))).map(|agent| Agent {
             interface: Interface::Ocf,
             program: self.paths.own_executable.clone(),
             args: agent.args.iter().map(OsString::from).collect(),
             built_in: true,
-        });
+        })
+    }
+
+    /// The built-in agent that can replace another provider's.
+    fn substitute(&self, name: &AgentName) -> Option<Agent> {
+        let is_foreign = name.class == "ocf" && provider_of(name) != OWN_PROVIDER;
+        is_foreign.then(|| self.carried_as(name)).flatten()
+    }
+
+    fn resolve_ocf(&self, name: &AgentName) -> Result<Agent, AgentError> {
+        let provider = provider_of(name);
         let directories: Vec<PathBuf> =
             self.paths.ocf.iter().map(|root| root.join(provider)).collect();
-        match ours {
-            Some(agent) if provider == "crm" => Ok(agent),
+        match self.carried_as(name) {
+            Some(agent) if provider == OWN_PROVIDER => Ok(agent),
             Some(agent) => find(name, Interface::Ocf, &directories).or(Ok(agent)),
             None => find(name, Interface::Ocf, &directories),
         }
@@ -314,6 +351,10 @@ impl Catalog {
 fn is_fence_agent(name: &str) -> bool {
     let others = ["node", "tool", "virtd", "sanlockd", "kdump_send"];
     name.strip_prefix("fence_").is_some_and(|rest| !others.contains(&rest))
+}
+
+fn provider_of(name: &AgentName) -> &str {
+    name.provider.as_deref().unwrap_or("heartbeat")
 }
 
 fn answers(agent: &BuiltIn, provider: &str) -> bool {

@@ -134,3 +134,24 @@ fn libraries_of_cluster_glue_are_asked_through_its_program() {
     assert_eq!((agent.interface, agent.args.len()), (Interface::StonithLibrary, 2));
     assert!(program(&catalog, "stonith:external").is_err());
 }
+
+#[test]
+fn a_demanded_implementation_is_never_replaced_by_the_other() {
+    use Implementation::{BuiltIn, Installed};
+    let root = tempfile::tempdir().unwrap();
+    let catalog = catalog(root.path());
+    let chosen = |name, demanded| {
+        let (agent, chosen) =
+            catalog.resolve_as(&AgentName::parse(name).unwrap(), demanded).ok()?;
+        Some((agent.built_in, chosen))
+    };
+    let all = || [None, Some(BuiltIn), Some(Installed)].map(|it| chosen("ocf:heartbeat:Dummy", it));
+    let (ours, theirs) = (Some((true, Some(BuiltIn))), Some((false, Some(Installed))));
+    assert_eq!(all(), [ours, ours, None]);
+    script(&root.path().join("ocf1/heartbeat/Dummy"), 0o755);
+    assert_eq!(all(), [theirs, ours, theirs]);
+    // These have only one implementation.
+    script(&root.path().join("ocf1/heartbeat/Other"), 0o755);
+    assert_eq!(chosen("ocf:heartbeat:Other", Some(BuiltIn)), Some((false, None)));
+    assert_eq!(chosen("ocf:crm:Dummy", Some(Installed)), Some((true, None)));
+}

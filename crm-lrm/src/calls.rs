@@ -212,15 +212,25 @@ pub fn outcome(interface: Interface, operation: &Operation, finished: Finished) 
         Ending::Aborted => (ExecutionStatus::Cancelled, ExitCode::ERROR, String::new()),
         Ending::NotStarted(error) => not_started(&error),
     };
-    RunEnd { status, exit, exit_reason, stdout, stderr, metadata: None, exec_time: elapsed }
+    RunEnd {
+        status,
+        exit,
+        exit_reason,
+        stdout,
+        stderr,
+        metadata: None,
+        implementation: None,
+        exec_time: elapsed,
+    }
 }
 
 /// The result of an operation whose agent was not found, or was refused.
 pub fn no_agent(error: &AgentError) -> RunEnd {
     let (status, exit) = match error {
-        AgentError::NotInstalled { .. } | AgentError::UnknownClass(_) | AgentError::BadName(_) => {
-            (ExecutionStatus::NotInstalled, ExitCode::NOT_INSTALLED)
-        }
+        AgentError::NotInstalled { .. }
+        | AgentError::NoSubstitution(_)
+        | AgentError::UnknownClass(_)
+        | AgentError::BadName(_) => (ExecutionStatus::NotInstalled, ExitCode::NOT_INSTALLED),
         AgentError::Writable(_) => (ExecutionStatus::Error, ExitCode::PERMISSION),
     };
     immediate(status, exit, error.to_string())
@@ -235,6 +245,7 @@ pub fn immediate(status: ExecutionStatus, exit: ExitCode, exit_reason: String) -
         stdout: Vec::new(),
         stderr: Vec::new(),
         metadata: None,
+        implementation: None,
         exec_time: Duration::ZERO,
     }
 }

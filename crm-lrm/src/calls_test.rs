@@ -11,6 +11,7 @@ fn operation(agent: &str, action: &str, params: &[(&str, &str)]) -> Operation {
         start_delay: Duration::ZERO,
         params: params.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect(),
         key: String::new(),
+        implementation: None,
     }
 }
 

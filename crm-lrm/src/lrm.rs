@@ -19,7 +19,9 @@ use crate::calls::{self, Surroundings};
 use crate::fencing::{Lists, Question, Silent, Turns};
 use crate::leftover::{self, Leftover};
 use crate::metadata::{self, Metadata, MetadataError};
-use crate::operation::{AgentName, CallId, ExecutionStatus, ExitCode, Operation, OperationResult};
+use crate::operation::{
+    AgentName, CallId, ExecutionStatus, ExitCode, Implementation, Operation, OperationResult,
+};
 use crate::process::{self, Abort, Command, Limits, Program, Resident};
 use crate::schedule::{self, CallInfo, CallState, Effect, Moment, RunEnd, Schedule};
 use crate::secrets::{self, SecretError};
@@ -320,7 +322,7 @@ impl Shared {
 
     /// The metadata of an agent; it is requested once per version of the agent's file.
     pub(crate) async fn metadata(&self, name: &AgentName) -> Result<Arc<Metadata>, MetadataError> {
-        self.metadata.get(&self.catalog, &self.around, name).await
+        self.metadata.get(&self.catalog.resolve(name)?, &self.around, name).await
     }
 
     /// What fencing devices have listed.
@@ -449,23 +451,38 @@ async fn perform_described(
         shared.state().devices.remove(&operation.resource);
         return calls::immediate(ExecutionStatus::Done, ExitCode::OK, String::new());
     }
-    let agent = match shared.catalog.resolve(&operation.agent) {
-        Ok(agent) => agent,
+    let Operation { agent: name, resource, action, implementation: demanded, .. } = operation;
+    let (agent, implementation) = match shared.catalog.resolve_as(name, *demanded) {
+        Ok(found) => found,
         Err(error) => return calls::no_agent(&error),
     };
+    if action == "start" && implementation == Some(Implementation::BuiltIn) {
+        tracing::info!("{resource} is started by the built-in substitute for {name}");
+    }
+    RunEnd { implementation, ..perform_with(shared, &agent, call, operation, aborted).await }
+}
+
+/// As [`perform_described`], with the agent that was found.
+async fn perform_with(
+    shared: &Shared,
+    agent: &Agent,
+    call: CallId,
+    operation: &Operation,
+    aborted: watch::Receiver<Abort>,
+) -> RunEnd {
     let described = !matches!(&*operation.action, "stop" | "notify" | "migrate_to" | "meta-data");
     if !shared.describe || !described {
-        return perform(shared, &agent, call, operation, aborted).await;
+        return perform(shared, agent, call, operation, aborted).await;
     }
-    let known = shared.metadata.known(&agent, &operation.agent);
+    let known = shared.metadata.known(agent, &operation.agent);
     if known.is_some() && operation.action != "reload-agent" {
         return RunEnd {
             metadata: known,
-            ..perform(shared, &agent, call, operation, aborted).await
+            ..perform(shared, agent, call, operation, aborted).await
         };
     }
     // Once an agent. In a place of its own, for it would make the future of every run larger.
-    Box::pin(describe(shared, &agent, call, operation, aborted)).await
+    Box::pin(describe(shared, agent, call, operation, aborted)).await
 }
 
 /// A run, and beside it the question what the agent says of itself.
@@ -476,8 +493,7 @@ async fn describe(
     operation: &Operation,
     aborted: watch::Receiver<Abort>,
 ) -> RunEnd {
-    let ask =
-        async { shared.metadata.get(&shared.catalog, &shared.around, &operation.agent).await.ok() };
+    let ask = async { shared.metadata.get(agent, &shared.around, &operation.agent).await.ok() };
     if operation.action == "reload-agent" {
         // Agents from before OCF 1.1 have another word for it.
         let metadata = ask.await;

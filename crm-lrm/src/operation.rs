@@ -5,6 +5,8 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use crm_scalar::Implementation;
+
 use crate::metadata::Metadata;
 
 /// An agent's name: `class:[provider:]type`.
@@ -67,6 +69,8 @@ pub struct Operation {
     pub resource: String,
     /// Which agent.
     pub agent: AgentName,
+    /// What has to run if the agent has a built-in substitute. Without a demand, an installed file comes first.
+    pub implementation: Option<Implementation>,
     /// `start`, `stop`, `monitor`, `promote`, `demote`, `notify`, `reload-agent`, ...
     pub action: String,
     /// Zero for an operation that runs once.
@@ -171,6 +175,8 @@ pub struct OperationResult {
     /// What the agent says of itself; only where the executor was set up to ask, and not for
     /// actions whose result nobody compares with the configuration.
     pub metadata: Option<Arc<Metadata>>,
+    /// What has run, if the agent has a built-in substitute.
+    pub implementation: Option<Implementation>,
     /// From the request to the start of the agent.
     pub queue_time: Duration,
     /// From the start of the agent to its end.

@@ -14,7 +14,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::metadata::Metadata;
-use crate::operation::{CallId, ExecutionStatus, ExitCode, Operation, OperationResult};
+use crate::operation::{
+    CallId, ExecutionStatus, ExitCode, Implementation, Operation, OperationResult,
+};
 
 /// A point in time, counted from the start of the executor by a clock that never jumps.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -45,6 +47,8 @@ pub struct RunEnd {
     pub stderr: Vec<u8>,
     /// What the agent says of itself, if it was asked.
     pub metadata: Option<Arc<Metadata>>,
+    /// What has run, if the agent has a built-in substitute.
+    pub implementation: Option<Implementation>,
     /// From the start of the agent to its end.
     pub exec_time: Duration,
 }
@@ -417,6 +421,7 @@ impl Schedule {
             stdout: Vec::new(),
             stderr: Vec::new(),
             metadata: None,
+            implementation: None,
             exec_time,
         };
         let started = if call.state == CallState::Running { call.started } else { now };
@@ -433,6 +438,7 @@ impl Schedule {
             stdout: end.stdout,
             stderr: end.stderr,
             metadata: end.metadata,
+            implementation: end.implementation,
             queue_time,
             exec_time: end.exec_time,
         })));

@@ -13,6 +13,7 @@ fn operation(resource: &str, action: &str, interval_ms: u64) -> Operation {
         start_delay: Duration::ZERO,
         params: BTreeMap::new(),
         key: format!("{resource}-{action}"),
+        implementation: None,
     }
 }
 
@@ -29,6 +30,7 @@ fn end(exit: i32) -> RunEnd {
         stderr: Vec::new(),
         metadata: None,
         exec_time: Duration::from_millis(1),
+        implementation: None,
     }
 }
 

@@ -41,8 +41,8 @@ impl Standalone {
     /// Runs an operation once, with the rules of the executor. Units of systemd are refused: the
     /// daemon alone speaks to systemd.
     pub async fn run(&self, operation: &Operation, secrets_dir: &Path) -> RunEnd {
-        let agent = match self.catalog.resolve(&operation.agent) {
-            Ok(agent) => agent,
+        let agent = match self.catalog.resolve_as(&operation.agent, operation.implementation) {
+            Ok((agent, _)) => agent,
             Err(error) => return calls::no_agent(&error),
         };
         if agent.interface == Interface::Systemd {
@@ -238,6 +238,7 @@ impl Trial<'_> {
             start_delay: Duration::ZERO,
             params: self.params.clone(),
             key: String::new(),
+            implementation: None,
         };
         // A trial takes plain values only; references stay what they are.
         let end = standalone.run(&operation, Path::new("/nonexistent")).await;

@@ -575,6 +575,9 @@ pub struct Result {
     pub secure_params: ::prost::alloc::string::String,
     #[prost(string, tag = "21")]
     pub secure_digest: ::prost::alloc::string::String,
+    /// For an agent that has a built-in substitute: whether that has run.
+    #[prost(bool, optional, tag = "22")]
+    pub built_in: ::core::option::Option<bool>,
     /// The remote or guest node on which the operation ran, if not on the sender.
     #[prost(string, tag = "210")]
     pub remote: ::prost::alloc::string::String,
@@ -1029,6 +1032,8 @@ pub struct FileWanted {
     pub fence_devices: bool,
     #[prost(string, repeated, tag = "81")]
     pub units: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "82")]
+    pub agents: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// Read cluster.conf again and take what can be taken while the daemon runs.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -81,6 +81,7 @@ type ResourceRow = {
   places: Place[];
   trouble: boolean;
   notes: string[];
+  built_in_on?: string[];
 };
 
 type Link = { node: string; link: Count; up: boolean; round_trip_ms: number | null };

@@ -1,6 +1,7 @@
 //! The cluster daemon: connects the controller of [`crmd_core`] to the engine, the disk, agents and clients.
 
 mod adopt;
+mod agent_survey;
 mod agent_updates;
 mod alerts;
 mod clock;

@@ -10,6 +10,7 @@ use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use crm_lrm::operation::Implementation;
 use crm_messaging::proto::peer::Agent;
 use crmd_core::controller::{LastRun, Saved, Service};
 use serde::{Deserialize, Serialize};
@@ -40,6 +41,8 @@ struct Kept {
     meta: BTreeMap<String, String>,
     #[serde(default)]
     promoted: bool,
+    #[serde(default)]
+    implementation: Option<String>,
 }
 
 /// The files.
@@ -132,8 +135,9 @@ impl Running {
         let small = fs::metadata(path).ok()?.len() <= BYTES_MAX;
         let kept: Kept = serde_json::from_slice(&fs::read(path).ok().filter(|_| small)?).ok()?;
         let agent = kept.agent.map(|[class, provider, kind]| Agent { class, provider, kind });
+        let implementation = kept.implementation.as_deref().and_then(Implementation::parse);
         let Kept { boot, parameters, meta, promoted, .. } = kept;
-        (boot == self.boot).then_some(Service { agent, parameters, meta, promoted })
+        (boot == self.boot).then_some(Service { agent, parameters, meta, promoted, implementation })
     }
 
     /// Writes what a resource runs with, or that it does not run. Without the file everything goes
@@ -144,11 +148,14 @@ impl Running {
             return;
         }
         let path = self.directory.join(resource);
-        let Some(Service { agent, parameters, meta, promoted }) = service.cloned() else {
+        let Some(Service { agent, parameters, meta, promoted, implementation }) = service.cloned()
+        else {
             return drop(fs::remove_file(path));
         };
         let agent = agent.map(|a| [a.class, a.provider, a.kind]);
-        let kept = Kept { boot: self.boot.clone(), parameters, agent, meta, promoted };
+        let implementation = implementation.map(|it| it.as_str().to_string());
+        let kept =
+            Kept { boot: self.boot.clone(), parameters, agent, meta, promoted, implementation };
         let content = serde_json::to_vec(&kept).map_err(std::io::Error::from);
         if let Err(error) = content.and_then(|content| write(&path, &content)) {
             tracing::warn!(
@@ -196,6 +203,7 @@ mod tests {
             parameters: [("ip".to_owned(), "10.0.0.1 \"x\"\n".to_owned())].into(),
             meta: [("CRM_meta_clone_max".to_owned(), "2".to_owned())].into(),
             promoted: true,
+            implementation: Some(Implementation::BuiltIn),
         };
         assert!(at("b1").all().is_empty());
         for run in [LastRun::Left, LastRun::Active, LastRun::Restarting, LastRun::Left] {

@@ -116,6 +116,7 @@ impl Bench {
             start_delay: Duration::ZERO,
             params: Default::default(),
             key: String::new(),
+            implementation: None,
         });
     }
 

@@ -19,6 +19,7 @@ mod services;
 mod shell_commands;
 mod shell_live;
 mod stage;
+mod substitutes;
 mod upgrade;
 mod witness;
 
@@ -48,6 +49,7 @@ const SUITES: &[Suite] = &[
     ("services", services::cases),
     ("shell_commands", shell_commands::cases),
     ("shell_live", shell_live::cases),
+    ("substitutes", substitutes::cases),
     ("upgrade", upgrade::cases),
     ("witness", witness::cases),
 ];

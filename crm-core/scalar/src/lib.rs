@@ -8,10 +8,12 @@
 compile_error!("crm runs only on Linux: build and run it in a Linux virtual machine");
 
 mod duration;
+mod implementation;
 
 use std::cmp::Ordering;
 
 pub use duration::parse_duration;
+pub use implementation::Implementation;
 
 /// A truth value; `None` if the text is none (I-1).
 #[inline]

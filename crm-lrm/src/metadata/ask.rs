@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use super::{Action, Metadata, parse};
-use crate::agents::{Agent, Catalog, Interface};
+use crate::agents::{Agent, Interface};
 use crate::calls::Surroundings;
 use crate::operation::AgentName;
 use crate::process::{self, Abort, Command, Ending, Limits, Program};
@@ -65,17 +65,16 @@ impl Cache {
     /// The meta-data of an agent. It is run where the cache has nothing of this file.
     pub async fn get(
         &self,
-        catalog: &Catalog,
+        agent: &Agent,
         around: &Surroundings,
         name: &AgentName,
     ) -> Result<Arc<Metadata>, MetadataError> {
-        let agent = catalog.resolve(name)?;
-        let stamp = stamp(&agent);
+        let stamp = stamp(agent);
         if let Some(metadata) = self.find(name, &stamp) {
             return Ok(metadata);
         }
         // Rare, and large beside everything that it is a part of.
-        let metadata = Arc::new(Box::pin(fetch(&agent, around, name)).await?);
+        let metadata = Arc::new(Box::pin(fetch(agent, around, name)).await?);
         let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         known.insert(name.clone(), (stamp, Arc::clone(&metadata)));
         Ok(metadata)

@@ -120,6 +120,7 @@ pub fn operation(
         start_delay: Duration::ZERO,
         params,
         key: format!("{resource}:{action}"),
+        implementation: None,
     }
 }
 

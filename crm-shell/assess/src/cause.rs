@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crm_core::Score;
 use crm_core::explain::{self, Obstacle, Origin, Reason};
 use crm_core::scheduler::Plan;
-use crm_core::scheduler::model::{Cause as Scored, Location, NodeIx, Role, RscIx, View};
+use crm_core::scheduler::model::{Cause as Scored, NodeIx, Role, RscIx, View};
 
 use crate::Name;
 use crate::report::Cause;
@@ -48,25 +48,6 @@ fn is_up(plan: &Plan, node: NodeIx) -> bool {
     plan[node].online && !plan[node].unclean
 }
 
-/// Whether an opt-in cluster has no location constraint for a resource on a node.
-fn lacks_location(plan: &Plan, rsc: RscIx, node: NodeIx) -> bool {
-    let top = plan.top_of(rsc);
-    let mut own = plan.locations.iter().filter(|l| !l.health && plan.top_of(l.rsc) == top);
-    !plan.options.symmetric
-        && plan.bundle_of(rsc).is_none()
-        && !own.any(|location| location.nodes.iter().any(|(at, _)| *at == node))
-}
-
-/// The location constraints that keep a resource off a node.
-fn bans(plan: &Plan, rsc: RscIx, node: NodeIx) -> impl Iterator<Item = &Name> {
-    let applies = move |l: &&Location| {
-        let is_own = l.rsc == rsc || plan.is_ancestor(l.rsc, rsc);
-        let forbids = l.nodes.iter().any(|(at, score)| *at == node && score.is_forbidden());
-        is_own && forbids && !l.health && l.role.is_none()
-    };
-    plan.locations.iter().filter(applies).map(|location| &location.id)
-}
-
 /// An unmanaged primitive that would have to stop first: on the same node, in the same service or a colocated one.
 fn unmanaged_dependent(plan: &Plan, rsc: RscIx) -> Option<&Name> {
     let (mut tops, mut next) = (vec![plan.top_of(rsc)], 0);
@@ -92,7 +73,7 @@ fn stopped_partner(plan: &Plan, rsc: RscIx) -> Option<(Vec<RscIx>, bool)> {
     let mut nodes =
         plan.node_order.iter().filter(|&&node| is_up(plan, node) && plan[rsc].assigned.is_none());
     nodes.find_map(|&node| {
-        if lacks_location(plan, rsc, node) {
+        if plan.lacks_location(rsc, node) {
             return None;
         }
         let Scored::Colocation(colocation, other) = ban(plan, rsc, node)? else { return None };
@@ -174,7 +155,7 @@ fn stopped(plan: &Plan, rsc: RscIx) -> Cause {
                 Some(Scored::Capacity) => "no room".into(),
                 _ => format!("{name} cannot run"),
             };
-            if lacks_location(plan, rsc, node) {
+            if plan.lacks_location(rsc, node) {
                 let reason = "no location constraint allows it there (symmetric-cluster=false)";
                 let remedy = format!(
                     "add a location constraint for {} on {}",
@@ -185,7 +166,7 @@ fn stopped(plan: &Plan, rsc: RscIx) -> Cause {
                 continue;
             }
             let mut reason = summary(&obstacle.because);
-            let all = bans(plan, rsc, node).map(|id| format!("'{id}'"));
+            let all = plan.bans(rsc, node).map(|id| format!("'{id}'"));
             let others: Vec<String> = all.filter(|id| !reason.contains(id)).collect();
             if !others.is_empty() {
                 reason += &format!("; also location {}", list(others));

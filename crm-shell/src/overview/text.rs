@@ -228,8 +228,14 @@ fn resources(overview: &Overview, look: Look, out: &mut String) {
 /// What stands in the last column: the agent or kind, and notes.
 fn remark(row: &ResourceRow) -> String {
     let mut text = row.kind.clone();
-    if !row.notes.is_empty() {
-        text.push_str(&format!(" ({})", row.notes.join(", ")));
+    let mut notes = row.notes.clone();
+    match row.built_in_on.len() {
+        0 => {}
+        all if all == row.places.len() => notes.push("built-in agent".into()),
+        _ => notes.push(format!("built-in agent on {}", row.built_in_on.join(" "))),
+    }
+    if !notes.is_empty() {
+        text.push_str(&format!(" ({})", notes.join(", ")));
     }
     text
 }

@@ -666,6 +666,9 @@ pub struct FileQuery {
     /// Instead of a file: the settings of these systemd units.
     #[prost(string, repeated, tag = "81")]
     pub units: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Instead of a file: what is installed for these agents.
+    #[prost(string, repeated, tag = "82")]
+    pub agents: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FileCopy {

@@ -1,5 +1,6 @@
 //! The gRPC API on the daemon's Unix socket. It depends on neither the ring nor the daemon.
 
+pub mod agent_query;
 pub mod client;
 mod event;
 mod fence;

@@ -4,9 +4,12 @@
 //! that its daemons answer them and those of release 0.1 reply with an error.
 
 use crate::proto::FileQuery;
-use crate::unit_query::MAX_UNITS;
+
+/// The most units or agents that one query may name.
+pub const MAX_NAMES: usize = 1000;
 
 const FENCE_DEVICES_PATH: &str = "fencing devices";
+const AGENTS_PATH: &str = "resource agents";
 const UNITS_PATH: &str = "systemd units:";
 
 /// See the module's description.
@@ -18,19 +21,23 @@ pub enum Topic {
     FenceDevices,
     /// The settings of systemd units, as [`Units`](crate::unit_query::Units) in JSON.
     Units(Vec<String>),
+    /// What is installed for agents, as [`Agents`](crate::agent_query::Agents) in JSON.
+    Agents(Vec<String>),
 }
 
 impl Topic {
-    /// The topic of a request with these fields. Of too many units, one more than [`MAX_UNITS`] is kept.
-    pub fn of(path: &str, fence_devices: bool, units: &[String]) -> Topic {
+    /// The topic of a request with these fields. Of too many names, one more than [`MAX_NAMES`] is kept.
+    pub fn of(path: &str, fence_devices: bool, units: &[String], agents: &[String]) -> Topic {
         if fence_devices {
             Topic::FenceDevices
         } else if !units.is_empty() {
-            Topic::Units(units.iter().take(MAX_UNITS + 1).cloned().collect())
+            Topic::Units(units.iter().take(MAX_NAMES + 1).cloned().collect())
+        } else if !agents.is_empty() {
+            Topic::Agents(agents.iter().take(MAX_NAMES + 1).cloned().collect())
         } else if path == FENCE_DEVICES_PATH {
             Topic::FenceDevices
         } else if let Some(names) = path.strip_prefix(UNITS_PATH) {
-            Topic::Units(names.split_whitespace().take(MAX_UNITS + 1).map(String::from).collect())
+            Topic::Units(names.split_whitespace().take(MAX_NAMES + 1).map(String::from).collect())
         } else {
             Topic::File(path.into())
         }
@@ -38,12 +45,18 @@ impl Topic {
 
     /// The request for it, addressed to all members.
     pub fn query(self) -> FileQuery {
-        let (path, fence_devices, units) = match self {
-            Topic::File(path) => (path, false, Vec::new()),
-            Topic::FenceDevices => (FENCE_DEVICES_PATH.into(), true, Vec::new()),
-            Topic::Units(units) => (format!("{UNITS_PATH} {}", units.join(" ")), false, units),
-        };
-        FileQuery { path, fence_devices, units, ..FileQuery::default() }
+        let at = |path: String| FileQuery { path, ..FileQuery::default() };
+        match self {
+            Topic::File(path) => at(path),
+            Topic::FenceDevices => {
+                FileQuery { fence_devices: true, ..at(FENCE_DEVICES_PATH.into()) }
+            }
+            Topic::Units(units) => {
+                let path = format!("{UNITS_PATH} {}", units.join(" "));
+                FileQuery { units, ..at(path) }
+            }
+            Topic::Agents(agents) => FileQuery { agents, ..at(AGENTS_PATH.into()) },
+        }
     }
 }
 
@@ -59,9 +72,9 @@ mod tests {
         {
             let query = topic.clone().query();
             assert_eq!(query.path, path);
-            assert_eq!(Topic::of("", query.fence_devices, &query.units), topic);
-            assert_eq!(Topic::of(path, false, &[]), topic);
+            assert_eq!(Topic::of("", query.fence_devices, &query.units, &[]), topic);
+            assert_eq!(Topic::of(path, false, &[], &[]), topic);
         }
-        assert_eq!(Topic::of("/etc/x", false, &[]), Topic::File("/etc/x".into()));
+        assert_eq!(Topic::of("/etc/x", false, &[], &[]), Topic::File("/etc/x".into()));
     }
 }

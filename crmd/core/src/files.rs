@@ -142,8 +142,19 @@ fn read_any(path: &Path) -> Result<Shown, String> {
     if content.len() as u64 > LARGEST {
         return Err(format!("{}: it is larger than {LARGEST} bytes", path.display()));
     }
-    let sha1 = Sha1::digest(&content).iter().map(|b| format!("{b:02x}")).collect();
-    Ok(Shown { content, sha1 })
+    Ok(Shown { sha1: sha1(&content), content })
+}
+
+fn sha1(content: &[u8]) -> String {
+    Sha1::digest(content).iter().map(|b| format!("{b:02x}")).collect()
+}
+
+/// The digest of an agent, or of the beginning of a very large one; none if it is no readable file.
+pub fn digest(path: &Path) -> Option<String> {
+    let mut content = Vec::new();
+    let file = path.is_file().then(|| std::fs::File::open(path))?.ok()?;
+    file.take(64 * LARGEST).read_to_end(&mut content).ok()?;
+    Some(sha1(&content))
 }
 
 /// Writes a file of ours anew, with the rights that it had: after a crash it has one text or the other.

@@ -150,6 +150,7 @@ fn operation(resource: &str, service: &Service, action: &str, timeout_ms: u64) -
             provider: Some(agent.provider).filter(|provider| !provider.is_empty()),
             kind: agent.kind,
         },
+        implementation: service.implementation_for(action, 0),
         action: action.into(),
         interval: Duration::ZERO,
         timeout: Duration::from_millis(timeout_ms),

@@ -364,6 +364,7 @@ fn result_of(operation: Operation, message: &Element) -> OperationResult {
         metadata: None,
         queue_time: time("lrmd_queue_time"),
         exec_time: time("lrmd_exec_time"),
+        implementation: None,
     }
 }
 

@@ -72,6 +72,7 @@ mod tests {
             start_delay: Duration::ZERO,
             params: params.iter().map(|&(name, value)| (name.into(), value.into())).collect(),
             key: String::new(),
+            implementation: None,
         }
     }
 

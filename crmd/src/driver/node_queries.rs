@@ -1,5 +1,5 @@
 //! Answers the requests that members address to this machine: files, commands, reloads, key rotation, fence device
-//! tests and the settings of units. All of them run in the background.
+//! tests, agents and the settings of units. All of them run in the background.
 
 use std::path::{Path, PathBuf};
 
@@ -15,7 +15,7 @@ use crmd_core::files;
 use super::background::{Background, Completion};
 use crate::keys::Keys;
 use crate::reload::Read;
-use crate::{fence_test, remote, unit_survey};
+use crate::{agent_survey, fence_test, remote, unit_survey};
 
 /// See the module's description.
 pub struct NodeQueries {
@@ -72,7 +72,7 @@ impl NodeQueries {
     }
 
     fn read(&self, wanted: &FileWanted, mut reply: Finding, controller: &Controller) {
-        match Topic::of(&wanted.path, wanted.fence_devices, &wanted.units) {
+        match Topic::of(&wanted.path, wanted.fence_devices, &wanted.units, &wanted.agents) {
             Topic::FenceDevices => {
                 let (lrm, devices) = (self.lrm.clone(), controller.devices_here());
                 let (levels, watchdog) =
@@ -91,6 +91,16 @@ impl NodeQueries {
                 }
                 found(reply)
             }),
+            Topic::Agents(names) => {
+                let lrm = self.lrm.clone();
+                self.background.spawn_blocking(move || {
+                    match serde_json::to_vec(&agent_survey::take(lrm.catalog(), &names)) {
+                        Ok(agents) => reply.content = agents.into(),
+                        Err(error) => reply.trouble = error.to_string(),
+                    }
+                    Some(Completion::Input(found(reply)))
+                });
+            }
             Topic::File(path) => {
                 let (config, digest_only) = (self.config.clone(), wanted.digest_only);
                 self.background.spawn_blocking(move || {

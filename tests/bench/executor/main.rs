@@ -173,6 +173,7 @@ fn operation(resource: u32, action: &str, interval: Duration) -> Operation {
         start_delay: Duration::ZERO,
         params: (0..10).map(|n| (format!("param{n}"), "some value".to_owned())).collect(),
         key: String::new(),
+        implementation: None,
     }
 }
 

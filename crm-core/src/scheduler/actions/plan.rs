@@ -128,6 +128,25 @@ pub(super) struct Decided {
 }
 
 impl Plan {
+    /// Whether an opt-in cluster has no location constraint for a resource on a node.
+    pub fn lacks_location(&self, rsc: RscIx, node: NodeIx) -> bool {
+        let top = self.top_of(rsc);
+        let mut own = self.locations.iter().filter(|l| !l.health && self.top_of(l.rsc) == top);
+        !self.options.symmetric
+            && self.bundle_of(rsc).is_none()
+            && !own.any(|location| location.nodes.iter().any(|(at, _)| *at == node))
+    }
+
+    /// The IDs of the location constraints that keep a resource off a node.
+    pub fn bans(&self, rsc: RscIx, node: NodeIx) -> impl Iterator<Item = &str> {
+        let applying = self.locations.iter().filter(move |l| {
+            let is_own = l.rsc == rsc || self.is_ancestor(l.rsc, rsc);
+            let forbids = l.nodes.iter().any(|(at, score)| *at == node && score.is_forbidden());
+            is_own && forbids && !l.health && l.role.is_none()
+        });
+        applying.map(|location| &*location.id)
+    }
+
     /// A plan without actions. It begins before placement, since what changed in the configuration
     /// does not depend on places.
     pub(super) fn new(placement: Placement) -> (Plan, Decided) {

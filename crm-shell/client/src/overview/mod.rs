@@ -12,6 +12,7 @@ use crm_api::proto::{Event, Revision, StateReply};
 use crm_core::cib::Element;
 use crm_core::model::instances::{self, State};
 use crm_core::rules::Moment;
+use crm_core::scalar::Implementation;
 use crm_core::scheduler;
 use crm_core::scheduler::model::{Cluster, History, NodeIx, Role, RscIx, Task, Variant, View as _};
 use serde::Serialize;
@@ -22,6 +23,7 @@ use crate::describe::{
     agent_name, configured_role, is_active, offset_time, printable_id, result_text,
 };
 use crate::plan::{Plan, plan};
+use crate::problems::agents::Implementations;
 use crate::problems::{
     Assessment, Attachment, Code, Daemon, Problem, Scope, Severity, failover_advice,
 };
@@ -92,6 +94,9 @@ pub struct ResourceRow {
     pub trouble: bool,
     /// `disabled`, `unmanaged`, `blocked`, ...
     pub notes: Vec<String>,
+    /// The nodes on which a built-in substitute runs it, or an instance of it.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub built_in_on: Vec<String>,
 }
 
 /// A constraint that a move or a ban left.
@@ -230,7 +235,7 @@ pub fn overview(cib: &Element, seen: &Seen, now: i64) -> Overview {
     };
     let mut leftovers = leftovers(cib, now);
     leftovers.iter_mut().for_each(|left| left.date(&seen.revisions));
-    let mut resources = resources(cluster, problems);
+    let mut resources = resources(cluster, problems, &Implementations::of(cib));
     resources.retain(|row| assessment.filter.shows(&row.name));
     let is_probing = problems.iter().any(|problem| problem.code == Code::ResourceProbing);
     let mut plan = plan(cluster, &schedule.graph, is_probing);
@@ -272,12 +277,16 @@ pub fn overview(cib: &Element, seen: &Seen, now: i64) -> Overview {
     }
 }
 
-fn resources(cluster: &Cluster, problems: &[Problem]) -> Vec<ResourceRow> {
+fn resources(
+    cluster: &Cluster,
+    problems: &[Problem],
+    implementations: &Implementations<'_>,
+) -> Vec<ResourceRow> {
     let mut rows = Vec::new();
     for &rsc in &cluster.top {
         let shown = !cluster[rsc].orphan || is_active(cluster, rsc, false);
         if shown && !cluster[rsc].internal {
-            add_row(cluster, problems, rsc, 0, &mut rows);
+            add_row(cluster, problems, implementations, rsc, 0, &mut rows);
         }
     }
     rows
@@ -286,6 +295,7 @@ fn resources(cluster: &Cluster, problems: &[Problem]) -> Vec<ResourceRow> {
 fn add_row(
     cluster: &Cluster,
     problems: &[Problem],
+    implementations: &Implementations<'_>,
     rsc: RscIx,
     depth: usize,
     rows: &mut Vec<ResourceRow>,
@@ -315,6 +325,9 @@ fn add_row(
         let mut own = problems.iter().filter(|problem| problem.is_about(Scope::Resource, name));
         own.any(|p| p.severity == Severity::Critical || p.code == Code::FenceDeviceStopped)
     };
+    // The members of a group have rows of their own.
+    let is_group = matches!(resource.variant, Variant::Group(_));
+    let built_in = implementations.nodes(cluster, &leaves, Implementation::BuiltIn);
     rows.push(ResourceRow {
         name: printable_id(resource).to_string(),
         depth,
@@ -324,10 +337,11 @@ fn add_row(
         trouble: leaves.iter().any(|l| cluster[*l].failed)
             || std::iter::once(&rsc).chain(&leaves).any(|r| is_down(printable_id(&cluster[*r]))),
         notes: notes(cluster, rsc),
+        built_in_on: built_in.into_iter().filter(|_| !is_group).map(String::from).collect(),
     });
-    if matches!(resource.variant, Variant::Group(_)) {
+    if is_group {
         for &member in &resource.children {
-            add_row(cluster, problems, member, depth + 1, rows);
+            add_row(cluster, problems, implementations, member, depth + 1, rows);
         }
     }
 }

@@ -83,6 +83,8 @@ codes! {
         "A promotable clone runs, but no instance can be promoted.";
     ResourceMultipleActive "resource-multiple-active" Critical Resource
         "The resource is, or may be, active on more than one node, or a clone has too many active or promoted instances.";
+    AgentConflict "agent-conflict" Critical Resource
+        "Instances of a replicated clone run under the installed agent and under its built-in substitute.";
     ResourceStarting "resource-starting" Warning Resource
         "The resource is down, and the cluster is starting, recovering or promoting it.";
     ResourceProbing "resource-probing" Warning Resource
@@ -95,6 +97,10 @@ codes! {
         "The resource defines a remote or guest node, which the cluster ignores until every member is upgraded.";
     FenceDeviceStopped "fence-device-stopped" Warning Resource
         "A fence device is not running, so nothing monitors it.";
+    AgentMissing "agent-missing" Warning Resource
+        "The resource's agent is not installed on a node to which it could fail over.";
+    AgentDiffers "agent-differs" Warning Resource
+        "The resource's agent is not the same program on all nodes that may run it.";
     UnitEnabled "unit-enabled" Warning Resource
         "The resource's systemd unit is also enabled, or another unit starts it, outside the cluster's control.";
     UnitConflict "unit-conflict" Warning Resource

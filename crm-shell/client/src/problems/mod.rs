@@ -1,9 +1,10 @@
 //! The single list of a cluster's problems.
 //!
 //! `crm status`, `crm cluster health`, `crm_mon -s`, their JSON forms and the metrics all present this list.
-//! [`Assessment::new`] is pure; [`ask`] fetches its inputs. Only the health check adds [`units`], because that waits
+//! [`Assessment::new`] is pure; [`ask`] fetches its inputs. Only the health check adds the surveys of [`units`] and [`agents`], because those wait
 //! for a reply from every member.
 
+pub mod agents;
 mod code;
 mod daemon;
 mod failover;
@@ -13,6 +14,7 @@ mod remote;
 mod reported;
 mod resources;
 mod silences;
+mod survey;
 pub mod unfinished;
 pub mod units;
 
@@ -41,6 +43,7 @@ pub use failover::failover_advice;
 pub(crate) use fencing::newly_unfenceable;
 pub use remote::Attachment;
 pub use reported::runs_only_corosync;
+pub use survey::Survey;
 
 /// Something that is not as it should be.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -166,6 +169,7 @@ impl Assessment {
             fencing::check(&it, moment, &mut all);
         }
         resources::check(&it, daemon, &mut all);
+        agents::check(&it, &mut all);
         all.sort_by_key(|problem| std::cmp::Reverse(problem.severity));
         it.problems = all;
         it

@@ -3,26 +3,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crm_api::proto::FileQuery;
 use crm_api::topic::Topic;
-use crm_api::unit_query::{self, MAX_UNITS, Units};
+use crm_api::unit_query::{self, Units};
 use crm_core::scalar::is_true;
 use crm_core::scheduler::input::op_timeout;
-use crm_core::scheduler::model::{Discovery, RscIx, Task, View as _};
+use crm_core::scheduler::model::{RscIx, Task, View as _};
 use crm_language::units::Unit;
 
+use super::survey::{Survey, ask, is_probed_on, online};
 use super::{Assessment, Code, Problem};
 use crate::access::Access;
 use crate::describe::node_list;
-
-/// What the nodes have reported about the units of the resources.
-#[derive(Debug, Default)]
-pub struct Survey {
-    /// The problems.
-    pub problems: Vec<Problem>,
-    /// What is worth knowing and no problem: short start timeouts, and the nodes whose units are unknown.
-    pub notes: Vec<String>,
-}
 
 /// Asks every online member for its units. Nothing is sent if no resource manages one.
 pub fn survey(it: &Assessment, access: &mut dyn Access) -> Survey {
@@ -30,12 +21,9 @@ pub fn survey(it: &Assessment, access: &mut dyn Access) -> Survey {
     if managed.is_empty() || !access.is_live() {
         return Survey::default();
     }
-    let online = it.cluster.nodes.iter().filter(|n| n.online && !n.unclean && !n.pending);
-    let (remote, members): (Vec<_>, Vec<_>) = online.partition(|node| node.is_remote());
-    let members: Vec<String> = members.iter().map(|node| node.name.to_string()).collect();
     let names: BTreeSet<&str> = managed.iter().map(|(_, unit)| &*unit.name).collect();
-    let (found, mut silent) = ask(access, &members, &Vec::from_iter(names));
-    for node in remote {
+    let (found, mut silent) = ask(it, access, Topic::Units, &names);
+    for node in online(it).filter(|node| node.is_remote()) {
         let hosts_unit = |(rsc, _): &(RscIx, Unit)| is_probed_on(it, *rsc, &node.name);
         if managed.iter().any(hosts_unit) {
             let why = "only members can be asked; run 'crm lint' there";
@@ -47,46 +35,8 @@ pub fn survey(it: &Assessment, access: &mut dyn Access) -> Survey {
         check(it, *rsc, unit, &found, &mut survey);
     }
     check_shared(it, &managed, &found, &mut survey);
-    let sentence = |(why, nodes): (String, BTreeSet<String>)| {
-        let nodes = node_list(nodes.iter().map(String::as_str), ", ");
-        format!("the systemd units on {nodes} were not checked: {why}")
-    };
-    survey.notes.extend(silent.into_iter().map(sentence));
+    survey.note_unchecked("the systemd units", silent);
     survey
-}
-
-/// Nodes by the reason for which they have not answered.
-type Silent = BTreeMap<String, BTreeSet<String>>;
-
-fn ask(
-    access: &mut dyn Access,
-    nodes: &[String],
-    units: &[&str],
-) -> (BTreeMap<String, Units>, Silent) {
-    let (mut found, mut silent) = (BTreeMap::<String, Units>::new(), Silent::new());
-    // A query without nodes would go to all of them.
-    for chunk in units.chunks(MAX_UNITS).filter(|_| !nodes.is_empty()) {
-        let topic = Topic::Units(chunk.iter().map(ToString::to_string).collect());
-        let query = FileQuery { nodes: nodes.to_vec(), ..topic.query() };
-        let replies = access.read_file(&query).unwrap_or_else(|error| {
-            silent.entry(error.to_string()).or_default().extend(nodes.iter().cloned());
-            Vec::new()
-        });
-        for reply in replies {
-            let why = match serde_json::from_slice::<Units>(&reply.content) {
-                Ok(units) => {
-                    found.entry(reply.node).or_default().extend(units);
-                    continue;
-                }
-                // An older daemon takes the query for the name of a file, and repeats it.
-                Err(_) if reply.path == query.path => "its release predates this check".into(),
-                Err(error) if reply.trouble.is_empty() => format!("invalid reply: {error}"),
-                Err(_) => reply.trouble,
-            };
-            silent.entry(why).or_default().insert(reply.node);
-        }
-    }
-    (found, silent)
 }
 
 /// The primitives that manage a unit, with one instance for each clone. With `is-managed=false` the cluster only
@@ -108,22 +58,6 @@ fn managed(it: &Assessment) -> Vec<(RscIx, Unit)> {
         .filter(|&leaf| seen.insert(&cluster[leaf].xml_id))
         .filter_map(unit)
         .collect()
-}
-
-/// Where the cluster never probes a resource, a unit of that name is independent of it.
-fn is_probed_on(it: &Assessment, rsc: RscIx, node: &str) -> bool {
-    let plan = &it.schedule.plan;
-    let Some((rsc, node)) = plan.resource(&it.cluster[rsc].id).zip(plan.node_named(node)) else {
-        return true;
-    };
-    let allowed = &plan[rsc].allowed;
-    let discovery = |node| allowed.get(node).map(|entry| entry.discovery);
-    let is_exclusive = plan.node_order.iter().any(|&n| discovery(n) == Some(Discovery::Exclusive));
-    match discovery(node) {
-        Some(Discovery::Exclusive) => true,
-        Some(Discovery::Never) => false,
-        Some(Discovery::Always) | None => !is_exclusive,
-    }
 }
 
 /// Whether any instance of a primitive is active on a node.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crm_client::problems::{self, Assessment, Code, Problem, Severity, units};
+use crm_client::problems::{self, Assessment, Code, Problem, Severity, agents, units};
 use crm_core::cib::upgrade_fully;
 use crm_core::rules::Moment;
 use crm_language::message::Message;
@@ -63,8 +63,9 @@ fn report(session: &mut Session, lowest: Severity) -> Outcome {
     let assessment = assess_after_probes(session)?;
     let daemon = problems::Daemon::ask(session.access.as_mut());
     let failover = daemon.as_ref().and_then(|it| problems::failover_advice(&assessment.cib, it));
-    let survey = units::survey(&assessment, session.access.as_mut());
-    let mut all = [assessment.problems, survey.problems].concat();
+    let units = units::survey(&assessment, session.access.as_mut());
+    let agents = agents::survey(&assessment, session.access.as_mut());
+    let mut all = [assessment.problems, units.problems, agents.problems].concat();
     all.sort_by_key(|problem| std::cmp::Reverse(problem.severity));
     let worst = problems::worst(&all);
     let healthy = worst < Some(lowest);
@@ -80,7 +81,7 @@ fn report(session: &mut Session, lowest: Severity) -> Outcome {
         let text = format!("{text} [{}: {code}]", severity.as_str());
         session.printer.say(&Message::warning(text).help(help));
     }
-    survey.notes.into_iter().chain(failover).for_each(|text| session.note(text));
+    units.notes.into_iter().chain(agents.notes).chain(failover).for_each(|text| session.note(text));
     let state = daemon.as_ref().and_then(problems::Daemon::state);
     if let Some(advice) = state.and_then(problems::realtime_advice) {
         session.note(advice);

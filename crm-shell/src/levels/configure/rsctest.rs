@@ -59,6 +59,7 @@ pub(crate) fn operation(
         start_delay: Duration::ZERO,
         params: params.iter().map(|(n, v)| (n.to_string(), v.to_string())).collect(),
         key: String::new(),
+        implementation: None,
     }
 }
 

@@ -340,6 +340,7 @@ pub fn validate_element(session: &mut Session, name: &str, element: &Element) ->
         start_delay: Duration::ZERO,
         params,
         key: String::new(),
+        implementation: None,
     };
     let end = run_here(session, &operation)?;
     let said = String::from_utf8_lossy(&end.stderr).into_owned();

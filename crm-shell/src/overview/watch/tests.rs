@@ -38,6 +38,7 @@ fn resource(name: &str, state: &str, node: &str) -> ResourceRow {
         places: if node.is_empty() { Vec::new() } else { vec![place] },
         trouble: state == "FAILED",
         notes: Vec::new(),
+        built_in_on: Vec::new(),
     }
 }
 

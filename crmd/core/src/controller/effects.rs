@@ -7,7 +7,7 @@ use bytes::Bytes;
 use crm_api::proto;
 use crm_core::cib::{Element, Version};
 use crm_core::transition::Graph;
-use crm_lrm::operation::{Operation, OperationResult};
+use crm_lrm::operation::{Implementation, Operation, OperationResult};
 use crm_lrm::secrets::Secret;
 use crm_lrm::{FenceDevice, PowerStatus};
 use crm_messaging::config::{ClusterConf, NodeConf};
@@ -15,6 +15,7 @@ use crm_messaging::group::{ListId, NodeId, Silence, View};
 use crm_messaging::proto::peer::{Agent, Finding, Inquiry, Step};
 use crm_remote::link;
 
+use super::cib::calls;
 use super::cib::replica::LogEntry;
 use crate::replication::{Era, Mark};
 use crate::revisions::Past;
@@ -289,6 +290,18 @@ pub struct Service {
     pub meta: BTreeMap<String, String>,
     /// It is promoted, or may be.
     pub promoted: bool,
+    /// What runs it, if its agent has a built-in substitute and that is known.
+    pub implementation: Option<Implementation>,
+}
+
+impl Service {
+    /// The implementation that an action on it has to use. If the installed agent is removed, the substitute takes over,
+    /// but in a replicated clone only to find the instance and take it down.
+    pub fn implementation_for(&self, action: &str, interval_ms: u64) -> Option<Implementation> {
+        let allows_substitute = matches!((action, interval_ms), ("stop" | "demote" | "monitor", 0))
+            || !calls::is_replicated(&self.meta);
+        self.implementation.filter(|it| *it == Implementation::BuiltIn || !allows_substitute)
+    }
 }
 
 /// A file that an earlier daemon has saved with [`Effect::Save`] since the machine booted.

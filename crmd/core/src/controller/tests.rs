@@ -117,6 +117,7 @@ impl Alone {
             queue_time: Duration::ZERO,
             metadata: None,
             exec_time: Duration::from_millis(1),
+            implementation: None,
         };
         self.feed(Input::Operation(Box::new(result)));
     }

@@ -50,6 +50,7 @@ fn execute(session: &mut Session, action: &str, interval_s: u64, key: &str) -> V
         start_delay: Duration::ZERO,
         params: BTreeMap::new(),
         key: key.into(),
+        implementation: None,
     })));
     drain(session).0
 }

@@ -263,6 +263,7 @@ impl Calls {
                 "{number} {}",
                 arguments.attr("lrmd_rsc_userdata_str").unwrap_or_default()
             ),
+            implementation: None,
         };
         let Operation { action, interval, timeout, .. } = &operation;
         // The executor replaces the same recurring operation, and the client expects no result of the old one.

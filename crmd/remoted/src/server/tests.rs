@@ -80,6 +80,7 @@ impl Host {
             metadata: None,
             queue_time: Duration::ZERO,
             exec_time: Duration::ZERO,
+            implementation: None,
         };
         self.server.on_result(&result, Duration::ZERO);
         self.effects()

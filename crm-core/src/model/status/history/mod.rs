@@ -3,11 +3,13 @@
 //! This module reads it, `record.rs` adds to it, and `cleanup.rs` erases from it.
 
 mod cleanup;
+mod implementation;
 mod record;
 
 use std::fmt;
 
 pub use cleanup::Cleanup;
+pub use implementation::implementation_of_clone;
 pub use record::{Call, Order, Outcome};
 pub(super) use record::{entry_ids, recorded_name};
 

@@ -1,10 +1,13 @@
 //! Orders and results, as the members exchange them, in terms of the [operation history](history).
 
+use std::collections::BTreeMap;
+
 use crm_core::cib::Element;
 use crm_core::cib::remote::is_connection_agent;
 use crm_core::model::status::failures::Count;
 use crm_core::model::status::history::{self, Call, Outcome};
 use crm_core::model::status::{self, StatusMut};
+use crm_core::scalar::is_true;
 use crm_lrm::operation::ExitCode;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::{Agent, Order, Result as OpResult};
@@ -20,6 +23,13 @@ pub fn agent(agent: &Agent) -> history::Agent<'_> {
 /// Whether an agent is `ocf:pacemaker:remote`, which stands for a connection and is never run.
 pub fn is_connection(agent: Option<&Agent>) -> bool {
     agent.is_some_and(|agent| is_connection_agent(&agent.class, &agent.provider, &agent.kind))
+}
+
+/// Whether these meta attributes are those of a clone whose instances cooperate: it is promotable, or gets notifications.
+pub fn is_replicated(meta: &BTreeMap<String, String>) -> bool {
+    let notifies = is_true(meta.get("CRM_meta_notify").map(String::as_str));
+    meta.contains_key("CRM_meta_promoted_max")
+        || (notifies && meta.contains_key("CRM_meta_clone_max"))
 }
 
 /// See [`history::ends_recurring`].

@@ -12,6 +12,7 @@ use crm_messaging::proto::peer::{Order, Result as OpResult};
 use super::cib::calls;
 use super::context::Context;
 use super::events::{Event, ResourceEvent};
+use super::operations::implementation;
 use super::outbox::Outbox;
 use super::{Effect, Service};
 use orders::{
@@ -94,11 +95,11 @@ impl Execution {
                 self.set_running(&order.resource, None, out);
                 report_done(cx, order, out);
             }
-            _ => self.run_agent(order, out),
+            _ => self.run_agent(cx, order, out),
         }
     }
 
-    fn run_agent(&mut self, mut order: Order, out: &mut Outbox) {
+    fn run_agent(&mut self, cx: &Context, mut order: Order, out: &mut Outbox) {
         let probes_inherited = is_probe(&order) && self.inherited.contains(&order.resource);
         if let Some(known) = self.running.get(&order.resource)
             && (probes_inherited || needs_running_service(&order, known))
@@ -111,13 +112,14 @@ impl Execution {
         if ACTIVATING.contains(&order.operation.as_str()) {
             // This is recorded first, because the daemon may exit before the operation ends.
             out.raise(Event::Resource(ResourceEvent::Settled(order.resource.clone())));
-            let promoted =
-                self.running.get(&order.resource).is_some_and(|service| service.promoted);
-            self.set_running(
-                &order.resource,
-                Some(Service { promoted, ..service_of(&order) }),
-                out,
-            );
+            let known = self.running.get(&order.resource);
+            let promoted = known.is_some_and(|service| service.promoted);
+            let kept = known.filter(|service| service.agent == order.agent);
+            let implementation = kept
+                .and_then(|it| it.implementation)
+                .or_else(|| implementation::chosen(cx, &order));
+            let service = Service { promoted, implementation, ..service_of(&order) };
+            self.set_running(&order.resource, Some(service), out);
         } else if order.operation == "promote" {
             self.set_role(&order.resource, true, out);
         }
@@ -144,7 +146,11 @@ impl Execution {
     }
 
     fn start(&mut self, order: Order, out: &mut Outbox) {
-        out.push(Effect::Execute(Box::new(operation_of(&order))));
+        let known =
+            self.running.get(&order.resource).filter(|service| service.agent == order.agent);
+        let implementation = known
+            .and_then(|service| service.implementation_for(&order.operation, order.interval_ms));
+        out.push(Effect::Execute(Box::new(Operation { implementation, ..operation_of(&order) })));
         self.orders.insert(order.key.clone(), order);
     }
 
@@ -277,19 +283,27 @@ impl Execution {
         })
     }
 
-    /// Learns from a result what its resource runs with. An agent that could not run to its end shows nothing.
+    /// Learns from a result what its resource runs with. An agent that could not run to its end does not show
+    /// whether it runs.
     fn note_outcome(&mut self, order: &Order, result: &OperationResult, out: &mut Outbox) {
+        let (resource, implementation) = (&order.resource, result.implementation);
+        if let Some(known) = self.running.get(resource)
+            && implementation.is_some()
+            && ACTIVATING.contains(&order.operation.as_str())
+        {
+            self.set_running(resource, Some(Service { implementation, ..known.clone() }), out);
+        }
         if result.status != ExecutionStatus::Done {
             return;
         }
-        let resource = &order.resource;
         match (order.operation.as_str(), result.exit) {
             ("monitor", _) if finds_running(result) => {
                 if !self.running.contains_key(resource) {
                     out.raise(Event::Resource(ResourceEvent::Adopted(resource.clone())));
                 }
                 let promoted = result.exit.undegraded() != ExitCode::OK;
-                self.set_running(resource, Some(Service { promoted, ..service_of(order) }), out);
+                let service = Service { promoted, implementation, ..service_of(order) };
+                self.set_running(resource, Some(service), out);
             }
             ("demote", ExitCode::OK) => self.set_role(resource, false, out),
             // A start that was queued behind this operation makes its result obsolete.

@@ -6,7 +6,9 @@ use crm_core::model::status::history;
 use crm_core::scheduler::digest::recorded;
 use crm_core::scheduler::model::Table;
 use crm_lrm::Metadata;
-use crm_lrm::operation::{AgentName, ExecutionStatus, ExitCode, Operation, OperationResult};
+use crm_lrm::operation::{
+    AgentName, ExecutionStatus, ExitCode, Implementation, Operation, OperationResult,
+};
 use crm_messaging::proto::peer::{Order, Result as OpResult};
 
 use crate::controller::Service;
@@ -46,6 +48,7 @@ pub fn result_message(order: &Order, result: &OperationResult, wall_ms: u64) -> 
         restart_digest: restart.1,
         secure_params: secure.0,
         secure_digest: secure.1,
+        built_in: result.implementation.map(|it| it == Implementation::BuiltIn),
     }
 }
 
@@ -102,7 +105,7 @@ pub fn service_of(order: &Order) -> Service {
     let parameters = own.map(|(name, value)| (name.clone(), value.clone())).collect();
     let meta = order.params.iter().filter(|(name, _)| describes_clone(name));
     let meta = meta.map(|(name, value)| (name.clone(), value.clone())).collect();
-    Service { agent: order.agent.clone(), parameters, meta, promoted: false }
+    Service { agent: order.agent.clone(), parameters, meta, ..Service::default() }
 }
 
 /// Whether a field of an order is one by which an agent recognizes that it runs in a clone, and in what kind.
@@ -157,6 +160,7 @@ pub fn operation_of(order: &Order) -> Operation {
             provider: Some(agent.provider).filter(|p| !p.is_empty()),
             kind: agent.kind,
         },
+        implementation: None,
         action: order.operation.clone(),
         interval: Duration::from_millis(order.interval_ms),
         timeout: Duration::from_millis(order.timeout_ms),

@@ -33,6 +33,7 @@ fn result(operation: Operation, exit: ExitCode) -> OperationResult {
         queue_time: Duration::ZERO,
         metadata: None,
         exec_time: Duration::ZERO,
+        implementation: None,
     }
 }
 

@@ -2,6 +2,7 @@
 //!
 //! Every member does this for every such message. The component has no state beside the status section.
 
+pub mod implementation;
 mod remote;
 
 use std::collections::BTreeMap;
@@ -47,8 +48,14 @@ pub fn on_order(cx: &mut StatusWriter<'_>, from: NodeId, order: Order, out: &mut
     if history::is_recorded(&order.operation) && order.agent.is_some() {
         let name = cx.name_of_host(&node);
         let keep_monitors = cx.all_support(Capability::UniformStatus);
+        let chosen = implementation::choose(cx, &order);
         // No two orders have the same key, so this always changes the status.
-        cx.change(|status| calls::record_order(status, &node, &name, &order, keep_monitors));
+        cx.change(|status| {
+            calls::record_order(status, &node, &name, &order, keep_monitors);
+            if chosen.is_some() {
+                status.record_implementation(&node, &order.resource, chosen);
+            }
+        });
         migrations::on_order(cx, &node, &order, out);
     }
     if calls::ends_recurring(&order) {
@@ -128,6 +135,7 @@ fn record(cx: &mut StatusWriter<'_>, from: NodeId, mut result: OpResult, out: &m
         migrations::on_stopped(cx, node, &result.resource);
     }
     if is_current {
+        implementation::record(cx, node, &result);
         log_result(cx, &name, from == cx.local(), &result, failed, out);
         out.changed(Change::Result { result: Box::new(result), failed });
     }

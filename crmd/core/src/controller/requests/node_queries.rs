@@ -9,8 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crm_api::proto::{self, FileCopy, NodeReload};
-use crm_api::topic::Topic;
-use crm_api::unit_query::MAX_UNITS;
+use crm_api::topic::{MAX_NAMES, Topic};
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{
@@ -52,21 +51,22 @@ fn invalid(why: String) -> Box<Reply> {
 }
 
 pub fn read_file(query: proto::FileQuery) -> Result<Query, Box<Reply>> {
-    let topic = Topic::of(&query.path, query.fence_devices, &query.units);
+    let topic = Topic::of(&query.path, query.fence_devices, &query.units, &query.agents);
     match &topic {
         Topic::File(path) if !path.is_empty() => files::may_be_shown(path).map_err(invalid)?,
-        Topic::Units(units) if units.len() > MAX_UNITS => {
-            return Err(invalid(format!("a query may name at most {MAX_UNITS} units")));
+        Topic::Units(names) | Topic::Agents(names) if names.len() > MAX_NAMES => {
+            return Err(invalid(format!("a query may name at most {MAX_NAMES} units or agents")));
         }
-        Topic::File(_) | Topic::FenceDevices | Topic::Units(_) => {}
+        Topic::File(_) | Topic::FenceDevices | Topic::Units(_) | Topic::Agents(_) => {}
     }
     // Both forms are sent, whichever the client has used.
-    let proto::FileQuery { path, fence_devices, units, .. } = topic.query();
+    let proto::FileQuery { path, fence_devices, units, agents, .. } = topic.query();
     let what = inquiry::What::File(FileWanted {
         path,
         digest_only: query.digest_only,
         fence_devices,
         units,
+        agents,
     });
     Ok(Query { nodes: query.nodes, what, author: String::new() })
 }

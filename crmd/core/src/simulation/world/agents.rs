@@ -201,6 +201,7 @@ impl World {
             queue_time: Duration::ZERO,
             metadata: None,
             exec_time: Duration::from_millis(slow.map_or(3, |(_, time)| time)),
+            implementation: None,
         };
         self.feed(node, Input::Operation(Box::new(result)));
     }

@@ -237,6 +237,7 @@ impl World {
                 queue_time: Duration::ZERO,
                 metadata: None,
                 exec_time: Duration::from_millis(3),
+                implementation: None,
             };
             self.feed(node, Input::Operation(Box::new(result)));
         }
@@ -262,6 +263,7 @@ impl World {
             queue_time: Duration::ZERO,
             metadata: None,
             exec_time: Duration::from_millis(3),
+            implementation: None,
         };
         self.feed(node, Input::Operation(Box::new(result)));
     }

@@ -222,6 +222,7 @@ fn perform(
         timeout: timeout.unwrap_or(TIMEOUT),
         start_delay: Duration::ZERO,
         key: String::new(),
+        implementation: None,
     };
     let standalone = installed(run).standalone();
     let secrets = std::env::var_os("CRM_STATE_DIR")

@@ -271,6 +271,7 @@ impl Cluster {
             metadata: None,
             queue_time: Duration::ZERO,
             exec_time: Duration::ZERO,
+            implementation: None,
         }))
     }
 }

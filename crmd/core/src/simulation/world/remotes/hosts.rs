@@ -248,6 +248,7 @@ impl World {
                 queue_time: Duration::ZERO,
                 metadata: None,
                 exec_time: Duration::from_millis(3),
+                implementation: None,
             };
             self.remotes.reply(name, client, Event::Result(Box::new(result)));
         }

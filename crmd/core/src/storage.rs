@@ -67,9 +67,7 @@ impl Job {
                 (replica.mark().era, replica.version().configuration(), replica)
             }
         };
-        let ticket_stamp = ticket_changes::newest_stamp(replica.cib());
-        let away = status::away(replica.cib()).filter_map(NodeState::number).map(NodeId).collect();
-        Durable { era, version, away, ticket_stamp }
+        Durable::of(era, version, replica.cib())
     }
 }
 

@@ -6,6 +6,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use crm_api::proto;
 use crm_core::cib::{Element, Version};
+use crm_core::model::status::holds::Lease;
+use crm_core::model::status::{self, NodeState, ticket_changes};
 use crm_core::transition::Graph;
 use crm_lrm::operation::{Implementation, Operation, OperationResult};
 use crm_lrm::secrets::Secret;
@@ -179,6 +181,21 @@ pub struct Durable {
     pub away: BTreeSet<NodeId>,
     /// The stamp of the newest ticket change. All revocations up to it are on the disk.
     pub ticket_stamp: u64,
+    /// The terms of the members' leases.
+    pub leases: Vec<Lease>,
+}
+
+impl Durable {
+    /// What is on the disk once the durable parts of this document have been written.
+    pub fn of(era: Era, version: Version, cib: &Element) -> Durable {
+        Durable {
+            era,
+            version,
+            away: status::away(cib).filter_map(NodeState::number).map(NodeId).collect(),
+            ticket_stamp: ticket_changes::newest_stamp(cib),
+            leases: status::holds::leases(cib).collect(),
+        }
+    }
 }
 
 /// A plan.

@@ -44,6 +44,7 @@ impl Controller {
             Input::Stored(result) => {
                 let (cib, env) = self.context.cib_mut();
                 cib.on_written(env, result, out);
+                self.leases.on_written(&self.context, out);
             }
             Input::Planned(planned) => self.coordination.on_planned(cx, planned, out),
             Input::FenceDone { job, device, verdict } => {
@@ -373,7 +374,7 @@ impl Controller {
             }
             Body::Fenced(fenced) => self.on_fenced(&fenced),
             Body::LeaseOver(expiry) => leases::on_expiry(&mut cx.status(), from, &expiry, out),
-            Body::LeaseTerms(terms) => leases::on_terms(&mut cx.status(), from, &terms, out),
+            Body::LeaseTerms(terms) => self.leases.on_terms(&mut cx.status(), from, &terms, out),
             Body::Receipt(receipt) => {
                 self.leases.on_receipt(cx, from, &receipt);
                 self.tickets.on_receipt(cx, from, &receipt);

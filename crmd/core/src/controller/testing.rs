@@ -115,12 +115,7 @@ pub fn install(members: &mut [Controller], view: &View) {
                     let (era, version) = (replica.mark().era, replica.version().configuration());
                     queue.push_back((
                         at,
-                        Input::Stored(Ok(Durable {
-                            era,
-                            version,
-                            away: [].into(),
-                            ticket_stamp: 0,
-                        })),
+                        Input::Stored(Ok(Durable::of(era, version, replica.cib()))),
                     ));
                 }
                 _ => {}

@@ -11,7 +11,7 @@ use crate::replication::NO_ERA;
 
 /// What is reported of a configuration before any era.
 fn durable(version: Version) -> Result<Durable, String> {
-    Ok(Durable { era: NO_ERA, version, away: [].into(), ticket_stamp: 0 })
+    Ok(Durable { era: NO_ERA, version, away: [].into(), ticket_stamp: 0, leases: Vec::new() })
 }
 
 fn commit(replica: &mut Replica, id: &str) -> LogEntry {
@@ -289,7 +289,7 @@ fn an_era_is_stored_with_its_copy() {
     let job = Job::Mark(replica.mark(), version, Arc::new(replica.clone()));
     assert_eq!(
         writer.write(vec![job]).unwrap(),
-        Some(Durable { era, version, away: [].into(), ticket_stamp: 0 })
+        Some(Durable { era, version, away: [].into(), ticket_stamp: 0, leases: Vec::new() })
     );
     assert_eq!(recover(dir.path()).unwrap().0.mark(), replica.mark());
     writer.write(vec![Job::Snapshot(Arc::new(replica.clone()))]).unwrap();

@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use crm_core::model::status::holds::Lease;
 use crm_messaging::proto::peer::Stored;
 use crm_messaging::proto::peer::envelope::Body;
 
@@ -30,6 +31,7 @@ pub(super) struct Disk {
     /// When the mark is written because it names a newer acknowledged commit than the disk has.
     mark_at: Option<Duration>,
     ticket_stamp: u64,
+    leases: Vec<Lease>,
 }
 
 pub(super) fn mark_of(replica: &Replica) -> Effect {
@@ -43,6 +45,10 @@ impl Disk {
 
     pub(super) fn ticket_stamp(&self) -> u64 {
         self.ticket_stamp
+    }
+
+    pub(super) fn leases(&self) -> &[Lease] {
+        &self.leases
     }
 
     fn timeout_at(&self) -> Option<Duration> {
@@ -85,7 +91,7 @@ impl Disk {
             != (replica.mark().era, replica.version().configuration());
         self.busy_since = is_behind.then_some(env.now);
         self.retry_at = None;
-        self.ticket_stamp = durable.ticket_stamp;
+        (self.ticket_stamp, self.leases) = (durable.ticket_stamp, durable.leases);
         if self.error.take().is_some() && is_behind {
             self.write(env.now, Effect::Snapshot, out);
         }

@@ -135,6 +135,12 @@ impl Cib {
         self.disk.ticket_stamp()
     }
 
+    /// Whether the local disk has the terms that the replica has for a member's lease.
+    pub fn has_stored_lease(&self, node: NodeId) -> bool {
+        let stored = self.disk.leases().iter().find(|lease| lease.member() == Some(node.0));
+        stored == crm_core::model::status::holds::lease(self.replica.cib(), node).as_ref()
+    }
+
     pub fn has_failed_disk(&self, node: NodeId) -> bool {
         self.failed_disks.contains_key(&node)
     }

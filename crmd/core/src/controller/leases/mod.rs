@@ -14,9 +14,9 @@ use std::time::Duration;
 use crm_api::trouble::Trouble;
 use crm_core::model::status::history;
 use crm_messaging::group::{NodeId, View};
-use crm_messaging::proto::peer::{Order, Receipt};
+use crm_messaging::proto::peer::{LeaseTerms, Order, Receipt};
 
-use super::context::Context;
+use super::context::{Context, StatusWriter};
 use super::events::{Event, ResourceEvent};
 use super::execution::{Execution, StopPolicy};
 use super::lifecycle::Lifecycle;
@@ -25,7 +25,6 @@ use super::{Effect, Saved};
 use crate::stops::{Sequence, StopRules};
 use crate::watch::Instruction;
 pub use expiry::{HUNG_MARGIN, MARGIN, clean_up_holds, longest_lease, on_expiry, on_fenced};
-pub use terms::on_terms;
 
 /// How long the coordinator of a partition without quorum has to stop the resources. After that, each node stops its own.
 const TAKE_OVER: Duration = Duration::from_millis(500);
@@ -63,6 +62,7 @@ pub struct Leases {
     /// Resources that were still running when the lease expired and have not stopped since. Other nodes may run them.
     overrun: BTreeSet<String>,
     terms: terms::Terms,
+    unconfirmed: terms::Unconfirmed,
     /// The supervisor's last instruction: what happens on exit, and when the stops are due.
     instructed: Option<(OnExit, Option<Duration>)>,
     /// When the supervisor stops the resources during an announced restart.
@@ -112,6 +112,16 @@ impl Leases {
                 self.sequence.failed(&resource, &operation, cx.now.mono)
             }
         }
+    }
+
+    /// A member has published its terms.
+    pub fn on_terms(&mut self, cx: &mut StatusWriter<'_>, from: NodeId, terms: &LeaseTerms, out: &mut Outbox) {
+        self.unconfirmed.on_terms(cx, from, terms, out);
+    }
+
+    /// A write to the local disk has ended.
+    pub fn on_written(&mut self, cx: &Context, out: &mut Outbox) {
+        self.unconfirmed.on_written(cx, out);
     }
 
     pub fn on_receipt(&mut self, cx: &Context, from: NodeId, receipt: &Receipt) {

@@ -2,10 +2,10 @@
 //!
 //! The two sides of a partition may know different configurations, so neither derives the other's behaviour from its
 //! own. Each node publishes its *terms*: its lease, and the unmanaged resources that it runs. It exempts a resource
-//! from stopping only after a majority has acknowledged terms that list it, and withdraws the exemption before it
+//! from stopping only after a majority has stored terms that list it, and withdraws the exemption before it
 //! publishes terms that do not. The other nodes therefore hold every resource that this node may leave running.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crm_core::cib::{Element, Version};
@@ -15,7 +15,7 @@ use crm_core::model::status::history::base;
 use crm_core::model::status::holds::{Hold, Lease};
 use crm_core::model::status::{self, StatusMut};
 use crm_core::scheduler;
-use crm_messaging::group::NodeId;
+use crm_messaging::group::{NodeId, RingId};
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{LeaseTerms, Receipt};
 
@@ -59,6 +59,7 @@ pub(super) struct Terms {
 #[derive(Debug)]
 struct Offer {
     request: u64,
+    terms: Option<Lease>,
     unmanaged: BTreeSet<String>,
     receipts: Receipts,
 }
@@ -223,15 +224,21 @@ impl Terms {
         if let Some(offer) = self.offer.take_if(|offer| offer.receipts.are_sufficient(cx)) {
             self.exempt(&offer.unmanaged);
         }
-        if !can_publish || lifecycle.has_left() || self.offer.is_some() {
+        if !can_publish || lifecycle.has_left() {
             return;
         }
         let published = status::holds::lease(cx.document(), cx.local());
+        // Members with failed disks send no receipt, and must not keep outdated terms in force.
+        self.offer.take_if(|offer| offer.terms == published && offer.terms != self.wanted);
+        if self.offer.is_some() {
+            return;
+        }
         if published == self.wanted && self.rules.exempt.len() == self.unmanaged.len() {
             return;
         }
         let (request, unmanaged) = (out.next_request(), self.unmanaged.clone());
-        self.offer = Some(Offer { request, unmanaged, receipts: Receipts::new(cx.ring()) });
+        let receipts = Receipts::new(cx.ring());
+        self.offer = Some(Offer { request, terms: self.wanted.clone(), unmanaged, receipts });
         let terms = self.wanted.as_ref().map(Lease::to_string).unwrap_or_default();
         out.send(Body::LeaseTerms(LeaseTerms { request, terms }));
     }
@@ -246,16 +253,46 @@ impl Terms {
     }
 }
 
-/// Records the terms that a member has published, and confirms them.
-pub fn on_terms(cx: &mut StatusWriter<'_>, from: NodeId, message: &LeaseTerms, out: &mut Outbox) {
-    if !cx.all_support(Capability::Release02) {
-        return;
+/// The offers of other members that this one has not confirmed yet. Their holds have to survive a power loss here, so a
+/// receipt waits for the disk.
+#[derive(Debug, Default)]
+pub(super) struct Unconfirmed(BTreeMap<NodeId, (RingId, u64)>);
+
+impl Unconfirmed {
+    /// Records the terms that a member has published.
+    pub(super) fn on_terms(
+        &mut self,
+        cx: &mut StatusWriter<'_>,
+        from: NodeId,
+        message: &LeaseTerms,
+        out: &mut Outbox,
+    ) {
+        if !cx.all_support(Capability::Release02) {
+            return;
+        }
+        let entry = Lease::parse(&message.terms).filter(|entry| entry.member() == Some(from.0));
+        let must_store =
+            cx.update(|status| holds::put(status, from, entry)) || !cx.cib.has_stored_lease(from);
+        if must_store {
+            cx.persist(out);
+        }
+        self.0.remove(&from);
+        match must_store && from != cx.local() {
+            true => _ = self.0.insert(from, (cx.ring(), message.request)),
+            false => receipts::confirm(cx, from, message.request, out),
+        }
     }
-    let entry = Lease::parse(&message.terms).filter(|entry| entry.member() == Some(from.0));
-    if cx.update(|status| holds::put(status, from, entry)) {
-        cx.persist(out);
+
+    /// A write has ended.
+    pub(super) fn on_written(&mut self, cx: &Context, out: &mut Outbox) {
+        self.0.retain(|&from, &mut (ring, request)| {
+            let (is_open, is_stored) = (ring == cx.ring(), cx.cib.has_stored_lease(from));
+            if is_open && is_stored {
+                receipts::confirm(cx, from, request, out);
+            }
+            is_open && !is_stored
+        });
     }
-    receipts::confirm(cx, from, message.request, out);
 }
 
 /// The parts of the document that decide the stop order and what is managed on a node.

@@ -181,7 +181,7 @@ impl Cluster {
             Effect::Store(_) | Effect::Mark(..) | Effect::Snapshot => {
                 let replica = self.members[&at].replica();
                 let (era, version) = (replica.mark().era, replica.version().configuration());
-                Input::Stored(Ok(Durable { era, version, away: [].into(), ticket_stamp: 0 }))
+                Input::Stored(Ok(Durable::of(era, version, replica.cib())))
             }
             Effect::Plan { generation, cib, now_s } => {
                 let now = Moment { epoch: now_s.try_into().unwrap(), offset: 0 };

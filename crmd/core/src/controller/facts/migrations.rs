@@ -4,11 +4,15 @@
 //! fencing or a cleanup erases. And until the source has let go of the resource, a probe or a stop on the target may come
 //! before its arrival. So unless `migrate_from` takes over, the target is probed once the resource has left the source.
 
+use std::collections::BTreeMap;
+
 use crm_core::cib::Element;
 use crm_core::model::status::history::{self, Operation, ResourceHistory};
 use crm_core::model::status::remote_state::{self, Phase};
 use crm_core::model::status::{self, Standing};
-use crm_messaging::proto::peer::Order;
+use crm_core::model::status::saved::Memory;
+use crm_messaging::group::NodeId;
+use crm_messaging::proto::peer::{Hello, Order};
 
 use super::{Fact, Migration, edit, edit_in_memory};
 use crate::controller::cib::calls::{self, Host};
@@ -19,10 +23,14 @@ use crate::controller::roster::removed::may_run_resources;
 
 /// The migrations in progress.
 pub fn all(cib: &Element) -> impl Iterator<Item = Migration> + '_ {
-    super::all(cib).filter_map(|fact| match fact {
+    super::all(cib).filter_map(as_migration)
+}
+
+fn as_migration(fact: Fact) -> Option<Migration> {
+    match fact {
         Fact::Migration(migration) => Some(migration),
         _ => None,
-    })
+    }
 }
 
 /// The node to which an order migrates its resource.
@@ -81,12 +89,22 @@ pub fn on_stopped(cx: &mut StatusWriter<'_>, node: &Host, resource: &str) {
     }
 }
 
-/// A target that has rejoined has brought back the history that was erased in its absence.
-pub(super) fn distrust_targets(cx: &mut StatusWriter<'_>) {
+/// Members that rejoin bring back their own histories. That of a target may have been erased in its absence, and a frozen
+/// minority may have begun a migration of which the winning replica knows nothing.
+pub(super) fn on_exchange(cx: &mut StatusWriter<'_>, hellos: &BTreeMap<NodeId, Hello>) {
+    let mut migrations: Vec<Migration> = all(cx.document()).collect();
+    // A new daemon has no history, and what it has read from its disk may be long past.
+    for (node, hello) in hellos.iter().filter(|(_, hello)| hello.position.is_some()) {
+        let Some(memory) = Memory::parse(&hello.memory) else { continue };
+        let takes_part = |it: &Migration| [&it.source, &it.target].contains(&&Host::Member(*node));
+        migrations.extend(memory.facts().filter_map(as_migration).filter(takes_part));
+    }
     edit_in_memory(cx, |facts| {
-        for fact in facts {
-            if let Fact::Migration(migration) = fact {
-                migration.has_left_source = false;
+        facts.retain(|fact| !matches!(fact, Fact::Migration(_)));
+        for migration in migrations {
+            let fact = Fact::Migration(Migration { has_left_source: false, ..migration });
+            if !facts.contains(&fact) {
+                facts.push(fact);
             }
         }
     });

@@ -60,7 +60,7 @@ pub fn on_releases_known(cx: &mut StatusWriter<'_>) {
 /// The members have exchanged their state.
 pub fn on_exchange(cx: &mut StatusWriter<'_>, hellos: &BTreeMap<NodeId, Hello>) {
     nodes::recall_removed(cx, hellos);
-    migrations::distrust_targets(cx);
+    migrations::on_exchange(cx, hellos);
 }
 
 /// Brings the facts up to date after an ordered message or a view, before any action can start.

@@ -67,6 +67,8 @@ pub struct Outcome<'a> {
     pub restart: (&'a str, &'a str),
     /// The digest without private parameters, and their names; empty if there are none.
     pub secure: (&'a str, &'a str),
+    /// The entry of a later order that is still pending stays. Release 0.2 overwrites it, and all members have to write the same.
+    pub keeps_pending: bool,
 }
 
 /// The operation under which a result is recorded.
@@ -181,6 +183,10 @@ impl StatusMut<'_> {
         let is_open = |op: Operation<'_>| op.id() == key && op.is_pending();
         if !ids.contains(&key) && ResourceHistory(history).operations().any(is_open) {
             ids.push(key.clone());
+        }
+        let is_later = |op: Operation<'_>| op.is_pending() && op.transition_key() != Some(call.transition_key);
+        if let Some(later) = ResourceHistory(history).last().filter(|op| is_later(*op)) {
+            ids.retain(|id| !outcome.keeps_pending || id != later.id());
         }
         ids.iter().for_each(|id| put(history, id, &key, name, &call, Some(outcome)));
         true

@@ -95,13 +95,14 @@ pub fn record_order(
 }
 
 /// Records a result, and counts it if it is a failure that its order wants counted. Returns false, and records nothing,
-/// for a recurring operation that has been superseded. Release 0.2 does not `count_instances` of a unique clone apart.
+/// for a recurring operation that has been superseded. `is_release_03`: no member runs release 0.2, which counts the
+/// instances of a unique clone together, and lets a result replace a later order.
 pub fn record_result(
     status: &mut StatusMut<'_>,
     node: &Host,
     name: &str,
     result: &OpResult,
-    count_instances: bool,
+    is_release_03: bool,
 ) -> bool {
     if !history::is_recorded(&result.operation) {
         return true;
@@ -126,6 +127,7 @@ pub fn record_result(
         queue_ms: result.queue_ms,
         restart: (&result.restart_digest, &result.force_restart),
         secure: (&result.secure_digest, &result.secure_params),
+        keeps_pending: is_release_03,
     };
     let is_current = status.record_result(node, name, &call, &outcome);
     let count = match result.count.as_str() {
@@ -135,7 +137,7 @@ pub fn record_result(
     };
     if let Some(count) = count.filter(|_| is_current && is_failure(result)) {
         let operation = (call.operation, call.interval_ms);
-        let resource = if count_instances { call.resource } else { history::base(call.resource) };
+        let resource = if is_release_03 { call.resource } else { history::base(call.resource) };
         status.count_failure(node, resource, operation, count, call.time_s);
     }
     is_current

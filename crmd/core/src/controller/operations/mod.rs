@@ -120,12 +120,12 @@ fn record(cx: &mut StatusWriter<'_>, from: NodeId, mut result: OpResult, out: &m
         && failed
         && result.operation == "start"
         && remote_state::is_accounted_for(cx.document(), &result.resource);
-    let (mut is_current, by_instance) = (true, cx.all_support(Capability::Release03));
+    let (mut is_current, is_release_03) = (true, cx.all_support(Capability::Release03));
     cx.update(|status| match result.operation.as_str() {
         "cancel" => status.forget_recurring(node, &result.resource, &result.operation_key),
         "delete" => status.forget_resource(node, &result.resource),
         _ => {
-            is_current = calls::record_result(status, node, &name, &result, by_instance);
+            is_current = calls::record_result(status, node, &name, &result, is_release_03);
             if spares_node {
                 status.record_connection_stop(&result.resource, |n| n == name, result.last_change);
             }
@@ -251,8 +251,8 @@ pub fn on_failure(cx: &mut StatusWriter<'_>, from: NodeId, failure: &Failure, ou
         .and_then(|node| async_failure(cx.document(), &node, failure).map(|result| (node, result)));
     if let Some((node, result)) = &found {
         let name = cx.name_of_host(node);
-        let by_instance = cx.all_support(Capability::Release03);
-        cx.update(|status| _ = calls::record_result(status, node, &name, result, by_instance));
+        let is_release_03 = cx.all_support(Capability::Release03);
+        cx.update(|status| _ = calls::record_result(status, node, &name, result, is_release_03));
         let is_own =
             *node == Host::Member(cx.local()) || cx.holder_of_node(&name) == Some(cx.local());
         log_result(cx, &name, is_own, result, true, out);

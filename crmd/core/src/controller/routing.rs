@@ -523,8 +523,8 @@ impl Controller {
         if self.lifecycle.leave() {
             self.instruct_supervisor();
             let is_restarting = self.lifecycle.restart_timeout().is_some();
-            let is_alone = self.context.members().len() == 1;
-            self.context.authority.note_leaving(is_restarting, is_alone, &mut self.out);
+            let acts_alone = self.context.members().len() == 1 && self.context.has_quorum();
+            self.context.authority.note_leaving(is_restarting, acts_alone, &mut self.out);
             self.out.push(Effect::Leave);
         }
     }

@@ -101,11 +101,11 @@ impl Authority {
         self.record(if has_failed_disk { LastRun::Restarting } else { LastRun::Active }, out);
     }
 
-    /// This daemon leaves the ring. If it `is_alone` there, no other node learns of a restart, so that changes no more
-    /// than a crash does.
-    pub fn note_leaving(&mut self, is_restarting: bool, is_alone: bool, out: &mut Outbox) {
+    /// This daemon leaves the ring. If it `acts_alone`, with quorum and no other member, no node learns of a restart or
+    /// continues without this one, so that changes no more than a crash does.
+    pub fn note_leaving(&mut self, is_restarting: bool, acts_alone: bool, out: &mut Outbox) {
         let resumes = is_restarting && self.recorded != LastRun::Left;
-        if resumes && is_alone {
+        if resumes && acts_alone {
             return;
         }
         self.record(if resumes { LastRun::Restarting } else { LastRun::Left }, out);

@@ -58,6 +58,8 @@ pub struct Arbiter {
     /// What is being written, and since when.
     round: Option<(Instant, Option<Block>)>,
     next: Instant,
+    /// The partition has changed since the last round began.
+    has_news: bool,
     /// How long a round takes, of late.
     takes: Duration,
     /// What others have written last, and when that was seen first.
@@ -84,6 +86,7 @@ impl Arbiter {
             beat: None,
             round: None,
             next: now,
+            has_news: false,
             takes: Duration::ZERO,
             seen: BTreeMap::new(),
             up: BTreeMap::new(),
@@ -145,7 +148,7 @@ impl Arbiter {
             self.grant(self.granted.clone(), firm);
         }
         self.partition = partition;
-        self.next = now;
+        (self.next, self.has_news) = (now, true);
     }
 
     /// This node was checked.
@@ -175,6 +178,7 @@ impl Arbiter {
         if self.round.is_some() || now < self.next {
             return None;
         }
+        self.has_news = false;
         let block = self.beat.map(|beat| self.block(beat + 1));
         if let Some(block) = &block {
             if self.counts_for(&block.members) {
@@ -246,6 +250,8 @@ impl Arbiter {
             Stand::Wants => false,
             Stand::Down => !self.fit || self.yields(),
         };
+        // Otherwise a long lease that is no longer needed would stay on the disk, and delay a failover.
+        let settled = settled && !self.has_news;
         self.next = if settled { begun + lease(&block) / ROUNDS } else { now + SOON };
     }
 

@@ -8,15 +8,26 @@ use crate::stage::{self, Scene, Stage};
 const PAIR: [&str; 2] = ["n1", "n2"];
 
 /// An installed agent that leaves a trace of its calls.
-const STATEFUL: &str = "#!/bin/sh\necho $1 >> /var/log/installed\nexec crm agent crm Stateful \"$@\"\n";
+const STATEFUL: &str =
+    "#!/bin/sh\necho $1 >> /var/log/installed\nexec crm agent crm Stateful \"$@\"\n";
 const INSTALL: &str = "mkdir -p /usr/lib/ocf/resource.d/pacemaker && cp /srv/Stateful /usr/lib/ocf/resource.d/pacemaker";
 const CLONE: &str = "property stonith-enabled=false\n\
     primitive db ocf:pacemaker:Stateful op monitor interval=1s role=Promoted op monitor interval=2s role=Unpromoted\n\
     clone dbs db meta promotable=true notify=true";
 
 const SCENES: &[Scene] = &[
-    Scene { name: "no_substitute_joins_an_installed_agent", needs: &[], users: false, play: beside_installed },
-    Scene { name: "a_substitute_keeps_its_clone_until_it_stops", needs: &[], users: false, play: installed_later },
+    Scene {
+        name: "no_substitute_joins_an_installed_agent",
+        needs: &[],
+        users: false,
+        play: beside_installed,
+    },
+    Scene {
+        name: "a_substitute_keeps_its_clone_until_it_stops",
+        needs: &[],
+        users: false,
+        play: installed_later,
+    },
 ];
 
 /// The tests of this suite.
@@ -27,7 +38,8 @@ pub fn cases() -> Vec<Case> {
 /// Starts both nodes without any installed agent.
 fn up(s: &Stage) -> Result<(), Failed> {
     s.up(&PAIR)?;
-    PAIR.iter().try_for_each(|host| s.sh(host, "rm /usr/lib/ocf && touch /var/log/installed").map(drop))
+    PAIR.iter()
+        .try_for_each(|host| s.sh(host, "rm /usr/lib/ocf && touch /var/log/installed").map(drop))
 }
 
 fn run(s: &Stage, command: &str) -> Result<(), Failed> {
@@ -44,7 +56,10 @@ fn places(s: &Stage) -> Result<[String; 2], Failed> {
         names.sort_unstable();
         names.join(" ")
     };
-    Ok([list("places", |place| place["node"].as_str()), list("built_in_on", serde_json::Value::as_str)])
+    Ok([
+        list("places", |place| place["node"].as_str()),
+        list("built_in_on", serde_json::Value::as_str),
+    ])
 }
 
 fn health(s: &Stage) -> Result<String, Failed> {
@@ -54,12 +69,17 @@ fn health(s: &Stage) -> Result<String, Failed> {
 fn beside_installed(s: &Stage) -> Result<(), Failed> {
     up(s)?;
     s.sh("n1", INSTALL)?;
-    s.sh("n1", "mkdir /usr/lib/ocf/resource.d/own && cp /srv/Stateful /usr/lib/ocf/resource.d/own")?;
+    s.sh(
+        "n1",
+        "mkdir /usr/lib/ocf/resource.d/own && cp /srv/Stateful /usr/lib/ocf/resource.d/own",
+    )?;
     s.configure("n1", &format!("{CLONE}\nprimitive own ocf:own:Stateful params state=/run/own"))?;
     s.rest(&PAIR)?;
     assert_eq!(places(s)?, ["n1", ""]);
     let said = health(s)?;
-    for expected in ["cannot join", "the built-in agent on n2", "ocf:own:Stateful is not installed on n2"] {
+    for expected in
+        ["cannot join", "the built-in agent on n2", "ocf:own:Stateful is not installed on n2"]
+    {
         assert!(said.contains(expected), "{expected}: {said}");
     }
 

@@ -26,8 +26,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::Duration;
 
 use crm_core::cib::Version;
-use crm_core::model::status::{self, NodeState, ticket_changes};
-use crm_messaging::group::NodeId;
+use crm_core::model::status;
 
 use crate::controller::Durable;
 use crate::controller::replica::{LogEntry, Replica};

@@ -294,3 +294,35 @@ fn lease(block: &Block) -> Duration {
 fn rank(members: &BTreeSet<NodeId>) -> (usize, Reverse<Option<NodeId>>) {
     (members.len(), Reverse(members.first().copied()))
 }
+
+#[cfg(test)]
+mod tests {
+    use crm_messaging::group::RingId;
+
+    use super::*;
+
+    #[test]
+    fn a_lease_that_is_no_longer_needed_is_shortened_at_once() {
+        let (node, mut now) = (NodeId(1), Instant::now());
+        let partition = |relies| Partition {
+            id: RingId { seq: 1, representative: node },
+            members: [node].into(),
+            configured: [node].into(),
+            relies,
+            seen: 0,
+        };
+        let (patient, brisk) = (Duration::from_secs(60), Duration::from_secs(1));
+        let settings = Settings { node, patient, brisk, checks: false };
+        let mut arbiter = Arbiter::new(settings, partition(true), now);
+        let on_disk = |block: Option<Block>| block.map(|it| (node, it)).into_iter().collect();
+        // It reads, wants the vote, and holds it. The partition changes during the last of these rounds.
+        for round in 0..3 {
+            let block = arbiter.next_round(now).unwrap();
+            arbiter.stands(partition(round < 2), now);
+            arbiter.finished(on_disk(block), now);
+            now += SOON;
+        }
+        assert!(arbiter.holds());
+        assert_eq!(arbiter.next_round(now).flatten().map(|block| lease(&block)), Some(brisk));
+    }
+}

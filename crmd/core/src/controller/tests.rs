@@ -129,7 +129,13 @@ impl Alone {
     fn stored(&mut self, epoch: u64) {
         let version = Version { admin_epoch: 0, epoch, num_updates: 0 };
         let era = self.controller.replica().mark().era;
-        self.feed(Input::Stored(Ok(Durable { era, version, away: [].into(), ticket_stamp: 0, leases: Vec::new() })));
+        self.feed(Input::Stored(Ok(Durable {
+            era,
+            version,
+            away: [].into(),
+            ticket_stamp: 0,
+            leases: Vec::new(),
+        })));
     }
 }
 

@@ -303,3 +303,30 @@ fn a_machine_is_recovered_only_once_after_a_failed_arrival() {
     w.rest();
     assert_eq!((w.runs_where("vm"), w.starts("vm")), (vec![N2], starts + 1));
 }
+
+/// No partition has quorum, so nothing is fenced. The replica that wins the merge has not seen the order.
+#[test]
+fn a_migration_in_a_frozen_minority_is_known_after_the_merge() {
+    let (source, target) = (NodeId(4), NodeId(3));
+    let scenario = Scenario::new(4, Quorum::Majority, Fencing::Power);
+    let mut w = Scenario { migration: Some(Arrival::Late), policy: "freeze", ..scenario }.build(1);
+    migrate(&mut w, source);
+    w.change(N1, |configuration| {
+        let rule = "<rsc_location id='vm-away' rsc='vm'><rule id='vm-away-rule' score='1000'>\
+            <expression id='vm-away-if' attribute='wanted' operation='defined'/></rule></rsc_location>";
+        configuration.child_or_insert("constraints").push(parse(rule).unwrap());
+    });
+    w.rest();
+    w.split(&[source, target]);
+    w.run_to("no quorum", |w| !w.is_quorate(source) && !w.is_quorate(N1));
+    w.run_for(2_000);
+    w.set_own_transient(target, "wanted", "1");
+    w.run_to("the migration", |w| w.is_pending(source, "migrate_to", "vm"));
+    w.set_own_transient(target, "standby", "true");
+    w.merge_all();
+    w.run_to("quorum", |w| w.is_quorate(source) && w.is_quorate(N1));
+    w.run_for(50);
+    assert_eq!(facts::migrations::all(w.controller_of(N1).replica().cib()).count(), 1);
+    w.heal_and_rest();
+    w.all_run_once(&["vm"]);
+}

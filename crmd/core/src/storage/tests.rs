@@ -5,6 +5,8 @@ use crm_core::cib::{Element, Patch};
 use crm_messaging::proto::peer::Commit;
 
 use super::recover::recover;
+use crm_messaging::group::NodeId;
+
 use super::*;
 use crate::controller::replica::{Chain, Replica};
 use crate::replication::NO_ERA;

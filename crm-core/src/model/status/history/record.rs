@@ -184,7 +184,8 @@ impl StatusMut<'_> {
         if !ids.contains(&key) && ResourceHistory(history).operations().any(is_open) {
             ids.push(key.clone());
         }
-        let is_later = |op: Operation<'_>| op.is_pending() && op.transition_key() != Some(call.transition_key);
+        let is_later =
+            |op: Operation<'_>| op.is_pending() && op.transition_key() != Some(call.transition_key);
         if let Some(later) = ResourceHistory(history).last().filter(|op| is_later(*op)) {
             ids.retain(|id| !outcome.keeps_pending || id != later.id());
         }

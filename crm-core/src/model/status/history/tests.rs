@@ -131,3 +131,16 @@ fn keys_and_instance_names_are_read_back() {
     }
     assert_eq!(["a:b:12", "a:"].map(base), ["a:b", "a:"]);
 }
+
+#[test]
+fn a_result_leaves_a_later_order_pending() {
+    let mut cib = cib();
+    let status = &mut StatusMut::new(&mut cib);
+    let (probe, start) = (call("monitor", 0, "1:1:7:dc"), call("start", 0, "2:2:0:dc"));
+    [probe, start].iter().for_each(|call| order(status, call));
+    let outcome = |call_id, rc| Outcome { call_id, rc, keeps_pending: true, ..Outcome::default() };
+    status.record_result(1, "n1", &probe, &outcome(1, 7));
+    assert_eq!(entries(status), ["ip_last_0 -1:193;2:2:0:dc"]);
+    status.record_result(1, "n1", &start, &outcome(2, 0));
+    assert_eq!(entries(status), ["ip_last_0 0:0;2:2:0:dc"]);
+}

@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 use crm_core::cib::Element;
 use crm_core::model::status::history::{self, Operation, ResourceHistory};
 use crm_core::model::status::remote_state::{self, Phase};
-use crm_core::model::status::{self, Standing};
 use crm_core::model::status::saved::Memory;
+use crm_core::model::status::{self, Standing};
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::{Hello, Order};
 

@@ -115,7 +115,13 @@ impl Leases {
     }
 
     /// A member has published its terms.
-    pub fn on_terms(&mut self, cx: &mut StatusWriter<'_>, from: NodeId, terms: &LeaseTerms, out: &mut Outbox) {
+    pub fn on_terms(
+        &mut self,
+        cx: &mut StatusWriter<'_>,
+        from: NodeId,
+        terms: &LeaseTerms,
+        out: &mut Outbox,
+    ) {
         self.unconfirmed.on_terms(cx, from, terms, out);
     }
 

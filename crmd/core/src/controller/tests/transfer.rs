@@ -96,7 +96,13 @@ impl Cluster {
             self.disks.insert(node, replica);
             self.feed(
                 node,
-                Input::Stored(Ok(Durable { era, version, away: [].into(), ticket_stamp: 0, leases: Vec::new() })),
+                Input::Stored(Ok(Durable {
+                    era,
+                    version,
+                    away: [].into(),
+                    ticket_stamp: 0,
+                    leases: Vec::new(),
+                })),
             );
         }
     }

@@ -332,3 +332,39 @@ fn a_node_in_maintenance_is_not_removed_while_it_runs_resources() {
     w.remove_node(N1, N3);
     w.run_to("b has moved", |w| matches!(w.runs_where("b")[..], [N1 | N2]));
 }
+
+/// The other nodes cannot store that they have to hold the resource back, and forget it when they lose power.
+#[test]
+fn maintenance_exempts_a_resource_from_its_lease_only_once_the_hold_is_on_disk() {
+    for (has_full_disks, expected) in [(false, vec![N3]), (true, Vec::new())] {
+        let mut w = three(Fencing::Off).build(1);
+        prefer(&mut w, &[("b", N3, 100)]);
+        if has_full_disks {
+            w.full_disk.extend([N1, N2]);
+        }
+        w.set_own_transient(N3, "maintenance", "true");
+        w.run_for(1_000);
+        [N1, N2].into_iter().for_each(|node| w.crash(node));
+        w.run_for(5_000);
+        assert_eq!(w.runs_where("b"), expected);
+    }
+}
+
+/// The witness votes for N2 once N1 has failed, but N1 has committed without it.
+#[test]
+fn a_node_that_has_restarted_without_quorum_waits_for_its_peer() {
+    let mut w = Scenario::new(2, Quorum::Ffsplit, Fencing::Off).build(1);
+    w.run_for(10_000);
+    w.split(&[N2]);
+    w.run_to("n1 alone has quorum", |w| w.is_quorate(N1) && !w.is_quorate(N2));
+    w.run_for(5_000);
+    w.announce_restart(N2);
+    w.run_to("the daemon has exited", |w| !w.is_up(N2));
+    w.confirm_truthfully(N1);
+    let id = w.commit_at(N1, "without-n2");
+    w.run_to("the commit", |w| w.acknowledged(id));
+    w.boot(N2);
+    w.crash(N1);
+    w.run_for(60_000);
+    assert!(w.is_quorate(N2) && w.runs_on(N2).is_empty(), "{:?}", w.runs_on(N2));
+}

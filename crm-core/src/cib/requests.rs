@@ -4,15 +4,17 @@
 use super::Element;
 use crate::rules::Moment;
 
+/// Whether a constraint is such a request.
+pub fn is_request(constraint: &Element) -> bool {
+    const NAMES: [&str; 3] = ["cli-ban-", "cli-prefer-", "cli-standby-"];
+    constraint.name() == "rsc_location"
+        && constraint.id().is_some_and(|id| NAMES.iter().any(|name| id.starts_with(name)))
+}
+
 /// The constraints that are such requests.
 pub fn requests(cib: &Element) -> impl Iterator<Item = &Element> {
-    const NAMES: [&str; 3] = ["cli-ban-", "cli-prefer-", "cli-standby-"];
     let constraints = cib.at(&["configuration", "constraints"]);
-    let is_request = |c: &&Element| {
-        c.name() == "rsc_location"
-            && c.id().is_some_and(|id| NAMES.iter().any(|name| id.starts_with(name)))
-    };
-    constraints.into_iter().flat_map(Element::children).filter(is_request)
+    constraints.into_iter().flat_map(Element::children).filter(|it| is_request(it))
 }
 
 /// When a request ends, in seconds of the epoch; none if it stays until it is cleared, or if its rule is

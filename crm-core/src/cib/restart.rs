@@ -18,8 +18,13 @@ fn is_resource(element: &Element) -> bool {
     matches!(element.name(), "primitive" | "group" | "clone" | "master" | "bundle")
 }
 
+/// Whether a set or a constraint has been added to request a restart.
+pub fn is_part_of_request(element: &Element) -> bool {
+    element.id().is_some_and(|id| id.starts_with(PREFIX))
+}
+
 fn is_request(set: &Element) -> bool {
-    set.name() == "meta_attributes" && set.id().is_some_and(|id| id.starts_with(PREFIX))
+    set.name() == "meta_attributes" && is_part_of_request(set)
 }
 
 fn is_role(pair: &Element) -> bool {

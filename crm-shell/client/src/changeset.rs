@@ -96,7 +96,8 @@ impl Client<'_> {
         Ok(changeset)
     }
 
-    fn earlier(&mut self, revision: &str) -> Option<Configuration> {
+    /// The configuration of a revision, if the history has it.
+    pub fn earlier(&mut self, revision: &str) -> Option<Configuration> {
         let reply = self.access.revisions(Some(revisions::version(revision)?)).ok()?;
         parse(&reply.after).ok().map(|cib| Configuration::new(&cib))
     }

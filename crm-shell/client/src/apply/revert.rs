@@ -2,7 +2,9 @@
 
 use crm_api::proto::{Revision, Version};
 use crm_core::cib::{Element, merge};
+use crm_core::model::ownership::{self, Kind};
 use crm_language::configuration::Configuration;
+use crm_language::draft::kept_records;
 
 use crate::access::Note;
 use crate::changeset::Changeset;
@@ -30,14 +32,30 @@ impl Reversion {
     pub const UNCHANGED: &str = "the configuration is like that already";
 }
 
-fn with_configuration(cib: &Element, configuration: &Element, schema: &str) -> Configuration {
-    let mut document = cib.clone();
-    *document.child_or_insert("configuration") = configuration.clone();
-    document.set_attr("validate-with", schema);
-    Configuration::new(&document)
+/// A configuration without what agents and the cluster write.
+fn without_records(configuration: &Configuration) -> Element {
+    let mut root = configuration.root().clone();
+    ownership::remove(&mut root, &[Kind::Record, Kind::Fact]);
+    root
 }
 
 impl Client<'_> {
+    /// `cib` with an earlier configuration, and with the records that it has now.
+    fn with_configuration(
+        &mut self,
+        cib: &Element,
+        earlier: &Element,
+        schema: &str,
+    ) -> Configuration {
+        let mut document = cib.clone();
+        let configuration = document.child_or_insert("configuration");
+        let current = std::mem::replace(configuration, earlier.clone());
+        let kept = ownership::keep_records(&current, configuration);
+        kept_records(&kept).into_iter().for_each(|note| self.report(note));
+        document.set_attr("validate-with", schema);
+        Configuration::new(&document)
+    }
+
     /// Computes [`Action::Undo`](crate::Action::Undo) on top of `cib`, and changes nothing.
     ///
     /// # Errors
@@ -61,7 +79,7 @@ impl Client<'_> {
         let keeps_schema = before.schema_name() == after.schema_name();
         let schema = if keeps_schema { current.schema_name() } else { before.schema_name() };
         Ok(Reversion {
-            configuration: with_configuration(cib, &merged, schema),
+            configuration: self.with_configuration(cib, &merged, schema),
             settles: self.unconfirmed(|trial| trial == version),
             summary: format!(
                 "revision {number} is reverted ({}); 'configure undo' applies it again",
@@ -78,7 +96,7 @@ impl Client<'_> {
         let Step { revision, after, .. } = Step::read(self.access, version)?;
         let key = |v: Version| (v.admin_epoch, v.epoch);
         Ok(Reversion {
-            configuration: with_configuration(cib, after.root(), after.schema_name()),
+            configuration: self.with_configuration(cib, after.root(), after.schema_name()),
             settles: self.unconfirmed(|trial| key(trial) > key(version)),
             summary: format!(
                 "the configuration is as it was at revision {}; 'configure undo' reverts the rollback",
@@ -87,12 +105,19 @@ impl Client<'_> {
         })
     }
 
-    /// The newest commit that a user has made, and that changed something.
+    /// The newest commit that a user has made, and that changed more than records.
     fn last_commit(&mut self) -> Result<Version> {
         let revisions = self.access.revisions(None)?.revisions;
         let by_user = |r: &&Revision| !r.objects.is_empty() && !r.command.starts_with(BY_DAEMON);
-        let last = revisions.iter().find(by_user).and_then(|revision| revision.version);
-        last.ok_or_else(|| Error::invalid("there is nothing to undo: the history has no commits"))
+        for version in revisions.iter().filter(by_user).filter_map(|revision| revision.version) {
+            let Step { before, after, .. } = Step::read(self.access, version)?;
+            if before.schema_name() != after.schema_name()
+                || without_records(&before) != without_records(&after)
+            {
+                return Ok(version);
+            }
+        }
+        Err(Error::invalid("there is nothing to undo: the history has no commits"))
     }
 
     fn unconfirmed(&mut self, is_reverted: impl Fn(Version) -> bool) -> Option<Version> {

@@ -5,10 +5,7 @@ use crm_core::model::properties::written;
 
 use super::{Code, Problem};
 
-/// The id of the property set in which `cluster roll` records its progress.
-pub const ROLL: &str = "crm-roll";
-/// The same for `node rename`.
-pub const RENAME: &str = "crm-rename";
+pub use crm_core::model::ownership::{RENAME, ROLL};
 
 pub(super) fn check(cib: &Element) -> Vec<Problem> {
     let mut all = Vec::new();

@@ -122,6 +122,13 @@ impl Configuration {
         &self.root
     }
 
+    /// Changes the `configuration` element directly.
+    pub fn edit<T>(&mut self, change: impl FnOnce(&mut Element) -> T) -> T {
+        let result = change(&mut self.root);
+        (self.ids, self.index) = (IdStore::of(&self.root), Index::default());
+        result
+    }
+
     /// The name of the schema.
     pub fn schema_name(&self) -> &str {
         &self.schema

@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use crm_core::cib::{self, Child, Element, needs_upgrade, upgrade};
+use crm_core::model::ownership::keep_records;
 
-use super::{Editing, Rejected, Result, consequences, erased};
+use super::{Editing, Rejected, Result, consequences, erased, kept_records};
 use crate::configuration::{Configuration, references};
 use crate::message::{Message, Place, Source};
 use crate::notation::whole_of;
@@ -25,19 +26,19 @@ pub enum Method {
 }
 
 /// A statement and the words that it was parsed from.
-struct Loaded {
-    statement: Statement,
+pub(super) struct Loaded {
+    pub(super) statement: Statement,
     words: Vec<Word>,
     source: Rc<Source>,
 }
 
 impl Loaded {
-    fn place(&self) -> Option<Place> {
+    pub(super) fn place(&self) -> Option<Place> {
         let word = self.words.first()?;
         Some(Place { source: self.source.clone(), span: word.span.clone() })
     }
 
-    fn id(&self) -> String {
+    pub(super) fn id(&self) -> String {
         match self.statement.kind {
             Kind::Fencing => "fencing_topology".into(),
             _ => self.statement.id.as_ref().map(|i| i.id.clone()).unwrap_or_default(),
@@ -59,9 +60,7 @@ impl Editing<'_> {
         compat: bool,
         method: Method,
     ) -> Result<()> {
-        let is_xml = xml || ["<?xml", "<cib"].iter().any(|tag| text.trim_start().starts_with(tag));
-        let mut loaded =
-            if is_xml { self.parse_xml(name, &text)? } else { self.parse_text(name, text)? };
+        let mut loaded = self.parse_file(name, text, xml)?;
         self.replace_old_properties(&mut loaded);
         if compat {
             let changes = legacy::translate(loaded.iter_mut().map(|l| &mut l.statement));
@@ -129,7 +128,7 @@ impl Editing<'_> {
         })
     }
 
-    fn atomically(&mut self, edit: impl FnOnce(&mut Self) -> Result<()>) -> Result<()> {
+    pub(super) fn atomically(&mut self, edit: impl FnOnce(&mut Self) -> Result<()>) -> Result<()> {
         let before = self.draft.now.clone();
         edit(self).inspect_err(|_| self.draft.now = before)
     }
@@ -149,7 +148,7 @@ impl Editing<'_> {
     }
 
     /// Converts the properties of old clusters that the current schema refuses, and reports each.
-    fn replace_old_properties(&mut self, loaded: &mut Vec<Loaded>) {
+    pub(super) fn replace_old_properties(&mut self, loaded: &mut Vec<Loaded>) {
         if self.draft.now.schema() < SchemaVersion(3, 0) {
             return;
         }
@@ -174,16 +173,14 @@ impl Editing<'_> {
     }
 
     fn enter(&mut self, method: Method, mut loaded: Vec<Loaded>) -> Result<()> {
-        let mut names: BTreeSet<String> = BTreeSet::new();
-        // A remote node has the name of its connection resource.
-        for item in loaded.iter().filter(|l| l.statement.kind != Kind::Node) {
-            let kind = item.statement.kind;
-            if !names.insert(item.id()) && !kind.is_set() && kind != Kind::Monitor {
-                let message = Message::error(format!("the file defines {} twice", item.id()));
-                return Err(message.at(item.place()).into());
-            }
-        }
+        let names = distinct_names(&loaded)?;
         let before = self.draft.now.clone();
+        if self.is_live && method != Method::Update && loaded.is_empty() && !self.force {
+            let message = Message::error(
+                "the file defines nothing, so loading it would delete the whole configuration",
+            );
+            return Err(message.help("if that is intended, use 'erase', or -F").into());
+        }
         if method == Method::Replace {
             let mut gone = self.draft.now.erase();
             gone.retain(|(id, _)| !names.contains(id));
@@ -194,9 +191,14 @@ impl Editing<'_> {
         let locations: BTreeSet<String> = locations.map(Loaded::id).collect();
         self.put(loaded, method != Method::Replace)?;
         match method {
-            Method::Push => self.prune(&before, &names),
-            Method::Update | Method::Replace => self.delete_stale_parts(&locations),
+            Method::Push => self.prune(&before, &names)?,
+            Method::Update | Method::Replace => self.delete_stale_parts(&locations)?,
         }
+        if self.is_live {
+            let kept = self.draft.now.edit(|now| keep_records(before.root(), now));
+            self.messages.extend(kept_records(&kept));
+        }
+        Ok(())
     }
 
     /// Deletes the objects of `before` that were not loaded, except nodes.
@@ -216,7 +218,7 @@ impl Editing<'_> {
 
     /// Deletes the locations that were split off an earlier definition of a loaded location, and are no longer part
     /// of it.
-    fn delete_stale_parts(&mut self, loaded: &BTreeSet<String>) -> Result<()> {
+    pub(super) fn delete_stale_parts(&mut self, loaded: &BTreeSet<String>) -> Result<()> {
         let is_stale = |id: &&str| {
             !loaded.contains(*id) && whole_of(id).is_some_and(|whole| loaded.contains(whole))
         };
@@ -232,6 +234,16 @@ impl Editing<'_> {
         self.messages.push(Message::warning(text));
         self.messages.extend(consequences(&report));
         Ok(())
+    }
+
+    pub(super) fn parse_file(
+        &mut self,
+        name: &str,
+        text: String,
+        xml: bool,
+    ) -> Result<Vec<Loaded>> {
+        let is_xml = xml || ["<?xml", "<cib"].iter().any(|tag| text.trim_start().starts_with(tag));
+        if is_xml { self.parse_xml(name, &text) } else { self.parse_text(name, text) }
     }
 
     /// Parses every statement of a text, and reports all syntax errors.
@@ -301,7 +313,7 @@ impl Editing<'_> {
     }
 
     /// Adds or replaces objects, each after those that it can refer to.
-    fn put(&mut self, mut loaded: Vec<Loaded>, merge: bool) -> Result<()> {
+    pub(super) fn put(&mut self, mut loaded: Vec<Loaded>, merge: bool) -> Result<()> {
         loaded.sort_by_key(|l| l.statement.kind.rank());
         for item in loaded {
             let (place, id) = (item.place(), item.id());
@@ -323,8 +335,21 @@ impl Editing<'_> {
     }
 }
 
+/// The IDs of the loaded objects, except nodes: a remote node has the name of its connection resource.
+pub(super) fn distinct_names(loaded: &[Loaded]) -> Result<BTreeSet<String>> {
+    let mut names = BTreeSet::new();
+    for item in loaded.iter().filter(|l| l.statement.kind != Kind::Node) {
+        let kind = item.statement.kind;
+        if !names.insert(item.id()) && !kind.is_set() && kind != Kind::Monitor {
+            let message = Message::error(format!("the file defines {} twice", item.id()));
+            return Err(message.at(item.place()).into());
+        }
+    }
+    Ok(names)
+}
+
 /// Sorts the pairs of a loaded set as they were in the set that it replaces. New pairs come last.
-fn keep_order(before: &Configuration, item: &mut Loaded) {
+pub(super) fn keep_order(before: &Configuration, item: &mut Loaded) {
     let kind = item.statement.kind;
     let Some(old) = before.find(&item.id()).filter(|o| o.kind == kind && kind.is_set()) else {
         return;

@@ -2,6 +2,7 @@
 //!
 //! Diagnostics are collected in [`Editing::messages`]. Nothing here reads or writes a cluster.
 
+mod declare;
 mod define;
 mod load;
 mod verify;
@@ -9,6 +10,7 @@ mod verify;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
+pub use declare::{Declaration, Declared, Secret};
 pub use load::Method;
 pub use verify::{Checks, Verdict};
 
@@ -130,4 +132,10 @@ pub fn erased(gone: Vec<(String, String)>, place: Option<Place>) -> impl Iterato
         let text = format!("object {id} does not exist any more: it was deleted with {with}");
         Message::error(text).at(place.clone())
     })
+}
+
+/// The note about the records that a load or a reversion has left as they are.
+pub fn kept_records(records: &[String]) -> Option<Message> {
+    let text = format!("kept what agents and the cluster have recorded: {}", records.join(", "));
+    (!records.is_empty()).then(|| Message::info(text))
 }

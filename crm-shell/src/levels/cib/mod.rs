@@ -2,10 +2,13 @@
 
 use std::path::{Path, PathBuf};
 
+use crm_client::Client;
 use crm_client::access::{FileAccess, origin, shadow};
-use crm_core::cib::{self, Element};
+use crm_core::cib::{self, Child, Element};
+use crm_core::model::ownership::keep_records;
 use crm_core::model::status;
 use crm_language::configuration::Configuration;
+use crm_language::draft::kept_records;
 use crm_language::message::Message;
 
 use crate::command::{Action, Argument, Call, Command};
@@ -15,6 +18,7 @@ use crate::level::Level;
 use crate::levels::configure::print_changes;
 use crate::session::Session;
 
+const COPY_OF: &str = "copy of revision ";
 const SHADOW: &[Argument] = &[Argument::Shadow];
 
 /// Its commands.
@@ -154,7 +158,7 @@ pub fn switch(session: &mut Session, name: Option<&str>) -> Outcome {
 }
 
 fn new(session: &mut Session, call: &Call<'_>) -> Outcome {
-    let words = call.texts();
+    let words: Vec<String> = call.texts().iter().map(|it| it.replace("--force", "force")).collect();
     let has = |w: &str| words.iter().any(|x| x == w);
     let name = words
         .iter()
@@ -168,7 +172,7 @@ fn new(session: &mut Session, call: &Call<'_>) -> Outcome {
             .help("use 'force' to replace it, or 'cib use' to continue with it")
             .into());
     }
-    let mut cib = origin().cib()?;
+    let mut cib = if has("empty") { origin().cib()? } else { copy_of_origin()? };
     if has("empty") {
         status::remove_section(&mut cib);
         if let Some(configuration) = cib.child_mut("configuration") {
@@ -222,17 +226,74 @@ fn commit(session: &mut Session, call: &Call<'_>) -> Outcome {
         // It is valid by the schema that it names.
         base.set_attr("validate-with", schema);
     }
-    let configuration = shadow
-        .child("configuration")
-        .ok_or_else(|| Failure::from("the copy has no configuration"))?;
-    live.commit(&base, configuration, &format!("cib commit {name}"))?;
+    let configuration = shadow.child("configuration").cloned();
+    let mut configuration =
+        configuration.ok_or_else(|| Failure::from("the copy has no configuration"))?;
+    if live.is_live() {
+        let current = Configuration::new(&base);
+        match revision_of(&shadow).map(|revision| Client::new(live.as_mut()).earlier(revision)) {
+            Some(Some(copied)) => {
+                configuration = merged(session, &copied, &current, &configuration)?
+            }
+            Some(None) => session.warn(format!(
+                "{name} is older than the history, so it replaces all commits since it was made"
+            )),
+            None => {}
+        }
+        let kept = keep_records(current.root(), &mut configuration);
+        kept_records(&kept).into_iter().for_each(|note| session.printer.say(&note));
+    }
+    live.commit(&base, &configuration, &format!("cib commit {name}"))?;
+    if revision_of(&shadow).is_some() {
+        // The next commit of the copy starts from here.
+        session.editor = None;
+        write(&file, &copy_of_origin()?)?;
+    }
     Ok(())
+}
+
+/// The changes of a copy on top of the commits since it was made. If they conflict, the copy prevails only by force.
+fn merged(
+    session: &Session,
+    copied: &Configuration,
+    current: &Configuration,
+    copy: &Element,
+) -> Result<Element, Failure> {
+    let (merged, conflicts) = cib::impose(copied.root(), current.root(), copy);
+    if conflicts.is_empty() || session.options.force {
+        return Ok(merged);
+    }
+    let text = format!(
+        "not committed: {} has also changed in the cluster since the copy was made",
+        conflicts.join(", ")
+    );
+    Err(Message::error(text)
+        .help("'cib diff' compares the two; -F commits the copy's version")
+        .into())
+}
+
+/// The cluster's CIB, with a comment that names its revision.
+fn copy_of_origin() -> Result<Element, Failure> {
+    let mut origin = origin();
+    let mut cib = origin.cib()?;
+    if origin.is_live() {
+        let revision = Client::new(origin.as_mut()).revision(&cib)?;
+        cib.nodes_mut().push(Child::Comment(format!("{COPY_OF}{revision}").as_str().into()));
+    }
+    Ok(cib)
+}
+
+fn revision_of(copy: &Element) -> Option<&str> {
+    copy.nodes().iter().find_map(|child| match child {
+        Child::Comment(text) => text.trim().strip_prefix(COPY_OF),
+        _ => None,
+    })
 }
 
 fn reset(_session: &mut Session, call: &Call<'_>) -> Outcome {
     let name = &call.arguments[0].text;
     let file = existing(call, name)?;
-    write(&file, &origin().cib()?)
+    write(&file, &copy_of_origin()?)
 }
 
 fn delete(session: &mut Session, call: &Call<'_>) -> Outcome {

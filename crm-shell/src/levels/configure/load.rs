@@ -6,6 +6,7 @@ use std::process::{Command as Process, Stdio};
 use crm_client::files::read_text;
 use crm_core::cib::{Child, Element};
 use crm_core::edit::empty_configuration;
+use crm_core::model::ownership;
 use crm_language::configuration::{Configuration, Object};
 use crm_language::draft::Method;
 use crm_language::message::Message;
@@ -82,14 +83,19 @@ pub fn save(session: &mut Session, call: &Call<'_>) -> Outcome {
     if xml {
         words.remove(0);
     }
+    let is_live = session.access.is_live();
     let editor = open(session)?;
-    let selection = editor.now.select(&words, &editor.start)?;
-    let style = Style { ids: true, ..editor.now.style() };
+    let mut saved = editor.now.clone();
+    if is_live && words.is_empty() {
+        // They describe the data as it is now, and would be wrong when the file is loaded.
+        saved.edit(|root| ownership::remove(root, &[ownership::Kind::Record]));
+    }
+    let selection = saved.select(&words, &editor.start)?;
+    let style = Style { ids: true, ..saved.style() };
     let text = if xml {
-        cib_xml(&editor.base, &editor.now, &selection.objects, &style)
+        cib_xml(&editor.base, &saved, &selection.objects, &style)
     } else {
-        let texts: Vec<String> =
-            selection.objects.iter().map(|o| editor.now.show(o, &style)).collect();
+        let texts: Vec<String> = selection.objects.iter().map(|o| saved.show(o, &style)).collect();
         texts.join("\n") + "\n"
     };
     if file == "-" {

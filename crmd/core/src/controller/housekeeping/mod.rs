@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use crm_api::proto::{CommitRequest, CommitTrial};
 use crm_core::cib::{Element, Patch, Version, impose, requests, restart};
+use crm_core::model::ownership::keep_records;
 use crm_messaging::proto::peer::{Commit, Link, Revision};
 
 use super::commits::by_cluster;
@@ -199,8 +200,11 @@ fn revert(cx: &Context, version: Version) -> (Element, Commit) {
             let configuration = |cib: &Element| {
                 cib.child("configuration").cloned().unwrap_or_else(|| Element::new("configuration"))
             };
-            let [old, tried, current] = [&before, &after, cib].map(configuration);
-            let (merged, conflicts) = impose(&tried, &current, &old);
+            let [mut old, tried, current] = [&before, &after, cib].map(configuration);
+            let (mut merged, conflicts) = impose(&tried, &current, &old);
+            for reverted in [&mut merged, &mut old] {
+                keep_records(&current, reverted);
+            }
             *new.child_or_insert("configuration") = merged;
             if let Some(schema) = before.attr("validate-with")
                 && after.attr("validate-with") != Some(schema)

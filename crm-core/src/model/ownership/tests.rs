@@ -1,0 +1,97 @@
+use super::*;
+use crate::cib::{parse, restart};
+
+fn set(tag: &str, id: &str, pairs: &str) -> String {
+    let pair = |(name, value)| format!("<nvpair id='{id}-{name}' name='{name}' value='{value}'/>");
+    let pairs: String = pairs.split(' ').filter_map(|it| it.split_once('=')).map(pair).collect();
+    if pairs.is_empty() { pairs } else { format!("<{tag} id='{id}'>{pairs}</{tag}>") }
+}
+
+/// The resource `db` with this agent, and the pairs of the properties, the node and the resource.
+fn configuration(agent: &str, [properties, node, meta]: [&str; 3], constraint: &str) -> Element {
+    let (properties, node) =
+        (set("cluster_property_set", "p", properties), set("instance_attributes", "n", node));
+    let meta = set("meta_attributes", "m", meta);
+    let resource = format!("<primitive id='db' class='ocf' type='{agent}'>{meta}</primitive>");
+    let resource = if agent.is_empty() { "" } else { &resource };
+    let location =
+        format!("<rsc_location id='{constraint}' rsc='db' node='n1' score='-INFINITY'/>");
+    let location = if constraint.is_empty() { "" } else { &location };
+    let text = format!(
+        "<configuration><crm_config>{properties}</crm_config><nodes><node id='1' uname='n1'>{node}</node></nodes>\
+         <resources>{resource}</resources><constraints>{location}</constraints></configuration>"
+    );
+    parse(&text).unwrap()
+}
+
+#[test]
+fn a_record_is_neither_removed_nor_rewound_nor_brought_back() {
+    for (agent, new, old, constraint) in [
+        ("mysql", ["a=1 db-primary=n2 b=2", "", ""], ["a=1 db-primary=n1 b=2", "", ""], ""),
+        ("mysql", ["db_REPL_INFO=n2", "", ""], ["db_REPL_INFO=n1", "", ""], ""),
+        ("pgsql", ["", "db-data-status=DISCONNECT", ""], ["", "db-data-status=LATEST", ""], ""),
+        ("pgsqlms", ["", "master-db=-1", ""], ["", "master-db=1001", ""], ""),
+        (
+            "SAPHanaController",
+            ["hana_x_site=SFAIL", "lpa_x_lpt=10", ""],
+            ["hana_x_site=SOK", "lpa_x_lpt=30", ""],
+            "",
+        ),
+        ("drbd", [""; 3], [""; 3], "drbd-fence-by-handler-r0-db"),
+    ] {
+        let (current, old) = (configuration(agent, new, constraint), configuration(agent, old, ""));
+        let mut without = current.clone();
+        remove(&mut without, &[Kind::Record]);
+        assert_ne!(without, current, "{agent}");
+        for (in_force, mut wanted) in
+            [(&current, old), (&current, without.clone()), (&without, current.clone())]
+        {
+            keep_records(in_force, &mut wanted);
+            assert_eq!(wanted.to_string(), in_force.to_string());
+        }
+    }
+}
+
+#[test]
+fn a_record_ends_with_its_resource_and_comes_with_a_new_one() {
+    let (with, without) =
+        (configuration("mysql", ["db-primary=n2", "", ""], ""), configuration("", [""; 3], ""));
+    let unrelated =
+        [["db-primary=n1", "", ""], [""; 3]].map(|pairs| configuration("Dummy", pairs, ""));
+    for (current, given) in [(&with, &without), (&without, &with), (&unrelated[0], &unrelated[1])] {
+        let mut wanted = given.clone();
+        assert_eq!((keep_records(current, &mut wanted), &wanted), (Vec::new(), given));
+    }
+}
+
+#[test]
+fn a_finished_restart_is_not_requested_again() {
+    let current = configuration("Dummy", [""; 3], "");
+    let mut wanted = current.clone();
+    restart::request(wanted.find_id_mut("db").unwrap());
+    restart::request_on(&mut wanted, "db", "n1");
+    keep_records(&current, &mut wanted);
+    assert_eq!(wanted, current);
+}
+
+#[test]
+fn a_hold_prevails_and_its_release_only_fills_a_gap() {
+    let held = ["maintenance-mode=true", "standby=on", "priority=1 target-role=Stopped"];
+    let released = ["maintenance-mode=false", "standby=off", "priority=1 target-role=Started"];
+    let silent = ["", "", "priority=1"];
+    for (current, given, expected, listed) in [
+        (held, silent, held, 3),
+        (held, released, held, 3),
+        (released, silent, released, 0),
+        (released, held, held, 0),
+    ] {
+        let [current, mut wanted, expected] =
+            [current, given, expected].map(|it| configuration("Dummy", it, ""));
+        assert_eq!(keep_holds(&current, &mut wanted).len(), listed);
+        assert_eq!(wanted.to_string(), expected.to_string());
+    }
+    let [current, mut wanted] =
+        ["cli-ban-db-on-n1", ""].map(|id| configuration("Dummy", silent, id));
+    assert_eq!(keep_holds(&current, &mut wanted), ["location cli-ban-db-on-n1"]);
+    assert_eq!(wanted, current);
+}

@@ -1,0 +1,205 @@
+//! Making a draft match a set of files. Doing so again changes nothing, and holds and records stay as they are.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use crm_core::cib::Element;
+use crm_core::model::ownership::{keep_holds, keep_records};
+use crm_core::model::properties::names_of;
+
+use super::load::{Loaded, distinct_names, keep_order};
+use super::{Editing, Result};
+use crate::configuration::Configuration;
+use crate::message::Message;
+use crate::{Kind, MASK, is_member};
+
+/// A value that a file only refers to, as `${env:NAME}` or `${file:PATH}`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Secret<'a> {
+    /// An environment variable.
+    Variable(&'a str),
+    /// A file, relative to the one that refers to it.
+    File(&'a str),
+}
+
+impl<'a> Secret<'a> {
+    fn parse(value: &'a str) -> Option<Secret<'a>> {
+        match value.strip_prefix("${")?.strip_suffix('}')?.split_once(':')? {
+            ("env", name) => Some(Secret::Variable(name)),
+            ("file", path) => Some(Secret::File(path)),
+            _ => None,
+        }
+    }
+}
+
+impl fmt::Display for Secret<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Secret::Variable(name) => write!(f, "${{env:{name}}}"),
+            Secret::File(path) => write!(f, "${{file:{path}}}"),
+        }
+    }
+}
+
+/// What the configuration is to be.
+pub struct Declaration {
+    /// The name and the text of each file.
+    pub files: Vec<(String, String)>,
+    /// Objects and properties that the files lack are deleted.
+    pub prunes: bool,
+    /// Reads a secret to which the named file refers, or tells why it cannot.
+    pub read_secret: fn(&str, Secret<'_>) -> std::result::Result<String, String>,
+    /// A secret that cannot be read is taken to be unchanged. The draft must then not be committed.
+    pub is_preview: bool,
+}
+
+/// What the draft does not show.
+#[derive(Debug, Default)]
+pub struct Declared {
+    /// The holds that are in force although the files do not have them.
+    pub holds: Vec<String>,
+    /// The names of the parameters that have got their value from a secret.
+    pub secrets: BTreeSet<String>,
+}
+
+impl Editing<'_> {
+    /// Makes the draft match the files.
+    ///
+    /// # Errors
+    /// A file is empty or invalid, or a secret cannot be read. The draft is unchanged then.
+    pub fn declare(&mut self, declaration: &Declaration) -> Result<Declared> {
+        let (mut loaded, mut declared) = (Vec::new(), Declared::default());
+        for (name, text) in &declaration.files {
+            let mut own = self.parse_file(name, text.clone(), false)?;
+            if own.is_empty() {
+                let message = Message::error(format!("{name} defines nothing"));
+                return Err(message.help("check what has written it, or leave it out").into());
+            }
+            for item in &mut own {
+                self.fill_in_secrets(declaration, name, item, &mut declared.secrets)?;
+            }
+            loaded.append(&mut own);
+        }
+        self.replace_old_properties(&mut loaded);
+        let before = self.draft.now.clone();
+        let mut names = distinct_names(&loaded)?;
+        let embedded =
+            loaded.iter().flat_map(|it| &it.statement.embedded).flat_map(Element::descendants);
+        names.extend(embedded.filter(|it| is_member(it)).filter_map(Element::id).map(String::from));
+        let loaded = whole_sets(&before, loaded, declaration.prunes);
+        let locations = loaded.iter().filter(|it| it.statement.kind == Kind::Location);
+        let locations: BTreeSet<String> = locations.map(Loaded::id).collect();
+        self.atomically(|this| {
+            // The difference shows what these deletions entail.
+            for id in obsolete(&before, &loaded, &names, declaration.prunes) {
+                if this.draft.now.find(&id).is_some_and(|it| it.kind != Kind::Node) {
+                    this.draft.now.delete(&[id])?;
+                }
+            }
+            this.put(loaded, false)?;
+            this.delete_stale_parts(&locations)
+        })?;
+        declared.holds = self.draft.now.edit(|now| {
+            keep_records(before.root(), now);
+            keep_holds(before.root(), now)
+        });
+        Ok(declared)
+    }
+
+    fn fill_in_secrets(
+        &mut self,
+        declaration: &Declaration,
+        file: &str,
+        item: &mut Loaded,
+        names: &mut BTreeSet<String>,
+    ) -> Result<()> {
+        let (id, place) = (item.id(), item.place());
+        let mut pairs = Vec::new();
+        collect_pairs(&mut item.statement.element, &mut pairs);
+        item.statement.embedded.iter_mut().for_each(|member| collect_pairs(member, &mut pairs));
+        for pair in pairs {
+            let Some(secret) = pair.attr("value").and_then(Secret::parse) else { continue };
+            let name = pair.attr("name").unwrap_or_default().to_string();
+            let value = match (declaration.read_secret)(file, secret) {
+                Ok(value) => value,
+                Err(why) if declaration.is_preview => {
+                    let text = format!("{id}: {name} is not compared: {why}");
+                    self.messages.push(Message::warning(text).at(place.clone()));
+                    let current = self.draft.start.value(&id, "instance_attributes", &name);
+                    current.map_or_else(|| MASK.replace('*', "?"), String::from)
+                }
+                Err(why) => {
+                    return Err(Message::error(format!("{id}: {name}: {why}")).at(place).into());
+                }
+            };
+            pair.set_attr("value", value);
+            names.insert(name);
+        }
+        Ok(())
+    }
+}
+
+fn collect_pairs<'a>(element: &'a mut Element, pairs: &mut Vec<&'a mut Element>) {
+    match element.name() == "nvpair" {
+        true => pairs.push(element),
+        false => element.children_mut().for_each(|child| collect_pairs(child, pairs)),
+    }
+}
+
+/// Joins the statements of each set of properties or defaults into one that can replace it. Unless the set is pruned, that
+/// includes the current values that no statement has.
+fn whole_sets(current: &Configuration, loaded: Vec<Loaded>, prunes: bool) -> Vec<Loaded> {
+    let (parts, mut all): (Vec<Loaded>, Vec<Loaded>) =
+        loaded.into_iter().partition(|it| it.statement.kind.is_set());
+    let mut sets: Vec<Loaded> = Vec::new();
+    for part in parts {
+        let Some(set) = sets.iter_mut().find(|set| set.id() == part.id()) else {
+            sets.push(part);
+            continue;
+        };
+        for child in part.statement.element.children() {
+            set.statement.element.retain(|own| !is_same_option(own, child));
+            set.statement.element.push(child.clone());
+        }
+    }
+    for set in &mut sets {
+        let old = current.find(&set.id()).filter(|it| it.kind == set.statement.kind && !prunes);
+        for pair in old.iter().flat_map(|it| it.element.children_named("nvpair")) {
+            if !set.statement.element.children().any(|own| is_same_option(own, pair)) {
+                set.statement.element.push(pair.clone());
+            }
+        }
+        keep_order(current, set);
+    }
+    all.append(&mut sets);
+    all
+}
+
+fn is_same_option(one: &Element, other: &Element) -> bool {
+    let is_alias = |(a, b): (&str, &str)| a == b || names_of(a).any(|name| name == b);
+    one.attr("name").zip(other.attr("name")).is_some_and(is_alias)
+}
+
+/// What has to go before the statements are applied: what is pruned, and declared containers that lose a member to another.
+fn obsolete(
+    current: &Configuration,
+    loaded: &[Loaded],
+    names: &BTreeSet<String>,
+    prunes: bool,
+) -> Vec<String> {
+    let mut container_of = BTreeMap::new();
+    for item in loaded.iter().filter(|it| it.statement.kind.is_container()) {
+        container_of
+            .extend(item.statement.members.iter().map(|member| (member.id.as_str(), item.id())));
+    }
+    let mut gone = Vec::new();
+    for object in current.objects().into_iter().filter(|it| it.kind != Kind::Node) {
+        if prunes && !names.contains(object.id) {
+            gone.push(object.id.to_string());
+        }
+        let parent = object.parent.and_then(Element::id).filter(|id| names.contains(*id));
+        let leaves = |parent: &&str| container_of.get(object.id).is_some_and(|new| new != parent);
+        gone.extend(parent.filter(leaves).map(String::from));
+    }
+    gone
+}

@@ -18,9 +18,6 @@ pub fn change(session: &mut Session, edit: impl FnOnce(&mut Session) -> Outcome)
         editor.pending = Some(editor.now.clone());
         editor::flush(session)?;
         session.editor = None;
-        if session.options.wait {
-            crate::daemon::wait_idle(session)?;
-        }
     }
     Ok(())
 }

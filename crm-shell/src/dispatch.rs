@@ -9,7 +9,10 @@ use crate::command::{Action, Call, Command};
 use crate::failure::{Failure, Outcome};
 use crate::level::Level;
 use crate::session::{JSON, Session};
-use crate::{editor, help, skill, table};
+use crate::{editor, help, rules, skill, table};
+
+/// The exit status if a dry run has found that the cluster differs from the files.
+const DRIFT: u8 = 3;
 
 impl Session {
     /// Carries out a whole text, line by line. With errors nothing is committed in the end.
@@ -142,6 +145,9 @@ impl Session {
             self.printer.print(&text);
             return Ok(());
         }
+        if !call.command.is_absent() {
+            rules::check_options(self.level(), call)?;
+        }
         let (least, most) = call.command.arguments;
         let given = call.arguments.len();
         if given < least || most.is_some_and(|m| given > m) {
@@ -171,7 +177,7 @@ impl Session {
                 };
                 self.printer.begin();
                 let begun = std::time::Instant::now();
-                let outcome = run(self, call);
+                let outcome = self.run_in_batch(call, run);
                 self.printer.end(&name);
                 if self.options.debug {
                     // Not what it was called with: there may be a password in it.
@@ -186,6 +192,35 @@ impl Session {
             }
             Action::Level(_) => Ok(()),
         }
+    }
+
+    /// Runs a command. In a batch, nothing changes after the first error, and what has changed until then is remembered.
+    fn run_in_batch(
+        &mut self,
+        call: &Call<'_>,
+        run: fn(&mut Session, &Call<'_>) -> Outcome,
+    ) -> Outcome {
+        if self.interactive {
+            return run(self, call);
+        }
+        let changes = rules::changes(self.level(), call);
+        if changes && self.failed > 0 && !self.options.force {
+            let text = "not run, because an earlier command has failed";
+            self.printer.say(&Message::warning(text).at(call.place(usize::MAX)));
+            return Ok(());
+        }
+        let is_previewed =
+            |it: &Session| it.editor.as_ref().is_some_and(|it| it.is_previewed && it.is_changed());
+        let had_preview = is_previewed(self) && self.level() != Level::Configure;
+        let outcome = run(self, call);
+        if had_preview && !is_previewed(self) {
+            self.note("the changes that the dry run has shown are discarded");
+        }
+        let command = format!("crm {}", self.line);
+        if changes && outcome.is_ok() && self.carried_out.last() != Some(&command) {
+            self.carried_out.push(command);
+        }
+        outcome
     }
 
     fn resolve(&mut self, name: &Word, source: &Rc<Source>) -> Result<&'static Command, Failure> {
@@ -278,6 +313,14 @@ impl Session {
         if let Err(failure) = outcome {
             self.report(failure, None);
         }
-        u8::from(self.failed > 0)
+        let carried_out = std::mem::take(&mut self.carried_out);
+        if self.failed > 0 && !self.options.force && !carried_out.is_empty() {
+            self.warn(format!("already carried out:\n  {}", carried_out.join("\n  ")));
+        }
+        match (self.failed, self.has_drift) {
+            (0, false) => 0,
+            (0, true) => DRIFT,
+            _ => 1,
+        }
     }
 }

@@ -177,10 +177,14 @@ pub fn flush(session: &mut Session) -> Outcome {
         session.editor = Some(editor);
         return Err(advise(session, error));
     }
-    if editor.now.root() != wanted.root() {
-        open(session)?.now = editor.draft.now;
+    if !session.interactive && wanted.root() != editor.start.root() {
+        session.carried_out.push(terms.note.command);
     }
-    Ok(())
+    if editor.now.root() != wanted.root() {
+        let next = open(session)?;
+        (next.now, next.is_previewed) = (editor.draft.now, editor.is_previewed);
+    }
+    Ok(with_client(session, |client| client.await_change(&editor.base))?)
 }
 
 /// Before a command that works on the configuration in force: write what a batch committed.
@@ -201,7 +205,7 @@ pub fn settle(session: &mut Session) -> Outcome {
 /// See [`commit`].
 pub fn leave(session: &mut Session, ask: bool) -> Outcome {
     let Some(editor) = &session.editor else { return Ok(()) };
-    if !editor.is_changed() {
+    if !editor.is_changed() || editor.is_previewed {
         return Ok(());
     }
     if session.interactive && ask {

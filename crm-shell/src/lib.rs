@@ -2,6 +2,7 @@
 
 mod abbreviations;
 mod advice;
+mod apply;
 pub mod assess;
 pub mod change;
 pub mod command;
@@ -26,6 +27,7 @@ pub mod progress;
 pub mod repl;
 pub mod report;
 mod request;
+mod rules;
 mod run;
 pub mod session;
 pub mod settings;

@@ -85,6 +85,10 @@ pub struct Session {
     pub line: String,
     /// Errors in this batch so far; a batch with errors commits nothing.
     pub failed: usize,
+    /// The commands of this batch that have changed something, without secrets.
+    pub carried_out: Vec<String>,
+    /// `apply --dry-run` has found a difference.
+    pub has_drift: bool,
     /// The name of the shadow CIB in use.
     pub shadow: Option<String>,
     /// The past, as far as it was looked at.
@@ -115,6 +119,8 @@ impl Session {
             asked_about: None,
             line: String::new(),
             failed: 0,
+            carried_out: Vec::new(),
+            has_drift: false,
             shadow: None,
             history: History::default(),
             template: None,

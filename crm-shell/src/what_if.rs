@@ -225,7 +225,7 @@ pub fn preview(session: &mut Session) -> Outcome {
     out.push_str(&format!("\nWhat it would cause:\n{}", outlook.text(false)));
     if let (false, Some(editor)) = (session.interactive, &mut session.editor) {
         // The end of a batch must not commit what it only wanted to see.
-        editor.now = editor.pending.clone().unwrap_or_else(|| editor.start.clone());
+        (editor.pending, editor.is_previewed) = (editor.explicit.clone(), true);
     }
     if json {
         let value = serde_json::json!({ "changes": changes, "effects": outlook.effects, "notes": outlook.notes });

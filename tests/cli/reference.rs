@@ -22,7 +22,7 @@ fn the_page_of_exit_statuses_is_up_to_date() {
     let mut page = String::from(
         "# Exit statuses\n\n\
          These apply to `crm_mon`, `cibadmin` and the other Pacemaker-compatible commands. `crm` itself exits with\n\
-         [0, 1 or 2](json.md#exit-status-of-crm). Any other status above 128 is 128 plus a signal number.\n\n\
+         [0 to 3](json.md#exit-status-of-crm). Any other status above 128 is 128 plus a signal number.\n\n\
          | status | meaning |\n| --- | --- |\n",
     );
     let unnamed = [Exit(10).text(), Exit::ABORTED.text()];

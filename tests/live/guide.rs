@@ -53,6 +53,7 @@ const SCENES: &[Scene] = &[
     page("services.md", |stage| play(stage, "services.md")),
     page("layouts.md", |stage| play(stage, "layouts.md")),
     page("changes.md", |stage| play(stage, "changes.md")),
+    page("automation.md", |stage| play(stage, "automation.md")),
     page("assess.md", |stage| play(stage, "assess.md")),
     page("what-happened.md", |stage| play(stage, "what-happened.md")),
     page("symptoms.md", |stage| play(stage, "symptoms.md")),

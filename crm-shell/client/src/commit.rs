@@ -182,7 +182,7 @@ impl Client<'_> {
             let commit = Commit { base: &base, start: &start, wanted: &wanted, replaces: false };
             self.commit(commit, terms)?;
             terms.expected = None;
-            self.wait_if_asked()?;
+            self.await_change(&base)?;
         }
         Ok(result)
     }

@@ -49,6 +49,7 @@ pub mod files;
 pub mod history;
 pub mod import;
 pub mod neighbours;
+mod outcome;
 pub mod overview;
 pub mod paths;
 pub mod plan;

@@ -18,6 +18,10 @@ pub struct Editor {
     pub(super) draft: Draft,
     /// A batch has committed it, and it is written when the batch ends well.
     pub pending: Option<Configuration>,
+    /// The part of `pending` that a `commit` has asked for. The rest was committed by leaving the level.
+    pub explicit: Option<Configuration>,
+    /// A dry run in a batch has shown the changes, so only a `commit` applies them.
+    pub is_previewed: bool,
     /// What others commit meanwhile is replaced instead of kept: `commit replace`.
     pub replaces: bool,
     /// What is kept with the commit; its command is found when it is made.
@@ -50,6 +54,8 @@ impl Editor {
             draft: Draft::new(start),
             base: Snapshot::new(base),
             pending: None,
+            explicit: None,
+            is_previewed: false,
             replaces: false,
             note: Note::default(),
             typed: Vec::new(),

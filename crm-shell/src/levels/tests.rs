@@ -1,5 +1,7 @@
 //! What commands of the smaller levels do, on a file.
 
+mod apply;
+mod batches;
 mod files;
 
 use crm_client::access::FileAccess;
@@ -51,6 +53,7 @@ impl Shell {
 
     /// What a batch prints.
     fn say(&mut self, text: &str) -> String {
+        self.session.failed = 0;
         self.session.printer.captured = Some(String::new());
         self.session.run_text(Source { name: None, text: text.to_string() });
         self.session.printer.captured.take().unwrap()
@@ -58,17 +61,27 @@ impl Shell {
 
     /// A batch that goes well.
     fn good(&mut self, text: &str) -> String {
-        let before = self.session.failed;
         let said = self.say(text);
-        assert_eq!(self.session.failed, before, "{text}: {said}");
+        assert_eq!(self.session.failed, 0, "{text}: {said}");
         said
     }
 
     /// A batch that is refused.
     fn bad(&mut self, text: &str) {
-        let before = self.session.failed;
         let said = self.say(text);
-        assert!(self.session.failed > before, "{text} is accepted: {said}");
+        assert!(self.session.failed > 0, "{text} is accepted: {said}");
+    }
+
+    /// A whole run of the shell: its exit status, and what it prints.
+    fn batch(&mut self, text: &str) -> (u8, String) {
+        self.session.printer.captured = Some(self.say(text));
+        let status = self.session.finish();
+        (self.session.editor, self.session.has_drift) = (None, false);
+        (status, self.session.printer.captured.take().unwrap())
+    }
+
+    fn document(&mut self) -> String {
+        self.session.access.cib().unwrap().to_string()
     }
 
     /// The configuration on disk, once everything that was committed is written.

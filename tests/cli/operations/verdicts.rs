@@ -17,8 +17,10 @@ pub fn agreed(cluster: &Running) -> Vec<Value> {
 
     let health = cluster.run("cluster health --json");
     assert_eq!(health.json()["problems"], listed);
-    assert_eq!(health.json()["healthy"], problems.is_empty());
-    assert_eq!(health.status, u8::from(!problems.is_empty()));
+    let is_ok = count("critical") + count("warning") == 0;
+    assert_eq!((&health.json()["healthy"], health.status), (&Value::from(is_ok), u8::from(!is_ok)));
+    let strict = cluster.run("cluster health --fail-on notice");
+    assert_eq!(strict.status, u8::from(!problems.is_empty()));
     let outage = cluster.run("cluster health --fail-on critical");
     assert_eq!(outage.status, u8::from(count("critical") > 0), "{}", outage.text);
 
@@ -34,7 +36,6 @@ pub fn agreed(cluster: &Running) -> Vec<Value> {
     }
 
     let simple = cluster.run("status simple");
-    let is_ok = count("critical") + count("warning") == 0;
     let verdict = if is_ok { "CLUSTER OK: " } else { "CLUSTER WARN: " };
     assert!(simple.text.starts_with(verdict) && simple.text.lines().count() == 1, "{simple:?}");
     assert_eq!(simple.status, u8::from(!is_ok));

@@ -114,6 +114,12 @@ impl Client<'_> {
             }
             Action::Confirm => self.confirm_commits(&terms.note)?,
         }
+        match action {
+            Action::Start(ids) => self.await_role(ids, true)?,
+            Action::Stop(ids) => self.await_role(ids, false)?,
+            Action::Cleanup(_) | Action::Refresh(_) => self.wait_if_asked()?,
+            _ => {}
+        }
         Ok(applied)
     }
 }

@@ -7,7 +7,7 @@ use crm_language::configuration::Configuration;
 use crate::client::Client;
 use crate::commit::Terms;
 use crate::error::{Error, Reason, Result};
-use crate::problems::require_status;
+use crate::problems::{self, Code, require_status};
 use crate::resources::names::{owner, targets};
 use crate::resources::restart::{Restart, are_over};
 
@@ -18,6 +18,10 @@ impl Client<'_> {
     pub(super) fn restart(&mut self, names: &[String], terms: &mut Terms) -> Result<()> {
         if !self.access.is_live() {
             return self.set_meta(names, "target-role", "Started", terms);
+        }
+        // After a cleanup, a running resource looks stopped until it has been probed.
+        if problems::ask(self.access)?.iter().any(|it| it.code == Code::ResourceProbing) {
+            self.wait(TIMEOUT)?;
         }
         let restarts = self.prepare_restarts(names)?;
         let (running, stopped): (Vec<&Restart>, Vec<&Restart>) =

@@ -17,7 +17,7 @@ const PROBE_LIMIT: Duration = Duration::from_secs(15);
 /// `health [--fail-on <severity> | upgrade]`
 pub fn health(session: &mut Session, call: &Call<'_>) -> Outcome {
     match (call.get(0), call.get(1)) {
-        (None, _) => report(session, Severity::Notice),
+        (None, _) => report(session, Severity::Warning),
         (Some("--fail-on"), Some(name)) => {
             let Some(lowest) = Severity::ALL.into_iter().find(|s| s.as_str() == name) else {
                 let text =

@@ -456,12 +456,10 @@ fn refresh(session: &mut Session, _call: &Call<'_>) -> Outcome {
     if changed && session.interactive && !session.ask("All changes will be dropped. Continue") {
         return Ok(());
     }
-    let pending = session.editor.as_mut().and_then(|e| e.pending.take());
-    session.editor = None;
-    if let Some(pending) = pending {
-        let editor = open(session)?;
-        editor.now = pending.clone();
-        editor.pending = Some(pending);
+    // What a batch has committed stays, on the base that it was made from.
+    match session.editor.as_mut().and_then(|it| Some((it.pending.clone()?, it))) {
+        Some((pending, editor)) => (editor.now, editor.is_previewed) = (pending, false),
+        None => session.editor = None,
     }
     Ok(())
 }
@@ -569,7 +567,12 @@ fn do_commit(session: &mut Session, call: &Call<'_>) -> Outcome {
     }
     // What a batch commits in steps is written at once.
     editor.note.trial = trial.or(editor.note.trial);
-    commit(session, force)
+    editor.is_previewed = false;
+    commit(session, force)?;
+    if let Some(editor) = &mut session.editor {
+        editor.explicit = editor.pending.clone();
+    }
+    Ok(())
 }
 
 fn is_schema(name: &str) -> bool {

@@ -282,10 +282,8 @@ fn targets(session: &mut Session, call: &Call<'_>) -> Result<Vec<String>, Failur
     if words.iter().any(|w| w == "--all") {
         return Ok(open(session)?.now.all_node_names());
     }
-    let names: Vec<String> = words
-        .into_iter()
-        .filter(|w| !matches!(w.as_str(), "reboot" | "forever") && !w.starts_with('-'))
-        .collect();
+    let names: Vec<String> =
+        words.into_iter().filter(|w| !matches!(w.as_str(), "reboot" | "forever")).collect();
     if names.is_empty() {
         return Ok(vec![this_node(session)?]);
     }

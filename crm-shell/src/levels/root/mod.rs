@@ -180,6 +180,15 @@ pub const COMMANDS: &[Command] = &[
     )
     .help(crate::assess::HELP),
     Command::new(
+        "apply",
+        "apply [--dry-run] [--prune] [--no-disruption] [--wait] [--rollback-on-failure[=<time>]] [--reason <text>] <file> ... | apply --export",
+        "make the configuration match files, in one commit",
+        (1, None),
+        &[Argument::File],
+        Action::Run(crate::apply::apply),
+    )
+    .help(crate::apply::HELP),
+    Command::new(
         "lint",
         "lint",
         "look for common mistakes in the configuration",

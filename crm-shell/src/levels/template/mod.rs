@@ -126,7 +126,7 @@ fn delete(session: &mut Session, call: &Call<'_>) -> Outcome {
     if !path.is_file() {
         return Err(missing(name));
     }
-    let force = call.get(1) == Some("force") || session.options.force;
+    let force = matches!(call.get(1), Some("force" | "--force")) || session.options.force;
     if session.template.as_ref() == Some(name) && !force {
         return Err(format!("{name} is the one in use; 'delete {name} force' does it").into());
     }

@@ -1,0 +1,233 @@
+//! `apply`: makes the configuration match files, such as those in version control.
+
+mod export;
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::time::Duration;
+
+use crm_client::files::read_text;
+use crm_client::predict::Outlook;
+use crm_client::{Action, Terms, WAIT, revisions};
+use crm_core::cib::Element;
+use crm_language::Kind;
+use crm_language::diff::{self, Change, Fate};
+use crm_language::draft::{Declaration, Declared, Secret};
+use crm_language::message::Message;
+use serde_json::json;
+
+use crate::assess::commit as failover;
+use crate::command::Call;
+use crate::editor::{self, open};
+use crate::failure::{Failure, Outcome};
+use crate::levels::configure::revisions::with_reason;
+use crate::request::{terms, with_client};
+use crate::session::Session;
+
+/// The text of `help apply`.
+pub const HELP: &str = "Shows the difference and its effects, and commits. Standby, maintenance, manual stops, moves and bans stay, \
+    and so does what agents have recorded.\n\
+    --dry-run: change nothing; exit with 3 if there is a difference. --prune: delete what the files lack.\n\
+    --no-disruption: refuse to stop, restart or move anything. --wait: fail unless the services come up.\n\
+    --rollback-on-failure: also revert the commit then; the default time is 2m.\n\
+    --export: print the configuration as such a file. A value ${env:NAME} or ${file:PATH} is read from there.";
+
+/// How long the search for new single points of failure may take.
+const FAILOVER_BUDGET: Duration = Duration::from_secs(10);
+/// The part of the time for a rollback that is left for the confirmation.
+const CONFIRMATION: Duration = Duration::from_secs(15);
+
+#[derive(Default)]
+struct Request {
+    files: Vec<String>,
+    reason: String,
+    is_dry_run: bool,
+    prunes: bool,
+    forbids_disruption: bool,
+    waits: bool,
+    rollback: Option<Duration>,
+}
+
+fn request(call: &Call<'_>) -> Result<Request, Failure> {
+    let (words, reason) = with_reason(call)?;
+    let mut request = Request { reason, ..Request::default() };
+    for word in words {
+        match (word.as_str(), word.split_once('=')) {
+            ("--dry-run", _) => request.is_dry_run = true,
+            ("--prune", _) => request.prunes = true,
+            ("--no-disruption", _) => request.forbids_disruption = true,
+            ("--wait", _) => request.waits = true,
+            ("--rollback-on-failure", _) => request.rollback = Some(WAIT),
+            (_, Some(("--rollback-on-failure", time))) => {
+                let wrong = |_| format!("'{time}' is not a time such as 90s or 5m");
+                request.rollback = Some(revisions::confirmation_time(Some(time)).map_err(wrong)?);
+            }
+            _ if word.starts_with("--") => return Err(call.usage()),
+            _ => request.files.push(word.clone()),
+        }
+    }
+    if request.files.is_empty() { Err(call.usage()) } else { Ok(request) }
+}
+
+fn read_secret(referrer: &str, secret: Secret<'_>) -> Result<String, String> {
+    let value = match secret {
+        Secret::Variable(name) => std::env::var(name)
+            .map_err(|_| format!("the environment variable {name} is not set"))?,
+        Secret::File(path) => {
+            let path = Path::new(referrer).parent().unwrap_or(Path::new("")).join(path);
+            read_text(&path.to_string_lossy())?.trim_end_matches(['\r', '\n']).to_string()
+        }
+    };
+    if value.is_empty() { Err(format!("{secret} is empty")) } else { Ok(value) }
+}
+
+/// The command.
+pub fn apply(session: &mut Session, call: &Call<'_>) -> Outcome {
+    editor::settle(session)?;
+    session.editor = None;
+    let outcome = match call.texts() == ["--export"] {
+        true => export::print(session),
+        false => request(call).and_then(|request| run(session, &request)),
+    };
+    session.editor = None;
+    outcome
+}
+
+fn run(session: &mut Session, request: &Request) -> Outcome {
+    let read = |name: &String| Ok::<_, Failure>((name.clone(), read_text(name)?));
+    let files = request.files.iter().map(read).collect::<Result<_, _>>()?;
+    let declaration =
+        Declaration { files, prunes: request.prunes, read_secret, is_preview: request.is_dry_run };
+    let Declared { holds, secrets } =
+        editor::edit(session, |editing| editing.declare(&declaration))?;
+    let hidden: Vec<String> = session.options.hidden().into_iter().chain(secrets).collect();
+    let editor = open(session)?;
+    let changes = match editor.is_changed() {
+        true => diff::changes(&editor.start, &editor.now, &hidden),
+        false => Vec::new(),
+    };
+    if changes.is_empty() {
+        return show(session, &changes, &Outlook::default(), &holds);
+    }
+    let verdict = editor::verify(session, false)?;
+    if let Some(refusal) = verdict.refusal(session.options.force) {
+        return Err(refusal
+            .help("correct the files; -F overrides the errors that the schema allows")
+            .into());
+    }
+    let outlook = editor::outlook(session)?;
+    let warnings = failover::check(session, FAILOVER_BUDGET)?;
+    let is_json = session.printer.json;
+    if !is_json || request.is_dry_run {
+        show(session, &changes, &outlook, &holds)?;
+    }
+    warnings.iter().for_each(|warning| session.printer.say(warning));
+    if request.forbids_disruption && outlook.disturbs() {
+        return Err(disruption(&outlook).into());
+    }
+    if request.is_dry_run {
+        session.has_drift = true;
+        return Ok(());
+    }
+    if outlook.disturbs()
+        && session.attended
+        && !session.ask("This affects running resources. Apply")
+    {
+        return Err("nothing was changed".into());
+    }
+    commit(session, request, &expected_to_run(&changes, &outlook))?;
+    match is_json {
+        true => show(session, &changes, &outlook, &holds),
+        false => {
+            let plural = if changes.len() == 1 { "" } else { "s" };
+            session.printer.print(&format!("\nApplied: {} object{plural} changed.", changes.len()));
+            Ok(())
+        }
+    }
+}
+
+fn show(session: &mut Session, changes: &[Change], outlook: &Outlook, holds: &[String]) -> Outcome {
+    if session.printer.json {
+        let Outlook { effects, notes, .. } = outlook;
+        let changed = !changes.is_empty();
+        let value = json!({ "changed": changed, "changes": changes, "effects": effects, "notes": notes, "holds": holds });
+        return session.printer.print_json(&value);
+    }
+    let mut text: String = changes.iter().map(Change::lines).collect();
+    match changes.is_empty() {
+        true => text.push_str("No changes: the configuration matches the files.\n"),
+        false => text.push_str(&format!("\nEffects:\n{}", outlook.text(false))),
+    }
+    if !holds.is_empty() {
+        text.push_str(&format!("\nHolds that stay in force:\n  {}\n", holds.join("\n  ")));
+    }
+    session.printer.print(&text);
+    Ok(())
+}
+
+fn disruption(outlook: &Outlook) -> Message {
+    let disruptive = outlook.effects.iter().filter(|effect| effect.disturbs);
+    let disruptive: Vec<String> =
+        disruptive.map(|it| format!("{} {}", it.action, it.subject)).collect();
+    let why = match disruptive.is_empty() {
+        true => "its effects cannot be predicted".to_string(),
+        false => format!("it would {}", disruptive.join(", ")),
+    };
+    Message::error(format!("not applied: {why}"))
+        .help("apply it without --no-disruption when an interruption is acceptable")
+}
+
+/// The resources that are predicted to run, and the new ones, which may have nowhere to run.
+fn expected_to_run(changes: &[Change], outlook: &Outlook) -> BTreeSet<String> {
+    let placed = outlook.placement.iter().filter(|it| !it.after.is_empty()).map(|it| &it.resource);
+    let is_new = |it: &&Change| {
+        it.change == Fate::Added
+            && [Kind::Primitive, Kind::Clone].iter().any(|kind| kind.keyword() == it.kind)
+    };
+    placed.chain(changes.iter().filter(is_new).map(|it| &it.id)).cloned().collect()
+}
+
+fn commit(session: &mut Session, request: &Request, expected: &BTreeSet<String>) -> Outcome {
+    let mut terms = terms(session);
+    if !request.reason.is_empty() {
+        terms.note.reason.clone_from(&request.reason);
+    }
+    let note = terms.note.clone();
+    terms.note.trial = request.rollback.map(|time| time + CONFIRMATION);
+    let Some(editor) = session.editor.take() else { return Ok(()) };
+    let commit = crm_client::Commit {
+        base: &editor.base,
+        start: &editor.start,
+        wanted: &editor.now,
+        replaces: false,
+    };
+    if request.rollback.is_some()
+        && session.access.is_live()
+        && !session.access.state(None)?.trials.is_empty()
+    {
+        let message = Message::error("not applied: an earlier commit awaits its confirmation");
+        return Err(message
+            .help("run 'crm configure confirm' or 'crm configure undo' first")
+            .into());
+    }
+    with_client(session, |client| client.commit(commit, &terms))?;
+    if !(request.waits || session.options.wait || request.rollback.is_some()) {
+        return Ok(());
+    }
+    let (before, timeout): (&Element, _) = (&editor.base, request.rollback.unwrap_or(WAIT));
+    let outcome = with_client(session, |client| client.await_services(before, expected, timeout));
+    if request.rollback.is_none() {
+        return Ok(outcome?);
+    }
+    let terms = Terms { expected: None, note };
+    let Err(error) = outcome else {
+        return Ok(with_client(session, |client| client.apply(&Action::Confirm, terms)).map(drop)?);
+    };
+    session.printer.say(&error.to_message());
+    // If this fails too, the daemon reverts the commit when its time is up.
+    let trial = session.access.state(None)?.trials.first().and_then(|trial| trial.version);
+    if trial.is_some() {
+        with_client(session, |client| client.apply(&Action::Undo(trial), terms))?;
+    }
+    Err(Failure::Said)
+}

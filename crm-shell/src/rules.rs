@@ -1,0 +1,221 @@
+//! The rules that the dispatcher applies to every command: which options it takes, and whether it may run after an error.
+
+use crm_language::message::Message;
+use crm_language::vocabulary::nearest;
+
+use crate::command::{Argument, Call, Command};
+use crate::failure::Outcome;
+use crate::level::Level;
+
+const DRY_RUN: &str = "--dry-run";
+
+/// Names of commands, by level.
+type Commands = &'static [(Level, &'static [&'static str])];
+
+/// Commands that change nothing outside this run of the shell. Any other command is assumed to.
+const HARMLESS: Commands = &[
+    (Level::Root, &["status", "why", "simulate", "assess", "lint", "verify", "metrics"]),
+    (Level::Resource, &["status", "locate", "constraints", "why", "operations", "scores"]),
+    (Level::Node, &["status", "show", "why", "server"]),
+    (Level::Cluster, &["status", "wait", "wait_for_startup", "health", "diff"]),
+    (Level::Cib, &["use", "list", "diff"]),
+    (Level::Ra, &["classes", "list", "providers", "info", "validate"]),
+    (Level::Corosync, &["show", "get", "status", "diff", "log"]),
+    (Level::Script, &["list", "show", "verify"]),
+    (Level::Template, &["list", "show", "load"]),
+    (Level::Sbd, &["status"]),
+];
+
+/// Levels whose commands only read, or only edit what a later commit writes, with their exceptions.
+const MOSTLY_HARMLESS: Commands = &[
+    (Level::Configure, &["save", "confirm", "undo", "rollback", "rsctest"]),
+    (Level::Assist, &[]),
+    (Level::CibStatus, &["save"]),
+    (Level::History, &["session"]),
+    (Level::Options, &["save", "reset"]),
+];
+
+/// Commands with a second argument that is `show` or a verb that changes something.
+const WITH_VERB: Commands = &[
+    (Level::Resource, &["failcount", "meta", "param", "utilization", "secret"]),
+    (Level::Node, &["attribute", "status-attr", "utilization"]),
+];
+
+/// Commands that refuse unknown options themselves, and accept many of crmsh's that their usage does not list.
+const OWN_PARSER: Commands = &[
+    (Level::Root, &["status", "import", "report"]),
+    (
+        Level::Cluster,
+        &["init", "geo-init", "geo-join", "geo-init-arbitrator", "crash_test", "health"],
+    ),
+];
+
+/// Options that a usage does not list: short forms, and those of crmsh.
+const UNLISTED: &[(Level, &str, &[&str])] = &[
+    (Level::Configure, "delete", &["-f"]),
+    (Level::Configure, "get_property", &["-t"]),
+    (Level::Node, "maintenance", &["--all"]),
+    (Level::Node, "ready", &["--all"]),
+    (Level::Cluster, "restart", &["--all"]),
+    (Level::Cib, "new", &["--force"]),
+    (Level::Template, "delete", &["--force"]),
+    (Level::History, "refresh", &["--force"]),
+];
+
+/// The position of an argument that may be any text.
+const FREE_TEXT: &[(Level, &str, usize)] = &[
+    (Level::Configure, "set", 1),
+    (Level::Options, "set", 1),
+    (Level::Corosync, "set", 1),
+    (Level::History, "exclude", 0),
+];
+
+fn is_among(commands: Commands, level: Level, command: &Command) -> bool {
+    commands.iter().any(|(at, names)| *at == level && names.contains(&command.name))
+}
+
+/// Whether a call may change the cluster, this machine or a file.
+pub fn changes(level: Level, call: &Call<'_>) -> bool {
+    let command = call.command;
+    if level.commands().iter().all(|own| own.name != command.name) {
+        // Help, navigation, and the status.
+        return false;
+    }
+    let is_preview =
+        takes(level, command, DRY_RUN) && call.arguments.iter().any(|it| it.text == DRY_RUN);
+    let only_shows =
+        is_among(WITH_VERB, level, command) && matches!(call.get(1), Some("show" | "check"));
+    match MOSTLY_HARMLESS.iter().any(|(at, _)| *at == level) {
+        _ if is_preview || only_shows => false,
+        true => is_among(MOSTLY_HARMLESS, level, command),
+        false => !is_among(HARMLESS, level, command),
+    }
+}
+
+/// The options in a usage, each with whether the next word is its value.
+fn listed(usage: &str) -> impl Iterator<Item = (&str, bool)> {
+    let is_separator = |c: char| !c.is_ascii_alphanumeric() && c != '-' && c != '_';
+    let starts = usage.match_indices('-').map(|(at, _)| at);
+    starts.filter(move |at| usage[..*at].ends_with(is_separator)).map(move |at| {
+        let rest = &usage[at..];
+        let (name, after) = rest.split_at(rest.find(is_separator).unwrap_or(rest.len()));
+        (name, after.starts_with(" <") || after.starts_with(" \""))
+    })
+}
+
+/// `-m` stands for `--reason`.
+fn long_form(word: &str) -> &str {
+    if word == "-m" { "--reason" } else { word.split('=').next().unwrap_or(word) }
+}
+
+fn takes(level: Level, command: &Command, option: &str) -> bool {
+    let is_unlisted = |(at, name, options): &(Level, &str, &[&str])| {
+        (*at, *name) == (level, command.name) && options.contains(&option)
+    };
+    listed(command.usage).any(|(name, _)| name == option) || UNLISTED.iter().any(is_unlisted)
+}
+
+/// A negative number or score is none.
+fn is_option(word: &str, allows_short: bool) -> bool {
+    let is_name = |text: &str| text.starts_with(|c: char| c.is_ascii_alphabetic());
+    let is_score = word.get(..4).is_some_and(|it| it.eq_ignore_ascii_case("-inf"));
+    word.strip_prefix("--").is_some_and(is_name)
+        || (allows_short && !is_score && word.strip_prefix('-').is_some_and(is_name))
+}
+
+/// Refuses an option that the command does not have, before it runs.
+///
+/// # Errors
+/// There is one.
+pub fn check_options(level: Level, call: &Call<'_>) -> Outcome {
+    let command = call.command;
+    let is_statement = matches!(command.complete, [Argument::Statement(_)]);
+    let is_free = |at: usize| {
+        FREE_TEXT.contains(&(level, command.name, at))
+            || (at == 3 && is_among(WITH_VERB, level, command))
+    };
+    let mut words = call.arguments.iter().enumerate().take_while(|(_, word)| word.text != "--");
+    while let Some((at, word)) = words.next() {
+        let option = long_form(&word.text);
+        let is_help =
+            matches!(option, "--help" | "-h") && matches!(command.name, "property" | "help");
+        let is_left_to_command = is_among(OWN_PARSER, level, command) && option != DRY_RUN;
+        if word.quoted
+            || is_free(at)
+            || is_help
+            || is_left_to_command
+            || !is_option(option, !is_statement)
+        {
+            continue;
+        }
+        if !takes(level, command, option) {
+            return Err(unknown(command, option).at(call.place(at)).into());
+        }
+        if !word.text.contains('=') && listed(command.usage).any(|it| it == (option, true)) {
+            words.next();
+        }
+    }
+    Ok(())
+}
+
+fn unknown(command: &Command, option: &str) -> Message {
+    let help = match (option, nearest(option, listed(command.usage).map(|(name, _)| name))) {
+        (DRY_RUN, _) => "to preview a change, use 'configure commit --dry-run', 'apply --dry-run' or a shadow CIB".into(),
+        ("-w" | "--wait" | "-F" | "--force" | "-y" | "--yes", _) => format!("put it before the command: crm {option} ..."),
+        (_, Some(near)) => format!("did you mean {near}?"),
+        (_, None) => format!("usage: {}", command.usage),
+    };
+    Message::error(format!("{}: no such option: {option}; nothing was changed", command.name))
+        .help(help)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_tables_name_commands_that_exist() {
+        let lists = [HARMLESS, MOSTLY_HARMLESS, WITH_VERB, OWN_PARSER].concat();
+        let named = lists
+            .into_iter()
+            .flat_map(|(level, names)| names.iter().map(move |name| (level, *name)));
+        let named = named
+            .chain(UNLISTED.iter().map(|it| (it.0, it.1)))
+            .chain(FREE_TEXT.iter().map(|it| (it.0, it.1)));
+        for (level, name) in named {
+            assert!(level.commands().iter().any(|it| it.name == name), "{level:?} {name}");
+        }
+    }
+
+    /// Only the check runs, because many commands would change this machine.
+    #[test]
+    fn every_command_refuses_options_that_it_does_not_have() {
+        for (level, command) in
+            Level::ALL.iter().flat_map(|level| level.commands().iter().map(move |it| (*level, it)))
+        {
+            let is_accepted = |option: &str| {
+                let text = format!("{} a b {option}", command.name);
+                let words = crm_language::words(&text, 0).unwrap();
+                let source = std::rc::Rc::default();
+                check_options(
+                    level,
+                    &Call { command, name: &words[0], arguments: &words[1..], source: &source },
+                )
+                .is_ok()
+            };
+            assert_eq!(
+                is_accepted("--node=n2"),
+                is_among(OWN_PARSER, level, command),
+                "{}",
+                command.usage
+            );
+            assert_eq!(is_accepted(DRY_RUN), command.usage.contains(DRY_RUN), "{}", command.usage);
+            assert!(
+                listed(command.usage).all(|(option, _)| is_accepted(option)),
+                "{}",
+                command.usage
+            );
+            assert!(is_accepted("-5") && is_accepted("-INFINITY"), "{}", command.usage);
+        }
+    }
+}

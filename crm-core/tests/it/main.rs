@@ -4,4 +4,5 @@ mod chains;
 mod layers;
 mod limits;
 mod names;
+mod releases;
 mod rules;

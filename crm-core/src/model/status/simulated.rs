@@ -338,9 +338,9 @@ impl<'a> StatusEditor<'a> {
             _ => 0,
         };
         let value = match release {
-            Release::V2 => "value++".to_string(),
             Release::V3 if is_fatal => "INFINITY".to_string(),
-            Release::V3 => before.saturating_add(1).to_string(),
+            _ if release.counts_injected_failures() => before.saturating_add(1).to_string(),
+            _ => "value++".to_string(),
         };
         let attributes = [(count, value), (last, time.to_string())];
         for (name, value) in &attributes {

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::scheduler::input::{cancel_config, op_config, op_params};
+use crate::scheduler::input::{cancel_config, op_config_on, op_params};
 use crate::scheduler::model::{
-    ActionIx, Key, Marks, NodeIx, NotifyKind, Release, RscIx, Table, Task, Variant, View,
+    ActionIx, Key, Marks, NodeIx, NotifyKind, RscIx, Table, Task, Variant, View,
 };
 use crate::transition::{Action, ActionId, ActionKind, AgentRef, Mark, NodeRef, ResourceRef};
 
@@ -124,14 +124,16 @@ fn meta(plan: &Plan, ix: ActionIx, place: Option<NodeIx>) -> Table {
     let action = &plan[ix];
     let mut meta = match (action.rsc, &action.key) {
         (Some(rsc), Key::Op(task, interval)) if action.marks.has(Marks::MADE_TO_CANCEL) => {
-            cancel_config(plan, rsc, task, *interval).meta
+            cancel_config(plan, rsc, task, *interval, action.node).meta
         }
-        (Some(rsc), Key::Op(task, interval)) => op_config(plan, rsc, task, *interval).meta,
-        (Some(rsc), _) => op_config(plan, rsc, &Task::Notify, 0).meta,
+        (Some(rsc), Key::Op(task, interval)) => {
+            op_config_on(plan, rsc, task, *interval, action.node).meta
+        }
+        (Some(rsc), _) => op_config_on(plan, rsc, &Task::Notify, 0, action.node).meta,
         (None, _) => Table::default(),
     };
     for extra in &action.extra {
-        if extra.overwrites || plan.release.shows_what_counts() {
+        if extra.overwrites || plan.release.planned_meta_wins() {
             meta.set(extra.name.clone(), extra.value.clone());
         } else {
             meta.set_default(&extra.name, &extra.value);
@@ -175,7 +177,9 @@ fn attributes(plan: &Plan, ix: ActionIx, place: Option<NodeIx>) -> BTreeMap<Stri
     }
     add_guest(plan, ix, &mut out);
     // Newer executors know the attributes themselves (N-64).
-    if let (Task::Fence, Some(node), Release::V2) = (&action.task, action.node, plan.release) {
+    if let (Task::Fence, Some(node)) = (&action.task, action.node)
+        && !plan.release.fencing_omits_attributes()
+    {
         for (name, value) in &plan[node].attributes {
             out.meta(name, value, false);
         }

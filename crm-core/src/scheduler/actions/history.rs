@@ -317,7 +317,7 @@ fn cancel_recorded(
     let (interval, call) = (recorded.interval, recorded.call);
     let cancel = recurring::cancel(plan, rsc, task, interval, node);
     plan.run.journal.needed(cancel, self::recorded(history, entry, remark));
-    if plan.release.shows_what_counts() {
+    if plan.release.planned_meta_wins() {
         plan[cancel].set_meta("call-id", call.to_string());
     } else {
         plan[cancel].add_meta("call-id", call.to_string());

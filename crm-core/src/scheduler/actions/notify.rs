@@ -411,7 +411,7 @@ fn tell_after(plan: &mut Plan, rsc: RscIx, node: NodeIx, points: Points, variabl
 }
 
 fn add_variables(plan: &mut Plan, ix: ActionIx, variables: &[Variable]) {
-    if plan.release.shows_what_counts() {
+    if plan.release.planned_meta_wins() {
         variables.iter().for_each(|(name, value)| plan[ix].set_meta(name, value));
         return;
     }

@@ -11,7 +11,7 @@ use crate::scheduler::model::{
     View, ruled,
 };
 
-use super::ops::{op_params, op_timeout};
+use super::ops::{op_params, op_timeout_on};
 
 /// Compares a history entry with the configuration (I-189).
 pub fn compare(
@@ -176,7 +176,8 @@ fn main_parameters(
     for (name, value) in parameters.pairs().iter().chain(own.pairs()) {
         table.set_default(name, value);
     }
-    let timeout = (interval > 0).then(|| op_timeout(cluster, rsc, task, interval).to_string());
+    let timeout =
+        (interval > 0).then(|| op_timeout_on(cluster, rsc, task, interval, node).to_string());
     filter(&mut table, timeout.as_deref());
     (table, !own.is_empty())
 }

@@ -83,7 +83,7 @@ pub fn effective(
         // Only who reads a failure looks ahead to when it expires, also where it never does:
         // Pacemaker then looks a second after it, as if the dropped timeout were 0, or under the
         // newer rules when the timeout would have ended (N-73).
-        let newer = view.cluster().release.failures_find_their_operation();
+        let newer = view.cluster().release.dropped_timeouts_set_recheck();
         view.run().recheck(if newer { found.last_failure + before + 1 } else { over });
     }
     found

@@ -24,7 +24,8 @@ use super::model::{Attributes, Cluster, Options, Release, Run, Severity, Subject
 pub(super) use doc::Document;
 pub use history::{Recorded, Recorder};
 pub use ops::{
-    DEFAULT_TIMEOUT, OpConfig, cancel_config, find_op, op_config, op_params, op_timeout,
+    DEFAULT_TIMEOUT, OpConfig, cancel_config, find_op, op_config, op_config_on, op_params,
+    op_timeout,
 };
 
 /// What a run starts from.
@@ -121,7 +122,7 @@ pub(crate) fn values(
 /// upgrades once, beforehand.
 pub(super) fn today(input: &Input<'_>) -> Option<Result<Element, UpgradeError>> {
     let upgraded = needs_upgrade(input.cib).then(|| upgrade(input.cib));
-    if input.release == Release::V2 {
+    if input.release < Release::V3 {
         return upgraded;
     }
     match upgraded {

@@ -53,26 +53,49 @@ pub fn find_op<'a>(
 
 /// Everything about an operation (I-111 to I-118). `interval` in ms.
 pub fn op_config(cluster: &Cluster, rsc: RscIx, task: &Task, interval: u32) -> OpConfig {
-    configured(cluster, rsc, task, interval, find_op(cluster, rsc, task, interval, true))
+    op_config_on(cluster, rsc, task, interval, None)
+}
+
+/// As [`op_config`], with the node that rules may ask about (N-81).
+pub fn op_config_on(
+    cluster: &Cluster,
+    rsc: RscIx,
+    task: &Task,
+    interval: u32,
+    node: Option<NodeIx>,
+) -> OpConfig {
+    configured(cluster, rsc, task, interval, find_op(cluster, rsc, task, interval, true), node)
 }
 
 /// Everything about an operation of the history. What is configured for it is found by the key that
 /// it was recorded under, as Pacemaker does.
-pub fn recorded_config(cluster: &Cluster, rsc: RscIx, task: &Task, op: &HistoryOp) -> OpConfig {
+pub fn recorded_config(
+    cluster: &Cluster,
+    rsc: RscIx,
+    task: &Task,
+    op: &HistoryOp,
+    node: NodeIx,
+) -> OpConfig {
     let names = std::iter::once(&cluster[rsc].id).chain(&cluster[rsc].history_name);
     let mut keys = names.map(|name| format!("{name}_{}_{}", task.as_str(), op.interval));
     let known = cluster.release.failures_find_their_operation() || keys.any(|key| *op.key == *key);
     let found = find_op(cluster, rsc, task, op.interval, true).filter(|_| known);
-    configured(cluster, rsc, task, op.interval, found)
+    configured(cluster, rsc, task, op.interval, found, Some(node))
 }
 
 /// Everything about the cancellation of an operation that the plan does not know otherwise: it
 /// has what is configured for the operation, but rules see the name of a cancellation. Under
 /// the newer rules it has the defaults only (N-64).
-pub fn cancel_config(cluster: &Cluster, rsc: RscIx, task: &Task, interval: u32) -> OpConfig {
+pub fn cancel_config(
+    cluster: &Cluster,
+    rsc: RscIx,
+    task: &Task,
+    interval: u32,
+    node: Option<NodeIx>,
+) -> OpConfig {
     let op = find_op(cluster, rsc, task, interval, true);
     let op = op.filter(|_| !cluster.release.shows_what_counts());
-    configured(cluster, rsc, &Task::Cancel, interval, op)
+    configured(cluster, rsc, &Task::Cancel, interval, op, node)
 }
 
 fn configured(
@@ -81,8 +104,9 @@ fn configured(
     task: &Task,
     interval: u32,
     op: Option<&OpDef>,
+    node: Option<NodeIx>,
 ) -> OpConfig {
-    let (mut meta, timeout) = timed_meta(cluster, rsc, task, interval, op);
+    let (mut meta, timeout) = timed_meta(cluster, rsc, task, interval, op, node);
     meta.remove("id");
     if interval > 0 {
         meta.set("interval", interval.to_string());
@@ -137,10 +161,27 @@ pub fn complaints(cluster: &Cluster, rsc: RscIx, task: &Task, interval: u32) -> 
     op_config(cluster, rsc, task, interval).complaints
 }
 
-/// The timeout of an operation in ms, as [`op_config`] has it.
+/// The timeout of an operation in ms; the longest one if it depends on the node (N-81).
 pub fn op_timeout(cluster: &Cluster, rsc: RscIx, task: &Task, interval: u32) -> i64 {
     let op = find_op(cluster, rsc, task, interval, true);
-    timed_meta(cluster, rsc, task, interval, op).1
+    let on = |node| timed_meta(cluster, rsc, task, interval, op, node).1;
+    let has_rules = |blocks: &Blocks| blocks.iter().any(|block| !block.rules.is_empty());
+    let varies = cluster.release.operations_see_nodes()
+        && (has_rules(&cluster.op_defaults) || op.is_some_and(|op| has_rules(&op.meta)));
+    let nodes = cluster.node_order.iter().filter(|_| varies);
+    nodes.map(|&node| on(Some(node))).max().unwrap_or_else(|| on(None))
+}
+
+/// The timeout of an operation on a node in ms, as [`op_config_on`] has it.
+pub fn op_timeout_on(
+    cluster: &Cluster,
+    rsc: RscIx,
+    task: &Task,
+    interval: u32,
+    node: NodeIx,
+) -> i64 {
+    let op = find_op(cluster, rsc, task, interval, true);
+    timed_meta(cluster, rsc, task, interval, op, Some(node)).1
 }
 
 /// The combined meta values, and the timeout that they give (I-112).
@@ -150,11 +191,13 @@ fn timed_meta(
     task: &Task,
     interval: u32,
     op: Option<&OpDef>,
+    node: Option<NodeIx>,
 ) -> (Table, i64) {
-    let mut meta = merged_meta(cluster, rsc, task, interval, op);
+    let node = node.filter(|_| cluster.release.operations_see_nodes());
+    let mut meta = merged_meta(cluster, rsc, task, interval, op, node);
     if cluster[rsc].is_fence_device
         && (*task == Task::Start || is_probe(task, interval))
-        && let Some(timeout) = cluster.params(rsc, None).get("pcmk_monitor_timeout")
+        && let Some(timeout) = cluster.params(rsc, node).get("pcmk_monitor_timeout")
     {
         meta.set("timeout", timeout);
     }
@@ -204,9 +247,14 @@ fn merged_meta(
     task: &Task,
     interval: u32,
     op: Option<&OpDef>,
+    node: Option<NodeIx>,
 ) -> Table {
     let resource = &cluster[rsc];
+    let attribute = |name: &str| -> Option<Arc<str>> {
+        node.and_then(|n| cluster[n].attributes.get(name).cloned())
+    };
     let context = Context {
+        node: node.is_some().then_some(&attribute),
         agent: Some(resource.agent.name()),
         operation: Some((task.as_str(), interval)),
         ..cluster.rule_context()
@@ -220,7 +268,14 @@ fn merged_meta(
         }
     }
     if let Some(op) = op {
-        combine(&op.meta, &context, !first_wins, &mut meta);
+        if !first_wins && cluster.release.highest_set_wins() {
+            // The last set wins, and they are sorted by falling scores.
+            for equal in op.meta.chunk_by(|a, b| a.score == b.score).rev() {
+                combine(equal, &context, true, &mut meta);
+            }
+        } else {
+            combine(&op.meta, &context, !first_wins, &mut meta);
+        }
         for (name, value) in &op.attributes {
             meta.set(name.clone(), value.clone());
         }

@@ -109,6 +109,8 @@ impl Reader<'_> {
         o.priority_fencing_delay = self.seconds("priority-fencing-delay");
         if self.release.joining_may_time_out() {
             o.node_pending_timeout = self.seconds("node-pending-timeout");
+        }
+        if self.release.remotes_may_be_elsewhere() {
             o.fence_remote_without_quorum = self.bool("fence-remote-without-quorum");
         }
         o.cluster_delay = self.interval_text("cluster-delay");
@@ -187,7 +189,7 @@ impl Reader<'_> {
     /// Reads what a partition without quorum does; without fencing, no node can be killed for it
     /// (I-29, I-30).
     fn quorum_policy(&mut self, o: &Options, root: &Element) -> QuorumPolicy {
-        let new = self.release == Release::V3;
+        let new = self.release.knows_policy_fence();
         let known = |text: &str| match text {
             "stop" => Some(QuorumPolicy::Stop),
             "freeze" => Some(QuorumPolicy::Freeze),

@@ -61,7 +61,7 @@ pub(crate) use node_index::NodeIndex;
 pub use options::{HealthStrategy, Options, PlacementStrategy, QuorumPolicy};
 pub use pairs::{Block, Blocks, Table};
 pub(crate) use params::ruled;
-pub use release::{FEATURE_SET, Release};
+pub use release::{DAEMON_FEATURE_SET, FEATURE_SET, Release};
 pub use resource::{
     Agent, BundleData, CloneData, GroupData, OpDef, PartialMigration, Replica, Resource, Variant,
 };

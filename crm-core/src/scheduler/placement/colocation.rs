@@ -430,7 +430,7 @@ impl Placing<'_> {
         let instances = self.c[clone].children.clone();
         let role = self.c[ix].primary_role;
         let score = self.c[ix].score;
-        let by_attribute = self.c.release.promotion_needs_role();
+        let by_attribute = self.c.release.partners_go_by_attribute();
         let places = if by_attribute { self.places_of(ix, Place::Name) } else { None };
         let fits = |other: RscIx, mine: NodeIx, theirs: NodeIx| {
             let place = |node: NodeIx| self.place_for(other, Some(node), &places);

@@ -116,7 +116,7 @@ impl Placing<'_> {
         else {
             return Score::ZERO;
         };
-        let seen = if self.c.release.parts_see_colocations() { instance } else { parent };
+        let seen = if self.c.release.instances_see_everything() { instance } else { parent };
         if self.c[seen].this_with.is_empty() && self.c[seen].with_this.is_empty() {
             return self.c[node].score;
         }
@@ -145,6 +145,7 @@ impl Placing<'_> {
         let available = table.filter(|&(n, _)| self.c[n].available()).count();
         let available = u32::try_from(available).unwrap_or(u32::MAX);
         let all = limits.max < available;
+        self.review_instances(instances);
         let optimal = limits.max.checked_div(available).unwrap_or(1).max(1);
         let mut placed = 0;
         for &instance in instances {
@@ -204,18 +205,29 @@ impl Placing<'_> {
             return false;
         }
         self.ban_impossible_nodes(instance, per_node);
-        let before = preferred.map(|node| (node, self.c[instance].allowed.clone()));
+        let before = preferred.map(|node| (node, self.tables_of(instance)));
         let Some(chosen) = self.assign_anew(instance, preferred, false) else { return false };
         if let Some((wanted, before)) = before
             && chosen != wanted
         {
-            self.c[instance].allowed = before;
-            self.unassign(instance);
+            // Pacemaker leaves the members of a group where they are, and so never settles (P-114).
+            let is_whole = before.len() > 1 && self.c.is_current();
+            for (rsc, table) in before.into_iter().filter(|(rsc, _)| is_whole || *rsc == instance) {
+                self.c[rsc].allowed = table;
+                self.unassign(rsc);
+                self.c[rsc].decided &= !is_whole;
+            }
             return false;
         }
         let owner = self.c[instance].parent.unwrap_or(instance);
         self.c[owner].allowed.count_instance(chosen);
         true
+    }
+
+    /// Copies of the tables of an instance and of its members.
+    fn tables_of(&self, instance: RscIx) -> Vec<(RscIx, ScoreTable)> {
+        let table = |rsc: RscIx| (rsc, self.c[rsc].allowed.clone());
+        self.c.descendants(instance).into_iter().map(table).collect()
     }
 
     /// Tries to leave an instance on its node. Where it finds another one better, a place there is
@@ -225,8 +237,7 @@ impl Placing<'_> {
         if !allowed || self.c[instance].in_progress {
             return false;
         }
-        let table = |rsc: RscIx| (rsc, self.c[rsc].allowed.clone());
-        let before: Vec<_> = self.c.descendants(instance).into_iter().map(table).collect();
+        let before = self.tables_of(instance);
         let owner = self.c[instance].parent.unwrap_or(instance);
         let unreserved = self.c[owner].allowed.clone();
         let mut stays = false;

@@ -2,10 +2,12 @@
 //! pass on that it is in, or that are in it. The older rules hand lists on while they assign (P-102,
 //! P-112).
 
+use crate::Score;
 use crate::scheduler::constraints::{Side, insert_into};
-use crate::scheduler::model::{ColocationIx, RscIx, Variant};
+use crate::scheduler::model::{ColocationIx, RscIx, Variant, View};
 
 use super::Placing;
+use super::colocation::has_influence;
 
 /// The colocations of a resource itself, as dependent and as primary.
 #[derive(Clone, Debug, Default)]
@@ -51,6 +53,20 @@ impl Placing<'_> {
         }
     }
 
+    /// Renews the lists of instances that are about to be placed, where these depend on which nodes are available:
+    /// remote nodes become so when their connections are placed (N-35).
+    pub(super) fn review_instances(&mut self, instances: &[RscIx]) {
+        let release = self.c.release;
+        if !release.parts_see_colocations() || release.instances_see_everything() {
+            return;
+        }
+        let parts: Vec<RscIx> = instances.iter().flat_map(|&it| self.c.descendants(it)).collect();
+        for rsc in parts {
+            self.c[rsc].this_with = self.seen_by(rsc, Side::Dependent, false);
+            self.c[rsc].with_this = self.seen_by(rsc, Side::Primary, false);
+        }
+    }
+
     /// What is promotable inside a bundle sees the bundle's colocations once only roles are left to
     /// be chosen (N-52).
     pub(super) fn show_bundle_colocations(&mut self, rsc: RscIx) {
@@ -75,7 +91,7 @@ impl Placing<'_> {
         match self.c[rsc].variant {
             Variant::Primitive if rsc != seen.by => self.add_some(rsc, seen, true, false),
             Variant::Primitive | Variant::Clone(_) => {
-                self.add_all(rsc, seen);
+                self.pass_on(rsc, seen);
                 if let Some(parent) = parent {
                     self.look(parent, seen);
                 }
@@ -83,10 +99,40 @@ impl Placing<'_> {
             Variant::Group(_) => self.look_at_group(rsc, seen),
             Variant::Bundle(_) => {
                 if seen.by == rsc || seen.roles || self.instances_of(rsc).contains(&seen.by) {
-                    self.add_all(rsc, seen);
+                    self.pass_on(rsc, seen);
                 }
             }
         }
+    }
+
+    /// Adds the colocations of a resource, or those of them that its instances see. In 2.1.6, instances that are on
+    /// every node anyway see only what keeps them from one (N-35).
+    fn pass_on(&mut self, rsc: RscIx, seen: &mut Seen) {
+        if rsc == seen.by || self.c.release.instances_see_everything() {
+            return self.add_all(rsc, seen);
+        }
+        let own = self.own[rsc.ix()].0[side_index(seen.side)].clone();
+        let scarce = !own.is_empty() && self.has_spare_nodes(rsc);
+        for ix in own {
+            let score = self.c[ix].score;
+            let counts = scarce || score < Score::ZERO;
+            let counts = match seen.side {
+                Side::Dependent => counts || score.is_infinite(),
+                Side::Primary => counts && has_influence(self.c, ix, seen.by),
+            };
+            if counts {
+                insert_into(self.c, &mut seen.list, seen.side, ix);
+            }
+        }
+    }
+
+    /// Whether a clone or bundle has fewer instances than nodes that are available to it.
+    fn has_spare_nodes(&self, rsc: RscIx) -> bool {
+        let instances = match self.c[rsc].clone_data() {
+            Some(clone) => clone.max as usize,
+            None => self.instances_of(rsc).len(),
+        };
+        self.c[rsc].allowed.iter().filter(|&(node, _)| self.c[node].available()).count() > instances
     }
 
     /// The first member follows what the group follows, and others follow the last one; the group sees
@@ -112,7 +158,8 @@ impl Placing<'_> {
         if let Some(parent) = self.c[group].parent {
             self.look(parent, seen);
         }
-        if self.c[group].group_data().is_some_and(|data| data.colocated) {
+        let colocated = self.c[group].group_data().is_some_and(|data| data.colocated);
+        if colocated && self.c.release.groups_see_members() {
             let by = seen.by;
             for member in members.into_iter().filter(|&member| member != by) {
                 self.look(member, seen);
@@ -130,16 +177,17 @@ impl Placing<'_> {
         }
     }
 
-    /// Adds all those of a resource. Where some are known already, Pacemaker 3 adds the first one as
-    /// often as there are any, and so do we, to decide as it does.
+    /// Adds all those of a resource. Where some are known already, newer releases add the first one as
+    /// often as there are any, and so do we, to decide as they do (N-39).
     fn add_all(&mut self, rsc: RscIx, seen: &mut Seen) {
         let own = self.own[rsc.ix()].0[side_index(seen.side)].clone();
         if seen.list.is_empty() {
             seen.list = own;
             return;
         }
-        for _ in &own {
-            insert_into(self.c, &mut seen.list, seen.side, own[0]);
+        let repeats = self.c.release.repeats_first_colocation();
+        for &ix in &own {
+            insert_into(self.c, &mut seen.list, seen.side, if repeats { own[0] } else { ix });
         }
     }
 }

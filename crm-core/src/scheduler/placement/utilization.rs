@@ -21,7 +21,7 @@ impl Placing<'_> {
         if !self.c.show_utilization {
             return;
         }
-        let hides_bundles = self.c.release.capacities_go_below_zero();
+        let hides_bundles = self.c.release.hides_capacities_of_bundles();
         for &node in &self.c.node_order {
             let container = self.c.guest_container(node).filter(|_| hides_bundles);
             if container.is_some_and(|container| self.c.bundle_of(container).is_some()) {

@@ -44,9 +44,9 @@ pub fn result_text(rc: i32) -> &'static str {
 /// The same in the words of the cluster's release.
 pub fn exit_text(release: Release, rc: i32) -> &'static str {
     match (release, u8::try_from(rc)) {
-        (Release::V2, _) => result_text(rc),
         (Release::V3, Ok(rc)) => exit_status_text(rc),
         (Release::V3, Err(_)) => "Unknown exit status",
+        _ => result_text(rc),
     }
 }
 
@@ -141,7 +141,7 @@ pub fn failed_operations(cluster: &Cluster) -> impl Iterator<Item = (&History, &
         let op = history.ops.get(failed.op)?;
         // Pacemaker 2 identifies them by their keys. Releases before 1.0 wrote none; it lists the first of those on
         // each node.
-        if cluster.release == Release::V2 && !op.has_key && !nameless.insert(history.node) {
+        if cluster.release < Release::V3 && !op.has_key && !nameless.insert(history.node) {
             return None;
         }
         (!is_masked(op)).then_some((history, op))

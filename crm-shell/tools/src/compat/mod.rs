@@ -18,15 +18,12 @@ const NOT_VALIDATED: &str = "Schema validation of configuration is disabled (ena
      encouraged and prevents common misconfigurations)";
 
 /// The same, as newer releases say it (N-70).
-const NOT_VALIDATED_BY_3: &str = "Schema validation of configuration is disabled (support for \
+const NOT_VALIDATED_ANY_MORE: &str = "Schema validation of configuration is disabled (support for \
      validate-with set to \"none\" is deprecated and will be removed in a future release)";
 
 /// The notice about a document that nobody checks.
 fn not_validated(release: Release) -> &'static str {
-    match release {
-        Release::V2 => NOT_VALIDATED,
-        Release::V3 => NOT_VALIDATED_BY_3,
-    }
+    if release.calls_validation_deprecated() { NOT_VALIDATED_ANY_MORE } else { NOT_VALIDATED }
 }
 
 /// Whether a document says that nobody has to check it.

@@ -12,10 +12,7 @@ use crate::render::report::{Part, Style, write_text};
 
 /// The version of the output's schema that we follow.
 pub fn api_version(release: Release) -> &'static str {
-    match release {
-        Release::V2 => "2.25",
-        Release::V3 => "2.42",
-    }
+    if release == Release::V3 { "2.42" } else { "2.25" }
 }
 
 /// Elements whose text is a document of its own, unless they have attributes.

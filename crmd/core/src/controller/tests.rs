@@ -211,7 +211,7 @@ fn a_lone_node_introduces_itself_and_plans() {
         status::transient(n.controller.replica().cib(), ME, "#feature-set").map(str::to_string);
     assert_eq!(
         said.as_deref(),
-        Some(crm_core::scheduler::model::FEATURE_SET),
+        Some(crm_core::scheduler::model::DAEMON_FEATURE_SET),
         "before it was configured"
     );
     n.planned(Graph::default());

@@ -248,15 +248,7 @@ fn compare_change(w: &mut World, random: &mut Rng) {
     let change = draw_change(cib.child_or_insert("configuration"), &w.listed(), random);
     let prediction = predict(w, &cib, &Question::default());
     w.trace(NodeId(1), format_args!("change: {change}; {:?}", prediction.notes));
-    // As in Pacemaker, a mandatory location puts all instances of a cloned group on one node, again and again.
-    if !prediction.is_stable {
-        return assert!(
-            cib.descendants()
-                .any(|it| it.name() == "rsc_location" && it.attr("score") == Some("INFINITY"))
-                && cib.descendants().filter(|it| it.name() == "group").count() > 1,
-            "{change} is said not to settle"
-        );
-    }
+    assert!(prediction.is_stable, "{change} is said not to settle");
     let is_disturbing =
         |text: &str| ["stop ", "demote ", "migrate_to "].iter().any(|it| text.starts_with(it));
     let mut predicted = BTreeSet::new();

@@ -153,7 +153,7 @@ impl Reader<'_> {
         let Entry { rsc, node, .. } = entry;
         let op = entry.op(cluster);
         let task = op.task.clone().unwrap_or(Task::Monitor);
-        let config = recorded_config(cluster, rsc, &task, op);
+        let config = recorded_config(cluster, rsc, &task, op, node);
         for text in &config.complaints {
             let subject = Subject::object(&cluster[rsc].xml_id);
             cluster.run.say(Severity::ConfigError, subject, text.clone());

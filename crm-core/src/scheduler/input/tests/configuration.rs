@@ -259,7 +259,7 @@ fn a_cancellation_has_what_the_operation_has_but_not_its_name() {
     let cluster = Case::new().resources(&primitive("A", ops)).more(defaults).load();
     let a = rsc(&cluster, "A");
     let monitor = op_config(&cluster, a, &Task::Monitor, 10_000);
-    let cancel = cancel_config(&cluster, a, &Task::Monitor, 10_000);
+    let cancel = cancel_config(&cluster, a, &Task::Monitor, 10_000, None);
     assert_eq!((monitor.timeout, cancel.timeout), (11_000, 11_000));
     assert_eq!(monitor.meta.get("record-pending"), Some("false"));
     assert_eq!(cancel.meta.get("record-pending"), None);

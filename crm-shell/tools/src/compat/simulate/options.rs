@@ -38,8 +38,8 @@ pub const GROUPS: &[Group] = &[
             ),
             long(
                 "release",
-                Value::Required("2|3"),
-                "Use the rules of Pacemaker 2 or 3 (default: as the CIB selects)",
+                Value::Required("VERSION"),
+                "Use the rules of Pacemaker 2.1.5 (or 2) to 2.1.9, or 3 (default: as the CIB selects)",
             ),
             opt('P', "profile", Value::Required("DIR"), "Time every XML file of a directory"),
             opt('N', "repeat", Value::Required("N"), "With --profile, how often each file is run"),
@@ -229,7 +229,9 @@ pub fn read(arguments: &[String]) -> Result<Request, (String, Exit)> {
         None => None,
         Some((_, Some(release))) => Some(release),
         Some((text, None)) => {
-            return Err(usage(format!("--release is 2 or 3, not “{text}”")));
+            return Err(usage(format!(
+                "--release is 2.1.5 (or 2), 2.1.6, 2.1.7, 2.1.8, 2.1.9 or 3, not “{text}”"
+            )));
         }
     };
     Ok(Request::Go(Box::new(Options { release, ..options(&parsed, format, repeat) })))

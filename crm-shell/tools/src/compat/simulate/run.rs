@@ -297,7 +297,7 @@ fn modifications(changes: &[Change]) -> Element {
 fn show_decisions(schedule: &Schedule, options: &Options, output: &mut Output<'_>) {
     let plan = &schedule.plan;
     if options.scores || options.utilization {
-        let word = if plan.release == Release::V3 { "Assignment" } else { "Allocation" };
+        let word = if plan.release.names_assignment() { "Assignment" } else { "Allocation" };
         let (title, tag) = match (options.scores, options.utilization) {
             (true, true) => {
                 (format!("{word} Scores and Utilization Information"), "allocations_utilizations")

@@ -51,12 +51,10 @@ enum Verdict {
 impl Verdict {
     fn text(self, release: Release) -> &'static str {
         match (release, self) {
-            (Release::V2, Verdict::Invalid) => "Errors found during check: config not valid",
-            (Release::V2, Verdict::Doubtful) => {
-                "Warnings found during check: config may not be valid"
-            }
             (Release::V3, Verdict::Invalid) => "Configuration invalid",
             (Release::V3, Verdict::Doubtful) => "Configuration may need attention",
+            (_, Verdict::Invalid) => "Errors found during check: config not valid",
+            (_, Verdict::Doubtful) => "Warnings found during check: config may not be valid",
         }
     }
 }
@@ -213,16 +211,16 @@ fn refuse(run: &mut Run<'_>, release: Release, verdict: Verdict) -> Exit {
     let text = verdict.text(release);
     let hint = !run.options.has("verbose");
     match release {
-        Release::V2 => {
+        Release::V3 if hint && !run.out.is_xml() => {
+            run.out.error(&format!("{text} (-V may provide more detail)"))
+        }
+        Release::V3 => run.out.error(text),
+        _ => {
             run.out.error(&format!("crm_verify: {text}"));
             if hint {
                 run.out.error("-V may provide more details");
             }
         }
-        Release::V3 if hint && !run.out.is_xml() => {
-            run.out.error(&format!("{text} (-V may provide more detail)"))
-        }
-        Release::V3 => run.out.error(text),
     }
     Exit::CONFIG
 }

@@ -242,8 +242,8 @@ pub fn ticket_items(cluster: &Cluster) -> Vec<Part> {
                 _ => String::new(),
             };
             match cluster.release {
-                Release::V2 => Part::named(&*ticket.id, format!("{state}{standby}{last}")),
                 Release::V3 => Part::item(format!("{}\t{state}{standby}{last}", ticket.id)),
+                _ => Part::named(&*ticket.id, format!("{state}{standby}{last}")),
             }
         })
         .collect()

@@ -28,7 +28,7 @@ pub use xml::{nodes_element, resources_element};
 use std::collections::BTreeMap;
 
 use crm_core::cib::Element;
-use crm_core::scheduler::model::{Cluster, NodeIx, Release, RscIx, Variant};
+use crm_core::scheduler::model::{Cluster, NodeIx, RscIx, Variant};
 
 use crate::render::report::Part;
 
@@ -68,9 +68,10 @@ impl View {
             .collect()
     }
 
-    /// What is said about a resource, where Pacemaker 3 shows it.
+    /// What is said about a resource, where newer releases show it.
     fn description(&self, cluster: &Cluster, rsc: RscIx) -> Option<&str> {
-        let is_shown = cluster.release == Release::V3 && (self.described || self.without_nodes);
+        let is_shown =
+            cluster.release.shows_descriptions() && (self.described || self.without_nodes);
         self.descriptions.get(&*cluster[rsc].xml_id).filter(|_| is_shown).map(String::as_str)
     }
 

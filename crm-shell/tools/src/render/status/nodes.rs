@@ -2,7 +2,7 @@
 
 use crm_client::describe::node_state_words;
 use crm_core::scheduler::model::{
-    Cluster, FEATURE_SET, HealthStrategy, Node, NodeIx, NodeKind, Release,
+    Cluster, DAEMON_FEATURE_SET, FEATURE_SET, HealthStrategy, Node, NodeIx, NodeKind, Release,
 };
 
 use super::View;
@@ -123,10 +123,10 @@ pub fn display_name(cluster: &Cluster, view: &View, ix: NodeIx) -> String {
 /// The feature set that a member works with; under the newer rules, of one that is meant to stay. A node that knows
 /// more than its cluster uses says that of the cluster.
 pub(super) fn feature_set<'a>(cluster: &Cluster, node: &'a Node) -> Option<&'a str> {
-    let stays = node.expected_up || cluster.release == Release::V2;
+    let stays = node.expected_up || cluster.release < Release::V3;
     (node.online && node.kind == NodeKind::Member && stays).then(|| {
         match node.attr("#feature-set") {
-            Some(FEATURE_SET) => cluster.release.feature_set(),
+            Some(FEATURE_SET | DAEMON_FEATURE_SET) => cluster.release.feature_set(),
             Some(older) => older,
             None => "<3.15.1",
         }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crm_client::describe::{agent_name, configured_role, exit_text, is_active, printable_id};
 use crm_core::scheduler::model::View as _;
-use crm_core::scheduler::model::{Cluster, NodeIx, Release, Resource, Role, RscIx, Variant};
+use crm_core::scheduler::model::{Cluster, NodeIx, Resource, Role, RscIx, Variant};
 
 use super::facts::{
     active_nodes, any_in, clone_role, failed_probe, in_promotable, is_disabled, is_implicit,
@@ -115,11 +115,9 @@ fn primitive_line(
     }
     let listed = several && list_nodes && !view.without_nodes;
     let is_described = listed || view.grouped && !list_nodes;
-    match (view.descriptions.get(&*resource.xml_id), cluster.release) {
-        (Some(text), Release::V2) if is_described => line.push_str(&format!(" {text}")),
-        (Some(text), Release::V3)
-            if is_described || several || view.described || view.without_nodes =>
-        {
+    match (view.descriptions.get(&*resource.xml_id), cluster.release.shows_descriptions()) {
+        (Some(text), false) if is_described => line.push_str(&format!(" {text}")),
+        (Some(text), true) if is_described || several || view.described || view.without_nodes => {
             line.push_str(&format!(" ({text})"));
         }
         _ => {}
@@ -175,10 +173,10 @@ pub(super) fn in_maintenance(cluster: &Cluster, resource: &Resource) -> bool {
 /// What is shown of a resource that the cluster leaves alone. Newer releases say if that is for
 /// maintenance (N-70).
 fn unmanaged(cluster: &Cluster, resource: &Resource) -> Option<&'static str> {
-    match cluster.release {
-        Release::V3 if in_maintenance(cluster, resource) => Some("maintenance"),
-        Release::V2 | Release::V3 => (!resource.managed).then_some("unmanaged"),
+    if cluster.release.shows_maintenance() && in_maintenance(cluster, resource) {
+        return Some("maintenance");
     }
+    (!resource.managed).then_some("unmanaged")
 }
 
 fn titled(
@@ -197,9 +195,10 @@ fn titled(
 fn state_notes(cluster: &Cluster, rsc: RscIx) -> Vec<String> {
     let unmanaged = unmanaged(cluster, &cluster[rsc]).map(String::from);
     let disabled = is_disabled(cluster, rsc).then(|| "disabled".to_string());
-    let notes = match cluster.release {
-        Release::V2 => [unmanaged, disabled],
-        Release::V3 => [disabled, unmanaged],
+    let notes = if cluster.release.shows_maintenance() {
+        [disabled, unmanaged]
+    } else {
+        [unmanaged, disabled]
     };
     notes.into_iter().flatten().collect()
 }

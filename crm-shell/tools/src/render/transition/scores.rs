@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crm_client::describe::duration_in;
 use crm_core::cib::{Child, Element};
 use crm_core::scheduler::ScoreLine;
-use crm_core::scheduler::model::{Cluster, Note, Release};
+use crm_core::scheduler::model::{Cluster, Note};
 
 /// One line of text.
 pub fn score_text(cluster: &Cluster, line: &ScoreLine) -> String {
@@ -16,10 +16,10 @@ pub fn score_text(cluster: &Cluster, line: &ScoreLine) -> String {
             format!("{step}: {rsc} allocation score on {node}: {score}")
         }
         ScoreLine::Promotion { rsc, node, score } => {
-            let place = match (node, cluster.release) {
-                (Some(node), _) => format!("on {}", cluster[*node].name),
-                (None, Release::V2) => "on none".to_string(),
-                (None, Release::V3) => "(inactive)".to_string(),
+            let place = match node {
+                Some(node) => format!("on {}", cluster[*node].name),
+                None if cluster.release.inactive_are_last() => "(inactive)".to_string(),
+                None => "on none".to_string(),
             };
             format!("{} promotion score {place}: {score}", cluster[*rsc].id)
         }
@@ -63,10 +63,8 @@ pub fn note_lines(cluster: &Cluster, note: &Note) -> Vec<String> {
                     "Parameters to {id} for unfencing {name} changed, try '{id}:{agent}:{secure}'"
                 )
             });
-            let kind = match cluster.release {
-                Release::V2 => "Pacemaker Remote node",
-                Release::V3 => "node",
-            };
+            let kind =
+                if cluster.release.unfences_any_node() { "node" } else { "Pacemaker Remote node" };
             let notice =
                 format!("notice: Unfencing {kind} {name} because the definition of {id} changed");
             hint.into_iter().chain([notice]).collect()

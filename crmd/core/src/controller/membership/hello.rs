@@ -2,7 +2,7 @@
 
 use crm_core::model::status::transient::AttributeSets;
 use crm_core::model::status::{self, NodeState};
-use crm_core::scheduler::model::FEATURE_SET;
+use crm_core::scheduler::model::DAEMON_FEATURE_SET;
 use crm_messaging::proto::peer::{Hello, Position};
 
 use super::capabilities;
@@ -60,7 +60,7 @@ pub fn hello(cx: &Context, own: Introduction) -> Hello {
         leaving: own.is_exiting,
         restarts: Some(own.is_restarting),
         merges: true,
-        feature_set: FEATURE_SET.into(),
+        feature_set: DAEMON_FEATURE_SET.into(),
         copy: Some(mark_to_wire(&replica.mark())),
         num_updates: Some(replica.version().num_updates),
         away,

@@ -57,6 +57,10 @@ pub struct CommitRequest {
     /// There is a new version even if nothing is different.
     #[prost(bool, tag = "10")]
     pub always: bool,
+    /// crm_feature_set of the document from now on, beside a new configuration; empty: as it is. It stays as it is while a
+    /// member runs release 0.2 or older.
+    #[prost(string, tag = "11")]
+    pub feature_set: ::prost::alloc::string::String,
     #[prost(oneof = "commit_request::Change", tags = "2, 3")]
     pub change: ::core::option::Option<commit_request::Change>,
 }

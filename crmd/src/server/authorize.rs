@@ -253,6 +253,9 @@ pub(super) fn authorized_commit(
             if !wanted.schema.is_empty() {
                 after.set_attr("validate-with", &wanted.schema);
             }
+            if !wanted.feature_set.is_empty() {
+                after.set_attr("crm_feature_set", &wanted.feature_set);
+            }
             after
         }
     };
@@ -271,6 +274,7 @@ pub(super) fn authorized_commit(
     Ok(proto::CommitRequest {
         change: Some(Change::Configuration(configuration)),
         schema,
+        feature_set: after.attr("crm_feature_set").unwrap_or_default().to_string(),
         ..wanted
     })
 }

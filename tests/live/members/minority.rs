@@ -73,6 +73,23 @@ pub(super) fn restore(stage: &Stage) -> Result<(), Failed> {
     until(stage, "test -e /run/counted")
 }
 
+/// The feature set of Pacemaker 2.1.8 survives an export and an import, and a change of it restarts nothing.
+pub(super) fn feature_set(stage: &Stage) -> Result<(), Failed> {
+    form(stage, &["a"])?;
+    stage.sh("a", "crm configure schema pacemaker-3.9")?;
+    stage.sh("a", r#"cibadmin --modify --xml-text '<cib crm_feature_set="3.19.5"/>'"#)?;
+    stage.rest(&["a"])?;
+    stage.sh("a", "test $(grep -c start /srv/record) = 1")?;
+    has(&stage.sh("a", "crm cluster export /srv/backup 2>&1")?, "of Pacemaker 2.1.8")?;
+    stage.sh("a", &format!("{STOP} && rm -r /etc/crm /var/lib/crm/*"))?;
+
+    stage.sh("a", "crm cluster import /srv/backup")?;
+    stage.rest(&["a"])?;
+    has(&stage.sh("a", "cibadmin --query")?, r#"<cib crm_feature_set="3.19.5""#)?;
+    has(&stage.sh("a", "cibadmin --empty")?, r#"<cib crm_feature_set="3.19.5""#)?;
+    has(&stage.sh("a", "crm_mon -1r")?, "(maintenance)")
+}
+
 pub(super) fn restore_in_console(stage: &Stage) -> Result<(), Failed> {
     import_alone(stage)?;
     stage.sh("a", "setsid crm web --no-tls --listen 127.0.0.1:7630 > /srv/web.log 2>&1 &")?;

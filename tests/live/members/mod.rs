@@ -18,6 +18,7 @@ const SCENES: &[Scene] = &[
     scene("a_remote_node_joins_fails_and_is_revoked", remote::life_cycle),
     scene("the_last_of_four_continues_and_removes_the_others", minority::last_of_four),
     scene("a_backup_of_two_nodes_is_restored_on_one_machine", minority::restore),
+    scene("an_import_keeps_the_feature_set", minority::feature_set),
     Scene {
         needs: &["/usr/bin/curl"],
         ..scene("a_confirmation_in_the_console_completes_an_import", minority::restore_in_console)

@@ -176,11 +176,7 @@ impl Access for FileAccess {
                 self.path.display()
             )));
         }
-        for name in ["validate-with", "crm_feature_set"] {
-            if let Some(value) = base.attr(name) {
-                current.set_attr(name, value);
-            }
-        }
+        super::take_versions(&mut current, base);
         *current.child_or_insert("configuration") = configuration.clone();
         self.store(&before, self.completed(&before, current))
     }

@@ -297,6 +297,7 @@ impl Access for LiveAccess {
             base: Some(self.base_version(base)?),
             change: Some(change),
             schema: base.attr("validate-with").unwrap_or_default().into(),
+            feature_set: base.attr(super::FEATURE_SET).unwrap_or_default().into(),
             ..request(note)
         };
         self.call(REQUEST_TIMEOUT, async |c| c.commit(request).await.map(drop))

@@ -12,10 +12,23 @@ use std::time::Duration;
 use crm_api::proto;
 use crm_core::cib::{Element, ParseError};
 use crm_core::model::status::{self, NodeState};
+use crm_core::scheduler::model::Release;
 
 pub use file::FileAccess;
 pub use file::is_in_group;
 pub use live::{LiveAccess, on_slow_request};
+
+/// The attribute of a CIB that selects the scheduler's rules, together with the schema.
+const FEATURE_SET: &str = "crm_feature_set";
+
+/// Gives `base` the schema and the feature set that `document` names, which a commit on top of it then asks for.
+pub fn take_versions(base: &mut Element, document: &Element) {
+    for name in ["validate-with", FEATURE_SET] {
+        if let Some(value) = document.attr(name) {
+            base.set_attr(name, value);
+        }
+    }
+}
 
 /// On a remote node the socket exists only while a member is connected.
 fn no_daemon(socket: &std::path::Path, reason: &str) -> String {
@@ -194,19 +207,30 @@ pub trait Access {
         Err(AccessError::NeedsCluster("the history of the configuration"))
     }
 
-    /// Puts a whole document in place of the one in force, with the schema that it names. A cluster
+    /// Puts a whole document in place of the one in force, with the schema and feature set that it names. A cluster
     /// takes the configuration only: its versions and its status are its own.
     ///
     /// # Errors
     /// See [`commit`](Access::commit).
     fn replace(&mut self, base: &Element, document: &Element, command: &str) -> Result<()> {
         let mut base = base.clone();
-        if let Some(schema) = document.attr("validate-with") {
-            base.set_attr("validate-with", schema);
-        }
+        take_versions(&mut base, document);
         let configuration = document.child("configuration").cloned();
         let configuration = configuration.unwrap_or_else(|| Element::new("configuration"));
         self.commit(&base, &configuration, command)
+    }
+
+    /// A warning if `document`, which has just replaced `base`, has a feature set whose rules the cluster has not taken.
+    fn unselected_rules(&mut self, base: &Element, document: &Element) -> Option<String> {
+        let set = document.attr(FEATURE_SET).filter(|set| base.attr(FEATURE_SET) != Some(set))?;
+        let (asked, taken) = (Release::asked_by(document), Release::asked_by(&self.cib().ok()?));
+        (asked != taken).then(|| {
+            format!(
+                "the feature set {set} is that of Pacemaker {asked}, but the cluster keeps the rules of {taken} \
+                 because a node runs an older release of crm. Upgrade all nodes, then run: cibadmin --modify \
+                 --xml-text '<cib {FEATURE_SET}=\"{set}\"/>'"
+            )
+        })
     }
 
     /// Raises the configuration's epoch and changes nothing else.

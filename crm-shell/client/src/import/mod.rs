@@ -126,6 +126,9 @@ impl Client<'_> {
                 outcome => outcome?,
             }
             import_secrets(self.access)?;
+            if let Some(text) = self.access.unselected_rules(&base, &document) {
+                self.warn(text);
+            }
             self.note(format!(
                 "{} resources are taken over from {file}, in maintenance mode: nothing is started or stopped. When all \
                  nodes are here and 'crm status' shows what runs, 'crm maintenance off' ends that",

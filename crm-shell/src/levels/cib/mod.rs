@@ -221,11 +221,9 @@ fn commit(session: &mut Session, call: &Call<'_>) -> Outcome {
     let shadow =
         cib::parse(&text).map_err(|e| Failure::from(format!("{}: {e}", file.display())))?;
     let mut live = origin();
-    let mut base = live.cib()?;
-    if let Some(schema) = shadow.attr("validate-with") {
-        // It is valid by the schema that it names.
-        base.set_attr("validate-with", schema);
-    }
+    let before = live.cib()?;
+    let mut base = before.clone();
+    crm_client::access::take_versions(&mut base, &shadow);
     let configuration = shadow.child("configuration").cloned();
     let mut configuration =
         configuration.ok_or_else(|| Failure::from("the copy has no configuration"))?;
@@ -244,6 +242,9 @@ fn commit(session: &mut Session, call: &Call<'_>) -> Outcome {
         kept_records(&kept).into_iter().for_each(|note| session.printer.say(&note));
     }
     live.commit(&base, &configuration, &format!("cib commit {name}"))?;
+    if let Some(text) = live.unselected_rules(&before, &shadow) {
+        session.warn(text);
+    }
     if revision_of(&shadow).is_some() {
         // The next commit of the copy starts from here.
         session.editor = None;

@@ -46,6 +46,9 @@ pub fn export(session: &mut Session, call: &Call<'_>) -> Outcome {
         session.warn(format!("{hidden} secret parameters are not in these files"));
     }
     obstacles(&document, &conf).into_iter().for_each(|obstacle| session.warn(obstacle));
+    if let Some(text) = oldest_pacemaker(&document) {
+        session.note(text);
+    }
     if let Some(directory) = call.get(0) {
         session.note(format!(
             "wrote the cluster's files to {directory}; 'crm cluster import {directory}' on new machines begins with them"
@@ -145,6 +148,18 @@ fn is_knet(conf: &str) -> bool {
     entries(conf).iter().all(|entry| entry.path != "totem.transport" || entry.value == "knet")
 }
 
+/// Which Pacemaker 2 the document needs, if 2.1.5 would refuse its feature set.
+fn oldest_pacemaker(document: &Element) -> Option<String> {
+    let release = Release::of(document);
+    (release > Release::V2 && release < Release::V3).then(|| {
+        format!(
+            "the CIB has the feature set of Pacemaker {release}, which older releases refuse. For one of those, run \
+             cibadmin --modify --xml-text '<cib crm_feature_set=\"{}\"/>' and export again",
+            Release::V2.feature_set()
+        )
+    })
+}
+
 /// What will not work under Pacemaker and Corosync, a sentence each.
 fn obstacles(document: &Element, conf: &str) -> Vec<String> {
     let mut all = Vec::new();
@@ -218,6 +233,14 @@ mod tests {
             all[0].contains("pacemaker-4.0") && all[1].contains("run d2 (ocf:crm:Dummy):"),
             "{all:?}"
         );
+    }
+
+    #[test]
+    fn a_feature_set_that_older_releases_refuse_is_reported() {
+        let needs =
+            |set| oldest_pacemaker(&document("pacemaker-3.9", "").with("crm_feature_set", set));
+        assert!(needs("3.19.5").is_some_and(|text| text.contains("Pacemaker 2.1.8,")));
+        assert_eq!(needs("3.16.1"), None);
     }
 
     #[test]

@@ -506,6 +506,20 @@ fn a_commit_may_bring_another_schema() {
 }
 
 #[test]
+fn a_commit_may_bring_another_feature_set() {
+    let mut n = at_rest();
+    let configuration = n.controller.replica().cib().child("configuration").unwrap().to_string();
+    let change = Some(proto::commit_request::Change::Configuration(configuration));
+    for (id, asked, taken) in [(1, "3.19.5", "3.19.5"), (2, "", "3.19.5"), (3, "3.0.6", "3.16.1")] {
+        let (feature_set, change) = (asked.to_string(), change.clone());
+        let request = proto::CommitRequest { feature_set, change, ..Default::default() };
+        n.client(id, Request::Commit(Box::new(request)));
+        n.done();
+        assert_eq!(n.controller.replica().cib().attr("crm_feature_set"), Some(taken), "{asked}");
+    }
+}
+
+#[test]
 fn any_bytes_from_the_ring_are_survived() {
     let mut n = at_rest();
     let mut random = 1_u64;

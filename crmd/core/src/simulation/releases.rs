@@ -37,3 +37,32 @@ fn all_plan_alike_until_the_cib_asks_for_newer_rules_and_then_nothing_moves() {
     assert_eq!(w.releases(), [Release::V3; 3]);
     assert_eq!(seen(&w), before);
 }
+
+#[test]
+fn a_feature_set_is_taken_once_all_members_have_its_rules_and_restarts_nothing() {
+    let mut w = World::new(3, 23);
+    let last = NODES[2];
+    w.before_eras = [last].into();
+    NODES.iter().for_each(|n| w.boot(*n));
+    w.merge_all();
+    w.rest();
+    w.configure(&format!("{PRIMITIVES}{DEVICE}"), true);
+    w.rest();
+    let imported = [("crm_feature_set", "3.19.5")];
+    w.describe_document(&imported);
+    w.stop(last);
+    w.rest();
+    w.before_eras.clear();
+    w.boot(last);
+    w.merge_all();
+    w.rest();
+    assert_eq!(w.releases(), [Release::V2; 3], "an upgrade changes no rules");
+
+    w.all_run_once(&SERVICES);
+    let seen = |w: &World| SERVICES.map(|s| (w.location(s), w.starts(s)));
+    let before = seen(&w);
+    assert!(w.describe_document(&imported));
+    w.rest();
+    assert_eq!(w.releases(), [Release::V2_1_8; 3]);
+    assert_eq!(seen(&w), before);
+}

@@ -208,7 +208,11 @@ fn work(run: &mut Run<'_>) -> Done {
             return Err(Failure::call(Exit(4), text));
         }
         let done = run.access.replace(&base, &cib, "cibadmin");
-        done.map_err(|error| run.refused(error))
+        done.map_err(|error| run.refused(error))?;
+        if let Some(text) = run.access.unselected_rules(&base, &cib) {
+            run.out.error(&format!("WARNING: {text}"));
+        }
+        Ok(())
     };
     // A replacement or patch names the version it is for; standard input can be read only once.
     if ["replace", "patch", "xml-pipe"].into_iter().any(asked) {
@@ -233,8 +237,11 @@ fn erase(run: &mut Run<'_>, cib: &mut Element) -> Result<(), Failure> {
 /// understand the next one. `crm configure upgrade` goes on to that.
 fn bring_up(run: &mut Run<'_>, cib: &mut Element) -> Result<(), Failure> {
     let schema = cib.attr("validate-with").and_then(Schema::named);
-    let is_newer = schema.is_some_and(|s| s > Schema::SECOND) || Release::of(cib) == Release::V3;
-    let newest = if is_newer { Schema::CURRENT } else { Schema::SECOND };
+    let newest = match (Release::of(cib), schema.filter(|s| *s > Schema::SECOND)) {
+        (Release::V2_1_8 | Release::V2_1_9, Some(last @ Schema::Release(3, _))) => last,
+        (Release::V3, _) | (_, Some(_)) => Schema::CURRENT,
+        (_, None) => Schema::SECOND,
+    };
     let upgraded = upgrade_to(cib, newest, now())
         .map_err(|error| Failure::new(Exit::CONFIG, error.to_string()))?;
     for text in &upgraded.lost {
@@ -254,15 +261,19 @@ fn bring_up(run: &mut Run<'_>, cib: &mut Element) -> Result<(), Failure> {
 /// with the CIB in use, so that it can take the place of that one.
 pub(super) fn empty(run: &mut Run<'_>, option: &str) -> Result<Element, Failure> {
     let named = run.options.last(option).map(str::to_string);
+    // Only `run.cib()` also selects the forms of the output.
+    let cib = if named.is_none() { run.cib().ok() } else { run.access.cib().ok() };
+    let in_use = cib.map(|cib| Release::of(&cib));
     let schema = match &named {
         Some(name) => Schema::named(name)
             .ok_or_else(|| usage(run.name, &format!("there is no schema '{name}'")))?,
-        None if run.cib().is_ok_and(|cib| Release::of(&cib) == Release::V3) => Schema::CURRENT,
+        None if in_use == Some(Release::V3) => Schema::CURRENT,
         None => Schema::SECOND,
     };
     let is_newer = run.is_newer() || schema > Schema::SECOND && schema != Schema::Unchecked;
+    let older = in_use.filter(|release| *release < Release::V3).unwrap_or_default();
     let cib = Element::new("cib")
-        .with("crm_feature_set", if is_newer { FEATURE_SET } else { "3.16.1" })
+        .with("crm_feature_set", if is_newer { FEATURE_SET } else { older.feature_set() })
         .with("validate-with", named.unwrap_or_else(|| schema.to_string()));
     let counters = if is_newer {
         ["admin_epoch", "epoch", "num_updates"]

@@ -185,9 +185,7 @@ fn with_copy(run: &mut Run<'_>, command: &str, name: &str, file: &Path) -> Done 
                     *changed.child_or_insert(part) = new.clone();
                 }
             }
-            if let Some(schema) = copy.attr("validate-with") {
-                changed.set_attr("validate-with", schema);
-            }
+            access::take_versions(&mut changed, &copy);
             run.access.replace(&base, &changed, &format!("crm_shadow --commit {name}")).map_err(
                 |error| {
                     let Failure { text, exit, .. } = run.refused(error);
@@ -196,6 +194,9 @@ fn with_copy(run: &mut Run<'_>, command: &str, name: &str, file: &Path) -> Done 
                     Failure::new(exit, text)
                 },
             )?;
+            if let Some(text) = run.access.unselected_rules(&base, &changed) {
+                run.out.error(&format!("WARNING: {text}"));
+            }
             if !run.is_newer() {
                 remind(run, name);
             }

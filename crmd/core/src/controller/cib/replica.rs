@@ -504,6 +504,22 @@ pub(crate) fn too_new(before: &Element, new: &Element) -> Option<String> {
     ))
 }
 
+/// `new` with the feature set that the cluster takes. Unless it `may_change`, that is the one it has: an older member
+/// would plan by other rules, and its upgrade would then move resources.
+pub(crate) fn with_feature_set(before: &Element, mut new: Element, may_change: bool) -> Element {
+    let (old, asked) = (before.attr("crm_feature_set"), new.attr("crm_feature_set"));
+    let taken = match old {
+        None if asked.is_none() => return new,
+        _ if may_change => Release::feature_set_after(before, &new),
+        old => old.unwrap_or(FIRST_FEATURE_SET),
+    };
+    if asked != Some(taken) {
+        let taken = taken.to_owned();
+        new.set_attr("crm_feature_set", taken);
+    }
+    new
+}
+
 /// The checks that every committed document must pass.
 ///
 /// A document that is valid in its schema stays valid; an invalid one may be repaired in steps. Members of an older

@@ -25,7 +25,7 @@ use super::events::Event;
 use super::lifecycle::Lifecycle;
 use super::membership::Capability;
 use super::outbox::Outbox;
-use super::replica::{CommitError, Link, Replica, too_new};
+use super::replica::{CommitError, Link, Replica, too_new, with_feature_set};
 use super::roster::removed::deletion_obstacle;
 use super::{Refusal, Reply, Request, RequestId};
 
@@ -164,7 +164,7 @@ impl Commits {
         }
         let base = if request.base.is_some() { cx.replica() } else { self.pipeline.tip(cx) };
         let new = match changed_document(base.cib(), &request) {
-            Ok(new) => new,
+            Ok(new) => with_feature_set(base.cib(), new, cx.all_support(Capability::Release03)),
             Err(why) => return out.refuse(client, Refusal::Invalid, why),
         };
         if let Some(why) = too_new(cx.document(), &new) {
@@ -480,6 +480,9 @@ fn changed_document(base: &Element, request: &CommitRequest) -> Result<Element, 
                     return Err(format!("there is no schema '{}'", request.schema));
                 }
                 cib.set_attr("validate-with", &request.schema);
+            }
+            if !request.feature_set.is_empty() {
+                cib.set_attr("crm_feature_set", &request.feature_set);
             }
             Ok(cib)
         }

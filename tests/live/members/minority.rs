@@ -77,7 +77,7 @@ pub(super) fn restore(stage: &Stage) -> Result<(), Failed> {
 pub(super) fn feature_set(stage: &Stage) -> Result<(), Failed> {
     form(stage, &["a"])?;
     stage.sh("a", "crm configure schema pacemaker-3.9")?;
-    stage.sh("a", r#"cibadmin --modify --xml-text '<cib crm_feature_set="3.19.5"/>'"#)?;
+    stage.sh("a", r#"crm cibadmin --modify --xml-text '<cib crm_feature_set="3.19.5"/>'"#)?;
     stage.rest(&["a"])?;
     stage.sh("a", "test $(grep -c start /srv/record) = 1")?;
     has(&stage.sh("a", "crm cluster export /srv/backup 2>&1")?, "of Pacemaker 2.1.8")?;
@@ -85,9 +85,9 @@ pub(super) fn feature_set(stage: &Stage) -> Result<(), Failed> {
 
     stage.sh("a", "crm cluster import /srv/backup")?;
     stage.rest(&["a"])?;
-    has(&stage.sh("a", "cibadmin --query")?, r#"<cib crm_feature_set="3.19.5""#)?;
-    has(&stage.sh("a", "cibadmin --empty")?, r#"<cib crm_feature_set="3.19.5""#)?;
-    has(&stage.sh("a", "crm_mon -1r")?, "(maintenance)")
+    has(&stage.sh("a", "crm cibadmin --query")?, r#"<cib crm_feature_set="3.19.5""#)?;
+    has(&stage.sh("a", "crm cibadmin --empty")?, r#"<cib crm_feature_set="3.19.5""#)?;
+    has(&stage.sh("a", "crm crm_mon -1r")?, "(maintenance)")
 }
 
 pub(super) fn restore_in_console(stage: &Stage) -> Result<(), Failed> {

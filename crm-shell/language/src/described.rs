@@ -210,6 +210,12 @@ pub fn device_parameters() -> Vec<Described> {
     all
 }
 
+/// The type of one of those parameters, as an agent would name it.
+pub(crate) fn device_parameter_type(name: &str) -> Option<&'static str> {
+    let all = name.starts_with("pcmk_").then(device_parameters)?;
+    all.iter().find(|known| known.name == name).map(|known| known.content(Release::default()).0)
+}
+
 /// The options of the cluster that Pacemaker's daemons describe, each where tools ask for it. Tools of this release
 /// know no newer names.
 const OPTIONS: [(&str, &str, &[&str]); 3] = [

@@ -10,6 +10,7 @@ use crm_core::scalar::milliseconds;
 
 use crate::agents::{Agents, Metadata};
 use crate::configuration::{Configuration, Object, references};
+use crate::described::device_parameter_type;
 use crate::lint::{REMOTE_DEPENDS, REMOTE_HELP};
 use crate::meta;
 use crate::properties::{self, Property};
@@ -235,8 +236,8 @@ fn values(id: &str, resolved: &Element, agent: &str, metadata: &Metadata, out: &
             );
             continue;
         }
-        let unlisted = if name == "pcmk_status_query" { "boolean" } else { "string" };
-        let kind = metadata.parameter(name).map_or(unlisted, |p| p.kind.as_str());
+        let listed = metadata.parameter(name).map(|p| p.kind.as_str());
+        let kind = listed.or_else(|| device_parameter_type(name)).unwrap_or("string");
         let wrong = match kind {
             "boolean" => boolean(value).is_none().then_some("true or false"),
             "integer" => value.trim().parse::<i64>().is_err().then_some("a number"),

@@ -1,6 +1,7 @@
 //! The gRPC API on the daemon's Unix socket. It depends on neither the ring nor the daemon.
 
 pub mod agent_query;
+mod attribute;
 pub mod client;
 mod event;
 mod fence;

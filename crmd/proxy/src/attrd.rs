@@ -24,8 +24,7 @@ pub(crate) async fn answer(host: &Host, request: &Element) -> Result<Element, Fa
         }
         "update" | "update-both" | "update-delay" => update(host, request).await?,
         "clear-failure" => clear_failure(host, request).await?,
-        // Attributes live in the CIB, so there is nothing to write again.
-        "refresh" => {}
+        "refresh" => host.cluster.update_attribute(AttributeUpdate::refresh(&host.node)).await?,
         _ => return Err(Failure::unsupported()),
     }
     Ok(ack().with("ipc-protocol-version", PROTOCOL))

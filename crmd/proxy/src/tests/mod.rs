@@ -26,6 +26,7 @@ const CIB: &str = "<cib admin_epoch='0' epoch='1' num_updates='0'><configuration
 struct Mock {
     cib: Mutex<Element>,
     cleanups: Mutex<Vec<CleanupRequest>>,
+    updates: Mutex<Vec<AttributeUpdate>>,
     /// Errors with which the next commits are refused.
     refusals: Mutex<Vec<Status>>,
 }
@@ -57,6 +58,7 @@ impl Cluster for Mock {
     }
 
     async fn update_attribute(&self, update: AttributeUpdate) -> Result<(), Status> {
+        self.updates.lock().unwrap().push(update.clone());
         let change = AttributeChange {
             node: &update.node,
             name: &update.name,
@@ -103,8 +105,12 @@ struct Remote {
 impl Remote {
     fn connect() -> Remote {
         let cib = Mutex::new(parse(CIB).unwrap());
-        let cluster =
-            Arc::new(Mock { cib, cleanups: Mutex::default(), refusals: Mutex::default() });
+        let cluster = Arc::new(Mock {
+            cib,
+            cleanups: Mutex::default(),
+            updates: Mutex::default(),
+            refusals: Mutex::default(),
+        });
         let ((to_proxy, from_remote), (to_remote, from_proxy)) =
             (mpsc::channel(16), mpsc::channel(16));
         tokio::spawn(serve("r1".into(), cluster.clone(), from_remote, to_remote));
@@ -329,4 +335,12 @@ async fn a_refresh_of_everything_is_a_cleanup() {
     let reply = remote.receive().await.unwrap();
     assert_eq!((ack.name(), reply.attr("reference")), ("ack", Some("x")));
     assert_eq!(*remote.cluster.cleanups.lock().unwrap(), [CleanupRequest::default()]);
+}
+
+#[tokio::test]
+async fn a_refresh_of_attributes_ends_their_dampening() {
+    let mut remote = Remote::connect();
+    assert_eq!(remote.ask("attrd", "<a task='refresh'/>").await.unwrap().name(), "ack");
+    let updates = remote.cluster.updates.lock().unwrap();
+    assert!(matches!(&updates[..], [it] if it.delay_only && it.transient && it.name.is_empty()));
 }

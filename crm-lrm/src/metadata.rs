@@ -83,6 +83,12 @@ impl Metadata {
         self.actions.iter().any(|known| known.name == action)
     }
 
+    /// Whether the agent sets a flag on an action, such as `on_target` or `automatic`.
+    pub fn declares(&self, action: &str, flag: &str) -> bool {
+        let values = self.actions.iter().filter(|known| known.name == action);
+        values.filter_map(|known| known.attributes.get(flag)).any(|it| it == "1" || it == "true")
+    }
+
     /// The action that takes over changed parameters without a restart, if the agent has one.
     /// `reload` meant that before OCF 1.1; since then it is the service's own, and ours is
     /// `reload-agent` (as Pacemaker 2.1).

@@ -783,6 +783,9 @@ pub struct FenceOutcome {
     /// The operation was canceled during its delay. Releases 0.1 and 0.2 send and read only `message`.
     #[prost(bool, tag = "80")]
     pub canceled: bool,
+    /// The failure came before the device was asked to act.
+    #[prost(bool, tag = "90")]
+    pub unusable: bool,
 }
 /// A node is off, or has been, for sure.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -912,6 +915,13 @@ pub struct AskFence {
     /// As in FenceRequest. Every member acts on this; the coordinator answers.
     #[prost(bool, tag = "70")]
     pub continue_without_absent: bool,
+    /// As in FenceRequest. Releases 0.1 and 0.2 ignore these three.
+    #[prost(uint64, tag = "90")]
+    pub device_timeout_ms: u64,
+    #[prost(string, repeated, tag = "91")]
+    pub automatic_devices: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "92")]
+    pub on_target_devices: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Answer {

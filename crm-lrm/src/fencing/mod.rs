@@ -111,11 +111,12 @@ impl Lrm {
     /// Whether the device's agent says that this action has to run on the node that it is about,
     /// as unfencing often must.
     pub async fn acts_only_on_target(&self, device: &FenceDevice, action: FenceAction) -> bool {
-        let Some(metadata) = self.described(device).await else { return false };
-        let on_target = |a: &crate::metadata::Action| {
-            a.name == action.as_str() && a.attributes.get("on_target").is_some_and(|v| is_true(v))
-        };
-        metadata.actions.iter().any(on_target)
+        self.described(device).await.is_some_and(|it| it.declares(action.as_str(), "on_target"))
+    }
+
+    /// Whether the device's agent says that its `on` is for unfencing a node that has started.
+    pub async fn unfences_automatically(&self, device: &FenceDevice) -> bool {
+        self.described(device).await.is_some_and(|it| it.declares("on", "automatic"))
     }
 
     /// Whether a device can fence a node, by its parameters or by asking it. A device that was never
@@ -350,9 +351,4 @@ fn refused(error: &Refusal) -> FenceResult {
         reason: error.to_string(),
         elapsed: Duration::ZERO,
     }
-}
-
-/// A boolean of XML, as Pacemaker reads it there.
-fn is_true(text: &str) -> bool {
-    matches!(text, "1" | "true")
 }

@@ -273,6 +273,15 @@ pub struct FenceRequest {
     /// With `confirm` and no node: the members are to have quorum without the absent nodes, which are all confirmed as off.
     #[prost(bool, tag = "70")]
     pub continue_without_absent: bool,
+    /// The timeout of each device that has none of its own; 0: `stonith-timeout`.
+    #[prost(uint64, tag = "90")]
+    pub device_timeout_ms: u64,
+    /// With "on": the devices whose agents mark that action as `automatic`. All of them must succeed.
+    #[prost(string, repeated, tag = "91")]
+    pub automatic_devices: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// With "on": the devices whose agents mark that action as `on_target`. Only the target runs them.
+    #[prost(string, repeated, tag = "92")]
+    pub on_target_devices: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FenceReply {

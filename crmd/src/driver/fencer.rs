@@ -1,6 +1,6 @@
 //! Runs fence agents on this node.
 
-use crm_lrm::operation::AgentName;
+use crm_lrm::operation::{AgentName, ExecutionStatus};
 use crm_lrm::process::Abort;
 use crm_lrm::{FenceAction, FenceDevice, Lrm};
 use crmd_core::controller::{FenceTask, FenceVerdict, Input, PowerQuery, watchdog_wait};
@@ -83,18 +83,22 @@ async fn run_device(lrm: &Lrm, task: FenceTask, canceled: oneshot::Receiver<()>)
         _ => FenceAction::Reboot,
     };
     if action == FenceAction::On && !lrm.knows(&device, action).await {
-        return FenceVerdict::Failed(format!("{} cannot power nodes on", device.agent));
+        return FenceVerdict::Unusable(format!("{} cannot power nodes on", device.agent));
     }
     if !task.own && lrm.acts_only_on_target(&device, action).await {
         let text = format!("{} acts only on the node that it is about", device.agent);
-        return FenceVerdict::Failed(text);
+        return FenceVerdict::Unusable(text);
+    }
+    // It would give the node its access back before the node has been reset.
+    if task.ends_reboot && lrm.unfences_automatically(&device).await {
+        return FenceVerdict::Unusable(format!("{} unfences a node when it is back", device.agent));
     }
     if task.check {
         match lrm.can_fence(&device, &task.target, task.timeout).await {
             Ok(true) => {}
             Ok(false) => return FenceVerdict::NotMine,
             Err(reason) => {
-                return FenceVerdict::Failed(format!("it does not list its hosts: {reason}"));
+                return FenceVerdict::Unusable(format!("it does not list its hosts: {reason}"));
             }
         }
     }
@@ -107,6 +111,8 @@ async fn run_device(lrm: &Lrm, task: FenceTask, canceled: oneshot::Receiver<()>)
     let result = lrm.fence(&device, action, &task.target, task.timeout).await;
     if result.confirmed() {
         FenceVerdict::Done
+    } else if result.status == ExecutionStatus::NotInstalled {
+        FenceVerdict::Unusable(result.reason)
     } else if result.reason.is_empty() {
         FenceVerdict::Failed(format!("it failed with {}", result.exit.0))
     } else {

@@ -252,6 +252,8 @@ pub enum FenceVerdict {
     Done,
     /// It failed or timed out.
     Failed(String),
+    /// It could not be asked to act, for example because its agent is not installed.
+    Unusable(String),
     /// It does not know the target.
     NotMine,
     /// [`Effect::CancelFence`] came in time, and the device has done nothing.
@@ -273,6 +275,8 @@ pub struct FenceTask {
     pub target: String,
     /// Whether the target is this node.
     pub own: bool,
+    /// This is the `on` that ends a reboot by several devices.
+    pub ends_reboot: bool,
     /// `off`, `on` or `reboot`.
     pub action: String,
     /// Ask the device for its hosts first.

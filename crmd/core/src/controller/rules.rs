@@ -9,7 +9,7 @@ use crm_messaging::group::NodeId;
 pub use super::coordinator::graph::{limits, probe_before_promoting};
 pub use super::coordinator::input::{freeze, planning_view};
 pub use super::fencing::devices::Device;
-use super::fencing::devices::{Step, Wanted, attempts};
+use super::fencing::devices::{Step, TargetKind, Unfencing, Wanted, attempts};
 pub use super::leases::MARGIN as LEASE_MARGIN;
 
 /// The attempts to fence a node, in order, each with the devices that all have to succeed. The target's own watchdog is
@@ -23,7 +23,9 @@ pub fn fence_levels(
     now: Moment,
 ) -> Vec<Vec<Device>> {
     let local = members.keys().next().copied().unwrap_or(NodeId(0));
-    let wanted = Wanted { target, action, members, local, is_first, now, watchdog: None };
+    let (kind, unfencing) = (TargetKind::Node, &Unfencing::default());
+    let wanted =
+        Wanted { target, kind, action, unfencing, members, local, is_first, now, watchdog: None };
     let required = |steps: Vec<Step>| {
         steps.into_iter().filter(|step| !step.optional).map(|step| step.device).collect()
     };

@@ -98,13 +98,37 @@ pub struct Step {
     pub optional: bool,
 }
 
+/// What the target of a job is to the cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TargetKind {
+    /// A node that other members fence.
+    Node,
+    /// The only member. No other one can fence it, so it runs the devices against itself.
+    OnlyMember,
+    /// A host that is not a node. Only a device that lists it is used: one that accepts any name would fence a node
+    /// for a mistyped name.
+    OtherHost,
+}
+
+/// What the agents of devices declare about their `on` action. The client reads that; the coordinator has no metadata.
+#[derive(Clone, Debug, Default)]
+pub struct Unfencing {
+    /// These count as devices that provide unfencing.
+    pub automatic: Vec<String>,
+    /// These run only on the target.
+    pub on_target: Vec<String>,
+}
+
 /// The target of a fencing job, and the members that could run a device.
 #[derive(Clone, Copy, Debug)]
 pub struct Wanted<'a> {
     /// The node.
     pub target: &'a str,
+    pub kind: TargetKind,
     /// `off`, `on` or `reboot`.
     pub action: &'a str,
+    /// Empty unless the action is `on`.
+    pub unfencing: &'a Unfencing,
     /// All members that may run a device.
     pub members: &'a BTreeMap<NodeId, String>,
     /// This node.
@@ -137,6 +161,17 @@ pub fn attempts(cib: &Element, wanted: &Wanted<'_>) -> Vec<Vec<Step>> {
     attempts.into_iter().map(|devices| steps(devices, wanted.action)).collect()
 }
 
+/// Whether two lists of attempts use the same configured devices in the same way.
+pub fn use_same_devices(one: &[Vec<Step>], other: &[Vec<Step>]) -> bool {
+    fn configured(attempts: &[Vec<Step>]) -> Vec<(usize, &str, &str, &Params)> {
+        let steps = attempts.iter().enumerate();
+        let steps = steps.flat_map(|(at, steps)| steps.iter().map(move |step| (at, &step.device)));
+        let devices = steps.filter(|(_, device)| device.kind != WATCHDOG);
+        devices.map(|(at, it)| (at, it.id.as_str(), it.kind.as_str(), &it.params)).collect()
+    }
+    configured(one) == configured(other)
+}
+
 /// The member that waits for the target's watchdog: the coordinator, unless it is the target.
 fn keeper(wanted: &Wanted<'_>) -> Option<NodeId> {
     let is_other = |name: &String| !name.eq_ignore_ascii_case(wanted.target);
@@ -164,8 +199,17 @@ pub fn status_levels(
     let coordinator = cx.membership.coordinator().filter(|node| heard.contains(node));
     let Some(local) = coordinator.or(heard.first().copied()) else { return Vec::new() };
     let members = &heard.iter().map(|node| (*node, cx.name_of(*node))).collect();
-    let (action, now) = ("off", cx.moment());
-    let wanted = Wanted { target, action, members, local, is_first: true, now, watchdog: None };
+    let wanted = Wanted {
+        target,
+        kind: TargetKind::Node,
+        action: "off",
+        unfencing: &Unfencing::default(),
+        members,
+        local,
+        is_first: true,
+        now: cx.moment(),
+        watchdog: None,
+    };
     let own = |level: Vec<Device>| {
         let runs_all = |node: &&NodeId| level.iter().all(|device| device.executors.contains(node));
         level.first()?.executors.iter().find(runs_all).filter(|node| **node == cx.local())?;
@@ -253,14 +297,29 @@ fn devices(cib: &Element, wanted: &Wanted<'_>) -> Vec<Device> {
 
 /// A device with the members that may run it.
 fn executable(cib: &Element, device: devices::Device<'_>, wanted: &Wanted<'_>) -> Device {
-    let unfences = device.unfences();
-    // Unfencing must often run on the target itself, for example to register it on a shared disk.
-    let own = unfences && wanted.action == "on";
+    let is_in = |ids: &[String]| ids.iter().any(|id| id == device.id());
+    let unfences = device.unfences() || is_in(&wanted.unfencing.automatic);
     let is_target = |name: &str| name.eq_ignore_ascii_case(wanted.target);
+    let may_run = |name: &str| match wanted.action {
+        "on" if is_in(&wanted.unfencing.on_target) => is_target(name),
+        // Unfencing must often run on the target itself, for example to register it on a shared disk. Any other
+        // device powers on a target that may be off.
+        "on" => unfences || !is_target(name),
+        _ => wanted.kind == TargetKind::OnlyMember || !is_target(name),
+    };
+    let params_on = |name: Option<&str>| {
+        let mut params = device.params(name);
+        if wanted.kind == TargetKind::OtherHost
+            && host_check(&params, None) != HostCheck::StaticList
+        {
+            params.insert("pcmk_host_check".into(), "dynamic-list".into());
+        }
+        params
+    };
     let mut executors: Vec<(&NodeId, &String, Score)> = wanted
         .members
         .iter()
-        .filter(|(_, name)| own || !is_target(name))
+        .filter(|(_, name)| may_run(name))
         .map(|(node, name)| (node, name, device.preference(name)))
         .filter(|(_, _, score)| !score.is_forbidden())
         .collect();
@@ -268,8 +327,8 @@ fn executable(cib: &Element, device: devices::Device<'_>, wanted: &Wanted<'_>) -
         let runs = runs_on(cib, node, device.id());
         (!is_target(name), score < Score::ZERO, !runs, node != wanted.local, node)
     });
-    let params = device.params(executors.first().map(|(_, name, _)| name.as_str()));
-    let others = executors.iter().map(|(node, name, _)| (**node, device.params(Some(name))));
+    let params = params_on(executors.first().map(|(_, name, _)| name.as_str()));
+    let others = executors.iter().map(|(node, name, _)| (**node, params_on(Some(name))));
     let elsewhere = others.filter(|(_, others)| *others != params).collect();
     let executors: Vec<NodeId> = executors.into_iter().map(|(&node, ..)| node).collect();
     // Unfencing is not a race, so it needs no delay.

@@ -11,9 +11,11 @@ use crm_api::trouble::Trouble;
 use crm_core::scalar::milliseconds;
 use crm_messaging::group::{NodeId, View};
 use crm_messaging::proto::peer::envelope::Body;
-use crm_messaging::proto::peer::{Agent, FenceOrder, FenceOutcome, Fenced, FencingUnderWay};
+use crm_messaging::proto::peer::{
+    Agent, AskFence, FenceOrder, FenceOutcome, Fenced, FencingUnderWay,
+};
 
-use super::devices::{Step, Wanted, attempts};
+use super::devices::{Step, TargetKind, Unfencing, Wanted, attempts, use_same_devices};
 use super::orders::Orders;
 use super::records::new_record;
 use super::{Answered, SCHEDULER, same_purpose};
@@ -26,6 +28,8 @@ use crate::controller::watchdogs::Watchdogs;
 
 /// How long after a device's timeout its outcome may still arrive.
 const OUTCOME_MARGIN: Duration = Duration::from_secs(5);
+/// The longest timeout for a device that a client can ask for: a day.
+const MAX_DEVICE_TIMEOUT_MS: u64 = 24 * 3600 * 1000;
 /// The wait after the first failure of a job. It doubles up to the maximum.
 const BACKOFF: Duration = Duration::from_secs(1);
 const MAX_BACKOFF: Duration = Duration::from_secs(60);
@@ -67,10 +71,17 @@ pub(super) struct Job {
     pub(super) is_outdated: bool,
     /// The delay that the plan or the client asks for. None also disables the delays of the devices.
     delay: Option<Duration>,
+    /// The longest timeout for a device that the clients ask for; 0 if one of them leaves it to `stonith-timeout`.
+    device_timeout_ms: u64,
+    unfencing: Unfencing,
+    /// The target is not a node.
+    pub(super) is_other_host: bool,
     attempts: Vec<Vec<Step>>,
     at: Cursor,
     /// A device has been ordered in this round, so the job's own delay is over.
     has_delayed: bool,
+    /// A device has been asked to act in this round.
+    has_acted: bool,
     /// A device of the current attempt has succeeded.
     has_progress: bool,
     pub(super) state: State,
@@ -96,9 +107,13 @@ impl Job {
             is_planned: false,
             is_outdated: false,
             delay,
+            device_timeout_ms: 0,
+            unfencing: Unfencing::default(),
+            is_other_host: false,
             attempts: Vec::new(),
             at: Cursor::default(),
             has_delayed: false,
+            has_acted: false,
             has_progress: false,
             state: State::Due,
             failures: 0,
@@ -116,7 +131,16 @@ impl Job {
     }
 
     /// A client does not wait for the backoff. It repeats its request after a view change.
-    pub(super) fn add_asker(&mut self, asker: Asker) {
+    pub(super) fn add_asker(&mut self, asker: Asker, ask: &AskFence) {
+        self.device_timeout_ms = match (self.device_timeout_ms, ask.device_timeout_ms) {
+            (_, asked) if self.askers.is_empty() => asked,
+            (0, _) | (_, 0) => 0,
+            (before, asked) => before.max(asked),
+        };
+        let (automatic, on_target) = (ask.automatic_devices.clone(), ask.on_target_devices.clone());
+        if self.action == "on" && !(automatic.is_empty() && on_target.is_empty()) {
+            self.unfencing = Unfencing { automatic, on_target };
+        }
         if !self.askers.contains(&asker) {
             self.askers.push(asker);
         }
@@ -205,8 +229,15 @@ impl Job {
         self.step()?.device.executors.get(self.at.executor).copied()
     }
 
-    /// Begins a round with the devices and members that there are now.
-    fn list_attempts(&mut self, cx: &Context, watchdogs: &Watchdogs) {
+    /// The attempts with the devices and members that there are now.
+    fn current_attempts(&self, cx: &Context, watchdogs: &Watchdogs) -> Vec<Vec<Step>> {
+        let is_alone = cx.members().len() == 1 && cx.is_member_named(&self.target);
+        let kind = match self.is_other_host {
+            true => TargetKind::OtherHost,
+            // Without quorum, fencing it is up to the majority.
+            false if is_alone && (cx.has_quorum() || cx.ignores_quorum()) => TargetKind::OnlyMember,
+            false => TargetKind::Node,
+        };
         let members: BTreeMap<NodeId, String> =
             cx.membership.active_members().map(|node| (node, cx.name_of(node))).collect();
         let has_lowest_node = cx
@@ -214,7 +245,9 @@ impl Job {
             .is_none_or(|target| members.keys().any(|node| *node <= target));
         let wanted = Wanted {
             target: &self.target,
+            kind,
             action: &self.action,
+            unfencing: &self.unfencing,
             members: &members,
             local: cx.local(),
             // The side that `priority-fencing-delay` holds back also waits `pcmk_delay_max`, or the two could cancel out.
@@ -222,7 +255,12 @@ impl Job {
             now: cx.moment(),
             watchdog: watchdogs.reset_time(cx, &self.target),
         };
-        self.attempts = attempts(cx.document(), &wanted);
+        attempts(cx.document(), &wanted)
+    }
+
+    fn begin_round(&mut self, cx: &Context, watchdogs: &Watchdogs) {
+        self.attempts = self.current_attempts(cx, watchdogs);
+        self.has_acted = false;
         (self.has_progress, self.has_delayed, self.is_outdated) = (false, false, false);
         self.errors.clear();
     }
@@ -253,8 +291,11 @@ impl Job {
         if device.is_self_fencing() && !device.wait_longer(quorum_left) {
             delay = delay.max(quorum_left);
         }
-        let timeout_ms =
-            u64::try_from(cx.properties().fencing_timeout().as_millis()).unwrap_or(u64::MAX);
+        // A client must not cut short a device that the plan depends on.
+        let timeout_ms = match self.device_timeout_ms {
+            asked if asked > 0 && !self.is_planned => asked.min(MAX_DEVICE_TIMEOUT_MS),
+            _ => u64::try_from(cx.properties().fencing_timeout().as_millis()).unwrap_or(u64::MAX),
+        };
         let configured = |action: &str| {
             device
                 .params
@@ -293,9 +334,19 @@ impl Job {
     /// All attempts have failed. Schedules the next round, and returns the reason.
     fn back_off(&mut self, cx: &Context) -> String {
         let limit = cx.properties().max_fencing_attempts();
-        let mut message = match self.errors.is_empty() {
-            true => format!("no fencing device is configured that could fence {}", self.target),
-            false => self.errors.join("; "),
+        let (target, errors) = (&self.target, self.errors.join("; "));
+        // `legacy::fence_refusal` gives clients the cause by these beginnings.
+        let mut message = if self.has_acted || (self.is_planned && !errors.is_empty()) {
+            errors
+        } else if self.is_other_host {
+            let details = if errors.is_empty() { errors } else { format!(" ({errors})") };
+            format!(
+                "there is no node '{target}', and no device can be used for such a host{details}"
+            )
+        } else if errors.is_empty() {
+            format!("no fencing device is configured that could fence {target}")
+        } else {
+            format!("no fencing device can be used for {target}: {errors}")
         };
         let mut wait = BACKOFF.saturating_mul(1 << self.failures.min(6)).min(MAX_BACKOFF);
         self.failures += 1;
@@ -344,7 +395,10 @@ impl Runner<'_> {
         for job in self.jobs.iter_mut() {
             match job.state {
                 State::Waiting(at) if now >= at => job.state = State::Due,
-                State::Running(at) if now >= at => late.push(job.id),
+                State::Running(at) if now >= at => {
+                    job.has_acted = true;
+                    late.push(job.id);
+                }
                 _ => {}
             }
         }
@@ -358,7 +412,7 @@ impl Runner<'_> {
     fn order_step(&mut self, id: u64) {
         let Some(job) = find(self.jobs, id) else { return };
         if job.at == Cursor::default() {
-            job.list_attempts(self.cx, self.watchdogs);
+            job.begin_round(self.cx, self.watchdogs);
         }
         match (job.step().cloned(), job.executor()) {
             (Some(step), Some(executor)) => {
@@ -415,6 +469,7 @@ impl Runner<'_> {
         // An unfencing device that does not know the target has nothing to do.
         let is_unconcerned = outcome.not_mine && job.action == "on" && step.device.unfences;
         job.has_progress |= outcome.success;
+        job.has_acted |= !outcome.not_mine && !outcome.unusable;
         if outcome.success || (is_unconcerned && (job.has_progress || !job.is_last())) {
             return self.step_done(id);
         }
@@ -480,6 +535,12 @@ impl Runner<'_> {
         }
         if !job.is_permitted(self.cx) {
             return self.abandon(id, format!("{error}; this partition has lost quorum"));
+        }
+        // The devices may have been repaired or replaced since the round began.
+        if !use_same_devices(&job.attempts, &job.current_attempts(self.cx, self.watchdogs)) {
+            let text = format!("{error}; the devices have changed, so all are tried again");
+            self.out.log("fencing", &job.target, "", text);
+            return self.start_over(id);
         }
         job.errors.push(error);
         let executors = job.step().map_or(0, |step| step.device.executors.len());

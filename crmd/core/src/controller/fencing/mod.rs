@@ -12,13 +12,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crm_api::trouble::Trouble;
-use crm_core::model::status::remote_state;
+use crm_core::model::status::{self, NodeState, remote_state};
 use crm_core::scalar::milliseconds;
 use crm_core::transition::Action;
 use crm_messaging::group::{NodeId, View};
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{AskFence, FenceOrder, FenceOutcome, Fenced, FencingUnderWay};
 
+use super::cib::configuration::node_entries;
 use super::context::{Context, StatusWriter};
 use super::events::{Change, Event};
 use super::membership::Capability;
@@ -39,6 +40,8 @@ const RECORD_TIMEOUT: Duration = Duration::from_secs(2);
 const GRACE: Duration = Duration::from_secs(2);
 /// How many answered requests are remembered. They matter only for a moment.
 const MAX_ANSWERED: usize = 64;
+/// The longest name of a host that is not a node, as in the DNS.
+const MAX_HOST_NAME: usize = 253;
 /// The client of a job that a plan has started.
 const SCHEDULER: &str = "scheduler";
 
@@ -261,8 +264,10 @@ impl Fencing {
         if self.answered.0.contains(&asker) {
             return;
         }
+        let is_other_host = !ask.confirm && is_other_host(cx, &ask.node);
         let (name, is_present) = match find_target(cx, ask) {
             Ok(target) => target,
+            Err(_) if is_other_host => (ask.node.clone(), false),
             Err(why) => return answer(asker, false, why, out),
         };
         if ask.confirm && is_present {
@@ -270,7 +275,10 @@ impl Fencing {
         }
         if ask.confirm {
             let message = "an operator has confirmed that it is off".to_string();
-            let record = new_record(cx, &self.orders, &name, "off", true);
+            let mut record = new_record(cx, &self.orders, &name, "off", true);
+            if !ask.client.is_empty() {
+                record.client.clone_from(&ask.client);
+            }
             out.send(Body::Fenced(Fenced { device: OPERATOR.into(), message, ..record }));
             return answer(asker, true, String::new(), out);
         }
@@ -297,7 +305,9 @@ impl Fencing {
         }
         let client = if ask.client.is_empty() { cx.name_of(asker.0) } else { ask.client.clone() };
         let delay = u64::try_from(ask.delay_s).ok().map(Duration::from_secs);
-        self.job_for(&name, action, &client, delay).add_asker(asker);
+        let job = self.job_for(&name, action, &client, delay);
+        job.is_other_host = is_other_host;
+        job.add_asker(asker, ask);
         self.run_jobs(cx, watchdogs, out);
     }
 
@@ -370,6 +380,7 @@ impl Fencing {
                 kind: order.agent.map(|agent| agent.kind).unwrap_or_default(),
                 params: order.params,
                 own: is_own,
+                ends_reboot: order.spare,
                 target: order.target,
                 action: order.action,
                 check: order.check,
@@ -395,8 +406,9 @@ impl Fencing {
         let verdict = doubt.map_or(verdict, |why| FenceVerdict::Failed(why.into()));
         let (success, not_mine) = (verdict == FenceVerdict::Done, verdict == FenceVerdict::NotMine);
         let canceled = verdict == FenceVerdict::Canceled;
+        let unusable = matches!(verdict, FenceVerdict::Unusable(_));
         let message = match verdict {
-            FenceVerdict::Failed(reason) => reason,
+            FenceVerdict::Failed(reason) | FenceVerdict::Unusable(reason) => reason,
             FenceVerdict::Canceled => crm_api::legacy::FENCING_CANCELED.into(),
             FenceVerdict::Done | FenceVerdict::NotMine => String::new(),
         };
@@ -407,6 +419,7 @@ impl Fencing {
             not_mine,
             message,
             canceled,
+            unusable,
         }));
     }
 
@@ -482,6 +495,23 @@ impl Fencing {
             success: *success,
         });
     }
+}
+
+/// Whether a name can only mean a host that is not a node. Devices ignore case, so a node's name in another case would
+/// take that node down unrecorded.
+fn is_other_host(cx: &Context, name: &str) -> bool {
+    let cib = cx.document();
+    let listed = cx.nodes().values().map(String::as_str);
+    let configured = node_entries(cib).filter_map(|entry| entry.attr("uname"));
+    let mut known =
+        listed.chain(configured).chain(status::node_states(cib).filter_map(NodeState::name));
+    let is_host_name = |c: char| c.is_ascii_alphanumeric() || "-_.:".contains(c);
+    (1..=MAX_HOST_NAME).contains(&name.len())
+        && name.chars().all(is_host_name)
+        && cx.all_support(Capability::Release03)
+        && find_node(cx, name).is_none()
+        && !cx.is_remote_node(name)
+        && !known.any(|node| node.eq_ignore_ascii_case(name))
 }
 
 /// The name of the node that a client means, and whether it is in the cluster.

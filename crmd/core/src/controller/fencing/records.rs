@@ -59,7 +59,16 @@ pub(super) fn write(cx: &mut StatusWriter<'_>, orders: &Orders, fenced: &Fenced)
     if cx.is_remote_node(&fenced.target) {
         return write_remote(cx, fenced);
     }
-    let Some((node, name)) = find_node(cx, &fenced.target) else { return Recorded::UnknownNode };
+    let Some((node, name)) = find_node(cx, &fenced.target) else {
+        // A failure is only reported to the client: most are mistyped names.
+        if fenced.success
+            && cx.all_support(Capability::Release03)
+            && !is_recorded(cx.document(), &fenced.order)
+        {
+            cx.update(|status| status.record_fencing(attempt(fenced)));
+        }
+        return Recorded::UnknownNode;
+    };
     if cx.all_support(Capability::Eras) && is_recorded(cx.document(), &fenced.order) {
         return Recorded::Duplicate;
     }

@@ -12,21 +12,33 @@ fn ordered() -> (Context, Fencing, FenceOrder) {
 
 /// The same for a target that may also be r1, a lost remote node.
 fn ordered_for(target: &str) -> (Context, Fencing, FenceOrder) {
-    let (mut cx, mut fencing) = (context_after_loss(2, &[]), Fencing::new("test"));
-    let device = Element::new("primitive")
-        .with("id", "pdu")
-        .with("class", "stonith")
-        .with("type", "fence_x");
-    cx.cib.tamper(|cib| cib.at_mut(&["configuration", "resources"]).unwrap().push(device));
-    cx.status().update(|status| status.remote("r1").set_phase(Phase::Lost));
-    fencing.take_over(&cx);
-    let ask = AskFence { node: target.into(), ..AskFence::default() };
-    let sent =
-        output(|out| fencing.fence_for_client(&cx, &Watchdogs::default(), (N2, 1), &ask, out))
-            .sent();
+    ordered_by(context_after_loss(2, &[]), &AskFence { node: target.into(), ..AskFence::default() })
+}
+
+fn ordered_by(mut cx: Context, ask: &AskFence) -> (Context, Fencing, FenceOrder) {
+    let mut fencing = Fencing::new("test");
+    let sent = request(&mut cx, &mut fencing, ask);
     let [Body::FenceOrder(order)] = &sent[..] else { panic!("{sent:?}") };
     fencing.on_order(&cx, N1, order.clone(), &mut Outbox::default());
     (cx, fencing, order.clone())
+}
+
+fn request(cx: &mut Context, fencing: &mut Fencing, ask: &AskFence) -> Vec<Body> {
+    set_device(cx, "pdu");
+    cx.status().update(|status| status.remote("r1").set_phase(Phase::Lost));
+    fencing.take_over(cx);
+    output(|out| fencing.fence_for_client(cx, &Watchdogs::default(), (N2, 1), ask, out)).sent()
+}
+
+/// Makes this the only device.
+fn set_device(cx: &mut Context, id: &str) {
+    let device =
+        Element::new("primitive").with("id", id).with("class", "stonith").with("type", "fence_x");
+    cx.cib.tamper(|cib| {
+        let resources = cib.at_mut(&["configuration", "resources"]).unwrap();
+        resources.retain(|resource| resource.attr("class") != Some("stonith"));
+        resources.push(device);
+    });
 }
 
 fn finish(cx: &Context, fencing: &mut Fencing, order: &FenceOrder, success: bool) -> Vec<Body> {
@@ -106,4 +118,52 @@ fn a_successor_records_the_order_of_its_predecessor() {
     let records =
         [(); 2].map(|()| output(|out| successor.record_orphaned_orders(&cx, out)).sent().len());
     assert_eq!(records, [1, 0]);
+}
+
+#[test]
+fn a_round_starts_over_when_the_devices_have_been_replaced() {
+    let (mut cx, mut fencing, order) = ordered();
+    set_device(&mut cx, "new");
+    let sent = finish(&cx, &mut fencing, &order, false);
+    assert!(matches!(&sent[..], [Body::FenceOrder(next)] if next.device == "new"), "{sent:?}");
+}
+
+#[test]
+fn a_client_sets_the_timeout_of_devices() {
+    let ask = AskFence { node: "n3".into(), device_timeout_ms: 3000, ..AskFence::default() };
+    assert_eq!(ordered_by(context_after_loss(2, &[]), &ask).2.timeout_ms, 3000);
+    assert_eq!(ordered().2.timeout_ms, 60_000);
+}
+
+#[test]
+fn only_the_last_member_fences_itself_and_not_in_a_minority() {
+    let ask = AskFence { node: "n1".into(), ..AskFence::default() };
+    assert_eq!(ordered_by(context_after_loss(2, &[]), &ask).2.executor, 2);
+    let orders = |policy| {
+        let mut cx = context_after_loss(1, &[("no-quorum-policy", policy)]);
+        let mut fencing = Fencing::new("test");
+        set_device(&mut cx, "pdu");
+        fencing.take_over(&cx);
+        fencing.job_for("n1", "reboot", SCHEDULER, None).is_planned = true;
+        let sent = output(|out| fencing.run_jobs(&cx, &Watchdogs::default(), out)).sent();
+        matches!(&sent[..], [Body::FenceOrder(order)] if order.executor == 1)
+    };
+    assert!(orders("ignore") && !orders("stop"));
+}
+
+#[test]
+fn a_host_that_is_no_node_is_fenced_and_enters_the_history() {
+    let (mut cx, mut fencing, order) = ordered_for("printer");
+    let sent = finish(&cx, &mut fencing, &order, true);
+    let [Body::Fenced(record)] = &sent[..] else { panic!("{sent:?}") };
+    for _ in 0..2 {
+        assert!(matches!(fencing.record(&mut cx.status(), record), Recorded::UnknownNode));
+    }
+    let targets: Vec<&str> = status::fencing::attempts(cx.document()).map(|it| it.target).collect();
+    assert_eq!(targets, ["printer"]);
+    for name in ["R1", "", "a b"] {
+        let ask = AskFence { node: name.into(), ..AskFence::default() };
+        let sent = request(&mut cx, &mut Fencing::new("test"), &ask);
+        assert!(matches!(&sent[..], [Body::Answer(answer)] if !answer.success), "{name}: {sent:?}");
+    }
 }

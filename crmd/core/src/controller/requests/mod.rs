@@ -175,6 +175,9 @@ impl Requests {
             client: request.client,
             delay_s: request.delay_s,
             continue_without_absent: request.continue_without_absent,
+            device_timeout_ms: request.device_timeout_ms,
+            automatic_devices: request.automatic_devices,
+            on_target_devices: request.on_target_devices,
         };
         self.ask(client, ask::What::Fence(fence), out);
     }

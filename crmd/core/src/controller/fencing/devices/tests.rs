@@ -24,13 +24,26 @@ fn members() -> BTreeMap<NodeId, String> {
 }
 
 fn ask(cib: &Element, target: &str, action: &str) -> Vec<Vec<Step>> {
-    let members = &members();
-    let now = Moment::default();
-    let watchdog = None;
-    attempts(
-        cib,
-        &Wanted { target, action, members, local: NodeId(1), is_first: true, now, watchdog },
-    )
+    attempts(cib, &wanted(target, action, &members()))
+}
+
+fn wanted<'a>(
+    target: &'a str,
+    action: &'a str,
+    members: &'a BTreeMap<NodeId, String>,
+) -> Wanted<'a> {
+    static NONE: Unfencing = Unfencing { automatic: Vec::new(), on_target: Vec::new() };
+    Wanted {
+        target,
+        kind: TargetKind::Node,
+        action,
+        unfencing: &NONE,
+        members,
+        local: NodeId(1),
+        is_first: true,
+        now: Moment::default(),
+        watchdog: None,
+    }
 }
 
 #[test]
@@ -106,20 +119,8 @@ fn a_level_of_several_devices_reboots_by_all_off_and_then_all_on() {
 fn the_watchdog_of_the_target_is_waited_for_where_no_device_helps() {
     let (cib, members) = (cib("", ""), members());
     let ask = |action| {
-        let (local, now) = (NodeId(1), Moment::default());
         let watchdog = Some(Duration::from_secs(10));
-        attempts(
-            &cib,
-            &Wanted {
-                target: "n2",
-                action,
-                members: &members,
-                local,
-                is_first: true,
-                now,
-                watchdog,
-            },
-        )
+        attempts(&cib, &Wanted { watchdog, ..wanted("n2", action, &members) })
     };
     let got = ask("reboot");
     let last = &got.last().unwrap()[0];
@@ -275,4 +276,32 @@ fn a_node_that_no_unfencing_device_lists_is_switched_on_by_its_own() {
     let cib = configured(&device("a", "n1", unfencing), &device("b", "n3", ""), "");
     let first = ask(&cib, "n3", "on").remove(0).remove(0).device;
     assert_eq!((&*first.id, first.executors), ("b", vec![NodeId(1)]));
+}
+
+#[test]
+fn what_agents_declare_decides_who_unfences_and_with_which_devices() {
+    let (cib, members) = (cib("", ""), members());
+    let ask = |target, automatic: &[&str], on_target: &[&str]| -> Vec<Vec<String>> {
+        let ids = |ids: &[&str]| ids.iter().map(ToString::to_string).collect();
+        let unfencing = &Unfencing { automatic: ids(automatic), on_target: ids(on_target) };
+        let shown = |step: &Step| {
+            let executors: Vec<u32> = step.device.executors.iter().map(|node| node.0).collect();
+            format!("{}{executors:?}", step.device.id)
+        };
+        let got = attempts(&cib, &Wanted { unfencing, ..wanted(target, "on", &members) });
+        got.iter().map(|steps| steps.iter().map(shown).collect()).collect()
+    };
+    assert_eq!(ask("n3", &[], &[]), [["a[1]"], ["b[1]"]]);
+    assert_eq!(ask("n3", &[], &["a"]), [["a[3]"], ["b[1]"]]);
+    assert_eq!(ask("n2", &[], &["b"]), [["b[]"], ["a[3, 1]"]]);
+    assert_eq!(ask("n3", &["a", "b"], &[]), [["a[3, 1]", "b[3, 1]"]]);
+}
+
+#[test]
+fn a_host_that_is_no_node_must_be_listed_by_the_device() {
+    let (cib, members) = (cib("", ""), members());
+    let got =
+        attempts(&cib, &Wanted { kind: TargetKind::OtherHost, ..wanted("x", "off", &members) });
+    let check = |steps: &Vec<Step>| steps[0].device.params.get("pcmk_host_check").cloned();
+    assert_eq!(got.iter().map(check).collect::<Vec<_>>(), [Some("dynamic-list".into()), None]);
 }

@@ -45,6 +45,8 @@ pub struct LiveAccess {
     last_read: Option<Element>,
     /// Access control lists have hidden a part of that CIB.
     is_partial: bool,
+    /// For requests that do not wait for the cluster.
+    timeout: Duration,
 }
 
 struct Connection {
@@ -72,6 +74,7 @@ impl LiveAccess {
             user: user_in_use(),
             last_read: None,
             is_partial: false,
+            timeout: REQUEST_TIMEOUT,
         }
     }
 
@@ -120,7 +123,7 @@ impl LiveAccess {
     fn query(&mut self) -> Result<(Element, Option<proto::Version>)> {
         let query = proto::CibQuery::default();
         let reply =
-            self.call(REQUEST_TIMEOUT, async |c| Ok(c.query_cib(query).await?.into_inner()))?;
+            self.call(self.timeout, async |c| Ok(c.query_cib(query).await?.into_inner()))?;
         let cib = parse(&reply.xml)
             .map_err(|source| AccessError::Malformed { path: self.socket.clone(), source })?;
         self.is_partial = reply.partial;
@@ -264,6 +267,10 @@ impl Access for LiveAccess {
         self.last_read = None;
     }
 
+    fn set_timeout(&mut self, timeout: Duration) {
+        self.timeout = timeout;
+    }
+
     fn cib(&mut self) -> Result<Element> {
         let (cib, _) = self.query()?;
         self.last_read.insert(cib.clone()).retain(|section| section.name() == "configuration");
@@ -300,29 +307,29 @@ impl Access for LiveAccess {
             feature_set: base.attr(super::FEATURE_SET).unwrap_or_default().into(),
             ..request(note)
         };
-        self.call(REQUEST_TIMEOUT, async |c| c.commit(request).await.map(drop))
+        self.call(self.timeout, async |c| c.commit(request).await.map(drop))
     }
 
     fn confirm(&mut self, version: proto::Version, note: &Note) -> Result<()> {
         let request =
             proto::CommitRequest { settles: Some(version), always: true, ..request(note) };
-        self.call(REQUEST_TIMEOUT, async |c| c.commit(request).await.map(drop))
+        self.call(self.timeout, async |c| c.commit(request).await.map(drop))
     }
 
     fn revisions(&mut self, of: Option<proto::Version>) -> Result<proto::RevisionReply> {
         let query = proto::RevisionQuery { version: of };
-        self.call(REQUEST_TIMEOUT, async |c| Ok(c.revisions(query).await?.into_inner()))
+        self.call(self.timeout, async |c| Ok(c.revisions(query).await?.into_inner()))
     }
 
     fn bump(&mut self) -> Result<()> {
         let note = Note { command: typed("cibadmin --bump"), ..Note::default() };
         let request = proto::CommitRequest { always: true, ..request(&note) };
-        self.call(REQUEST_TIMEOUT, async |c| c.commit(request).await.map(drop))
+        self.call(self.timeout, async |c| c.commit(request).await.map(drop))
     }
 
     fn update_attribute(&mut self, update: &proto::AttributeUpdate) -> Result<()> {
         let update = checked(update.clone())?;
-        self.call(REQUEST_TIMEOUT, async |c| c.update_attribute(update).await.map(drop))
+        self.call(self.timeout, async |c| c.update_attribute(update).await.map(drop))
     }
 
     fn update_attributes(&mut self, updates: Updates) -> Result<()> {
@@ -349,7 +356,7 @@ impl Access for LiveAccess {
     fn transient(&mut self, name: &str) -> Result<Vec<proto::Attribute>> {
         let query =
             proto::AttributeQuery { name: name.into(), transient: true, ..Default::default() };
-        self.call(REQUEST_TIMEOUT, async |c| {
+        self.call(self.timeout, async |c| {
             Ok(c.query_attributes(query).await?.into_inner().attributes)
         })
     }
@@ -361,22 +368,22 @@ impl Access for LiveAccess {
             refuse_unfit(value)
         })?;
         let update = update.clone();
-        self.call(REQUEST_TIMEOUT, async |c| c.update_ticket(update).await.map(drop))
+        self.call(self.timeout, async |c| c.update_ticket(update).await.map(drop))
     }
 
     fn update_secret(&mut self, update: &proto::SecretUpdate) -> Result<()> {
         let update = update.clone();
-        self.call(REQUEST_TIMEOUT, async |c| c.update_secret(update).await.map(drop))
+        self.call(self.timeout, async |c| c.update_secret(update).await.map(drop))
     }
 
     fn cleanup(&mut self, request: &proto::CleanupRequest) -> Result<Vec<String>> {
         let request = request.clone();
-        self.call(REQUEST_TIMEOUT, async |c| Ok(c.cleanup(request).await?.into_inner().cleaned))
+        self.call(self.timeout, async |c| Ok(c.cleanup(request).await?.into_inner().cleaned))
     }
 
     fn fail(&mut self, request: &proto::FailRequest) -> Result<()> {
         let request = request.clone();
-        self.call(REQUEST_TIMEOUT, async |c| c.fail(request).await.map(drop))
+        self.call(self.timeout, async |c| c.fail(request).await.map(drop))
     }
 
     fn fence(&mut self, request: &proto::FenceRequest) -> Result<String> {
@@ -392,7 +399,7 @@ impl Access for LiveAccess {
             timeout_ms: u64::try_from(limit.as_millis()).unwrap_or(u64::MAX),
         };
         match wait {
-            None => self.call(REQUEST_TIMEOUT, async |c| Ok(c.state(request).await?.into_inner())),
+            None => self.call(self.timeout, async |c| Ok(c.state(request).await?.into_inner())),
             Some(limit) => {
                 let bound = limit + Duration::from_secs(1);
                 match self.call(bound, async |c| Ok(c.wait_idle(request).await?.into_inner())) {
@@ -405,7 +412,7 @@ impl Access for LiveAccess {
 
     fn events(&mut self, query: &proto::EventQuery) -> Result<Vec<proto::Event>> {
         let query = query.clone();
-        self.call(REQUEST_TIMEOUT, async |c| {
+        self.call(self.timeout, async |c| {
             let mut stream = c.events(query).await?.into_inner();
             let mut events = Vec::new();
             while let Some(event) = stream.message().await? {
@@ -433,24 +440,24 @@ impl Access for LiveAccess {
     }
 
     fn inputs(&mut self) -> Result<proto::InputList> {
-        self.call(REQUEST_TIMEOUT, async |c| Ok(c.inputs(proto::Empty {}).await?.into_inner()))
+        self.call(self.timeout, async |c| Ok(c.inputs(proto::Empty {}).await?.into_inner()))
     }
 
     fn input(&mut self, name: &str) -> Result<Element> {
         let query = proto::InputQuery { name: name.into() };
-        let reply = self.call(REQUEST_TIMEOUT, async |c| Ok(c.input(query).await?.into_inner()))?;
+        let reply = self.call(self.timeout, async |c| Ok(c.input(query).await?.into_inner()))?;
         parse(&reply.xml)
             .map_err(|source| AccessError::Malformed { path: format!("{name}.xml").into(), source })
     }
 
     fn read_file(&mut self, query: &proto::FileQuery) -> Result<Vec<proto::FileCopy>> {
         let query = query.clone();
-        self.call(REQUEST_TIMEOUT, async |c| Ok(c.read_file(query).await?.into_inner().copies))
+        self.call(self.timeout, async |c| Ok(c.read_file(query).await?.into_inner().copies))
     }
 
     fn give_file(&mut self, gift: &proto::FileGift) -> Result<Vec<proto::FileCopy>> {
         let gift = gift.clone();
-        self.call(REQUEST_TIMEOUT, async |c| Ok(c.give_file(gift).await?.into_inner().copies))
+        self.call(self.timeout, async |c| Ok(c.give_file(gift).await?.into_inner().copies))
     }
 
     fn run_command(&mut self, request: &proto::CommandRequest) -> Result<Vec<proto::FileCopy>> {
@@ -461,18 +468,18 @@ impl Access for LiveAccess {
 
     fn reload(&mut self, request: &proto::ReloadRequest) -> Result<Vec<proto::NodeReload>> {
         let request = request.clone();
-        self.call(REQUEST_TIMEOUT, async |c| Ok(c.reload(request).await?.into_inner().nodes))
+        self.call(self.timeout, async |c| Ok(c.reload(request).await?.into_inner().nodes))
     }
 
     fn change_nodes(&mut self, config: &str) -> Result<()> {
         let request = proto::NodesRequest { config: config.to_string() };
-        self.call(REQUEST_TIMEOUT, async |c| c.change_nodes(request).await.map(drop))
+        self.call(self.timeout, async |c| c.change_nodes(request).await.map(drop))
     }
 
     fn shutdown(&mut self, back_within: Option<Duration>) -> Result<()> {
         let ms = back_within.map_or(0, |d| u64::try_from(d.as_millis()).unwrap_or(u64::MAX));
         let request = proto::ShutdownRequest { back_within_ms: ms };
-        match self.call(REQUEST_TIMEOUT, async |c| c.shutdown(request).await.map(drop)) {
+        match self.call(self.timeout, async |c| c.shutdown(request).await.map(drop)) {
             // It may be faster than its answer.
             Err(AccessError::Lost(_)) => Ok(()),
             outcome => outcome,

@@ -156,6 +156,9 @@ pub trait Access {
     /// Only those may do that who may do everything. An empty name is the one who runs this.
     fn act_as(&mut self, _user: &str) {}
 
+    /// Sets how long requests that do not wait for the cluster may take from now on.
+    fn set_timeout(&mut self, _timeout: Duration) {}
+
     /// The whole `cib` element as it is now, status included.
     ///
     /// # Errors

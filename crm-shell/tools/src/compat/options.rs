@@ -3,6 +3,8 @@
 //! Scripts depend on details that general parsers decide otherwise: the texts of refusals, values
 //! that may be left out, operands that are ignored (O-8).
 
+pub mod commands;
+
 use std::fmt::Write as _;
 
 /// Whether an option has a value.
@@ -101,11 +103,33 @@ pub struct Parsed {
     pub operands: Vec<String>,
     /// The options whose long name was written.
     in_full: Vec<&'static str>,
+    command: &'static str,
 }
 
 impl Parsed {
+    /// The option that stands for the command that [`commands::Commands::admit`] has selected; empty if none does.
+    pub fn command(&self) -> &'static str {
+        self.command
+    }
+
+    /// Each use of one of these options, with its value, in the order of the line.
+    pub fn among<'a>(
+        &'a self,
+        names: &'a [&str],
+    ) -> impl DoubleEndedIterator<Item = (&'static str, Option<&'a str>)> {
+        names.iter().for_each(|name| note_read(name));
+        let given = self.options.iter().filter(|(name, _)| names.contains(name));
+        given.map(|(name, value)| (*name, value.as_deref()))
+    }
+
+    /// Of options that override each other, the last one.
+    pub fn last_of(&self, names: &[&str]) -> Option<&'static str> {
+        self.among(names).next_back().map(|(name, _)| name)
+    }
+
     /// Whether the option was given.
     pub fn has(&self, name: &str) -> bool {
+        note_read(name);
         self.options.iter().any(|(n, _)| *n == name)
     }
 
@@ -121,9 +145,16 @@ impl Parsed {
 
     /// All values of the option.
     pub fn values<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
+        note_read(name);
         self.options.iter().filter(move |(n, _)| *n == name).filter_map(|(_, v)| v.as_deref())
     }
 }
+
+/// Tests compare what a command reads with what it declares.
+#[cfg(test)]
+use commands::audit::note_read;
+#[cfg(not(test))]
+fn note_read(_name: &str) {}
 
 /// Reads `arguments` (without the program's name) by the tables in `groups`.
 ///

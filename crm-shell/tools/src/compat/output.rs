@@ -16,7 +16,10 @@ pub fn api_version(release: Release) -> &'static str {
 }
 
 /// Elements whose text is a document of its own, unless they have attributes.
-const DOCUMENTS: &[&str] = &["content", "output", "patchset", "updated", "xml", "xml-patchset"];
+const DOCUMENTS: &[&str] =
+    &["content", "metadata", "output", "patchset", "updated", "xml", "xml-patchset"];
+/// Those of them that releases before Pacemaker 3 have.
+const OLDER_DOCUMENTS: &[&str] = &["metadata", "xml"];
 
 /// The form of the output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -175,7 +178,7 @@ impl<'a> Output<'a> {
             }
             root.push(status);
             super::older_api::conform(&mut root);
-            let cdata = if self.release == Release::V3 { DOCUMENTS } else { &[] };
+            let cdata = if self.release == Release::V3 { DOCUMENTS } else { OLDER_DOCUMENTS };
             self.console.buffered(&root.to_pretty_with_cdata(cdata));
         }
         self.console.finish();

@@ -1,6 +1,7 @@
 //! The command line of `crm_mon` (O-120, O-121).
 
 use super::sections::{Section, Sections};
+use crate::compat::options::commands::{Commands, command};
 use crate::compat::options::{COMMON, Group, Parsed, Value, long, opt, parse};
 use crate::exit::Exit;
 use crate::render::status::Detail;
@@ -75,6 +76,17 @@ pub const GROUPS: &[Group] = &[
         ],
     },
 ];
+
+/// Pending actions are always shown.
+const COMMANDS: Commands = Commands::last_given(&[command("")
+    .uses(
+        "html-cgi html-stylesheet html-title include exclude node resource group-by-node inactive \
+         failcounts operations timing-details tickets fence-history neg-locations \
+         show-node-attributes hide-headers show-detail show-description brief simple-status interval \
+         one-shot as-xml as-html web-cgi disable-ncurses daemonize pid-file external-agent \
+         external-recipient watch-fencing xml-file",
+    )
+    .ignores(&["pending"])]);
 
 /// The form of the output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -162,7 +174,7 @@ pub enum Request {
 /// The line for standard error and the exit code.
 pub fn read(arguments: &[String]) -> Result<Request, (String, Exit)> {
     let usage = |text: String| (format!("crm_mon: {text}"), Exit::USAGE);
-    let parsed = parse(GROUPS, arguments).map_err(usage)?;
+    let mut parsed = parse(GROUPS, arguments).map_err(usage)?;
     if parsed.has("help") || parsed.has("help-all") {
         let purpose = "Shows the state of the cluster.";
         return Ok(Request::Print(crate::compat::options::help("crm_mon", purpose, GROUPS)));
@@ -170,6 +182,7 @@ pub fn read(arguments: &[String]) -> Result<Request, (String, Exit)> {
     if parsed.has("version") {
         return Ok(Request::Print(crate::compat::VERSION.to_string()));
     }
+    COMMANDS.admit(&mut parsed).map_err(usage)?;
     let form = form(&parsed);
     let mut sections = sections(&parsed, form).map_err(usage)?;
     let interval_ms = match parsed.last("interval") {
@@ -198,6 +211,8 @@ pub fn read(arguments: &[String]) -> Result<Request, (String, Exit)> {
         let text = "--daemonize requires at least one of --output-to and --external-agent";
         return Err(usage(text.to_owned()));
     }
+    let is_document =
+        matches!(form, Form::Xml | Form::OldXml | Form::None) || (form == Form::Html && to_stdout);
     Ok(Request::Go(Box::new(Options {
         form,
         sections,
@@ -211,11 +226,7 @@ pub fn read(arguments: &[String]) -> Result<Request, (String, Exit)> {
         brief: parsed.has("brief"),
         history,
         simple,
-        once: !live
-            || simple
-            || asked_once
-            || matches!(form, Form::Xml | Form::OldXml | Form::None)
-            || (form == Form::Html && to_stdout),
+        once: !live || simple || asked_once || (is_document && !daemonize),
         interval_ms,
         output_to,
         web: parsed.has("web-cgi"),
@@ -253,9 +264,19 @@ fn sections(parsed: &Parsed, form: Form) -> Result<Sections, String> {
     if parsed.has("quiet") {
         sections.drop(Section::Times);
     }
-    for (name, value) in &parsed.options {
-        let value = value.as_deref();
-        match *name {
+    for (name, value) in parsed.among(&[
+        "include",
+        "exclude",
+        "failcounts",
+        "operations",
+        "timing-details",
+        "tickets",
+        "show-node-attributes",
+        "neg-locations",
+        "hide-headers",
+        "fence-history",
+    ]) {
+        match name {
             "include" => sections.include(value.unwrap_or_default())?,
             "exclude" => sections.exclude(value.unwrap_or_default())?,
             "failcounts" => sections.include("failcounts")?,
@@ -281,4 +302,31 @@ fn sections(parsed: &Parsed, form: Form) -> Result<Sections, String> {
         }
     }
     Ok(sections)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{COMMANDS, GROUPS, Request, read};
+    use crate::compat::options::commands::audit::take_read;
+
+    #[test]
+    fn every_option_is_declared_and_read() {
+        assert_eq!(COMMANDS.flaws(GROUPS), [""; 0]);
+        assert!(read(&[]).is_ok());
+        let (seen, mut unread) = (take_read(), COMMANDS.declared().remove(0).1);
+        unread.retain(|name| !seen.contains(*name));
+        assert_eq!(unread, [""; 0]);
+    }
+
+    #[test]
+    fn a_daemon_keeps_running_in_every_format() {
+        let is_once = |line: &str| {
+            let words: Vec<String> = line.split(' ').map(String::from).collect();
+            matches!(read(&words), Ok(Request::Go(options)) if options.once)
+        };
+        for format in ["xml", "none", "html"] {
+            let line = format!("--output-as={format} -E /bin/true");
+            assert!(is_once(&line) && !is_once(&format!("{line} --daemonize")), "{format}");
+        }
+    }
 }

@@ -1,5 +1,6 @@
 //! `crm_simulate`: what the cluster would do about a CIB, and what would come of it.
 
+mod commands;
 mod input;
 mod options;
 mod profile;
@@ -44,6 +45,15 @@ fn start(arguments: &[String], sink: &mut dyn Sink) -> (Exit, Remains) {
             return (exit, Remains::default());
         }
     };
+    match commands::check(arguments) {
+        Ok(warnings) => {
+            warnings.iter().for_each(|text| Console::new(sink).error(&format!("{NAME}: {text}")))
+        }
+        Err(text) => {
+            Console::new(sink).error(&format!("{NAME}: {text}"));
+            return (Exit::USAGE, Remains::default());
+        }
+    }
     let mut file;
     let sink: &mut dyn Sink = match &options.output_to {
         None => sink,
@@ -60,9 +70,7 @@ fn start(arguments: &[String], sink: &mut dyn Sink) -> (Exit, Remains) {
     };
     let mut output = Output::new(sink, options.format, options.quiet);
     let (exit, remains) = match &options.profile {
-        Some(directory) => {
-            (profile::profile(directory, options.repeat, &mut output), Remains::default())
-        }
+        Some(directory) => (profile::profile(directory, &options, &mut output), Remains::default()),
         None => run::run(&options, &mut output),
     };
     (output.finish(&request(NAME, arguments), exit), remains)

@@ -7,13 +7,20 @@ use crm_core::cib::{Element, parse};
 use crm_core::rules::Moment;
 use crm_core::scheduler::{self, Input};
 
-use super::wall_clock;
+use super::options::Options;
+use super::{NAME, wall_clock};
 use crate::compat::output::Output;
 use crate::exit::Exit;
 use crate::render::report::Part;
 
-/// Times every `*.xml` file, `repeat` runs each.
-pub fn profile(directory: &str, repeat: u32, output: &mut Output<'_>) -> Exit {
+/// Times every `*.xml` file, `--repeat` runs each.
+pub fn profile(directory: &str, options: &Options, output: &mut Output<'_>) -> Exit {
+    let wall = Moment { epoch: wall_clock(), offset: 0 };
+    let text = options.time.as_deref();
+    let Some(now) = text.map_or(Some(wall), |text| Moment::parse(text, wall)) else {
+        output.error(&format!("{NAME}: '{}' is not an ISO 8601 time", text.unwrap_or_default()));
+        return Exit::USAGE;
+    };
     let mut files: Vec<PathBuf> = std::fs::read_dir(directory)
         .into_iter()
         .flatten()
@@ -27,7 +34,7 @@ pub fn profile(directory: &str, repeat: u32, output: &mut Output<'_>) -> Exit {
     files.sort_unstable_by(|a, b| b.cmp(a));
     let (mut items, mut timings) = (Vec::new(), Element::new("timings"));
     for file in files {
-        let Some(seconds) = time(&file, repeat) else { continue };
+        let Some(seconds) = time(&file, options.repeat, now) else { continue };
         let name = file.display().to_string();
         items.push(Part::item(format!("Testing {name} ... {seconds:.2} secs")));
         timings.push(
@@ -41,9 +48,8 @@ pub fn profile(directory: &str, repeat: u32, output: &mut Output<'_>) -> Exit {
     Exit::OK
 }
 
-fn time(file: &PathBuf, repeat: u32) -> Option<f64> {
+fn time(file: &PathBuf, repeat: u32, now: Moment) -> Option<f64> {
     let cib = parse(&std::fs::read_to_string(file).ok()?).ok()?;
-    let now = Moment { epoch: wall_clock(), offset: 0 };
     let begin = Instant::now();
     for _ in 0..repeat {
         let input = Input::new(&cib, now);

@@ -2,16 +2,18 @@
 
 use std::process::ExitCode;
 
+use crm_api::proto::Member;
 use crm_core::cib::Element;
 use crm_lrm::BuiltIn;
 
 use super::super::health;
+use super::super::options::commands::{Commands, command};
 use super::super::options::{COMMON, Group, Value, opt};
-use super::{Done, Failure, IGNORED, Run, Tool, now};
+use super::{Done, Failure, Run, Tool, now};
 use crate::exit::Exit;
 use crate::render::report::Style;
 
-const CRMADMIN: Tool = Tool {
+pub(super) const CRMADMIN: Tool = Tool {
     name: "crmadmin",
     purpose: "Query the state of the cluster's controller",
     groups: &[
@@ -33,13 +35,17 @@ const CRMADMIN: Tool = Tool {
                     Value::OptionalWord("TYPE"),
                     "List nodes: all, cluster, guest, remote",
                 ),
-                opt('t', "timeout", Value::Required("MS"), "Time to wait for an answer"),
+                opt('t', "timeout", Value::Required("TIME"), "Time to wait for an answer"),
                 opt('B', "bash-export", Value::None, "List nodes as 'export NAME=ID'"),
                 opt('i', "ipc-name", Value::Required("NAME"), "Ignored: there is one daemon"),
                 opt('q', "quiet", Value::None, "Show only the value"),
             ],
         },
     ],
+    commands: Commands::last_given(&[
+        command("dc_lookup status pacemakerd").uses("timeout").ignores(&["bash-export ipc-name"]),
+        command("nodes").uses("bash-export").ignores(&["timeout ipc-name"]),
+    ]),
     style: Style::Plain,
     body: admin,
 };
@@ -54,8 +60,10 @@ fn admin(run: &mut Run<'_>) -> Done {
     if run.options.has("nodes") {
         return list_nodes(run);
     }
+    run.limit_requests();
     if run.options.has("dc_lookup") {
         let dc = run.access.state(None)?.dc;
+        run.out.element(Element::new("dc").with("node_name", &dc));
         match (quiet, dc.is_empty()) {
             (true, true) => {}
             (true, false) => run.say(&dc),
@@ -80,6 +88,8 @@ fn admin(run: &mut Run<'_>) -> Done {
         };
         let line = format!("Controller on {node} in state {controller}: ok");
         run.say(if quiet { &controller } else { &line });
+        let element = Element::new("crmd").with("node_name", node).with("state", controller);
+        run.out.element(element.with("result", "ok"));
         return Ok(Exit::OK);
     }
     if run.options.has("pacemakerd") {
@@ -138,7 +148,7 @@ fn list_nodes(run: &mut Run<'_>) -> Done {
     Ok(Exit::OK)
 }
 
-const CRM_NODE: Tool = Tool {
+pub(super) const CRM_NODE: Tool = Tool {
     name: "crm_node",
     purpose: "Query or change cluster membership information",
     groups: &[
@@ -159,10 +169,14 @@ const CRM_NODE: Tool = Tool {
                 ),
                 opt('R', "remove", Value::Required("NAME"), "Remove a stopped node (with --force)"),
                 opt('f', "force", Value::None, "Force a dangerous operation"),
-                opt('P', "purge", IGNORED, ""),
+                opt('P', "purge", Value::None, ""),
             ],
         },
     ],
+    commands: Commands::last_given(&[
+        command("name cluster-id list partition quorum name-for-id").ignores(&["force purge"]),
+        command("remove").uses("force").ignores(&["purge"]),
+    ]),
     style: Style::Plain,
     body: node,
 };
@@ -173,46 +187,64 @@ pub(super) fn crm_node(arguments: &[String], carried: &[BuiltIn]) -> ExitCode {
 }
 
 fn node(run: &mut Run<'_>) -> Done {
-    // As in Pacemaker, the last command counts.
-    let commands = ["name", "remove", "cluster-id", "list", "partition", "quorum", "name-for-id"];
-    let mut given = run.options.options.iter().map(|(name, _)| *name);
-    let Some(command) = given.rfind(|name| commands.contains(name)) else {
-        return Ok(CRM_NODE.usage(run));
-    };
-    let value = run.options.last(command).unwrap_or_default().to_string();
-    if command == "name" {
-        let name = run.local_node()?;
-        run.say(&name);
-        return Ok(Exit::OK);
-    }
-    if command == "remove" {
-        return remove_node(run, &value);
+    let (command, value) = (run.options.command(), run.subject());
+    match command {
+        "" => return Ok(CRM_NODE.usage(run)),
+        "remove" => return remove_node(run, &value),
+        // Agents call this often, and only XML needs the daemon's state.
+        "name" if !run.out.is_xml() => {
+            let name = run.local_node()?;
+            run.say(&name);
+            return Ok(Exit::OK);
+        }
+        _ => {}
     }
     let mut state = run.access.state(None)?;
     state.members.sort_by(|a, b| a.name.cmp(&b.name));
-    if command == "cluster-id" {
-        let own = state.members.iter().find(|m| m.name == state.local_node);
-        run.say(&own.map_or(0, |m| m.id).to_string());
-    } else if command == "list" {
-        for member in &state.members {
-            let standing = if member.online { "member" } else { "lost" };
-            run.say(&format!("{} {} {standing}", member.id, member.name));
+    let id_of = |name: &str| state.members.iter().find(|m| m.name == name).map_or(0, |m| m.id);
+    let info = |id: u32| Element::new("node-info").with("nodeid", id.to_string());
+    match command {
+        "name" => {
+            let name = run.local_node()?;
+            run.out.element(info(id_of(&name)).with("uname", name));
         }
-    } else if command == "partition" {
-        let names = state.members.iter().filter(|m| m.online).map(|m| format!("{} ", m.name));
-        run.say(&names.collect::<String>());
-    } else if command == "name-for-id" {
-        let found =
-            state.members.iter().find(|m| m.id.to_string() == value).map(|m| m.name.clone());
-        match found {
-            Some(name) => run.say(&name),
-            None => return Err(Failure::new(Exit::NO_HOST, "Node is not known to cluster")),
+        "cluster-id" => {
+            run.say(&id_of(&state.local_node).to_string());
+            run.out.element(info(id_of(&state.local_node)));
         }
-    } else {
-        run.say(if state.quorate { "1" } else { "0" });
-        return Ok(if state.quorate { Exit::OK } else { Exit(106) });
+        "name-for-id" => {
+            let found = state.members.iter().find(|m| m.id.to_string() == value);
+            let unknown = || Failure::new(Exit::NO_HOST, "Node is not known to cluster");
+            let member = found.ok_or_else(unknown)?;
+            run.say(&member.name);
+            run.out.element(info(member.id).with("uname", &member.name));
+        }
+        "list" | "partition" => list_members(run, &state.members, command == "list"),
+        _ => {
+            run.say(if state.quorate { "1" } else { "0" });
+            run.out.element(Element::new("cluster-info").with("quorum", state.quorate.to_string()));
+            return Ok(if state.quorate { Exit::OK } else { Exit(106) });
+        }
     }
     Ok(Exit::OK)
+}
+
+/// All nodes, a line each, or those of this partition in one line.
+fn list_members(run: &mut Run<'_>, members: &[Member], all: bool) {
+    let (mut list, mut names) = (Element::new("nodes"), String::new());
+    for member in members.iter().filter(|member| all || member.online) {
+        let standing = if member.online { "member" } else { "lost" };
+        match all {
+            true => run.say(&format!("{} {} {standing}", member.id, member.name)),
+            false => names.extend([&member.name, " "]),
+        }
+        let node = Element::new("node").with("id", member.id.to_string());
+        list.push(node.with("name", &member.name).with("state", standing));
+    }
+    if !all {
+        run.say(&names);
+    }
+    run.out.element(list);
 }
 
 fn remove_node(run: &mut Run<'_>, name: &str) -> Done {
@@ -229,7 +261,8 @@ fn remove_node(run: &mut Run<'_>, name: &str) -> Done {
             return Err(Failure::new(Exit::CONFIG, "the CIB has no configuration"));
         };
         if let Some(nodes) = configuration.child_mut("nodes") {
-            nodes.retain(|n| n.attr("uname") != Some(name));
+            let is_name = nodes.children().any(|n| n.attr("uname") == Some(name));
+            nodes.retain(|n| n.attr(if is_name { "uname" } else { "id" }) != Some(name));
         }
         run.commit(&cib, &changed, &format!("crm_node --remove {name}"))
     })?;

@@ -1,5 +1,6 @@
 //! `attrd_updater` (O-188).
 
+use std::collections::BTreeSet;
 use std::io::{BufRead as _, Read as _};
 use std::process::ExitCode;
 
@@ -10,7 +11,8 @@ use crm_core::scalar::milliseconds;
 use crm_lrm::BuiltIn;
 use regex::Regex;
 
-use super::super::options::{COMMON, Group, Parsed, Value, opt};
+use super::super::options::commands::{Commands, command};
+use super::super::options::{COMMON, Group, Value, old, opt};
 use super::attribute::{Target, arithmetic};
 use super::{Done, Failure, Run, Tool, WAIT, check_wait, usage};
 use crate::exit::Exit;
@@ -19,7 +21,7 @@ use crate::render::report::Style;
 const NAME: &str = "attrd_updater";
 /// The longest line of `--from-stdin`, in bytes.
 const LONGEST_LINE: u64 = 64 << 10;
-const ATTRD_UPDATER: Tool = Tool {
+pub(super) const ATTRD_UPDATER: Tool = Tool {
     name: NAME,
     purpose: "Query or change transient node attributes",
     groups: &[
@@ -41,12 +43,7 @@ const ATTRD_UPDATER: Tool = Tool {
                 opt('Q', "query", Value::None, "Show the value"),
                 opt('A', "all", Value::None, "On all nodes"),
                 opt('N', "node", Value::Required("NODE"), "The node (default: this one)"),
-                opt(
-                    'R',
-                    "refresh",
-                    Value::None,
-                    "Ignored: attributes are always written to the status",
-                ),
+                opt('R', "refresh", Value::None, "Write all dampened values now"),
                 opt(
                     'd',
                     "delay",
@@ -64,12 +61,28 @@ const ATTRD_UPDATER: Tool = Tool {
                 ),
                 WAIT,
                 opt('q', "quiet", Value::None, "Say nothing"),
-                opt('v', "value", Value::Required("VALUE"), ""),
-                opt('S', "section", Value::Required("SECTION"), ""),
+                old(Some('v'), "value", "update", Value::Required("VALUE")),
+                old(Some('S'), "section", "lifetime", Value::Required("SECTION")),
             ],
         },
         COMMON,
     ],
+    commands: Commands::last_given(&[
+        command("query")
+            .by_default()
+            .uses("name pattern node all lifetime wait")
+            .ignores(&["delay set private utilization"]),
+        command("update update-both update-delay delete")
+            .uses("name pattern node delay set private utilization lifetime wait")
+            .ignores(&["all"]),
+        command("refresh")
+            .uses("node lifetime wait")
+            .ignores(&["name pattern all delay set private utilization"]),
+        command("from-stdin")
+            .exclusive()
+            .uses("node delay set private utilization lifetime wait")
+            .ignores(&["all"]),
+    ]),
     style: Style::Plain,
     body: attrd,
 };
@@ -91,40 +104,31 @@ enum Command {
 }
 
 impl Command {
-    /// Of several the last one counts.
-    fn of(options: &Parsed) -> Command {
-        let commands = options.options.iter().rev().find_map(|(name, value)| {
-            let value = || value.clone().unwrap_or_default();
-            Some(match *name {
-                "query" => Command::Query,
-                "refresh" => Command::Refresh,
-                "delete" => Command::Update(None),
-                "update" | "value" => Command::Update(Some(value())),
-                "update-both" => Command::Both(value()),
-                "update-delay" => Command::Delay,
-                _ => return None,
-            })
-        });
-        commands.unwrap_or(Command::Query)
+    fn of(run: &Run<'_>) -> Command {
+        match run.options.command() {
+            "refresh" => Command::Refresh,
+            "delete" => Command::Update(None),
+            "update" => Command::Update(Some(run.subject())),
+            "update-both" => Command::Both(run.subject()),
+            "update-delay" => Command::Delay,
+            _ => Command::Query,
+        }
     }
 }
 
 fn attrd(run: &mut Run<'_>) -> Done {
-    let ends = ["lifetime", "section"].iter().flat_map(|option| run.options.values(option));
     let known = ["reboot", "status", "forever", "nodes"];
-    if let Some(other) = ends.into_iter().find(|l| !known.contains(l)) {
+    if let Some(other) = run.options.values("lifetime").find(|l| !known.contains(l)) {
         return Err(usage(NAME, &format!("Unknown value for --lifetime: {other}")));
     }
     check_wait(run)?;
     if run.options.has("from-stdin") {
         return update_from_stdin(run);
     }
-    let command = Command::of(&run.options);
+    let command = Command::of(run);
     if matches!(command, Command::Refresh) {
-        let all =
-            AttributeUpdate { transient: true, delay_only: true, ..AttributeUpdate::default() };
         let node = run.node()?;
-        run.access.update_attribute(&AttributeUpdate { node, ..all })?;
+        run.access.update_attribute(&AttributeUpdate::refresh(&node))?;
         return Ok(Exit::OK);
     }
     let names = names(run, &command)?;
@@ -182,18 +186,19 @@ fn names(run: &mut Run<'_>, command: &Command) -> Result<Vec<String>, Failure> {
         (None, Some(pattern), _) => Regex::new(pattern)
             .map_err(|e| usage(NAME, &format!("'{pattern}' is not a pattern: {e}")))?,
     };
-    let (matching, cib) = (Target::matching(run.node()?, pattern), run.cib()?);
+    let (node, cib) = (run.node()?, run.cib()?);
+    let matching = Target::matching(node.clone(), pattern.clone());
     matching.check_node(&cib)?;
-    Ok(matching.pairs(&cib).filter_map(|pair| pair.attr("name")).map(str::to_string).collect())
+    let written = matching.pairs(&cib).filter_map(|pair| pair.attr("name")).map(str::to_string);
+    // The CIB lacks private and dampened values.
+    let known = run.access.transient("")?.into_iter();
+    let known = known.filter(|it| it.node == node && !it.value.is_empty()).map(|it| it.name);
+    let names: BTreeSet<String> = written.chain(known.filter(|it| pattern.is_match(it))).collect();
+    Ok(names.into_iter().collect())
 }
 
 /// Sets values as their lines arrive, over one connection: for a program that measures all the time.
 fn update_from_stdin(run: &mut Run<'_>) -> Done {
-    let single =
-        ["name", "pattern", "update", "value", "update-both", "update-delay", "delete", "query"];
-    if let Some(option) = single.iter().find(|option| run.options.has(option)) {
-        return Err(usage(NAME, &format!("--from-stdin cannot be used with --{option}")));
-    }
     let delay = run.options.last("delay").map(|said| {
         milliseconds(said)
             .ok_or_else(|| usage(NAME, &format!("'{said}' is not a valid duration for --delay")))
@@ -245,13 +250,13 @@ fn expanded(said: String, old: Option<&str>) -> String {
 /// Shows the value on this node, on the one that is named, or on all that have one. What the
 /// cluster knows has a value everywhere, if only an empty one.
 fn attrd_query(run: &mut Run<'_>, name: &str) -> Done {
+    let only = if run.options.has("all") { None } else { Some(run.node()?) };
     let mut known = run.access.transient(name)?;
     if known.is_empty() {
         let text = format!("{NAME}: Could not query value of {name}: attribute does not exist");
         return Err(Failure::new(Exit::CONFIG, text));
     }
-    if !run.options.has("all") {
-        let node = run.node()?;
+    if let Some(node) = only {
         let value = known.into_iter().find(|a| a.node == node).map(|a| a.value);
         known = vec![Attribute { node, name: name.into(), value: value.unwrap_or_default() }];
     }

@@ -11,10 +11,11 @@ use crm_core::model::status;
 use crm_lrm::BuiltIn;
 use regex::Regex;
 
+use super::super::options::commands::{Commands, command, warning};
 use super::super::options::{COMMON, Group, Opt, PLAIN, Value, long, old, opt};
 use super::{
-    DENIED, Done, Failure, IGNORED, MULTIPLE, NO_RIGHT, Run, Tool, WAIT, check_wait, choices,
-    described, usage,
+    DENIED, Done, Failure, MULTIPLE, NO_RIGHT, Run, Tool, WAIT, check_wait, choices, described,
+    usage,
 };
 use crate::exit::Exit;
 use crate::render::report::Style;
@@ -60,18 +61,32 @@ const COMMANDS: Group = Group {
         opt('L', "list-options", Value::Required("cluster"), "List the options of the cluster"),
         opt('a', "all", Value::None, "With --list-options: advanced and deprecated ones, too"),
         WAIT,
-        long("score", IGNORED, "Expand value++ and value+=N (always enabled)"),
-        opt('!', "inhibit-policy-engine", IGNORED, ""),
+        long("score", Value::None, "Expand value++ and value+=N (always enabled)"),
+        opt('!', "inhibit-policy-engine", Value::None, ""),
         QUIET,
         old(None, "attr-name", "name", Value::Required("NAME")),
         old(None, "node-uname", "node", Value::Required("NODE")),
     ],
 };
 
-const CRM_ATTRIBUTE: Tool = Tool {
+pub(super) const CRM_ATTRIBUTE: Tool = Tool {
     name: NAME,
     purpose: "Query or change node attributes and cluster options",
     groups: &[COMMANDS, COMMON, OLD],
+    commands: Commands::last_given(&[
+        command("query")
+            .by_default()
+            .uses("name pattern promotion node lifetime type utilization set-name id wait default")
+            .ignores(&["all score inhibit-policy-engine"]),
+        command("update delete")
+            .uses("name pattern promotion node lifetime type utilization set-name id wait")
+            .ignores(&["all score default"]),
+        command("list-options").uses("all").ignores(&[
+            "name pattern promotion node lifetime type utilization set-name id wait default",
+            "score inhibit-policy-engine",
+        ]),
+    ])
+    .with(&[warning("inhibit-policy-engine", "the scheduler sees every change")]),
     style: Style::Plain,
     body: |run| {
         if run.options.has("list-options") {
@@ -91,7 +106,7 @@ pub(super) fn crm_attribute(arguments: &[String], carried: &[BuiltIn]) -> ExitCo
     CRM_ATTRIBUTE.main(arguments, carried)
 }
 
-const CRM_STANDBY: Tool = Tool {
+pub(super) const CRM_STANDBY: Tool = Tool {
     name: "crm_standby",
     purpose: "Query or change the standby state of a node",
     groups: &[
@@ -102,6 +117,9 @@ const CRM_STANDBY: Tool = Tool {
         PLAIN,
         OLD,
     ],
+    commands: Commands::last_given(&[command("query update delete")
+        .by_default()
+        .uses("node lifetime id")]),
     style: Style::Plain,
     body: standby,
 };
@@ -137,7 +155,7 @@ fn standby(run: &mut Run<'_>) -> Done {
     of(true).query(run, Some("off"))
 }
 
-const CRM_MASTER: Tool = Tool {
+pub(super) const CRM_MASTER: Tool = Tool {
     name: "crm_master",
     purpose: "Query or change the promotion score of a resource",
     groups: &[
@@ -157,13 +175,18 @@ const CRM_MASTER: Tool = Tool {
         PLAIN,
         OLD,
     ],
+    commands: Commands::last_given(&[command("query update delete")
+        .by_default()
+        .uses("node lifetime id resource")]),
     style: Style::Plain,
     body: |run| {
         let name = promotion_name(run.options.last("resource"))
             .ok_or_else(|| Failure::new(Exit::ERROR, "error: No resource specified"))?;
         let transient = lifetime(run)? == Some(Lifetime::Reboot);
         let node = run.node()?;
-        Target::node(node, name, transient).work(run, None)
+        // Transient attributes have no choice of ID.
+        let id = run.options.last("id").filter(|_| !transient).map(str::to_string);
+        Target { id, ..Target::node(node, name, transient) }.work(run, None)
     },
 };
 
@@ -324,14 +347,14 @@ impl Target {
 
     fn of(run: &mut Run<'_>) -> Result<Target, Failure> {
         let text = |name: &str| run.options.last(name).map(str::to_string);
-        let which = if run.options.has("promotion") {
-            Which::Named(promotion_name(run.options.last("promotion")).ok_or_else(|| {
-                usage(NAME, "-p/--promotion must be called from an OCF resource agent or with a resource ID specified")
-            })?)
-        } else if let Some(pattern) = run.options.last("pattern") {
+        let which = if let Some(pattern) = run.options.last("pattern") {
             let pattern = Regex::new(pattern)
                 .map_err(|e| usage(NAME, &format!("'{pattern}' is not a pattern: {e}")))?;
             Which::Matching(pattern)
+        } else if run.options.last_of(&["name", "promotion"]) == Some("promotion") {
+            Which::Named(promotion_name(run.options.last("promotion")).ok_or_else(|| {
+                usage(NAME, "-p/--promotion must be called from an OCF resource agent or with a resource ID specified")
+            })?)
         } else {
             text("name").map_or(Which::Any, Which::Named)
         };
@@ -357,16 +380,18 @@ impl Target {
 
     /// What `--type`, `--node` and `--lifetime` say, as Pacemaker combines them.
     fn place(run: &mut Run<'_>) -> Result<Place, Failure> {
-        let kind = run.options.last("type").map(str::to_string);
-        let lifetime = lifetime(run)?;
+        // The two are one setting, which a later `--utilization` also overrides unless it is about a node.
+        let kind = run.options.among(&["type", "lifetime"]).next_back().and_then(|(_, kind)| kind);
+        let is_utilization =
+            run.options.last_of(&["type", "lifetime", "utilization"]) == Some("utilization");
+        let kind = kind.map(str::to_ascii_lowercase);
         let promotion = run.options.has("promotion");
-        let of_node = lifetime.is_some()
-            || promotion
-            || ["node", "utilization"].iter().any(|o| run.options.has(o));
+        let of_node = promotion || run.options.has("node");
         let known = |name: &str| {
             SECTIONS.into_iter().find(|p| matches!(p, Place::Section { name: n, .. } if *n == name))
         };
         let section = match kind.as_deref() {
+            _ if is_utilization => None,
             None if !of_node => known("crm_config"),
             None | Some("nodes" | "forever" | "status" | "reboot") => None,
             Some("tickets") => return Err(no_such()),
@@ -388,10 +413,7 @@ impl Target {
                 .find(|name| name.eq_ignore_ascii_case(&node))
                 .map_or(node.clone(), Into::into);
         }
-        let transient = match lifetime {
-            Some(lifetime) => lifetime == Lifetime::Reboot,
-            None => promotion || matches!(kind.as_deref(), Some("status" | "reboot")),
-        };
+        let transient = kind.map_or(promotion, |kind| matches!(&*kind, "status" | "reboot"));
         Ok(Place::Node { node, transient, utilization: run.options.has("utilization") })
     }
 
@@ -435,8 +457,13 @@ impl Target {
         let text = |p: &Element, name: &str| p.attr(name).unwrap_or_default().to_string();
         let mut found: Vec<(String, String)> =
             self.pairs(&cib).map(|p| (text(p, "name"), text(p, "value"))).collect();
-        if let (true, Which::Named(name), Some(value)) = (found.is_empty(), &self.which, default) {
-            found.push((name.clone(), value.to_string()));
+        if let (true, Some(value)) = (found.is_empty(), default) {
+            let name = match &self.which {
+                Which::Named(name) => name,
+                Which::Matching(pattern) => pattern.as_str(),
+                Which::Any => "",
+            };
+            found.push((name.to_string(), value.to_string()));
         }
         if found.is_empty() {
             return Err(no_such());
@@ -448,7 +475,8 @@ impl Target {
             None => " ".into(),
         };
         for (name, value) in found {
-            let line = format!("scope={scope} {id}name={name} value={value}");
+            let key = if name.is_empty() { "" } else { "name=" };
+            let line = format!("scope={scope} {id}{key}{name} value={value}");
             run.say(if quiet { &value } else { &line });
             let mut element = Element::new("attribute").with("name", name).with("value", value);
             element.set_attr("scope", scope);

@@ -17,14 +17,73 @@ use crm_core::xpath::{self, XPath};
 use crm_lrm::BuiltIn;
 use md5::{Digest, Md5};
 
+use super::super::options::commands::{Commands, command, warning};
 use super::super::options::{Group, NEWER_FORMS, PLAIN, Value, long, opt};
 use super::access_marks::{Form, marked};
 use super::mended::mended;
-use super::{Cause, Done, Failure, IGNORED, Run, Tool, now, patchset, usage};
+use super::{Cause, Done, Failure, Run, Tool, now, patchset, usage};
 use crate::exit::Exit;
 use crate::render::report::Style;
 
-const CIBADMIN: Tool = Tool {
+/// All members have the same CIB, every call is synchronous, and sums are always expanded.
+const IMPLIED: &str = "local sync-call no-bcast node score";
+const INPUT: &str = "xml-text xml-file xml-pipe";
+const DISPLAY: &str = "node-path no-children show-access";
+
+const COMMANDS: Commands = Commands::last_given(&[
+    command("query")
+        .by_default()
+        .uses("scope xpath node-path no-children show-access user timeout")
+        .ignores(&[IMPLIED, INPUT, "allow-create force"]),
+    command("create").uses("scope xml-text xml-file xml-pipe user timeout").ignores(&[
+        IMPLIED,
+        DISPLAY,
+        "allow-create force",
+    ]),
+    command("modify")
+        .uses("scope xpath xml-text xml-file xml-pipe allow-create user timeout")
+        .ignores(&[IMPLIED, DISPLAY, "force"]),
+    command("replace delete")
+        .uses("scope xpath xml-text xml-file xml-pipe user timeout")
+        .ignores(&[IMPLIED, DISPLAY, "allow-create force"]),
+    command("delete-all")
+        .uses("scope xpath xml-text xml-file xml-pipe force user timeout")
+        .ignores(&[IMPLIED, DISPLAY, "allow-create"]),
+    command("patch").uses("xml-text xml-file xml-pipe user timeout").ignores(&[
+        IMPLIED,
+        DISPLAY,
+        "scope xpath allow-create force",
+    ]),
+    command("erase upgrade").uses("force user timeout").ignores(&[
+        IMPLIED,
+        INPUT,
+        DISPLAY,
+        "scope xpath allow-create",
+    ]),
+    command("bump").uses("user timeout").ignores(&[
+        IMPLIED,
+        INPUT,
+        DISPLAY,
+        "scope xpath allow-create force",
+    ]),
+    command("empty").ignores(&[
+        IMPLIED,
+        INPUT,
+        DISPLAY,
+        "scope xpath allow-create force user timeout",
+    ]),
+    command("md5-sum md5-sum-versioned").uses(INPUT).ignores(&[
+        IMPLIED,
+        DISPLAY,
+        "scope xpath allow-create force user timeout",
+    ]),
+])
+.with(&[
+    warning("xpath", "--create adds to the section that --scope names"),
+    warning("node-path no-children", "--show-access prints whole elements").beside("show-access"),
+]);
+
+pub(super) const CIBADMIN: Tool = Tool {
     name: "cibadmin",
     purpose: "Query and change the CIB",
     groups: &[
@@ -41,7 +100,7 @@ const CIBADMIN: Tool = Tool {
                 opt('E', "erase", Value::None, "Empty the configuration"),
                 opt('u', "upgrade", Value::None, "Upgrade the CIB to the newest schema"),
                 opt('B', "bump", Value::None, "Raise the epoch"),
-                opt('a', "empty", Value::Optional("SCHEMA"), "Print an empty CIB"),
+                opt('a', "empty", Value::OptionalWord("SCHEMA"), "Print an empty CIB"),
                 opt('5', "md5-sum", Value::None, "Print the digest that is kept on disk"),
                 opt('6', "md5-sum-versioned", Value::None, "Print the digest of the input"),
             ],
@@ -59,15 +118,15 @@ const CIBADMIN: Tool = Tool {
                 opt('c', "allow-create", Value::None, "With --modify: create what is missing"),
                 long(
                     "score",
-                    IGNORED,
+                    Value::None,
                     "With --modify: expand NAME=\"NAME++\" and NAME=\"NAME+=N\" (always enabled)",
                 ),
                 opt('f', "force", Value::None, "Force a dangerous operation"),
-                opt('l', "local", IGNORED, ""),
-                opt('s', "sync-call", IGNORED, ""),
-                opt('b', "no-bcast", IGNORED, ""),
+                opt('l', "local", Value::None, ""),
+                opt('s', "sync-call", Value::None, ""),
+                opt('b', "no-bcast", Value::None, ""),
                 opt('N', "node", Value::Required("NODE"), ""),
-                opt('t', "timeout", Value::Required("SECONDS"), ""),
+                opt('t', "timeout", Value::Required("SECONDS"), "Time to wait for the daemon"),
                 opt('S', "show-access", Value::Optional("HOW"), "With --query and --user: rights"),
                 opt('U', "user", Value::Required("USER"), ""),
             ],
@@ -75,6 +134,7 @@ const CIBADMIN: Tool = Tool {
         NEWER_FORMS,
         PLAIN,
     ],
+    commands: COMMANDS,
     style: Style::Plain,
     body: |run| {
         run.follow_newer_in_xml();
@@ -96,11 +156,11 @@ const CIBADMIN: Tool = Tool {
 
 /// The name of Pacemaker's call behind the command.
 fn call(run: &Run<'_>) -> &'static str {
-    let calls = ["create", "modify", "replace", "delete", "erase", "upgrade", "bump"];
-    let others = [("patch", "apply_diff"), ("delete-all", "delete")];
-    let others = others.into_iter().find(|(option, _)| run.options.has(option));
-    let found = calls.into_iter().find(|option| run.options.has(option));
-    found.or(others.map(|(_, call)| call)).unwrap_or("query")
+    match run.options.command() {
+        "patch" => "apply_diff",
+        "delete-all" => "delete",
+        command => command,
+    }
 }
 
 /// Runs `cibadmin`.
@@ -117,6 +177,7 @@ fn work(run: &mut Run<'_>) -> Done {
         let user = user.to_string();
         run.access.act_as(&user);
     }
+    run.limit_requests();
     let asked = |name: &str| run.options.has(name);
     if !run.options.operands.is_empty() {
         let extra = run.options.operands.join(" ");
@@ -155,18 +216,7 @@ fn work(run: &mut Run<'_>) -> Done {
                     the cluster, the --force flag is required in order to proceed.";
         return Err(Failure::new(Exit(107), text));
     }
-    let changes = [
-        "create",
-        "modify",
-        "replace",
-        "delete",
-        "delete-all",
-        "patch",
-        "erase",
-        "upgrade",
-        "bump",
-    ];
-    if asked("query") || !changes.into_iter().any(asked) {
+    if run.options.command() == "query" {
         if !asked("query") && (run.cib().is_err() || !run.is_newer()) {
             return Ok(CIBADMIN.usage(run));
         }
@@ -323,12 +373,12 @@ fn document(run: &Run<'_>) -> Result<Element, Failure> {
             parse(&mended).map_err(|_| unreadable(from))
         }
     };
-    if let Some(text) = run.options.last("xml-text") {
-        read(text, "from input string")
-    } else if let Some(path) = run.options.last("xml-file") {
+    if let Some(path) = run.options.last("xml-file") {
         let from = format!("from {path}");
         let text = read_document(Some(path)).map_err(|_| unreadable(&from))?;
         read(&text, &from)
+    } else if let Some(text) = run.options.last("xml-text") {
+        read(text, "from input string")
     } else if run.options.has("xml-pipe") {
         let text = read_document(None).map_err(|_| unreadable("from STDIN"))?;
         read(&text, "from STDIN")
@@ -358,8 +408,15 @@ fn show_access(run: &mut Run<'_>) -> Done {
     };
     let cib = run.cib()?;
     let accesses = Policy::written(&cib, &user, |group| is_in_group(&user, group)).accesses(&cib);
-    let part = section(run, &cib)?;
-    let marked = marked(&cib, part, &accesses, form);
+    let parts: Vec<&Element> = match run.options.last("xpath") {
+        Some(path) => selected(path, &cib)?.iter().filter_map(|at| xpath::at(&cib, at)).collect(),
+        None => vec![section(run, &cib)?],
+    };
+    if parts.is_empty() {
+        return Err(no_such());
+    }
+    let marked: String =
+        parts.into_iter().map(|part| marked(&cib, part, &accesses, form)).collect();
     run.print("output", &format!("<!-- ACLs as evaluated for user {user} -->\n{marked}"));
     Ok(Exit::OK)
 }
@@ -498,11 +555,18 @@ fn create(run: &mut Run<'_>, cib: &mut Element) -> Result<(), Failure> {
 fn modify(run: &mut Run<'_>, cib: &mut Element) -> Result<(), Failure> {
     let input = input(run)?;
     let before = cib.clone();
-    let part = scoped(run, cib)?;
+    let path = run.options.last("xpath");
+    let part = match path {
+        Some(path) => {
+            let found = selected(path, cib)?;
+            found.first().and_then(|first| at_mut(cib, first)).ok_or_else(no_such)?
+        }
+        None => scoped(run, cib)?,
+    };
     // What is inside is made where it is missing; only the outermost element must be there.
     match find_same(part, &input) {
         Some(old) => edit::update(old, &input),
-        None if run.options.has("allow-create") => part.push(input),
+        None if run.options.has("allow-create") && path.is_none() => part.push(input),
         None => return Err(no_such()),
     }
     not_older(cib, &before)?;
@@ -541,6 +605,10 @@ fn replace(run: &mut Run<'_>, cib: &mut Element) -> Result<(), Failure> {
         }
         name @ ("configuration" | "status") => *cib.child_or_insert(name) = input.clone(),
         name if SECTIONS.contains(&name) => {
+            let scope = run.options.last("scope").unwrap_or(name);
+            if scope != name && (scope == "status" || SECTIONS.contains(&scope)) {
+                return Err(no_such());
+            }
             *cib.child_or_insert("configuration").child_or_insert(name) = input.clone();
         }
         _ => {

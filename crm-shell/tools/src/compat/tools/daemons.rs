@@ -8,9 +8,10 @@ use crm_language::described::daemon_metadata;
 use crm_lrm::BuiltIn;
 
 use super::super::console::{Console, Process};
+use super::super::options::commands::{Commands, command};
 use super::super::options::{COMMON, Group, Value, opt};
 use super::super::{VERSION, health};
-use super::{Done, Failure, IGNORED, Run, Tool, now};
+use super::{Done, Failure, Run, Tool, now};
 use crate::exit::Exit;
 use crate::render::report::Style;
 
@@ -21,7 +22,7 @@ const FEATURE_SET: &str = "3.16.1";
 const FEATURES: [&str; 6] =
     ["agent-manpages", "cibsecrets", "corosync-ge-2", "monotonic", "remote", "systemd"];
 
-const PACEMAKERD: Tool = Tool {
+pub(super) const PACEMAKERD: Tool = Tool {
     name: "pacemakerd",
     purpose: "Show the daemon's features and state",
     groups: &[
@@ -30,13 +31,19 @@ const PACEMAKERD: Tool = Tool {
             options: &[
                 opt('F', "features", Value::None, "Show the version and the features"),
                 opt('S', "shutdown", Value::None, "Stop the daemon of this node cleanly"),
-                opt('f', "foreground", IGNORED, ""),
+                opt('f', "foreground", Value::None, ""),
                 opt('p', "pid-file", Value::Required("FILE"), ""),
-                opt('s', "standby", IGNORED, ""),
+                opt('s', "standby", Value::None, ""),
             ],
         },
         COMMON,
     ],
+    commands: Commands::last_listed(&[
+        command("").ignores(&["pid-file"]),
+        command("foreground standby").ignores(&["pid-file"]),
+        command("shutdown").ignores(&["pid-file"]),
+        command("features").ignores(&["pid-file"]),
+    ]),
     style: Style::Plain,
     body: pacemaker,
 };

@@ -7,12 +7,13 @@ use crm_core::rules::{Amounts, DateSpec, Moment};
 use crm_core::scheduler::model::Release;
 use crm_lrm::BuiltIn;
 
+use super::super::options::commands::{Commands, command};
 use super::super::options::{COMMON, Group, NEWER_FORMS, PLAIN, Value, opt};
 use super::{Done, Failure, Run, Tool, now};
 use crate::exit::Exit;
 use crate::render::report::Style;
 
-const ISO8601: Tool = Tool {
+pub(super) const ISO8601: Tool = Tool {
     name: "iso8601",
     purpose: "Show dates, durations and periods as the cluster reads them",
     groups: &[
@@ -49,6 +50,9 @@ const ISO8601: Tool = Tool {
         NEWER_FORMS,
         PLAIN,
     ],
+    commands: Commands::last_given(&[
+        command("").uses("now date period duration expected seconds epoch local ordinal week")
+    ]),
     style: Style::Plain,
     body: show,
 };
@@ -76,7 +80,7 @@ fn show(run: &mut Run<'_>) -> Done {
     let text = |name: &str| run.options.last(name).map(str::to_string);
     let (date, duration, period) = (text("date"), text("duration"), text("period"));
     let mut result = None;
-    if run.options.has("now") {
+    if run.options.last_of(&["now", "date"]) == Some("now") {
         result = Some(now());
         tell(run, "Current date/time", "date", &written(run, now(), false));
     } else if let Some(date) = date {
@@ -217,7 +221,7 @@ fn ends(text: &str) -> Option<(Moment, Moment)> {
     Some((start, end))
 }
 
-const CRM_RULE: Tool = Tool {
+pub(super) const CRM_RULE: Tool = Tool {
     name: "crm_rule",
     purpose: "Check whether date-based rules are in effect",
     groups: &[
@@ -232,6 +236,7 @@ const CRM_RULE: Tool = Tool {
             ],
         },
     ],
+    commands: Commands::last_given(&[command("check").uses("rule date xml-text")]),
     style: Style::Plain,
     body: check,
 };

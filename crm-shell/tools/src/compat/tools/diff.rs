@@ -1,19 +1,21 @@
 //! `crm_diff`: the difference between two documents, and a document with a difference applied.
 
+use std::cmp::Ordering;
 use std::process::ExitCode;
 
 use crm_client::files::read_text;
-use crm_core::cib::{Element, parse};
+use crm_core::cib::{Element, Version, parse};
 use crm_core::scheduler::model::Release;
 use crm_lrm::BuiltIn;
 
+use super::super::options::commands::{Commands, command};
 use super::super::options::{Group, NEWER_FORMS, PLAIN, Value, opt};
 use super::cibadmin::{digest, escaped};
-use super::{Done, Failure, Run, Tool, patchset};
+use super::{Done, Failure, Run, STALE, Tool, patchset};
 use crate::exit::Exit;
 use crate::render::report::Style;
 
-const CRM_DIFF: Tool = Tool {
+pub(super) const CRM_DIFF: Tool = Tool {
     name: "crm_diff",
     purpose: "Compare two XML documents, or apply a patch to one",
     groups: &[
@@ -38,6 +40,9 @@ const CRM_DIFF: Tool = Tool {
         NEWER_FORMS,
         PLAIN,
     ],
+    commands: Commands::last_given(&[
+        command("").uses("original original-string new new-string patch cib no-version stdin")
+    ]),
     style: Style::Plain,
     body: work,
 };
@@ -49,10 +54,10 @@ pub(super) fn crm_diff(arguments: &[String], carried: &[BuiltIn]) -> ExitCode {
 
 /// One of the two documents: the last option that names it counts.
 fn document(run: &Run<'_>, files: &[&str], text: &str, which: &str) -> Result<Element, Failure> {
-    let mut given = run.options.options.iter().rev();
-    let given = given.find(|(name, _)| *name == text || files.contains(name));
+    let names = [files, &[text]].concat();
+    let given = run.options.among(&names).next_back();
     let content = match given {
-        Some((name, Some(value))) if *name == text => Some(value.clone()),
+        Some((name, Some(value))) if name == text => Some(value.to_string()),
         Some((_, Some(path))) => read_text(path).ok(),
         Some((_, None)) | None if run.options.has("stdin") => read_text("-").ok(),
         Some((_, None)) | None => None,
@@ -60,6 +65,19 @@ fn document(run: &Run<'_>, files: &[&str], text: &str, which: &str) -> Result<El
     let unreadable =
         || Failure::new(Exit::DATA, format!("Could not parse the {which} XML fragment"));
     parse(&content.ok_or_else(unreadable)?).map_err(|_| unreadable())
+}
+
+/// Refuses a patch that was made for another version of the document.
+fn check_version(patch: &Element, document: &Element) -> Result<(), Failure> {
+    let Some(source) = patch.at(&["version", "source"]) else { return Ok(()) };
+    let (exit, why) = match Version::of(source).cmp(&Version::of(document)) {
+        Ordering::Equal => return Ok(()),
+        Ordering::Less => (STALE, "Update was older than existing configuration"),
+        Ordering::Greater => {
+            (Exit::ERROR, "Application of update diff failed, requesting full refresh")
+        }
+    };
+    Err(Failure::new(exit, format!("Could not apply patch: {why}")))
 }
 
 fn work(run: &mut Run<'_>) -> Done {
@@ -81,6 +99,9 @@ fn work(run: &mut Run<'_>) -> Done {
         if is_newer { document.to_pretty() } else { escaped(&document.to_pretty()) }
     };
     if applies {
+        if run.options.has("cib") {
+            check_version(&new, &old)?;
+        }
         let changed = patchset::apply(&new, &old);
         let changed = changed
             .map_err(|why| Failure::new(Exit::ERROR, format!("Could not apply patch: {why}")))?;

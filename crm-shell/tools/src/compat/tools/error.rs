@@ -6,12 +6,13 @@ use crm_core::cib::Element;
 use crm_lrm::BuiltIn;
 use nix::errno::Errno;
 
+use super::super::options::commands::{Commands, command};
 use super::super::options::{COMMON, Group, Value, opt};
 use super::{Done, Run, Tool};
 use crate::exit::Exit;
 use crate::render::report::Style;
 
-const CRM_ERROR: Tool = Tool {
+pub(super) const CRM_ERROR: Tool = Tool {
     name: "crm_error",
     purpose: "Show the name or the description of an error code",
     groups: &[
@@ -26,6 +27,7 @@ const CRM_ERROR: Tool = Tool {
             ],
         },
     ],
+    commands: Commands::last_given(&[command("").uses("name list exit rc")]),
     style: Style::Plain,
     body: work,
 };
@@ -220,10 +222,10 @@ fn show(run: &mut Run<'_>, code: i64, (name, text): &Words, listed: bool) {
 }
 
 fn work(run: &mut Run<'_>) -> Done {
-    let kind = match (run.options.has("exit"), run.options.has("rc")) {
-        (true, _) => Kind::Exit,
-        (_, true) => Kind::Return,
-        (false, false) => Kind::Legacy,
+    let kind = match run.options.last_of(&["exit", "rc"]) {
+        Some("exit") => Kind::Exit,
+        Some(_) => Kind::Return,
+        None => Kind::Legacy,
     };
     let operands = run.options.operands.clone();
     if operands.is_empty() || run.options.has("list") {

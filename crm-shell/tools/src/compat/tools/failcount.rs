@@ -6,14 +6,15 @@ use crm_core::model::status::failures::Kind;
 use crm_lrm::BuiltIn;
 use regex::Regex;
 
-use super::super::options::{Group, PLAIN, Value, old, opt};
+use super::super::options::commands::{Commands, command, warning};
+use super::super::options::{Group, Opt, PLAIN, Value, old, opt};
 use super::attribute::{OLD, Target};
 use super::resource::{configured, not_found};
 use super::{Done, Failure, Run, Tool, usage};
 use crate::exit::Exit;
 use crate::render::report::Style;
 
-const CRM_FAILCOUNT: Tool = Tool {
+pub(super) const CRM_FAILCOUNT: Tool = Tool {
     name: "crm_failcount",
     purpose: "Query or forget the failures of a resource",
     groups: &[
@@ -23,7 +24,10 @@ const CRM_FAILCOUNT: Tool = Tool {
             options: &[
                 opt('G', "query", Value::None, "Show the number of failures"),
                 opt('D', "delete", Value::None, "Forget them"),
-                opt('v', "attr-value", Value::Required("0"), "Only 0: forget them"),
+                Opt {
+                    name: "update",
+                    ..opt('v', "attr-value", Value::Required("0"), "Only 0: forget them")
+                },
                 opt('r', "resource", Value::Required("RSC"), "The resource"),
                 opt('n', "operation", Value::Required("OP"), "Only failures of this operation"),
                 opt('I', "interval", Value::Required("TIME"), "With this interval"),
@@ -32,11 +36,15 @@ const CRM_FAILCOUNT: Tool = Tool {
                 old(None, "resource-id", "resource", Value::Required("RSC")),
                 // There is one life-time, and no id.
                 old(Some('l'), "lifetime", "lifetime", Value::Required("LIFETIME")),
-                old(Some('i'), "attr-id", "attr-id", Value::Required("ID")),
+                old(Some('i'), "attr-id", "id", Value::Required("ID")),
             ],
         },
         OLD,
     ],
+    commands: Commands::last_given(&[
+        command("").uses("query delete update resource operation interval node")
+    ])
+    .with(&[warning("lifetime id", "there is one fail count for each operation")]),
     style: Style::Plain,
     body: failcount,
 };
@@ -47,10 +55,13 @@ pub(super) fn crm_failcount(arguments: &[String], carried: &[BuiltIn]) -> ExitCo
 }
 
 fn failcount(run: &mut Run<'_>) -> Done {
-    let forget = run.options.has("delete") || run.options.last("attr-value") == Some("0");
-    if !forget && !run.options.has("query") {
-        return Err(Failure::new(Exit::USAGE, "error: must specify a command"));
+    if run.options.values("update").any(|value| value != "0") {
+        run.out.log("crm_failcount: warning: --attr-value has no effect: only 0 can be set");
     }
+    let commands = run.options.among(&["query", "delete", "update"]);
+    let command = commands.rev().find(|(_, value)| value.is_none_or(|value| value == "0"));
+    let missing = || Failure::new(Exit::USAGE, "error: must specify a command");
+    let forget = command.ok_or_else(missing)?.0 != "query";
     let resource = run.options.last("resource").map(str::to_string);
     let resource =
         resource.ok_or_else(|| Failure::new(Exit::USAGE, "error: resource name required"))?;
@@ -75,7 +86,7 @@ fn failcount(run: &mut Run<'_>) -> Done {
             fencing: false,
         };
         crm_client::resources::cleanup(run.access.as_mut(), &cib, &request)?;
-        run.say(&format!("Cleaned up {resource} on {node}"));
+        run.out.info(&format!("Cleaned up {resource} on {node}"));
         return Ok(Exit::OK);
     }
     let name = Kind::Count.name(&resource, operation.as_deref().map(|op| (op, interval)));

@@ -8,12 +8,13 @@ use std::process::ExitCode;
 
 use crm_lrm::BuiltIn;
 
+use super::super::options::commands::{Commands, command};
 use super::super::options::{Group, PLAIN, Value, opt};
 use super::{Done, Failure, Run, Tool};
 use crate::exit::Exit;
 use crate::render::report::Style;
 
-const HA_LOGGER: Tool = Tool {
+pub(super) const HA_LOGGER: Tool = Tool {
     name: "ha_logger",
     purpose: "Write a message to syslog",
     groups: &[
@@ -27,6 +28,7 @@ const HA_LOGGER: Tool = Tool {
         },
         PLAIN,
     ],
+    commands: Commands::last_given(&[command("").uses("tag log usage")]),
     style: Style::Plain,
     body: log,
 };
@@ -43,12 +45,12 @@ fn log(run: &mut Run<'_>) -> Done {
     if run.options.has("usage") {
         return Ok(HA_LOGGER.usage(run));
     }
+    let tag = run.options.last("tag").unwrap_or("ha_logger");
     let severity = match run.options.last("log") {
         None | Some("ha-log") => 6,
         Some("ha-debug") => 7,
         Some(_) => return Err(Failure::new(Exit::ERROR, "ha_logger: -D takes ha-log or ha-debug")),
     };
-    let tag = run.options.last("tag").unwrap_or("ha_logger");
     let line = format!("<{}>{tag}: {}", DAEMON + severity, run.options.operands.join(" "));
     let sent = UnixDatagram::unbound().and_then(|s| s.send_to(line.as_bytes(), "/dev/log"));
     match sent {

@@ -19,6 +19,8 @@ mod patchset;
 pub mod resource;
 mod secret;
 mod shadow;
+#[cfg(test)]
+mod tests;
 mod ticket;
 mod verify;
 
@@ -39,6 +41,7 @@ use crm_lrm::BuiltIn;
 
 use super::VERSION;
 use super::console::{Console, Process, Sink};
+use super::options::commands::Commands;
 use super::options::{Group, Opt, Parsed, Value, help, long, opt, parse};
 use super::output::{Format, Output, ToFile, request};
 use crate::exit::Exit;
@@ -209,6 +212,8 @@ struct Tool {
     name: &'static str,
     purpose: &'static str,
     groups: &'static [Group],
+    /// Which options `body` gets to see.
+    commands: Commands,
     /// How lists look in the text form.
     style: Style,
     body: fn(&mut Run<'_>) -> Done,
@@ -278,19 +283,29 @@ impl Tool {
         let out = Output::new(sink, format, options.has("quiet"));
         let Surroundings { access, carried } = from;
         let mut run = Run { name: self.name, options, access, carried, out };
-        let exit = (self.body)(&mut run).unwrap_or_else(|failure| {
-            if !failure.text.is_empty() {
-                let text = match failure.cause {
-                    Cause::Acl(detail) => {
-                        self.denied(detail.filter(|_| run.options.has("verbose")))
-                    }
-                    Cause::Call(_) | Cause::Other => failure.text,
-                };
-                run.out.error(&text);
-            }
-            failure.exit
-        });
+        let exit =
+            self.admit(&mut run).and_then(|()| (self.body)(&mut run)).unwrap_or_else(|failure| {
+                if !failure.text.is_empty() {
+                    let text = match failure.cause {
+                        Cause::Acl(detail) => {
+                            self.denied(detail.filter(|_| run.options.has("verbose")))
+                        }
+                        Cause::Call(_) | Cause::Other => failure.text,
+                    };
+                    run.out.error(&text);
+                }
+                failure.exit
+            });
         run.out.finish(asked, exit)
+    }
+
+    /// Refuses options that the command would not read.
+    fn admit(&self, run: &mut Run<'_>) -> Result<(), Failure> {
+        let warnings = self.commands.admit(&mut run.options);
+        for text in warnings.map_err(|text| usage(self.name, &text))? {
+            run.out.log(&format!("{}: {text}", self.name));
+        }
+        Ok(())
     }
 
     /// What users may not do in Pacemaker's words, and what exactly that was.
@@ -345,6 +360,31 @@ impl Run<'_> {
 
     fn quiet(&self) -> bool {
         self.options.has("quiet")
+    }
+
+    /// The value of the option that has selected the command.
+    fn subject(&self) -> String {
+        self.options.last(self.options.command()).unwrap_or_default().to_string()
+    }
+
+    /// The duration that `--timeout` gives. As in Pacemaker, 0 and an invalid one stand for the default.
+    fn timeout(&mut self) -> Option<Duration> {
+        let text = self.options.last("timeout")?;
+        let time = crm_core::scalar::milliseconds(text);
+        if time.is_none() {
+            let name = self.name;
+            self.out.log(&format!(
+                "{name}: warning: --timeout has no effect: '{text}' is not a duration"
+            ));
+        }
+        time.filter(|ms| *ms > 0).map(Duration::from_millis)
+    }
+
+    /// Applies `--timeout` to each request to the daemon.
+    fn limit_requests(&mut self) {
+        if let Some(timeout) = self.timeout() {
+            self.access.set_timeout(timeout);
+        }
     }
 
     /// The name of the node this runs on: what the daemon says, else the host's name.
@@ -468,6 +508,3 @@ fn check_wait(run: &Run<'_>) -> Result<(), Failure> {
         false => Err(usage(run.name, "--wait= must be one of 'no', 'local', 'cluster'")),
     }
 }
-
-/// Options that are accepted because scripts pass them, and that change nothing here.
-const IGNORED: Value = Value::None;

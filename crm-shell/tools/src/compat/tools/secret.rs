@@ -10,13 +10,14 @@ use crm_core::cib::attributes::{PairName, set_pair};
 use crm_lrm::BuiltIn;
 use crm_lrm::secrets::{self, REFERENCE};
 
+use super::super::options::commands::{Commands, command};
 use super::super::options::{Group, PLAIN, Value, opt};
 use super::resource::{configured, edit};
 use super::{Done, Failure, Run, Tool};
 use crate::exit::Exit;
 use crate::render::report::Style;
 
-const CIBSECRET: Tool = Tool {
+pub(super) const CIBSECRET: Tool = Tool {
     name: "cibsecret",
     purpose: "Keep values of parameters out of the configuration\n\n\
               Commands: set RSC PARAM [VALUE], get RSC PARAM, check RSC PARAM, stash RSC PARAM,\n\
@@ -28,6 +29,7 @@ const CIBSECRET: Tool = Tool {
         },
         PLAIN,
     ],
+    commands: Commands::last_given(&[command("").uses("no-cib")]),
     style: Style::Plain,
     body: work,
 };

@@ -11,12 +11,13 @@ use crm_core::scheduler::model::Release;
 use crm_lrm::BuiltIn;
 
 use super::super::console::Process;
+use super::super::options::commands::{Commands, command};
 use super::super::options::{Group, NEWER_FORMS, PLAIN, Value, opt};
 use super::{Done, Failure, Run, Surroundings, Tool, cibadmin, patchset};
 use crate::exit::Exit;
 use crate::render::report::Style;
 
-const CRM_SHADOW: Tool = Tool {
+pub(super) const CRM_SHADOW: Tool = Tool {
     name: "crm_shadow",
     purpose: "Try configuration changes on a shadow copy",
     groups: &[
@@ -58,13 +59,17 @@ const CRM_SHADOW: Tool = Tool {
         NEWER_FORMS,
         PLAIN,
     ],
+    commands: Commands::last_given(&[
+        command("which display edit diff file").ignores(&["force batch all validate-with"]),
+        command("create reset").uses("force batch").ignores(&["all validate-with"]),
+        command("create-empty").uses("force batch validate-with").ignores(&["all"]),
+        command("commit").uses("force all").ignores(&["batch validate-with"]),
+        command("delete").uses("force").ignores(&["batch all validate-with"]),
+        command("switch").uses("batch").ignores(&["force all validate-with"]),
+    ]),
     style: Style::Plain,
     body: work,
 };
-
-/// What asks about the copy in use.
-const QUERIES: [&str; 5] = ["which", "display", "edit", "diff", "file"];
-const COMMANDS: [&str; 6] = ["create", "create-empty", "commit", "delete", "reset", "switch"];
 
 /// Runs `crm_shadow`. It works on what copies are made of, whichever copy is in use.
 pub(super) fn crm_shadow(arguments: &[String], carried: &[BuiltIn]) -> ExitCode {
@@ -84,9 +89,11 @@ fn unsafe_without_force(exit: Exit, begin: &str) -> Failure {
 
 fn work(run: &mut Run<'_>) -> Done {
     run.follow_newer_in_xml();
-    let mut asked = run.options.options.iter().rev();
-    let asked = asked.find(|(name, _)| QUERIES.contains(name) || COMMANDS.contains(name));
-    let Some((command, name)) = asked.cloned() else { return Ok(CRM_SHADOW.usage(run)) };
+    let command = run.options.command();
+    if command.is_empty() {
+        return Ok(CRM_SHADOW.usage(run));
+    }
+    let name = run.options.last(command).map(str::to_string);
     let in_use = shadow::in_use();
     let none = || Failure::new(Exit::NO_SUCH, "No active shadow configuration defined");
     let name = name.or(in_use.clone()).ok_or_else(none)?;
@@ -173,6 +180,11 @@ fn with_copy(run: &mut Run<'_>, command: &str, name: &str, file: &Path) -> Done 
             return Ok(Exit::ERROR);
         }
         _ => {
+            if run.options.has("all") && run.access.is_live() {
+                run.out.log(
+                    "crm_shadow: warning: --all has no effect: a cluster writes its own status",
+                );
+            }
             let copy = read(name, file)?;
             let base = run.cib()?;
             let mut changed = base.clone();

@@ -9,14 +9,17 @@ use crm_core::cib::Element;
 use crm_core::model::status::tickets::{self, Switch, Ticket};
 use crm_lrm::BuiltIn;
 
+use super::super::options::commands::{Commands, command};
 use super::super::options::{Group, NEWER_FORMS, PLAIN, Value, opt};
-use super::{Done, Failure, IGNORED, Run, Tool, usage};
+use super::{Done, Failure, Run, Tool, usage};
 use crate::exit::Exit;
 use crate::render::report::Style;
 
 const NAME: &str = "crm_ticket";
+/// These can be combined with each other, and any other command overrides them.
+const CHANGES: &str = "grant revoke standby activate set-attr attr-value delete-attr";
 
-const CRM_TICKET: Tool = Tool {
+pub(super) const CRM_TICKET: Tool = Tool {
     name: NAME,
     purpose: "Query and change the tickets of this site",
     groups: &[
@@ -57,12 +60,22 @@ const CRM_TICKET: Tool = Tool {
                 opt('f', "force", Value::None, "Force a dangerous operation"),
                 opt('n', "set-name", Value::Required("ID"), ""),
                 opt('i', "nvpair", Value::Required("ID"), ""),
-                opt('Q', "quiet", IGNORED, ""),
+                opt('Q', "quiet", Value::None, ""),
             ],
         },
         NEWER_FORMS,
         PLAIN,
     ],
+    commands: Commands::last_given(&[
+        command("")
+            .uses("ticket force grant revoke standby activate set-attr attr-value delete-attr")
+            .ignores(&["default set-name nvpair"]),
+        command("info details raw query-xml constraints")
+            .uses("ticket")
+            .ignores(&[CHANGES, "default force set-name nvpair"]),
+        command("get-attr").uses("ticket default").ignores(&[CHANGES, "force set-name nvpair"]),
+        command("cleanup").uses("ticket force").ignores(&[CHANGES, "default set-name nvpair"]),
+    ]),
     style: Style::Plain,
     body: work,
 };
@@ -74,23 +87,14 @@ pub(super) fn crm_ticket(arguments: &[String], carried: &[BuiltIn]) -> ExitCode 
 
 fn work(run: &mut Run<'_>) -> Done {
     run.follow_newer_in_xml();
-    let has = |name: &str| run.options.has(name);
-    if has("info") || has("details") || has("raw") {
-        return list(run);
+    match run.options.command() {
+        "info" | "details" | "raw" => list(run),
+        "query-xml" => state_xml(run),
+        "constraints" => constraints(run),
+        "get-attr" => get(run),
+        "cleanup" => forget(run),
+        _ => change(run),
     }
-    if has("query-xml") {
-        return state_xml(run);
-    }
-    if has("constraints") {
-        return constraints(run);
-    }
-    if has("get-attr") {
-        return get(run);
-    }
-    if has("cleanup") {
-        return forget(run);
-    }
-    change(run)
 }
 
 /// The ids of all tickets: those with a state, then those that only constraints name.
@@ -305,11 +309,16 @@ fn warn_of_grant(run: &mut Run<'_>, id: &str) {
 fn forget(run: &mut Run<'_>) -> Done {
     let id = ticket(run)?;
     let cib = run.cib()?;
-    let state = tickets::find(&cib, &id)
-        .ok_or_else(|| Failure::new(Exit::NO_SUCH, format!("{NAME}: No such ticket '{id}'")))?;
-    if state.is_granted() && !run.options.has("force") {
-        warn_of_revocation(run, &id);
-        return Ok(Exit(4));
+    match (tickets::find(&cib, &id), run.options.has("force")) {
+        (None, true) => return Ok(Exit::OK),
+        (None, false) => {
+            return Err(Failure::new(Exit::NO_SUCH, format!("{NAME}: No such ticket '{id}'")));
+        }
+        (Some(state), false) if state.is_granted() => {
+            warn_of_revocation(run, &id);
+            return Ok(Exit(4));
+        }
+        (Some(_), _) => {}
     }
     let update = TicketUpdate { ticket: id.clone(), forget: true, ..TicketUpdate::default() };
     run.access.update_ticket(&update)?;
@@ -320,27 +329,30 @@ fn forget(run: &mut Run<'_>) -> Done {
 /// Attributes to set, in the order of the command line.
 fn wanted(run: &Run<'_>) -> Result<BTreeMap<String, String>, Failure> {
     let mut set = BTreeMap::new();
-    let mut name: Option<&str> = None;
-    for (option, value) in &run.options.options {
-        let pair = match (*option, value) {
-            ("grant", _) => Some(Switch::Grant.pair()),
-            ("revoke", _) => Some(Switch::Revoke.pair()),
-            ("standby", _) => Some(Switch::Standby.pair()),
-            ("activate", _) => Some(Switch::Activate.pair()),
-            ("set-attr", Some(value)) => {
-                name = Some(value);
-                None
+    let (mut name, mut value) = (None, None);
+    let changes = ["grant", "revoke", "standby", "activate", "set-attr", "attr-value"];
+    for (option, given) in run.options.among(&changes) {
+        let pair = match option {
+            "grant" => Switch::Grant.pair(),
+            "revoke" => Switch::Revoke.pair(),
+            "standby" => Switch::Standby.pair(),
+            "activate" => Switch::Activate.pair(),
+            // A name and a value make a pair, in either order.
+            _ => {
+                *(if option == "set-attr" { &mut name } else { &mut value }) = given;
+                let Some(pair) = name.zip(value) else { continue };
+                (name, value) = (None, None);
+                pair
             }
-            ("attr-value", Some(value)) => name.take().map(|name| (name, value.as_str())),
-            (_, _) => None,
         };
-        if let Some((name, value)) = pair {
-            set.insert(name.to_string(), value.to_string());
-        }
+        set.insert(pair.0.to_string(), pair.1.to_string());
     }
-    match name {
-        Some(name) => Err(usage(NAME, &format!("Must supply value with -v for -S {name}"))),
-        None => Ok(set),
+    match (name, value) {
+        (Some(name), _) => Err(usage(NAME, &format!("Must supply value with -v for -S {name}"))),
+        (_, Some(value)) if !set.is_empty() || run.options.has("delete-attr") => {
+            Err(usage(NAME, &format!("Must supply attribute name with -S for -v {value}")))
+        }
+        (None, _) => Ok(set),
     }
 }
 

@@ -13,6 +13,7 @@ use crm_core::scheduler::model::{Options, QuorumPolicy, Release, Severity};
 use crm_core::scheduler::{self, Input};
 use crm_lrm::BuiltIn;
 
+use super::super::options::commands::{Commands, command};
 use super::super::options::{COMMON, Group, Value, opt};
 use super::super::{is_unchecked, not_validated};
 use super::{Done, Failure, Run, Tool};
@@ -20,7 +21,7 @@ use crate::exit::Exit;
 use crate::render::report::Style;
 use crate::render::transition::note_lines;
 
-const CRM_VERIFY: Tool = Tool {
+pub(super) const CRM_VERIFY: Tool = Tool {
     name: "crm_verify",
     purpose: "Check a configuration for errors and for what probably is one",
     groups: &[
@@ -37,6 +38,12 @@ const CRM_VERIFY: Tool = Tool {
             ],
         },
     ],
+    commands: Commands::last_listed(&[
+        command("xml-pipe").uses("save-xml"),
+        command("xml-text").uses("save-xml"),
+        command("xml-file").uses("save-xml"),
+        command("live-check").uses("save-xml"),
+    ]),
     style: Style::Plain,
     body: verify,
 };
@@ -96,6 +103,7 @@ fn source(run: &mut Run<'_>) -> Result<Element, Failure> {
 }
 
 fn verify(run: &mut Run<'_>) -> Done {
+    let saved = run.options.last("save-xml").map(str::to_string);
     let mut cib = source(run)?;
     if cib.name() != "cib" {
         let text = "crm_verify: This tool can only check complete configurations (i.e. those starting with <cib>).";
@@ -104,7 +112,7 @@ fn verify(run: &mut Run<'_>) -> Done {
     // Who does not say how the cluster is wants to know about the configuration alone.
     let configured_only = status::section(&cib).is_none() && !run.options.has("live-check");
     status::add_section(&mut cib);
-    if let Some(path) = run.options.last("save-xml") {
+    if let Some(path) = &saved {
         crm_client::files::write_private(path.as_ref(), cib.to_pretty().as_bytes())
             .map_err(|e| Failure::new(Exit::CANNOT_CREATE, format!("crm_verify: {path}: {e}")))?;
     }
@@ -131,7 +139,7 @@ fn verify(run: &mut Run<'_>) -> Done {
         run.out.info(&line);
     }
     let messages = &said.messages;
-    let level = run.options.options.iter().filter(|(name, _)| *name == "verbose").count();
+    let level = run.options.among(&["verbose"]).count();
     if level > 0 {
         for flaw in cib.child("configuration").into_iter().flat_map(flaws) {
             log(run, "error", &format!("'{}': {}", flaw.id, flaw.text));

@@ -8,8 +8,9 @@ use crm_api::proto::{FileCopy, FileQuery, ReloadRequest};
 use crm_client::{files, paths};
 use crm_lrm::BuiltIn;
 
+use super::super::super::options::commands::{Commands, command};
 use super::super::super::options::{Group, Value, long, opt};
-use super::super::{Done, Failure, IGNORED, Run, Tool};
+use super::super::{Done, Failure, Run, Tool};
 use super::{Node, Ring};
 use crate::exit::Exit;
 use crate::render::report::Style;
@@ -17,7 +18,7 @@ use crate::render::report::Style;
 /// How long the daemons may take to write a new node list into their files.
 const WRITTEN_WITHIN: Duration = Duration::from_secs(10);
 
-const CFGTOOL: Tool = Tool {
+pub(in super::super) const CFGTOOL: Tool = Tool {
     name: "corosync-cfgtool",
     purpose: "Show the links of the ring, and tell its daemons to read cluster.conf again",
     groups: &[Group {
@@ -31,11 +32,21 @@ const CFGTOOL: Tool = Tool {
             opt('H', "shutdown", Value::None, "Stop the daemon of this node cleanly"),
             opt('h', "help", Value::None, "Show this"),
             opt('i', "link", Value::Required("LINK"), "With -s: only this link or address"),
-            opt('L', "reopen-logs", IGNORED, ""),
+            opt('L', "reopen-logs", Value::None, ""),
             opt('k', "kill", Value::Required("ID"), ""),
-            long("force", IGNORED, ""),
+            long("force", Value::None, ""),
         ],
     }],
+    commands: Commands::last_listed(&[
+        command("status").uses("brief link").ignores(&["force"]),
+        command("nodes").ignores(&["brief link force"]),
+        command("addresses").ignores(&["brief link force"]),
+        command("reload").ignores(&["brief link force"]),
+        // Nothing can veto a shutdown here.
+        command("shutdown").ignores(&["brief link force"]),
+        command("reopen-logs").ignores(&["brief link force"]),
+        command("kill").ignores(&["brief link force"]),
+    ]),
     style: Style::Plain,
     body: work,
 };

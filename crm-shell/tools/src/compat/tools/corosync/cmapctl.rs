@@ -9,13 +9,14 @@ use std::process::ExitCode;
 use crm_client::paths;
 use crm_lrm::BuiltIn;
 
+use super::super::super::options::commands::{Commands, command};
 use super::super::super::options::{Group, Value, opt};
-use super::super::{Done, Failure, IGNORED, Run, Tool};
+use super::super::{Done, Failure, Run, Tool};
 use super::Ring;
 use crate::exit::Exit;
 use crate::render::report::Style;
 
-const CMAPCTL: Tool = Tool {
+pub(in super::super) const CMAPCTL: Tool = Tool {
     name: "corosync-cmapctl",
     purpose: "Show what cluster.conf says and who is there, by the names that corosync has for it",
     groups: &[Group {
@@ -24,7 +25,7 @@ const CMAPCTL: Tool = Tool {
             opt('g', "get", Value::None, "Show these keys, whole names only"),
             opt('q', "quiet", Value::None, "With -g: only the values"),
             opt('h', "help", Value::None, "Show this"),
-            opt('b', "binary", IGNORED, ""),
+            opt('b', "binary", Value::None, ""),
             opt('m', "map", Value::Required("MAP"), ""),
             opt('s', "set", Value::None, ""),
             opt('d', "delete", Value::None, ""),
@@ -35,6 +36,11 @@ const CMAPCTL: Tool = Tool {
             opt('C', "clear", Value::Required("STATS"), ""),
         ],
     }],
+    commands: Commands::last_listed(&[
+        // No key has a binary value.
+        command("get").by_default().uses("map").ignores(&["binary"]),
+        command("set delete delete-all load clear track track-all").ignores(&["binary map"]),
+    ]),
     style: Style::Plain,
     body: show,
 };
@@ -53,6 +59,12 @@ fn show(run: &mut Run<'_>) -> Done {
         let text = format!(
             "corosync-cmapctl: --{change} is not available: keys are those of cluster.conf, which \
              'crm corosync set' changes"
+        );
+        return Err(Failure::new(Exit::ERROR, text));
+    }
+    if let Some(map) = run.options.last("map").filter(|map| *map != "icmap") {
+        let text = format!(
+            "corosync-cmapctl: the map '{map}' is not available; 'crm corosync status' shows the ring"
         );
         return Err(Failure::new(Exit::ERROR, text));
     }

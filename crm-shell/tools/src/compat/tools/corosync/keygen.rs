@@ -8,12 +8,13 @@ use std::process::ExitCode;
 use crm_client::{files, paths};
 use crm_lrm::BuiltIn;
 
+use super::super::super::options::commands::{Commands, command};
 use super::super::super::options::{Group, Value, opt};
-use super::super::{Done, Failure, IGNORED, Run, Tool};
+use super::super::{Done, Failure, Run, Tool};
 use crate::exit::Exit;
 use crate::render::report::Style;
 
-const KEYGEN: Tool = Tool {
+pub(in super::super) const KEYGEN: Tool = Tool {
     name: "corosync-keygen",
     purpose: "Generate the cluster key",
     groups: &[Group {
@@ -28,9 +29,12 @@ const KEYGEN: Tool = Tool {
                 "Source of random data (default /dev/urandom)",
             ),
             opt('h', "help", Value::None, "Show this"),
-            opt('l', "less-secure", IGNORED, ""),
+            opt('l', "less-secure", Value::None, ""),
         ],
     }],
+    commands: Commands::last_given(&[command("")
+        .uses("key-file size random-file")
+        .ignores(&["less-secure"])]),
     style: Style::Plain,
     body: work,
 };

@@ -1,10 +1,10 @@
 //! Corosync's commands, answered by our daemon and cluster.conf: scripts, agents and monitoring ask them
 //! for the ring and the quorum.
 
-mod cfgtool;
-mod cmapctl;
-mod keygen;
-mod quorumtool;
+pub(super) mod cfgtool;
+pub(super) mod cmapctl;
+pub(super) mod keygen;
+pub(super) mod quorumtool;
 
 use std::process::ExitCode;
 

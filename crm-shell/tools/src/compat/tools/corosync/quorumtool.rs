@@ -8,13 +8,17 @@ use crm_client::quorum::continue_without_absent;
 use crm_lrm::BuiltIn;
 use crm_messaging::group::NodeId;
 
+use super::super::super::options::commands::{Commands, command};
 use super::super::super::options::{Group, Value, opt};
 use super::super::{Done, Failure, Run, Tool, now};
 use super::{Node, Ring, VERSION};
 use crate::exit::Exit;
 use crate::render::report::Style;
 
-const QUORUMTOOL: Tool = Tool {
+/// The options that shape the table of members.
+const TABLE: &str = "parsable addresses all hexadecimal order";
+
+pub(in super::super) const QUORUMTOOL: Tool = Tool {
     name: "corosync-quorumtool",
     purpose: "Show the members of the ring and its quorum",
     groups: &[Group {
@@ -41,6 +45,13 @@ const QUORUMTOOL: Tool = Tool {
             opt('f', "forget-device", Value::None, ""),
         ],
     }],
+    commands: Commands::last_listed(&[
+        command("list").uses(TABLE).ignores(&["nodeid"]),
+        command("status").by_default().uses(TABLE).ignores(&["nodeid"]),
+        command("expected").ignores(&[TABLE, "nodeid"]),
+        command("monitor votes forget-device").ignores(&[TABLE, "nodeid"]),
+        command("release").ignores(&[TABLE, "nodeid"]),
+    ]),
     style: Style::Plain,
     body: work,
 };
@@ -73,7 +84,7 @@ fn work(run: &mut Run<'_>) -> Done {
     if let Some(votes) = run.options.last("expected").map(str::to_string) {
         return lower_expected_votes(run, &ring, &votes);
     }
-    if run.options.has("list") && !run.options.has("status") {
+    if run.options.has("list") {
         let table = members(run, &ring);
         run.say(&format!("\n{table}"));
         return Ok(Exit::OK);

@@ -6,7 +6,7 @@ use crm_lrm::FenceDevice;
 
 use super::super::{Done, Failure, Run};
 use super::devices::{agent, asking, options};
-use super::{list, no_such, timeout};
+use super::{TIMEOUT, list, no_such, timeout};
 use crate::exit::Exit;
 
 /// `--list-installed`.
@@ -19,7 +19,12 @@ pub(super) fn installed(run: &mut Run<'_>, _: &str) -> Done {
 /// `--metadata`.
 pub(super) fn metadata(run: &mut Run<'_>, _: &str) -> Done {
     let kind = run.options.last("agent").unwrap_or_default().to_string();
-    let text = Installed::new(run.carried).description(&agent(&kind));
+    let (limit, carried, name) = (timeout(run)?, run.carried.to_vec(), agent(&kind));
+    let (sender, receiver) = std::sync::mpsc::channel();
+    std::thread::spawn(move || sender.send(Installed::new(&carried).description(&name)));
+    let late = |_| Failure::new(Exit(124), "Can't get fence agent meta-data: Timer expired");
+    let text =
+        receiver.recv_timeout(if limit.is_zero() { TIMEOUT } else { limit }).map_err(late)?;
     let text = text.ok_or_else(|| no_such("Can't get fence agent meta-data: No such device"))?;
     run.say(text.trim_end());
     run.out.element(with_text("metadata", &text));

@@ -18,6 +18,7 @@ const REGISTERED: &str = "registered by stonith_admin";
 
 /// `--list-registered`.
 pub(super) fn registered(run: &mut Run<'_>, _: &str) -> Done {
+    run.limit_requests();
     let ids: Vec<String> = here(run)?.into_iter().map(|device| device.id).collect();
     list(run, "registered fence devices", Some("device"), "fence device", &ids);
     Ok(Exit::OK)

@@ -12,6 +12,7 @@ use crate::exit::Exit;
 
 /// `--history`.
 pub(super) fn show(run: &mut Run<'_>, node: &str) -> Done {
+    run.limit_requests();
     let target = Some(node).filter(|n| *n != "*");
     let (clean, broadcast) = (run.options.has("cleanup"), run.options.has("broadcast"));
     if clean && !run.quiet() {

@@ -7,16 +7,24 @@ use super::super::{Done, Failure, Run};
 use super::{NAME, number};
 use crate::exit::Exit;
 
-/// `--register-level`.
+/// `--register-level`. As in Pacemaker, the devices are added to those that the level has.
 pub(super) fn register(run: &mut Run<'_>, target: &str) -> Done {
     let index = index(run, "register", target)?;
-    let devices: Vec<&str> = run.options.values("device").collect();
-    let devices = devices.join(",");
+    let added: Vec<String> = run.options.values("device").map(str::to_string).collect();
     let whom = whom(target);
     run.until_current(|run| {
         let cib = run.cib()?;
         let mut changed = cib.clone();
         let topology = changed.child_or_insert("configuration").child_or_insert("fencing-topology");
+        let known = topology.children().filter(|level| is(level, &whom, index));
+        let known = known.filter_map(|level| level.attr("devices")).flat_map(|ids| ids.split(','));
+        let mut devices: Vec<&str> = Vec::new();
+        for id in known.chain(added.iter().map(String::as_str)) {
+            if !devices.contains(&id) {
+                devices.push(id);
+            }
+        }
+        let devices = devices.join(",");
         topology.retain(|level| !is(level, &whom, index));
         if !devices.is_empty() {
             let id = xml_id(&format!("fencing-{target}-{index}"));

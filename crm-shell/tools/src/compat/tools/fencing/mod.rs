@@ -12,6 +12,7 @@ use std::time::Duration;
 use crm_core::cib::{Child, Element};
 use crm_lrm::BuiltIn;
 
+use super::super::options::commands::{Commands, command};
 use super::super::options::{Group, Value, long, opt};
 use super::{Done, Failure, Run, Tool, usage};
 use crate::exit::Exit;
@@ -21,7 +22,7 @@ const NAME: &str = "stonith_admin";
 /// For everything, unless `--timeout` says otherwise.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
-const STONITH_ADMIN: Tool = Tool {
+pub(super) const STONITH_ADMIN: Tool = Tool {
     name: NAME,
     purpose: "Fence nodes, confirm manual fencing, and manage fence devices",
     groups: &[
@@ -119,7 +120,12 @@ const STONITH_ADMIN: Tool = Tool {
                 opt('T', "tag", Value::Required("TAG"), "Name of the requester, for the history"),
                 opt('v', "device", Value::Required("DEVICE"), "A device of a level"),
                 opt('i', "index", Value::Required("LEVEL"), "The number of a level, 1 to 9"),
-                opt('t', "timeout", Value::Required("SECONDS"), "Timeout of the operation"),
+                opt(
+                    't',
+                    "timeout",
+                    Value::Required("SECONDS"),
+                    "Timeout; when fencing, of each device",
+                ),
                 opt(
                     'y',
                     "delay",
@@ -142,6 +148,7 @@ const STONITH_ADMIN: Tool = Tool {
             ],
         },
     ],
+    commands: COMMANDS,
     style: Style::Plain,
     body: perform,
 };
@@ -151,39 +158,86 @@ pub(super) fn stonith_admin(arguments: &[String], carried: &[BuiltIn]) -> ExitCo
     STONITH_ADMIN.main(arguments, carried)
 }
 
-type Command = fn(&mut Run<'_>, &str) -> Done;
+const DEFINITION: &str = "agent option env-option";
+const LEVEL: &str = "device index";
+const REQUEST: &str = "delay tolerance tag";
+const RECORDS: &str = "cleanup broadcast as-node-id";
 
-/// Of several commands the last one in this list is carried out.
-const COMMANDS: &[(&str, Command)] = &[
-    ("validate", agents::validate),
-    ("list-installed", agents::installed),
-    ("list-registered", devices::registered),
-    ("register", devices::register),
-    ("query", devices::query),
-    ("deregister", devices::deregister),
-    ("list-targets", devices::targets),
-    ("list", devices::capable),
-    ("metadata", agents::metadata),
-    ("reboot", |run, node| request::fence(run, node, "reboot")),
-    ("fence", |run, node| request::fence(run, node, "off")),
-    ("unfence", |run, node| request::fence(run, node, "on")),
-    ("confirm", request::confirm),
-    ("last", history::last),
-    ("history", history::show),
-    ("register-level", levels::register),
-    ("deregister-level", levels::deregister),
-];
+/// Pacemaker's tool passes `--timeout` on with only some commands.
+const COMMANDS: Commands = Commands::last_listed(&[
+    command("validate")
+        .uses("agent option env-option device timeout")
+        .ignores(&[REQUEST, RECORDS, "index"]),
+    command("list-installed").ignores(&[DEFINITION, LEVEL, REQUEST, RECORDS, "timeout"]),
+    command("list-registered").uses("timeout").ignores(&[DEFINITION, LEVEL, REQUEST, RECORDS]),
+    command("register").uses(DEFINITION).ignores(&[LEVEL, REQUEST, RECORDS, "timeout"]),
+    command("query").uses("timeout").ignores(&[DEFINITION, LEVEL, REQUEST, RECORDS]),
+    command("deregister").ignores(&[DEFINITION, LEVEL, REQUEST, RECORDS, "timeout"]),
+    command("list-targets").uses("timeout").ignores(&[DEFINITION, LEVEL, REQUEST, RECORDS]),
+    command("list").uses("timeout").ignores(&[DEFINITION, LEVEL, REQUEST, RECORDS]),
+    command("metadata").uses("agent timeout").ignores(&[
+        LEVEL,
+        REQUEST,
+        RECORDS,
+        "option env-option",
+    ]),
+    command("reboot").uses("delay tolerance tag timeout").ignores(&[DEFINITION, LEVEL, RECORDS]),
+    command("fence").uses("delay tolerance tag timeout").ignores(&[DEFINITION, LEVEL, RECORDS]),
+    command("unfence").uses("delay tolerance tag timeout").ignores(&[DEFINITION, LEVEL, RECORDS]),
+    command("confirm").uses("tag timeout").ignores(&[
+        DEFINITION,
+        LEVEL,
+        RECORDS,
+        "delay tolerance",
+    ]),
+    command("last").uses("as-node-id").ignores(&[
+        DEFINITION,
+        LEVEL,
+        REQUEST,
+        "cleanup broadcast timeout",
+    ]),
+    command("history").uses("cleanup broadcast timeout").ignores(&[
+        DEFINITION,
+        LEVEL,
+        REQUEST,
+        "as-node-id",
+    ]),
+    command("register-level").uses(LEVEL).ignores(&[DEFINITION, REQUEST, RECORDS, "timeout"]),
+    command("deregister-level").uses("index").ignores(&[
+        DEFINITION,
+        REQUEST,
+        RECORDS,
+        "device timeout",
+    ]),
+]);
 
 fn perform(run: &mut Run<'_>) -> Done {
-    let Some((name, command)) = COMMANDS.iter().rev().find(|(name, _)| run.options.has(name))
-    else {
-        return Ok(STONITH_ADMIN.usage(run));
+    let name = run.options.command();
+    let command: fn(&mut Run<'_>, &str) -> Done = match name {
+        "validate" => agents::validate,
+        "list-installed" => agents::installed,
+        "list-registered" => devices::registered,
+        "register" => devices::register,
+        "query" => devices::query,
+        "deregister" => devices::deregister,
+        "list-targets" => devices::targets,
+        "list" => devices::capable,
+        "metadata" => agents::metadata,
+        "reboot" => |run, node| request::fence(run, node, "reboot"),
+        "fence" => |run, node| request::fence(run, node, "off"),
+        "unfence" => |run, node| request::fence(run, node, "on"),
+        "confirm" => request::confirm,
+        "last" => history::last,
+        "history" => history::show,
+        "register-level" => levels::register,
+        "deregister-level" => levels::deregister,
+        _ => return Ok(STONITH_ADMIN.usage(run)),
     };
-    if matches!(*name, "validate" | "register" | "metadata") && !run.options.has("agent") {
+    if matches!(name, "validate" | "register" | "metadata") && !run.options.has("agent") {
         run.out.error("Please specify an agent to query using -a,--agent [value]");
         return Ok(STONITH_ADMIN.usage(run));
     }
-    let subject = run.options.last(name).unwrap_or_default().to_string();
+    let subject = run.subject();
     command(run, &subject)
 }
 

@@ -5,10 +5,14 @@ use std::time::Duration;
 use crm_api::legacy::{FenceRefusal, fence_refusal};
 use crm_api::proto;
 use crm_client::access::AccessError;
+use crm_core::devices::Devices;
 use crm_core::model::status::fencing::State;
 use crm_core::scalar::milliseconds;
+use crm_lrm::FenceDevice;
+use crm_lrm::stonith::{self, HostCheck, host_check, is_static_host};
 
 use super::super::{Done, Failure, Run, now, usage};
+use super::devices::{agent, asking};
 use super::{NAME, number, timeout};
 use crate::compat::mon::fencing;
 use crate::exit::Exit;
@@ -20,17 +24,23 @@ pub(super) fn fence(run: &mut Run<'_>, node: &str, action: &str) -> Done {
     if was_just_done(run, node, action)? {
         return Ok(Exit::OK);
     }
-    let client = run.options.last("tag").map(|tag| format!("{NAME}.{tag}"));
     let wait = Duration::from_secs(u64::try_from(delay).unwrap_or(0));
-    let request = proto::FenceRequest {
+    let mut request = proto::FenceRequest {
         node: node.into(),
         action: action.into(),
-        confirm: false,
-        timeout_ms: u64::try_from((limit + wait).as_millis()).unwrap_or(u64::MAX),
-        client: client.unwrap_or_default(),
+        timeout_ms: as_millis(limit.saturating_add(wait)),
+        client: client(run),
         delay_s: i32::try_from(delay).unwrap_or(i32::MAX),
         ..proto::FenceRequest::default()
     };
+    if run.options.has("timeout") && !limit.is_zero() {
+        let total = total_timeout(&devices_for(run, node), action, limit);
+        request.timeout_ms = as_millis(total.saturating_add(wait));
+        request.device_timeout_ms = as_millis(limit);
+    }
+    if action == "on" {
+        describe_unfencing(run, &mut request)?;
+    }
     let message = run.access.fence(&request).map_err(|error| refused(node, action, &error))?;
     if !message.is_empty() && !run.quiet() {
         run.say(&message);
@@ -38,10 +48,57 @@ pub(super) fn fence(run: &mut Run<'_>, node: &str, action: &str) -> Done {
     Ok(Exit::OK)
 }
 
+fn as_millis(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// The requester's name for the history; empty for that of the node.
+fn client(run: &Run<'_>) -> String {
+    run.options.last("tag").map(|tag| format!("{NAME}.{tag}")).unwrap_or_default()
+}
+
+/// The devices that may know a host. A user may be allowed to fence but not to read them, and then there are none.
+fn devices_for(run: &mut Run<'_>, node: &str) -> Vec<FenceDevice> {
+    let Ok(cib) = run.cib() else { return Vec::new() };
+    let configured = Devices::new(&cib, now());
+    let all = configured.iter().map(|device| FenceDevice {
+        id: device.id().to_string(),
+        agent: agent(device.kind()),
+        params: device.params(None),
+    });
+    let is_for_node = |device: &FenceDevice| {
+        host_check(&device.params, None) != HostCheck::StaticList
+            || is_static_host(&device.params, node)
+    };
+    all.filter(is_for_node).collect()
+}
+
+/// How long to wait if every device takes its whole timeout, with Pacemaker's margin of a fifth.
+fn total_timeout(devices: &[FenceDevice], action: &str, each: Duration) -> Duration {
+    let own = devices.iter().map(|it| stonith::timeout(&it.params, action).unwrap_or(each));
+    let sum = own.fold(Duration::ZERO, Duration::saturating_add).max(each);
+    sum.saturating_add(sum / 5)
+}
+
+/// Adds what the agents on this node declare about `on`. The coordinator has no metadata.
+fn describe_unfencing(run: &mut Run<'_>, request: &mut proto::FenceRequest) -> Result<(), Failure> {
+    let devices = devices_for(run, &request.node);
+    asking(run, async |lrm| {
+        for device in devices.into_iter().filter(|it| it.agent.kind.starts_with("fence_")) {
+            // An agent that is missing here may exist on the member that runs the device.
+            let Ok(metadata) = lrm.metadata(&device.agent).await else { continue };
+            let declares = |flag: &str| metadata.declares("on", flag);
+            request.automatic_devices.extend(declares("automatic").then(|| device.id.clone()));
+            request.on_target_devices.extend(declares("on_target").then(|| device.id.clone()));
+        }
+    })
+}
+
 /// `--confirm`.
 pub(super) fn confirm(run: &mut Run<'_>, node: &str) -> Done {
     let request = proto::FenceRequest {
-        timeout_ms: u64::try_from(timeout(run)?.as_millis()).unwrap_or(u64::MAX),
+        timeout_ms: as_millis(timeout(run)?),
+        client: client(run),
         ..proto::FenceRequest::confirmation(node)
     };
     let message = run.access.fence(&request).map_err(|error| match error {

@@ -3,13 +3,14 @@
 use crm_client::resources::validation::new_findings;
 use crm_core::cib::Element;
 use crm_core::cib::attributes::{PairName, set_pair};
+use crm_core::edit::remove_matching;
 use crm_core::scheduler::model::RscIx;
 use crm_core::scheduler::{self, Constraints, Input};
 use crm_language::agents::Installed;
 use crm_language::configuration::Configuration;
 
 use super::super::{Done, Failure, MULTIPLE, Run, choices, now, usage};
-use super::{KINDS, NAME, configured, edit, named, not_found, resource, set_tag};
+use super::{KINDS, NAME, configured, edit, is_element, named, not_found, resource, set_tag};
 use crate::exit::Exit;
 
 /// `--set-parameter` and `--delete-parameter`.
@@ -25,11 +26,11 @@ pub(super) fn parameter(run: &mut Run<'_>) -> Done {
     let value = value.filter(|_| set.is_some());
     let cib = run.cib()?;
     configured(&cib, &asked).ok_or_else(|| not_found("Resource", &asked))?;
-    if run.options.has("element") {
+    if is_element(run) {
         return change_element(run, &asked, &parameter, value.as_deref());
     }
     let mut names = holders(run, &cib, &asked, &parameter, value.is_some())?;
-    if run.options.has("recursive") && value.is_some() && run.options.has("meta") {
+    if run.options.has("recursive") && value.is_some() && set_tag(run) == "meta_attributes" {
         followers(&cib, &mut names);
     }
     let mut settings = Element::new("resource-settings");
@@ -82,7 +83,7 @@ fn change_element(run: &mut Run<'_>, name: &str, attribute: &str, value: Option<
         return Err(usage(NAME, &format!("'{attribute}' cannot be the name of an XML attribute")));
     }
     edit(run, put, &format!("crm_resource -r {name} --element -p {attribute}"))?;
-    run.say(&match value {
+    run.out.info(&match value {
         Some(value) => format!("Set attribute: name={attribute} value={value}"),
         None => format!("Deleted attribute: {attribute}"),
     });
@@ -125,7 +126,7 @@ fn holders(
     if run.options.last("nvpair").is_none() {
         let is = |e: &&Element| e.name() == "nvpair" && e.attr("name") == Some(parameter);
         if top.descendants().filter(is).nth(1).is_some() {
-            run.say(&format!("{}\n", choices(parameter, top.descendants().filter(is))));
+            run.out.info(&format!("{}\n", choices(parameter, top.descendants().filter(is))));
         }
     }
     let tag = set_tag(run);
@@ -146,14 +147,14 @@ fn holders(
     if is_clone(own) {
         let part = parts.next().filter(|c| c.name() == "primitive" && has(run, c));
         let Some(part) = part.and_then(Element::id) else { return Ok(vec![base]) };
-        run.say(&format!(
+        run.out.info(&format!(
             "A value for '{parameter}' already exists in child '{part}', performing {verb} on that instead of '{name}'"
         ));
         return Ok(vec![part.to_string()]);
     }
     if is_clone(top) && top.children().any(|c| c.id() == Some(&base)) && !has(run, own) {
         let clone = top.id().unwrap_or_default();
-        run.say(&format!(
+        run.out.info(&format!(
             "Performing {verb} of '{parameter}' on '{clone}', the parent of '{name}'"
         ));
         return Ok(vec![clone.to_string()]);
@@ -266,10 +267,8 @@ pub(super) fn delete(run: &mut Run<'_>) -> Done {
         Failure::new(Exit::NO_SUCH, text)
     })?;
     let remove = |configuration: &mut Element| {
-        let resources = configuration.child_or_insert("resources");
-        let is = |r: &Element| r.name() == kind && r.id() == Some(&name);
-        resources.retain(|r| !is(r));
-        resources.children_mut().for_each(|holder| holder.retain(|r| !is(r)));
+        let wanted = Element::new(kind.as_str()).with("id", &name);
+        remove_matching(configuration.child_or_insert("resources"), &wanted);
         Ok(())
     };
     edit(run, remove, &format!("crm_resource --delete -r {name}"))?;

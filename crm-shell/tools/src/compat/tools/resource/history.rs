@@ -17,13 +17,13 @@ use crate::exit::Exit;
 
 /// `--cleanup` and `--refresh`.
 pub(super) fn cleanup(run: &mut Run<'_>) -> Done {
-    let name = run.options.last("resource").map(str::to_string);
+    let interval_ms = run.options.last("interval").map(|text| {
+        milliseconds(text).ok_or_else(|| usage(NAME, &format!("'{text}' is not a valid interval")))
+    });
+    let interval_ms = interval_ms.transpose()?;
     let cib = run.cib()?;
-    if let Some(name) = &name {
-        configured(&cib, name).ok_or_else(|| not_found("Resource", name))?;
-    }
+    let name = run.options.last("resource").map(|name| extent(run, &cib, name)).transpose()?;
     let node = node(run, &cib)?;
-    let interval_ms = run.options.last("interval").and_then(milliseconds);
     let request = proto::CleanupRequest {
         resource: name.clone().unwrap_or_default(),
         node: node.clone().unwrap_or_default(),
@@ -34,31 +34,45 @@ pub(super) fn cleanup(run: &mut Run<'_>) -> Done {
     };
     let cleaned = crm_client::resources::cleanup(run.access.as_mut(), &cib, &request)?;
     if run.access.is_live() {
-        return tell(run, &cib, node.as_deref(), cleaned.len());
+        return tell(run, &cib, name.as_deref(), node.as_deref(), cleaned.len());
     }
     let place = node.as_deref().unwrap_or("all nodes");
     match (&name, cleaned.is_empty()) {
-        (None, _) => run.say(&format!("Cleaned up all resources on {place}")),
-        (Some(name), true) => run.say(&format!("Cleaned up {name} on {place}")),
-        (Some(_), false) => cleaned.iter().for_each(|c| run.say(&format!("Cleaned up {c}"))),
+        (None, _) => run.out.info(&format!("Cleaned up all resources on {place}")),
+        (Some(name), true) => run.out.info(&format!("Cleaned up {name} on {place}")),
+        (Some(_), false) => cleaned.iter().for_each(|c| run.out.info(&format!("Cleaned up {c}"))),
     }
     Ok(Exit::OK)
 }
 
+/// What is cleaned up: the group or clone that a resource is in, or with `--force` only the resource.
+fn extent(run: &Run<'_>, cib: &Element, name: &str) -> Result<String, Failure> {
+    configured(cib, name).ok_or_else(|| not_found("Resource", name))?;
+    let cluster = cluster(cib);
+    let rsc = named(&cluster, name).first().copied().filter(|_| !run.options.has("force"));
+    Ok(rsc.map_or(name, |rsc| &*cluster[cluster.top_of(rsc)].id).to_string())
+}
+
 /// What Pacemaker says of a running cluster: a line for every place where the state of an instance
 /// is known, whether or not something was forgotten there, then how many histories went.
-fn tell(run: &mut Run<'_>, cib: &Element, node: Option<&str>, forgotten: usize) -> Done {
+fn tell(
+    run: &mut Run<'_>,
+    cib: &Element,
+    name: Option<&str>,
+    node: Option<&str>,
+    forgotten: usize,
+) -> Done {
     let refreshes = run.options.has("refresh");
     let mut replies = forgotten;
-    if let Some(name) = run.options.last("resource").map(str::to_string) {
+    if let Some(name) = name {
         let cluster = cluster(cib);
-        for leaf in instances(&cluster, &name) {
+        for leaf in instances(&cluster, name) {
             for place in places(&cluster, leaf, node) {
                 run.out.info(&format!("Cleaned up {} on {place}", cluster[leaf].id));
             }
         }
-        if let Some(rsc) = named(&cluster, &name).first().filter(|_| !refreshes && !run.quiet()) {
-            why::check(run, &cluster, *rsc, None);
+        if let Some(rsc) = named(&cluster, name).first().filter(|_| !refreshes && !run.quiet()) {
+            why::check(run, &cluster, *rsc, node.and_then(|node| cluster.node_named(node)));
         }
     } else if refreshes {
         replies = 1;
@@ -126,12 +140,7 @@ pub(super) fn digests(run: &mut Run<'_>) -> Done {
         table.set(name, value);
     }
     let mut overrides = Table::default();
-    for word in run.options.operands.clone() {
-        let (name, value) = word.split_once('=').ok_or_else(|| {
-            Failure::new(Exit::USAGE, format!("{NAME}: '{word}' is not NAME=VALUE"))
-        })?;
-        overrides.set(name, value);
-    }
+    super::overrides(run)?.into_iter().for_each(|(name, value)| overrides.set(name, value));
     let interval = overrides.get("CRM_meta_interval").and_then(|text| text.parse::<u32>().ok());
     let interval = interval.unwrap_or_default();
     // Of what the cluster itself adds only the time-out of recurring operations counts.

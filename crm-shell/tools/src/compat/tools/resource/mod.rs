@@ -2,7 +2,9 @@
 
 mod agents;
 mod change;
+mod commands;
 mod constraints;
+mod execute;
 mod history;
 pub mod places;
 mod restart;
@@ -16,12 +18,12 @@ use crm_core::scheduler::model::View as _;
 use crm_core::scheduler::model::{Cluster, RscIx};
 use crm_lrm::BuiltIn;
 
-use super::super::options::{COMMON, Group, Value, long, opt};
+use super::super::options::{COMMON, Group, Value, long, old, opt};
 use super::{Done, Failure, Run, Tool, cluster, described, usage};
 use crate::exit::Exit;
 use crate::render::report::Style;
 
-const CRM_RESOURCE: Tool = Tool {
+pub(super) const CRM_RESOURCE: Tool = Tool {
     name: NAME,
     purpose: "Query and change resources",
     groups: &[
@@ -81,7 +83,7 @@ const CRM_RESOURCE: Tool = Tool {
                 opt('D', "delete", Value::None, "Remove a resource from the configuration"),
                 long("restart", Value::None, "Stop a resource and start it again"),
                 long("wait", Value::None, "Wait until the cluster is idle"),
-                long("validate", Value::Optional("LEVEL"), "Have the agent check parameters"),
+                long("validate", Value::OptionalWord("LEVEL"), "Have the agent check parameters"),
                 long("force-start", Value::None, "Start it on this node, bypassing the cluster"),
                 long("force-stop", Value::None, "Stop it on this node, bypassing the cluster"),
                 long(
@@ -92,7 +94,7 @@ const CRM_RESOURCE: Tool = Tool {
                 long("force-demote", Value::None, "Demote it on this node, bypassing the cluster"),
                 long(
                     "force-check",
-                    Value::Optional("LEVEL"),
+                    Value::OptionalWord("LEVEL"),
                     "Monitor it on this node, bypassing the cluster",
                 ),
             ],
@@ -102,7 +104,7 @@ const CRM_RESOURCE: Tool = Tool {
             options: &[
                 opt('r', "resource", Value::Required("RSC"), "The resource"),
                 opt('N', "node", Value::Required("NODE"), "The node"),
-                opt('H', "host-uname", Value::Required("NODE"), ""),
+                old(Some('H'), "host-uname", "node", Value::Required("NODE")),
                 opt('v', "parameter-value", Value::Required("VALUE"), "The value"),
                 opt('m', "meta", Value::None, "A meta attribute"),
                 opt('z', "utilization", Value::None, "A utilization attribute"),
@@ -118,16 +120,29 @@ const CRM_RESOURCE: Tool = Tool {
                 opt('f', "force", Value::None, "Force the operation"),
                 opt('e', "expired", Value::None, "With --clear: only expired constraints"),
                 long("promoted", Value::None, "Only the promoted role"),
-                long("master", Value::None, ""),
+                old(None, "master", "promoted", Value::None),
                 long("recursive", Value::None, "Follow colocations (with -p, -a)"),
-                long("class", Value::Required("CLASS"), "For --validate without a resource"),
-                long("provider", Value::Required("PROVIDER"), "For --validate without a resource"),
-                long("agent", Value::Required("AGENT"), "For --validate without a resource"),
-                long("option", Value::Required("NAME=VALUE"), "A parameter for --validate"),
+                long(
+                    "class",
+                    Value::Required("CLASS"),
+                    "With --validate or --force-*, in place of -r",
+                ),
+                long(
+                    "provider",
+                    Value::Required("PROVIDER"),
+                    "With --validate or --force-*, in place of -r",
+                ),
+                long(
+                    "agent",
+                    Value::Required("AGENT"),
+                    "With --validate or --force-*, in place of -r",
+                ),
+                long("option", Value::Required("NAME=VALUE"), "A parameter for --agent"),
             ],
         },
         COMMON,
     ],
+    commands: commands::COMMANDS,
     style: Style::Fancy,
     body: work,
 };
@@ -143,7 +158,7 @@ const NAME: &str = "crm_resource";
 type Command = fn(&mut Run<'_>) -> Done;
 
 /// Every command by the option that asks for it.
-const COMMANDS: [(&str, Command); 36] = [
+const BODIES: [(&str, Command); 36] = [
     ("list-options", |run| described::list(run, &[described::FENCING, described::PRIMITIVE])),
     ("list", show::list),
     ("list-raw", show::list_raw),
@@ -162,12 +177,12 @@ const COMMANDS: [(&str, Command); 36] = [
     ("list-ocf-alternatives", agents::providers),
     ("list-agents", agents::list),
     ("show-metadata", agents::metadata),
-    ("validate", agents::validate),
-    ("force-start", agents::force),
-    ("force-stop", agents::force),
-    ("force-promote", agents::force),
-    ("force-demote", agents::force),
-    ("force-check", agents::force),
+    ("validate", execute::execute),
+    ("force-start", execute::execute),
+    ("force-stop", execute::execute),
+    ("force-promote", execute::execute),
+    ("force-demote", execute::execute),
+    ("force-check", execute::execute),
     ("set-parameter", change::parameter),
     ("delete-parameter", change::parameter),
     ("delete", change::delete),
@@ -182,11 +197,9 @@ const COMMANDS: [(&str, Command); 36] = [
     ("restart", restart::restart),
 ];
 
-/// Only `--digests` and `--force-*` take words that are no options.
-const WITH_OPERANDS: [&str; 2] = ["digests", "validate"];
-
 fn work(run: &mut Run<'_>) -> Done {
-    let takes_words = WITH_OPERANDS.iter().any(|o| run.options.has(o));
+    let command = run.options.command();
+    let takes_words = matches!(command, "digests" | "validate") || command.starts_with("force-");
     if !run.options.operands.is_empty() && !takes_words {
         let words = &run.options.operands;
         let count = words.len();
@@ -195,21 +208,18 @@ fn work(run: &mut Run<'_>) -> Done {
         let list: String = numbered.collect();
         return Err(usage(NAME, &format!("non-option ARGV-elements:\n{list}")));
     }
-    // As with Pacemaker, the last of several commands is the one.
-    let asked = run.options.options.iter().rev();
-    let command = asked.filter_map(|(o, _)| COMMANDS.iter().find(|(name, _)| name == o)).next();
-    if ["class", "provider", "agent"].iter().any(|option| run.options.has(option)) {
-        if run.options.has("resource") {
-            let text = "--resource cannot be used with --class, --agent, and --provider";
-            return Err(usage(NAME, text));
-        }
-        if !command.is_some_and(|(name, _)| *name == "validate" || name.starts_with("force-")) {
-            let text =
-                "--class, --agent, and --provider can only be used with --validate and --force-*";
-            return Err(usage(NAME, text));
-        }
-    }
-    command.map_or(show::list as Command, |(_, command)| *command)(run)
+    let found = BODIES.iter().find(|(name, _)| *name == command);
+    let (_, body) = found.ok_or_else(|| usage(NAME, &format!("--{command} is not implemented")))?;
+    body(run)
+}
+
+/// The operands, which override parameters.
+fn overrides(run: &Run<'_>) -> Result<Vec<(String, String)>, Failure> {
+    let pair = |word: &String| match word.split_once('=') {
+        Some((name, value)) => Ok((name.to_string(), value.to_string())),
+        None => Err(usage(NAME, &format!("'{word}' is not NAME=VALUE"))),
+    };
+    run.options.operands.iter().map(pair).collect()
 }
 
 fn resource(run: &Run<'_>) -> Result<String, Failure> {
@@ -267,7 +277,7 @@ pub(super) fn configured<'a>(cib: &'a Element, name: &str) -> Option<&'a Element
 
 /// The node that `-N` names, if it is one.
 fn node(run: &Run<'_>, cib: &Element) -> Result<Option<String>, Failure> {
-    let Some(node) = run.options.last("node").or(run.options.last("host-uname")) else {
+    let Some(node) = run.options.last("node") else {
         return Ok(None);
     };
     match crm_core::model::attributes::node_id(cib, node) {
@@ -278,11 +288,16 @@ fn node(run: &Run<'_>, cib: &Element) -> Result<Option<String>, Failure> {
 
 /// The kind of sets that `-m` and `-z` choose.
 fn set_tag(run: &Run<'_>) -> &'static str {
-    match (run.options.has("meta"), run.options.has("utilization")) {
-        (true, _) => "meta_attributes",
-        (_, true) => "utilization",
-        (false, false) => "instance_attributes",
+    match run.options.last_of(&["meta", "utilization"]) {
+        Some("meta") => "meta_attributes",
+        Some(_) => "utilization",
+        None => "instance_attributes",
     }
+}
+
+/// Whether `--element` is meant, and no later `-m` or `-z`.
+fn is_element(run: &Run<'_>) -> bool {
+    run.options.last_of(&["meta", "utilization", "element"]) == Some("element")
 }
 
 /// Changes the configuration and commits it.

@@ -3,11 +3,15 @@
 use crm_client::resources::moves::{ban_id, constraint, end_after, is_leftover, preference_id};
 use crm_core::cib::Element;
 use crm_core::cib::requests::requests;
+use crm_core::scheduler::model::{Cluster, Variant};
 
 use super::super::{Done, Failure, Run, cluster, usage};
 use super::show::{active, performing};
-use super::{NAME, configured, edit, node, not_found, resource};
+use super::{NAME, configured, edit, named, node, not_found, resource};
 use crate::exit::Exit;
+
+const PROMOTED: &str = "Promoted";
+const STARTED: &str = "Started";
 
 /// When a constraint ends, as `--lifetime` says.
 fn lifetime(run: &mut Run<'_>) -> Result<Option<String>, Failure> {
@@ -20,12 +24,12 @@ fn lifetime(run: &mut Run<'_>) -> Result<Option<String>, Failure> {
         Failure::new(Exit::USAGE, text)
     })?;
     let end = end_after(span).map_err(|e| usage(NAME, &e.to_string()))?;
-    run.say(&format!("Migration will take effect until: {end}"));
+    run.out.info(&format!("Migration will take effect until: {end}"));
     Ok(Some(end))
 }
 
 fn wanted_role(run: &Run<'_>) -> &'static str {
-    if run.options.has("promoted") || run.options.has("master") { "Promoted" } else { "Started" }
+    if run.options.has("promoted") { PROMOTED } else { STARTED }
 }
 
 /// The one node where the resource is active (or promoted), for commands without a node.
@@ -41,7 +45,7 @@ fn only_node(run: &Run<'_>, cib: &Element, name: &str) -> Result<String, Failure
             |p: &Element| p.attr("name") == Some("promotable") && p.attr("value") == Some("true");
         e.name() == "master" || metas.into_iter().any(is)
     });
-    if let ([node], true) = (promoted.as_slice(), wanted_role(run) == "Promoted") {
+    if let ([node], true) = (promoted.as_slice(), wanted_role(run) == PROMOTED) {
         return Ok((*node).clone());
     }
     let count = nodes.len();
@@ -61,10 +65,10 @@ fn only_node(run: &Run<'_>, cib: &Element, name: &str) -> Result<String, Failure
     Err(Failure::new(Exit::USAGE, text))
 }
 
-fn place(run: &mut Run<'_>, name: &str, node: &str, ban: bool) -> Done {
+fn place(run: &mut Run<'_>, name: &str, node: &str, role: &str, ban: bool) -> Done {
     let end = lifetime(run)?;
     if ban && !run.quiet() {
-        let verb = if wanted_role(run) == "Promoted" { "being promoted" } else { "running" };
+        let verb = if role == PROMOTED { "being promoted" } else { "running" };
         let end = if run.is_newer() { "." } else { "" };
         run.say(&format!(
             "WARNING: Creating rsc_location constraint 'cli-ban-{name}-on-{node}' with a score of -INFINITY for resource {name} on {node}.\n\
@@ -72,7 +76,7 @@ fn place(run: &mut Run<'_>, name: &str, node: &str, ban: bool) -> Done {
              \tThis will be the case even if {node} is the last node in the cluster"
         ));
     }
-    let constraint = constraint(name, node, ban, wanted_role(run), end.as_deref());
+    let constraint = constraint(name, node, ban, role, end.as_deref());
     let remove = |configuration: &mut Element, id: &str| {
         configuration.child_or_insert("constraints").retain(|c| c.id() != Some(id));
     };
@@ -117,20 +121,48 @@ pub(super) fn go(run: &mut Run<'_>) -> Done {
     let name = whole(run, &cib)?;
     let Some(node) = node(run, &cib)? else {
         let node = only_node(run, &cib, &name)?;
-        return place(run, &name, &node, true);
+        let role = wanted_role(run);
+        return place(run, &name, &node, role, true);
     };
-    let there = active(&cluster(&cib), &name);
+    let cluster = cluster(&cib);
+    let (name, role) = what_moves(run, &cluster, name);
+    let mut there = active(&cluster, &name);
+    let is_single = there.len() == 1;
+    // Of a promotable clone, the promoted instance moves.
+    let is_promotable = named(&cluster, &name).first().is_some_and(|rsc| cluster[*rsc].promotable);
+    if is_promotable && (role == PROMOTED || there.iter().any(|(_, promoted)| *promoted)) {
+        there.retain(|(_, promoted)| *promoted);
+    }
     let force = run.options.has("force");
-    let alone = there.len() == 1 && there.iter().all(|(n, _)| *n == node);
-    if alone && !force {
+    let is_there = matches!(&there[..], [(only, _)] if *only == node);
+    if is_there && is_single && !force {
         return Err(performing(Exit(108)));
     }
-    place(run, &name, &node, false)?;
+    place(run, &name, &node, role, false)?;
     // Forced, it may not come back either.
-    if let ([(old, _)], true, false) = (there.as_slice(), force, alone) {
-        place(run, &name, old, true)?;
+    if let ([(old, _)], true, false) = (there.as_slice(), force, is_there) {
+        place(run, &name, old, role, true)?;
     }
     Ok(Exit::OK)
+}
+
+/// The resource and the role that a move to a node is about. Only a promotable clone has a promoted role.
+fn what_moves(run: &mut Run<'_>, cluster: &Cluster, name: String) -> (String, &'static str) {
+    let top = named(cluster, &name).first().map(|rsc| &cluster[cluster.top_of(*rsc)]);
+    let Some(top) = top.filter(|_| wanted_role(run) == PROMOTED) else {
+        return (name, wanted_role(run));
+    };
+    if matches!(top.variant, Variant::Bundle(_)) {
+        return (name, PROMOTED);
+    }
+    if !top.promotable {
+        run.out.info(&format!("Ignoring --promoted option: {name} is not promotable"));
+        return (name, STARTED);
+    }
+    if *top.id != *name {
+        run.out.info(&format!("Using parent '{}' for move instead of '{name}'.", top.id));
+    }
+    (top.id.to_string(), PROMOTED)
 }
 
 /// `--ban`.
@@ -141,7 +173,8 @@ pub(super) fn ban(run: &mut Run<'_>) -> Done {
         Some(node) => node,
         None => only_node(run, &cib, &name)?,
     };
-    place(run, &name, &node, true)
+    let role = wanted_role(run);
+    place(run, &name, &node, role, true)
 }
 
 /// `--clear`. With `--expired` no resource need be named.
@@ -159,9 +192,23 @@ pub(super) fn clear(run: &mut Run<'_>) -> Done {
         end.and_then(|e| e.replace(' ', "T").parse::<jiff::Timestamp>().ok())
             .is_some_and(|e| e < now)
     };
+    let is_on_node = |c: &Element| {
+        let by_rule =
+            || c.descendants().find(|e| e.attr("attribute") == Some("#uname"))?.attr("value");
+        node.is_none() || c.attr("node").or_else(by_rule) == node.as_deref()
+    };
+    let (force, is_any_role) = (run.options.has("force"), wanted_role(run) != PROMOTED);
     let wanted = |c: &Element| match (&name, expired_only) {
-        (Some(name), false) => is_leftover(c, name, node.as_deref()),
-        (name, _) => over(c) && name.as_deref().is_none_or(|n| c.attr("rsc") == Some(n)),
+        // Forced, a move to another node is undone too.
+        (Some(name), false) => {
+            is_leftover(c, name, node.as_deref()) || (force && c.id() == Some(&preference_id(name)))
+        }
+        (name, _) => {
+            over(c)
+                && name.as_deref().is_none_or(|n| c.attr("rsc") == Some(n))
+                && is_on_node(c)
+                && (is_any_role || matches!(c.attr("role"), Some(PROMOTED | "Master")))
+        }
     };
     let removed: Vec<String> =
         requests(&cib).filter(|c| wanted(c)).filter_map(Element::id).map(str::to_string).collect();

@@ -4,9 +4,8 @@ use std::time::{Duration, Instant};
 
 use crm_client::resources::restart::{Restart, are_over};
 use crm_core::cib::Element;
-use crm_core::scalar::milliseconds;
 
-use super::super::{Done, Run};
+use super::super::{Done, Run, usage};
 use super::show::{active, performing};
 use super::{NAME, asked, edit, resource};
 use crate::exit::Exit;
@@ -14,20 +13,18 @@ use crate::exit::Exit;
 /// How long to wait where nothing is said.
 const PATIENCE: Duration = Duration::from_secs(3600);
 
-fn patience(run: &Run<'_>) -> Duration {
-    run.options.last("timeout").and_then(milliseconds).map_or(PATIENCE, Duration::from_millis)
-}
-
 /// `--wait`: until the cluster has nothing to do.
 pub(super) fn wait(run: &mut Run<'_>) -> Done {
-    let limit = patience(run);
+    let limit = run.timeout().unwrap_or(PATIENCE);
     run.access.state(Some(limit))?;
     Ok(Exit::OK)
 }
 
 /// `--restart`. The cluster completes it even if this command times out or is killed.
 pub(super) fn restart(run: &mut Run<'_>) -> Done {
-    let deadline = Instant::now() + patience(run);
+    let deadline = Instant::now() + run.timeout().unwrap_or(PATIENCE);
+    let (node, is_promoted_only) =
+        (run.options.last("node").map(str::to_string), run.options.has("promoted"));
     let cib = run.cib()?;
     let (cluster, rsc, element) = asked(run, &cib)?;
     let name = resource(run)?;
@@ -36,7 +33,6 @@ pub(super) fn restart(run: &mut Run<'_>) -> Done {
         run.out.error(&format!("{name} is not running anywhere and so cannot be restarted"));
         return Err(performing(Exit::NO_SUCH));
     }
-    let node = run.options.last("node").map(str::to_string);
     let host = node.as_ref().map(|node| before.iter().find(|it| it.0.eq_ignore_ascii_case(node)));
     if let (Some(node), Some(None)) = (&node, host) {
         run.out.error(&format!("{name} is not running on {node} and so cannot be restarted"));
@@ -45,6 +41,11 @@ pub(super) fn restart(run: &mut Run<'_>) -> Done {
     // Anything but a clone or bundle runs only there.
     let top = &cluster[cluster.top_of(rsc)];
     let host = host.flatten().filter(|_| top.variant.is_many()).map(|(host, _)| host);
+    if is_promoted_only && host.is_some() {
+        let text = "--promoted cannot be used with --restart and --node, which stop the instance; \
+                    use --ban --promoted to demote it";
+        return Err(usage(NAME, text));
+    }
     let id = if host.is_some() { &top.xml_id } else { element.id().unwrap_or_default() };
     if !cluster[rsc].managed {
         run.out.error(&format!("Unmanaged resources cannot be restarted: {name}"));

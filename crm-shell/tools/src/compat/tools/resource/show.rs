@@ -7,7 +7,9 @@ use crm_core::scheduler::model::View as _;
 use crm_core::scheduler::model::{Agent, Cluster, HistoryOp, NodeIx, Release, Role, RscIx};
 
 use super::super::{Done, Failure, Run, cluster};
-use super::{NAME, asked, configured, instances, named, node, not_found, resource, set_tag};
+use super::{
+    NAME, asked, configured, instances, is_element, named, node, not_found, resource, set_tag,
+};
 use crate::exit::Exit;
 use crate::render::report::Part;
 use crate::render::status::{View, resource_items, resource_line, resources_element};
@@ -259,7 +261,7 @@ pub(super) fn parameter(run: &mut Run<'_>) -> Done {
         [(one, _)] => cluster.node_named(one),
         _ => None,
     };
-    let tag = if run.options.has("element") { "element" } else { set_tag(run) };
+    let tag = if is_element(run) { "element" } else { set_tag(run) };
     if node.is_none() && places.len() > 1 && !matches!(tag, "utilization" | "element") {
         let text =
             format!("{id} is active on more than one node, returning the default value for {name}");
@@ -295,6 +297,9 @@ pub(super) fn property(run: &mut Run<'_>) -> Done {
     let element = configured(&cib, &name).ok_or_else(|| not_found("Resource", &name))?;
     if let Some(value) = expanded(&cib, element).attr(&property) {
         run.say(value);
+        let item = Element::new("item").with("name", &property).with_text(value);
+        let list = Element::new("list").with("name", "properties").with("count", "1");
+        run.out.element(list.with_child(item));
     }
     Ok(Exit::OK)
 }

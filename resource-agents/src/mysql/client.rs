@@ -10,6 +10,8 @@ use crate::declare::{Code, Failure};
 
 /// `ER_PARSE_ERROR`: the server does not know this syntax.
 const SYNTAX_ERROR: u32 = 1064;
+/// The most statements in one call of the client that continues after errors, which must fit into a pipe.
+const BATCH: usize = 50;
 /// Parameters that child processes must not inherit.
 pub const SECRETS: [&str; 2] = ["OCF_RESKEY_replication_passwd", "OCF_RESKEY_test_passwd"];
 
@@ -74,9 +76,18 @@ impl Client<'_> {
         self.run(statements, &[])
     }
 
-    /// Runs statements, and continues after one that fails.
-    pub fn run_each(&self, statements: &str) -> Result<(), Error> {
-        self.run(statements, &["--force"]).map(drop)
+    /// Runs statements in sessions that begin with `setup`, and continues after one that fails.
+    pub fn run_each(&self, setup: &str, statements: &[String]) -> Result<(), Error> {
+        // Unlike a statement, an initial command ends the session if it fails.
+        let options = ["--force", &format!("--init-command={setup}")];
+        let run = |batch: &[String]| self.run(&batch.join(";\n"), &options).map(drop);
+        statements.chunks(BATCH).try_for_each(run)
+    }
+
+    /// Ends sessions, some of which may have ended by themselves.
+    pub fn kill(&self, sessions: &[u64]) -> Result<(), Error> {
+        let all: Vec<_> = sessions.iter().map(|id| format!("KILL CONNECTION {id}")).collect();
+        self.run_each("DO 0", &all)
     }
 
     fn run(&self, statements: &str, options: &[&str]) -> Result<Vec<Row>, Error> {
@@ -147,6 +158,18 @@ pub fn quoted(text: &str) -> String {
     format!("'{}'", text.replace('\\', "\\\\").replace('\'', "''").replace('\n', "\\n"))
 }
 
+/// A quoted name. `None` if it has a character at which the client might end the quotation before the server does.
+pub fn identifier(name: &str) -> Option<String> {
+    let is_plain = !name.contains(|c: char| c == '\\' || c.is_control());
+    is_plain.then(|| format!("`{}`", name.replace('`', "``")))
+}
+
+/// The text that `HEX()` has encoded, so that it passes the client unchanged.
+pub fn unhex(digits: &str) -> Option<String> {
+    let byte = |at| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok();
+    String::from_utf8((0..digits.len()).step_by(2).map(byte).collect::<Option<_>>()?).ok()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -156,6 +179,7 @@ mod tests {
         let all = rows("a\tb\n1\tx\\ny\n2\t\n");
         assert_eq!(all.len(), 2);
         assert_eq!((&*all[0]["a"], &*all[0]["b"], &*all[1]["b"]), ("1", "xy", ""));
+        assert_eq!((unhex("C3A90A"), unhex("C")), (Some("é\n".to_owned()), None));
         assert_eq!(quoted("it's \\"), "'it''s \\\\'");
     }
 

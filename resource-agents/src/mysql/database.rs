@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use super::client::{Client, Row, quoted};
 use super::gtid::Position;
-use super::read_only;
+use super::{read_only, scheduler};
 use crate::declare::{Code, Context, Failure};
 
 /// Seconds between two connection attempts of a replica.
 const CONNECT_RETRY: u32 = 2;
-/// How long clients may delay a demotion.
-const LOCK_GRACE: Duration = Duration::from_secs(5);
+/// The channel, or in MariaDB's terms the connection, that the agent manages.
+const DEFAULT_CHANNEL: &str = "";
 
 /// A session with the local server.
 pub struct Database<'a> {
@@ -42,7 +42,20 @@ pub struct Replica {
     pub lag: Option<u64>,
 }
 
+/// A replication channel that the administrator has configured.
+pub struct Channel {
+    /// Its name.
+    pub name: String,
+    /// Its state.
+    pub state: Replica,
+}
+
 impl Replica {
+    /// Whether one of its threads is running.
+    pub fn is_running(&self) -> bool {
+        self.receiver_started || self.applying
+    }
+
     fn from_row(row: &Row) -> Self {
         let get = |names: &[&str]| {
             names.iter().find_map(|name| row.get(*name)).cloned().unwrap_or_default()
@@ -69,13 +82,14 @@ impl<'a> Database<'a> {
     pub fn open(client: Client<'a>) -> Result<Self, Failure> {
         let variables = client.pairs(
             "SHOW GLOBAL VARIABLES WHERE Variable_name IN \
-             ('read_only', 'server_id', 'server_uuid', 'gtid_domain_id', 'gtid_mode')",
+             ('read_only', 'super_read_only', 'event_scheduler', 'server_id', 'server_uuid', \
+             'gtid_domain_id', 'gtid_mode')",
         )?;
         Ok(Self { client, variables })
     }
 
-    /// Whether GTIDs have MariaDB's form.
-    fn has_domains(&self) -> bool {
+    /// Whether the server has MariaDB's GTIDs, and so its dialect.
+    pub fn is_mariadb(&self) -> bool {
         self.variables.contains_key("gtid_domain_id")
     }
 
@@ -84,18 +98,23 @@ impl<'a> Database<'a> {
         self.variables.get("read_only").is_some_and(|value| value != "OFF")
     }
 
+    /// `ON`, `OFF` or `DISABLED`: the state of the event scheduler when the session was opened.
+    pub fn scheduler(&self) -> &str {
+        self.variables.get(scheduler::VARIABLE).map_or("DISABLED", String::as_str)
+    }
+
     /// What identifies this server in the GTIDs of its own transactions.
     pub fn origin(&self) -> String {
-        let name = if self.has_domains() { "server_id" } else { "server_uuid" };
+        let name = if self.is_mariadb() { "server_id" } else { "server_uuid" };
         self.variables.get(name).map(|id| id.to_ascii_lowercase()).unwrap_or_default()
     }
 
-    /// Sets `read_only`, and disconnects the clients if they block that.
-    pub fn refuse_writes(&self, context: &Context) -> Result<(), Failure> {
-        Ok(read_only::enforce(&self.client, LOCK_GRACE.min(context.timeout() / 4))?)
+    /// Sets `read_only`, and disconnects the clients if they block that for `grace`.
+    pub fn refuse_writes(&self, grace: Duration) -> Result<(), Failure> {
+        Ok(read_only::enforce(&self.client, self.variables.contains_key("super_read_only"), grace)?)
     }
 
-    /// Clears `read_only`.
+    /// Clears `read_only`, and with it `super_read_only`.
     pub fn accept_writes(&self) -> Result<(), Failure> {
         self.client.rows("SET GLOBAL read_only=0")?;
         Ok(())
@@ -103,7 +122,7 @@ impl<'a> Database<'a> {
 
     /// The transactions that the server has committed.
     pub fn executed(&self) -> Result<Position, Failure> {
-        let expression = match self.has_domains() {
+        let expression = match self.is_mariadb() {
             true => "CONCAT(@@global.gtid_binlog_state, ',', @@global.gtid_current_pos)",
             false => "@@global.gtid_executed",
         };
@@ -113,14 +132,62 @@ impl<'a> Database<'a> {
         Position::read(text).ok_or_else(unreadable)
     }
 
-    /// Runs statements in which `REPLICA` is `SLAVE` for older servers.
-    fn replica_statement(&self, statements: &str) -> Result<Vec<Row>, Failure> {
-        Ok(self.client.first_supported(&[statements, &statements.replace("REPLICA", "SLAVE")])?)
+    /// Runs `VERB REPLICA REST` for one channel, with `SLAVE` for older servers. Without a channel, MySQL would apply it
+    /// to all.
+    fn on_channel(&self, verb: &str, rest: &str, channel: &str) -> Result<Vec<Row>, Failure> {
+        let name = quoted(channel);
+        let wording = |noun| match self.is_mariadb() {
+            true => format!("{verb} {noun} {name} {rest}"),
+            false => format!("{verb} {noun} {rest} FOR CHANNEL {name}"),
+        };
+        let mut wordings = vec![wording("REPLICA"), wording("SLAVE")];
+        // Servers without channels.
+        wordings.extend((channel == DEFAULT_CHANNEL).then(|| format!("{verb} SLAVE {rest}")));
+        Ok(self.client.first_supported(&wordings)?)
+    }
+
+    /// The channels other than the agent's.
+    pub fn other_channels(&self) -> Result<Vec<Channel>, Failure> {
+        let (wordings, column) = match self.is_mariadb() {
+            true => (["SHOW ALL REPLICAS STATUS", "SHOW ALL SLAVES STATUS"], "Connection_name"),
+            false => (["SHOW REPLICA STATUS", "SHOW SLAVE STATUS"], "Channel_Name"),
+        };
+        let channel = |row: &Row| {
+            let name = row.get(column).filter(|name| *name != DEFAULT_CHANNEL)?.clone();
+            Some(Channel { name, state: Replica::from_row(row) })
+        };
+        Ok(self.client.first_supported(&wordings)?.iter().filter_map(channel).collect())
+    }
+
+    /// Stops the other channels, and returns those that were running.
+    pub fn stop_other_channels(&self) -> Result<Vec<Channel>, Failure> {
+        let mut channels = self.other_channels()?;
+        channels.retain(|channel| channel.state.is_running());
+        for channel in &channels {
+            self.on_channel("STOP", "", &channel.name)?;
+        }
+        Ok(channels)
+    }
+
+    /// MariaDB: makes replication continue after what this server has committed, also as a primary. It refuses that
+    /// while any channel is running.
+    fn adopt_own_position(&self) -> Result<(), Failure> {
+        let paused = self.stop_other_channels()?;
+        let result = self.client.rows("SET GLOBAL gtid_slave_pos=@@global.gtid_current_pos");
+        for Channel { name, state } in &paused {
+            let threads = match (state.receiver_started, state.applying) {
+                (true, false) => "IO_THREAD",
+                (false, true) => "SQL_THREAD",
+                _ => "",
+            };
+            self.on_channel("START", threads, name)?;
+        }
+        Ok(result.map(drop)?)
     }
 
     /// The state of replication, if a source is configured.
     pub fn replica(&self) -> Result<Option<Replica>, Failure> {
-        let rows = self.replica_statement("SHOW REPLICA STATUS")?;
+        let rows = self.on_channel("SHOW", "STATUS", DEFAULT_CHANNEL)?;
         let Some(mut replica) = rows.first().map(Replica::from_row) else { return Ok(None) };
         if replica.applier_error.starts_with("Coordinator stopped")
             && let Some(error) = self.worker_error()
@@ -135,18 +202,20 @@ impl<'a> Database<'a> {
     fn worker_error(&self) -> Option<String> {
         let query = "SELECT LAST_ERROR_MESSAGE AS message \
                      FROM performance_schema.replication_applier_status_by_worker \
-                     WHERE LAST_ERROR_NUMBER <> 0 ORDER BY LAST_ERROR_TIMESTAMP LIMIT 1";
+                     WHERE CHANNEL_NAME = '' AND LAST_ERROR_NUMBER <> 0 \
+                     ORDER BY LAST_ERROR_TIMESTAMP LIMIT 1";
         self.client.rows(query).ok()?.first()?.get("message").cloned()
     }
 
     /// Stops receiving transactions; the relay log is still applied.
     pub fn stop_receiver(&self) -> Result<(), Failure> {
-        self.replica_statement("STOP REPLICA IO_THREAD").map(drop)
+        self.on_channel("STOP", "IO_THREAD", DEFAULT_CHANNEL).map(drop)
     }
 
     /// Stops replication and removes its configuration.
     pub fn reset_replica(&self) -> Result<(), Failure> {
-        self.replica_statement("STOP REPLICA; RESET REPLICA ALL").map(drop)
+        self.on_channel("STOP", "", DEFAULT_CHANNEL)?;
+        self.on_channel("RESET", "ALL", DEFAULT_CHANNEL).map(drop)
     }
 
     /// Replicates from a host, with the parameters of the resource.
@@ -156,14 +225,11 @@ impl<'a> Database<'a> {
                           server's configuration";
             return Err(Failure::new(Code::Error, reason));
         }
-        self.replica_statement("STOP REPLICA")?;
-        let wordings = if self.has_domains() {
-            // Transactions that it committed as a primary count as well.
-            vec![format!(
-                "SET GLOBAL gtid_slave_pos=@@global.gtid_current_pos; \
-                 CHANGE MASTER TO {}, MASTER_USE_GTID=slave_pos",
-                options(context, host, "MASTER")
-            )]
+        self.on_channel("STOP", "", DEFAULT_CHANNEL)?;
+        let wordings = if self.is_mariadb() {
+            self.adopt_own_position()?;
+            let options = options(context, host, "MASTER");
+            vec![format!("CHANGE MASTER TO {options}, MASTER_USE_GTID=slave_pos")]
         } else {
             let change = |statement: &str, word: &str| {
                 // By default MySQL 8.4 gives up after 10 attempts.
@@ -172,8 +238,9 @@ impl<'a> Database<'a> {
             };
             // Without TLS, caching_sha2_password needs the source's public key.
             vec![
-                change("REPLICATION SOURCE", "SOURCE") + ", GET_SOURCE_PUBLIC_KEY=1",
-                change("MASTER", "MASTER") + ", GET_MASTER_PUBLIC_KEY=1",
+                change("REPLICATION SOURCE", "SOURCE") + ", GET_SOURCE_PUBLIC_KEY=1 FOR CHANNEL ''",
+                change("MASTER", "MASTER") + ", GET_MASTER_PUBLIC_KEY=1 FOR CHANNEL ''",
+                change("MASTER", "MASTER") + " FOR CHANNEL ''",
                 change("MASTER", "MASTER"),
             ]
         };
@@ -181,7 +248,7 @@ impl<'a> Database<'a> {
         let with_escapes =
             |wording: &String| format!("SET NAMES utf8mb4; SET SESSION sql_mode='';\n{wording}");
         self.client.first_supported(&wordings.iter().map(with_escapes).collect::<Vec<_>>())?;
-        self.replica_statement("START REPLICA").map(drop)
+        self.on_channel("START", "", DEFAULT_CHANNEL).map(drop)
     }
 }
 

@@ -178,7 +178,12 @@ impl Facts {
         };
         let own = (primary.node == self.node).then_some(&self.executed);
         let current = own.or(self.others.get(&primary.node)).unwrap_or(&primary.position);
-        !primary.position.union(current).holds_except(position, origin)
+        let mut known = primary.position.union(current);
+        // Through another channel, the primary may have got transactions of other origins since it last published.
+        if let Some(replica) = self.replica.as_ref().filter(|r| r.source == primary.node) {
+            known = known.union(&replica.received);
+        }
+        !known.holds_except(position, origin)
     }
 
     /// Why this server must not replicate from the last primary.
@@ -222,7 +227,12 @@ impl Facts {
     /// Why another online node is the better choice.
     fn rival(&self) -> Option<String> {
         let available = self.available();
-        let is_ahead = |position| !available.holds(position) && !self.diverges(position);
+        let origin = self.primary.as_ref().and_then(|primary| primary.origin.as_deref());
+        // What the primary itself has committed counts even on a node that seems to have diverged.
+        let is_ahead = |position: &Position| match origin.filter(|_| self.diverges(position)) {
+            Some(origin) => !available.holds(&position.originating_from(origin)),
+            None => !available.holds(position),
+        };
         let (node, _) = self.others.iter().find(|(_, position)| is_ahead(position))?;
         Some(format!("{node} has transactions that are missing here. {}", self.way_out(node)))
     }

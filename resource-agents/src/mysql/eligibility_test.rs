@@ -131,6 +131,19 @@ fn the_record_decides_without_the_primary() {
 }
 
 #[test]
+fn what_the_primary_passes_on_from_another_channel_is_no_divergence() {
+    let mut scene = Scene::in_sync();
+    scene.replica().received = at("a:1-6,f:1-9");
+    assert_eq!(scene.check("a:1-6,f:1-9", Some("a:1-5,f:1-7")), Verdict::default());
+    scene.replica().connected = false;
+    assert_eq!(scene.check("a:1-6,f:1-9", None).obstacle, None);
+    // Another replica has received more of both origins.
+    scene.0.others.insert("n3".into(), at("a:1-7,f:1-10"));
+    assert!(scene.0.verdict(&scene.1, true).obstacle.unwrap().starts_with("n3 has transactions"));
+    assert!(scene.check("a:1-6,f:1-10", None).obstacle.unwrap().contains("diverged"));
+}
+
+#[test]
 fn a_diverged_server_is_refused_and_blocks_nobody() {
     for (record, primary, diverged) in
         [("async a b:1-8", "a:1-7,b:1-8", "b:1-10"), ("demoted 1 0-2-8,0-1-9", "0-1-9", "0-2-10")]

@@ -75,6 +75,16 @@ impl Position {
         both
     }
 
+    /// The transactions that originate from a server (its ID or UUID).
+    pub fn originating_from(&self, origin: &str) -> Self {
+        let mut own = self.clone();
+        for servers in own.domains.values_mut() {
+            servers.retain(|server, _| origin.parse() == Ok(*server));
+        }
+        own.servers.retain(|server, _| server.split(':').next() == Some(origin));
+        own
+    }
+
     /// How many transactions of the other position are missing from this one.
     pub fn count_missing(&self, other: &Self) -> u64 {
         self.union(other).count().saturating_sub(self.count())

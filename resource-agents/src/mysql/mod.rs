@@ -6,12 +6,15 @@ use crate::declare::{Action, Agent, Code, Context, Failure, Kind, Outcome, Param
 mod client;
 mod database;
 mod eligibility;
+mod events;
 mod gtid;
 mod handshake;
+mod memory;
 mod persisted;
 mod primary;
 mod read_only;
 mod replication;
+mod scheduler;
 mod semi_sync;
 mod server;
 
@@ -42,6 +45,7 @@ const REPLICATED: &[&str] = &[
     "--loose-skip-slave-start",
     "--loose-skip-replica-start",
     "--read-only=1",
+    "--loose-super-read-only=1",
     "--sync-binlog=1",
     "--innodb-flush-log-at-trx-commit=1",
 ];
@@ -57,7 +61,8 @@ pub const AGENT: Agent = Agent {
     short: "A MariaDB or MySQL database server",
     long: "Starts the server and waits until it accepts connections. As a promotable clone with notify=true it \
            manages GTID replication: unpromoted instances replicate from the promoted one, and a replica is \
-           promoted only if it is known to have what the last primary acknowledged, within max_slave_lag.",
+           promoted only if it is known to have what the last primary acknowledged, within max_slave_lag. \
+           Scheduled events run only on the promoted instance.",
     parameters: &[
         text(
             "binary",
@@ -123,7 +128,8 @@ pub const AGENT: Agent = Agent {
             "replication_user",
             "root",
             "Database user for replication",
-            "On every node it must be allowed to replicate, to control replication and to set global variables.",
+            "On every node it must be allowed to replicate, to control replication and to set global variables. \
+             For scheduled events and MEMORY tables it also needs all privileges on their databases.",
         ),
         password("replication_passwd", "Password of replication_user"),
         Parameter {
@@ -165,7 +171,9 @@ pub const AGENT: Agent = Agent {
             "semi_sync",
             "Semi-synchronous replication",
             "The primary acknowledges a commit only after a replica has received it. While no replica responds, the \
-             agent suspends this, and no replica can be promoted.",
+             agent suspends this, and no replica can be promoted. Exception: MariaDB acknowledges a waiting commit \
+             that is canceled with KILL QUERY, so a failover can lose it. Applications must close the connection \
+             instead, or treat a canceled commit as unknown.",
         ),
         Parameter {
             kind: Kind::Time,
@@ -276,11 +284,12 @@ fn monitor(context: &Context, server: &Server<'_>) -> Outcome {
         return Ok(if replication.is_primary() { Code::RunningPromoted } else { Code::Ok });
     }
     if replication.is_primary() {
-        let problem = replication.check_primary()?;
+        let problem = replication.check_primary()?.or(replication.check_events());
         set_readable(context, true);
         let degraded = |reason| Err(Failure::new(Code::DegradedPromoted, reason));
         return problem.map_or(Ok(Code::RunningPromoted), degraded);
     }
+    replication.stop_events()?;
     replication.reattach()?;
     let verdict = replication.check_replica()?;
     set_readable(context, verdict.problem.is_none());

@@ -7,13 +7,15 @@ use std::path::Path;
 
 use serde_json::{Map, Value};
 
+use super::scheduler;
 use crate::declare::{Code, Failure};
 
 /// The file, and the copy that the server prefers if a crash has left it.
 const FILES: [&str; 2] = ["mysqld-auto.cnf", "mysqld-auto.cnf.backup"];
 /// The variables that the agent sets to 1 for a replicated server.
-const REQUIRED: [&str; 5] = [
+const REQUIRED: [&str; 6] = [
     "read_only",
+    "super_read_only",
     "skip_replica_start",
     "skip_slave_start",
     "sync_binlog",
@@ -22,31 +24,40 @@ const REQUIRED: [&str; 5] = [
 /// The limit for the file, in bytes.
 const LIMIT: u64 = 16 << 20;
 
-/// Does what `RESET PERSIST` does for each variable that contradicts the agent's options, and returns them as
-/// `NAME=VALUE`. The server must be stopped.
-pub fn reset_conflicts(data: &Path) -> Result<Vec<String>, Failure> {
-    let mut removed = Vec::new();
-    for path in FILES.map(|name| data.join(name)) {
-        removed.extend(reset_in(&path).map_err(|error| {
-            let path = path.display();
-            Failure::new(Code::Error, format!("cannot check the variables in {path}: {error}"))
-        })?);
-    }
-    Ok(removed)
+/// What the files held.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Found {
+    /// The variables that were removed, as `NAME=VALUE`.
+    pub removed: Vec<String>,
+    /// Whether the event scheduler was to run, if that was persisted.
+    pub scheduler: Option<bool>,
 }
 
-fn reset_in(path: &Path) -> io::Result<Vec<String>> {
+/// Does what `RESET PERSIST` does for each variable that contradicts the agent's options. The server must be stopped.
+pub fn reset_conflicts(data: &Path) -> Result<Found, Failure> {
+    let mut found = Found::default();
+    for path in FILES.map(|name| data.join(name)) {
+        reset_in(&path, &mut found).map_err(|error| {
+            let path = path.display();
+            Failure::new(Code::Error, format!("cannot check the variables in {path}: {error}"))
+        })?;
+    }
+    Ok(found)
+}
+
+fn reset_in(path: &Path, found: &mut Found) -> io::Result<()> {
     let file = match File::open(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         file => file?,
     };
     let (metadata, mut bytes) = (file.metadata()?, Vec::new());
     file.take(LIMIT).read_to_end(&mut bytes)?;
     // The server itself reports a damaged file.
-    let Ok(mut sections) = serde_json::from_slice(&bytes) else { return Ok(Vec::new()) };
-    let removed = remove_conflicts(&mut sections);
-    if removed.is_empty() {
-        return Ok(removed);
+    let Ok(mut sections) = serde_json::from_slice(&bytes) else { return Ok(()) };
+    let before = found.removed.len();
+    remove_conflicts(&mut sections, found);
+    if found.removed.len() == before {
+        return Ok(());
     }
     // The directory belongs to the server's user, so no link in it may be followed for writing.
     let temporary = path.with_extension("crm-new");
@@ -56,26 +67,27 @@ fn reset_in(path: &Path) -> io::Result<Vec<String>> {
     fchown(&new, Some(metadata.uid()), Some(metadata.gid()))?;
     new.set_permissions(metadata.permissions())?;
     new.sync_all()?;
-    fs::rename(&temporary, path)?;
-    Ok(removed)
+    fs::rename(&temporary, path)
 }
 
 /// The sections and their nesting depend on the server's version. The JSON parser limits the depth.
-fn remove_conflicts(section: &mut Map<String, Value>) -> Vec<String> {
-    let mut removed = Vec::new();
+fn remove_conflicts(section: &mut Map<String, Value>, found: &mut Found) {
     section.retain(|name, entry| {
         let Some(entry) = entry.as_object_mut() else { return true };
         let Some(value) = entry.get("Value").and_then(Value::as_str) else {
-            removed.extend(remove_conflicts(entry));
+            remove_conflicts(entry, found);
             return true;
         };
-        let conflicts = REQUIRED.contains(&name.as_str()) && !matches!(value, "ON" | "1");
+        let conflicts = if name == scheduler::VARIABLE {
+            *found.scheduler.insert(scheduler::is_on(value))
+        } else {
+            REQUIRED.contains(&name.as_str()) && !matches!(value, "ON" | "1")
+        };
         if conflicts {
-            removed.push(format!("{name}={value}"));
+            found.removed.push(format!("{name}={value}"));
         }
         !conflicts
     });
-    removed
 }
 
 #[cfg(test)]
@@ -85,7 +97,7 @@ mod tests {
     #[test]
     fn only_conflicting_variables_are_removed() {
         let data = tempfile::tempdir().unwrap();
-        assert_eq!(reset_conflicts(data.path()), Ok(vec![]));
+        assert_eq!(reset_conflicts(data.path()), Ok(Found::default()));
         let text = |dynamic: &str, fixed: &str| {
             format!(
                 r#"{{"Version":1,"mysql_server":{{"max_connections":{{"Value":"77"}},"mysql_server_static_options":{{{fixed}}},{dynamic}"sync_binlog":{{"Value":"1"}}}}}}"#
@@ -94,7 +106,7 @@ mod tests {
         let before = text(r#""read_only":{"Value":"OFF"},"#, r#""skip_slave_start":{"Value":"0"}"#);
         for path in FILES.map(|name| data.path().join(name)) {
             fs::write(&path, &before).unwrap();
-            let removed = reset_conflicts(data.path()).unwrap();
+            let removed = reset_conflicts(data.path()).unwrap().removed;
             assert_eq!(removed, ["skip_slave_start=0", "read_only=OFF"]);
             assert_eq!(fs::read_to_string(&path).unwrap(), text("", ""));
         }

@@ -6,12 +6,13 @@ use std::time::Duration;
 use super::client::{Client, Error, Row};
 
 const STATEMENT: &str = "SET GLOBAL read_only=1";
-/// The limit for the statements of one call of the client, whose errors must fit into a pipe.
-const BATCH: usize = 200;
+/// MySQL's stricter form, which also binds privileged accounts.
+const STRICT: &str = "SET GLOBAL super_read_only=1";
 
-/// Sets `read_only`, which waits for table locks and running writes. Whenever it has waited for `grace`, all clients
-/// are disconnected: the server does not reliably report which one holds a lock, and that one may be idle.
-pub fn enforce(client: &Client<'_>, grace: Duration) -> Result<(), Error> {
+/// Sets `read_only`, with `super_read_only` if it `is_strict`, which waits for table locks and running writes. Whenever
+/// it has waited for `grace`, all clients are disconnected: the server does not reliably report which one holds a lock,
+/// and that one may be idle.
+pub fn enforce(client: &Client<'_>, is_strict: bool, grace: Duration) -> Result<(), Error> {
     let (done, wait) = mpsc::channel::<()>();
     std::thread::scope(|scope| {
         scope.spawn(move || {
@@ -22,10 +23,21 @@ pub fn enforce(client: &Client<'_>, grace: Duration) -> Result<(), Error> {
             }
         });
         // While the statement is pending, no session gets a new write lock.
-        let result = client.rows(STATEMENT).map(drop);
+        let result = client.rows(if is_strict { STRICT } else { STATEMENT }).map(drop);
         drop(done);
         result
     })
+}
+
+/// Lets the agent write to the server's own tables for a moment. `read_only` still binds ordinary accounts.
+pub fn lifted(client: &Client<'_>, work: impl FnOnce() -> Result<(), Error>) -> Result<(), Error> {
+    let variables = client.pairs("SHOW GLOBAL VARIABLES LIKE 'super_read_only'")?;
+    if variables.values().all(|value| value == "OFF") {
+        return work();
+    }
+    client.rows("SET GLOBAL super_read_only=0")?;
+    let result = work();
+    client.rows(STRICT).and(result)
 }
 
 fn disconnect_clients(client: &Client<'_>) -> Result<(), Error> {
@@ -33,23 +45,19 @@ fn disconnect_clients(client: &Client<'_>) -> Result<(), Error> {
     if !sessions.is_empty() {
         crate::warn(&format!("read_only is blocked; client sessions to end: {}", sessions.len()));
     }
-    sessions.chunks(BATCH).try_for_each(|batch| {
-        let statements: Vec<_> = batch.iter().map(|id| format!("KILL CONNECTION {id}")).collect();
-        // A session may have ended by itself.
-        client.run_each(&statements.join(";\n"))
-    })
+    client.kill(&sessions)
 }
 
-/// The IDs of the client sessions, if [`STATEMENT`] is waiting. Replication must continue.
+/// The IDs of the client sessions, if [`enforce`] is waiting. Replication must continue.
 fn clients(processes: &[Row]) -> Vec<u64> {
     let is = |row: &Row, column: &str, values: &[&str]| {
         row.get(column).is_some_and(|value| values.contains(&value.as_str()))
     };
-    if !processes.iter().any(|row| is(row, "Info", &[STATEMENT])) {
+    if !processes.iter().any(|row| is(row, "Info", &[STATEMENT, STRICT])) {
         return Vec::new();
     }
     let is_client = |row: &&Row| {
-        !is(row, "Info", &[STATEMENT, "SHOW PROCESSLIST"])
+        !is(row, "Info", &[STATEMENT, STRICT, "SHOW PROCESSLIST"])
             && !is(row, "User", &["system user", "unauthenticated user"])
             && !is(row, "Command", &["Binlog Dump", "Binlog Dump GTID", "Daemon", "Killed"])
     };

@@ -4,10 +4,13 @@ use std::collections::BTreeMap;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use super::database::Database;
+use super::database::{Channel, Database};
 use super::eligibility::{Facts, History, Verdict};
+use super::events::{self, Record};
 use super::gtid::Position;
+use super::memory::{self, Role};
 use super::primary::{Mode, Primary};
+use super::scheduler::Scheduler;
 use super::semi_sync::SemiSync;
 use super::server::Server;
 use crate::attribute;
@@ -17,6 +20,8 @@ use crate::state::StateFile;
 const POLL: Duration = Duration::from_millis(250);
 /// How long a start or a notification waits for a replica to connect or catch up.
 const CATCH_UP: Duration = Duration::from_secs(15);
+/// How long running events, and then clients, may delay a demotion.
+const GRACE: Duration = Duration::from_secs(5);
 /// The promotion scores of an eligible replica and of the primary.
 const ELIGIBLE: u32 = 100;
 const PROMOTED: u32 = 200;
@@ -36,6 +41,10 @@ pub struct Replication<'a> {
     checkpoint: StateFile,
     /// Exists while this server does not replicate because it had diverged.
     detached: StateFile,
+    /// See [`Scheduler::held`].
+    held_scheduler: StateFile,
+    /// Exists from the start of the server until it takes a role.
+    restarted: StateFile,
 }
 
 impl<'a> Replication<'a> {
@@ -48,6 +57,8 @@ impl<'a> Replication<'a> {
             history: server.note("history"),
             checkpoint: server.note("checkpoint"),
             detached: server.note("detached"),
+            held_scheduler: server.note("scheduler"),
+            restarted: server.note("restarted"),
         })
     }
 
@@ -61,10 +72,82 @@ impl<'a> Replication<'a> {
         if !self.is_primary() {
             return Ok(());
         }
-        self.database.refuse_writes(self.context)?;
+        self.refuse_writes()?;
         let reason = "the server started writable before its promotion; remove read_only from \
                       additional_parameters and from the server's init file";
         Err(Failure::new(Code::Error, reason))
+    }
+
+    fn grace(&self) -> Duration {
+        GRACE.min(self.context.timeout() / 4)
+    }
+
+    fn scheduler(&self) -> Scheduler<'_> {
+        let was_running = self.database.scheduler() == "ON";
+        Scheduler { client: &self.database.client, was_running, held: &self.held_scheduler }
+    }
+
+    /// Ends the events of a server that is not, or no longer, the primary.
+    pub fn stop_events(&self) -> Result<(), Failure> {
+        let scheduler = self.scheduler();
+        scheduler.hold()?;
+        // An event keeps running when somebody stops the scheduler.
+        if scheduler.was_running || self.is_primary() {
+            scheduler.end_events(self.grace())?;
+        }
+        Ok(())
+    }
+
+    fn refuse_writes(&self) -> Result<(), Failure> {
+        self.stop_events()?;
+        self.database.refuse_writes(self.grace())
+    }
+
+    /// This server's events with the cluster's record of them, unless it has none.
+    fn events(&self) -> Result<Option<(Vec<events::Event>, Record)>, Failure> {
+        if self.database.scheduler() == "DISABLED" {
+            return Ok(None);
+        }
+        let events = events::list(&self.database.client)?;
+        if events.is_empty() {
+            return Ok(None);
+        }
+        let text = attribute::property(self.context, &self.name("events"))?;
+        Ok(Some((events, Record::read(&text.unwrap_or_default()))))
+    }
+
+    /// Records which events are enabled on this primary, and names those that wait for a decision.
+    fn record_events(&self, is_final: bool) -> Result<Option<String>, Failure> {
+        let Some((events, record)) = self.events()? else { return Ok(None) };
+        let renewed = record.renewed(&events, is_final);
+        if renewed != record {
+            let (name, value) = (self.name("events"), renewed.to_string());
+            attribute::set_property(self.context, PROPERTY_SET, &name, &value)?;
+        }
+        Ok(record.problem(&events))
+    }
+
+    /// The periodic check of the primary's events. Returns why it is degraded: they never justify a failover.
+    pub fn check_events(&self) -> Option<String> {
+        let check = |is_running| if is_running { self.record_events(false) } else { Ok(None) };
+        let result = self.scheduler().release().and_then(check);
+        result.unwrap_or_else(|failure| Some(format!("scheduled events: {}", failure.reason)))
+    }
+
+    /// Enables the events that were enabled on the last primary.
+    fn adopt_events(&self, was_primary: bool) -> Result<(), Failure> {
+        let Some((events, record)) = self.events()? else { return Ok(()) };
+        Ok(record.apply(&self.database.client, &events, was_primary)?)
+    }
+
+    /// Deals with the MEMORY tables, once after each start.
+    fn take_role(&self, role: Role) -> Result<(), Failure> {
+        if self.restarted.read()?.is_some() {
+            self.restarted.remove()?;
+            let result = memory::first_use(&self.database, role, self.context.timeout() / 8);
+            warn_unless("cannot check for MEMORY tables", result.map_err(Failure::from));
+        }
+        Ok(())
     }
 
     /// The name of one of this resource's attributes.
@@ -127,7 +210,7 @@ impl<'a> Replication<'a> {
         let others = self.other_positions()?;
         let replica = self.database.replica()?;
         let source = replica.as_ref().filter(|r| r.receiver_started).map(|r| r.source.as_str());
-        Ok(Facts {
+        let mut facts = Facts {
             node: self.node.clone(),
             property: self.name("primary"),
             primary: self.last_primary(new_source.or(source))?,
@@ -136,7 +219,12 @@ impl<'a> Replication<'a> {
             others,
             max_lag: self.context.integer("max_slave_lag").unsigned_abs(),
             now: uptime(),
-        })
+        };
+        if facts.replica.is_some() && facts.divergence().is_some() {
+            // The server may have received and committed more between the two queries.
+            facts.replica = self.database.replica()?;
+        }
+        Ok(facts)
     }
 
     /// Gathers facts until they satisfy `done` or the time is over.
@@ -266,7 +354,7 @@ impl<'a> Replication<'a> {
 
     /// Replicates from the instance on another node, unless that would be wrong.
     pub fn follow(&self, source: &str) -> Result<(), Failure> {
-        self.database.refuse_writes(self.context)?;
+        self.refuse_writes()?;
         let facts = self.facts(Some(source))?;
         // The notification also follows a promotion that failed.
         let is_promoted = facts.primary.as_ref().is_some_and(|p| p.node == source && p.is_active());
@@ -274,7 +362,9 @@ impl<'a> Replication<'a> {
             return self.publish(&facts, false).map(drop);
         }
         self.history.remove()?;
-        if facts.divergence().is_some() {
+        self.take_role(Role::Replica)?;
+        // What the source sent before its promotion, it may have lost since.
+        if (Facts { replica: None, ..facts }).divergence().is_some() {
             self.detached.write("")?;
             self.database.reset_replica()?;
             return self.check_replica().map(drop);
@@ -381,7 +471,18 @@ impl<'a> Replication<'a> {
         self.history.remove()?;
         self.checkpoint.write(&facts.executed.to_string())?;
         self.detached.remove()?;
+        self.take_role(Role::Primary)?;
+        let was_primary = facts
+            .primary
+            .as_ref()
+            .is_none_or(|last| last.node == self.node && last.mode != Mode::Chosen);
+        // The monitor reports events that do not run.
+        warn_unless("cannot enable the replicated events", self.adopt_events(was_primary));
+        let mut stopped = self.database.other_channels()?;
+        stopped.retain(|channel| !channel.state.is_running());
+        warn_of_channels("start these replication channels if the primary needs them", &stopped);
         self.database.accept_writes()?;
+        warn_unless("cannot start the event scheduler", self.scheduler().release());
         self.publish_primary().map(drop)
     }
 
@@ -392,7 +493,15 @@ impl<'a> Replication<'a> {
             // Releases commits that wait in vain; they would block `read_only`.
             self.check_primary()?;
         }
-        self.database.refuse_writes(self.context)?;
+        self.refuse_writes()?;
+        if self.is_primary() {
+            // `read_only` does not bind them, and the position that is recorded below must be final.
+            let stopped = self.database.stop_other_channels()?;
+            warn_of_channels("the demotion has stopped these replication channels", &stopped);
+            if self.scheduler().was_running {
+                warn_unless("cannot record the scheduled events", self.record_events(true));
+            }
+        }
         semi_sync.as_ref().map_or(Ok(()), SemiSync::suspend)?;
         let recorded = self.recorded_primary().and_then(|primary| {
             let is_own =
@@ -405,6 +514,20 @@ impl<'a> Replication<'a> {
             other => other?,
         }
         self.check_replica().map(drop)
+    }
+}
+
+/// Logs a failure that must not fail the action.
+fn warn_unless<T>(what: &str, result: Result<T, Failure>) {
+    if let Err(failure) = result {
+        crate::warn(&format!("{what}: {}", failure.reason));
+    }
+}
+
+fn warn_of_channels(text: &str, channels: &[Channel]) {
+    let names: Vec<_> = channels.iter().map(|channel| channel.name.as_str()).collect();
+    if !names.is_empty() {
+        crate::warn(&format!("{text}: {}", names.join(", ")));
     }
 }
 

@@ -2,11 +2,14 @@
 //!
 //! Left to itself, a server falls back to asynchronous replication after a timeout, without anybody knowing. Its
 //! timeout is therefore set to the maximum, and the agent suspends the waiting after it has told the cluster.
+//!
+//! MariaDB also ends the wait at `KILL QUERY`, and acknowledges the commit. No setting prevents that.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use super::client::{Client, Row};
+use super::read_only;
 use crate::declare::{Code, Failure};
 
 const POLL: Duration = Duration::from_millis(250);
@@ -39,7 +42,9 @@ impl<'a> SemiSync<'a> {
                 if enabled(&variables, side).is_none() {
                     let install =
                         format!("INSTALL PLUGIN rpl_semi_sync_{side} SONAME 'semisync_{side}.so'");
-                    errors.extend(client.rows(&install).err());
+                    errors.extend(
+                        read_only::lifted(client, || client.rows(&install).map(drop)).err(),
+                    );
                     variables = list()?;
                 }
             }

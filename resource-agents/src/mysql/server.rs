@@ -12,7 +12,7 @@ use nix::unistd::{Gid, Group, Uid, User, chown};
 
 use super::client::{Client, SECRETS};
 use super::handshake::Greeted;
-use super::persisted;
+use super::{persisted, scheduler};
 use crate::declare::{Code, Context, Failure};
 use crate::launch::Launch;
 use crate::process;
@@ -30,7 +30,8 @@ const CONFIGS: [&str; 2] = ["/etc/mysql/my.cnf", "/etc/my.cnf"];
 /// Bytes at the end of the error log that are searched for the cause of a failed start.
 const TAIL: u64 = 16 << 10;
 /// The names of the notes that are valid for one run of the server.
-const NOTES: [&str; 4] = ["history", "detached", "checkpoint", "no-login"];
+const NOTES: [&str; 6] =
+    ["history", "detached", "checkpoint", "no-login", "scheduler", "restarted"];
 
 /// A server and its files.
 pub struct Server<'a> {
@@ -224,8 +225,7 @@ impl<'a> Server<'a> {
 
     /// Initializes an empty data directory. MySQL does that itself; MariaDB has a script.
     fn create(&self) -> Result<(), Failure> {
-        let server = self.companion(&["mysqld"]).filter(|_| self.is_wrapped());
-        let server = server.map_or_else(|| self.program(), Ok)?;
+        let server = self.unwrapped()?;
         let help = Command::new(&server).args(["--no-defaults", "--verbose", "--help"]).output();
         let help = help.map(|output| String::from_utf8_lossy(&output.stdout).into_owned());
         let mut command = match self.companion(&["mariadb-install-db", "mysql_install_db"]) {
@@ -246,13 +246,32 @@ impl<'a> Server<'a> {
         Err(Failure::new(Code::Error, format!("initializing the data directory failed: {reason}")))
     }
 
-    fn is_wrapped(&self) -> bool {
-        self.program().is_ok_and(|program| program.to_string_lossy().ends_with("safe"))
+    /// The server itself, even if the parameter names a wrapper such as `mysqld_safe`.
+    fn unwrapped(&self) -> Result<PathBuf, Failure> {
+        let program = self.program()?;
+        let is_wrapper = program.to_string_lossy().ends_with("safe");
+        Ok(self.companion(&["mysqld"]).filter(|_| is_wrapper).unwrap_or(program))
     }
 
-    /// Removes the persisted variables that would override the options of a replicated server.
-    fn reset_persisted(&self) -> Result<(), Failure> {
-        let removed = persisted::reset_conflicts(&self.data)?.join(", ");
+    /// Whether the configuration, with these further options, starts the event scheduler.
+    fn starts_scheduler(&self, additional: &str) -> Result<bool, Failure> {
+        let server = self.unwrapped()?;
+        let ask = |options: &[&str]| {
+            let output = Command::new(&server).args(options).stdin(Stdio::null()).output();
+            String::from_utf8_lossy(&output.map(|output| output.stdout).unwrap_or_default())
+                .into_owned()
+        };
+        let configured = ask(&[&format!("--defaults-file={}", self.config()), "--print-defaults"]);
+        let options = configured.split_whitespace().chain(additional.split_whitespace());
+        Ok(scheduler::in_options(options)
+            .unwrap_or_else(|| scheduler::is_on_by_default(&ask(&["--version"]))))
+    }
+
+    /// Removes the persisted variables that would override the options of a replicated server. Returns whether they
+    /// started the event scheduler, if they concerned it.
+    fn reset_persisted(&self) -> Result<Option<bool>, Failure> {
+        let found = persisted::reset_conflicts(&self.data)?;
+        let removed = found.removed.join(", ");
         if !removed.is_empty() {
             let text =
                 format!("removed {removed} from mysqld-auto.cnf: the cluster sets these variables");
@@ -261,21 +280,33 @@ impl<'a> Server<'a> {
                 fs::File::options().append(true).open(self.context.text("log").unwrap_or_default());
             let _ = log.and_then(|mut log| writeln!(log, "[Warning] ocf:crm:mysql {text}"));
         }
-        Ok(())
+        Ok(found.scheduler)
+    }
+
+    /// Prepares the start of a replicated server, and returns the option that no other may override.
+    fn prepare_replicated(&self, additional: &str) -> Result<Option<&'static str>, Failure> {
+        self.note("restarted").write("")?;
+        let (persisted, configured) = (self.reset_persisted()?, self.starts_scheduler(additional)?);
+        if persisted.unwrap_or(configured) {
+            self.note("scheduler").write("")?;
+        }
+        // It must not replace `DISABLED`, which forbids the scheduler altogether.
+        Ok(configured.then_some(scheduler::HELD_BACK))
     }
 
     fn spawn(&self, options: &[&str]) -> Result<Child, Failure> {
         self.forget_notes()?;
         self.prepare()?;
-        if self.context.is_promotable() {
-            self.reset_persisted()?;
-        }
         let additional = self.context.text("additional_parameters").unwrap_or_default();
+        let last = match self.context.is_promotable() {
+            true => self.prepare_replicated(additional)?,
+            false => None,
+        };
         let mut command = self.command(&self.program()?);
         command.args([self.option("pid-file", "pid"), self.option("socket", "socket")]);
-        // The administrator's options come last, so that they override ours.
+        // The administrator's options come later, so that they override ours.
         command.arg(self.option("log-error", "log")).args(options);
-        self.launch.spawn(command.args(additional.split_whitespace()))
+        self.launch.spawn(command.args(additional.split_whitespace()).args(last))
     }
 
     /// Starts the server unless it is running or starting, and waits until it accepts connections.

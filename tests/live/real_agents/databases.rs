@@ -12,8 +12,10 @@ use nix::mount::{MsFlags, mount};
 use super::hosts::Hosts;
 use crate::runner::Case;
 
-type Done = Result<(), String>;
-type Scene = fn(&Pair) -> Done;
+/// The result of a step.
+pub type Done = Result<(), String>;
+/// A part of a test.
+pub type Scene = fn(&Pair) -> Done;
 
 /// Far longer than any step takes.
 const LIMIT: Duration = Duration::from_secs(180);
@@ -31,54 +33,81 @@ const SCENES: &[(&str, Scene)] = &[
     ("loss of the primary under writes", loss_under_writes),
 ];
 
-const PARAMETERS: &str = "config=/srv/db/my.cnf datadir=/srv/db/data log=/srv/db/log pid=/run/db/pid \
+const PARAMETERS: &str = "config=/srv/db/my.cnf datadir=/srv/db/data log=/srv/db/error.log pid=/run/db/pid \
     socket=/run/db/socket user=nobody group=nogroup enable_creation=true \
     additional_parameters=--init-file=/srv/db/accounts.sql";
 
 /// Where the server to be tested is installed.
-fn prefix() -> Result<String, Skip> {
+pub fn prefix() -> Result<String, Skip> {
     skip::variable("CRM_DATABASE", "the prefix of MariaDB or MySQL, such as /usr,")
 }
 
 /// The test.
 pub fn case() -> Case {
-    Case::isolated("databases", || prefix().and(skip::root()), || Ok(play(&prefix()?)?))
+    Case::isolated(
+        "databases",
+        || prefix().and(skip::root()),
+        || Ok(Pair::boot(&prefix()?)?.play(SCENES)?),
+    )
 }
 
-fn play(prefix: &str) -> Done {
-    if prefix != "/usr" {
-        // Hosts see nothing else of the machine than /usr and /etc. The mount is private to the lab.
-        mount(Some(prefix), "/usr/src", None::<&str>, MsFlags::MS_BIND, None::<&str>)
-            .map_err(|error| format!("{prefix}: {error}"))?;
-    }
-    let cluster = Cluster::new(Hosts::boot()?)?;
-    for node in NODES {
-        cluster.must(node, &format!("set -- {prefix}\n{}", include_str!("database.sh")))?;
-    }
-    let binary = cluster.must("node1", "readlink /srv/server")?;
-    let pair = Pair { cluster, parameters: format!("binary={} {PARAMETERS}", binary.trim()) };
-    let _ = write!(std::io::stderr(), "{}", pair.sh("node1", &format!("{} -V", binary.trim()))?);
-    for (name, scene) in SCENES {
-        let begin = Instant::now();
-        scene(&pair).map_err(|error| format!("{name}: {error}\n{}", pair.evidence()))?;
-        let _ = writeln!(std::io::stderr(), "{name}: {:.1} s", begin.elapsed().as_secs_f32());
-    }
-    Ok(())
-}
-
-struct Pair {
-    cluster: Cluster<Hosts>,
+/// Two nodes with database servers.
+pub struct Pair {
+    /// Their cluster.
+    pub cluster: Cluster<Hosts>,
     parameters: String,
 }
 
 impl Pair {
-    fn sh(&self, node: &str, script: &str) -> Result<String, String> {
+    /// Boots the nodes, with the server that is installed in `prefix`.
+    pub fn boot(prefix: &str) -> Result<Self, String> {
+        if prefix != "/usr" {
+            // Hosts see nothing else of the machine than /usr and /etc. The mount is private to the lab.
+            mount(Some(prefix), "/usr/src", None::<&str>, MsFlags::MS_BIND, None::<&str>)
+                .map_err(|error| format!("{prefix}: {error}"))?;
+        }
+        let cluster = Cluster::new(Hosts::boot()?)?;
+        for node in NODES {
+            cluster.must(node, &format!("set -- {prefix}\n{}", include_str!("database.sh")))?;
+        }
+        let binary = cluster.must("node1", "readlink /srv/server")?;
+        let _ = write!(std::io::stderr(), "{}", cluster.must("node1", "/srv/server -V")?);
+        Ok(Self { cluster, parameters: format!("binary={} {PARAMETERS}", binary.trim()) })
+    }
+
+    /// Plays the scenes in their order.
+    pub fn play(&self, scenes: &[(&str, Scene)]) -> Done {
+        for (name, scene) in scenes {
+            let begin = Instant::now();
+            scene(self).map_err(|error| format!("{name}: {error}\n{}", self.evidence()))?;
+            let _ = writeln!(std::io::stderr(), "{name}: {:.1} s", begin.elapsed().as_secs_f32());
+        }
+        Ok(())
+    }
+
+    /// Gives the servers to the cluster, and waits until node1 is the primary.
+    pub fn configure(&self, password: &str) -> Done {
+        self.cluster.crm(&format!(
+            "configure\nproperty stonith-action=off\nop_defaults timeout=300s\n\
+             primitive power stonith:external/switch params hostlist='node1 node2'\n\
+             primitive db ocf:crm:mysql params {} replication_user=repl replication_passwd=\"{password}\" \
+             max_slave_lag=600 semi_sync_timeout=2s \
+             op monitor interval=1s role=Promoted op monitor interval=2s role=Unpromoted\n\
+             clone db-clone db meta promotable=true notify=true\n\
+             location first db-clone role=Promoted 10: node1\ncommit\n",
+            self.parameters
+        ))?;
+        self.until_primary("node1")
+    }
+
+    /// Runs a script that stops at the first failure.
+    pub fn sh(&self, node: &str, script: &str) -> Result<String, String> {
         self.cluster.must(node, &format!("set -e\n{script}"))
     }
 
     /// Runs a script in which `agent ACTION` calls the agent outside the cluster, and `ends N COMMAND` expects
     /// an exit status.
-    fn by_hand(&self, node: &str, script: &str) -> Result<String, String> {
+    pub fn by_hand(&self, node: &str, script: &str) -> Result<String, String> {
         let export = |pair| format!("export OCF_RESKEY_{pair}\n");
         let exports: String = self.parameters.split_whitespace().map(export).collect();
         let functions = r#"export OCF_RESKEY_CRM_meta_timeout=400000 HA_SBIN_DIR=/nonexistent
@@ -87,8 +116,16 @@ impl Pair {
         self.sh(node, &format!("{exports}{functions}\n{script}"))
     }
 
+    /// The same on both nodes at once.
+    pub fn by_hand_on_both(&self, script: &str) -> Done {
+        std::thread::scope(|scope| {
+            let both = NODES.map(|node| scope.spawn(move || self.by_hand(node, script)));
+            both.into_iter().try_for_each(|run| run.join().map_err(|_| "a panic")?.map(drop))
+        })
+    }
+
     /// Waits until a script succeeds.
-    fn until(&self, node: &str, script: &str) -> Done {
+    pub fn until(&self, node: &str, script: &str) -> Done {
         let begin = Instant::now();
         loop {
             match self.sh(node, script) {
@@ -98,21 +135,21 @@ impl Pair {
         }
     }
 
-    fn until_query(&self, node: &str, query: &str, wanted: &str) -> Done {
+    pub fn until_query(&self, node: &str, query: &str, wanted: &str) -> Done {
         self.until(node, &format!("test \"$(sql -e '{query}')\" = '{wanted}'"))
     }
 
-    fn until_primary(&self, node: &str) -> Done {
+    pub fn until_primary(&self, node: &str) -> Done {
         self.until_query(node, "select @@read_only + 0", "0")?;
         self.until_idle(node)
     }
 
-    fn until_idle(&self, node: &str) -> Done {
+    pub fn until_idle(&self, node: &str) -> Done {
         self.until(node, "crm_resource --wait")
     }
 
     /// Waits until a node's instance is readable and may be promoted, or neither.
-    fn until_healthy(&self, node: &str, healthy: bool) -> Done {
+    pub fn until_healthy(&self, node: &str, healthy: bool) -> Done {
         let value = |name| format!("\"$(crm_attribute -N {node} -l reboot -n {name} -G -q)\"");
         let (readable, score) = if healthy { (1, "100") } else { (0, "-INFINITY") };
         let (found_readable, found_score) = (value("readable"), value("master-db"));
@@ -120,11 +157,11 @@ impl Pair {
     }
 
     /// Waits until a monitor on this node is degraded for a reason.
-    fn until_reported(&self, node: &str, reason: &str) -> Done {
+    pub fn until_reported(&self, node: &str, reason: &str) -> Done {
         self.until(node, &format!("cibadmin -Q -o status | grep -q 'exit-reason=\"[^\"]*{reason}'"))
     }
 
-    fn until_mode(&self, node: &str, mode: &str) -> Done {
+    pub fn until_mode(&self, node: &str, mode: &str) -> Done {
         self.until(node, &format!("crm_attribute -n db-primary -G -q | grep -q '^{node} {mode}'"))
     }
 
@@ -173,12 +210,13 @@ impl Pair {
     }
 
     fn evidence(&self) -> String {
-        let script = "crm_mon -1rfA; crm_attribute -n db-primary -G; tail -n 25 /srv/db/log /var/log/crm.log; true";
+        let script = "crm_mon -1rfA; crm_attribute -n db-primary -G; tail -n 25 /srv/db/error.log /var/log/crm.log; true";
         NODES.map(|node| self.cluster.must(node, script).unwrap_or_else(|error| error)).join("\n")
     }
 }
 
-fn other(node: &str) -> &'static str {
+/// The other node.
+pub fn other(node: &str) -> &'static str {
     NODES[usize::from(node == NODES[0])]
 }
 
@@ -186,14 +224,11 @@ fn single_server(pair: &Pair) -> Done {
     let script = "ends 7 agent monitor; agent start; agent start; agent monitor; agent monitor
         test \"$(sql -e 'select 6 * 7')\" = 42
         OCF_CHECK_LEVEL=10 agent monitor
-        ends 1 grep -i 'aborted connection\\|access denied' /srv/db/log
+        ends 1 grep -i 'aborted connection\\|access denied' /srv/db/error.log
         ends 0 test \"$(sql -e \"show global status like 'Aborted_connects'\" | cut -f2)\" = 0
         agent stop; agent stop; ends 7 agent monitor
         cp -a /srv/db/data /srv/db/empty";
-    std::thread::scope(|scope| {
-        let both = NODES.map(|node| scope.spawn(move || pair.by_hand(node, script)));
-        both.into_iter().try_for_each(|run| run.join().map_err(|_| "a panic")?.map(drop))
-    })
+    pair.by_hand_on_both(script)
 }
 
 fn interrupted_starts(pair: &Pair) -> Done {
@@ -229,14 +264,16 @@ fn read_only_start(pair: &Pair) -> Done {
     let script = r#"export OCF_RESKEY_CRM_meta_promotable=true
         if ! /srv/server -V | grep -q MariaDB; then
             agent start
-            sql -e 'set persist read_only=OFF, sync_binlog=0, max_connections=77; set persist_only skip_slave_start=OFF'
+            sql -e 'set persist super_read_only=OFF, read_only=OFF, sync_binlog=0, max_connections=77;
+                set persist event_scheduler=ON; set persist_only skip_slave_start=OFF'
             agent stop; agent start
-            values=$(sql -e 'select @@read_only + 0, @@sync_binlog, @@skip_slave_start + 0, @@max_connections')
-            ends 0 test "$(echo $values)" = '1 1 1 77'
-            grep 'removed .*read_only=OFF' /srv/db/log
+            values=$(sql -e 'select @@super_read_only + 0, @@sync_binlog, @@skip_slave_start + 0, @@max_connections,
+                @@event_scheduler')
+            ends 0 test "$(echo $values)" = '1 1 1 77 OFF'
+            grep 'removed .*read_only=OFF' /srv/db/error.log
             agent stop
         fi
-        OCF_RESKEY_additional_parameters=--read-only=0 ends 1 agent start 2> /srv/errors
+        OCF_RESKEY_additional_parameters='--read-only=0 --loose-super-read-only=0' ends 1 agent start 2> /srv/errors
         grep 'started writable' /srv/errors
         agent stop"#;
     pair.by_hand("node1", script).map(drop)
@@ -246,17 +283,7 @@ fn wrong_password(pair: &Pair) -> Done {
     NODES
         .iter()
         .try_for_each(|node| pair.sh(node, "cp /srv/client.cnf /root/.my.cnf").map(drop))?;
-    pair.cluster.crm(&format!(
-        "configure\nproperty stonith-action=off\nop_defaults timeout=300s\n\
-         primitive power stonith:external/switch params hostlist='node1 node2'\n\
-         primitive db ocf:crm:mysql params {} replication_user=repl replication_passwd=\"séc'ret \" \
-         max_slave_lag=600 semi_sync_timeout=2s \
-         op monitor interval=1s role=Promoted op monitor interval=2s role=Unpromoted\n\
-         clone db-clone db meta promotable=true notify=true\n\
-         location first db-clone role=Promoted 10: node1\ncommit\n",
-        pair.parameters
-    ))?;
-    pair.until_primary("node1")?;
+    pair.configure("séc'ret ")?;
     pair.sh("node1", "sql -e 'create database shop; create table shop.t (n int primary key)'")?;
     pair.until_healthy("node2", false)?;
     pair.until_reported("node2", "Access denied")?;

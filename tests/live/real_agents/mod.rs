@@ -8,8 +8,9 @@
 //! A row whose package is not installed, or whose part of the kernel is missing, is ignored with a
 //! line that says so. `CRM_LOGS=DIR` keeps the daemons' logs.
 //!
-//! [`databases`] runs against the server that is installed in `CRM_DATABASE=PREFIX`.
+//! [`databases`] and [`database_features`] run against the server that is installed in `CRM_DATABASE=PREFIX`.
 
+mod database_features;
 mod databases;
 mod hosts;
 
@@ -33,7 +34,7 @@ const SECONDS: u16 = 100;
 /// The tests of this suite. Every row is a test of its own, although all of them are played together.
 pub fn cases() -> Vec<Case> {
     let played = Arc::new(LazyLock::new(play_selected));
-    let mut cases = vec![databases::case()];
+    let mut cases = vec![databases::case(), database_features::case()];
     // One row starts early and plays them all. The others come last, so that they do not occupy threads meanwhile.
     let first = ROWS.iter().find(|row| needs(row).is_ok()).map(|row| row.name);
     for row in ROWS {

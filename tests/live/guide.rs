@@ -64,6 +64,29 @@ const SCENES: &[Scene] = &[
     page("from-pacemaker.md", from_pacemaker),
 ];
 
+/// Pages with real database servers.
+const DATABASES: &[Scene] = &[
+    Scene {
+        name: "postgresql.md",
+        needs: &[
+            "/usr/lib/ocf/resource.d/heartbeat/pgsqlms",
+            "/usr/lib/postgresql/15/bin/postgres",
+        ],
+        users: true,
+        play: |stage| database(stage, "postgresql.md", "postgresql"),
+    },
+    Scene {
+        name: "galera.md",
+        needs: &[
+            "/usr/lib/ocf/resource.d/heartbeat/galera",
+            "/usr/lib/galera/libgalera_smm.so",
+            "/usr/bin/wsrep_sst_rsync",
+        ],
+        users: true,
+        play: |stage| database(stage, "galera.md", "mariadb"),
+    },
+];
+
 /// Pages that need kernels of their own: the suite `guest_cluster` carries out their commands.
 const ELSEWHERE: &[&str] = &["cluster-fs.md", "lvs.md", "mysql-drbd.md", "mysql-replication.md"];
 
@@ -88,13 +111,15 @@ if [ $(cat /proc/sys/kernel/hostname) = node4 ]; then
     touch /run/halt
     exit
 fi
+[ ! -e /srv/boot.sh ] || . /srv/boot.sh
 while :; do crm crmd; [ -e /run/halt ] && break; done
 ";
 
 /// The tests of this suite.
 pub fn cases() -> Vec<Case> {
-    let mut cases =
-        stage::cases(SCENES, || Stage::new(&[NODES, &[NEW]], &[("/srv/boot", 0o755, BOOT)]));
+    let make = || Stage::new(&[NODES, &[NEW]], &[("/srv/boot", 0o755, BOOT)]);
+    let mut cases = stage::cases(SCENES, make);
+    cases.extend(stage::cases(DATABASES, make));
     cases.push(Case::in_thread("every_page_is_tested", || Ok(all_are_here())));
     cases
 }
@@ -107,7 +132,7 @@ fn all_are_here() -> Result<(), Failed> {
     for entry in std::fs::read_dir(directory())? {
         let name = entry?.file_name().to_string_lossy().into_owned();
         let text = std::fs::read_to_string(directory().join(&name))?;
-        let known = SCENES.iter().any(|s| s.name == name)
+        let known = SCENES.iter().chain(DATABASES).any(|s| s.name == name)
             || ELSEWHERE.contains(&&*name)
             || name == LAB_PAGE;
         if !commands(&text)?.is_empty() && !known {
@@ -133,6 +158,38 @@ fn fencing(stage: &Stage) -> Result<(), Failed> {
     begin(stage)?;
     stage.sh("node1", "truncate -s 1M /root/disk")?;
     carry_out(stage, "fencing.md")
+}
+
+/// A page on which `all#` stands for every node. Databases act on their own, so a command with output is repeated
+/// until it prints that, and must be a query. A node that was fenced is powered on for its next command.
+fn database(stage: &Stage, name: &str, package: &str) -> Result<(), Failed> {
+    begin(stage)?;
+    let install = format!("set -- {package}\n{}", include_str!("guide_databases.sh"));
+    NODES.iter().try_for_each(|host| stage.sh(host, &install).map(drop))?;
+    let page = std::fs::read_to_string(directory().join(name))?;
+    for Command { host, text, output } in commands(&for_the_lab(&page))? {
+        let script = format!("{PREAMBLE}\nexport HOME=/root\n{text}");
+        for host in NODES.iter().filter(|node| host == "all" || host == **node) {
+            if !stage.lab.is_on(host) {
+                stage.lab.power_on(host)?;
+                stage.until("it has booted", || stage.sh(host, "[ -e /run/booted ]").is_ok())?;
+            }
+            let run = || {
+                let said = stage.sh(host, &script)?;
+                let wrong = |line| format!("{name}: {text}\nprinted no line '{line}':\n{said}");
+                missing(&said, &output).map_or(Ok(()), |line| Err(Failed::from(wrong(line))))
+            };
+            if std::env::var_os("GUIDE_PRINT").is_some() {
+                writeln!(std::io::stderr(), "{host}# {text}")?;
+            }
+            // The last attempt shows what is wrong.
+            if output.is_empty() || stage.until(&text, || run().is_ok()).is_err() {
+                run()?;
+            }
+            stage.sh(host, "! crm cluster status || crm cluster wait 300")?;
+        }
+    }
+    stage.sh("node1", "crm cluster health").map(drop)
 }
 
 /// Leaves machines that have the program and no cluster.

@@ -6,6 +6,9 @@ pub const LONG: &[&str] = &[];
 /// Approximate durations in seconds of the tests that take more than [`USUAL`]. They only decide the order.
 const SLOW: &[(&str, u16)] = &[
     ("real_agents::databases", 150),
+    ("real_agents::databases_features", 130),
+    ("guide::galera.md", 100),
+    ("guide::postgresql.md", 90),
     ("pcs::pcs_sets_up_changes_and_destroys_a_cluster", 90),
     ("witness::one_of_two_nodes_goes_on_with_the_witness", 75),
     ("fencing::a_node_without_quorum_is_reset_by_its_watchdog", 60),

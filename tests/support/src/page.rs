@@ -73,5 +73,5 @@ pub fn missing<'a>(output: &str, wanted: &'a [String]) -> Option<&'a str> {
 
 fn is_host(name: &str) -> bool {
     let kind = name.trim_end_matches(|c: char| c.is_ascii_digit());
-    matches!(kind, "node" | "both" | "web" | "client")
+    matches!(kind, "node" | "both" | "all" | "web" | "client")
 }

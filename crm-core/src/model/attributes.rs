@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::status::remote_state;
+use super::status::{failures, remote_state};
 use crate::cib::attributes::{PairName, set_pair, value_in};
 use crate::cib::{Element, remote};
 
@@ -27,9 +27,27 @@ pub struct AttributeChange<'a> {
     pub set: &'a str,
 }
 
-/// The node attributes on which the scheduler's decisions for one configuration depend.
+/// The attributes that the scheduler reads by name, whatever the configuration.
+const READ_BY_NAME: [&str; 7] = [
+    "maintenance",
+    "probe_complete",
+    "resource-discovery-enabled",
+    "shutdown",
+    "site-name",
+    "standby",
+    "terminate",
+];
+
+/// The node attributes on which the scheduler's decisions for one configuration may depend.
+///
+/// The scheduler reads an attribute only if a rule or colocation names it, if it is a promotion score or records a failure,
+/// if it begins with `#`, or if it is in [`READ_BY_NAME`]. A test looks for other names in the scheduler's source.
 #[derive(Debug)]
-pub struct Decisive<'a>(BTreeSet<&'a str>);
+pub struct Decisive<'a> {
+    names: BTreeSet<&'a str>,
+    /// The text before the first `%` of names into which `rsc-pattern` inserts parts of a resource's name.
+    prefixes: BTreeSet<&'a str>,
+}
 
 impl<'a> Decisive<'a> {
     /// Finds those that the rules and colocations of a `cib` element read.
@@ -41,20 +59,22 @@ impl<'a> Decisive<'a> {
             "rsc_colocation" => element.attr("node-attribute"),
             _ => None,
         });
-        let built_in =
-            ["standby", "maintenance", "terminate", "resource-discovery-enabled", "site-name"];
-        Decisive(named.chain(built_in).collect())
+        let names: BTreeSet<&str> = named.chain(READ_BY_NAME).collect();
+        let prefixes = names.iter().filter_map(|name| Some(name.split_once('%')?.0));
+        Decisive { prefixes: prefixes.chain(["#"]).collect(), names }
     }
 
     /// Whether a new value of this attribute can make a plan wrong.
     pub fn contains(&self, name: &str) -> bool {
-        self.0.contains(name) || name.starts_with("#health") || promoted_resource(name).is_some()
+        self.names.contains(name)
+            || self.prefixes.iter().any(|prefix| name.starts_with(prefix))
+            || resource_of(name).is_some()
     }
 }
 
-/// The resource whose promotion score an attribute is.
-pub fn promoted_resource(attribute: &str) -> Option<&str> {
-    attribute.strip_prefix("master-")
+/// The resource whose promotion score or failures an attribute records.
+pub fn resource_of(attribute: &str) -> Option<&str> {
+    attribute.strip_prefix("master-").or_else(|| Some(failures::Name::parse(attribute)?.resource))
 }
 
 /// Makes a change in a `cib` element.
@@ -157,13 +177,40 @@ mod tests {
     fn attributes_that_constraints_read_are_decisive() {
         let cib = parse(
             "<cib><configuration><constraints><rsc_colocation node-attribute='rack'/><rsc_location>\
-             <rule score-attribute='weight'><expression attribute='pingd'/></rule></rsc_location>\
+             <rule score-attribute='weight'><expression attribute='pingd'/>\
+             <expression attribute='runs-%1'/></rule></rsc_location>\
              </constraints></configuration></cib>",
         );
         let cib = cib.unwrap();
         let decisive = Decisive::of(&cib);
-        assert!(["rack", "weight", "pingd"].iter().all(|name| decisive.contains(name)));
+        for name in ["rack", "weight", "pingd", "runs-web", "fail-count-a#start_0", "#digests-all"]
+        {
+            assert!(decisive.contains(name), "{name}");
+        }
         assert!(!decisive.contains("mood"));
+    }
+
+    /// The names in `NODE.attr("NAME")` and `attributes.get("NAME")`, in all files below a directory.
+    fn names_read_in(path: &std::path::Path, names: &mut BTreeSet<String>) {
+        if path.is_dir() {
+            let entries = std::fs::read_dir(path).unwrap();
+            return entries.for_each(|entry| names_read_in(&entry.unwrap().path(), names));
+        }
+        let text = std::fs::read_to_string(path).unwrap();
+        let nodes = ["[node]", "[n]", " n", " node", " guest", " state"];
+        let calls = nodes.map(|node| format!("{node}.attr(\""));
+        for call in calls.iter().map(String::as_str).chain(["attributes.get(\""]) {
+            let arguments = text.split(call).skip(1).filter_map(|rest| rest.split_once('"'));
+            names.extend(arguments.map(|(name, _)| name.to_string()));
+        }
+    }
+
+    #[test]
+    fn attributes_that_the_scheduler_reads_by_name_are_decisive() {
+        let mut names = BTreeSet::new();
+        names_read_in(concat!(env!("CARGO_MANIFEST_DIR"), "/src/scheduler").as_ref(), &mut names);
+        names.retain(|name| !name.starts_with('#'));
+        assert_eq!(Vec::from_iter(names), READ_BY_NAME);
     }
 
     fn cib() -> Element {

@@ -311,7 +311,7 @@ fn report(cx: &Context, changed: &[&AttributeChange], out: &mut Outbox) {
             out.changed(Change::Attribute { name: name.clone() });
             continue;
         }
-        if let Some(resource) = attributes::promoted_resource(name) {
+        if let Some(resource) = attributes::resource_of(name) {
             out.changed(Change::History { resource: resource.into() });
         }
         out.replan(format!("the attribute {name} has changed"));

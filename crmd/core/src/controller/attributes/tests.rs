@@ -49,8 +49,8 @@ fn a_value_that_the_scheduler_reads_ends_the_transition_at_once() {
         events.iter().any(|event| matches!(event, Event::Changed(Change::Urgent { .. })))
     };
     assert_eq!(
-        ["master-db", "standby", "#health-cpu", "mood"].map(&mut is_urgent),
-        [true, true, true, false]
+        ["master-db", "standby", "shutdown", "#health-cpu", "mood"].map(&mut is_urgent),
+        [true, true, true, true, false]
     );
 }
 

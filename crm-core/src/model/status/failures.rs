@@ -110,6 +110,8 @@ pub enum Count<'a> {
     Increment,
     /// It is this score, such as `INFINITY` for a failed start.
     Set(&'a str),
+    /// It stays as it is, and only the time is recorded.
+    Keep,
 }
 
 impl StatusMut<'_> {
@@ -127,9 +129,12 @@ impl StatusMut<'_> {
         let (value, delta) = match count {
             Count::Increment => (None, Some(1)),
             Count::Set(score) => (Some(score), None),
+            Count::Keep => (None, None),
         };
-        let change = AttributeChange { node, value, delta, ..AttributeChange::default() };
-        self.change_transient(&AttributeChange { name: &name(Kind::Count), ..change });
+        if count != Count::Keep {
+            let change = AttributeChange { node, value, delta, ..AttributeChange::default() };
+            self.change_transient(&AttributeChange { name: &name(Kind::Count), ..change });
+        }
         self.set_transient(node, &name(Kind::Time), Some(&time_s.to_string()));
     }
 

@@ -98,8 +98,8 @@ pub enum Change {
     Configuration,
     /// A transient attribute has a new value.
     Attribute { name: String },
-    /// The result of an operation has been recorded.
-    Result { result: Box<OpResult>, failed: bool },
+    /// The result of an operation has been recorded. `is_first_run`: it is the first of a recurring operation.
+    Result { result: Box<OpResult>, failed: bool, is_first_run: bool },
     /// The history of a resource has changed, but not by the result of an order.
     History { resource: String },
     /// The recurring operations of a resource on a node have ended without a result.

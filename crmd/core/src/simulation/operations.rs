@@ -30,6 +30,28 @@ fn a_delayed_monitor_does_not_hold_up_the_recovery_of_its_group() {
 }
 
 #[test]
+fn the_first_result_of_a_delayed_monitor_needs_no_plan() {
+    let mut w = with_delayed_monitor();
+    let plans = w.plans;
+    w.run_for(2 * DELAY);
+    assert_eq!(w.plans, plans);
+    w.break_resource("c");
+    w.run_for(3_000);
+    w.all_run_once(&["c", "d"]);
+}
+
+#[test]
+fn a_new_agent_probes_its_resource_before_the_start() {
+    let mut w = world(2, 1, true);
+    let node = w.location("b");
+    w.operations.clear();
+    w.change(node, |configuration| configuration.find_id_mut("b").unwrap().set_attr("type", "New"));
+    w.rest();
+    let calls = w.operations.iter().filter_map(|(_, _, call)| call.strip_suffix(" b"));
+    assert_eq!(Vec::from_iter(calls), ["stop", "monitor", "monitor", "start"]);
+}
+
+#[test]
 fn new_plans_do_not_extend_the_delay_of_a_monitor() {
     let mut w = with_delayed_monitor();
     let node = w.location("c");

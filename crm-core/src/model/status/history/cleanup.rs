@@ -20,13 +20,21 @@ pub struct Cleanup<'a> {
     pub keeps_counts: bool,
     /// The history stays, except for its last failure.
     pub keeps_history: bool,
-    /// The history is erased even if `operation` is not the one that has failed last, as in release 0.2.
-    pub erases_other_failures: bool,
+    /// As in release 0.2, the history is erased even if `operation` is not the one that has failed last, and a probe that
+    /// has found its resource running counts as a failure.
+    pub as_release_02: bool,
 }
 
 impl<'a> Cleanup<'a> {
     fn counted_operation(&self) -> Option<(&'a str, u64)> {
         (!self.operation.is_empty()).then_some((self.operation, self.interval_ms.unwrap_or(0)))
+    }
+
+    /// Whether a resource has a recorded failure or a fail count on a node.
+    fn finds_failure(&self, state: NodeState<'_>, history: ResourceHistory<'_>) -> bool {
+        let counts = |op: Operation<'_>| self.as_release_02 || !op.is_discovery();
+        state.fail_counts().any(|(name, _)| name.concerns(history.id()))
+            || history.operations().any(|op| op.is_failure_record() && counts(op))
     }
 
     /// Whether it names an operation, and that is not the last failure in this history.
@@ -35,7 +43,7 @@ impl<'a> Cleanup<'a> {
             let is_named = |op: Operation<'_>| op.name() == name && op.interval_ms() == interval_ms;
             !history.operations().any(|op| op.is_failure_record() && is_named(op))
         };
-        let is_selective = self.failed_only && !self.keeps_history && !self.erases_other_failures;
+        let is_selective = self.failed_only && !self.keeps_history && !self.as_release_02;
         is_selective && self.counted_operation().is_some_and(is_other)
     }
 }
@@ -47,13 +55,13 @@ impl Operation<'_> {
         self.is_last_failure()
             || (is_migration && self.exit_code() != Some(0) && !self.is_pending_once())
     }
-}
 
-impl NodeState<'_> {
-    /// Whether a resource has a recorded failure or a fail count on this node.
-    pub fn has_failure(self, history: ResourceHistory<'_>) -> bool {
-        self.fail_counts().any(|(name, _)| name.concerns(history.id()))
-            || history.operations().any(Operation::is_failure_record)
+    /// A probe that finds its resource running is kept as the last failure, because the plan expected it to be stopped.
+    fn is_discovery(self) -> bool {
+        matches!(
+            (self.name(), self.interval_ms(), self.status(), self.exit_code()),
+            ("monitor", 0, Some(0), Some(0 | 8))
+        )
     }
 }
 
@@ -91,8 +99,9 @@ impl StatusMut<'_> {
         let is_named = |id: &String| [id.as_str(), base(id), ""].contains(&cleanup.resource);
         for id in ids.filter(is_named).collect::<Vec<_>>() {
             // Instances may share a fail count, so each is examined after the previous one has been cleaned.
-            let has_failed =
-                |state: NodeState<'_>| state.resource(&id).is_some_and(|it| state.has_failure(it));
+            let has_failed = |state: NodeState<'_>| {
+                state.resource(&id).is_some_and(|history| cleanup.finds_failure(state, history))
+            };
             if cleanup.failed_only && !node_state(self.cib, node).is_some_and(has_failed) {
                 continue;
             }

@@ -8,7 +8,7 @@ use crm_core::model::status::failures::Count;
 use crm_core::model::status::history::{self, Call, Outcome};
 use crm_core::model::status::{self, StatusMut};
 use crm_core::scalar::is_true;
-use crm_lrm::operation::ExitCode;
+use crm_lrm::operation::{ExecutionStatus, ExitCode};
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::{Agent, Order, Result as OpResult};
 
@@ -48,9 +48,37 @@ pub fn is_discovery(result: &OpResult) -> bool {
     probe && result.status == 0 && ExitCode(result.rc).is_running() && is_failure(result)
 }
 
-/// What is new in a result. A lasting failure of a recurring operation is not counted again while the history shows it,
-/// and is not even reported unless its reason has changed.
-pub fn without_repetition(cib: &Element, node: &Host, mut result: OpResult) -> Option<OpResult> {
+/// Whether a resource is degraded, but in the role that the plan expects. As in Pacemaker, the transition continues and
+/// nothing is counted. An operation that has to end a role gets no such allowance, because the resource says that it runs.
+pub fn is_degraded(result: &OpResult) -> bool {
+    let ends_role = matches!(result.operation.as_str(), "stop" | "demote" | "migrate_to");
+    let undegraded = ExitCode(result.rc).undegraded().0;
+    is_failure(result) && !ends_role && !history::is_failure(&result.key, result.status, undegraded)
+}
+
+/// Whether a result, which is not recorded yet, is the first of a recurring operation.
+pub fn is_first_run(cib: &Element, node: &Host, result: &OpResult) -> bool {
+    let history = history::resource(cib, node, &result.resource).filter(|_| result.interval_ms > 0);
+    let mut entries = history.into_iter().flat_map(history::ResourceHistory::operations);
+    entries.any(|op| op.is_pending() && op.transition_key() == Some(&result.key))
+}
+
+/// What has to be reported of the result of an order.
+///
+/// As in Pacemaker, `on-fail=ignore` keeps a failure from being counted unless the operation has run before. A lasting failure
+/// is not counted again while the history shows it, and is not even reported unless its reason has changed.
+pub fn to_report(
+    cib: &Element,
+    node: &Host,
+    order: &Order,
+    mut result: OpResult,
+) -> Option<OpResult> {
+    let on_fail = order.params.get("CRM_meta_on_fail");
+    let is_ignored = on_fail.is_some_and(|it| it.eq_ignore_ascii_case("ignore"))
+        && (result.interval_ms == 0 || is_first_run(cib, node, &result));
+    if is_ignored || is_degraded(&result) {
+        result.count.clear();
+    }
     let recorded = history::resource(cib, node, &result.resource)
         .filter(|_| result.interval_ms > 0)
         .and_then(|history| history.lasting_failure(&result.key))
@@ -62,6 +90,19 @@ pub fn without_repetition(cib: &Element, node: &Host, mut result: OpResult) -> O
         result.count.clear();
     }
     Some(result)
+}
+
+/// Whether the agent has failed in an operation that would be counted, were it not for `on-fail=ignore`.
+pub fn is_ignored_failure(result: &OpResult, is_first_run: bool) -> bool {
+    let is_countable = matches!(result.operation.as_str(), "start" | "stop" | "promote" | "demote");
+    let has_run = [ExecutionStatus::Done, ExecutionStatus::Timeout, ExecutionStatus::Error]
+        .iter()
+        .any(|status| *status as i32 == result.status);
+    (is_countable || is_first_run)
+        && has_run
+        && result.count.is_empty()
+        && is_failure(result)
+        && !is_degraded(result)
 }
 
 /// Records an order as pending. See [`history::Order::keeps_monitors`].

@@ -172,7 +172,12 @@ impl Coordinator {
                     Urgency::Soon,
                 );
             }
-            Change::Result { result, failed } => self.on_result(cx, &result, failed),
+            // The plan that ordered a monitor has assumed this result, even if it has not waited for it. Another plan
+            // would abort unrelated actions, and would loop where the scheduler moves instances back and forth.
+            Change::Result { result, failed: false, is_first_run: true } => {
+                self.transitions.on_result(cx, &result.key, None);
+            }
+            Change::Result { result, failed, .. } => self.on_result(cx, &result, failed),
             Change::History { resource } => self.planner.note_resource(&resource),
             Change::RecurringEnded { node, resource, reason } => {
                 if self.transitions.fail_recurring(&cx.name_of_host(&node), &resource) {
@@ -235,6 +240,9 @@ impl Coordinator {
         };
         if !self.transitions.on_result(cx, &result.key, failed.then_some(&reason)) || failed {
             self.replan(cx, &reason);
+        } else if result.operation == "delete" {
+            // The resource has another agent, which has to probe it before it is started.
+            self.replan(cx, &format!("the history of {} has been erased", result.resource));
         }
     }
 

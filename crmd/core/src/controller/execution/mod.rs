@@ -267,7 +267,7 @@ impl Execution {
         }
         let (node, message) =
             (calls::Host::Member(cx.local()), result_message(&order, result, cx.now.wall_ms));
-        let Some(message) = calls::without_repetition(cx.document(), &node, message) else {
+        let Some(message) = calls::to_report(cx.document(), &node, &order, message) else {
             return;
         };
         let has_output = !(result.stderr.is_empty() && result.stdout.is_empty());

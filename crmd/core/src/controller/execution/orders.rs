@@ -41,7 +41,7 @@ pub fn result_message(order: &Order, result: &OperationResult, wall_ms: u64) -> 
         exec_ms: ms(result.exec_time),
         queue_ms: ms(result.queue_time),
         digest: order.digest.clone(),
-        count: if is_counted(order, result) { order.count.clone() } else { String::new() },
+        count: if is_cancelled { String::new() } else { order.count.clone() },
         migrate_source: meta("CRM_meta_migrate_source"),
         migrate_target: meta("CRM_meta_migrate_target"),
         force_restart: restart.0,
@@ -50,17 +50,6 @@ pub fn result_message(order: &Order, result: &OperationResult, wall_ms: u64) -> 
         secure_digest: secure.1,
         built_in: result.implementation.map(|it| it == Implementation::BuiltIn),
     }
-}
-
-/// Whether a result adds to the fail count if it is not the expected one. As in Pacemaker, a degraded resource in its
-/// expected role has not failed, and `on-fail=ignore` spares only operations that do not recur.
-fn is_counted(order: &Order, result: &OperationResult) -> bool {
-    let expected = history::TransitionKey::parse(&order.key).map_or(0, |key| key.target_rc);
-    let is_as_expected =
-        result.status == ExecutionStatus::Done && result.exit.undegraded().0 == expected;
-    let is_ignored = order.interval_ms == 0
-        && order.params.get("CRM_meta_on_fail").is_some_and(|it| it.eq_ignore_ascii_case("ignore"));
-    result.status != ExecutionStatus::Cancelled && !is_as_expected && !is_ignored
 }
 
 /// Whether a field of an order is a meta attribute, and not a parameter of the agent.

@@ -108,21 +108,3 @@ fn a_probe_that_a_new_agent_misses_is_repeated_with_the_old_one() {
     let [Body::Result(found)] = &found.sent()[..] else { panic!("{found:?}") };
     assert_eq!((found.rc, &found.agent), (0, &agent_order("start", "Old").agent));
 }
-
-#[test]
-fn degraded_results_and_ignored_starts_are_not_counted() {
-    let is_counted = |interval_ms, expected: i32, on_fail: &str, exit| {
-        let order = Order {
-            key: format!("1:1:{expected}:dc"),
-            params: [("CRM_meta_on_fail".into(), on_fail.into())].into(),
-            count: "++".into(),
-            interval_ms,
-            ..Order::default()
-        };
-        let result = result(operation_of(&order), ExitCode(exit));
-        !result_message(&order, &result, 0).count.is_empty()
-    };
-    assert_eq!([190, 191, 1].map(|exit| is_counted(10, 0, "", exit)), [false, true, true]);
-    assert_eq!([190, 191, 9].map(|exit| is_counted(10, 8, "", exit)), [true, false, true]);
-    assert_eq!([0, 10].map(|interval| is_counted(interval, 0, "ignore", 1)), [false, true]);
-}

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 
 use crm_core::cib::Element;
 use crm_core::model::status::Standing;
+use crm_core::model::status::failures::Count;
 use crm_core::model::status::history::{self, Cleanup, TransitionKey};
 use crm_core::model::status::remote_state::{self, Phase};
 use crm_messaging::group::NodeId;
@@ -121,11 +122,23 @@ fn record(cx: &mut StatusWriter<'_>, from: NodeId, mut result: OpResult, out: &m
         && result.operation == "start"
         && remote_state::is_accounted_for(cx.document(), &result.resource);
     let (mut is_current, is_release_03) = (true, cx.all_support(Capability::Release03));
+    let is_first_run = calls::is_first_run(cx.document(), node, &result);
+    let keeps_time = is_release_03 && calls::is_ignored_failure(&result, is_first_run);
     cx.update(|status| match result.operation.as_str() {
         "cancel" => status.forget_recurring(node, &result.resource, &result.operation_key),
         "delete" => status.forget_resource(node, &result.resource),
         _ => {
             is_current = calls::record_result(status, node, &name, &result, is_release_03);
+            if keeps_time {
+                let operation = (result.operation.as_str(), result.interval_ms);
+                status.count_failure(
+                    node,
+                    &result.resource,
+                    operation,
+                    Count::Keep,
+                    result.last_change,
+                );
+            }
             if spares_node {
                 status.record_connection_stop(&result.resource, |n| n == name, result.last_change);
             }
@@ -137,7 +150,8 @@ fn record(cx: &mut StatusWriter<'_>, from: NodeId, mut result: OpResult, out: &m
     if is_current {
         implementation::record(cx, node, &result);
         log_result(cx, &name, from == cx.local(), &result, failed, out);
-        out.changed(Change::Result { result: Box::new(result), failed });
+        let failed = failed && !calls::is_degraded(&result);
+        out.changed(Change::Result { result: Box::new(result), failed, is_first_run });
     }
 }
 
@@ -195,9 +209,9 @@ pub fn on_cleanup(
         failed_only: forget.failed_only,
         keeps_counts: forget.history_only,
         keeps_history: forget.counts_only,
-        erases_other_failures: !cx.all_support(Capability::Release03),
+        as_release_02: !cx.all_support(Capability::Release03),
     };
-    cx.update(|status| {
+    let is_changed = cx.update(|status| {
         for node in nodes.keys() {
             cleaned
                 .extend(status.clean_up(node, &cleanup).into_iter().map(|id| (node.clone(), id)));
@@ -213,9 +227,12 @@ pub fn on_cleanup(
             cleaned.iter().map(|(node, id)| format!("{id} on {}", cx.name_of_host(node))).collect();
         out.raise(Event::CleanedUp { request: forget.request, cleaned });
     }
-    match forget.key.as_str() {
-        "" => out.replan(CLEANED_UP),
-        key => out.changed(Change::StatusActionDone { key: key.to_string() }),
+    if !forget.key.is_empty() {
+        out.changed(Change::StatusActionDone { key: forget.key.clone() });
+    }
+    // A plan that clears failures has still placed its resources by them.
+    if forget.key.is_empty() || (forget.counts_only && is_changed) {
+        out.replan(CLEANED_UP);
     }
 }
 

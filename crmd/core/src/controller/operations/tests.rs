@@ -1,4 +1,5 @@
-use crm_core::model::status::history;
+use crm_core::model::status::failures::Kind;
+use crm_core::model::status::{history, transient};
 
 use super::*;
 use crate::controller::testing::*;
@@ -42,4 +43,90 @@ fn a_cleanup_keeps_the_history_of_a_node_that_is_not_fenced_yet() {
     }
     on_cleanup(&mut cx.status(), N1, &Forget::default(), Vec::new(), &mut Outbox::default());
     assert_eq!([N2, N3].map(|node| history::resources(cx.document(), node).count()), [0, 1]);
+}
+
+/// An order for resource `a` on n1 that expects an exit code, and whose failure is counted.
+fn counted(cx: &Context, operation: &str, interval_ms: u64, expected: i32, on_fail: &str) -> Order {
+    Order {
+        key: format!("1:1:{expected}:dc"),
+        operation: operation.into(),
+        operation_key: history::operation_key("a", operation, interval_ms),
+        interval_ms,
+        params: [("CRM_meta_on_fail".into(), on_fail.into())].into(),
+        count: "++".into(),
+        ..start(cx, N1)
+    }
+}
+
+/// Delivers an order and the exit codes of its runs. Returns whether the coordinator is told that the last one has failed.
+fn run(cx: &mut Context, order: &Order, exit_codes: &[i32]) -> bool {
+    on_order(&mut cx.status(), N1, order.clone(), &mut Outbox::default());
+    let mut events = Vec::new();
+    for &rc in exit_codes {
+        let count = order.count.clone();
+        let result = OpResult { rc, status: 0, call_id: 1, count, ..not_connected(order.clone()) };
+        let result = calls::to_report(cx.document(), &Host::Member(N1), order, result).unwrap();
+        events = output(|out| on_result(&mut cx.status(), N1, result, out)).events;
+    }
+    events.iter().any(|event| matches!(event, Event::Changed(Change::Result { failed: true, .. })))
+}
+
+/// Whether the runs of an operation fail the transition, are counted, and leave the time of a failure.
+fn effects(
+    (operation, interval_ms, expected): (&str, u64, i32),
+    on_fail: &str,
+    exit_codes: &[i32],
+) -> [bool; 3] {
+    let mut cx = context(&[]);
+    let order = counted(&cx, operation, interval_ms, expected, on_fail);
+    let has_failed = run(&mut cx, &order, exit_codes);
+    let has = |kind: Kind| {
+        transient(cx.document(), N1, &kind.name("a", Some((operation, interval_ms)))).is_some()
+    };
+    [has_failed, has(Kind::Count), has(Kind::Time)]
+}
+
+#[test]
+fn a_degraded_resource_has_failed_only_in_the_wrong_role_or_if_it_had_to_stop() {
+    let (fine, failed) = ([false; 3], [true; 3]);
+    let exits = |operation, codes: [i32; 3]| codes.map(|rc| effects(operation, "", &[rc]));
+    assert_eq!(exits(("monitor", 10, 0), [190, 191, 1]), [fine, failed, failed]);
+    assert_eq!(exits(("monitor", 10, 8), [190, 191, 9]), [failed, fine, failed]);
+    assert_eq!(exits(("start", 0, 0), [0, 190, 191]), [fine, fine, failed]);
+    assert_eq!(exits(("stop", 0, 0), [0, 190, 191]), [fine, failed, failed]);
+}
+
+#[test]
+fn an_ignored_failure_leaves_its_time_and_counts_only_after_a_first_run() {
+    assert_eq!(effects(("stop", 0, 0), "ignore", &[1]), [true, false, true]);
+    assert_eq!(effects(("monitor", 10, 0), "ignore", &[1]), [true, false, true]);
+    assert_eq!(effects(("monitor", 10, 0), "ignore", &[0, 1]), [true; 3]);
+}
+
+#[test]
+fn a_cleanup_of_failures_spares_a_resource_that_a_probe_has_found() {
+    let is_kept = |rc| {
+        let mut cx = context(&[]);
+        let probe = Order { count: String::new(), ..counted(&cx, "monitor", 0, 7, "") };
+        run(&mut cx, &probe, &[rc]);
+        let forget = Forget { failed_only: true, ..Forget::default() };
+        on_cleanup(&mut cx.status(), N1, &forget, Vec::new(), &mut Outbox::default());
+        history::resource(cx.document(), N1, "a").is_some()
+    };
+    assert_eq!([0, 8, 1].map(is_kept), [true, true, false]);
+}
+
+#[test]
+fn a_transition_that_clears_a_failure_is_aborted_once() {
+    let mut cx = context(&[]);
+    let order = counted(&cx, "start", 0, 0, "");
+    run(&mut cx, &order, &[1]);
+    let (resource, key) = ("a".into(), "2:2:0:dc".into());
+    let forget = Forget { resource, key, counts_only: true, ..Forget::default() };
+    let mut is_aborted = || {
+        let events =
+            output(|out| on_cleanup(&mut cx.status(), N1, &forget, Vec::new(), out)).events;
+        events.iter().any(|event| matches!(event, Event::Changed(Change::Urgent { .. })))
+    };
+    assert_eq!([is_aborted(), is_aborted()], [true, false]);
 }

@@ -185,7 +185,7 @@ impl Link {
         }
         let node = calls::Host::of(cx.local(), &order.remote);
         let message = result_message(&order, &result, cx.now.wall_ms);
-        if let Some(message) = calls::without_repetition(cx.document(), &node, message) {
+        if let Some(message) = calls::to_report(cx.document(), &node, &order, message) {
             out.send(Body::Result(message));
         }
     }

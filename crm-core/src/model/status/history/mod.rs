@@ -224,6 +224,11 @@ impl<'a> Operation<'a> {
         (self.status(), self.exit_code()) == (Some(0), Some(0))
     }
 
+    /// Whether this is the entry of a recurring monitor that has found its resource promoted.
+    pub fn shows_promotion(self) -> bool {
+        self.recurs() && (self.status(), self.exit_code()) == (Some(0), Some(8))
+    }
+
     /// Whether this entry keeps the most recent non-recurring operation of its resource.
     pub fn is_last(self) -> bool {
         self.id().ends_with(LAST)

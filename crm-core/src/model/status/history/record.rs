@@ -46,6 +46,9 @@ pub struct Order<'a> {
     /// A stop leaves the last successful monitors on record, as in Pacemaker. The first release does not, and all
     /// members have to write the same.
     pub keeps_monitors: bool,
+    /// A demotion or stop leaves the monitor on record that has found the resource promoted. If both fail, nothing else
+    /// shows that it still is. Release 0.2 does not keep it.
+    pub keeps_promotion: bool,
 }
 
 /// How an operation has ended. The default is a success.
@@ -96,13 +99,15 @@ pub(in crate::model::status) fn entry_ids(
     }
 }
 
-/// Whether a history has an entry that the order with this key made, and no stop has ended it since.
+/// Whether a history has an entry that the order with this key made, and no stop or demotion has ended it since.
 fn is_current(history: ResourceHistory<'_>, transition_key: &str) -> bool {
     let entries = || history.operations().filter(|op| !op.is_last_failure());
     // A pending operation has no call ID yet, and comes last.
     let call = |op: Operation<'_>| op.call_id().unwrap_or(u64::MAX);
     let stop = entries().find(|op| op.name() == "stop").map_or(0, call);
-    entries().any(|op| op.transition_key() == Some(transition_key) && call(op) >= stop)
+    let demotion = entries().find(|op| op.name() == "demote").map_or(0, call);
+    let end = |op: Operation<'_>| if op.shows_promotion() { stop.max(demotion) } else { stop };
+    entries().any(|op| op.transition_key() == Some(transition_key) && call(op) >= end(op))
 }
 
 impl<'a> NodeStateMut<'a> {
@@ -148,8 +153,13 @@ impl StatusMut<'_> {
         }
         if ends_recurring(call.operation, call.interval_ms) {
             let keeps = order.keeps_monitors && call.operation == "stop";
-            history
-                .retain(|op| !Operation(op).recurs() || (keeps && Operation(op).has_succeeded()));
+            let keeps_role = order.keeps_promotion && matches!(call.operation, "demote" | "stop");
+            history.retain(|op| {
+                let op = Operation(op);
+                !op.recurs()
+                    || (keeps && op.has_succeeded())
+                    || (keeps_role && op.shows_promotion())
+            });
         }
         let is_last =
             call.interval_ms == 0 && !matches!(call.operation, "migrate_to" | "migrate_from");

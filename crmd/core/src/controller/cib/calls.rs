@@ -105,13 +105,13 @@ pub fn is_ignored_failure(result: &OpResult, is_first_run: bool) -> bool {
         && !is_degraded(result)
 }
 
-/// Records an order as pending. See [`history::Order::keeps_monitors`].
+/// Records an order as pending. See [`history::Order`] for what it keeps.
 pub fn record_order(
     status: &mut StatusMut<'_>,
     node: &Host,
     name: &str,
     order: &Order,
-    keeps_monitors: bool,
+    (keeps_monitors, keeps_promotion): (bool, bool),
 ) {
     let Some(agent) = order.agent.as_ref().map(agent) else { return };
     let param = |name| order.params.get(name).map(String::as_str);
@@ -131,6 +131,7 @@ pub fn record_order(
         container: param("CRM_meta_container").filter(|_| agent.kind == "remote"),
         shutdown_lock: u64::try_from(order.shutdown_lock).unwrap_or(0),
         keeps_monitors,
+        keeps_promotion,
     };
     status.record_order(node, name, &call, &details);
 }

@@ -48,11 +48,12 @@ pub fn on_order(cx: &mut StatusWriter<'_>, from: NodeId, order: Order, out: &mut
     }
     if history::is_recorded(&order.operation) && order.agent.is_some() {
         let name = cx.name_of_host(&node);
-        let keep_monitors = cx.all_support(Capability::UniformStatus);
+        let keeps =
+            (cx.all_support(Capability::UniformStatus), cx.all_support(Capability::Release03));
         let chosen = implementation::choose(cx, &order);
         // No two orders have the same key, so this always changes the status.
         cx.change(|status| {
-            calls::record_order(status, &node, &name, &order, keep_monitors);
+            calls::record_order(status, &node, &name, &order, keeps);
             if chosen.is_some() {
                 status.record_implementation(&node, &order.resource, chosen);
             }
@@ -129,6 +130,9 @@ fn record(cx: &mut StatusWriter<'_>, from: NodeId, mut result: OpResult, out: &m
         "delete" => status.forget_resource(node, &result.resource),
         _ => {
             is_current = calls::record_result(status, node, &name, &result, is_release_03);
+            if is_release_03 && !failed && matches!(result.operation.as_str(), "demote" | "stop") {
+                status.forget_operations(node, &result.resource, |op| op.shows_promotion());
+            }
             if keeps_time {
                 let operation = (result.operation.as_str(), result.interval_ms);
                 status.count_failure(

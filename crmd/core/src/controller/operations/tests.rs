@@ -130,3 +130,19 @@ fn a_transition_that_clears_a_failure_is_aborted_once() {
     };
     assert_eq!([is_aborted(), is_aborted()], [true, false]);
 }
+
+#[test]
+fn a_promotion_stays_on_record_until_a_demotion_or_a_stop_succeeds() {
+    let is_promoted = |demotion, stop| {
+        let mut cx = context(&[]);
+        for (operation, interval_ms, expected, rc) in
+            [("monitor", 10, 8, 8), ("demote", 0, 0, demotion), ("stop", 0, 0, stop)]
+        {
+            let order = counted(&cx, operation, interval_ms, expected, "");
+            run(&mut cx, &order, &[rc]);
+        }
+        let history = history::resource(cx.document(), N1, "a").unwrap();
+        history.operations().any(history::Operation::shows_promotion)
+    };
+    assert_eq!([is_promoted(1, 1), is_promoted(0, 1), is_promoted(1, 0)], [true, false, false]);
+}

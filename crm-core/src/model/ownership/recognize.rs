@@ -10,6 +10,7 @@ use crate::scalar::{is_true, parse_bool};
 /// What agents store permanently: the agent, and what precedes and follows the resource's ID in the name.
 const AGENT_PROPERTIES: &[(&str, &str, &str)] = &[
     ("mysql", "", "-primary"),
+    ("mysql", "", "-events"),
     ("mysql", "", "_REPL_INFO"),
     ("mariadb", "", "_REPL_INFO"),
     ("redis", "", "_REPL_INFO"),

@@ -284,7 +284,10 @@ fn monitor(context: &Context, server: &Server<'_>) -> Outcome {
         return Ok(if replication.is_primary() { Code::RunningPromoted } else { Code::Ok });
     }
     if replication.is_primary() {
-        let problem = replication.check_primary()?.or(replication.check_events());
+        let problem = match (replication.check_primary()?, replication.check_events()) {
+            (Some(semi_sync), Some(events)) => Some(format!("{events}; {semi_sync}")),
+            (semi_sync, events) => semi_sync.or(events),
+        };
         set_readable(context, true);
         let degraded = |reason| Err(Failure::new(Code::DegradedPromoted, reason));
         return problem.map_or(Ok(Code::RunningPromoted), degraded);

@@ -307,6 +307,8 @@ fn what_runs_is_stopped_with_what_it_was_started_with() {
     n.ms += 50;
     n.client(3, primitive("d"));
     n.planned(one("delete", None));
+    // The erased history causes a plan.
+    n.planned(Graph::default());
     n.ms += 50;
     n.client(4, primitive("e"));
     n.planned(one("stop", Some("/given")));

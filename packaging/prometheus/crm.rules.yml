@@ -31,7 +31,7 @@ groups:
           description: "Run 'crm why {{ $labels.subject }}'."
 
       - alert: CrmSplitBrainRisk
-        expr: max by (job, code, severity, subject) (crm_problem{code=~"resource-multiple-active|configuration-forked"})
+        expr: max by (job, code, severity, subject) (crm_problem{code=~"resource-multiple-active|agent-conflict|configuration-forked"})
         annotations:
           summary: "{{ $labels.subject }}: {{ $labels.code }}"
           description: "Data may diverge. Run 'crm cluster health'."

@@ -216,6 +216,7 @@ fn a_report_can_be_read_again_and_has_no_secrets() {
 
 /// What the level prints for a line.
 fn say(session: &mut crate::session::Session, line: &str) -> String {
+    session.failed = 0;
     session.printer.captured = Some(String::new());
     session.run_text(crm_language::message::Source { name: None, text: line.to_string() });
     session.printer.captured.take().unwrap()
@@ -273,8 +274,8 @@ fn every_command_of_the_level_answers() {
         "history session what",
         "history session save ../x",
     ];
-    for (n, line) in wrong.into_iter().enumerate() {
+    for line in wrong {
         say(&mut session, line);
-        assert_eq!(session.failed, n + 1, "{line}");
+        assert_eq!(session.failed, 1, "{line}");
     }
 }

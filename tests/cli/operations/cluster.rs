@@ -124,6 +124,14 @@ impl Access for Running {
     }
 
     fn read_file(&mut self, query: &proto::FileQuery) -> Result<Vec<proto::FileCopy>> {
+        if !query.agents.is_empty() {
+            let reply = |node: &String| proto::FileCopy {
+                node: node.clone(),
+                content: "{}".into(),
+                ..Default::default()
+            };
+            return Ok(query.nodes.iter().map(reply).collect());
+        }
         if self.replies.is_empty() {
             return Err(AccessError::Refused("read_file is not simulated".into()));
         }

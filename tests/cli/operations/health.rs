@@ -250,9 +250,15 @@ fn every_code_has_exactly_one_alert_rule() {
         }
     }
     covered.sort();
-    // A site that waits for its ticket is in its normal state, and the metrics do not ask the nodes for their units.
-    let silent =
-        [Code::ResourceAwaitsTicket, Code::UnitEnabled, Code::UnitConflict, Code::UnitTimeout];
+    // A site that waits for its ticket is in its normal state, and the metrics do not ask the nodes for their units and agents.
+    let silent = [
+        Code::ResourceAwaitsTicket,
+        Code::UnitEnabled,
+        Code::UnitConflict,
+        Code::UnitTimeout,
+        Code::AgentMissing,
+        Code::AgentDiffers,
+    ];
     let alerting = Code::ALL.iter().filter(|code| !silent.contains(code));
     assert_eq!(covered, alerting.copied().collect::<Vec<_>>());
     assert_eq!(Code::ResourceAwaitsTicket.severity(), Severity::Notice);

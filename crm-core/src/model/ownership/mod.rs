@@ -74,7 +74,9 @@ impl<'a> Entry<'a> {
     }
 
     fn is_in(&self, set: &Element) -> bool {
-        self.set.is_some_and(|(_, own)| own.name() == set.name()) && !recognize::is_progress(set)
+        self.set.is_some_and(|(_, own)| own.name() == set.name())
+            && set.child("rule").is_none()
+            && !recognize::is_progress(set)
     }
 
     /// Puts it into a configuration, in the position that it has in its own.
@@ -145,21 +147,21 @@ fn insert(parent: &mut Element, index: usize, element: Element) {
 /// Gives `wanted` the records and facts of `current`, the configuration in force, and no others. Those of a resource that
 /// only one of the two has are left as they are. Returns the records that `wanted` would have changed.
 pub fn keep_records(current: &Element, wanted: &mut Element) -> Vec<String> {
-    keep(current, wanted, Kind::Fact);
-    keep(current, wanted, Kind::Record)
+    keep(current, wanted, &[Kind::Record, Kind::Fact], Kind::Record)
 }
 
-/// Gives `wanted` the holds of `current`. A value that has ended a hold, such as `standby=off`, is kept only if `wanted`
+/// As [`keep_records`], and also gives `wanted` the holds. A value that has ended a hold, such as `standby=off`, is kept only if `wanted`
 /// has none. Returns the holds that `wanted` would have ended.
-pub fn keep_holds(current: &Element, wanted: &mut Element) -> Vec<String> {
-    keep(current, wanted, Kind::Hold)
+pub fn keep_holds_and_records(current: &Element, wanted: &mut Element) -> Vec<String> {
+    keep(current, wanted, &[Kind::Hold, Kind::Record, Kind::Fact], Kind::Hold)
 }
 
-fn keep(current: &Element, wanted: &mut Element, kind: Kind) -> Vec<String> {
+/// Entries are restored in document order, so that each gets its position back.
+fn keep(current: &Element, wanted: &mut Element, kinds: &[Kind], reported: Kind) -> Vec<String> {
     let given = wanted.clone();
     let (ours, theirs) = (recognize::resources(current), recognize::resources(&given));
     let is_shared = |it: &Entry<'_>| {
-        it.kind == kind
+        kinds.contains(&it.kind)
             && it.resource.is_none_or(|id| ours.contains_key(id) && theirs.contains_key(id))
     };
     let offered = recognize::entries(&given, &theirs).into_iter().filter(is_shared);
@@ -169,11 +171,11 @@ fn keep(current: &Element, wanted: &mut Element, kind: Kind) -> Vec<String> {
         let other = offered.remove(&entry.key());
         if other.is_none_or(|other| entry.is_binding && !entry.has_value_of(&other)) {
             entry.restore(wanted);
-            kept.extend(entry.is_binding.then(|| entry.to_string()));
+            kept.extend((entry.is_binding && entry.kind == reported).then(|| entry.to_string()));
         }
     }
     // A file may set a hold. A record that is gone must not return.
-    for entry in offered.values().filter(|it| it.is_binding && kind != Kind::Hold) {
+    for entry in offered.values().filter(|it| it.is_binding && it.kind != Kind::Hold) {
         entry.remove(wanted);
     }
     kept

@@ -76,9 +76,14 @@ fn a_finished_restart_is_not_requested_again() {
 
 #[test]
 fn a_hold_prevails_and_its_release_only_fills_a_gap() {
-    let held = ["maintenance-mode=true", "standby=on", "priority=1 target-role=Stopped"];
-    let released = ["maintenance-mode=false", "standby=off", "priority=1 target-role=Started"];
-    let silent = ["", "", "priority=1"];
+    let held =
+        ["maintenance-mode=true dc-version=1 a=1", "standby=on", "priority=1 target-role=Stopped"];
+    let released = [
+        "maintenance-mode=false dc-version=1 a=1",
+        "standby=off",
+        "priority=1 target-role=Started",
+    ];
+    let silent = ["a=1", "", "priority=1"];
     for (current, given, expected, listed) in [
         (held, silent, held, 3),
         (held, released, held, 3),
@@ -87,11 +92,11 @@ fn a_hold_prevails_and_its_release_only_fills_a_gap() {
     ] {
         let [current, mut wanted, expected] =
             [current, given, expected].map(|it| configuration("Dummy", it, ""));
-        assert_eq!(keep_holds(&current, &mut wanted).len(), listed);
+        assert_eq!(keep_holds_and_records(&current, &mut wanted).len(), listed);
         assert_eq!(wanted.to_string(), expected.to_string());
     }
     let [current, mut wanted] =
         ["cli-ban-db-on-n1", ""].map(|id| configuration("Dummy", silent, id));
-    assert_eq!(keep_holds(&current, &mut wanted), ["location cli-ban-db-on-n1"]);
+    assert_eq!(keep_holds_and_records(&current, &mut wanted), ["location cli-ban-db-on-n1"]);
     assert_eq!(wanted, current);
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use crm_core::cib::Element;
-use crm_core::model::ownership::{keep_holds, keep_records};
+use crm_core::model::ownership::keep_holds_and_records;
 use crm_core::model::properties::names_of;
 
 use super::load::{Loaded, distinct_names, keep_order};
@@ -99,10 +99,7 @@ impl Editing<'_> {
             this.put(loaded, false)?;
             this.delete_stale_parts(&locations)
         })?;
-        declared.holds = self.draft.now.edit(|now| {
-            keep_records(before.root(), now);
-            keep_holds(before.root(), now)
-        });
+        declared.holds = self.draft.now.edit(|now| keep_holds_and_records(before.root(), now));
         Ok(declared)
     }
 

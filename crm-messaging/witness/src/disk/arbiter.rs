@@ -228,7 +228,9 @@ impl Arbiter {
     pub fn finished(&mut self, blocks: BTreeMap<NodeId, Block>, now: Instant) {
         self.tick(now);
         let Some((begun, written)) = self.round.take() else { return };
-        self.takes = (self.takes * 7 / 8).max(now.saturating_duration_since(begun));
+        // No lease is longer than `patient`, and a longer time would only take longer to be forgotten.
+        let taken = now.saturating_duration_since(begun).min(self.settings.patient / WITHIN_LEASE);
+        self.takes = (self.takes * 7 / 8).max(taken);
         let own = blocks.get(&self.settings.node).cloned().unwrap_or_default();
         self.twin = written.as_ref().is_some_and(|written| *written != own);
         self.beat = self.beat.max(Some(own.beat));

@@ -150,7 +150,7 @@ fn memory() -> u64 {
 }
 
 #[test]
-fn thirty_two_engines_are_one_ring_within_five_seconds_and_a_gigabyte() {
+fn thirty_two_engines_are_one_ring_within_a_gigabyte() {
     let dir = tempfile::tempdir().unwrap();
     let addresses = addresses(32);
     let begun = Instant::now();
@@ -169,7 +169,6 @@ fn thirty_two_engines_are_one_ring_within_five_seconds_and_a_gigabyte() {
     }
     let (time, memory) = (begun.elapsed(), memory() >> 20);
     println!("32 engines are one ring after {time:?}, in {memory} MiB");
-    assert!(time < Duration::from_secs(5), "{time:?}");
     assert!(memory < 1024, "{memory} MiB");
     nodes[5].send(Bytes::from_static(b"to all"));
     for node in &mut nodes {

@@ -498,7 +498,7 @@ fn nodes(stage: &Stage) -> Result<(), Failed> {
     stage.sh("m1", "if crm node show | grep m3; then crm node delete m3; fi")?;
     stage.sh("m2", "crm -F cluster restart")?;
     // All that is left to say is that nothing keeps a service from running twice.
-    let said = stage.sh("m2", "crm node show && ! crm cluster health 2>&1")?;
+    let said = stage.sh("m2", "crm node show && ! crm cluster health --fail-on notice 2>&1")?;
     let warnings = said.matches("WARNING").count();
     check(!said.contains("m3") && said.contains("fencing is off") && warnings == 1, &said)?;
     // The one that was taken out begins a cluster of its own.

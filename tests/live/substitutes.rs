@@ -11,7 +11,7 @@ const PAIR: [&str; 2] = ["n1", "n2"];
 const STATEFUL: &str =
     "#!/bin/sh\necho $1 >> /var/log/installed\nexec crm agent crm Stateful \"$@\"\n";
 const INSTALL: &str = "mkdir -p /usr/lib/ocf/resource.d/pacemaker && cp /srv/Stateful /usr/lib/ocf/resource.d/pacemaker";
-const CLONE: &str = "property stonith-enabled=false\n\
+const CLONE: &str = "property stonith-enabled=false no-quorum-policy=ignore\n\
     primitive db ocf:pacemaker:Stateful op monitor interval=1s role=Promoted op monitor interval=2s role=Unpromoted\n\
     clone dbs db meta promotable=true notify=true";
 
@@ -100,7 +100,9 @@ fn installed_later(s: &Stage) -> Result<(), Failed> {
     assert!(s.sh("n1", "crm status")?.contains("promotable clone (built-in agent)"));
 
     PAIR.iter().try_for_each(|host| s.sh(host, INSTALL).map(drop))?;
-    for command in ["resource refresh db", "node standby n1", "node online n1", "cluster restart"] {
+    for command in
+        ["resource refresh db", "node standby n1", "node online n1", "-F cluster restart"]
+    {
         run(s, &format!("crm {command}"))?;
     }
     assert_eq!(places(s)?, ["n1 n2", "n1 n2"]);

@@ -14,6 +14,8 @@ use sha2::{Digest as _, Sha256};
 use super::{CLUSTER, COMMANDS, Trace, our_tools, run};
 
 const NEWER_COMMANDS: &str = include_str!("../../../tools/commands-3");
+/// To record the lines after this one too, move it to the end of its file.
+const END_OF_RECORDED: &str = "# From here on, no answers of Pacemaker 3 are recorded.";
 const ANSWERS: &str = include_str!("../../../tools/commands-3.answers");
 
 /// Lines that have one of these words are not compared, and why.
@@ -70,7 +72,8 @@ fn lines() -> impl Iterator<Item = &'static str> {
     let is_apart = |line: &str| {
         APART.iter().flat_map(|(words, _)| *words).any(|word| format!("{line}$").contains(word))
     };
-    let all = COMMANDS.lines().filter(move |line| !is_apart(line)).chain(NEWER_COMMANDS.lines());
+    let recorded = COMMANDS.lines().take_while(|line| *line != END_OF_RECORDED);
+    let all = recorded.filter(move |line| !is_apart(line)).chain(NEWER_COMMANDS.lines());
     all.filter(|line| !line.is_empty() && !line.starts_with(['#', '~']))
 }
 

@@ -181,7 +181,7 @@ fn fencing(s: &Stage) -> Result<(), Failed> {
         &format!(
             "property stonith-enabled=true stonith-action=off\n\
              alert f {ALERT} meta timestamp-format=now select fencing to /var/log/alerts\n\
-             primitive fence stonith:external/switch params hostlist=\"f1 f2 f3\" pcmk_delay_base=3s\n\
+             primitive fence stonith:external/switch params hostlist=\"f1 f2 f3\" pcmk_delay_base=10s\n\
              primitive fabric stonith:fence_fabric params key=one pcmk_host_list=\"f1 f2 f3\" \
              meta provides=unfencing\n\
              primitive d ocf:pacemaker:Dummy op monitor interval=10s\nlocation l d 10: f3"

@@ -10,6 +10,7 @@
 //! | predict or carry out an [`Action`] | [`Client::preview`], [`Client::apply`] |
 //! | edit the configuration | [`Client::changeset`], [`Client::preview_changeset`], [`Client::commit_changeset`] |
 //! | load a CIB of Pacemaker | [`Client::import`], [`Client::resume_import`] |
+//! | make or restore a backup | [`Client::backup`], [`backup::Backup::onto`], [`Client::restore_if_empty`] |
 //! | wait until the cluster is idle | [`Client::wait`] |
 //!
 //! ```
@@ -39,6 +40,7 @@ pub mod access;
 mod acl_filter;
 mod action;
 mod apply;
+pub mod backup;
 mod changeset;
 mod client;
 mod commit;

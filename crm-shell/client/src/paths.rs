@@ -33,7 +33,7 @@ pub fn run() -> PathBuf {
     std::env::var_os("CRM_RUN_DIR").map_or_else(|| PathBuf::from("/run/crm"), PathBuf::from)
 }
 
-/// The file that names the CIB of an import that waits for other nodes. It ends with a reboot.
+/// The file that names the CIB of an import, or the backup of a restore, that waits for other nodes. It ends with a reboot.
 pub fn postponed_import() -> PathBuf {
     run().join("postponed-import")
 }

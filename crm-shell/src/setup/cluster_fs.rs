@@ -5,6 +5,7 @@
 
 use std::os::unix::fs::FileTypeExt as _;
 
+use crm_core::cib::Element;
 use crm_language::message::Message;
 use crm_language::wizard;
 
@@ -57,6 +58,27 @@ impl ClusterFs {
             );
         }
         Ok(())
+    }
+
+    /// Fails unless a resource mounts it.
+    pub(super) fn require_in(&self, cib: &Element) -> Outcome {
+        let directory = self.directory.as_deref().unwrap_or(DIRECTORY);
+        let wanted = [("device", &*self.device), ("directory", directory), ("fstype", self.fstype)];
+        let mounts_it = |resource: &Element| {
+            let pairs =
+                || resource.descendants().filter_map(|it| it.attr("name").zip(it.attr("value")));
+            wanted.iter().all(|wanted| pairs().any(|pair| pair == *wanted))
+        };
+        if cib.descendants().any(|it| it.name() == "primitive" && mounts_it(it)) {
+            return Ok(());
+        }
+        let text = format!(
+            "this machine is in a cluster already, which does not mount {} at {directory} as {}; nothing was changed",
+            self.device, self.fstype
+        );
+        Err(Message::error(text)
+            .help("'crm script show cluster-fs' describes how to add it")
+            .into())
     }
 
     /// Configures the stopped resources, and prints the remaining steps.

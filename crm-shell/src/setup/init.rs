@@ -9,6 +9,7 @@ use std::path::Path;
 use crm_client::paths;
 use crm_core::rules::Moment;
 use crm_language::message::Message;
+use crm_messaging::config::keys;
 
 use crate::command::Call;
 use crate::daemon;
@@ -16,30 +17,33 @@ use crate::editor;
 use crate::failure::{Failure, Outcome};
 use crate::session::Session;
 use crate::setup::cluster_fs::{self, ClusterFs};
+use crate::setup::membership::{self, Membership};
 use crate::setup::{join, leftovers};
 use crm_client::predict::now;
 
 /// Bytes in a new key: as many as corosync-keygen makes, so that Corosync takes it, too ('cluster export').
 pub(crate) const KEY_BYTES: usize = 256;
 
+/// The schema with the rules of Pacemaker 3.
+const NEWEST: &str = "pacemaker-4.0";
+const OLDER: &str = "pacemaker-3.9";
+
 struct Wanted {
     cluster: String,
-    node: String,
+    node: Option<String>,
     address: Option<IpAddr>,
     transport: Option<String>,
-    /// It has the newest schema, and so the newer rules.
-    is_newest: bool,
+    schema: Option<&'static str>,
     file_system: Option<ClusterFs>,
 }
 
 fn wanted(call: &Call<'_>) -> Result<Wanted, Failure> {
-    let host = nix::unistd::gethostname().map_err(|e| Failure::from(format!("host name: {e}")))?;
     let mut out = Wanted {
         cluster: "cluster".into(),
-        node: host.to_string_lossy().into_owned(),
+        node: None,
         address: None,
         transport: None,
-        is_newest: !crm_client::neighbours::has_leftover_schemas(),
+        schema: None,
         file_system: None,
     };
     let mut mount_point = None;
@@ -58,14 +62,14 @@ fn wanted(call: &Call<'_>) -> Result<Wanted, Failure> {
         match (key, value) {
             (_, "") => return Err(call.usage()),
             ("name", _) => out.cluster = value.into(),
-            ("node", _) => out.node = value.into(),
+            ("node", _) => out.node = Some(value.into()),
             ("address", _) => {
                 let wrong = Message::error(format!("'{value}' is not an IP address"));
                 out.address = Some(value.parse().map_err(|_| wrong.at(call.place(at)))?);
             }
             ("transport", "knet" | "udpu" | "udp") => out.transport = Some(value.into()),
-            ("schema", "pacemaker-3.9") => out.is_newest = false,
-            ("schema", "pacemaker-4.0") => out.is_newest = true,
+            ("schema", OLDER) => out.schema = Some(OLDER),
+            ("schema", NEWEST) => out.schema = Some(NEWEST),
             ("gfs2" | "ocfs2", _) if out.file_system.is_none() => {
                 let fstype = if key == "gfs2" { "gfs2" } else { "ocfs2" };
                 out.file_system = Some(ClusterFs { fstype, device: value.into(), directory: None });
@@ -82,11 +86,33 @@ fn wanted(call: &Call<'_>) -> Result<Wanted, Failure> {
         None if mount_point.is_some() => return Err(call.usage()),
         None => {}
     }
-    let plain = |t: &str| t.chars().all(|c| c.is_alphanumeric() || "._-".contains(c));
-    if !plain(&out.cluster) || !plain(&out.node) {
-        return Err("Invalid name: expected letters, digits, '.', '-' and '_'".into());
-    }
+    check_name(&out.cluster)?;
     Ok(out)
+}
+
+fn check_name(name: &str) -> Outcome {
+    match name.chars().all(|c| c.is_alphanumeric() || "._-".contains(c)) {
+        true => Ok(()),
+        false => Err("Invalid name: expected letters, digits, '.', '-' and '_'".into()),
+    }
+}
+
+/// `init` on a member: succeeds if the cluster has the name and every setting that was given.
+fn repeat(session: &mut Session, wanted: &Wanted, own: &Membership) -> Outcome {
+    let help = format!("'crm cluster rename' changes it; {}", membership::LEAVE);
+    own.require("name", Some(&wanted.cluster), &own.conf.totem.cluster_name, &help)?;
+    own.require_node(wanted.node.as_deref(), wanted.address.map(|it| it.to_string()).as_slice())?;
+    let transport = keys(own.conf.text()).into_iter().find(|(path, _)| path == "totem.transport");
+    let transport = transport.map_or("knet".into(), |(_, value)| value);
+    let help = "'crm corosync set totem.transport' changes it";
+    own.require("transport", wanted.transport.as_ref(), &transport, help)?;
+    if wanted.schema.is_some() || wanted.file_system.is_some() {
+        let cib = session.access.cib()?;
+        let schema = cib.attr("validate-with").unwrap_or_default();
+        own.require("schema", wanted.schema, schema, "'crm configure schema' changes it")?;
+        wanted.file_system.iter().try_for_each(|file_system| file_system.require_in(&cib))?;
+    }
+    own.report_unchanged(session)
 }
 
 /// The first address of this machine that others can reach.
@@ -148,6 +174,34 @@ pub(crate) fn has_no_cluster_conf() -> Outcome {
     refuse_existing(&[paths::cluster_conf(), crm_remoted::enrollment::conf_path()])
 }
 
+/// Refuses on a machine whose daemon would start with the configuration of an earlier cluster.
+pub(super) fn has_no_state() -> Outcome {
+    let old = paths::state().join("cib");
+    if !old.exists() {
+        return Ok(());
+    }
+    Err(Message::error(format!("{} has the state of another cluster", old.display()))
+        .help(format!("move {} away, or remove what is in it", paths::state().display()))
+        .into())
+}
+
+/// Writes the key and cluster.conf, and starts the daemon, also at boot.
+pub(super) fn start_with(session: &mut Session, key: &[u8], conf: &str) -> Outcome {
+    let (config, key_file) = (paths::cluster_conf(), paths::authkey());
+    make(&key_file, 0o600, key)?;
+    make(&config, 0o644, conf.as_bytes())?;
+    session.note(format!("wrote {} and {}", config.display(), key_file.display()));
+    if let Err(failure) = daemon::start_here(session) {
+        // Otherwise a second attempt would find this machine in a cluster.
+        if std::fs::remove_file(&config).and_then(|()| std::fs::remove_file(&key_file)).is_ok() {
+            session.note("removed them again, because the daemon did not start");
+        }
+        return Err(failure);
+    }
+    daemon::start_at_boot(session);
+    Ok(())
+}
+
 fn refuse_existing(files: &[std::path::PathBuf]) -> Outcome {
     for file in files {
         if file.exists() {
@@ -176,13 +230,16 @@ fn use_newest_schema(session: &mut Session) -> Outcome {
 /// `cluster init [name=NAME] [node=NAME] [address=IP] ...`
 pub fn init(session: &mut Session, call: &Call<'_>) -> Outcome {
     let wanted = wanted(call)?;
-    let (config, key_file) = (paths::cluster_conf(), paths::authkey());
+    if let Some(own) = Membership::read()? {
+        return repeat(session, &wanted, &own);
+    }
     belongs_to_none()?;
+    let (host, own) = membership::this_machine()?;
+    let node = wanted.node.unwrap_or(host);
+    check_name(&node)?;
     let address = wanted.address.or_else(own_address).ok_or_else(|| {
         Failure::from("this machine has no address that others can reach; specify address=IP")
     })?;
-    let own =
-        crm_messaging::config::local_addresses().map_err(|e| format!("network interfaces: {e}"))?;
     if !address.is_loopback() && !own.contains(&address) {
         let help = own_address()
             .map_or("'ip address' lists its addresses".into(), |own| format!("try address={own}"));
@@ -195,24 +252,15 @@ pub fn init(session: &mut Session, call: &Call<'_>) -> Outcome {
          ring0_addr: {address}\n        name: {}\n        nodeid: 1\n    }}\n}}\n\nquorum {{\n    \
          provider: corosync_votequorum\n    \
          # Of two nodes one is enough; ignored with more.\n    two_node: 1\n}}\n",
-        wanted.cluster, wanted.node
+        wanted.cluster, node
     );
     let text = if wanted.file_system.is_some() { text + cluster_fs::CONF } else { text };
     leftovers::clear(session)?;
-    make_key(&key_file)?;
-    make(&config, 0o644, text.as_bytes())?;
-    session.note(format!("wrote {} and {}", config.display(), key_file.display()));
-    if let Err(failure) = daemon::start_here(session) {
-        // Otherwise a second attempt would find this machine in a cluster.
-        if std::fs::remove_file(&config).and_then(|()| std::fs::remove_file(&key_file)).is_ok() {
-            session.note("removed them again, because the daemon did not start");
-        }
-        return Err(failure);
-    }
-    daemon::start_at_boot(session);
-    if wanted.is_newest {
+    start_with(session, &random::<KEY_BYTES>()?, &text)?;
+    let has_leftovers = crm_client::neighbours::has_leftover_schemas();
+    if wanted.schema.map_or(!has_leftovers, |schema| schema == NEWEST) {
         use_newest_schema(session)?;
-    } else if crm_client::neighbours::has_leftover_schemas() {
+    } else if has_leftovers {
         session.note(
             "the cluster uses schema pacemaker-3.9: pcs and crmsh validate against the schemas of Pacemaker 2 in \
              /usr/share/pacemaker. For 4.0, remove the package pacemaker-common, then run 'crm cluster restart' and \
@@ -227,7 +275,7 @@ pub fn init(session: &mut Session, call: &Call<'_>) -> Outcome {
     session.note(format!(
         "{} is the first node of the cluster {}. On each other machine ('crm cluster token' here makes more \
          tokens, each is good once):\n  crm cluster join {address} --token {token}",
-        wanted.node, wanted.cluster
+        node, wanted.cluster
     ));
-    Ok(())
+    membership::report_new(session)
 }

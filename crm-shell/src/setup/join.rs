@@ -19,11 +19,14 @@ use crate::levels::cluster::health;
 use crate::levels::node;
 use crate::progress::Progress;
 use crate::session::Session;
+use crate::setup::membership::{self, Membership};
 use crate::setup::{init, remote};
 use crate::{conf_file, daemon};
 
 /// The member has to change the node list of the cluster before it answers.
 const PATIENCE: Duration = Duration::from_secs(60);
+/// How long a member may take to confirm that it is in this cluster.
+const CONFIRM_WITHIN: Duration = Duration::from_secs(5);
 /// How long a node that is removed may take to hand over its services.
 const LEAVE_WITHIN: Duration = Duration::from_secs(30 * 60);
 
@@ -73,7 +76,7 @@ pub fn token(session: &mut Session, call: &Call<'_>) -> Outcome {
 struct Wanted {
     member: String,
     token: Option<Token>,
-    name: String,
+    name: Option<String>,
     addresses: Vec<String>,
     /// With `--remote`: the port of the remote daemon.
     remote_port: Option<u16>,
@@ -107,8 +110,6 @@ fn wanted(call: &Call<'_>) -> Result<Wanted, Failure> {
             _ => return Err(call.usage()),
         }
     }
-    let host = nix::unistd::gethostname().map_err(|e| Failure::from(format!("host name: {e}")))?;
-    let host = host.to_string_lossy().into_owned();
     let Some(member) = member else { return Err(call.usage()) };
     if is_remote && addresses.len() > 1 {
         return Err("a remote node has one address".into());
@@ -117,7 +118,7 @@ fn wanted(call: &Call<'_>) -> Result<Wanted, Failure> {
         return Err("port= is for --remote; write the port of a member as MEMBER:PORT".into());
     }
     let remote_port = is_remote.then(|| port.unwrap_or(enrollment::DEFAULT_PORT));
-    Ok(Wanted { member, token, name: name.unwrap_or(host), addresses, remote_port })
+    Ok(Wanted { member, token, name, addresses, remote_port })
 }
 
 pub(crate) fn resolve(member: &str) -> Result<SocketAddr, Failure> {
@@ -152,19 +153,69 @@ fn token_by_ssh(member: &str, is_remote: bool) -> Result<Token, Failure> {
     })
 }
 
+/// `join` on a member: succeeds if `member` is in the same cluster. The token is not needed, and stays unspent.
+fn repeat(session: &mut Session, member: &str, own: &Membership) -> Outcome {
+    let address = resolve(member);
+    let is_member = |node: &&NodeConf| {
+        let is_it = |it: &String| {
+            resolve(it).is_ok_and(|it| address.as_ref().is_ok_and(|given| given.ip() == it.ip()))
+        };
+        node.name == member || node.used_addresses().iter().any(is_it)
+    };
+    let listed = own.conf.nodes.iter().find(is_member);
+    let online = session.access.state(None).map(|state| state.members).unwrap_or_default();
+    if listed.is_some_and(|node| online.iter().any(|it| it.online && it.name == node.name)) {
+        return own.report_unchanged(session);
+    }
+    // A listed machine may have been reinstalled. Without addresses, a request only asks for a newer node list.
+    let list = own.conf.list;
+    let request =
+        DoorRequest { list_ring: list.ring, list_step: list.step, ..DoorRequest::default() };
+    let channel = join::connect(address?, own.key.bytes(), CONFIRM_WITHIN);
+    match channel.and_then(|mut channel| channel.ask(&request)) {
+        Ok(reply) => {
+            let newer = ClusterConf::from_bytes("cluster.conf", &reply.config);
+            if newer.is_ok_and(|conf| conf.list > list && conf.node(own.node.id).is_none()) {
+                return Err(membership::removed(&own.conf));
+            }
+        }
+        Err(error @ (JoinError::Connection(_) | JoinError::Busy)) if listed.is_some() => {
+            session.warn(format!("{member} is in the node list, but does not answer: {error}"));
+        }
+        Err(error) => {
+            let why = match error {
+                JoinError::Unknown => "has another cluster key".into(),
+                other => format!("is not known as one of its nodes ({other})"),
+            };
+            let text = format!(
+                "this machine is in the cluster {} already, and {member} {why}; nothing was changed",
+                own.conf.totem.cluster_name
+            );
+            return Err(Message::error(text).help(membership::LEAVE).into());
+        }
+    }
+    own.report_unchanged(session)
+}
+
 /// `cluster join [--remote] <member> [--token <token>] [name=<name>] [address=<ip>,...] [port=<port>]`
 pub fn join(session: &mut Session, call: &Call<'_>) -> Outcome {
     let Wanted { member, token, name, addresses, remote_port } = wanted(call)?;
-    match remote_port {
-        Some(_) if remote::is_joined() => remote::check_may_join(session, &name)?,
-        Some(_) => init::belongs_to_none().and_then(|()| remote::check_may_join(session, &name))?,
-        None => on_corosync::refuse(RingOnly::NewNode).and_then(|()| init::belongs_to_none())?,
+    if remote_port.is_none() {
+        on_corosync::refuse(RingOnly::NewNode)?;
+        if let Some(own) = Membership::read()? {
+            own.require_node(name.as_deref(), &addresses)?;
+            return repeat(session, &member, &own);
+        }
     }
-    let old = paths::state().join("cib");
-    if old.exists() && remote_port.is_none() {
-        return Err(Message::error(format!("{} has the state of another cluster", old.display()))
-            .help(format!("move {} away, or remove what is in it", paths::state().display()))
-            .into());
+    let name = name.map_or_else(|| membership::this_machine().map(|(host, _)| host), Ok)?;
+    match remote_port {
+        Some(port) if remote::is_joined() && !session.options.force => {
+            let through = resolve(&member)?.ip();
+            return remote::repeat_join(session, &name, port, through, addresses.first());
+        }
+        Some(_) if remote::is_joined() => remote::check_may_join(&name)?,
+        Some(_) => init::belongs_to_none().and_then(|()| remote::check_may_join(&name))?,
+        None => init::belongs_to_none().and_then(|()| init::has_no_state())?,
     }
     let address = resolve(&member)?;
     let token = token.map_or_else(|| token_by_ssh(&member, remote_port.is_some()), Ok)?;
@@ -187,7 +238,7 @@ pub fn join(session: &mut Session, call: &Call<'_>) -> Outcome {
         drop(line);
         let server = addresses.concat();
         let request = enrollment::Request { name, server, port: port.into(), ..Default::default() };
-        return remote::join(session, channel, request, &member, failed);
+        return remote::join(session, channel, request, (&member, address.ip()), failed);
     }
     let time_ms = u64::try_from(now().as_millis()).unwrap_or(u64::MAX);
     let request = DoorRequest { name: name.clone(), addresses, time_ms, ..DoorRequest::default() };
@@ -208,7 +259,7 @@ pub fn join(session: &mut Session, call: &Call<'_>) -> Outcome {
     in_the_ring(session, &conf)?;
     // What would be in the way later is said while somebody looks.
     health::findings(session)?.into_iter().for_each(|finding| session.warn(finding));
-    Ok(())
+    membership::report_new(session)
 }
 
 /// Waits until this node is with a member that it knows from the file.

@@ -1,8 +1,10 @@
-//! Creating a cluster, and adding or removing its nodes.
+//! Creating, saving and restoring a cluster, and adding or removing its nodes.
 
+pub mod backup;
 mod cluster_fs;
 pub mod founding;
 pub mod init;
 pub mod join;
 mod leftovers;
+mod membership;
 pub mod remote;

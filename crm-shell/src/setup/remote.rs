@@ -1,7 +1,7 @@
 //! Remote nodes: joining as one, starting and stopping its daemon, and removing one.
 
 use std::io::ErrorKind;
-use std::net::TcpStream;
+use std::net::{IpAddr, TcpStream};
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -42,16 +42,53 @@ pub fn is_joined() -> bool {
     paths::is_remote_node()
 }
 
-/// Refuses a machine that is a remote node already. With `-F`, a joined one may join again.
-pub(super) fn check_may_join(session: &Session, name: &str) -> Outcome {
+/// The file with the member's address and this machine's own at the time of the join. A remote node has no node list.
+fn join_record() -> PathBuf {
+    paths::state().join("joined-through")
+}
+
+/// `join --remote` on a remote node: succeeds if it has joined with these arguments, and a member is connected. Without
+/// a connection, its certificate may have been revoked.
+pub(super) fn repeat_join(
+    session: &mut Session,
+    name: &str,
+    port: u16,
+    member: IpAddr,
+    address: Option<&String>,
+) -> Outcome {
+    let record = std::fs::read_to_string(join_record()).unwrap_or_default();
+    let (through, server) = record.trim().split_once(' ').unwrap_or_default();
+    let why = match session.access.state(None) {
+        Err(_) => "and no member is connected".into(),
+        Ok(state) if state.local_node != name => format!("with the name {}", state.local_node),
+        Ok(_) if through != member.to_string() => format!("and did not join through {member}"),
+        Ok(_) if address.is_some_and(|it| it != server) => format!("at the address {server}"),
+        Ok(_) if Enrollment::load()?.is_none_or(|own| own.port != port) => {
+            format!("and does not listen on port {port}")
+        }
+        Ok(state) => {
+            let cluster = state.cluster_name;
+            session.note(format!(
+                "{name} is a remote node of the cluster {cluster} already; nothing was changed"
+            ));
+            return print_json(session, false, &cluster, name);
+        }
+    };
+    let text = format!("this machine is a remote node already, {why}; nothing was changed");
+    let help = "after 'crm cluster remove' on a member, -F replaces its certificate";
+    Err(Message::error(text).help(help).into())
+}
+
+fn print_json(session: &mut Session, changed: bool, cluster: &str, node: &str) -> Outcome {
+    let value = serde_json::json!({ "changed": changed, "cluster": cluster, "node": node, "running": true });
+    if session.printer.json { session.printer.print_json(&value) } else { Ok(()) }
+}
+
+/// Refuses a name that a remote node cannot have, and a machine with a remote daemon that has not joined.
+pub(super) fn check_may_join(name: &str) -> Outcome {
     enrollment::check_name(name)?;
     if is_joined() {
-        let text = format!(
-            "this machine is a remote node already ({})",
-            enrollment::conf_path().display()
-        );
-        let help = "after 'crm cluster remove' on a member, -F replaces its certificate";
-        return session.options.force.then_some(()).ok_or(Message::error(text).help(help).into());
+        return Ok(());
     }
     match instance::running(&run_directory()) {
         Some(pid) => {
@@ -67,7 +104,7 @@ pub(super) fn join(
     session: &mut Session,
     mut channel: Channel<TcpStream>,
     mut request: Request,
-    member: &str,
+    (member, through): (&str, IpAddr),
     refused: impl Fn(JoinError) -> Failure,
 ) -> Outcome {
     let mut exchange = |message: &[u8]| -> Result<Reply, Failure> {
@@ -104,6 +141,11 @@ pub(super) fn join(
         return Err(failure);
     }
     session.note(format!("{name} is a remote node of the cluster {cluster} now"));
+    let recorded = std::fs::create_dir_all(paths::state())
+        .and_then(|()| std::fs::write(join_record(), format!("{through} {}\n", request.server)));
+    if let Err(error) = recorded {
+        session.warn(format!("a repeated join will fail: {}: {error}", join_record().display()));
+    }
     if has_unit() && systemctl("enable").is_err() {
         session.warn("the daemon will not start at boot: 'crm cluster enable' shows the reason");
     }
@@ -119,7 +161,7 @@ pub(super) fn join(
             session.warn(format!("{}; {}", problem.text, problem.help));
         }
     }
-    Ok(())
+    print_json(session, true, &cluster, name)
 }
 
 fn store(key: &str, conf: &str) -> Outcome {

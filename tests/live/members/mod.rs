@@ -2,6 +2,7 @@
 
 mod minority;
 mod remote;
+mod unattended;
 
 use libtest_mimic::Failed;
 
@@ -18,6 +19,9 @@ const SCENES: &[Scene] = &[
     scene("a_remote_node_joins_fails_and_is_revoked", remote::life_cycle),
     scene("the_last_of_four_continues_and_removes_the_others", minority::last_of_four),
     scene("a_backup_of_two_nodes_is_restored_on_one_machine", minority::restore),
+    scene("a_repeated_init_or_join_changes_nothing", unattended::repeated_setup),
+    scene("a_backup_is_restored_on_the_cluster_and_on_new_machines", unattended::backup),
+    scene("a_restore_on_one_of_two_machines_is_completed_by_continue", unattended::restore_alone),
     scene("an_import_keeps_the_feature_set", minority::feature_set),
     Scene {
         needs: &["/usr/bin/curl"],

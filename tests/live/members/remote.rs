@@ -77,7 +77,13 @@ fn joins(stage: &Stage) -> Result<(), Failed> {
     stage.configure("m1", "property stonith-enabled=false remote-failure-timeout=8s")?;
     has(&stage.sh(HOST, &join("--remote"))?, "r1 is a remote node of the cluster m1 now")?;
     assert_eq!(stage.sh(HOST, "ls /etc/crm")?, "remote.conf\nremote.key");
-    has(&stage.sh(HOST, &format!("! {}", join("--remote")))?, "is a remote node already")?;
+    has(&stage.sh(HOST, &join("--remote"))?, "of the cluster m1 already; nothing was changed")?;
+    for other in ["name=r2", "port=3200", "address=127.0.0.1"] {
+        let said = stage.sh(HOST, &format!("! {}", join(&format!("--remote {other}"))))?;
+        has(&said, "is a remote node already")?;
+    }
+    let elsewhere = join("--remote").replace(MEMBER, "10.94.0.99");
+    has(&stage.sh(HOST, &format!("! {elsewhere}"))?, "did not join through")?;
     has(
         &stage.sh(HOST, &format!("! {}", join("--remote").replacen("crm", "crm -F", 1)))?,
         "was used already",
@@ -127,6 +133,8 @@ fn is_revoked(stage: &Stage) -> Result<(), Failed> {
     stage.until("no member can connect to the host any more", || members_with_key() == 0)?;
 
     let token = stage.sh("m1", "crm cluster token 2> /dev/null")?;
+    let again = format!("! crm cluster join --remote {MEMBER} --token {token} 2>&1");
+    has(&stage.sh(HOST, &again)?, "no member is connected")?;
     stage.sh(HOST, &format!("crm -F cluster join --remote {MEMBER} --token {token} port=3200"))?;
     runs_on(stage, "s", HOST)
 }

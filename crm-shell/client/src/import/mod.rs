@@ -14,6 +14,7 @@ use crm_core::model::properties::{name, written};
 use crm_core::model::status;
 
 use crate::access::{Access, AccessError};
+use crate::backup::Backup;
 use crate::client::{Client, WAIT};
 use crate::error::{Error, Result};
 use crate::{files, paths, sys};
@@ -84,7 +85,7 @@ pub fn meet(access: &mut dyn Access) -> Result<StateReply> {
 }
 
 impl Client<'_> {
-    /// Completes an import that is postponed on this node, if the cluster has no resources yet and may commit. A front
+    /// Completes an import or a restore that is postponed on this node, if the cluster has no resources yet and may commit. A front
     /// end calls it after a confirmation that nodes are off.
     ///
     /// # Errors
@@ -99,7 +100,10 @@ impl Client<'_> {
                 return Ok(());
             }
             self.wait(WAIT)?;
-            self.import(read_cib(&from)?, &from, false)?;
+            match Backup::is_at(&from) {
+                true => self.restore_if_empty(&Backup::read(&from)?).map(drop)?,
+                false => self.import(read_cib(&from)?, &from, false)?,
+            }
         }
         std::fs::remove_file(&note).map_err(|error| about(&note, error))
     }

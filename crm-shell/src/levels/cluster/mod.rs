@@ -115,7 +115,7 @@ pub const COMMANDS: &[Command] = &[
         &[],
         Action::Run(crate::setup::init::init),
     )
-    .help("A new cluster has the schema pacemaker-4.0 and decides as Pacemaker 3 does. pcs 0.11 and crmsh 4 need schema=pacemaker-3.9\nwhile the package pacemaker-common of Pacemaker 2 is installed; init detects that and chooses 3.9.\nThe options -y, -n <cluster> and -t <transport> of crmsh are understood.\n-g (GFS2) and -o (OCFS2) prepare a cluster file system on a shared disk, to be mounted at /srv/clusterfs or -m <directory>.\nThe device is not formatted; init prints the remaining steps."),
+    .help("A new cluster has the schema pacemaker-4.0 and decides as Pacemaker 3 does. pcs 0.11 and crmsh 4 need schema=pacemaker-3.9\nwhile the package pacemaker-common of Pacemaker 2 is installed; init detects that and chooses 3.9.\nThe options -y, -n <cluster> and -t <transport> of crmsh are understood.\n-g (GFS2) and -o (OCFS2) prepare a cluster file system on a shared disk, to be mounted at /srv/clusterfs or -m <directory>.\nThe device is not formatted; init prints the remaining steps.\nOn a node of a cluster with this name and the given settings, init succeeds and changes nothing."),
     Command::new(
         "token",
         "token [--remote]",
@@ -133,7 +133,7 @@ pub const COMMANDS: &[Command] = &[
         &[],
         Action::Run(crate::setup::join::join),
     )
-    .help("'crm cluster token' on the member makes the token, which is good once and for half an hour. The member\ngives cluster.conf and the key, sealed with it; no ssh is needed, but the TCP port of the first link (5405).\nWithout --token, the token is fetched from the member with ssh.\nWith --remote this machine becomes a remote node: it runs resources, but has no vote and never gets the cluster key.\nMembers connect to its TCP port 3121, or to port=. 'cluster remove' revokes its certificate."),
+    .help("'crm cluster token' on the member makes the token, which is good once and for half an hour. The member\ngives cluster.conf and the key, sealed with it; no ssh is needed, but the TCP port of the first link (5405).\nWithout --token, the token is fetched from the member with ssh.\nWith --remote this machine becomes a remote node: it runs resources, but has no vote and never gets the cluster key.\nMembers connect to its TCP port 3121, or to port=. 'cluster remove' revokes its certificate.\nOn a node of the member's cluster, join succeeds and changes nothing; it needs no token then."),
     Command::new(
         "delete",
         "delete <node>",
@@ -242,6 +242,24 @@ pub const COMMANDS: &[Command] = &[
         Action::Run(export::export),
     )
     .help("The reverse of 'import': the files are written to their standard locations, or into a directory."),
+    Command::new(
+        "backup",
+        "backup <file>",
+        "save cluster.conf, the keys, the configuration and the secrets in one file",
+        (1, Some(1)),
+        &[Argument::File],
+        Action::Run(crate::setup::backup::backup),
+    )
+    .help("Only root can read the file. It replaces an earlier backup, but no other file."),
+    Command::new(
+        "restore",
+        "restore [--dry-run] <file> [<node>=<ip>[,<ip>] ...]",
+        "restore a backup, on the running cluster or on new machines",
+        (1, None),
+        &[Argument::File],
+        Action::Run(crate::setup::backup::restore),
+    )
+    .help("On a running cluster it restores the configuration and the secrets; the nodes, the keys, holds such as standby, and\nthe records of agents stay. On new machines, run it on each, with the addresses that have changed; the cluster starts\nin maintenance mode. --dry-run validates the file and shows what would change."),
     Command::new(
         "geo-init",
         "geo-init --clusters \"<name>=<ip> <name>=<ip>\" [--tickets \"<ticket> ...\"] [--arbitrator <ip>] [--acquire-after <seconds>]",

@@ -30,7 +30,8 @@ const SCENES: &[(&str, Scene)] = &[
     ("a switchover under writes and a table lock", switchover),
     ("a blocked port, then the return of a diverged primary", blocked_and_diverged),
     ("semi-synchronous replication is suspended and resumed", semi_sync_without_replica),
-    ("loss of the primary under writes", loss_under_writes),
+    ("loss of the primary under writes, while the files are applied", loss_under_writes),
+    ("older configurations keep the record of the primary", older_configurations),
 ];
 
 const PARAMETERS: &str = "config=/srv/db/my.cnf datadir=/srv/db/data log=/srv/db/error.log pid=/run/db/pid \
@@ -384,8 +385,43 @@ fn semi_sync_without_replica(pair: &Pair) -> Done {
 fn loss_under_writes(pair: &Pair) -> Done {
     pair.start_writer("node1", "lost")?;
     pair.until_mode("node1", "semi-sync")?;
-    pair.lose("node1")?;
-    pair.until_primary("node2")?;
+    let save = "cd /srv; crm apply --export > cluster.crm; crm configure save saved.crm; crm cluster backup backup
+        crm configure history | awk '$1 + 0 { print $1; exit }' > revision";
+    pair.sh("node2", save)?;
+    pair.cluster.hosts.power("node1", false)?;
+    // Each poll applies the file, from the loss until the promotion. The first line is the verdict.
+    let apply = r#"DB_REPLICATION_PASSWD="séc'ret " crm apply --prune /srv/cluster.crm 2>&1 | head -n 1 >> /srv/applied"#;
+    pair.until("node2", &format!("{apply}\ntest \"$(sql -e 'select @@read_only + 0')\" = 0"))?;
+    pair.until_idle("node2")?;
+    let applied = pair.sh("node2", &format!("{apply}; cat /srv/applied"))?;
+    if applied.lines().count() < 3 || !applied.lines().all(|line| line.starts_with("No changes")) {
+        return Err(format!("the unchanged file was applied with these results:\n{applied}"));
+    }
+    pair.sh("node2", "crm_mon -1 | grep -q 'OFFLINE.*node1'")?;
     pair.has_every_row("node2", "lost")?;
     pair.sh("node2", "timeout 300 sql -e 'insert into shop.t values (7)'").map(drop)
+}
+
+/// The file, the revision and the backup are from the time when node1 was the primary.
+fn older_configurations(pair: &Pair) -> Done {
+    for command in [
+        "configure load replace /srv/saved.crm",
+        "configure rollback $(cat /srv/revision)",
+        "cluster restore /srv/backup",
+    ] {
+        // The property forces a commit. Its difference would show a change of the record even if the agent repaired it.
+        let script = format!(
+            "crm configure property batch-limit=7
+             crm {command}
+             crm_attribute -n db-primary -G -q | grep '^node2 '
+             revision=$(crm configure history | awk '$1 + 0 {{ n = $1 }} /replace|rollback|restore/ {{ print n; exit }}')
+             crm configure history $revision | grep '^[-+] '"
+        );
+        let difference = pair.sh("node2", &script)?;
+        let mut lines = difference.lines().skip(1);
+        if !difference.contains("batch-limit=7") || lines.any(|line| line.contains("db-primary")) {
+            return Err(format!("{command} has committed:\n{difference}"));
+        }
+    }
+    pair.until_primary("node2")
 }

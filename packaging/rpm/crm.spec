@@ -153,6 +153,8 @@ fi
 %doc /usr/share/doc/%{name}
 %dir /etc/crm
 %dir /usr/lib/crm
+%dir /usr/share/ansible/roles/crm
+%dir /usr/share/ansible/roles/crm/*
 %dir /usr/lib/systemd/system/crm.service.requires
 %if %{with corosync}
 %dir /usr/lib/systemd/system/crm.service.d

@@ -53,12 +53,12 @@ const SCENES: &[Scene] = &[
     page("services.md", |stage| play(stage, "services.md")),
     page("layouts.md", |stage| play(stage, "layouts.md")),
     page("changes.md", |stage| play(stage, "changes.md")),
-    page("automation.md", |stage| play(stage, "automation.md")),
+    page("automation.md", automation),
     page("assess.md", |stage| play(stage, "assess.md")),
     page("what-happened.md", |stage| play(stage, "what-happened.md")),
     page("symptoms.md", |stage| play(stage, "symptoms.md")),
     page("monitoring.md", |stage| play(stage, "monitoring.md")),
-    page("backup.md", |stage| play(stage, "backup.md")),
+    page("backup.md", backup),
     page("fencing.md", fencing),
     page("upgrade.md", |stage| play(stage, "upgrade.md")),
     page("from-pacemaker.md", from_pacemaker),
@@ -160,6 +160,34 @@ fn fencing(stage: &Stage) -> Result<(), Failed> {
     carry_out(stage, "fencing.md")
 }
 
+/// The repository of the page has the examples of the two stacks.
+fn automation(stage: &Stage) -> Result<(), Failed> {
+    begin(stage)?;
+    for name in ["vip-ipvs.crm", "mysql-drbd.crm"] {
+        let text = std::fs::read_to_string(directory().join("../examples").join(name))?;
+        stage.sh(
+            "node1",
+            &format!("mkdir -p /root/web; cat > /root/web/{name} <<'END'\n{text}END"),
+        )?;
+    }
+    carry_out(stage, "automation.md")
+}
+
+/// Before the section on the loss of all nodes, the machines lose the cluster and get the backup.
+fn backup(stage: &Stage) -> Result<(), Failed> {
+    begin(stage)?;
+    let page = std::fs::read_to_string(directory().join("backup.md"))?;
+    let (running, lost) =
+        page.split_once("## Recover from the loss of all nodes").ok_or("the section is gone")?;
+    run_commands(stage, "backup.md", running)?;
+    let file = stage.sh("node1", "cat /root/web.backup")?;
+    stage.sh("node1", "crm resource stop web && crm cluster wait")?;
+    remove_cluster(stage)?;
+    let copy = format!("umask 077; cat > /root/web.backup <<'END'\n{file}\nEND");
+    NODES.iter().try_for_each(|host| stage.sh(host, &copy).map(drop))?;
+    run_commands(stage, "backup.md", lost)
+}
+
 /// A page on which `all#` stands for every node. Databases act on their own, so a command with output is repeated
 /// until it prints that, and must be a query. A node that was fenced is powered on for its next command.
 fn database(stage: &Stage, name: &str, package: &str) -> Result<(), Failed> {
@@ -255,10 +283,13 @@ fn for_the_lab(page: &str) -> String {
 }
 
 fn carry_out(stage: &Stage, name: &str) -> Result<(), Failed> {
-    let text = std::fs::read_to_string(directory().join(name))?;
+    run_commands(stage, name, &std::fs::read_to_string(directory().join(name))?)
+}
+
+fn run_commands(stage: &Stage, name: &str, text: &str) -> Result<(), Failed> {
     let mut known_token = String::new();
     let mut revision = String::new();
-    for command in commands(&for_the_lab(&text))? {
+    for command in commands(&for_the_lab(text))? {
         let Command { host, text, output } = &command;
         if host == NEW && !stage.lab.is_on(NEW) {
             stage.lab.power_on(NEW)?;

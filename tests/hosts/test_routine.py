@@ -46,9 +46,13 @@ class Routine(LabTest):
         def lose_a_row(_: Cluster) -> None:
             cluster.writer.query(f"DELETE FROM written WHERE id = {cluster.writer.acknowledged[0]}")
 
+        def drift(_: Cluster) -> None:
+            host.run("crm configure property batch-limit=7")
+
         def fence(_: Cluster) -> None:
             host.run("fence_hosts", f"action=on\nport={host.name}\n")
 
+        self.assert_found(drift, "the unchanged files changed something", "batch-limit=7")
         self.assert_found(restart, "needless restart: nginx", f"needless restart: {WEB.address}")
         # The cluster stays in maintenance mode, which is not healthy.
         self.assert_found(run_twice, "ran twice: nginx", f"ran twice: {WEB.address}", "health exited with")

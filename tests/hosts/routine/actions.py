@@ -151,6 +151,8 @@ def rename_node(cluster: Cluster) -> None:
     cluster.run(f"crm node rename {cluster.node_names[host]} {name}")
     cluster.node_names[host] = name
     assert host.run("crm_node --name") == name, f"{host} is not called {name}"
+    # The fence device names the node, so an administrator would update the files too.
+    cluster.export()
 
 
 @action

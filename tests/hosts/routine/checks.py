@@ -62,6 +62,12 @@ def lost_rows(acknowledged: set[int], stored: set[int]) -> list[str]:
     return [f"lost {len(lost)} acknowledged rows, the first of them {lost[0]}"] if lost else []
 
 
+def drift(result: Result) -> list[str]:
+    """Takes the result of applying the unchanged files, which also prints how the configuration has changed."""
+    unchanged = result.status == 0 and result.stdout.startswith("No changes")
+    return [] if unchanged else [f"the unchanged files changed something: {result.output.strip()}"]
+
+
 def health(result: Result) -> list[str]:
     """Takes the result of 'crm cluster health --fail-on notice'."""
     return [f"health exited with {result.status}: {result.output.strip()}"] if result.status else []

@@ -51,6 +51,11 @@ innodb_buffer_pool_size = 16M
 
 SCHEMA = "CREATE DATABASE soak; CREATE TABLE soak.written (id INT PRIMARY KEY); CREATE USER soak; GRANT ALL ON soak.* TO soak"
 
+# On shared storage, as if every host had a clone of a repository.
+FILES = "/storage/cluster.crm"
+QUERY = "cibadmin --query --scope configuration"
+APPLY = f"{QUERY} > /run/before.xml && crm apply --prune {FILES} && {QUERY} | diff /run/before.xml -"
+
 
 class Fault(AssertionError):
     """A check failed after an action."""
@@ -77,6 +82,10 @@ class Cluster:
             self.writer = Writer(lab, DATABASE.address)
             stack.callback(self.writer.close)
             self.settle()
+            # An older release cannot export; the upgrade that comes first then does.
+            self.is_exported = False
+            if not from_old:
+                self.export()
             # The events that have been judged. Later ones count against the next action.
             self.checked = self.events()
             self.close = stack.pop_all().close
@@ -113,6 +122,10 @@ class Cluster:
         for host in self.hosts:
             host.run("systemctl start crm")
         self.wait_for_member(self.hosts[0])
+
+    def export(self) -> None:
+        self.hosts[0].run(f"crm apply --export > {FILES}")
+        self.is_exported = True
 
     def run(self, command: str, host: Host | None = None) -> str:
         """Runs a command that must succeed, by default on a random host."""
@@ -191,6 +204,9 @@ class Cluster:
             action(self)
             self.settle()
             faults += checks.health(self.any_host().attempt("crm cluster health --fail-on notice"))
+            if not self.is_exported:
+                self.export()
+            faults += checks.drift(self.any_host().attempt(APPLY))
             faults += checks.lost_rows(set(self.writer.acknowledged), self.writer.stored())
         except AssertionError as error:
             faults.append(str(error))

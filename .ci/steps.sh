@@ -126,8 +126,12 @@ summary() {
         else
             failed=$((failed + 1))
             head -n 2 "$file.log"
-            grep -v -E '^$|^ *Running |^running 0 tests|^test result: ok| [.][.][.] ok$' "$file.log" |
-                grep -A 25 -E '^failures:|^---- |^error|^FAIL |panicked at' | cut -c -300 | head -n 100
+            {
+                grep -v -E '^$|^ *Running |^running 0 tests|^test result: ok| [.][.][.] ok$' "$file.log" |
+                    grep -A 25 -E '^failures:|^---- |^error|^FAIL |panicked at|^Traceback' | head -n 100
+                echo "its last lines:"
+                tail -n 15 "$file.log"
+            } | cut -c -300
         fi
     done
     echo

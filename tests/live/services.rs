@@ -181,7 +181,7 @@ fn fencing(s: &Stage) -> Result<(), Failed> {
         &format!(
             "property stonith-enabled=true stonith-action=off\n\
              alert f {ALERT} meta timestamp-format=now select fencing to /var/log/alerts\n\
-             primitive fence stonith:external/switch params hostlist=\"f1 f2 f3\" pcmk_delay_base=10s\n\
+             primitive fence stonith:external/switch params hostlist=\"f1 f2 f3\"\n\
              primitive fabric stonith:fence_fabric params key=one pcmk_host_list=\"f1 f2 f3\" \
              meta provides=unfencing\n\
              primitive d ocf:pacemaker:Dummy op monitor interval=10s\nlocation l d 10: f3"
@@ -260,7 +260,8 @@ fn history_of_fencing(s: &Stage, hosts: &[&str]) -> Result<(), Failed> {
 
 /// A fencing that has begun is told as pending by every node, until it has ended.
 fn fencing_under_way(s: &Stage) -> Result<(), Failed> {
-    s.sh("f1", "crm stonith_admin --fence f3 >/dev/null 2>&1 &")?;
+    FENCED.iter().try_for_each(|host| s.sh(host, "touch /srv/hold-switch").map(drop))?;
+    s.sh("f1", "crm stonith_admin --fence f3 --timeout 600 >/dev/null 2>&1 &")?;
     let pending = |host: &str, command: &str, wanted: &str| {
         s.sh(host, command).is_ok_and(|said| said.contains(wanted))
     };
@@ -280,6 +281,8 @@ fn fencing_under_way(s: &Stage) -> Result<(), Failed> {
     // What is under way is not forgotten.
     s.sh("f1", "crm stonith_admin --history '*' --cleanup")?;
     expect(pending("f2", "crm crm_mon -1", "Pending Fencing"), "it is pending no longer")?;
+    // The target comes first, while it is still on.
+    FENCED.iter().rev().try_for_each(|host| s.sh(host, "rm /srv/hold-switch").map(drop))?;
     s.rest(&["f1", "f2"])?;
     let over = !pending("f1", "crm crm_mon -1", "Pending Fencing");
     expect(over, "it is pending still")?;

@@ -227,13 +227,13 @@ fn conf(names: &[&str], first: u8) -> String {
     text + "}\n"
 }
 
-/// A STONITH plug-in for the lab's power switch.
+/// A STONITH plug-in for the lab's power switch. `off` and `on` wait while `/srv/hold-switch` exists.
 const PLUG_IN: &str = "#!/bin/sh\n\
     switch=@SWITCH@\n\
     case \"$1\" in\n\
     gethosts) for host in $hostlist; do echo $host; done ;;\n\
     status) crm lab-stage power $switch list > /dev/null ;;\n\
-    off | on) crm lab-stage power $switch $1 $2 ;;\n\
+    off | on) while [ -e /srv/hold-switch ]; do sleep 0.1; done; crm lab-stage power $switch $1 $2 ;;\n\
     reset) crm lab-stage power $switch off $2 && crm lab-stage power $switch on $2 ;;\n\
     getconfignames) echo hostlist ;;\n\
     getinfo-xml) echo '<parameters><parameter name=\"hostlist\"><content type=\"string\"/>\

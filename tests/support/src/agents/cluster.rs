@@ -101,14 +101,18 @@ impl<H: Machines> Cluster<H> {
     /// Waits until something is seen.
     pub fn until(&self, what: &str, seen: impl Fn(&Self) -> bool) -> Result<(), String> {
         let start = Instant::now();
-        while !seen(self) {
+        loop {
+            let look = Instant::now();
+            if seen(self) {
+                return Ok(());
+            }
             if start.elapsed() > H::LIMIT {
                 let status = self.must(NODES[0], "crm_mon -1rf").unwrap_or_else(|e| e);
                 return Err(format!("not seen in {} s: {what}\n{status}", H::LIMIT.as_secs()));
             }
-            std::thread::sleep(H::LOOK);
+            // On a busy machine, the cluster needs the processor more than this does.
+            std::thread::sleep(H::LOOK.max(2 * look.elapsed()));
         }
-        Ok(())
     }
 
     /// Where the instances of every resource are, as the cluster believes: node and role.

@@ -79,13 +79,13 @@ const fn plain(name: &'static str) -> Row {
 pub const ROWS: &[Row] = &[
     Row {
         needs: &[heartbeat!("IPaddr2")],
-        config: "primitive address ocf:heartbeat:IPaddr2 params ip=10.94.0.101 op monitor interval=4s",
+        config: "primitive address ocf:heartbeat:IPaddr2 params ip=10.94.0.101 op monitor interval=30s",
         serves: "ip -o addr show dev eth0 | grep -q 'inet 10.94.0.101/24'",
         breaks: "ip addr del 10.94.0.101/24 dev eth0",
         ..plain("address")
     },
     Row {
-        config: "primitive own-address ocf:crm:IPaddr2 params ip=10.94.0.102 op monitor interval=4s",
+        config: "primitive own-address ocf:crm:IPaddr2 params ip=10.94.0.102 op monitor interval=30s",
         serves: "ip -o addr show dev eth0 | grep -q 'inet 10.94.0.102/24'",
         breaks: "ip addr del 10.94.0.102/24 dev eth0",
         ..plain("own-address")
@@ -96,7 +96,7 @@ pub const ROWS: &[Row] = &[
         // hang when it goes.
         config: "primitive source-address ocf:heartbeat:IPaddr2 params ip=10.94.1.103\n\
                  primitive source ocf:heartbeat:IPsrcaddr params ipaddress=10.94.1.103 \
-                 op monitor interval=4s\n\
+                 op monitor interval=30s\n\
                  group g-source source-address source",
         kind: Kind::Plain { top: "g-source" },
         serves: "ip route show default | grep -q 'src 10.94.1.103'",
@@ -106,7 +106,7 @@ pub const ROWS: &[Row] = &[
     Row {
         needs: &[heartbeat!("SendArp")],
         config: "primitive arp ocf:heartbeat:SendArp params ip=10.94.0.104 nic=eth0 \
-                 op monitor interval=4s",
+                 op monitor interval=30s",
         serves: "test -e /run/resource-agents/SendArp_arp",
         breaks: "rm /run/resource-agents/SendArp_arp",
         ..plain("arp")
@@ -114,7 +114,7 @@ pub const ROWS: &[Row] = &[
     Row {
         needs: &[heartbeat!("Route")],
         config: "primitive route ocf:heartbeat:Route params destination=192.168.77.0/24 \
-                 gateway=10.94.0.254 op monitor interval=4s",
+                 gateway=10.94.0.254 op monitor interval=30s",
         serves: "ip route show | grep -q 192.168.77.0/24",
         breaks: "ip route del 192.168.77.0/24",
         ..plain("route")
@@ -124,7 +124,7 @@ pub const ROWS: &[Row] = &[
         // iptables lists protocols by number since 1.8.9, and the agent does not find its rule: what
         // it goes by is this file.
         config: "primitive block ocf:heartbeat:portblock params protocol=tcp portno=8099 \
-                 action=block ip=10.94.0.11 op monitor interval=4s",
+                 action=block ip=10.94.0.11 op monitor interval=30s",
         serves: "test -e /run/resource-agents/block && iptables -n -L INPUT | grep -q 8099",
         breaks: "rm /run/resource-agents/block",
         ..plain("block")
@@ -133,7 +133,7 @@ pub const ROWS: &[Row] = &[
         needs: &[heartbeat!("Filesystem")],
         prepare: "mkdir -p /srv/source /srv/place; echo page > /srv/source/page",
         config: "primitive files ocf:heartbeat:Filesystem params device=/srv/source \
-                 directory=/srv/place fstype=none options=bind op monitor interval=4s",
+                 directory=/srv/place fstype=none options=bind op monitor interval=30s",
         serves: "test -e /srv/place/page",
         breaks: "umount /srv/place",
         ..plain("files")
@@ -141,7 +141,7 @@ pub const ROWS: &[Row] = &[
     Row {
         needs: &[heartbeat!("anything")],
         config: "primitive something ocf:heartbeat:anything params binfile=/bin/sleep \
-                 cmdline_options=10071 op monitor interval=4s",
+                 cmdline_options=10071 op monitor interval=30s",
         serves: "pgrep -f 'slee[p] 10071'",
         breaks: "pkill -9 -f 'slee[p] 10071'",
         ..plain("something")
@@ -149,7 +149,7 @@ pub const ROWS: &[Row] = &[
     Row {
         needs: &[heartbeat!("Delay")],
         config: "primitive wait ocf:heartbeat:Delay params startdelay=1 stopdelay=1 mondelay=1 \
-                 op monitor interval=4s",
+                 op monitor interval=30s",
         serves: "test -e /run/resource-agents/Delay_wait",
         breaks: "rm /run/resource-agents/Delay_wait",
         ..plain("wait")
@@ -160,7 +160,7 @@ pub const ROWS: &[Row] = &[
         prepare: "mkdir -p /usr/local/bin; printf '#!/bin/sh\\necho \"$*\" >> /srv/mails\\n' > /usr/local/bin/mail; \
                   chmod +x /usr/local/bin/mail",
         config: "primitive mail ocf:heartbeat:MailTo params email=root@localhost subject=lab \
-                 op monitor interval=4s",
+                 op monitor interval=30s",
         serves: "tail -n 1 /srv/mails | grep -q Takeover",
         breaks: "rm /run/resource-agents/MailTo_mail",
         ..plain("mail")
@@ -168,7 +168,7 @@ pub const ROWS: &[Row] = &[
     Row {
         needs: &[heartbeat!("ClusterMon")],
         config: "primitive page ocf:heartbeat:ClusterMon params update=2 \
-                 pidfile=/run/page.pid htmlfile=/run/page.html op monitor interval=4s",
+                 pidfile=/run/page.pid htmlfile=/run/page.html op monitor interval=30s",
         serves: "kill -0 $(cat /run/page.pid) && grep -qi '</html>' /run/page.html",
         breaks: "kill -9 $(cat /run/page.pid)",
         ..plain("page")
@@ -178,7 +178,7 @@ pub const ROWS: &[Row] = &[
         prepare: NGINX,
         config: "primitive nginx ocf:heartbeat:nginx params configfile=/srv/nginx.conf \
                  status10url=http://127.0.0.1:8081/ status10regex=hello \
-                 op monitor interval=4s op monitor interval=5s OCF_CHECK_LEVEL=10",
+                 op monitor interval=30s op monitor interval=31s OCF_CHECK_LEVEL=10",
         serves: "curl -fsS http://127.0.0.1:8081/ | grep -q hello",
         breaks: "kill $(cat /run/lab-nginx.pid)",
         ..plain("nginx")
@@ -187,7 +187,7 @@ pub const ROWS: &[Row] = &[
         needs: &[heartbeat!("apache"), "/usr/sbin/apache2"],
         prepare: APACHE,
         config: "primitive apache ocf:heartbeat:apache params configfile=/srv/apache.conf \
-                 statusurl=http://127.0.0.1:8082/server-status op monitor interval=4s",
+                 statusurl=http://127.0.0.1:8082/server-status op monitor interval=30s",
         serves: "curl -fsS http://127.0.0.1:8082/server-status | grep -q Apache",
         breaks: "pkill -9 -f 'apach[e].conf'",
         ..plain("apache")
@@ -195,7 +195,7 @@ pub const ROWS: &[Row] = &[
     Row {
         needs: &["/etc/init.d/haproxy", "/usr/sbin/haproxy"],
         prepare: HAPROXY,
-        config: "primitive haproxy lsb:haproxy op monitor interval=4s",
+        config: "primitive haproxy lsb:haproxy op monitor interval=30s",
         serves: "curl -fsS http://127.0.0.1:8083/ | grep -q haproxy",
         breaks: "kill -9 $(cat /run/haproxy.pid)",
         ..plain("haproxy")
@@ -204,7 +204,7 @@ pub const ROWS: &[Row] = &[
         needs: &[heartbeat!("rsyncd"), "/usr/bin/rsync"],
         prepare: RSYNCD,
         config: "primitive rsync ocf:heartbeat:rsyncd params conffile=/srv/rsyncd.conf \
-                 op monitor interval=4s",
+                 op monitor interval=30s",
         serves: "rsync rsync://127.0.0.1:8730/data/ | grep -q page",
         // Killed outright it leaves a file that its next start refuses, and the agent does not help.
         breaks: "kill $(cat /run/lab-rsyncd.pid)",
@@ -215,7 +215,7 @@ pub const ROWS: &[Row] = &[
         prepare: "tgtd > /dev/null 2>&1; \
                   while ! tgtadm --lld iscsi --op show --mode target; do sleep 0.2; done",
         config: "primitive target ocf:heartbeat:iSCSITarget params implementation=tgt \
-                 iqn=iqn.2026-11.lab:disk tid=1 portals='' op monitor interval=4s",
+                 iqn=iqn.2026-11.lab:disk tid=1 portals='' op monitor interval=30s",
         serves: "tgtadm --lld iscsi --op show --mode target | grep -q iqn.2026-11.lab:disk",
         breaks: "tgtadm --lld iscsi --op delete --force --mode target --tid=1",
         ..plain("target")
@@ -225,7 +225,7 @@ pub const ROWS: &[Row] = &[
         prepare: concat!("name=mysql port=3307\n", include_str!("mariadb.sh")),
         config: "primitive mysql ocf:heartbeat:mysql params binary=/usr/bin/mysqld_safe \
                  config=/srv/mysql.cnf datadir=/srv/mysql pid=/run/lab-mysql/pid \
-                 socket=/run/lab-mysql/socket log=/run/lab-mysql/log op monitor interval=5s",
+                 socket=/run/lab-mysql/socket log=/run/lab-mysql/log op monitor interval=30s",
         serves: "mysql -N -S /run/lab-mysql/socket -e 'select 6*7' | grep -q 42",
         // Its supervisor would start it again.
         breaks: "pkill -9 -f 'mysqld_saf[e].*/srv/mysql.cnf'; kill -9 $(cat /run/lab-mysql/pid)",
@@ -238,7 +238,7 @@ pub const ROWS: &[Row] = &[
                  config=/srv/mariadb.cnf datadir=/srv/mariadb pid=/run/lab-mariadb/pid \
                  socket=/run/lab-mariadb/socket log=/run/lab-mariadb/log \
                  node_list='node1 node2' replication_user=follower replication_passwd=secret \
-                 op monitor interval=5s role=Promoted op monitor interval=6s role=Unpromoted\n\
+                 op monitor interval=9s role=Promoted op monitor interval=10s role=Unpromoted\n\
                  clone c-mariadb mariadb meta promotable=true notify=true",
         kind: Kind::Promotable {
             follows: "mysql -S /run/lab-mariadb/socket -e 'show slave status\\G' > /tmp/slave; \
@@ -254,7 +254,7 @@ pub const ROWS: &[Row] = &[
         prepare: PGSQL,
         config: "primitive pgsql ocf:heartbeat:pgsql params pgctl=/srv/pg/bin/pg_ctl \
                  psql=/srv/pg/bin/psql pgdata=/srv/pg/data config=/srv/pg/data/postgresql.conf \
-                 socketdir=/run/lab-pg logfile=/srv/pg/log pgport=5433 op monitor interval=5s",
+                 socketdir=/run/lab-pg logfile=/srv/pg/log pgport=5433 op monitor interval=30s",
         serves: "/srv/pg/bin/psql -h /run/lab-pg -p 5433 -U postgres -tc 'select 6*7' template1 | \
                  grep -q 42",
         breaks: "kill -9 $(head -n 1 /srv/pg/data/postmaster.pid)",
@@ -265,13 +265,13 @@ pub const ROWS: &[Row] = &[
         prepare: include_str!("postgres.sh"),
         // The constraints are those that the agent's authors advise.
         config: "primitive postgres-address ocf:heartbeat:IPaddr2 params ip=10.94.0.105 \
-                 op monitor interval=4s\n\
+                 op monitor interval=30s\n\
                  primitive postgres ocf:heartbeat:pgsql params pgctl=/srv/postgres/bin/pg_ctl \
                  psql=/srv/postgres/bin/psql pgdata=/srv/postgres/data \
                  config=/srv/postgres/data/postgresql.conf socketdir=/run/lab-postgres \
                  logfile=/srv/postgres/log pgport=5434 tmpdir=/srv/postgres/tmp rep_mode=sync \
                  node_list='node1 node2' master_ip=10.94.0.105 restore_command=false \
-                 op monitor interval=4s role=Promoted op monitor interval=5s role=Unpromoted\n\
+                 op monitor interval=9s role=Promoted op monitor interval=10s role=Unpromoted\n\
                  clone c-postgres postgres meta promotable=true notify=true\n\
                  colocation postgres-1 inf: postgres-address c-postgres:Promoted\n\
                  order postgres-2 Mandatory: c-postgres:promote postgres-address:start symmetrical=false\n\
@@ -295,7 +295,7 @@ pub const ROWS: &[Row] = &[
         prepare: REDIS,
         config: "primitive redis ocf:heartbeat:redis params config=/srv/redis/conf \
                  rundir=/run/lab-redis port=6390 \
-                 op monitor interval=5s role=Promoted op monitor interval=6s role=Unpromoted\n\
+                 op monitor interval=9s role=Promoted op monitor interval=10s role=Unpromoted\n\
                  clone c-redis redis meta promotable=true notify=true",
         kind: Kind::Promotable {
             follows: "redis-cli -p 6390 info replication > /tmp/redis; \
@@ -308,7 +308,7 @@ pub const ROWS: &[Row] = &[
     Row {
         needs: &[pacemaker!("Stateful")],
         config: "primitive state ocf:pacemaker:Stateful \
-                 op monitor interval=4s role=Promoted op monitor interval=5s role=Unpromoted\n\
+                 op monitor interval=9s role=Promoted op monitor interval=10s role=Unpromoted\n\
                  clone c-state state meta promotable=true",
         kind: Kind::Promotable { follows: "grep -qx Unpromoted /run/Stateful-state.state" },
         serves: "grep -qx Promoted /run/Stateful-state.state",
@@ -318,7 +318,7 @@ pub const ROWS: &[Row] = &[
     Row {
         needs: &[pacemaker!("ping")],
         config: "primitive ping ocf:pacemaker:ping params host_list=10.94.1.254 name=gateway \
-                 dampen=1s op monitor interval=4s\n\
+                 dampen=1s op monitor interval=30s\n\
                  clone c-ping ping",
         kind: Kind::Clone,
         serves: "attrd_updater -Q -n gateway | grep \"$(hostname)\" | grep -q 'value=\"1\"'",
@@ -329,7 +329,7 @@ pub const ROWS: &[Row] = &[
         needs: &[heartbeat!("nfsserver"), "/usr/sbin/rpc.nfsd"],
         filesystem: Some("nfsd"),
         prepare: NFS,
-        config: "primitive nfs ocf:heartbeat:nfsserver params nfsv4_only=true op monitor interval=5s",
+        config: "primitive nfs ocf:heartbeat:nfsserver params nfsv4_only=true op monitor interval=30s",
         serves: "grep -q '[1-9]' /proc/fs/nfsd/threads",
         breaks: "rpc.nfsd 0",
         ..plain("nfs")
@@ -344,7 +344,7 @@ pub const ROWS: &[Row] = &[
             "mount -t tmpfs none /srv/export"
         ),
         config: "primitive export ocf:heartbeat:exportfs params clientspec=10.94.0.0/24 fsid=1 \
-                 directory=/srv/export options=rw op monitor interval=5s",
+                 directory=/srv/export options=rw op monitor interval=30s",
         serves: "exportfs | grep -q /srv/export",
         breaks: "exportfs -u 10.94.0.0/24:/srv/export",
         ..plain("export")

@@ -45,7 +45,10 @@ fn classify<'a>(trouble: &'a Trouble, local: &'a str) -> (Code, &'a str, String)
         T::QuorumDevice { .. } => {
             (Code::QuorumDevice, "", "'crm corosync status qdevice' shows its state".into())
         }
-        T::ForkedHere => (Code::ConfigurationForked, local, LOG.into()),
+        T::ForkedHere => {
+            let help = "the rest of this status is outdated: run 'crm status' on another node";
+            (Code::ConfigurationForked, local, help.into())
+        }
         T::Forked { node } => {
             let help = "on that node: save /var/lib/crm, remove its cib directory, then 'crm cluster restart'";
             (Code::ConfigurationForked, node, help.into())

@@ -30,7 +30,10 @@ impl Controller {
                 }
             }
             Input::Gap => self.on_gap(),
-            Input::Silence(silence) => self.suspicions.on_silence(cx, silence, out),
+            Input::Silence(silence) => {
+                self.fencing.on_silence(cx, silence);
+                self.suspicions.on_silence(cx, silence, out);
+            }
             Input::PowerStatus { round, device, status } => {
                 self.suspicions.on_status(cx, round, &device, status, out);
             }
@@ -132,6 +135,7 @@ impl Controller {
         }
         // Leaving comes after everything that this daemon still has to send.
         self.step(|c| c.lifecycle.leave_for_restart(&c.context, &c.execution, &mut c.out));
+        self.step(|c| c.lifecycle.leave_if_excluded(&c.context, &c.execution, &mut c.out));
         self.step(|c| c.lifecycle.check_shutdown_timeout(&c.context, &mut c.out));
         // Again, because the daemon may have just left or given up, and then gets no further input.
         self.step(|c| c.saved_status.save(&c.context, &c.lifecycle, &mut c.out));
@@ -451,7 +455,7 @@ impl Controller {
             Recorded::Node(target) => self.step(|c| c.route_fencing(&target, fenced)),
         }
         // Last, so that the plan continues only when the status shows all that follows from the fencing.
-        self.fencing.close_jobs(fenced, &mut self.out);
+        self.fencing.close_jobs(&self.context, fenced, &mut self.out);
     }
 
     fn route_fencing(&mut self, target: &FencedNode, fenced: &Fenced) {

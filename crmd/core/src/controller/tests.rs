@@ -151,7 +151,7 @@ fn view(seq: u64) -> View {
     }
 }
 
-fn action(id: u32, operation: &str, resource: &str) -> Action {
+pub(super) fn action(id: u32, operation: &str, resource: &str) -> Action {
     Action {
         id: ActionId(id),
         kind: ActionKind::RscOp,

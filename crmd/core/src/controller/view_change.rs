@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crm_api::trouble::Trouble;
 use crm_messaging::group::{Departure, NodeId, View};
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{HandOver, Hello};
@@ -133,6 +134,14 @@ impl Controller {
         facts::on_releases_known(&mut cx.status());
         self.coordination.forget_loads();
         self.reconfiguration.on_hellos(&hellos);
+        for node in resolution.excluded.iter().map(|node| cx.name_of(*node)) {
+            self.out.log_failure(
+                "membership",
+                &node,
+                "",
+                Trouble::Forked { node: node.clone() }.to_string(),
+            );
+        }
         if resolution.excluded.contains(&cx.local()) {
             cx.authority.note_fork(&mut self.out);
             return cx.membership.exclude_self(resolution.coordinator);

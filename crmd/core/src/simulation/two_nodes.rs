@@ -361,3 +361,35 @@ fn a_node_that_is_excluded_for_a_fork_does_not_fence_its_peer_in_a_later_partiti
     w.run_for(LONG);
     assert_eq!(w.runs_where("a"), [N2]);
 }
+
+/// N1 was the last node of an unfenced pair. It is confirmed as off, and N2 has taken over and committed.
+fn continued_without_the_last_node() -> Run {
+    let mut run = pair(Quorum::TwoNode, Fencing::Off, N1);
+    for node in [N2, N1] {
+        run.w.stop(node);
+        run.w.run_for(5_000);
+    }
+    run.w.boot(N2);
+    run.w.run_for(5_000);
+    run.w.safety.give_up_commits();
+    run.w.confirm_off(N1);
+    run.w.run_for(5_000);
+    run.commit(N2);
+    run.w.run_for(500);
+    assert_eq!(run.w.runs_where("a"), [N2]);
+    run
+}
+
+#[test]
+fn the_last_node_listens_for_longer_than_a_tolerated_interruption() {
+    let w = &mut continued_without_the_last_node().w;
+    let starts = w.starts("a");
+    w.boot(N1);
+    w.split(&[N1]);
+    w.run_for(5_000);
+    assert_eq!(w.starts("a"), starts);
+    w.merge_all();
+    w.run_for(LONG);
+    assert!(!w.troubles().iter().any(|text| text.contains("excluded")), "{:?}", w.troubles());
+    assert_eq!(w.running("a"), 1);
+}

@@ -18,6 +18,8 @@ use crate::controller::{Effect, Request, RequestId};
 const COLD_START: Duration = Duration::from_millis(1500);
 /// The same if absent nodes would be fenced: the default of `dc-deadtime`.
 const COLD_START_FENCING: Duration = Duration::from_secs(20);
+/// How long the last node listens if there are resources. A peer may be running them behind a link that is slow to come up.
+const LISTENING: Duration = Duration::from_secs(10);
 /// How long the ring may take to grant quorum after the wait has ended. Corosync's own `wait_for_all` never does.
 const NEW_VIEW: Duration = Duration::from_secs(3);
 
@@ -110,7 +112,7 @@ impl Listening {
             _ if !cx.is_in_sync() => Phase::Starting,
             Phase::Starting => Phase::Listening {
                 earliest: now + COLD_START,
-                latest: now + cx.cold_start_wait().max(COLD_START),
+                latest: now + cx.cold_start_wait().max(cx.least_listening()),
             },
             phase if self.wake_at().is_some_and(|at| now < at) => phase,
             Phase::Listening { .. } => {
@@ -126,6 +128,15 @@ impl Listening {
 }
 
 impl Context {
+    fn least_listening(&self) -> Duration {
+        let is_default = self.properties().cold_start_wait().is_none();
+        if is_default && configuration::has_resources(self.document()) {
+            LISTENING
+        } else {
+            COLD_START
+        }
+    }
+
     /// How long a cold start waits for absent nodes.
     pub fn cold_start_wait(&self) -> Duration {
         match self.properties().cold_start_wait() {

@@ -15,7 +15,7 @@ use crm_api::trouble::Trouble;
 use crm_core::model::status::{self, NodeState, remote_state};
 use crm_core::scalar::milliseconds;
 use crm_core::transition::Action;
-use crm_messaging::group::{NodeId, View};
+use crm_messaging::group::{NodeId, Silence, View};
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{AskFence, FenceOrder, FenceOutcome, Fenced, FencingUnderWay};
 
@@ -38,6 +38,8 @@ pub use records::{Recorded, clean_up_history, declare_dead, log_record};
 const RECORD_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a partition that has just gained quorum waits before it fences nodes that were already absent.
 const GRACE: Duration = Duration::from_secs(2);
+/// How long a node that has been paused past the failure timeout waits for the others to admit it again, before it fences them.
+const READMISSION: Duration = Duration::from_secs(5);
 /// How many answered requests are remembered. They matter only for a moment.
 const MAX_ANSWERED: usize = 64;
 /// The longest name of a host that is not a node, as in the DNS.
@@ -79,6 +81,8 @@ pub struct Fencing {
     grace: Option<(Duration, BTreeSet<NodeId>)>,
     /// Absent nodes that may have been excluded before their failure timeout, and when it expires.
     quorum_until: BTreeMap<NodeId, Duration>,
+    /// Until then, a loss of contact may be the result of this node's own pause.
+    readmission_until: Duration,
 }
 
 impl Fencing {
@@ -95,6 +99,7 @@ impl Fencing {
             answered: Answered::default(),
             grace: None,
             quorum_until: BTreeMap::new(),
+            readmission_until: Duration::ZERO,
         }
     }
 
@@ -174,6 +179,14 @@ impl Fencing {
         }
     }
 
+    /// A node that has stood still is excluded by healthy peers, and must not fence them for that.
+    pub fn on_silence(&mut self, cx: &Context, silence: Silence) {
+        // The peers count from its last packet, which was sent some time before the pause.
+        if matches!(silence, Silence::Paused { length, timeout } if length >= timeout * 3 / 4) {
+            self.readmission_until = cx.now.mono + READMISSION;
+        }
+    }
+
     /// These nodes are absent from `view`, and each may keep its quorum until the given time.
     pub fn note_early_exclusions(&mut self, view: &View, early: Vec<(NodeId, Duration)>) {
         self.quorum_until.retain(|node, _| !view.members.contains(node));
@@ -236,6 +249,10 @@ impl Fencing {
             && cx.now.mono < *until
         {
             self.postpone(target, *until);
+        }
+        let is_absent = cx.node_named(target).is_some_and(|node| !cx.is_member(node));
+        if is_absent && cx.now.mono < self.readmission_until {
+            self.postpone(target, self.readmission_until);
         }
         // The plan may be ready before the record of a fencing that an earlier coordinator ordered. That ends the job.
         if self.orders.is_being_fenced(cx, target) && !self.orders.has_returned(target) {
@@ -462,8 +479,14 @@ impl Fencing {
     }
 
     /// Ends the orders and jobs that a record answers. A failed job stays if the plan needs it.
-    pub fn close_jobs(&mut self, fenced: &Fenced, out: &mut Outbox) {
+    pub fn close_jobs(&mut self, cx: &Context, fenced: &Fenced, out: &mut Outbox) {
         let Fenced { target, action, success, .. } = fenced;
+        // A reboot that is still in its delay would power on a node that the operator wants to stay off.
+        if fenced.device == OPERATOR {
+            self.orders
+                .unfinished_here(cx, target)
+                .for_each(|job| out.push(Effect::CancelFence(job)));
+        }
         self.orders.close(target, action);
         if !self.is_coordinator {
             return;

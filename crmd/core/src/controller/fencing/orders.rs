@@ -112,6 +112,18 @@ impl Orders {
         self.0.iter().filter(|(_, order)| is_cancelable(order)).map(|((_, job), _)| *job).collect()
     }
 
+    /// The jobs whose device this member is still to run against a target.
+    pub(super) fn unfinished_here(&self, cx: &Context, target: &str) -> impl Iterator<Item = u64> {
+        let is_unfinished = move |order: &Order| {
+            order.target == target
+                && order.action != "on"
+                && order.device != WATCHDOG
+                && order.executor == cx.local_name()
+                && !(order.has_succeeded || order.has_failed)
+        };
+        self.0.iter().filter(move |(_, order)| is_unfinished(order)).map(|((_, job), _)| *job)
+    }
+
     pub(super) fn note_joined(&mut self, cx: &Context, joined: &BTreeSet<NodeId>) {
         let names: Vec<String> = joined.iter().map(|&node| cx.name_of(node)).collect();
         for order in self.0.values_mut() {

@@ -69,8 +69,37 @@ fn a_failed_device_is_tried_from_the_next_member_and_only_success_fences() {
         matches!(fencing.record(&mut cx.status(), record), Recorded::Node(target) if target.is_dead)
     );
     assert!(matches!(fencing.record(&mut cx.status(), record), Recorded::Duplicate));
-    let sent = output(|out| fencing.close_jobs(record, out)).sent();
+    let sent = output(|out| fencing.close_jobs(&cx, record, out)).sent();
     assert!(matches!(&sent[..], [Body::Answer(answer)] if answer.success) && !fencing.has_jobs());
+}
+
+#[test]
+fn an_operators_confirmation_cancels_a_device_that_is_still_in_its_delay() {
+    let (cx, mut fencing, order) = ordered();
+    let record =
+        Fenced { device: OPERATOR.into(), ..new_record(&cx, &fencing.orders, "n3", "off", true) };
+    let effects = output(|out| fencing.close_jobs(&cx, &record, out)).effects;
+    assert!(effects.iter().any(|it| matches!(it, Effect::CancelFence(job) if *job == order.job)));
+    assert!(finish(&cx, &mut fencing, &order, false).is_empty(), "no other member tries it");
+}
+
+#[test]
+fn a_node_that_has_stood_still_waits_before_it_fences_a_peer() {
+    for (pause_ms, waits) in [(1_000, false), (4_000, true)] {
+        let (mut cx, mut fencing) = (context_after_loss(2, &[]), Fencing::new("test"));
+        set_device(&mut cx, "pdu");
+        fencing.take_over(&cx);
+        let [length, timeout] = [pause_ms, 3_300].map(Duration::from_millis);
+        fencing.on_silence(&cx, Silence::Paused { length, timeout });
+        let mut action = crate::controller::tests::action(1, "stonith", "");
+        action.node.as_mut().unwrap().name = "n3".into();
+        let at_once =
+            output(|out| fencing.fence_for_plan(&cx, &Watchdogs::default(), &action, out));
+        pass(&mut cx, 5_000);
+        let later = output(|out| fencing.run_jobs(&cx, &Watchdogs::default(), out));
+        let is_ordered = |it: Output| matches!(it.sent()[..], [Body::FenceOrder(_)]);
+        assert_eq!([at_once, later].map(is_ordered), [!waits, waits]);
+    }
 }
 
 /// The quorum is lost while the first device runs. The majority may have connected to the node by now.

@@ -212,6 +212,14 @@ impl Lifecycle {
         }
     }
 
+    /// No coordinator orders an excluded node to leave, so it leaves once it runs nothing.
+    pub fn leave_if_excluded(&self, cx: &Context, execution: &Execution, out: &mut Outbox) {
+        let is_idle = !execution.is_busy() && execution.running().is_empty();
+        if self.is_stopping() && !self.has_ended() && cx.membership.is_self_excluded() && is_idle {
+            out.raise(Event::ReadyToLeave);
+        }
+    }
+
     /// Members that would not know of this restart after their own. The release before eras is not waited for, because
     /// it neither stores nor confirms it.
     fn not_stored_by<'a>(&'a self, cx: &'a Context) -> impl Iterator<Item = &'a NodeId> {

@@ -40,3 +40,13 @@ fn a_clean_stop_is_abandoned_after_shutdown_escalation() {
     assert!(matches!(events[..], [Event::Aborted { reboot: false, .. }]));
     assert_eq!(lifecycle.wake_at(&cx), None);
 }
+
+#[test]
+fn an_excluded_node_that_runs_nothing_stops_without_an_order() {
+    let (mut cx, mut lifecycle, idle) = (context(&[]), Lifecycle::default(), Execution::default());
+    lifecycle.stop(&cx, &idle, &mut Outbox::default());
+    assert!(output(|out| lifecycle.leave_if_excluded(&cx, &idle, out)).is_empty());
+    cx.membership.exclude_self(Some(N2));
+    let events = output(|out| lifecycle.leave_if_excluded(&cx, &idle, out)).events;
+    assert!(matches!(events[..], [Event::ReadyToLeave]));
+}

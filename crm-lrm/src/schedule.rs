@@ -116,7 +116,7 @@ struct Call {
     started: Moment,
     runs: u64,
     /// The last report, with its [`degradation`].
-    reported: Option<(ExecutionStatus, ExitCode, String)>,
+    reported: Option<(ExecutionStatus, ExitCode, String, Option<Implementation>)>,
     /// Taken back while in flight: the end of the run is not news, the end of the call is.
     cancelled: bool,
     /// Expedited while in flight: this run may have seen the resource before it failed.
@@ -133,7 +133,7 @@ impl Call {
     }
 
     fn last_saw_it_running(&self) -> bool {
-        matches!(&self.reported, Some((ExecutionStatus::Done, exit, _)) if exit.is_running())
+        matches!(&self.reported, Some((ExecutionStatus::Done, exit, ..)) if exit.is_running())
     }
 }
 
@@ -287,7 +287,7 @@ impl Schedule {
             self.calls.remove(&id);
             self.report(id, &operation, end, queue_time);
         } else {
-            let outcome = (end.status, end.exit, degradation(&end));
+            let outcome = (end.status, end.exit, degradation(&end), end.implementation);
             let news =
                 call.reported.as_ref() != Some(&outcome) || is_failure(&call.operation, &end);
             let queue_time = call.started.since(call.due);
@@ -416,7 +416,7 @@ impl Schedule {
         let Some(call) = self.calls.remove(&id) else { return };
         let end = RunEnd {
             status: ExecutionStatus::Cancelled,
-            exit: call.reported.as_ref().map_or(ExitCode::OK, |(_, exit, _)| *exit),
+            exit: call.reported.as_ref().map_or(ExitCode::OK, |(_, exit, ..)| *exit),
             exit_reason: String::new(),
             stdout: Vec::new(),
             stderr: Vec::new(),

@@ -77,9 +77,11 @@ fn beside_installed(s: &Stage) -> Result<(), Failed> {
     s.rest(&PAIR)?;
     assert_eq!(places(s)?, ["n1", ""]);
     let said = health(s)?;
-    for expected in
-        ["cannot join", "the built-in agent on n2", "ocf:own:Stateful is not installed on n2"]
-    {
+    for expected in [
+        "cannot join",
+        "the built-in agent on n2",
+        "ocf:own:Stateful is not installed or not executable on n2",
+    ] {
         assert!(said.contains(expected), "{expected}: {said}");
     }
 
@@ -89,6 +91,13 @@ fn beside_installed(s: &Stage) -> Result<(), Failed> {
     assert!(!health(s)?.contains(": agent-"), "{}", health(s)?);
     s.sh("n2", "echo '# newer' >> /usr/lib/ocf/resource.d/pacemaker/Stateful")?;
     assert!(health(s)?.contains("agent-differs"), "{}", health(s)?);
+    s.sh("n2", "mkdir /usr/lib/ocf/resource.d/own && install -m 644 /srv/Stateful /usr/lib/ocf/resource.d/own")?;
+    run(s, "crm resource clear own")?;
+    assert!(
+        health(s)?.contains("ocf:own:Stateful is not installed or not executable on n2"),
+        "{}",
+        health(s)?
+    );
     Ok(())
 }
 
@@ -107,6 +116,7 @@ fn installed_later(s: &Stage) -> Result<(), Failed> {
     }
     assert_eq!(places(s)?, ["n1 n2", "n1 n2"]);
     for host in PAIR {
+        s.sh(host, "crm crm_resource -r db --force-check || true")?;
         assert_eq!(s.sh(host, "grep -v meta-data /var/log/installed || true")?, "", "on {host}");
     }
 
@@ -114,5 +124,15 @@ fn installed_later(s: &Stage) -> Result<(), Failed> {
         run(s, &format!("crm resource {command} dbs"))?;
     }
     assert_eq!(places(s)?, ["n1 n2", ""]);
-    Ok(())
+
+    s.configure(
+        "n1",
+        "primitive one ocf:pacemaker:Stateful params state=/run/one op monitor interval=1s",
+    )?;
+    run(s, "crm resource stop dbs")?;
+    let is_marked =
+        || s.sh("n1", "crm status || true").is_ok_and(|said| said.contains("(built-in agent)"));
+    assert!(!is_marked());
+    PAIR.iter().try_for_each(|host| s.sh(host, "rm -r /usr/lib/ocf").map(drop))?;
+    s.until("the status shows that the substitute has taken over", is_marked)
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use crm_client::history::report::{conceal, log_with};
 use crm_language::configuration::Configuration;
+use crm_language::vocabulary::OPERATIONS;
 
 use super::units;
 use crate::command::Call;
@@ -34,7 +35,9 @@ pub fn show(session: &mut Session, call: &Call<'_>) -> Outcome {
         [&log, &journals].map(|text| secrets.map_or(text.into(), |s| conceal(s, text)));
     let lines: Vec<String> = log
         .lines()
-        .filter(|line| resource_of(line).is_some_and(is_wanted))
+        .filter(|line| {
+            resource_of(line).or_else(|| relayed_resource_of(line)).is_some_and(is_wanted)
+        })
         .chain(journals.lines())
         .map(|line| line.replace(char::is_control, " "))
         .collect();
@@ -70,9 +73,31 @@ fn resource_of(line: &str) -> Option<&str> {
     instance.split(':').next()
 }
 
+/// The resource in `ACTION RESOURCE:`, with which the daemon logs what a built-in agent or a failed one has said.
+fn relayed_resource_of(line: &str) -> Option<&str> {
+    let words = line.split_whitespace();
+    let mut pairs = words.clone().zip(words.skip(1));
+    let (_, instance) =
+        pairs.find(|(action, next)| OPERATIONS.contains(action) && next.ends_with(':'))?;
+    instance.split(':').next()
+}
+
 #[cfg(test)]
 mod tests {
-    use super::resource_of;
+    use super::{relayed_resource_of, resource_of};
+
+    #[test]
+    fn the_daemon_relays_what_built_in_and_failed_agents_say() {
+        assert_eq!(
+            relayed_resource_of("Dec 25 11:10:05 node1 crmd[7]: promote db: start these"),
+            Some("db")
+        );
+        assert_eq!(relayed_resource_of("11:10:05Z WARN output of stop r0:1: busy"), Some("r0"));
+        assert_eq!(
+            relayed_resource_of("Dec 25 11:10:05 node1 crmd[7]: operation: stop db on n1: ok"),
+            None
+        );
+    }
 
     #[test]
     fn lines_of_agents_are_told_from_those_that_quote_one() {

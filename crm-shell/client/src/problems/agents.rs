@@ -138,7 +138,8 @@ fn compare(
 
 fn is_missing(id: &str, agent: &str, nodes: Vec<&str>) -> Problem {
     let nodes = node_list(nodes, ", ");
-    let text = format!("{agent} is not installed on {nodes}, so {id} cannot run there");
+    let text =
+        format!("{agent} is not installed or not executable on {nodes}, so {id} cannot run there");
     let help = format!(
         "install it on {nodes} and run 'crm resource refresh {id}', or keep {id} away with a location constraint"
     );

@@ -98,7 +98,7 @@ codes! {
     FenceDeviceStopped "fence-device-stopped" Warning Resource
         "A fence device is not running, so nothing monitors it.";
     AgentMissing "agent-missing" Warning Resource
-        "The resource's agent is not installed on a node to which it could fail over.";
+        "The resource's agent is not installed, or not executable, on a node to which it could fail over.";
     AgentDiffers "agent-differs" Warning Resource
         "The resource's agent is not the same program on all nodes that may run it.";
     UnitEnabled "unit-enabled" Warning Resource

@@ -44,11 +44,11 @@ pub(super) const COMMANDS: Commands = Commands::last_given(&[
         "parameter-value meta utilization element set-name nvpair node timeout",
     ]),
     command("validate force-stop force-check")
-        .uses("resource class provider agent option timeout")
-        .ignores(&[PAIR, FAILURE, MOVE, "all resource-type node force"]),
+        .uses("resource class provider agent option timeout node")
+        .ignores(&[PAIR, FAILURE, MOVE, "all resource-type force"]),
     command("force-start force-promote force-demote")
-        .uses("resource class provider agent option timeout force")
-        .ignores(&[PAIR, FAILURE, MOVE, "all resource-type node"]),
+        .uses("resource class provider agent option timeout force node")
+        .ignores(&[PAIR, FAILURE, MOVE, "all resource-type"]),
     command("set-parameter")
         .uses("resource parameter-value meta utilization element set-name nvpair recursive force")
         .ignores(&[FAILURE, MOVE, RARE, "node timeout"]),

@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use crm_client::describe::{exit_text, status_words};
 use crm_core::cib::{Child, Element};
+use crm_core::model::status::{self, NodeState, history::base};
 use crm_core::scheduler::input::ops::op_timeout;
 use crm_core::scheduler::model::{Cluster, RscIx, Task, Variant};
 use crm_language::agents::{Agents as _, Installed, block_on};
-use crm_lrm::operation::{AgentName, ExecutionStatus, Operation};
+use crm_lrm::operation::{AgentName, ExecutionStatus, Implementation, Operation};
 use crm_lrm::schedule::RunEnd;
 
 use super::super::{Done, Failure, Run, usage};
@@ -26,6 +27,8 @@ struct Subject {
     /// The name that the agent gets.
     instance: String,
     agent: AgentName,
+    /// The substitute, if it runs the resource here: an agent that was installed since would not find the service.
+    implementation: Option<Implementation>,
     params: BTreeMap<String, String>,
     /// Unless `--timeout` gives one.
     timeout: Duration,
@@ -47,6 +50,15 @@ pub(super) fn execute(run: &mut Run<'_>) -> Done {
         true => configured_subject(run, action)?,
         false => described_subject(run)?,
     };
+    if let Some(node) = run.options.last("node").map(str::to_string)
+        && run.local_node().is_ok_and(|local| !local.eq_ignore_ascii_case(&node))
+    {
+        let text = format!("--{command} runs the agent on this node, not on {node}");
+        if !matches!(action, "monitor" | "validate-all") {
+            return Err(usage(NAME, &format!("{text}; run the command there")));
+        }
+        run.out.error(&format!("{NAME}: warning: {text}"));
+    }
     let mut params = subject.params.clone();
     params.extend(overrides.iter().cloned());
     if !level.is_empty() {
@@ -60,7 +72,7 @@ pub(super) fn execute(run: &mut Run<'_>) -> Done {
         interval: Duration::ZERO,
         timeout: timeout.unwrap_or(subject.timeout),
         start_delay: Duration::ZERO,
-        implementation: None,
+        implementation: subject.implementation,
         key: String::new(),
     };
     let mut standalone = Installed::new(run.carried).standalone();
@@ -143,7 +155,11 @@ fn configured_subject(run: &mut Run<'_>, action: &str) -> Result<Subject, Failur
         op_timeout(&cluster, rsc, &Task::parse(action), configured.map_or(0, |op| op.interval));
     let timeout =
         u64::try_from(timeout).ok().filter(|ms| *ms > 0).map_or(TIMEOUT, Duration::from_millis);
-    Ok(Subject { id: Some(id), instance, agent, params, timeout })
+    let histories = status::node_named(&cib, &local).into_iter().flat_map(NodeState::resources);
+    let implementation = histories
+        .filter(|it| it.is_active() && base(it.id()) == &*cluster[rsc].xml_id)
+        .find_map(|it| it.implementation().filter(|it| *it == Implementation::BuiltIn));
+    Ok(Subject { id: Some(id), instance, agent, implementation, params, timeout })
 }
 
 /// The agent that `--class`, `--provider` and `--agent` name.
@@ -174,7 +190,14 @@ fn described_subject(run: &Run<'_>) -> Result<Subject, Failure> {
     if !whole || Installed::new(run.carried).standalone().catalog.resolve(&agent).is_err() {
         return Err(unknown());
     }
-    Ok(Subject { id: None, instance: "test".into(), agent, params, timeout: TIMEOUT })
+    Ok(Subject {
+        id: None,
+        instance: "test".into(),
+        agent,
+        implementation: None,
+        params,
+        timeout: TIMEOUT,
+    })
 }
 
 /// Reports the parameters that the command line has overridden, and returns them for XML.

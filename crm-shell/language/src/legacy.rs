@@ -131,6 +131,19 @@ pub fn today(name: &str, value: &str) -> Option<String> {
     })
 }
 
+/// The properties of a set that another setting has replaced, each with what says it today.
+pub fn replaced_properties(set: &Element) -> impl Iterator<Item = (&str, String)> {
+    set.children().filter_map(|pair| {
+        let (name, value) = (pair.attr("name")?, pair.attr("value")?);
+        let is_replaced = !matches!(property_fate(name, value), Fate::Keep | Fate::Drop);
+        Some((
+            name,
+            today(name, value)
+                .filter(|_| is_replaced && crate::properties::find(name).is_none())?,
+        ))
+    })
+}
+
 /// Roles and meta attributes in an element and everything in it.
 fn words(element: &mut Element, said: &mut Vec<String>) {
     for attribute in ["role", "rsc-role", "with-rsc-role"] {

@@ -1,7 +1,9 @@
 //! Classic traps: configurations that are valid, and do not do what their authors think.
 
 mod cycles;
+mod dependencies;
 mod lease;
+mod relations;
 mod stickiness;
 
 use std::collections::BTreeSet;
@@ -10,11 +12,12 @@ use crm_core::cib::Element;
 use crm_core::model::properties::{find, name::FENCING_TIMEOUT, newer_name};
 use crm_core::scalar::milliseconds;
 
-use crate::Kind;
 use crate::agents::{Agents, Metadata};
+use crate::check::spelling;
 use crate::configuration::{Configuration, Object, references};
 use crate::units::Unit;
 use crate::vocabulary::boolean;
+use crate::{Kind, legacy};
 
 /// A trap.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -43,10 +46,12 @@ pub fn check(configuration: &Configuration, agents: &mut dyn Agents) -> Vec<Find
     let mut out = Vec::new();
     cluster(configuration, &mut out);
     out.extend(cycles::check(configuration));
+    out.extend(dependencies::check(configuration));
     out.extend(lease::check(configuration));
     out.extend(stickiness::check(configuration));
     for object in configuration.objects() {
         unknown_nodes(configuration, &object, &mut out);
+        misspellings(&object, &mut out);
         match object.kind {
             Kind::Primitive => {
                 monitors(configuration, &object, &mut out);
@@ -63,13 +68,13 @@ pub fn check(configuration: &Configuration, agents: &mut dyn Agents) -> Vec<Find
                 "'resource clear' removes it",
             )),
             Kind::Order => {
-                order(configuration, &object, &mut out);
                 connections(configuration, &object, references(object.element), &mut out);
             }
             Kind::Colocation => {
                 grouped(configuration, &object, &mut out);
                 connections(configuration, &object, references(object.element), &mut out);
             }
+            Kind::Property => obsolete_properties(&object, &mut out),
             Kind::Location => grouped(configuration, &object, &mut out),
             Kind::Group => {
                 let members = object.element.children().filter_map(Element::id);
@@ -79,6 +84,23 @@ pub fn check(configuration: &Configuration, agents: &mut dyn Agents) -> Vec<Find
         }
     }
     out
+}
+
+/// What a commit reports once, and is then easily forgotten.
+fn misspellings(object: &Object<'_>, out: &mut Vec<Finding>) {
+    let checks = [spelling::scores, spelling::operations, spelling::meta_attributes];
+    for found in checks.iter().flat_map(|check| check(object)) {
+        let text = found.text.strip_prefix(&format!("{}: ", object.id)).unwrap_or(&found.text);
+        let help = found.help.unwrap_or_else(|| "correct it with 'configure edit'".into());
+        out.push(finding("misspelled", object.id, text, help));
+    }
+}
+
+fn obsolete_properties(set: &Object<'_>, out: &mut Vec<Finding>) {
+    for (name, today) in legacy::replaced_properties(set.element) {
+        let text = format!("{name} has no effect: {today}");
+        out.push(finding("obsolete-property", set.id, text, "replace it with 'configure edit'"));
+    }
 }
 
 /// Locations and fencing levels that name a node which does not exist, typically one that was removed.
@@ -408,48 +430,6 @@ fn promotable(configuration: &Configuration, object: &Object<'_>, out: &mut Vec<
     }
 }
 
-/// An order without a colocation starts things in turn on different nodes.
-fn order(configuration: &Configuration, object: &Object<'_>, out: &mut Vec<Finding>) {
-    if object.element.attr("kind") == Some("Optional")
-        || object.element.attr("kind") == Some("Serialize")
-    {
-        return;
-    }
-    let named = references(object.element);
-    let cloned = |id: &str| {
-        configuration.find_resource(id).is_some_and(|o| {
-            matches!(o.kind, Kind::Clone | Kind::Master | Kind::Bundle)
-                || o.parent.is_some_and(|p| p.name() != "group")
-        })
-    };
-    for pair in named.windows(2) {
-        let (a, b) = (pair[0], pair[1]);
-        if cloned(a) || cloned(b) || a == b {
-            continue;
-        }
-        let together = configuration.objects().iter().any(|o| {
-            o.kind == Kind::Colocation && {
-                let all = references(o.element);
-                all.contains(&a) && all.contains(&b)
-            }
-        });
-        let same_group = |id: &str| {
-            configuration
-                .find_resource(id)
-                .and_then(|o| o.parent.and_then(Element::id).map(str::to_string))
-        };
-        let grouped = same_group(a).is_some() && same_group(a) == same_group(b);
-        if !together && !grouped {
-            out.push(finding(
-                "order-alone",
-                object.id,
-                format!("{b} starts after {a}, and nothing keeps them on one node"),
-                "add a colocation, or put both into a group, if they belong together",
-            ));
-        }
-    }
-}
-
 fn grouped(configuration: &Configuration, object: &Object<'_>, out: &mut Vec<Finding>) {
     for id in references(object.element) {
         let parent = configuration.find_resource(id).and_then(|o| o.parent);
@@ -474,7 +454,7 @@ mod tests {
     use crate::agents::fake::Described;
     use crate::{Content, NoWorld, Notes, lines, parse};
 
-    fn configuration(text: &str) -> Configuration {
+    pub(super) fn configuration(text: &str) -> Configuration {
         let cib = crm_core::cib::parse("<cib><configuration><crm_config/><nodes/><resources/><constraints/></configuration></cib>").unwrap();
         let mut c = Configuration::new(&cib);
         for line in lines(text) {
@@ -509,6 +489,29 @@ mod tests {
             assert!(all.contains(&rule), "{rule} {all:?}");
         }
         assert!(rules("property stonith-enabled=false").contains(&"no-fencing"));
+    }
+
+    #[test]
+    fn misspellings_that_the_schema_accepts_are_found() {
+        let has = |rule, line: &str| rules(&format!("primitive a Dummy\n{line}")).contains(&rule);
+        let location = |score| format!("location l a rule {score}: #uname eq n1");
+        for score in ["-infinty", "+oo", "oo", "1O0", "Mandatroy", "-pingd"] {
+            assert!(has("misspelled", &location(score)), "{score}");
+        }
+        for score in ["-inf", "100", "pingd"] {
+            assert!(!has("misspelled", &location(score)), "{score}");
+        }
+        assert!(has(
+            "misspelled",
+            "primitive b Dummy op monitor interval=9s op_params timeout 90s"
+        ));
+        assert!(has("misspelled", "rsc_defaults resource-stickyness=100"));
+        assert!(
+            has("misspelled", "group g a meta target_role=Stopped")
+                && !has("misspelled", "group g a meta owner=me")
+        );
+        assert!(has("obsolete-property", "property default-resource-stickiness=100"));
+        assert!(!has("obsolete-property", "property stonith-enabled=false db-primary=n1"));
     }
 
     #[test]

@@ -226,6 +226,15 @@ pub fn nearest_op_attribute(name: &str) -> Option<&'static str> {
     nearest(name, candidates).filter(|near| *near != name)
 }
 
+/// What is wrong with a word without a value among the attributes of an operation, if it resembles a keyword.
+pub fn stray_word(word: &str) -> Option<String> {
+    if OP_ATTRIBUTES.contains(&word) {
+        return Some(format!("{word} has no value; write {word}=<value> without spaces"));
+    }
+    let keyword = nearest(word, SECTION_WORDS.iter().copied())?;
+    Some(format!("'{word}' is not a keyword; did you mean '{keyword}'?"))
+}
+
 /// Comparisons of rules.
 pub const COMPARISONS: &[&str] = &["lt", "gt", "lte", "gte", "eq", "ne"];
 /// Types of comparisons.

@@ -14,6 +14,11 @@ pub(super) fn check(id: &str, set: &Element, known: &[&[Property]], what: &str) 
     let finding = |pair: &Element| {
         let name = pair.attr("name")?;
         let finding = match known().find(|property| property.name == name) {
+            Some(property) if is_old_default(name, pair.attr("value")?) => {
+                let text =
+                    format!("{id}: {name}=default is deprecated, and means {}", property.default);
+                Finding::warning(text).help("write that value, or delete the attribute")
+            }
             Some(property) => {
                 let value = pair.attr("value")?;
                 Finding::error(format!("{id}: {name}='{value}': {}", wrong_value(property, value)?))
@@ -57,4 +62,10 @@ fn wrong_value(property: &Property, value: &str) -> Option<String> {
         Some(near) => format!("{wrong}; did you mean '{near}'?"),
         None => wrong,
     })
+}
+
+/// The scheduler reads the word `default` in these attributes as their built-in default.
+fn is_old_default(name: &str, value: &str) -> bool {
+    matches!(name, "is-managed" | "maintenance" | "migration-threshold" | "resource-stickiness")
+        && value.eq_ignore_ascii_case("default")
 }

@@ -5,6 +5,7 @@ mod cluster;
 mod meta;
 mod schema;
 mod semantic;
+pub(crate) mod spelling;
 
 pub use cluster::check as cluster;
 pub use schema::check as schema;
@@ -55,6 +56,8 @@ pub struct Finding {
     pub blocks: bool,
     /// It is an error on a running cluster, although crmsh accepts it in a file.
     pub blocks_live: bool,
+    /// A command that sets just this value only warns of it.
+    pub is_tolerated_alone: bool,
     /// The object that has it, if the check was not asked about just that one.
     pub object: Option<String>,
     /// The object refers to something that does not exist, which `about` names.
@@ -72,6 +75,7 @@ impl Finding {
             help: None,
             blocks: true,
             blocks_live: false,
+            is_tolerated_alone: false,
             object: None,
             is_dangling: false,
         }

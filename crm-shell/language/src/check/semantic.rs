@@ -14,10 +14,10 @@ use crate::described::device_parameter_type;
 use crate::lint::{REMOTE_DEPENDS, REMOTE_HELP};
 use crate::meta;
 use crate::properties::{self, Property};
-use crate::vocabulary::{OPERATIONS, boolean, distance, nearest, nearest_op_attribute};
+use crate::vocabulary::{OPERATIONS, boolean, distance, nearest};
 use crate::{Kind, is_member};
 
-use super::Finding;
+use super::{Finding, spelling};
 
 /// What a check needs.
 pub struct Context<'a> {
@@ -50,6 +50,7 @@ pub fn check(context: &mut Context<'_>, object: &Object<'_>) -> Vec<Finding> {
         Kind::Fencing => fencing(context.configuration, object),
         _ => Vec::new(),
     };
+    out.extend(spelling::scores(object));
     out.extend(
         flaws(object.element).into_iter().map(|flaw| {
             Finding::warning(format!("{}: {}", object.id, flaw.text)).about(flaw.value)
@@ -112,7 +113,7 @@ fn primitive(context: &mut Context<'_>, object: &Object<'_>) -> Vec<Finding> {
         );
         return out;
     };
-    misspelled_op_attributes(object, &mut out);
+    out.extend(spelling::operations(object));
     let class = resolved.attr("class").unwrap_or("ocf").to_string();
     let kind = resolved.attr("type").unwrap_or_default().to_string();
     let provider = resolved.attr("provider").map(str::to_string);
@@ -128,20 +129,6 @@ fn primitive(context: &mut Context<'_>, object: &Object<'_>) -> Vec<Finding> {
     out
 }
 
-/// An unknown name in an operation is passed to the agent, so a misspelled timeout would silently not apply.
-fn misspelled_op_attributes(object: &Object<'_>, out: &mut Vec<Finding>) {
-    let ops = object.element.children_named("operations").flat_map(|all| all.children_named("op"));
-    for (at, op) in ops.enumerate() {
-        let pairs = op.children_named("instance_attributes").flat_map(Element::children);
-        for key in pairs.filter_map(|pair| pair.attr("name")) {
-            let Some(near) = nearest_op_attribute(key) else { continue };
-            let (id, name) = (object.id, op.attr("name").unwrap_or_default());
-            let text = format!("{id}: {name} has no attribute '{key}'; did you mean '{near}'?");
-            out.push(Finding::error(text).about_operation(at, key));
-        }
-    }
-}
-
 fn no_agent(
     context: &mut Context<'_>,
     id: &str,
@@ -154,7 +141,17 @@ fn no_agent(
         None => format!("{class}:{kind}"),
     };
     let all = context.agents.list(class, None);
-    let near = nearest(kind, all.iter().map(String::as_str));
+    let with_provider = |near: &str| {
+        let providers =
+            if provider.is_some() { context.agents.providers(near) } else { Vec::new() };
+        match providers.first() {
+            Some(other) if !providers.iter().any(|it| Some(&**it) == provider) => {
+                format!("{class}:{other}:{near}")
+            }
+            _ => near.to_string(),
+        }
+    };
+    let near = nearest(kind, all.iter().map(String::as_str)).map(with_provider);
     let text = format!("{id}: no such resource agent: {name}");
     let finding = Finding::error(text).about(kind);
     match near {
@@ -215,9 +212,11 @@ fn parameters(
             continue;
         }
         let near = nearest(name, metadata.parameters.iter().map(|p| p.name.as_str()));
-        let near = near.map(|n| format!("; did you mean \"{n}\"?")).unwrap_or_default();
-        let text = format!("{}: parameter \"{name}\" is not known{near}", object.id);
-        out.push(Finding::error(text).about_attribute(name));
+        let hint = near.map(|n| format!("; did you mean \"{n}\"?")).unwrap_or_default();
+        let text = format!("{}: parameter \"{name}\" is not known{hint}", object.id);
+        // Scripts set a parameter of their own to have a resource restarted.
+        let is_tolerated_alone = near.is_none();
+        out.push(Finding { is_tolerated_alone, ..Finding::error(text).about_attribute(name) });
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use crm_core::cib::Element;
-use crm_core::model::ownership::keep_holds_and_records;
+use crm_core::model::ownership::{self, keep_holds_and_records};
 use crm_core::model::properties::names_of;
 
 use super::load::{Loaded, distinct_names, keep_order};
@@ -22,14 +22,31 @@ pub enum Secret<'a> {
     File(&'a str),
 }
 
-impl<'a> Secret<'a> {
-    fn parse(value: &'a str) -> Option<Secret<'a>> {
-        match value.strip_prefix("${")?.strip_suffix('}')?.split_once(':')? {
-            ("env", name) => Some(Secret::Variable(name)),
-            ("file", path) => Some(Secret::File(path)),
-            _ => None,
+/// A value with its references replaced; `None` if it has none.
+fn substitute(
+    value: &str,
+    read: impl Fn(Secret<'_>) -> std::result::Result<String, String>,
+) -> Option<std::result::Result<String, String>> {
+    let mut parts = value.split("${");
+    let (mut filled, mut has_reference) = (parts.next()?.to_string(), false);
+    for part in parts {
+        let is_kind = |kind: &str| ["env", "file"].iter().any(|it| it.eq_ignore_ascii_case(kind));
+        let Some((kind, rest)) = part.split_once(':').filter(|(kind, _)| is_kind(kind)) else {
+            filled.extend(["${", part]);
+            continue;
+        };
+        let (secret, after) = match (kind, rest.split_once('}')) {
+            ("env", Some((name, after))) => (read(Secret::Variable(name)), after),
+            ("file", Some((path, after))) => (read(Secret::File(path)), after),
+            _ => return Some(Err("a secret is written ${env:NAME} or ${file:PATH}".into())),
+        };
+        match secret {
+            Ok(secret) => filled.extend([&secret, after]),
+            Err(why) => return Some(Err(why)),
         }
+        has_reference = true;
     }
+    has_reference.then_some(Ok(filled))
 }
 
 impl fmt::Display for Secret<'_> {
@@ -56,7 +73,7 @@ pub struct Declaration {
 /// What the draft does not show.
 #[derive(Debug, Default)]
 pub struct Declared {
-    /// The holds that are in force although the files do not have them.
+    /// The holds that stay in force.
     pub holds: Vec<String>,
     /// The names of the parameters that have got their value from a secret.
     pub secrets: BTreeSet<String>,
@@ -86,7 +103,7 @@ impl Editing<'_> {
         let embedded =
             loaded.iter().flat_map(|it| &it.statement.embedded).flat_map(Element::descendants);
         names.extend(embedded.filter(|it| is_member(it)).filter_map(Element::id).map(String::from));
-        let loaded = whole_sets(&before, loaded, declaration.prunes);
+        let loaded = whole_sets(&before, loaded, declaration.prunes, &mut self.messages);
         let locations = loaded.iter().filter(|it| it.statement.kind == Kind::Location);
         let locations: BTreeSet<String> = locations.map(Loaded::id).collect();
         self.atomically(|this| {
@@ -99,7 +116,11 @@ impl Editing<'_> {
             this.put(loaded, false)?;
             this.delete_stale_parts(&locations)
         })?;
-        declared.holds = self.draft.now.edit(|now| keep_holds_and_records(before.root(), now));
+        self.draft.now.edit(|now| keep_holds_and_records(before.root(), now));
+        // Also those of objects that the files do not mention.
+        let mut without = self.draft.now.root().clone();
+        ownership::remove(&mut without, &[ownership::Kind::Hold]);
+        declared.holds = keep_holds_and_records(before.root(), &mut without);
         Ok(declared)
     }
 
@@ -115,9 +136,12 @@ impl Editing<'_> {
         collect_pairs(&mut item.statement.element, &mut pairs);
         item.statement.embedded.iter_mut().for_each(|member| collect_pairs(member, &mut pairs));
         for pair in pairs {
-            let Some(secret) = pair.attr("value").and_then(Secret::parse) else { continue };
+            let read = |secret: Secret<'_>| (declaration.read_secret)(file, secret);
+            let Some(filled) = pair.attr("value").and_then(|it| substitute(it, read)) else {
+                continue;
+            };
             let name = pair.attr("name").unwrap_or_default().to_string();
-            let value = match (declaration.read_secret)(file, secret) {
+            let value = match filled {
                 Ok(value) => value,
                 Err(why) if declaration.is_preview => {
                     let text = format!("{id}: {name} is not compared: {why}");
@@ -145,7 +169,12 @@ fn collect_pairs<'a>(element: &'a mut Element, pairs: &mut Vec<&'a mut Element>)
 
 /// Joins the statements of each set of properties or defaults into one that can replace it. Unless the set is pruned, that
 /// includes the current values that no statement has.
-fn whole_sets(current: &Configuration, loaded: Vec<Loaded>, prunes: bool) -> Vec<Loaded> {
+fn whole_sets(
+    current: &Configuration,
+    loaded: Vec<Loaded>,
+    prunes: bool,
+    messages: &mut Vec<Message>,
+) -> Vec<Loaded> {
     let (parts, mut all): (Vec<Loaded>, Vec<Loaded>) =
         loaded.into_iter().partition(|it| it.statement.kind.is_set());
     let mut sets: Vec<Loaded> = Vec::new();
@@ -155,6 +184,16 @@ fn whole_sets(current: &Configuration, loaded: Vec<Loaded>, prunes: bool) -> Vec
             continue;
         };
         for child in part.statement.element.children() {
+            let differs = |own: &Element| {
+                is_same_option(own, child) && own.attr("value") != child.attr("value")
+            };
+            if let Some(name) =
+                child.attr("name").filter(|_| set.statement.element.children().any(differs))
+            {
+                let text =
+                    format!("{name} is set twice to different values; this later one counts");
+                messages.push(Message::warning(text).at(part.place()));
+            }
             set.statement.element.retain(|own| !is_same_option(own, child));
             set.statement.element.push(child.clone());
         }

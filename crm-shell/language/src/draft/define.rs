@@ -11,7 +11,7 @@ use crate::check::About;
 use crate::configuration::Configuration;
 use crate::message::{Message, Place, Source};
 use crate::notation::convert;
-use crate::{Notes, SchemaVersion, Statement, Word, World, parse};
+use crate::{Kind, Notes, SchemaVersion, Statement, Word, World, legacy, parse};
 
 /// What the grammar needs to know about a draft.
 struct DraftWorld<'a> {
@@ -94,6 +94,18 @@ impl Editing<'_> {
         words: &[Word],
         source: &Rc<Source>,
     ) -> Result<String> {
+        // Older schemas refuse such a property themselves.
+        if statement.kind == Kind::Property
+            && self.draft.now.schema() >= SchemaVersion(4, 0)
+            && !self.force
+            && let Some((name, today)) = legacy::replaced_properties(&statement.element).next()
+        {
+            let word = words.iter().find(|word| word.text.split('=').next() == Some(name));
+            let place = word.map(|word| Place { source: source.clone(), span: word.span.clone() });
+            return Err(Message::error(format!("there is no property {name} any more: {today}"))
+                .at(place)
+                .into());
+        }
         // At the prompt and on the command line, an unknown member is a typing error.
         self.refuse_missing(&statement, source, source.name.is_none())?;
         let place =

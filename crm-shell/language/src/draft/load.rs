@@ -6,7 +6,7 @@ use std::rc::Rc;
 use crm_core::cib::{self, Child, Element, needs_upgrade, upgrade};
 use crm_core::model::ownership::keep_records;
 
-use super::{Editing, Rejected, Result, consequences, erased, kept_records};
+use super::{Editing, Rejected, Result, consequences, kept_records};
 use crate::configuration::{Configuration, references};
 use crate::message::{Message, Place, Source};
 use crate::notation::whole_of;
@@ -182,9 +182,7 @@ impl Editing<'_> {
             return Err(message.help("if that is intended, use 'erase', or -F").into());
         }
         if method == Method::Replace {
-            let mut gone = self.draft.now.erase();
-            gone.retain(|(id, _)| !names.contains(id));
-            self.messages.extend(erased(gone, None));
+            self.draft.now.erase();
             loaded.iter_mut().for_each(|item| keep_order(&before, item));
         }
         let locations = loaded.iter().filter(|l| l.statement.kind == Kind::Location);
@@ -341,7 +339,15 @@ pub(super) fn distinct_names(loaded: &[Loaded]) -> Result<BTreeSet<String>> {
     for item in loaded.iter().filter(|l| l.statement.kind != Kind::Node) {
         let kind = item.statement.kind;
         if !names.insert(item.id()) && !kind.is_set() && kind != Kind::Monitor {
-            let message = Message::error(format!("the file defines {} twice", item.id()));
+            let first =
+                loaded.iter().find(|it| it.id() == item.id() && it.statement.kind != Kind::Node);
+            let other = first
+                .and_then(|it| it.source.name.as_ref())
+                .filter(|it| Some(*it) != item.source.name.as_ref());
+            let message = Message::error(match other {
+                Some(file) => format!("{} is already defined in {file}", item.id()),
+                None => format!("the file defines {} twice", item.id()),
+            });
             return Err(message.at(item.place()).into());
         }
     }

@@ -1,0 +1,76 @@
+//! Misspellings that the schema accepts, because any word can name a node attribute or a parameter of an operation.
+
+use crm_core::cib::Element;
+
+use super::Finding;
+use crate::configuration::Object;
+use crate::vocabulary::{nearest, nearest_op_attribute, stray_word};
+use crate::{Kind, meta};
+
+/// The scores of an object that were taken for the names of node attributes.
+pub fn scores(object: &Object<'_>) -> Vec<Finding> {
+    let elements = std::iter::once(object.element).chain(object.element.descendants());
+    let finding = |word: &str| {
+        let name = word.trim_start_matches(['+', '-']);
+        let sign = &word[..word.len() - name.len()];
+        let is_infinity =
+            matches!(name, "oo" | "∞") || nearest(name, ["inf", "infinity"]).is_some();
+        let help = match is_infinity {
+            true => format!("write '{sign}inf:'"),
+            false if nearest(name, ["mandatory"]).is_some() => "write 'inf:'".into(),
+            false if name != word || name.starts_with(|c: char| c.is_ascii_digit()) => {
+                "a score is a whole number, inf or -inf".into()
+            }
+            false => return None,
+        };
+        let id = object.id;
+        let text =
+            format!("{id}: '{word}' is not a score, and is read as the name of a node attribute");
+        Some(Finding::warning(text).about(word).help(help))
+    };
+    elements.filter_map(|element| finding(element.attr("score-attribute")?)).collect()
+}
+
+/// An unknown name in an operation is passed to the agent, so a misspelled timeout would silently not apply.
+pub fn operations(object: &Object<'_>) -> Vec<Finding> {
+    let ops = object.element.children_named("operations").flat_map(|all| all.children_named("op"));
+    let mut out = Vec::new();
+    for (at, op) in ops.enumerate() {
+        let (id, name) = (object.id, op.attr("name").unwrap_or_default());
+        for pair in op.children_named("instance_attributes").flat_map(Element::children) {
+            let Some(key) = pair.attr("name") else { continue };
+            let finding = match (nearest_op_attribute(key), pair.attr("value")) {
+                (Some(near), _) => Finding::error(format!(
+                    "{id}: {name} has no attribute '{key}'; did you mean '{near}'?"
+                )),
+                (None, None) => match stray_word(key) {
+                    Some(mistake) => Finding::warning(format!("{id}: {name}: {mistake}")),
+                    None => continue,
+                },
+                (None, Some(_)) => continue,
+            };
+            out.push(finding.about_operation(at, key));
+        }
+    }
+    out
+}
+
+/// The meta attributes of an object whose names resemble a known one.
+pub fn meta_attributes(object: &Object<'_>) -> Vec<Finding> {
+    let known =
+        || [meta::RESOURCE, meta::CLONE, meta::GROUP].into_iter().flatten().map(|it| it.name);
+    let defaults = (object.kind == Kind::RscDefaults).then_some(object.element);
+    let sets =
+        object.element.children_named("meta_attributes").filter(|_| object.kind.is_resource());
+    let finding = |name: &str| {
+        let near = nearest(name, known()).filter(|near| *near != name)?;
+        Some(Finding::warning(format!(
+            "{}: '{name}' has no effect; did you mean '{near}'?",
+            object.id
+        )))
+    };
+    sets.chain(defaults)
+        .flat_map(Element::children)
+        .filter_map(|pair| finding(pair.attr("name")?))
+        .collect()
+}

@@ -13,7 +13,7 @@ use crm_client::predict::Outlook;
 use crm_client::{files, paths};
 use crm_language::diff::{self, Change};
 use crm_language::message::Message;
-use crm_messaging::config::{ClusterConf, EngineKind, find_local, keys, with_nodes};
+use crm_messaging::config::{AuthKey, ClusterConf, EngineKind, find_local, keys, with_nodes};
 use crm_remote::credentials::{self, AUTHKEY, KEPT_AUTHKEY};
 use serde_json::json;
 
@@ -221,6 +221,15 @@ fn on_node(session: &mut Session, request: &Request) -> Outcome {
             loaded => return report(session, loaded.is_some()),
         }
     }
+    // Many clusters have the same name, and a node name may be reused.
+    let has_its_key =
+        AuthKey::load(&paths::authkey()).is_ok_and(|key| key.bytes() == request.backup.key.bytes());
+    if !has_its_key && !session.options.force && primitives(&session.access.cib()?) > 0 {
+        let text = "the backup has another cluster key, so it may be that of another cluster; nothing was changed";
+        return Err(Message::error(text)
+            .help("if this cluster's key was replaced since the backup, use -F")
+            .into());
+    }
     onto_running(session, request, &state)
 }
 
@@ -265,6 +274,9 @@ fn onto_running(session: &mut Session, request: &Request, state: &StateReply) ->
             editor::flush(session)?;
         }
         session.note("the backup is restored");
+        if !secrets.is_empty() {
+            session.note("a running resource gets a restored secret when it is restarted");
+        }
     }
     if !session.printer.json {
         return Ok(());

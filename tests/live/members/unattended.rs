@@ -102,6 +102,15 @@ pub(super) fn backup(stage: &Stage) -> Result<(), Failed> {
     assert_eq!(stage.sh("b", show)?, saved);
     says(stage, "a", &format!("{RESTORE} --json"), r#""changed":false"#)?;
     undisturbed(stage, "a")?;
+    stage.sh("a", "mv /var/lib/crm/secrets/d/fake /srv/fake")?;
+    refuses(stage, "a", "crm cluster backup /srv/backup", "the secret fake of d cannot be read")?;
+    stage.sh("a", "mv /srv/fake /var/lib/crm/secrets/d/fake")?;
+    stage.sh(
+        "a",
+        "cp -p /etc/crm/authkey /srv/key && head -c 256 /dev/urandom > /etc/crm/authkey",
+    )?;
+    refuses(stage, "a", RESTORE, "may be that of another cluster")?;
+    stage.sh("a", "cp -p /srv/key /etc/crm/authkey")?;
 
     // Both machines are lost. c and d take their places, at other addresses.
     stage.up(&["c"])?;

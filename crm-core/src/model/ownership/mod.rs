@@ -11,6 +11,7 @@ mod recognize;
 use std::collections::BTreeMap;
 use std::fmt;
 
+use self::recognize::Resources;
 use super::properties::SECTION as PROPERTIES;
 use crate::cib::{Child, Element};
 
@@ -102,6 +103,20 @@ impl<'a> Entry<'a> {
         }
     }
 
+    /// A handler's constraint, for the clone that has taken over the primitive of a deleted one. The handler finds it by an
+    /// ID that ends with that of the clone.
+    fn for_renamed_clone(&self, old: &Resources<'_>, new: &Resources<'_>) -> Option<Element> {
+        let clone = self
+            .resource
+            .filter(|_| (self.kind, self.holder) == (Kind::Record, Holder::Constraints))?;
+        let primitive = old.get(clone)?.child("primitive")?.id();
+        let (heir, _) = new
+            .iter()
+            .find(|(_, it)| it.child("primitive").is_some_and(|it| it.id() == primitive))?;
+        let stem = self.element.id()?.strip_suffix(clone)?;
+        Some(self.element.clone().with("id", format!("{stem}{heir}")).with("rsc", heir))
+    }
+
     /// Takes it out of a configuration, together with a set that has nothing else.
     fn remove(&self, configuration: &mut Element) {
         let Some(holder) = holder_in(configuration, self.holder) else { return };
@@ -145,7 +160,7 @@ fn insert(parent: &mut Element, index: usize, element: Element) {
 }
 
 /// Gives `wanted` the records and facts of `current`, the configuration in force, and no others. Those of a resource that
-/// only one of the two has are left as they are. Returns the records that `wanted` would have changed.
+/// only one of the two has are left as they are, except that the newest record of a database always stays. Returns the records that `wanted` would have changed.
 pub fn keep_records(current: &Element, wanted: &mut Element) -> Vec<String> {
     keep(current, wanted, &[Kind::Record, Kind::Fact], Kind::Record)
 }
@@ -160,14 +175,22 @@ pub fn keep_holds_and_records(current: &Element, wanted: &mut Element) -> Vec<St
 fn keep(current: &Element, wanted: &mut Element, kinds: &[Kind], reported: Kind) -> Vec<String> {
     let given = wanted.clone();
     let (ours, theirs) = (recognize::resources(current), recognize::resources(&given));
+    let is_asked = |it: &Entry<'_>| kinds.contains(&it.kind);
     let is_shared = |it: &Entry<'_>| {
-        kinds.contains(&it.kind)
-            && it.resource.is_none_or(|id| ours.contains_key(id) && theirs.contains_key(id))
+        it.resource.is_none_or(|id| ours.contains_key(id) && theirs.contains_key(id))
     };
-    let offered = recognize::entries(&given, &theirs).into_iter().filter(is_shared);
+    let offered = recognize::entries(&given, &theirs).into_iter().filter(is_asked);
     let mut offered: BTreeMap<_, _> = offered.map(|it| (it.key(), it)).collect();
     let mut kept = Vec::new();
-    for entry in recognize::entries(current, &ours).into_iter().filter(is_shared) {
+    for entry in recognize::entries(current, &ours).into_iter().filter(is_asked) {
+        if !is_shared(&entry)
+            && !entry.set.is_some_and(|(_, set)| recognize::outlives_resources(set))
+        {
+            if let Some(renamed) = entry.for_renamed_clone(&ours, &theirs) {
+                Entry { element: &renamed, ..entry }.restore(wanted);
+            }
+            continue;
+        }
         let other = offered.remove(&entry.key());
         if other.is_none_or(|other| entry.is_binding && !entry.has_value_of(&other)) {
             entry.restore(wanted);
@@ -175,7 +198,9 @@ fn keep(current: &Element, wanted: &mut Element, kinds: &[Kind], reported: Kind)
         }
     }
     // A file may set a hold. A record that is gone must not return.
-    for entry in offered.values().filter(|it| it.is_binding && it.kind != Kind::Hold) {
+    for entry in
+        offered.values().filter(|it| is_shared(it) && it.is_binding && it.kind != Kind::Hold)
+    {
         entry.remove(wanted);
     }
     kept

@@ -15,6 +15,8 @@ const AGENT_PROPERTIES: &[(&str, &str, &str)] = &[
     ("mariadb", "", "_REPL_INFO"),
     ("redis", "", "_REPL_INFO"),
 ];
+/// The sets in which they store them.
+const AGENT_SETS: [&str; 2] = ["mysql_replication", "redis_replication"];
 const AGENT_ATTRIBUTES: &[(&str, &str, &str)] = &[
     ("pgsql", "", "-data-status"),
     ("pgsqlms", "master-", ""),
@@ -42,6 +44,12 @@ pub(super) fn resources(configuration: &Element) -> Resources<'_> {
 /// Whether a set is the record of a command in progress as a whole.
 pub(super) fn is_progress(set: &Element) -> bool {
     matches!(set.id(), Some(ROLL | RENAME)) || restart::is_part_of_request(set)
+}
+
+/// Whether the records in a set stay when their resource is deleted. Its agent still writes them while it stops, and needs
+/// them if the deletion is reverted.
+pub(super) fn outlives_resources(set: &Element) -> bool {
+    set.id().is_some_and(|id| AGENT_SETS.contains(&id))
 }
 
 fn children(parent: &Element) -> impl Iterator<Item = (usize, &Element)> {
@@ -114,6 +122,10 @@ fn of_pair<'a>(
         // An administrator may name the cluster.
         (Holder::Properties, ..) if name::MAINTAINED.contains(&name) => {
             Some((Kind::Fact, None, name != name::CLUSTER_NAME))
+        }
+        (Holder::Properties, ..) if outlives_resources(set) => {
+            let id = AGENT_PROPERTIES.iter().find_map(|(_, _, after)| name.strip_suffix(after))?;
+            Some((Kind::Record, Some(id), true))
         }
         (Holder::Properties, ..) => record(AGENT_PROPERTIES),
         (Holder::Node(_), "instance_attributes", _) => record(AGENT_ATTRIBUTES),

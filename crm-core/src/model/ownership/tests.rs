@@ -25,6 +25,40 @@ fn configuration(agent: &str, [properties, node, meta]: [&str; 3], constraint: &
 }
 
 #[test]
+fn the_record_of_a_database_outlives_it_and_wins_when_it_returns() {
+    let with = |record: &str, resource: &str| {
+        let text = format!(
+            "<configuration><crm_config><cluster_property_set id='mysql_replication'><nvpair id='r' name='db-primary' \
+             value='{record}'/></cluster_property_set></crm_config><resources>{resource}</resources></configuration>"
+        );
+        parse(&text).unwrap()
+    };
+    let db = "<primitive id='db' type='mysql'/>";
+    for (before, after) in [(db, ""), ("", ""), ("", db)] {
+        let mut wanted = with("n1 async 1", after);
+        keep_records(&with("n1 demoted 1", before), &mut wanted);
+        assert_eq!(wanted, with("n1 demoted 1", after));
+    }
+}
+
+#[test]
+fn the_constraint_of_a_handler_follows_a_renamed_clone() {
+    let with = |clone: &str, is_fenced: bool| {
+        let constraint =
+            format!("<rsc_location id='drbd-fence-by-handler-r0-{clone}' rsc='{clone}'/>");
+        let text = format!(
+            "<configuration><resources><clone id='{clone}'><primitive id='r0'/></clone></resources>\
+             <constraints>{}</constraints></configuration>",
+            if is_fenced { &constraint } else { "" }
+        );
+        parse(&text).unwrap()
+    };
+    let mut wanted = with("new", false);
+    keep_records(&with("old", true), &mut wanted);
+    assert_eq!(wanted, with("new", true));
+}
+
+#[test]
 fn a_record_is_neither_removed_nor_rewound_nor_brought_back() {
     for (agent, new, old, constraint) in [
         ("mysql", ["a=1 db-primary=n2 b=2", "", ""], ["a=1 db-primary=n1 b=2", "", ""], ""),

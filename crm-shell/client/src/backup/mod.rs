@@ -16,7 +16,7 @@ use crm_messaging::config::{AuthKey, ClusterConf};
 
 use crate::access::Sight;
 use crate::client::Client;
-use crate::error::{Error, Result};
+use crate::error::{Error, Reason, Result};
 use crate::{files, paths, predict};
 
 /// The quorum device's certificate, beside cluster.conf.
@@ -72,7 +72,7 @@ impl Client<'_> {
     /// Collects a backup from the daemon and the files of this node. `remote_key` is where this node would have that key.
     ///
     /// # Errors
-    /// The daemon does not run, or the user may not read everything.
+    /// The daemon does not run, the user may not read everything, or a secret is missing on this node.
     pub fn backup(&mut self, remote_key: &Path) -> Result<Backup> {
         if paths::is_remote_node() {
             return Err(Error::invalid(
@@ -103,6 +103,14 @@ impl Client<'_> {
             self.warn("this node has no quorum, so the backup may lack the newest commits");
         }
         for secret in backup.missing_secrets() {
+            if !self.settings.force {
+                let reason = Reason::new(format!(
+                    "no backup was made: the secret {secret} cannot be read here"
+                ));
+                return Err(reason
+                    .help("make the backup on another node, or use -F to leave the secret out")
+                    .into());
+            }
             self.warn(format!("the secret {secret} cannot be read here, and is not in the backup"));
         }
         Ok(backup)

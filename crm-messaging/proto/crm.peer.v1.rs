@@ -395,6 +395,9 @@ pub struct Commit {
     /// Where somebody was faster, the patch is applied to what is there then.
     #[prost(bool, tag = "12")]
     pub merge: bool,
+    /// The resources that must be up when `trial_s` ends. If there are any and they are, the cluster confirms the commit itself.
+    #[prost(string, repeated, tag = "13")]
+    pub awaited: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// The sender has this configuration on disk.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -709,6 +712,9 @@ pub struct Forget {
     /// What is recorded of fencing instead, of the node or of all.
     #[prost(bool, tag = "11")]
     pub fencing: bool,
+    /// Further resources. They count only if every member has feature level 3.
+    #[prost(string, repeated, tag = "12")]
+    pub others: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// A failure that somebody reports from outside.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -3,7 +3,7 @@
 //! An instance is a primitive, one copy of a cloned primitive or group, or one replica of a bundle. What runs inside a
 //! bundle counts as being on the bundle's node and on the host of its container.
 
-use crate::scheduler::model::{Cluster, NodeIx, Replica, Role, RscIx, Task, Variant};
+use crate::scheduler::model::{Cluster, NodeIx, Replica, Role, RscIx, Task, Variant, View as _};
 
 /// The state of an instance on a node, from the worst to the best.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -93,6 +93,20 @@ pub fn state_on(cluster: &Cluster, name: &str, node: NodeIx) -> Option<State> {
     };
     let here = named(cluster, name)?.into_iter().filter(is_here);
     Some(here.map(|instance| instance.state).max().unwrap_or(State::Stopped))
+}
+
+/// Whether the resource with this ID has a healthy instance in the highest role that it may have. One that is meant to be
+/// stopped, or does not exist, needs none.
+pub fn is_up(cluster: &Cluster, id: &str) -> bool {
+    let named = || cluster.all_resources().filter(|rsc| *cluster[*rsc].xml_id == *id);
+    let leaves = named().flat_map(|rsc| cluster.leaves(rsc)).map(|leaf| &cluster[leaf]);
+    let wanted = leaves.filter_map(|leaf| match leaf.goal {
+        Some(Role::Stopped) => None,
+        None if leaf.promotable => Some(State::Promoted),
+        _ => Some(State::Started),
+    });
+    let best = named().flat_map(|rsc| of(cluster, rsc)).map(|instance| instance.state).max();
+    wanted.min() <= best
 }
 
 /// One instance for each node on which any of these primitives is active.
@@ -187,6 +201,27 @@ mod tests {
     fn states(cluster: &Cluster, name: &str) -> [&'static str; 3] {
         let on = |node| state_on(cluster, name, cluster.node_named(node).unwrap()).unwrap().word();
         ["n1", "n2", "n3"].map(on)
+    }
+
+    #[test]
+    fn a_resource_is_up_in_the_highest_role_that_it_may_have() {
+        let is_up_with = |role: &str, operations: &[(&str, i32)]| {
+            let clone = format!(
+                "<clone id='c'><meta_attributes id='m'><nvpair id='p' name='promotable' value='true'/>\
+                 <nvpair id='r' name='target-role' value='{role}'/></meta_attributes><primitive id='db' @/></clone>"
+            );
+            let operations = operations.iter().map(|&(name, rc)| ("n1", "db", name, Some(rc)));
+            let cluster = cluster(&clone, &Vec::from_iter(operations));
+            assert_eq!(is_up(&cluster, "c"), is_up(&cluster, "db"));
+            is_up(&cluster, "c")
+        };
+        assert!(
+            is_up_with("Started", &[("promote", 0)]) && !is_up_with("Started", &[("start", 0)])
+        );
+        assert!(
+            is_up_with("Unpromoted", &[("start", 0)]) && !is_up_with("Unpromoted", &[("start", 1)])
+        );
+        assert!(is_up_with("Stopped", &[]) && !is_up_with("Started", &[]));
     }
 
     #[test]

@@ -61,9 +61,12 @@ impl Client<'_> {
         }
         if let Some(trial) = terms.note.trial {
             let left = duration(i64::try_from(trial.as_millis()).unwrap_or(i64::MAX));
-            self.warn(format!(
-                "this commit is rolled back in {left} unless you run 'crm configure confirm' on any node"
-            ));
+            match terms.note.awaited.is_empty() {
+                true => self.warn(format!(
+                    "this commit is rolled back in {left} unless you run 'crm configure confirm' on any node"
+                )),
+                false => self.note(format!("this commit is rolled back unless its resources are up within {left}")),
+            }
         }
         Ok(())
     }

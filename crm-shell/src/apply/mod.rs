@@ -54,6 +54,7 @@ fn request(call: &Call<'_>) -> Result<Request, Failure> {
     for word in words {
         match (word.as_str(), word.split_once('=')) {
             ("--dry-run", _) => request.is_dry_run = true,
+            ("--json", _) => {}
             ("--prune", _) => request.prunes = true,
             ("--no-disruption", _) => request.forbids_disruption = true,
             ("--wait", _) => request.waits = true,
@@ -85,11 +86,13 @@ fn read_secret(referrer: &str, secret: Secret<'_>) -> Result<String, String> {
 pub fn apply(session: &mut Session, call: &Call<'_>) -> Outcome {
     editor::settle(session)?;
     session.editor = None;
+    let was_json = session.printer.json;
+    session.printer.json |= call.texts().iter().any(|word| word == "--json");
     let outcome = match call.texts() == ["--export"] {
         true => export::print(session),
         false => request(call).and_then(|request| run(session, &request)),
     };
-    session.editor = None;
+    (session.editor, session.printer.json) = (None, was_json);
     outcome
 }
 
@@ -194,6 +197,7 @@ fn commit(session: &mut Session, request: &Request, expected: &BTreeSet<String>)
     }
     let note = terms.note.clone();
     terms.note.trial = request.rollback.map(|time| time + CONFIRMATION);
+    terms.note.awaited = expected.iter().filter(|_| request.rollback.is_some()).cloned().collect();
     let Some(editor) = session.editor.take() else { return Ok(()) };
     let commit = crm_client::Commit {
         base: &editor.base,

@@ -61,6 +61,9 @@ pub struct CommitRequest {
     /// member runs release 0.2 or older.
     #[prost(string, tag = "11")]
     pub feature_set: ::prost::alloc::string::String,
+    /// The resources that must be up when `trial_s` ends. If there are any and they are, the cluster confirms the commit itself.
+    #[prost(string, repeated, tag = "12")]
+    pub awaited: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(oneof = "commit_request::Change", tags = "2, 3")]
     pub change: ::core::option::Option<commit_request::Change>,
 }
@@ -236,12 +239,18 @@ pub struct CleanupRequest {
     /// What is recorded of fencing instead, of the node or of all; what is under way stays.
     #[prost(bool, tag = "6")]
     pub fencing: bool,
+    /// Further resources, with no plan in between. Refused while a member runs release 0.2 or older.
+    #[prost(string, repeated, tag = "7")]
+    pub others: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CleanupReply {
     /// "resource on node" for every history that was dropped, "action of node" for every fencing.
     #[prost(string, repeated, tag = "1")]
     pub cleaned: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// False from release 0.2 and older, which ignore `others`.
+    #[prost(bool, tag = "2")]
+    pub covers_others: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FailRequest {

@@ -120,7 +120,7 @@ async fn clear_failure(host: &Host, request: &Element) -> Result<(), Failure> {
         failed_only: true,
         operation: text(request, "attr_clear_operation"),
         interval_ms: milliseconds(request, "attr_clear_interval")?,
-        fencing: false,
+        ..Default::default()
     };
     Ok(host.cluster.cleanup(cleanup).await?)
 }

@@ -208,7 +208,9 @@ impl Cluster for Service {
             }
         };
         match self.controller.ask(Wanted::Cleanup(request.into_inner()), REQUEST_TIMEOUT).await? {
-            Reply::Cleaned(cleaned) => Ok(Response::new(proto::CleanupReply { cleaned })),
+            Reply::Cleaned(cleaned) => {
+                Ok(Response::new(proto::CleanupReply { cleaned, covers_others: true }))
+            }
             other => Err(unexpected(&other)),
         }
     }

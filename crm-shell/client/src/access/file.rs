@@ -246,9 +246,13 @@ impl Access for FileAccess {
             self.store(&before, cib)?;
             return Ok(forgotten);
         }
-        let (resource, failed_only) = (&request.resource, request.failed_only);
-        let cleanup = Cleanup { resource, failed_only, ..Cleanup::default() };
-        let cleaned = StatusMut::new(&mut cib).clean_up_file(&request.node, &cleanup);
+        let proto::CleanupRequest { failed_only, interval_ms, ref operation, .. } = *request;
+        let mut cleaned = Vec::new();
+        for resource in std::iter::once(&request.resource).chain(&request.others) {
+            let cleanup =
+                Cleanup { resource, operation, interval_ms, failed_only, ..Cleanup::default() };
+            cleaned.extend(StatusMut::new(&mut cib).clean_up_file(&request.node, &cleanup));
+        }
         self.store(&before, cib)?;
         Ok(cleaned.iter().map(|(resource, node)| format!("{resource} on {node}")).collect())
     }

@@ -220,6 +220,7 @@ fn request(note: &Note) -> proto::CommitRequest {
         command: note.command.clone(),
         reason: note.reason.clone(),
         trial_s,
+        awaited: note.awaited.clone(),
         settles: note.settles,
         ..proto::CommitRequest::default()
     }
@@ -377,8 +378,25 @@ impl Access for LiveAccess {
     }
 
     fn cleanup(&mut self, request: &proto::CleanupRequest) -> Result<Vec<String>> {
-        let request = request.clone();
-        self.call(self.timeout, async |c| Ok(c.cleanup(request).await?.into_inner().cleaned))
+        let mut send = |request: proto::CleanupRequest| {
+            self.call(self.timeout, async |c| Ok(c.cleanup(request).await?.into_inner()))
+        };
+        // With a daemon or a member of an older release, each resource needs a request of its own.
+        let (mut cleaned, first) = match send(request.clone()) {
+            Ok(reply) if reply.covers_others => return Ok(reply.cleaned),
+            Ok(reply) => (reply.cleaned, None),
+            Err(AccessError::Refused(_)) if !request.others.is_empty() => {
+                (Vec::new(), Some(&request.resource))
+            }
+            Err(error) => return Err(error),
+        };
+        for resource in first.into_iter().chain(&request.others).cloned() {
+            cleaned.extend(
+                send(proto::CleanupRequest { resource, others: Vec::new(), ..request.clone() })?
+                    .cleaned,
+            );
+        }
+        Ok(cleaned)
     }
 
     fn fail(&mut self, request: &proto::FailRequest) -> Result<()> {

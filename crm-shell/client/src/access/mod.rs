@@ -131,6 +131,8 @@ pub struct Note {
     pub reason: String,
     /// The cluster takes it back after this time, unless it is confirmed.
     pub trial: Option<Duration>,
+    /// If these resources are up when that time ends, the cluster confirms the commit itself.
+    pub awaited: Vec<String>,
     /// The commit whose trial ends with this one.
     pub settles: Option<proto::Version>,
 }

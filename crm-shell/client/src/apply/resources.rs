@@ -84,10 +84,12 @@ impl Client<'_> {
         };
         scope.node.iter().try_for_each(|node| require_node(&configuration, node))?;
         let mut cleaned = Vec::new();
-        for resource in ids {
+        if let Some((resource, others)) = ids.split_first() {
+            let (resource, others) = (resource.clone(), others.to_vec());
             let node = scope.node.clone().unwrap_or_default();
-            let request = CleanupRequest { resource, node, failed_only, ..Default::default() };
-            cleaned.extend(cleanup(self.access, &cib, &request)?);
+            let request =
+                CleanupRequest { resource, others, node, failed_only, ..Default::default() };
+            cleaned = cleanup(self.access, &cib, &request)?;
         }
         if cleaned.is_empty() {
             self.note("there was nothing to clean up");

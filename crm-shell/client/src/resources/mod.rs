@@ -62,7 +62,8 @@ pub fn constraints(configuration: &Configuration, id: &str) -> Vec<serde_json::V
     configuration.listed(&objects, &configuration.style())
 }
 
-/// [`Access::cleanup`] for every primitive in the resource of the request.
+/// [`Access::cleanup`] for every primitive in the resources of the request, in one step. A plan that saw only one member of a
+/// group without its failures could move the group for nothing.
 ///
 /// # Errors
 /// See [`AccessError`].
@@ -71,11 +72,10 @@ pub fn cleanup(
     cib: &Element,
     request: &CleanupRequest,
 ) -> Result<Vec<String>> {
-    let mut cleaned = Vec::new();
-    for resource in primitives(cib, &request.resource) {
-        cleaned.extend(access.cleanup(&CleanupRequest { resource, ..request.clone() })?);
-    }
-    Ok(cleaned)
+    let named = std::iter::once(&request.resource).chain(&request.others);
+    let mut all = named.flat_map(|id| primitives(cib, id));
+    let resource = all.next().unwrap_or_default();
+    access.cleanup(&CleanupRequest { resource, others: all.collect(), ..request.clone() })
 }
 
 /// Applies a change to the current CIB and commits its configuration, again if another commit came first.

@@ -137,7 +137,7 @@ pub fn commit(call: &Call) -> Result<Reply> {
         Ok(forecast::of(&changeset.cib, &preview.outlook))
     })?;
     let (command, reason) = ("crm web: configure".into(), call.text("reason").into());
-    let note = Note { command, reason, trial, settles: None };
+    let note = Note { command, reason, trial, ..Note::default() };
     let terms = Terms { expected: Some(revision), note };
     connection.settings.force = call.flag("force");
     connection.with(|client| client.commit_changeset(&mut changeset, &terms))?;

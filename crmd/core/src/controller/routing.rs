@@ -9,6 +9,7 @@ use super::continuation;
 use super::coordinator::Round;
 use super::events::{Event, FencedNode};
 use super::fencing::Recorded;
+use super::membership::Capability;
 use super::remotes::{self, Remotes};
 use super::requests::{self, Answered};
 use super::{
@@ -360,7 +361,10 @@ impl Controller {
             Body::Forget(forget) if forget.fencing => {
                 fencing::clean_up_history(&mut cx.status(), from, &forget, out)
             }
-            Body::Forget(forget) => {
+            Body::Forget(mut forget) => {
+                if !cx.all_support(Capability::Release03) {
+                    forget.others.clear();
+                }
                 let released = leases::clean_up_holds(&mut cx.status(), &forget, out);
                 operations::on_cleanup(&mut cx.status(), from, &forget, released, out);
             }

@@ -87,6 +87,8 @@ struct WireCommit {
     reason: String,
     #[serde(default, skip_serializing_if = "is_zero")]
     trial_s: u32,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    awaited: Vec<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     settles: Option<(u64, u64)>,
 }
@@ -123,6 +125,7 @@ impl WireRecord {
                     node: note.node,
                     reason: note.reason,
                     trial_s: note.trial_s,
+                    awaited: note.awaited,
                     settles: note.settles.map(|v| (v.admin_epoch, v.epoch)),
                 };
                 (&entry.mark, Some(commit))
@@ -157,6 +160,7 @@ impl WireRecord {
                 reason: commit.reason,
                 time_ms: commit.time_ms,
                 trial_s: commit.trial_s,
+                awaited: commit.awaited,
                 settles: commit.settles.map(version),
             },
             mark,

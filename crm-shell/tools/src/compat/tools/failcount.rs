@@ -83,7 +83,7 @@ fn failcount(run: &mut Run<'_>) -> Done {
             failed_only: true,
             operation: operation.unwrap_or_default(),
             interval_ms,
-            fencing: false,
+            ..Default::default()
         };
         crm_client::resources::cleanup(run.access.as_mut(), &cib, &request)?;
         run.out.info(&format!("Cleaned up {resource} on {node}"));

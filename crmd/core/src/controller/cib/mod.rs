@@ -337,8 +337,8 @@ impl Cib {
         commit.merge &= env.all_support(Capability::MergedCommits);
         let entry = self.append(env, commit, &origin)?;
         let version = entry.version;
-        let mut text =
-            format!("configuration {version} by {}: {}", commit.author, entry.note.command);
+        let (revision, command) = (crate::revisions::name(version), &entry.note.command);
+        let mut text = format!("configuration revision {revision} by {}: {command}", commit.author);
         if !commit.reason.is_empty() {
             text.push_str(&format!(" ({})", commit.reason));
         }

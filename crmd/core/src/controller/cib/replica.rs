@@ -91,6 +91,8 @@ pub struct Note {
     pub time_ms: u64,
     /// It is reverted after this many seconds unless it is confirmed; 0 if it needs no confirmation.
     pub trial_s: u32,
+    /// The resources that confirm it by being up when that time ends.
+    pub awaited: Vec<String>,
     /// The earlier commit that this one confirms or reverts.
     pub settles: Option<Version>,
 }
@@ -104,6 +106,7 @@ impl Note {
             reason: commit.reason.clone(),
             time_ms: commit.time_ms,
             trial_s: commit.trial_s,
+            awaited: commit.awaited.clone(),
             settles: commit.settles.as_ref().map(|link| version_of(Some(link))),
         }
     }
@@ -121,6 +124,7 @@ impl Note {
             reason: self.reason.clone(),
             time_ms: self.time_ms,
             trial_s: self.trial_s,
+            awaited: self.awaited.clone(),
             settles: self.settles.map(link),
             patch,
             ..peer::Commit::default()

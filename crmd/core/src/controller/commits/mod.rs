@@ -188,6 +188,7 @@ impl Commits {
             command: request.command.clone(),
             reason: request.reason.clone(),
             trial_s: request.trial_s,
+            awaited: request.awaited.clone(),
             settles,
             ..Commit::default()
         };

@@ -16,7 +16,7 @@ use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Result as OpResult, Step};
 
 use super::describe::{describe, multiply_active};
-use super::graph::{limits, probe_before_leaving, probe_before_promoting};
+use super::graph::{limits, probe_before_leaving, probe_before_promoting, probe_before_restarting};
 use super::hold::Hold;
 use super::input::{self, has_lost_node, is_left_alone, misses_a_member, pending};
 use super::maintenance;
@@ -453,10 +453,9 @@ impl Coordinator {
         let summary =
             format!("{} action{}", graph.work(), if graph.work() == 1 { "" } else { "s" });
         let (described, duplicates) = (describe(&graph), multiply_active(&graph));
-        let mut executor = Executor::new(
-            probe_before_promoting(probe_before_leaving(remote::add_announcements(cx, graph))),
-            limits(cx.document()),
-        );
+        let graph =
+            probe_before_promoting(probe_before_leaving(remote::add_announcements(cx, graph)));
+        let mut executor = Executor::new(probe_before_restarting(graph), limits(cx.document()));
         let is_reduced = self.withhold_busy(cx, &mut executor)
             | withhold_absent(cx, &mut executor)
             | withhold_outdated_fencing(cx, &mut executor)

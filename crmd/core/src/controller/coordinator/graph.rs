@@ -1,6 +1,6 @@
 //! The limits and the extra ordering that the coordinator adds to the scheduler's graph.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crm_core::cib::Element;
 use crm_core::model::properties::Properties;
@@ -43,6 +43,41 @@ pub fn probe_before_promoting(mut graph: Graph) -> Graph {
     for (probe, promotion) in edges {
         graph.order(probe, promotion, Presence::Trigger);
     }
+    graph
+}
+
+/// A resource that is restarted in place stops only after the probes that its start waits for. Until those have reported, the
+/// plan takes their resources for stopped. If one is found running, as after a cleanup, the restart is never carried out.
+pub(super) fn probe_before_restarting(mut graph: Graph) -> Graph {
+    // A probe without inputs cannot be waiting for the stop.
+    let is_probe = |(ix, action): &(ActionIx, &Action)| {
+        action.operation == "monitor" && action.interval_ms() == 0 && graph.inputs(*ix).is_empty()
+    };
+    let probes: BTreeSet<ActionIx> = graph.included().filter(is_probe).map(|(ix, _)| ix).collect();
+    if probes.is_empty() {
+        return graph;
+    }
+    let mut actions = BTreeMap::new();
+    for (ix, action) in graph.included() {
+        if let Some((resource, node)) = action.resource.as_ref().zip(action.node.as_ref()) {
+            actions.insert((&*action.operation, &*resource.id, &*node.name), ix);
+        }
+    }
+    let mut edges = Vec::new();
+    for (&(operation, resource, node), &end) in &actions {
+        let resumption = match operation {
+            "stop" => "start",
+            "demote" => "promote",
+            _ => continue,
+        };
+        let mut open = Vec::from_iter(actions.get(&(resumption, resource, node)).copied());
+        let mut awaited = BTreeSet::new();
+        while let Some(ix) = open.pop() {
+            open.extend(graph.inputs(ix).into_iter().filter(|input| awaited.insert(*input)));
+        }
+        edges.extend(awaited.intersection(&probes).map(|probe| (*probe, end)));
+    }
+    edges.into_iter().for_each(|(probe, end)| graph.order(probe, end, Presence::Trigger));
     graph
 }
 

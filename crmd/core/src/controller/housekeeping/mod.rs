@@ -1,31 +1,29 @@
-//! Commits that the cluster makes when their time has come: it reverts a `commit confirmed` that was not confirmed,
+//! Commits that the cluster makes when their time has come: it settles a commit that was not confirmed,
 //! removes expired move and ban constraints, and starts resources that were stopped for a restart.
 //!
 //! Every member derives what is due from its own replica, and the coordinator does it. An unconfirmed commit is
 //! therefore reverted even if the node on which it was made has failed.
 
+mod confirmation;
 mod restarts;
 
 use std::time::Duration;
 
-use crm_api::proto::{CommitRequest, CommitTrial};
-use crm_core::cib::{Element, Patch, Version, impose, requests, restart};
-use crm_core::model::ownership::keep_records;
-use crm_messaging::proto::peer::{Commit, Link, Revision};
+use crm_api::proto::CommitTrial;
+use crm_core::cib::{Element, Patch, Version, requests, restart};
+use crm_messaging::proto::peer::{Commit, Revision};
 
 use super::commits::by_cluster;
 use super::context::Context;
 use super::events::Event;
-use super::membership::Capability;
 use super::outbox::Outbox;
 use super::replica::Chain;
-use crate::revisions::{name, shown_trial, version_of};
+use crate::revisions::{shown_trial, version_of};
+pub use confirmation::check_confirmation;
 pub use restarts::{abandon_if_read_only, forget_abandoned};
 
 /// How long a commit of the cluster may be in flight before it is made again.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
-/// The shortest and the longest confirmation timeout, in seconds.
-const CONFIRMATION_TIMEOUT_S: std::ops::RangeInclusive<u32> = 5..=7 * 86_400;
 
 /// What is due when. It is derived again after every commit.
 #[derive(Debug, Default)]
@@ -134,7 +132,7 @@ impl Housekeeping {
             return;
         }
         let (new, note) = match overdue {
-            Some(version) => revert(cx, version),
+            Some(version) => confirmation::settle(cx, version),
             None if has_expired => remove_expired(cx),
             None => finish_restarts(cx, &stopped),
         };
@@ -145,89 +143,10 @@ impl Housekeeping {
     }
 }
 
-/// Checks a client's commit that asks for confirmation, or that confirms or reverts an earlier one.
-pub fn check_confirmation(cx: &Context, request: &CommitRequest) -> Result<(), String> {
-    let mut unconfirmed = cx.replica().revisions().trials().map(|t| version_of(t.made.as_ref()));
-    if let Some(settled) = request.settles {
-        let settled =
-            Version { admin_epoch: settled.admin_epoch, epoch: settled.epoch, num_updates: 0 };
-        return match unconfirmed.any(|version| version == settled) {
-            true => Ok(()),
-            false => Err(format!(
-                "revision {} is not awaiting confirmation: it was already confirmed or rolled back. 'crm \
-                 configure history' shows which",
-                name(settled)
-            )),
-        };
-    }
-    if request.trial_s == 0 {
-        return Ok(());
-    }
-    if !CONFIRMATION_TIMEOUT_S.contains(&request.trial_s) {
-        return Err("the confirmation timeout must be between 5 seconds and 7 days".into());
-    }
-    if !cx.all_support(Capability::Eras) {
-        return Err(
-            "a node of an older release is in the cluster, and would not roll the commit back: upgrade it \
-             first, or commit without 'confirmed'"
-                .into(),
-        );
-    }
-    match unconfirmed.next() {
-        None => Ok(()),
-        Some(open) => Err(format!(
-            "revision {} still waits for its confirmation: 'crm configure confirm' keeps it, 'crm configure \
-             undo' rolls it back",
-            name(open)
-        )),
-    }
-}
-
 fn finish_restarts(cx: &Context, ids: &[&str]) -> (Element, Commit) {
     let mut new = cx.document().clone();
     ids.iter().for_each(|id| restart::finish(&mut new, id));
     (new, by_cluster(format!("crmd: finish the restart of {}", ids.join(", "))))
-}
-
-/// Reverts a commit, and keeps later ones. Objects that both have changed return to their state before the reverted
-/// commit, which is known to work.
-fn revert(cx: &Context, version: Version) -> (Element, Commit) {
-    let (replica, cib) = (cx.replica(), cx.document());
-    let mut new = cib.clone();
-    let mut command = format!("crmd: revision {} was not confirmed in time", name(version));
-    match replica.revisions().around(cib, replica.chain(), version) {
-        Ok((before, after)) => {
-            let configuration = |cib: &Element| {
-                cib.child("configuration").cloned().unwrap_or_else(|| Element::new("configuration"))
-            };
-            let [mut old, tried, current] = [&before, &after, cib].map(configuration);
-            let (mut merged, conflicts) = impose(&tried, &current, &old);
-            for reverted in [&mut merged, &mut old] {
-                keep_records(&current, reverted);
-            }
-            *new.child_or_insert("configuration") = merged;
-            if let Some(schema) = before.attr("validate-with")
-                && after.attr("validate-with") != Some(schema)
-            {
-                new.set_attr("validate-with", schema);
-            }
-            if !conflicts.is_empty() {
-                command.push_str(&format!(
-                    "; later changes of {} are reverted too",
-                    conflicts.join(", ")
-                ));
-            }
-            if !replica.would_take(&new) {
-                // The later commits are invalid without the reverted one.
-                *new.child_or_insert("configuration") = old;
-                command.push_str("; everything is as it was before it");
-            }
-        }
-        Err(why) => command.push_str(&format!(", and cannot be rolled back: {why}")),
-    }
-    let settles =
-        Link { admin_epoch: version.admin_epoch, epoch: version.epoch, ..Link::default() };
-    (new, Commit { settles: Some(settles), ..by_cluster(command) })
 }
 
 fn remove_expired(cx: &Context) -> (Element, Commit) {

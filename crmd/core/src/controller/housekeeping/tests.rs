@@ -1,3 +1,5 @@
+use crm_api::proto::CommitRequest;
+
 use super::*;
 use crate::controller::testing::*;
 

@@ -177,8 +177,8 @@ pub fn clean_up_holds(
     if forget.request == 0 || !cx.all_support(Capability::Release02) {
         return cleaned;
     }
-    let asked = &forget.resource;
-    let is_selected = |id: &str| asked.is_empty() || asked == id || asked == base(id);
+    let asked = || std::iter::once(&forget.resource).chain(&forget.others);
+    let is_selected = |id: &str| asked().any(|it| ["", id, base(id)].contains(&it.as_str()));
     let nodes =
         cx.nodes().iter().filter(|(_, name)| forget.node.is_empty() || forget.node == **name);
     let nodes: Vec<NodeId> = nodes.map(|(node, _)| *node).collect();

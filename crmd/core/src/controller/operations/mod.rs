@@ -207,7 +207,7 @@ pub fn on_cleanup(
     let mut nodes: BTreeMap<Host, String> = members.chain(remote::cleanable(cx, forget)).collect();
     nodes.retain(|_, name| forget.node.is_empty() || forget.node == *name);
     let cleanup = Cleanup {
-        resource: &forget.resource,
+        resource: "",
         operation: &forget.operation,
         interval_ms: forget.interval_ms,
         failed_only: forget.failed_only,
@@ -216,9 +216,11 @@ pub fn on_cleanup(
         as_release_02: !cx.all_support(Capability::Release03),
     };
     let is_changed = cx.update(|status| {
-        for node in nodes.keys() {
-            cleaned
-                .extend(status.clean_up(node, &cleanup).into_iter().map(|id| (node.clone(), id)));
+        for resource in std::iter::once(&forget.resource).chain(&forget.others) {
+            for node in nodes.keys() {
+                let ids = status.clean_up(node, &Cleanup { resource, ..cleanup });
+                cleaned.extend(ids.into_iter().map(|id| (node.clone(), id)));
+            }
         }
     });
     let mut erased = if forget.counts_only { Vec::new() } else { cleaned.clone() };

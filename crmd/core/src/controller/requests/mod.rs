@@ -14,6 +14,7 @@ use crm_messaging::proto::peer::{Answer, Ask, AskFence, Failure, Fenced, Finding
 
 use super::context::Context;
 use super::fencing::same_purpose;
+use super::membership::Capability;
 use super::outbox::Outbox;
 use super::roster::removed;
 use super::{Refusal, Reply, RequestId};
@@ -118,11 +119,16 @@ impl Requests {
                 format!("node '{}' is not known", cleanup.node),
             );
         }
+        if !cleanup.others.is_empty() && !cx.all_support(Capability::Release03) {
+            let why = "a member runs an older release, which cleans up one resource at a time";
+            return out.refuse(client, Refusal::NotNow, why.to_string());
+        }
         let request = out.next_request();
         self.cleanups.insert(request, client);
         out.send(Body::Forget(Forget {
             request,
             resource: cleanup.resource,
+            others: cleanup.others,
             node: cleanup.node,
             failed_only: cleanup.failed_only,
             operation: cleanup.operation,

@@ -70,6 +70,26 @@ fn what_nobody_confirms_is_taken_back_and_the_rest_is_kept() {
 }
 
 #[test]
+fn a_commit_that_awaits_resources_stays_only_if_they_are_up() {
+    for (rc, left, note) in [
+        (0, &["a"][..], "crmd: the resources are up, so revision 2 stays"),
+        (1, &[], "crmd: a did not come up after revision 2"),
+    ] {
+        let mut n = at_rest();
+        n.client(
+            1,
+            committed(proto::CommitRequest { awaited: vec!["a".into()], ..resource("a", 60) }),
+        );
+        n.stored(2);
+        n.planned(one("start", None));
+        n.ended(0, rc);
+        wait(&mut n, 61);
+        assert_eq!((&configured(&n)[..], &*newest(&n).1), (left, note));
+        assert_eq!(n.controller.state_reply().trials, []);
+    }
+}
+
+#[test]
 fn what_is_confirmed_stays() {
     let mut n = at_rest();
     n.client(1, committed(resource("a", 60)));

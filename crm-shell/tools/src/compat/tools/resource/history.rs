@@ -30,7 +30,7 @@ pub(super) fn cleanup(run: &mut Run<'_>) -> Done {
         failed_only: run.options.has("cleanup"),
         operation: run.options.last("operation").unwrap_or_default().to_string(),
         interval_ms,
-        fencing: false,
+        ..Default::default()
     };
     let cleaned = crm_client::resources::cleanup(run.access.as_mut(), &cib, &request)?;
     if run.access.is_live() {

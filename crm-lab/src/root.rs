@@ -73,7 +73,12 @@ pub(crate) fn prepare(root: &Path, name: &str, files: &Files) -> Result<()> {
         farm("usr/sbin", root, brings)?;
     }
     farm("usr/lib", root, |n| OWN_LIB.contains(&n))?;
-    farm("etc", root, |n| OWN_ETC.contains(&n))?;
+    let read = |path| fs::read_to_string(path).unwrap_or_default();
+    let groups = without_unmapped_clients(&read("/etc/group"), &read("/proc/self/gid_map"));
+    farm("etc", root, |n| OWN_ETC.contains(&n) || (n == "group" && groups.is_some()))?;
+    if let Some(groups) = groups {
+        fs::write(root.join("etc/group"), groups).doing("writing /etc/group")?;
+    }
     fs::write(root.join("etc/hostname"), format!("{name}\n")).doing("writing the host name")?;
     fs::write(root.join(PROGRAM), "").doing("making room for the program")?;
     for (path, (mode, content)) in files {
@@ -86,6 +91,18 @@ pub(crate) fn prepare(root: &Path, name: &str, files: &Files) -> Result<()> {
             .doing(format!("setting the mode of {}", target.display()))?;
     }
     Ok(())
+}
+
+/// The machine's groups without `haclient`, if the user namespace cannot use that one. A daemon of release 0.1 does not
+/// start if it finds the group and cannot give its socket to it.
+fn without_unmapped_clients(groups: &str, gid_map: &str) -> Option<String> {
+    let entry = groups.lines().find(|line| line.starts_with("haclient:"))?;
+    let id: u64 = entry.split(':').nth(2)?.parse().ok()?;
+    let maps = |range: &str| {
+        let numbers: Vec<u64> = range.split_whitespace().filter_map(|it| it.parse().ok()).collect();
+        matches!(numbers[..], [first, _, count] if (first..first + count).contains(&id))
+    };
+    (!gid_map.lines().any(maps)).then(|| groups.replacen(&format!("{entry}\n"), "", 1))
 }
 
 /// Links every entry of the machine's `/tree` into the host's, but for the host's own.
@@ -218,4 +235,18 @@ fn read_only(at: &Path) -> Result<()> {
         .fold(MsFlags::MS_BIND | MsFlags::MS_REMOUNT | MsFlags::MS_RDONLY, |all, (_, f)| all | f);
     mount(None::<&str>, at, None::<&str>, flags, None::<&str>)
         .doing(format!("making {} read-only", at.display()))
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_clients_group_is_hidden_only_if_it_is_not_mapped() {
+        let groups = "root:x:0:\nhaclient:x:120:\n";
+        assert_eq!(
+            super::without_unmapped_clients(groups, "0 1000 1\n").as_deref(),
+            Some("root:x:0:\n")
+        );
+        assert_eq!(super::without_unmapped_clients(groups, "0 0 65536\n"), None);
+        assert_eq!(super::without_unmapped_clients("root:x:0:\n", "0 1000 1\n"), None);
+    }
 }

@@ -98,8 +98,12 @@ fn convert_pasted_dump(session: &mut Session, statement: &mut Statement) -> Outc
     if !session.interactive || !is_dump || open(session)?.now.schema() < SchemaVersion(3, 0) {
         return Ok(());
     }
-    let (defaults, changes) = legacy::todays_properties(std::iter::once(statement));
+    let (defaults, changes) = legacy::todays_properties(std::iter::once(&mut *statement));
     changes.into_iter().for_each(|change| session.note(change));
+    if session.access.is_live() {
+        statement.element.retain(|pair| pair.attr("name") != Some(VERSION));
+        session.note(format!("property {VERSION} is left out: the cluster writes it itself"));
+    }
     for (kind, name, value) in defaults {
         let pair = Element::new("nvpair").with("name", name).with("value", value);
         let mut set = Statement::new(kind, Element::new(kind.tag()).with_child(pair));
@@ -243,7 +247,12 @@ pub fn finish(session: &mut Session) -> Outcome {
         session.editor = None;
         return Ok(());
     }
-    flush(session)
+    flush(session)?;
+    if session.editor.as_ref().is_some_and(|editor| editor.is_previewed && editor.is_changed()) {
+        session
+            .note("nothing was committed after the dry run; only 'commit' would apply the changes");
+    }
+    Ok(())
 }
 
 /// Prints the side effects of a change.

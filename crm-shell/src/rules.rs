@@ -141,7 +141,7 @@ pub fn check_options(level: Level, call: &Call<'_>) -> Outcome {
             matches!(option, "--help" | "-h") && matches!(command.name, "property" | "help");
         let is_left_to_command = is_among(OWN_PARSER, level, command) && option != DRY_RUN;
         if word.quoted
-            || is_free(at)
+            || (is_free(at) && !matches!(option, DRY_RUN | "--dryrun"))
             || is_help
             || is_left_to_command
             || !is_option(option, !is_statement)
@@ -161,7 +161,7 @@ pub fn check_options(level: Level, call: &Call<'_>) -> Outcome {
 fn unknown(command: &Command, option: &str) -> Message {
     let help = match (option, nearest(option, listed(command.usage).map(|(name, _)| name))) {
         (DRY_RUN, _) => "to preview a change, use 'configure commit --dry-run', 'apply --dry-run' or a shadow CIB".into(),
-        ("-w" | "--wait" | "-F" | "--force" | "-y" | "--yes", _) => format!("put it before the command: crm {option} ..."),
+        ("--json" | "-w" | "--wait" | "-F" | "--force" | "-y" | "--yes", _) => format!("put it before the command: crm {option} ..."),
         (_, Some(near)) => format!("did you mean {near}?"),
         (_, None) => format!("usage: {}", command.usage),
     };

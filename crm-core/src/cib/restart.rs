@@ -40,17 +40,28 @@ fn has_request(resource: &Element) -> bool {
 pub fn request(resource: &mut Element) {
     resource.children_mut().filter(|child| is_resource(child)).for_each(request);
     let id = format!("{PREFIX}{}", resource.id().unwrap_or_default());
+    put_request(resource, &id, "INFINITY");
+    // This value also removes what sets of a higher rank have said.
+    let resets = |pair: &Element| {
+        is_role(pair) && pair.attr("value").is_some_and(|it| it.eq_ignore_ascii_case("#default"))
+    };
+    if resource.children_named("meta_attributes").flat_map(Element::children).any(resets) {
+        put_request(resource, &format!("{id}.last"), "-INFINITY");
+    }
+}
+
+fn put_request(resource: &mut Element, id: &str, score: &str) {
     let pair = Element::new("nvpair")
         .with("id", format!("{id}-{ROLE}"))
         .with("name", ROLE)
         .with("value", "Stopped");
-    match resource.find_child_mut(|set| set.id() == Some(&id)) {
+    match resource.find_child_mut(|set| set.id() == Some(id)) {
         Some(set) => {
             set.retain(|pair| !is_role(pair));
             set.push(pair);
         }
         None => {
-            let set = Element::new("meta_attributes").with("id", &id).with("score", "INFINITY");
+            let set = Element::new("meta_attributes").with("id", id).with("score", score);
             resource.push(set.with_child(pair));
         }
     }

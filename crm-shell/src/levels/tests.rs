@@ -3,6 +3,7 @@
 mod apply;
 mod batches;
 mod files;
+mod mistakes;
 
 use crm_client::access::FileAccess;
 use crm_language::agents::Installed;

@@ -16,6 +16,7 @@ const SCENES: &[Scene] = &[
     scene("every_command_acts_on_every_kind_of_resource", resources::every_kind),
     scene("a_restart_is_completed_and_reports_its_result", resources::restart),
     scene("mistakes_are_refused_and_change_nothing", resources::mistakes),
+    scene("a_cleanup_disturbs_nothing_that_is_healthy", resources::cleanups),
     scene("two_nodes_are_stopped_renamed_rekeyed_and_patched", cluster::two_nodes),
     scene("three_nodes_are_stopped_renamed_rekeyed_and_patched", cluster::three_nodes),
     scene("a_stop_is_completed_after_a_crash_of_the_daemon", cluster::crash_during_stop),
@@ -55,7 +56,8 @@ const REBOOT: &str = "#!/bin/sh\ntouch /srv/reboot\n";
 
 /// The tests of this suite.
 pub fn cases() -> Vec<Case> {
-    const HOSTS: [&[&str]; 7] = [
+    const HOSTS: [&[&str]; 8] = [
+        &["c1", "c2"],
         &["k1", "k2"],
         &["r1"],
         &["v1", "v2"],

@@ -185,6 +185,17 @@ pub fn restart(stage: &Stage) -> Result<(), Failed> {
     assert_eq!(actions(stage, &["r1"])?, ["stop p r1"]);
     stage.sh("r1", "crm resource restart p")?;
     assert_eq!(actions(stage, &["r1"])?, ["start p r1"]);
+    stage.sh("r1", "crm resource meta p set target-role '#default' && crm resource restart p")?;
+    assert_eq!(actions(stage, &["r1"])?, ["start p r1", "stop p r1"]);
+    prints(
+        stage,
+        "r1",
+        "crm crm_resource -r p -p deployed -v 1 2>&1",
+        "\"deployed\" is not known",
+    )?;
+    assert_eq!(actions(stage, &["r1"])?, ["start p r1", "stop p r1"]);
+    stage.sh("r1", "crm configure tag t p && crm -w resource stop t && crm resource restart t")?;
+    assert_eq!(actions(stage, &["r1"])?, ["start p r1", "stop p r1"]);
     stage.sh("r1", "touch /srv/fail-stop-p")?;
     refuses(stage, "r1", "crm resource restart p", "p has failed on r1")?;
     refuses(stage, "r1", "crm cluster stop --all", "could not stop p on r1")?;
@@ -230,6 +241,13 @@ pub fn mistakes(stage: &Stage) -> Result<(), Failed> {
     prints(
         stage,
         "v1",
+        "crm resource ban b v2 && crm resource clear g",
+        "cli-ban-b-on-v2 still applies to g",
+    )?;
+    prints(stage, "v1", "crm -F resource clear g", "removed cli-ban-b-on-v2")?;
+    prints(
+        stage,
+        "v1",
         "crm maintenance on g && crm maintenance off",
         "g is still in maintenance",
     )?;
@@ -250,4 +268,28 @@ pub fn mistakes(stage: &Stage) -> Result<(), Failed> {
     )?;
     stage.sh("v1", "test ! -e /tmp/new && rm -rf /etc/corosync")?;
     refuses(stage, "v1", &format!("{bare} crm cluster start"), "'crm cluster join'")
+}
+
+pub fn cleanups(stage: &Stage) -> Result<(), Failed> {
+    let hosts = &["c1", "c2"];
+    stage.up(hosts)?;
+    stage.configure(
+        "c1",
+        "property stonith-enabled=false\nprimitive db ocf:crm:Stateful\nclone dbs db meta promotable=true notify=true\n\
+         primitive address ocf:test:Recorded\ncolocation with inf: address dbs:Promoted\n\
+         order after Mandatory: dbs:promote address:start\n\
+         primitive a ocf:test:Recorded\nprimitive b ocf:test:Recorded\ngroup g a b meta migration-threshold=1\n\
+         location home g 100: c1\nlocation away g 50: c2",
+    )?;
+    let recorded = actions(stage, hosts)?;
+    assert!(recorded.iter().any(|line| line.starts_with("start address")), "{recorded:?}");
+    stage.sh("c1", "crm resource refresh db")?;
+    assert_eq!(actions(stage, hosts)?, [""; 0], "the address stays up");
+    // With only the first member's failure gone, the group would move to c2.
+    stage.sh("c1", "crm maintenance on && crm resource failcount a set c2 1 && crm resource failcount b set c1 1")?;
+    stage.sh("c1", "crm -w maintenance off")?;
+    actions(stage, hosts)?;
+    stage.sh("c1", "crm resource cleanup g")?;
+    assert_eq!(actions(stage, hosts)?, ["start b c1"]);
+    refuses(stage, "c1", "crm crm_resource -r a --force-stop -N c2", "not on c2")
 }

@@ -20,6 +20,10 @@ fn how_it_ends(id: &str, lifetime: Option<&Lifetime>) -> String {
     format!("{until}; 'resource clear {id}' removes the constraint")
 }
 
+fn is_ban(constraint: &str) -> bool {
+    constraint.starts_with("cli-ban-")
+}
+
 fn is_on(cib: &Element, id: &str, node: &str, promoted: bool) -> bool {
     let places = Places::of(cib).running(id);
     places.iter().any(|place| place.node == node && (place.promoted || !promoted))
@@ -49,10 +53,11 @@ impl Client<'_> {
             };
             // A ban on the target would win, and so might an earlier move of another member of its group.
             let family = relatives(now, &id);
-            let is_ban = |name: &String| name.starts_with("cli-ban-");
             let mut stale = leftovers(now, &family, None);
             stale.retain(|name| !is_ban(name) && *name != preference_id(&id));
-            stale.extend(leftovers(now, &family, Some(node)).into_iter().filter(is_ban));
+            stale.extend(
+                leftovers(now, &family, Some(node)).into_iter().filter(|name| is_ban(name)),
+            );
             now.delete(&stale)?;
             now.put_constraint(constraint(&id, node, false, role, lifetime.map(Lifetime::end)));
             let arrives = !is_live || {
@@ -155,12 +160,14 @@ impl Client<'_> {
     }
 
     pub(super) fn clear(&mut self, id: &str, node: Option<&str>, terms: &mut Terms) -> Result<()> {
-        let (removed, kept) = self.change(terms, |_, _, now| {
+        let (removed, kept) = self.change(terms, |this, _, now| {
             let ids = targets(now, id)?;
-            let inside: Vec<String> =
-                ids.iter().flat_map(|id| with_members(now, &owner(now, id))).collect();
+            let owners: Vec<String> = ids.iter().map(|id| owner(now, id)).collect();
+            let inside: Vec<String> = owners.iter().flat_map(|id| with_members(now, id)).collect();
             let around: Vec<String> = ids.iter().flat_map(|id| relatives(now, id)).collect();
-            let removed = leftovers(now, &inside, node);
+            let (mut removed, own) = (leftovers(now, &inside, node), leftovers(now, &owners, node));
+            // The move of a member has moved the whole group. Its ban is a decision about that member.
+            removed.retain(|name| this.settings.force || !is_ban(name) || own.contains(name));
             now.delete(&removed)?;
             Ok((removed, leftovers(now, &around, node)))
         })?;
@@ -170,7 +177,9 @@ impl Client<'_> {
         }
         if !kept.is_empty() {
             let kept = kept.join(", ");
-            self.warn(format!("{kept} still applies to {id} through its group; clear the group"));
+            self.warn(format!(
+                "{kept} still applies to {id}; clear the resource that it names, or run 'crm -F resource clear' for the whole group"
+            ));
         }
         Ok(())
     }

@@ -60,11 +60,6 @@ impl Client<'_> {
                 let restart = Restart::prepare(&cib, &owner(&configuration, &id));
                 let restart = restart.map_err(|why| Reason::new(why).about(name))?;
                 if !restart.was_running() {
-                    // Only a tag stands for resources with other names.
-                    if id != *name {
-                        notes.push(format!("skipping {id} of the tag {name}: it is not running"));
-                        continue;
-                    }
                     notes
                         .push(format!("{id} is not running; starting it with target-role=Started"));
                 }

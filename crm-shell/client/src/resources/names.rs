@@ -56,7 +56,9 @@ pub fn require_node(configuration: &Configuration, name: &str) -> Result<()> {
         return Ok(());
     }
     let names = configuration.all_node_names();
-    let nearest = nearest(name, names.iter().map(String::as_str)).map(str::to_string);
+    let is_same_host = |it: &&str| it.split('.').next() == name.split('.').next();
+    let names = || names.iter().map(String::as_str);
+    let nearest = names().find(is_same_host).or_else(|| nearest(name, names())).map(str::to_string);
     Err(Error::NoSuchNode { name: name.into(), nearest })
 }
 

@@ -29,5 +29,6 @@ pub fn new_findings(
         let known = findings(before, after);
         found.retain(|finding| known.iter().all(|old| old.text != finding.text));
     }
+    found.iter_mut().for_each(|finding| finding.blocks &= !finding.is_tolerated_alone);
     found
 }

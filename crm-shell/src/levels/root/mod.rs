@@ -181,7 +181,7 @@ pub const COMMANDS: &[Command] = &[
     .help(crate::assess::HELP),
     Command::new(
         "apply",
-        "apply [--dry-run] [--prune] [--no-disruption] [--wait] [--rollback-on-failure[=<time>]] [--reason <text>] <file> ... | apply --export",
+        "apply [--dry-run] [--json] [--prune] [--no-disruption] [--wait] [--rollback-on-failure[=<time>]] [--reason <text>] <file> ... | apply --export",
         "make the configuration match files, in one commit",
         (1, None),
         &[Argument::File],

@@ -143,3 +143,29 @@ fn an_export_has_only_configuration_and_applies_without_a_change() {
     assert!(status == 0 && said.contains("DB_REPLICATION_PASSWD is not set"), "{said}");
     shell.is_unchanged_by(&file.replace("${env:DB_REPLICATION_PASSWD}", "${file:password}"));
 }
+
+#[test]
+fn a_secret_may_be_part_of_a_value_and_a_malformed_one_is_refused() {
+    let mut shell = Shell::with_stack();
+    let app = |value: &str| format!("primitive app ocf:heartbeat:Dummy params fake=\"{value}\"");
+    let (status, said) = shell.apply("", &app("db://${USER}:${file:password}@host"));
+    assert!(status == 0 && !said.contains("s3cret"), "{said}");
+    assert!(shell.stored().contains("db://${USER}:s3cret word@host"));
+    for wrong in ["${ENV:HOME}", "${file:password"] {
+        assert_eq!(shell.apply("", &app(wrong)).0, 1, "{wrong}");
+    }
+}
+
+#[test]
+fn every_hold_is_listed_and_contradictions_are_reported() {
+    let mut shell = Shell::with_stack();
+    assert_eq!(shell.batch("node standby n1\nresource ban web n1").0, 0);
+    let (_, said) = shell.apply("--json", "property batch-limit=1\nproperty batch-limit=9");
+    for part in [
+        "\"standby=on of the node n1\"",
+        "\"location cli-ban-web-on-n1\"",
+        "batch-limit is set twice",
+    ] {
+        assert!(said.contains(part), "{part}: {said}");
+    }
+}

@@ -28,6 +28,13 @@ fn only_an_explicit_commit_applies_what_a_dry_run_has_shown() {
             .into_iter()
             .filter(|id| cib.contains(&format!("<primitive id=\"{id}\"")));
         assert_eq!((status, &*Vec::from_iter(found).join(" ")), (0, expected), "{lines}: {said}");
+        let is_left_out =
+            lines.ends_with("--dry-run") || lines.ends_with(&format!("--dry-run;{q}"));
+        assert_eq!(
+            said.contains("nothing was committed after the dry run"),
+            is_left_out,
+            "{lines}: {said}"
+        );
     }
 }
 

@@ -45,6 +45,16 @@ fn rename_in(element: &mut Element, configuration: &Element, old: &str, new: &st
     {
         element.set_attr(name, new);
     }
+    // The MySQL agent's record begins with the name of the primary.
+    let recorded = element.attr("name").and_then(|name| name.strip_suffix("-primary"));
+    let agent = recorded.and_then(|id| configuration.find_id(id)?.attr("type"));
+    if let Some(rest) = element.attr("value").and_then(|value| value.strip_prefix(old))
+        && agent == Some("mysql")
+        && (rest.is_empty() || rest.starts_with(' '))
+    {
+        let value = format!("{new}{rest}");
+        element.set_attr("value", value);
+    }
     // `resource move` finds a ban by its id.
     let ban = element.id().filter(|id| id.starts_with("cli-ban-"));
     if let Some(stem) = ban.and_then(|id| id.strip_suffix(&format!("-on-{old}"))) {
@@ -164,6 +174,24 @@ mod tests {
             ["db", "n1"]
         );
         assert_eq!(device("fence_sbd", &[("pcmk_host_list", "n1 n2")]), ["db n2"]);
+    }
+
+    #[test]
+    fn the_record_of_a_mysql_primary_changes() {
+        let renamed = |agent: &str, record: &str| {
+            let text = format!(
+                "<configuration><crm_config><cluster_property_set id='s'><nvpair id='r' name='db-primary' value='{record}'/>\
+                 </cluster_property_set></crm_config><resources><primitive id='db' type='{agent}'/></resources></configuration>"
+            );
+            let mut configuration = crm_core::cib::parse(&text).unwrap();
+            rename(&mut configuration, "n1", "one");
+            configuration.find_id("r").unwrap().attr("value").unwrap().to_owned()
+        };
+        assert_eq!(renamed("mysql", "n1 async 1 0-1-5"), "one async 1 0-1-5");
+        assert_eq!(
+            [renamed("mysql", "n1"), renamed("mysql", "n10"), renamed("Dummy", "n1")],
+            ["one", "n10", "n1"]
+        );
     }
 
     #[test]

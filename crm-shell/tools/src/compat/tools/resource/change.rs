@@ -246,12 +246,17 @@ fn change(
 }
 
 /// Refuses a value that `crm configure` would refuse.
-fn validate(run: &Run<'_>, before: &Element, after: &Element, id: &str) -> Result<(), Failure> {
+fn validate(run: &mut Run<'_>, before: &Element, after: &Element, id: &str) -> Result<(), Failure> {
     let (before, after) = (Configuration::new(before), Configuration::new(after));
     let findings = new_findings(&before, &after, id, &mut Installed::new(run.carried));
     match findings.iter().find(|finding| finding.blocks) {
         Some(finding) => Err(usage(NAME, &format!("{} (use --force to override)", finding.text))),
-        None => Ok(()),
+        None => {
+            let tolerated = findings.iter().filter(|finding| finding.is_tolerated_alone);
+            tolerated
+                .for_each(|finding| run.out.error(&format!("{NAME}: warning: {}", finding.text)));
+            Ok(())
+        }
     }
 }
 

@@ -112,11 +112,15 @@ class Hosts(Stage):
                     return self.activity()
             raise Stuck('the cluster does not come to rest')
 
+        def unfinished() -> int:
+            """A monitor that hangs until it is killed leaves no result in the journal, but has consequences."""
+            return sum(call.result == 'unfinished' for call in self.journal.calls.values())
+
         while True:
-            before, began = reach(), uptime()
+            before, began, killed = reach(), uptime(), unfinished()
             while uptime() < began + seconds and self.activity() == before:
                 time.sleep(2 * POLL)
-            if self.activity() == before and reach() == before:
+            if self.activity() == before and reach() == before and unfinished() <= killed:
                 return began
 
     def settle(self, seconds: float = WINDOW) -> float:

@@ -269,6 +269,13 @@ impl Graph {
         }
     }
 
+    /// Makes an action a pseudo action: nobody carries it out, and what waits for it proceeds.
+    pub fn waive(&mut self, ix: ActionIx) {
+        if let Some(action) = self.actions.node_weight_mut(ix) {
+            (action.kind, action.resource) = (ActionKind::Pseudo, None);
+        }
+    }
+
     /// The action at `ix`; `None` if `ix` is not of this graph.
     pub fn get(&self, ix: ActionIx) -> Option<&Action> {
         self.actions.node_weight(ix)

@@ -143,6 +143,34 @@ fn a_machine_keeps_running_on_a_target_in_maintenance_when_its_source_is_lost() 
     assert_eq!((w.runs_where("vm"), w.starts("vm")), (vec![N1], starts));
 }
 
+#[test]
+fn a_source_in_maintenance_gets_its_stop_afterwards_and_holds_nothing_up() {
+    let awaits_stop = |w: &World| {
+        let on_source = history::resource(w.coordinator().replica().cib(), N2, "vm");
+        on_source.is_some_and(|history| history.operations().any(|op| op.name() == "migrate_to"))
+    };
+    let set_maintenance = |w: &mut World, value| {
+        w.change(N1, |it| set_node_attribute(it, "n2", "maintenance", value));
+        w.rest();
+    };
+    let mut w = cluster(3, Fencing::Power, Arrival::Late, N2);
+    // The commit has to overtake the result of `migrate_from`, whose duration is random.
+    let is_interrupted = (0..10).any(|_| {
+        set_maintenance(&mut w, None);
+        migrate(&mut w, N2);
+        w.change(N1, |configuration| send_to(configuration, N3));
+        w.gets_to(5_000, |w| w.is_pending(N3, "migrate_from", "vm"));
+        set_maintenance(&mut w, Some("true"));
+        awaits_stop(&w)
+    });
+    assert!(is_interrupted);
+    w.change(N1, |configuration| send_to(configuration, N1));
+    w.rest();
+    assert_eq!((w.runs_where("vm"), awaits_stop(&w)), (vec![N1], true));
+    set_maintenance(&mut w, None);
+    assert_eq!((w.runs_where("vm"), awaits_stop(&w)), (vec![N1], false));
+}
+
 /// The source stops the machine when it loses quorum. The target is in maintenance, and returns after its lease.
 #[test]
 fn a_target_in_maintenance_is_probed_when_it_returns() {

@@ -433,7 +433,7 @@ impl Coordinator {
             }));
             number
         };
-        let graph = match self.planner.finish(cx, planned) {
+        let mut graph = match self.planner.finish(cx, planned) {
             Some(Ok(graph)) => graph,
             Some(Err(error)) => {
                 announce(
@@ -450,13 +450,15 @@ impl Coordinator {
         if graph.is_empty() {
             return;
         }
+        let has_waived = maintenance::waive(cx, &mut graph);
         let summary =
             format!("{} action{}", graph.work(), if graph.work() == 1 { "" } else { "s" });
         let (described, duplicates) = (describe(&graph), multiply_active(&graph));
         let graph =
             probe_before_promoting(probe_before_leaving(remote::add_announcements(cx, graph)));
         let mut executor = Executor::new(probe_before_restarting(graph), limits(cx.document()));
-        let is_reduced = self.withhold_busy(cx, &mut executor)
+        let is_reduced = has_waived
+            | self.withhold_busy(cx, &mut executor)
             | withhold_absent(cx, &mut executor)
             | withhold_outdated_fencing(cx, &mut executor)
             | maintenance::withhold(cx, &mut executor)

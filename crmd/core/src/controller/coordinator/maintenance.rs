@@ -1,10 +1,11 @@
 //! What a plan has to omit because of a node in maintenance, or one that the scheduler is shown as such.
 //!
-//! The scheduler plans as Pacemaker's does, which is unsafe in two cases:
+//! The scheduler plans as Pacemaker's does, which is unsafe in three cases:
 //!
 //! - After a split brain or a failed migration, a resource may be active on such a node and on another. It is then unmanaged on both, but what
 //!   it depends on would still be stopped (R5), and the other node could leave with the resource running (D6).
 //! - If the source of a live migration is lost, the resource would be stopped on the target even in maintenance (R6).
+//! - The stop that concludes a migration would run on its source even in maintenance (R6).
 
 use std::collections::BTreeSet;
 
@@ -14,7 +15,7 @@ use crm_core::model::status::history::base;
 use crm_core::model::status::{self, holds};
 use crm_core::scheduler::model::{Cluster, Resource};
 use crm_core::scheduler::{self, Input};
-use crm_core::transition::{Action, ActionKind, Executor};
+use crm_core::transition::{Action, ActionIx, ActionKind, Executor, Graph};
 
 use super::input::{is_left_alone, scheduler_input};
 use crate::controller::cib::configuration::node_entries;
@@ -31,8 +32,42 @@ pub(super) fn withhold(cx: &Context, executor: &mut Executor) -> bool {
     let document = scheduler_input(cx);
     let input = Input::new(&document, cx.moment());
     let cluster = scheduler::status(&input);
-    withhold_on_targets(cx, &cluster, executor)
+    let on_sources: Vec<_> =
+        concluding_stops(&cluster, executor.graph(), true).map(|(_, stop)| stop.id).collect();
+    omit(executor, |action| on_sources.contains(&action.id))
+        | withhold_on_targets(cx, &cluster, executor)
         | withhold_for_duplicates(cx, cluster, &input, executor)
+}
+
+/// Postpones the stop on a source that the resource has left, without holding up its recovery or a further move. Returns
+/// whether there is any.
+pub(super) fn waive(cx: &Context, graph: &mut Graph) -> bool {
+    if !may_leave_a_node_alone(cx) || !graph.included().any(|(_, action)| is_stop(action)) {
+        return false;
+    }
+    let document = scheduler_input(cx);
+    let cluster = scheduler::status(&Input::new(&document, cx.moment()));
+    let stops: Vec<_> = concluding_stops(&cluster, graph, false).map(|(ix, _)| ix).collect();
+    stops.iter().for_each(|stop| graph.waive(*stop));
+    !stops.is_empty()
+}
+
+/// The stops on the sources of migrations that are in maintenance, and on which the resource is still active, or is not.
+fn concluding_stops<'a>(
+    cluster: &'a Cluster,
+    graph: &'a Graph,
+    is_active: bool,
+) -> impl Iterator<Item = (ActionIx, &'a Action)> {
+    graph.included().filter(move |(_, action)| {
+        let resource = action.owner.as_deref().and_then(|id| cluster.resource(id));
+        let node = action.node.as_ref().and_then(|node| cluster.node_named(&node.name));
+        is_stop(action)
+            && resource.zip(node).is_some_and(|(resource, node)| {
+                cluster[node].maintenance
+                    && cluster[resource].dangling.contains(&node)
+                    && cluster[resource].active_on.contains(&node) == is_active
+            })
+    })
 }
 
 fn is_stop(action: &Action) -> bool {

@@ -269,7 +269,8 @@ pub fn wait_until_up(
     loop {
         match session.access.state(None) {
             Ok(_) => return Ok(()),
-            Err(AccessError::NoDaemon { .. })
+            // The connection may have reached a daemon that was exiting.
+            Err(AccessError::NoDaemon { .. } | AccessError::Lost(_))
                 if Instant::now() < end && !crm_client::sys::interrupted() =>
             {
                 still()?;

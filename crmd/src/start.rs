@@ -87,6 +87,10 @@ impl Places {
         self.config == Path::new("/etc/crm/cluster.conf")
     }
 
+    fn socket(&self) -> PathBuf {
+        self.run.join("crm.sock")
+    }
+
     fn environment(&self) -> Environment {
         if self.are_the_machines() { Environment::read() } else { Environment::default() }
     }
@@ -237,7 +241,7 @@ fn start(carried: Carried, link: Supervisor) -> Result<End, String> {
     ClusterConf::load(&places.config)?;
     let key = AuthKey::load(&places.authkey).map_err(|e| e.to_string())?;
     // Recovery may replace cluster.conf, and must not touch a change that a running daemon has staged.
-    let _lock = lock(&places)?;
+    let _lock = await_lock(&places)?;
     let next_nodes = nodelist::recover(&places.config, &places.state)?;
     let conf = ClusterConf::load(&places.config)?;
     let hostname = nix::unistd::gethostname().map_err(|e| e.to_string())?;
@@ -396,7 +400,7 @@ async fn serve(
         tracing::warn!("no machine can join through this node: TCP on {address}: {error}");
     }
     let watchers = server::Watchers::default();
-    let socket = places.run.join("crm.sock");
+    let socket = places.socket();
     let open = gate::is_open(controller.replica().cib());
     if let Err(error) = crate::agent_updates::serve(&places.run, node, ask.clone()) {
         tracing::warn!(
@@ -469,6 +473,21 @@ fn lock(places: &Places) -> Result<nix::fcntl::Flock<std::fs::File>, String> {
     let file = std::fs::File::create(&path).map_err(|e| cannot_make(&path, &e))?;
     nix::fcntl::Flock::lock(file, nix::fcntl::FlockArg::LockExclusiveNonblock)
         .map_err(|_| format!("another crmd is running with {}", places.run.display()))
+}
+
+/// The same, but waits for a holder that serves no clients: a daemon that is exiting, or a process that only tests the lock.
+fn await_lock(places: &Places) -> Result<nix::fcntl::Flock<std::fs::File>, String> {
+    let end = std::time::Instant::now() + Duration::from_secs(2);
+    loop {
+        let locked = lock(places);
+        if locked.is_ok()
+            || std::time::Instant::now() >= end
+            || std::os::unix::net::UnixStream::connect(places.socket()).is_ok()
+        {
+            return locked;
+        }
+        std::thread::sleep(Duration::from_millis(20));
+    }
 }
 
 fn kernel_text(path: &str) -> Result<String, String> {

@@ -438,5 +438,7 @@ pub const TABLE: &[Try] = &[
     good("cluster crash_test --kill-crmd --force", "no service was started or stopped"),
     good("-F cluster restart", ""),
     good("cluster wait 100", ""),
+    // Otherwise the host starts the daemon again, which looks like a crash during the stop.
+    good("cluster run 'touch /run/halt' c1", ""),
     good("cluster stop", ""),
 ];

@@ -1,7 +1,7 @@
 //! `cluster crash_test`: breaks this node's part of the cluster for real, and says what came of it.
 
 use std::io::{BufRead as _, BufReader};
-use std::os::unix::fs::MetadataExt as _;
+use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt as _;
 use std::process::{Child, Command as Process, Stdio};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -11,6 +11,8 @@ use crm_client::access::socket_path;
 use crm_core::cib::Element;
 use crm_language::message::Message;
 use nix::sys::signal::{Signal, kill};
+use nix::sys::socket::getsockopt;
+use nix::sys::socket::sockopt::PeerCredentials;
 use nix::unistd::Pid;
 
 use crate::conf_file::on_corosync;
@@ -67,17 +69,12 @@ pub fn crash_test(session: &mut Session, call: &Call<'_>) -> Outcome {
     }
 }
 
-/// The process that holds the lock of this node's daemon.
+/// The process that listens on the socket of this node.
 fn daemon() -> Option<Pid> {
-    let lock = std::fs::metadata(socket_path().with_file_name("crmd.lock")).ok()?.ino();
-    // `1: FLOCK  ADVISORY  WRITE 1234 00:1b:567 0 EOF`, the last part of the sixth word being the inode.
-    let locks = std::fs::read_to_string("/proc/locks").ok()?;
-    locks.lines().find_map(|line| {
-        let words: Vec<&str> = line.split_whitespace().collect();
-        let inode = words.get(5)?.rsplit(':').next()?.parse::<u64>().ok()?;
-        let pid = words.get(4)?.parse().ok().filter(|pid| *pid > 0)?;
-        (words[1] == "FLOCK" && inode == lock).then(|| Pid::from_raw(pid))
-    })
+    let socket = UnixStream::connect(socket_path()).ok()?;
+    let pid = getsockopt(&socket, PeerCredentials).ok()?.pid();
+    // It is 0 for a process in another namespace.
+    (pid > 0).then(|| Pid::from_raw(pid))
 }
 
 /// Starts and stops on this node since a time.
@@ -107,6 +104,8 @@ fn kill_daemon(session: &mut Session, times: usize) -> Outcome {
     if !session.ask(&format!("Kill the daemon of {node} now")) {
         return Err("crash_test: not done without a confirmation (-y, or --force)".into());
     }
+    // What the cluster is doing already would be blamed on the crash.
+    daemon::wait_idle(session)?;
     let begun = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let mut last = before.incarnation.clone();
     for _ in 0..times {

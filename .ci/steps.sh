@@ -108,12 +108,16 @@ finish() {
     queued=()
 }
 
-# Repeats the failures, because a long log is often cut short, and prints the totals. Fails if a step has failed,
-# was skipped, or has left no result.
+# Lists the steps, repeats the failures, because often only the end of a long log is kept, and prints the totals.
+# Fails if a step has failed, was skipped, or has left no result.
 summary() {
     local number file passed=0 failed=0 skipped=0 absent=0
     ! $listing || return 0
     finish
+    echo
+    for ((number = 1; number <= steps; number++)); do
+        tail -n 1 "$work/step-$number.log"
+    done
     for ((number = 1; number <= steps; number++)); do
         file=$work/step-$number
         if [ -e "$file.passed" ]; then
@@ -130,13 +134,9 @@ summary() {
                 grep -v -E '^$|^ *Running |^running 0 tests|^test result: ok| [.][.][.] ok$' "$file.log" |
                     grep -A 25 -E '^failures:|^---- |^error|^FAIL |panicked at|^Traceback' | head -n 100
                 echo "its last lines:"
-                tail -n 15 "$file.log"
+                grep -v '^$' "$file.log" | tail -n 20
             } | cut -c -300
         fi
-    done
-    echo
-    for ((number = 1; number <= steps; number++)); do
-        tail -n 1 "$work/step-$number.log"
     done
     [ $absent = 0 ] || echo "$absent steps were left out because their third-party data is missing; see CONTRIBUTING.md"
     [ $skipped = 0 ] || $allow_skips || echo "a skipped step fails the run, except with --allow-skips"

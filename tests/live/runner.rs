@@ -133,7 +133,7 @@ pub fn in_child(words: &[&str], seed: Option<u64>) -> Result<Result<String, Fail
         Some(code) if code == i32::from(FORBIDDEN) => Err(Skip::Missing(printed)),
         _ => {
             let log = String::from_utf8_lossy(&output.stderr);
-            Ok(Err(format!("{log}{printed}({})", output.status).into()))
+            Ok(Err(format!("{log}({})\n{}", output.status, printed.trim_end()).into()))
         }
     }
 }

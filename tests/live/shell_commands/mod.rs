@@ -65,7 +65,7 @@ fn commands(stage: &Stage) -> Result<(), Failed> {
         let code = output.status.code();
         let as_wanted = code == Some(*exit) || *exit == ANY && matches!(code, Some(0 | 1));
         if !as_wanted || !said.contains(says) || is_broken(&said) {
-            wrong.push(format!("crm {line}: {}\n{said}", output.status));
+            wrong.push(format!("crm {line}: {}: {said:?}", output.status));
         }
     }
     if wrong.is_empty() { Ok(()) } else { Err(wrong.join("\n").into()) }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
+use std::net::IpAddr;
 
 /// Lines of the text are broken at about this column.
 const WIDTH: usize = 100;
@@ -141,6 +142,11 @@ impl Primitive {
     }
 }
 
+/// The addresses in a list of `IP[/PREFIX][,OPTION]...`.
+pub(crate) fn listed_addresses(list: &str) -> impl Iterator<Item = IpAddr> {
+    list.split_whitespace().filter_map(|word| word.split(['/', ',']).next()?.parse().ok())
+}
+
 pub(crate) fn host_rule(host: &str) -> String {
     format!("#uname eq {host}")
 }
@@ -239,6 +245,10 @@ pub struct Config {
     pub resource_defaults: Pairs,
     /// Defaults of operations.
     pub operation_defaults: Pairs,
+    /// The IDs of the cluster's objects that the files no longer ask for. Delete them in the same commit.
+    pub removed: Vec<String>,
+    /// What the files no longer ask for, but stays in the cluster: one sentence each, with the reason.
+    pub left_behind: Vec<String>,
     claimed: BTreeSet<String>,
 }
 
@@ -337,6 +347,16 @@ impl Config {
             Statement::Primitive(primitive) => Some(primitive),
             _ => None,
         })
+    }
+
+    /// The IP addresses that the resources manage, on any host.
+    pub fn addresses(&self) -> BTreeSet<IpAddr> {
+        let sets = self.primitives().flat_map(|it| {
+            std::iter::once(&it.params).chain(it.conditional.iter().map(|(_, pairs)| pairs))
+        });
+        let lists =
+            sets.flat_map(|set| ["ip", "addresses", "more_addresses"].map(|it| set.get(it)));
+        lists.flatten().flat_map(listed_addresses).collect()
     }
 
     /// The members of a group or clone.

@@ -24,7 +24,7 @@ pub struct Style {
     pub ids: bool,
     /// Write text beyond ASCII as it is; `ids` implies that.
     pub unicode: bool,
-    /// Rules (and operation lists) that something refers to; their ids are shown always.
+    /// Rules and pairs that something refers to; their ids are shown always.
     pub referenced: BTreeSet<String>,
     /// How many nodes there are; a topology that treats all alike is shown without targets.
     pub nodes: usize,
@@ -408,7 +408,7 @@ pub fn pair(e: &Element, owner: &str, style: &Style) -> String {
     let value = e.attr("value").map(|v| if style.hides(name) { MASK } else { v });
     let text = value.map_or(name.to_string(), |v| format!("{name}={}", quote(v)));
     match e.id() {
-        Some(id) if style.ids && automatic(e, owner) != id => {
+        Some(id) if (style.ids || style.referenced.contains(id)) && automatic(e, owner) != id => {
             format!("${id}:{text}")
         }
         _ => text,

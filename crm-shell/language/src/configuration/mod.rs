@@ -298,8 +298,8 @@ impl Configuration {
 
     /// A style that knows which rules are referred to.
     pub fn style(&self) -> Style {
-        let rules = self.root.descendants().filter(|e| e.name() == "rule");
-        let referenced = rules.filter_map(|r| r.attr("id-ref")).map(str::to_string).collect();
+        let users = self.root.descendants().filter(|e| matches!(e.name(), "rule" | "nvpair"));
+        let referenced = users.filter_map(|r| r.attr("id-ref")).map(str::to_string).collect();
         Style { referenced, nodes: self.node_names().len(), ..Style::default() }
     }
 

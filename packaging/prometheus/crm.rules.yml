@@ -31,7 +31,7 @@ groups:
           description: "Run 'crm why {{ $labels.subject }}'."
 
       - alert: CrmSplitBrainRisk
-        expr: max by (job, code, severity, subject) (crm_problem{code=~"resource-multiple-active|agent-conflict|configuration-forked"})
+        expr: max by (job, code, severity, subject) (crm_problem{code=~"resource-multiple-active|agent-conflict|vrrp-two-masters|configuration-forked"})
         annotations:
           summary: "{{ $labels.subject }}: {{ $labels.code }}"
           description: "Data may diverge. Run 'crm cluster health'."
@@ -52,7 +52,7 @@ groups:
           description: "Run 'crm status' to see what the cluster is waiting for."
 
       - alert: CrmResourceDegraded
-        expr: max by (job, code, severity, subject) (crm_problem{code=~"operation-failed|clone-degraded|resource-unsupported"})
+        expr: max by (job, code, severity, subject) (crm_problem{code=~"operation-failed|clone-degraded|resource-unsupported|vrrp-mismatch|vrrp-unavailable"})
         for: 1m
         annotations:
           summary: "{{ $labels.subject }}: {{ $labels.code }}"

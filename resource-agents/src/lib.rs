@@ -11,6 +11,7 @@ use std::io::{Read as _, Write as _};
 use std::os::fd::AsFd as _;
 use std::process::ExitCode;
 
+mod addresses;
 mod apache;
 mod attribute;
 mod check;
@@ -48,6 +49,7 @@ pub const PROVIDER: &str = "crm";
 
 /// Every agent, by name.
 pub const AGENTS: &[&Agent] = &[
+    &addresses::AGENT,
     &apache::AGENT,
     &check::AGENT,
     &clock_skew::AGENT,

@@ -32,16 +32,20 @@ fn arp_address(index: u32) -> io::Result<SockAddr> {
     Ok(address)
 }
 
+/// A socket for [`broadcast_arp`]. Closing it waits for the whole network stack, so use one for all packets.
+pub fn packet_socket() -> io::Result<Socket> {
+    Socket::new(Domain::PACKET, Type::DGRAM, Some(Protocol::from(0)))
+}
+
 /// Sends an ARP packet to everybody on an interface.
-pub fn broadcast_arp(index: u32, packet: &[u8]) -> io::Result<()> {
-    let socket = Socket::new(Domain::PACKET, Type::DGRAM, Some(Protocol::from(0)))?;
+pub fn broadcast_arp(socket: &Socket, index: u32, packet: &[u8]) -> io::Result<()> {
     socket.send_to(packet, &arp_address(index)?)?;
     Ok(())
 }
 
 /// A socket that gets the ARP packets of an interface, without their Ethernet headers.
 pub fn listen_arp(index: u32) -> io::Result<Socket> {
-    let socket = Socket::new(Domain::PACKET, Type::DGRAM, Some(Protocol::from(0)))?;
+    let socket = packet_socket()?;
     socket.bind(&arp_address(index)?)?;
     Ok(socket)
 }

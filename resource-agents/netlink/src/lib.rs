@@ -21,6 +21,9 @@ const HEADER: usize = 16;
 /// How often an interrupted dump is requested; the pauses in between add up to about 5 s.
 const DUMP_ATTEMPTS: u64 = 200;
 
+/// The most bytes of a batch in one datagram, which must fit into the socket's send buffer.
+const BATCH_BYTES: usize = 128 * 1024;
+
 /// What the kernel is asked.
 pub struct Request {
     /// The type of the message: `RTM_...`, or the number of a generic family.
@@ -56,6 +59,49 @@ impl Connection {
         self.ask(request, &mut |_, _| Ok(()))
     }
 
+    /// Sends changes together, and returns those that the kernel refused, by their position. It executes the others
+    /// all the same. Of hundreds of refusals only the first fit into the receive buffer, so read the result back.
+    pub fn change_all(&mut self, requests: &[Request]) -> io::Result<Vec<(usize, io::Error)>> {
+        let (first, mut refused, mut batch) =
+            (self.sequence.wrapping_add(1), Vec::new(), Vec::new());
+        for (at, request) in requests.iter().enumerate() {
+            // Only refusals are answered then.
+            batch.extend(self.encode(request, request.flags & !NLM_F_ACK));
+            batch.resize(batch.len().next_multiple_of(4), 0);
+            if batch.len() >= BATCH_BYTES || at + 1 == requests.len() {
+                self.socket.send(&std::mem::take(&mut batch), 0)?;
+                self.collect_refusals(first, &mut refused)?;
+            }
+        }
+        refused.retain(|(at, _)| *at < requests.len());
+        Ok(refused)
+    }
+
+    /// The kernel has queued all answers by the time that a `send` returns.
+    fn collect_refusals(
+        &self,
+        first: u32,
+        refused: &mut Vec<(usize, io::Error)>,
+    ) -> io::Result<()> {
+        loop {
+            let mut answer = Vec::with_capacity(4096);
+            match self.socket.recv(&mut answer, nix::libc::MSG_DONTWAIT) {
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(()),
+                Err(error) if error.raw_os_error() != Some(nix::libc::ENOBUFS) => {
+                    return Err(error);
+                }
+                _ => {}
+            }
+            if let Ok(message) = NetlinkMessage::<Raw>::deserialize(&answer)
+                && let NetlinkPayload::Error(error) = message.payload
+                && error.code.is_some()
+            {
+                let at = message.header.sequence_number.wrapping_sub(first);
+                refused.push((at as usize, error.to_io()));
+            }
+        }
+    }
+
     /// Sends a request and passes each answer to `answer`. A dump that a concurrent change interrupted may lack
     /// entries, so it is requested again; `answer` sees only a consistent one.
     pub fn ask(&mut self, request: &Request, answer: Answer<'_>) -> io::Result<()> {
@@ -83,8 +129,8 @@ impl Connection {
 
     /// Sends a request and collects its answers; `None` if the kernel marked them as inconsistent.
     fn exchange(&mut self, request: &Request) -> io::Result<Option<Vec<Vec<u8>>>> {
-        let body = [&request.header[..], &request.attributes.bytes()].concat();
-        self.send(Raw(request.kind, body), request.flags)?;
+        let bytes = self.encode(request, request.flags);
+        self.socket.send(&bytes, 0)?;
         let (mut bodies, mut is_consistent) = (Vec::new(), true);
         loop {
             let (answers, _) = self.socket.recv_from_full()?;
@@ -116,7 +162,10 @@ impl Connection {
         }
     }
 
-    fn send(&mut self, request: Raw, flags: u16) -> io::Result<()> {
+    /// A request as it is sent, with the next sequence number.
+    fn encode(&mut self, request: &Request, flags: u16) -> Vec<u8> {
+        let request =
+            Raw(request.kind, [&request.header[..], &request.attributes.bytes()].concat());
         self.sequence = self.sequence.wrapping_add(1);
         let mut header = NetlinkHeader::default();
         header.flags = NLM_F_REQUEST | flags;
@@ -125,7 +174,7 @@ impl Connection {
         request.finalize();
         let mut bytes = vec![0; request.buffer_len()];
         request.serialize(&mut bytes);
-        self.socket.send(&bytes, 0).map(drop)
+        bytes
     }
 }
 

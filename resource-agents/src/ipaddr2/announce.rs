@@ -32,18 +32,36 @@ impl Packets {
     }
 }
 
+/// Sends announcements through one packet socket.
+#[derive(Default)]
+pub struct Announcer(Option<Socket>);
+
+impl Announcer {
+    /// Announces many addresses, each with a request before any gets its reply. A failure is like a lost packet.
+    pub fn all(&mut self, plans: &[Plan]) {
+        plans.iter().for_each(|plan| _ = self.one(plan, Packets::Requests));
+        let ipv4 = plans.iter().filter(|plan| plan.ip.is_ipv4());
+        ipv4.for_each(|plan| _ = self.one(plan, Packets::Replies));
+    }
+
+    fn one(&mut self, plan: &Plan, packets: Packets) -> io::Result<()> {
+        let Some(hardware) = plan.hardware.first_chunk::<ETHERNET_ADDRESS>() else { return Ok(()) };
+        match plan.ip {
+            IpAddr::V4(ip) => {
+                let socket = self.0.take().map_or_else(sys::packet_socket, Ok)?;
+                let socket = &*self.0.insert(socket);
+                packets.operations().iter().try_for_each(|operation| {
+                    sys::broadcast_arp(socket, plan.index, &arp(*operation, *hardware, ip))
+                })
+            }
+            IpAddr::V6(ip) => advertise(plan.index, *hardware, ip),
+        }
+    }
+}
+
 /// One announcement of an address; nothing on an interface without hardware addresses.
 pub fn once(plan: &Plan, packets: Packets) -> io::Result<()> {
-    let Some(hardware) = plan.hardware.first_chunk::<ETHERNET_ADDRESS>() else { return Ok(()) };
-    match plan.ip {
-        IpAddr::V4(ip) => {
-            for operation in packets.operations() {
-                sys::broadcast_arp(plan.index, &arp(*operation, *hardware, ip))?;
-            }
-            Ok(())
-        }
-        IpAddr::V6(ip) => advertise(plan.index, *hardware, ip),
-    }
+    Announcer::default().one(plan, packets)
 }
 
 /// Asks for an IPv4 address before it is ours (RFC 5227): whether another host answers, or asks
@@ -59,7 +77,7 @@ pub fn collision(plan: &Plan, limit: Duration) -> io::Result<bool> {
     let mut packet = [0; 128];
     // Twice, because the first may be lost.
     for round in 1..=2 {
-        sys::broadcast_arp(plan.index, &probe(*hardware, ip))?;
+        sys::broadcast_arp(&socket, plan.index, &probe(*hardware, ip))?;
         let end = start + limit * round / 2;
         loop {
             let left = end.saturating_duration_since(Instant::now());

@@ -18,7 +18,7 @@ pub mod netlink;
 pub mod network;
 pub mod restore;
 
-use netlink::{Address, Netlink, Plan};
+use netlink::{Address, Link, Netlink, Plan};
 use network::Wanted;
 
 use crate::state::StateFile;
@@ -236,7 +236,7 @@ fn run(context: &Context, action: &str) -> Outcome {
 fn perform(context: &Context, wanted: &Wanted, action: &str) -> Outcome {
     match action {
         "start" => start(context, wanted).and_then(|code| keep(context, wanted, code)),
-        "stop" => restore::release(context, wanted.ip).and_then(|()| stop(context, wanted)),
+        "stop" => restore::release(context, wanted).and_then(|()| stop(context, wanted)),
         "monitor" => monitor(context, wanted).and_then(|code| keep(context, wanted, code)),
         "serve" => restore::watch(context, wanted),
         "announce" => announce_repeatedly(context, wanted),
@@ -248,7 +248,7 @@ fn perform(context: &Context, wanted: &Wanted, action: &str) -> Outcome {
 /// Has an address that was added or found watched, if that is wanted.
 fn keep(context: &Context, wanted: &Wanted, code: Code) -> Outcome {
     if code == Code::Ok && context.is_true("restore") {
-        restore::keep(context, wanted.ip)?;
+        restore::keep(context, wanted)?;
     }
     Ok(code)
 }
@@ -279,13 +279,14 @@ fn continue_in_background(context: &Context, action: &str) -> std::io::Result<()
         .map(drop)
 }
 
-fn open() -> Result<Netlink, Failure> {
+/// Opens a netlink socket.
+pub fn open() -> Result<Netlink, Failure> {
     let failed = |error| Failure::new(Code::Error, format!("no access to netlink: {error}"));
     Netlink::open().map_err(failed)
 }
 
 /// Turns an error of the kernel into one that says what was being done.
-fn doing<T>(result: std::io::Result<T>, what: impl FnOnce() -> String) -> Result<T, Failure> {
+pub fn doing<T>(result: std::io::Result<T>, what: impl FnOnce() -> String) -> Result<T, Failure> {
     result.map_err(|error| {
         let code = match error.kind() {
             std::io::ErrorKind::PermissionDenied => Code::Permission,
@@ -514,6 +515,10 @@ fn remaining(
 fn stop(context: &Context, wanted: &Wanted) -> Outcome {
     let mut netlink = open()?;
     let (own, _) = remaining(context, &mut netlink, wanted)?;
+    if own.iter().any(|address| belongs_to_set(context, &mut netlink, address)) {
+        warn(&format!("{} stays, because an ocf:crm:addresses resource has it too", wanted.ip));
+        return interface_note(context, wanted).remove().map(|()| Code::Ok);
+    }
     for address in own {
         keep_secondaries(&mut netlink, &address);
         match netlink.delete_address(&address) {
@@ -556,10 +561,22 @@ fn keep_secondaries(netlink: &mut Netlink, address: &Address) {
         return;
     }
     if let Ok(Some(link)) = netlink.link_by_index(address.index) {
-        let switch = format!("/proc/sys/net/ipv4/conf/{}/promote_secondaries", link.name);
-        // Not to be had in some containers; then there is nothing to be done.
-        let _ = std::fs::write(switch, "1");
+        promote_secondaries(&link);
     }
+}
+
+/// Has the kernel keep the other addresses of a network when the first is removed.
+pub fn promote_secondaries(link: &Link) {
+    let switch = format!("/proc/sys/net/ipv4/conf/{}/promote_secondaries", link.name);
+    // Not to be had in some containers; then there is nothing to be done.
+    let _ = std::fs::write(switch, "1");
+}
+
+/// Whether a set of addresses that is active on this node has taken the address over.
+fn belongs_to_set(context: &Context, netlink: &mut Netlink, address: &Address) -> bool {
+    let sets = crate::addresses::record::of_others(context);
+    let mut links = sets.iter().filter(|it| it.ip == address.ip).map(|it| netlink.link(&it.nic));
+    links.any(|link| link.ok().flatten().is_some_and(|link| link.index == address.index))
 }
 
 fn monitor(context: &Context, wanted: &Wanted) -> Outcome {

@@ -61,7 +61,7 @@ pub fn run(
     let code = match (entered, action) {
         (Ok(()), _) => work()?,
         (Err(error), "stop") if is_missing(&error) => {
-            restore::release(context, wanted.ip).map(|()| Code::Ok)?
+            restore::release(context, wanted).map(|()| Code::Ok)?
         }
         (Err(error), "monitor") if is_missing(&error) => Code::NotRunning,
         (Err(error), _) => {
@@ -78,7 +78,7 @@ pub fn run(
 /// The part of an action that concerns a namespace that has lost its name.
 fn unnamed(context: &Context, wanted: &Wanted, name: &str, action: &str) -> Result<(), Failure> {
     if action == "stop" {
-        restore::release(context, wanted.ip)?;
+        restore::release(context, wanted)?;
         return stop(context, wanted).map(drop);
     }
     if !matches!(action, "start" | "monitor") || present(&mut open()?, wanted)?.is_empty() {

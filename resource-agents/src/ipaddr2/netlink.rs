@@ -53,6 +53,10 @@ pub struct Link {
     pub name: String,
     /// Its hardware address; empty if it has none.
     pub hardware: Vec<u8>,
+    /// The size of its largest packet.
+    pub mtu: u32,
+    /// For a macvlan or ipvlan, the number of the interface whose link it is on.
+    pub lower: Option<u32>,
 }
 
 /// An address as it is to be.
@@ -167,27 +171,12 @@ impl Netlink {
 
     /// Adds an address, or renews the one that is there.
     pub fn add_address(&mut self, plan: &Plan, flags: (bool, bool)) -> io::Result<()> {
-        let (nodad, noprefixroute) = flags;
-        let request = route::address(libc::RTM_NEWADDR, plan.ip, plan.prefix, plan.index);
-        let mut attributes = request.attributes;
-        if let Some(broadcast) = plan.broadcast {
-            attributes = attributes.put(libc::IFA_BROADCAST, broadcast.octets());
-        }
-        if let Some(label) = &plan.label {
-            attributes = attributes.text(libc::IFA_LABEL, label);
-        }
-        let wanted = (u32::from(nodad) * libc::IFA_F_NODAD)
-            | (u32::from(noprefixroute) * libc::IFA_F_NOPREFIXROUTE);
-        if wanted != 0 {
-            attributes = attributes.put(libc::IFA_FLAGS, wanted.to_ne_bytes());
-        }
-        if let Some(preferred) = plan.preferred {
-            // `struct ifa_cacheinfo`: preferred for so long, valid for ever, and two stamps of the kernel.
-            let life = [preferred, u32::MAX, 0, 0].map(u32::to_ne_bytes).concat();
-            attributes = attributes.put(libc::IFA_CACHEINFO, life);
-        }
-        let flags = NLM_F_ACK | NLM_F_CREATE | NLM_F_REPLACE;
-        self.connection.change(&Request { flags, attributes, ..request })
+        self.connection.change(&addition(plan, flags))
+    }
+
+    /// Sends changes in one batch, and returns those that were refused, by their position.
+    pub fn change_all(&mut self, requests: &[Request]) -> io::Result<Vec<(usize, io::Error)>> {
+        self.connection.change_all(requests)
     }
 
     /// Takes an address away.
@@ -224,6 +213,31 @@ impl Netlink {
     }
 }
 
+/// The request that adds or renews an address, with the flags `nodad` and `noprefixroute`.
+pub fn addition(plan: &Plan, flags: (bool, bool)) -> Request {
+    let (nodad, noprefixroute) = flags;
+    let request = route::address(libc::RTM_NEWADDR, plan.ip, plan.prefix, plan.index);
+    let mut attributes = request.attributes;
+    if let Some(broadcast) = plan.broadcast {
+        attributes = attributes.put(libc::IFA_BROADCAST, broadcast.octets());
+    }
+    if let Some(label) = &plan.label {
+        attributes = attributes.text(libc::IFA_LABEL, label);
+    }
+    let wanted = (u32::from(nodad) * libc::IFA_F_NODAD)
+        | (u32::from(noprefixroute) * libc::IFA_F_NOPREFIXROUTE);
+    if wanted != 0 {
+        attributes = attributes.put(libc::IFA_FLAGS, wanted.to_ne_bytes());
+    }
+    if let Some(preferred) = plan.preferred {
+        // `struct ifa_cacheinfo`: preferred for so long, valid for ever, and two stamps of the kernel.
+        let life = [preferred, u32::MAX, 0, 0].map(u32::to_ne_bytes).concat();
+        attributes = attributes.put(libc::IFA_CACHEINFO, life);
+    }
+    let flags = NLM_F_ACK | NLM_F_CREATE | NLM_F_REPLACE;
+    Request { flags, attributes, ..request }
+}
+
 fn read_address(header: &[u8], attributes: &Reader<'_>) -> Option<Address> {
     let &[_family, prefix, first_flags, ..] = header else { return None };
     let flags = u32::from(first_flags) | attributes.u32(libc::IFA_FLAGS);
@@ -239,10 +253,14 @@ fn read_address(header: &[u8], attributes: &Reader<'_>) -> Option<Address> {
 }
 
 fn read_link(header: &[u8], attributes: &Reader<'_>) -> Option<Link> {
+    let kind =
+        attributes.nested(libc::IFLA_LINKINFO).unwrap_or_default().text(libc::IFLA_INFO_KIND);
     Some(Link {
         index: route::index(header)?,
         name: attributes.text(libc::IFLA_IFNAME),
         hardware: attributes.get(libc::IFLA_ADDRESS).unwrap_or_default().to_vec(),
+        mtu: attributes.u32(libc::IFLA_MTU),
+        lower: matches!(&*kind, "macvlan" | "ipvlan").then(|| attributes.u32(libc::IFLA_LINK)),
     })
 }
 
@@ -273,6 +291,11 @@ fn holds(network: IpAddr, prefix: u8, ip: IpAddr) -> bool {
     let shift = 128_u32.saturating_sub(u32::from(prefix));
     let same = (bits(network) ^ bits(ip)).checked_shr(shift).unwrap_or(0) == 0;
     network.is_ipv4() == ip.is_ipv4() && same
+}
+
+/// Whether an address means something only together with its interface.
+pub fn is_link_local(ip: IpAddr) -> bool {
+    matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local())
 }
 
 /// Whether an address is one that no host can have.

@@ -239,7 +239,7 @@ fn of_instance(context: &Context, ip: IpAddr) -> Result<IpAddr, Failure> {
 }
 
 /// The broadcast address of a network; those of one or two hosts have none.
-fn last_of_network(ip: Ipv4Addr, prefix: u8) -> Option<Ipv4Addr> {
+pub fn last_of_network(ip: Ipv4Addr, prefix: u8) -> Option<Ipv4Addr> {
     let hosts = u32::MAX.checked_shr(u32::from(prefix)).unwrap_or(0);
     (prefix < 31).then(|| Ipv4Addr::from(u32::from(ip) | hosts))
 }
@@ -306,7 +306,13 @@ mod tests {
 
     #[test]
     fn labels_and_broadcast_are_worked_out() {
-        let link = || Link { index: 3, name: "eth0".to_owned(), hardware: Vec::new() };
+        let link = || Link {
+            index: 3,
+            name: "eth0".to_owned(),
+            hardware: Vec::new(),
+            mtu: 1500,
+            lower: None,
+        };
         let plan = wanted(&[("ip", "10.1.2.3"), ("nic", "eth0:web")])
             .unwrap()
             .on(link(), 24, true)

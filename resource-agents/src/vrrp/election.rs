@@ -6,6 +6,7 @@
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
+use super::mismatch::Reason;
 use super::packet::Advertisement;
 use super::track::OWNER;
 
@@ -211,6 +212,26 @@ impl Election {
         false
     }
 
+    /// Takes an advertisement that differs from this router's own. Its sender probably drops ours, and would remain
+    /// master beside this node, so it is never preempted. A master yields only to one that it could accept.
+    pub fn heard_differing(
+        &mut self,
+        heard: Advertisement,
+        reason: Reason,
+        is_member: bool,
+        now: Instant,
+    ) {
+        let is_master = self.state() == State::Master;
+        if !reason.is_rival() || (is_master && reason != Reason::Addresses) {
+            return;
+        }
+        let Advertisement { source, priority, interval } = heard;
+        if !self.heard(heard, is_member, now) && !is_member && priority > 0 {
+            let until = now + interval * 3 + self.skew(interval);
+            self.hold = Some(Hold::Outsider { source, until });
+        }
+    }
+
     fn may_preempt(&self, now: Instant) -> bool {
         let is_over = |delay: Duration| {
             delay.is_zero() || self.outranked_since.is_some_and(|since| now >= since + delay)
@@ -322,6 +343,35 @@ mod tests {
         ] {
             let (mut election, now) = router(None, true);
             assert_eq!(election.heard(heard, false, now), state == State::Master);
+            assert_eq!(election.state(), state);
+        }
+    }
+
+    #[test]
+    fn a_backup_stays_behind_any_router_that_serves_its_addresses() {
+        use Reason::*;
+        for reason in [Addresses, Password, Version, Interval, Delivery, RouterId, Damaged, Ttl] {
+            for priority in [1, 255] {
+                let (mut election, now) = router(Some(Duration::ZERO), false);
+                election.heard_differing(from(1, priority), reason, false, now + SECOND * 4);
+                election.update(local(false), now + SECOND * 6);
+                let is_ignored = matches!(reason, RouterId | Damaged | Ttl);
+                assert_eq!(election.score(now).is_some(), is_ignored, "{reason:?}");
+                election.update(local(false), now + SECOND * 8);
+                assert_eq!(election.score(now), Some(128_005));
+            }
+        }
+    }
+
+    #[test]
+    fn a_master_yields_to_other_addresses_but_not_to_another_password() {
+        for (reason, priority, state) in [
+            (Reason::Addresses, 200, State::Backup),
+            (Reason::Addresses, 100, State::Master),
+            (Reason::Password, 200, State::Master),
+        ] {
+            let (mut election, now) = router(None, true);
+            election.heard_differing(from(1, priority), reason, false, now);
             assert_eq!(election.state(), state);
         }
     }

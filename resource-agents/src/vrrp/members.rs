@@ -74,7 +74,7 @@ impl AsFd for Members {
     }
 }
 
-/// Reads `STATE PRIORITY [SOURCE]`.
+/// Reads `STATE PRIORITY [SOURCE] [PROBLEM]`.
 fn parse(value: &str) -> Option<Member> {
     let mut words = value.split(' ');
     let state = words.next()?;

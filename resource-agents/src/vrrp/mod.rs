@@ -4,12 +4,16 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::time::Duration;
 
+use crate::addresses::entry::{self, Entry};
 use crate::attribute;
 use crate::declare::{Action, Agent, Code, Context, Failure, Kind, Outcome, Parameter};
 use crate::resident::Resident;
 
 mod election;
+mod host;
+mod keepalived;
 mod members;
+mod mismatch;
 mod notify;
 mod packet;
 mod serve;
@@ -48,7 +52,12 @@ pub const AGENT: Agent = Agent {
         text(
             "addresses",
             "The virtual addresses",
-            "Of one family, without prefix lengths, separated by blanks.",
+            "Of one family, separated by blanks. Prefix lengths and options are allowed, so the list of an ocf:crm:addresses can be shared by reference. Advertisements carry as many as fit into a packet, at most 255.",
+        ),
+        text(
+            "resource",
+            "The resource that has the addresses",
+            "The ID of an ocf:crm:addresses. The node is master while that is active, also during a change of its list.",
         ),
         text(
             "follow",
@@ -99,7 +108,7 @@ pub const AGENT: Agent = Agent {
         text(
             "interface",
             "Interface for VRRP",
-            "The loss of its link is a FAULT, unless track_interfaces gives it a weight.",
+            "The loss of its link is a FAULT, unless track_interfaces gives it a weight. While VRRP is spoken, so is the lack of an address of its own.",
         ),
         typed(
             Kind::Boolean,
@@ -148,7 +157,7 @@ pub const AGENT: Agent = Agent {
         text(
             "source",
             "Source address of advertisements",
-            "Default: the first address of the interface.",
+            "Default: the first address of the interface. It is a FAULT if the node does not have it.",
         ),
         typed(
             Kind::Boolean,
@@ -205,7 +214,7 @@ pub const AGENT: Agent = Agent {
 /// The parameters, checked against each other.
 struct Settings {
     attribute: Option<String>,
-    addresses: Vec<IpAddr>,
+    addresses: Vec<Entry>,
     /// Any address of the family in use.
     family: IpAddr,
     priority: u8,
@@ -242,15 +251,16 @@ impl Settings {
     fn read(context: &Context) -> Result<Self, Failure> {
         let ips = |name| list(context, name, |word| word.parse::<IpAddr>().ok());
         let byte = |name| u8::try_from(context.integer(name)).unwrap_or_default();
-        let (addresses, mut destinations, source) =
-            (ips("addresses")?, ips("peers")?, ips("source")?);
+        let entries = entry::list(context, "addresses", None).collect::<Result<Vec<_>, _>>()?;
+        let addresses: Vec<IpAddr> = entries.iter().map(|entry| entry.ip).collect();
+        let (mut destinations, source) = (ips("peers")?, ips("source")?);
         if addresses.is_empty() && context.text("follow").is_none() {
             return Err(wrong("set \"addresses\", or \"follow\" for a router without any"));
         }
         let all = || addresses.iter().chain(&destinations).chain(&source);
         let family = all().next().copied().unwrap_or(Ipv4Addr::UNSPECIFIED.into());
-        if all().any(|ip| ip.is_ipv4() != family.is_ipv4()) || addresses.len() > 255 {
-            return Err(wrong("addresses (at most 255), peers and source must be of one family"));
+        if all().any(|ip| ip.is_ipv4() != family.is_ipv4()) {
+            return Err(wrong("addresses, peers and source must be of one family"));
         }
         if destinations.is_empty() {
             destinations.push(match family {
@@ -282,7 +292,7 @@ impl Settings {
             version,
             id: byte("router_id"),
             interval,
-            addresses: addresses.clone(),
+            addresses: addresses.iter().copied().take(u8::MAX.into()).collect(),
             password: context.text("password").map(str::to_owned),
             pseudo_header: context.is_true("pseudo_header"),
         });
@@ -293,7 +303,7 @@ impl Settings {
             priority: byte("priority"),
             policy: Policy { interval, skew_scales: version == 3, preempt_after },
             source: source.first().copied(),
-            addresses,
+            addresses: entries,
             family,
             tracks,
             group,

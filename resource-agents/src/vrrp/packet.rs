@@ -1,13 +1,16 @@
 //! VRRP advertisements: version 2 (RFC 2338, RFC 3768) and version 3 (RFC 5798, RFC 9568).
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
+use super::mismatch::Reason;
 use crate::ping::checksum;
 
 /// The IP protocol number.
 pub const PROTOCOL: u8 = 112;
 const HEADER: usize = 8;
+const PASSWORD: usize = 8;
 
 /// What all routers of a group must agree on.
 #[derive(Clone, Debug)]
@@ -38,6 +41,15 @@ pub struct Advertisement {
     pub priority: u8,
     /// Its interval.
     pub interval: Duration,
+}
+
+/// A packet with this router's ID.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Heard {
+    /// What it says.
+    pub advertisement: Advertisement,
+    /// How it differs from this router's own.
+    pub difference: Option<Reason>,
 }
 
 fn octets(ip: IpAddr) -> Vec<u8> {
@@ -71,8 +83,7 @@ impl Group {
         message.extend([0, 0]);
         message.extend(self.addresses.iter().flat_map(|ip| octets(*ip)));
         if self.version == 2 {
-            message
-                .extend(self.password.as_deref().unwrap_or_default().bytes().chain([0; 8]).take(8));
+            message.extend(self.padded_password());
         }
         let covers_path = self.version == 3 && (self.pseudo_header || path.0.is_ipv6());
         let sum = sum(&message, covers_path.then_some(path));
@@ -80,42 +91,72 @@ impl Group {
         message
     }
 
-    /// Reads a message. `Ok(None)` is one for another virtual router; the error says why one for ours is dropped.
-    pub fn decode(
-        &self,
-        message: &[u8],
-        path: Path,
-    ) -> Result<Option<Advertisement>, &'static str> {
-        let Some((header, body)) = message.split_first_chunk::<HEADER>() else { return Ok(None) };
+    /// Leaves out the addresses that do not fit into one packet on a link, as keepalived does.
+    pub fn fit(&mut self, mtu: u32) {
+        let is_ipv4 = self.addresses.first().is_some_and(IpAddr::is_ipv4);
+        let (ip_header, width) = if is_ipv4 { (20, 4) } else { (40, 16) };
+        let headers = ip_header + HEADER + if self.version == 2 { PASSWORD } else { 0 };
+        let room = (mtu as usize).saturating_sub(headers) / width;
+        self.addresses.truncate(room.clamp(1, u8::MAX.into()));
+    }
+
+    /// Reads a message by its own version; `None` is one for another virtual router.
+    pub fn decode(&self, message: &[u8], path: Path) -> Option<Heard> {
+        let (header, body) = message.split_first_chunk::<HEADER>()?;
         if header[1] != self.id {
-            return Ok(None);
+            return None;
         }
-        let own = self.encode(0, path);
-        let require = |holds: bool, reason| if holds { Ok(()) } else { Err(reason) };
-        require(header[0] == own[0], "its VRRP version differs")?;
-        let is_plain = path.0.is_ipv4() && sum(message, None) == 0;
-        require(
-            is_plain || (self.version == 3 && sum(message, Some(path)) == 0),
-            "its checksum is wrong",
-        )?;
-        require(
-            header[3] == own[3] && message.len() == own.len(),
-            "its number of addresses differs",
-        )?;
-        let width = octets(path.0).len();
-        let (addresses, password) = body.split_at((self.addresses.len() * width).min(body.len()));
-        let is_listed = |ip: &IpAddr| addresses.chunks(width).any(|theirs| theirs == octets(*ip));
-        require(self.addresses.iter().all(is_listed), "its addresses differ")?;
-        let interval = if self.version == 2 {
-            let is_same = self.password.is_none() || own.ends_with(password);
-            require(header[4] == own[4] && is_same, "its authentication differs")?;
-            require(header[5] == own[5], "its interval differs")?;
-            self.interval
-        } else {
-            let centiseconds = u16::from_be_bytes([header[4], header[5]]) & 0xfff;
-            Duration::from_millis(u64::from(centiseconds.max(1)) * 10)
+        let (version, width) = (header[0] >> 4, octets(path.0).len());
+        let interval = match version {
+            2 => Duration::from_secs(header[5].max(1).into()),
+            _ => {
+                let centiseconds = u16::from_be_bytes([header[4], header[5]]) & 0xfff;
+                Duration::from_millis(u64::from(centiseconds.max(1)) * 10)
+            }
         };
-        Ok(Some(Advertisement { source: path.0, priority: header[2], interval }))
+        let is_plain = path.0.is_ipv4() && sum(message, None) == 0;
+        let is_intact = matches!(header[0], 0x21 | 0x31)
+            && (is_plain || (version == 3 && sum(message, Some(path)) == 0));
+        let parts = body
+            .split_at_checked(usize::from(header[3]) * width)
+            .filter(|(_, rest)| is_intact && rest.len() == if version == 2 { PASSWORD } else { 0 });
+        let (difference, interval) = match parts {
+            Some((addresses, password)) => {
+                (self.difference(*header, addresses.chunks(width).collect(), password), interval)
+            }
+            None => (Some(Reason::Damaged), self.interval),
+        };
+        let advertisement = Advertisement { source: path.0, priority: header[2], interval };
+        Some(Heard { advertisement, difference })
+    }
+
+    fn difference(
+        &self,
+        header: [u8; HEADER],
+        addresses: BTreeSet<&[u8]>,
+        password: &[u8],
+    ) -> Option<Reason> {
+        let own: Vec<Vec<u8>> = self.addresses.iter().map(|ip| octets(*ip)).collect();
+        let own: BTreeSet<&[u8]> = own.iter().map(Vec::as_slice).collect();
+        let is_authentic = header[4] == u8::from(self.password.is_some())
+            && (self.password.is_none() || password == self.padded_password());
+        [
+            (own != addresses && own.is_disjoint(&addresses), Reason::RouterId),
+            (header[0] >> 4 != self.version, Reason::Version),
+            (self.version == 2 && !is_authentic, Reason::Password),
+            (
+                self.version == 2 && u64::from(header[5]) != self.interval.as_secs(),
+                Reason::Interval,
+            ),
+            (own != addresses, Reason::Addresses),
+        ]
+        .into_iter()
+        .find_map(|(differs, reason)| differs.then_some(reason))
+    }
+
+    fn padded_password(&self) -> Vec<u8> {
+        let bytes = self.password.as_deref().unwrap_or_default().bytes();
+        bytes.chain([0; PASSWORD]).take(PASSWORD).collect()
     }
 }
 
@@ -151,24 +192,39 @@ mod tests {
     fn every_difference_is_named() {
         let own = group(2, 1000);
         let decode = |other: Group| own.decode(&other.encode(7, path()), path());
-        assert_eq!(decode(own.clone()).unwrap().unwrap().priority, 7);
-        assert_eq!(decode(Group { id: 52, ..own.clone() }), Ok(None));
-        for (other, word) in [
-            (group(3, 1000), "version"),
-            (group(2, 2000), "interval"),
-            (Group { password: Some("other".into()), ..own.clone() }, "authentication"),
-            (Group { password: None, ..own.clone() }, "authentication"),
-            (Group { addresses: vec![[10, 77, 0, 101].into()], ..own.clone() }, "addresses"),
+        let same = decode(own.clone()).unwrap();
+        assert_eq!((same.advertisement.priority, same.difference), (7, None));
+        assert_eq!(decode(Group { id: 52, ..own.clone() }), None);
+        let (first, second) = (own.addresses[0], [10, 77, 0, 101].into());
+        for (other, reason) in [
+            (group(3, 1000), Reason::Version),
+            (group(2, 2000), Reason::Interval),
+            (Group { password: Some("other".into()), ..own.clone() }, Reason::Password),
+            (Group { password: None, ..own.clone() }, Reason::Password),
+            (Group { addresses: vec![second, first], ..own.clone() }, Reason::Addresses),
+            (Group { addresses: vec![second], password: None, ..own.clone() }, Reason::RouterId),
         ] {
-            assert!(decode(other).unwrap_err().contains(word), "{word}");
+            let (interval, heard) = (other.interval, decode(other).unwrap());
+            assert_eq!((heard.difference, heard.advertisement.interval), (Some(reason), interval));
+        }
+    }
+
+    #[test]
+    fn addresses_beyond_one_packet_are_not_advertised() {
+        for (ip, mtu, count) in
+            [("10.0.0.1", 1500, 255), ("fd00::1", 1500, 90), ("fd00::1", 9000, 255)]
+        {
+            let mut own = Group { addresses: vec![ip.parse().unwrap(); 500], ..group(3, 100) };
+            own.fit(mtu);
+            assert_eq!(own.addresses.len(), count);
         }
     }
 
     #[test]
     fn version_3_accepts_either_checksum_and_any_interval() {
         let theirs = Group { pseudo_header: false, ..group(3, 250) }.encode(7, path());
-        let heard = group(3, 100).decode(&theirs, path()).unwrap().unwrap();
-        assert_eq!(heard.interval, Duration::from_millis(250));
+        let heard = group(3, 100).decode(&theirs, path()).unwrap();
+        assert_eq!((heard.advertisement.interval.as_millis(), heard.difference), (250, None));
     }
 
     #[test]
@@ -179,7 +235,8 @@ mod tests {
                 let mut flipped = whole.clone();
                 flipped[at] ^= 4;
                 for message in [&flipped[..], &whole[..at]] {
-                    assert!(!matches!(own.decode(message, path()), Ok(Some(_))));
+                    let heard = own.decode(message, path());
+                    assert!(heard.is_none_or(|it| it.difference == Some(Reason::Damaged)));
                 }
             }
         }

@@ -1,107 +1,35 @@
 //! The process of a router: feeds the election with checks, links and packets, and acts on its result.
 
 use std::io;
-use std::net::IpAddr;
 use std::os::fd::AsFd as _;
 use std::time::{Duration, Instant};
 
-use super::election::{Election, Hold, Local, State};
+use super::election::{Election, Hold, State};
+use super::host::Host;
+use super::keepalived::LocalKeepalived;
 use super::members::{LISTENING, Members};
+use super::mismatch::{Mismatches, Reason};
 use super::notify::Notifier;
-use super::socket::{Endpoint, Sockets};
+use super::packet::Heard;
 use super::track::{self, Health, OWNER};
 use super::{CONTINUE, Settings};
 use crate::attribute;
 use crate::check::Verdict;
 use crate::declare::{Code, Context, Failure, Outcome};
-use crate::ipaddr2::netlink::{Address, Netlink, Plan};
-use crate::ipaddr2::{announce, restore};
 use crate::resident::{Events, REPEAT, Resident};
-use crate::state::StateFile;
 
 const SECOND: Duration = Duration::from_secs(1);
-/// Packets that are read before anything else gets its turn.
-const BATCH: usize = 64;
-
-/// What is known about this node.
-struct Host<'a> {
-    context: &'a Context,
-    settings: Settings,
-    netlink: Netlink,
-    addresses: Vec<Address>,
-    endpoint: Option<Endpoint>,
-    holds: bool,
-}
-
-impl Host<'_> {
-    fn observe(&mut self) -> io::Result<Health> {
-        let (context, settings) = (self.context, &mut self.settings);
-        for track in &mut settings.tracks {
-            track.verdict = match track.is_interface {
-                true if self.netlink.is_up(&track.name)? => Some(Verdict::Passed),
-                true => Some(Verdict::Failed),
-                // The last verdict of a check that has stopped remains.
-                false => Verdict::of(context, &track.name).or(track.verdict),
-            };
-        }
-        self.addresses = self.netlink.addresses(settings.family)?;
-        let is_here = |ip: &IpAddr| {
-            restore::is_kept(context, *ip)
-                || self
-                    .addresses
-                    .iter()
-                    .any(|address| address.ip == *ip && !address.is_on_loopback())
-        };
-        self.holds = match context.text("follow") {
-            Some(dummy) => {
-                let file = StateFile::in_place(context, &format!("Dummy-{dummy}.state"));
-                file.read().is_ok_and(|state| state.is_some())
-            }
-            // All of them make a master, and it remains one until the last has gone.
-            None if self.holds => settings.addresses.iter().any(is_here),
-            None => settings.addresses.iter().all(is_here),
-        };
-        let link = context.text("interface").map(|name| self.netlink.link(name)).transpose()?;
-        self.endpoint = link.flatten().and_then(|link| {
-            let own = self.addresses.iter().filter(|address| address.index == link.index);
-            let own = own.map(|address| address.ip).filter(|ip| !settings.addresses.contains(ip));
-            let is_multicast = settings.destinations.iter().any(IpAddr::is_multicast);
-            let is_link_local =
-                |ip: &IpAddr| matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local());
-            let best = own.min_by_key(|ip| is_link_local(ip) != is_multicast);
-            Some((link.index, settings.source.or(best)?))
-        });
-        Ok(track::add_up(settings.priority, &settings.tracks))
-    }
-
-    fn local(&self, health: &Health) -> Local {
-        let source = self.endpoint.map(|(_, source)| source);
-        Local { priority: health.priority, is_faulty: health.is_faulty, holds: self.holds, source }
-    }
-
-    /// Tells the neighbours again where the addresses are, after another node has claimed them.
-    fn announce(&mut self) {
-        let own = self.addresses.iter().filter(|it| self.settings.addresses.contains(&it.ip));
-        let link = |address: &Address| self.netlink.link_by_index(address.index).ok().flatten();
-        let plans =
-            own.clone().zip(own.map(link)).filter_map(|(it, link)| Some(Plan::of(it, &link?)));
-        let plans: Vec<Plan> = plans.collect();
-        // Closing a packet socket can take seconds.
-        std::thread::spawn(move || {
-            plans.iter().for_each(|plan| _ = announce::once(plan, announce::Packets::Both));
-        });
-    }
-}
+/// Packets that are read before anything else gets its turn. It is more than the socket's queue holds, so that after a
+/// pause of this process no timer expires while the master's advertisement is still unread.
+const BATCH: usize = 1024;
 
 /// Runs a router until it is asked to exit.
 pub fn serve(context: &Context, resident: &Resident<'_>) -> Outcome {
     let failed = |error: io::Error| Failure::new(Code::Error, error);
     let (settings, events) = (Settings::read(context)?, Events::open(context)?);
-    let netlink = Netlink::open().map_err(failed)?;
-    let mut host =
-        Host { context, settings, netlink, addresses: Vec::new(), endpoint: None, holds: false };
     let notifier = Notifier::new(context)?;
     let continues = resident.file(CONTINUE).read()?.is_some();
+    let mut host = Host::new(context, settings, continues).map_err(failed)?;
     resident.file(CONTINUE).remove()?;
     resident.report_ready()?;
     let health = loop {
@@ -130,9 +58,10 @@ pub fn serve(context: &Context, resident: &Resident<'_>) -> Outcome {
         health,
         election,
         notifier,
-        sockets: None,
         published: Default::default(),
-        complaint: String::new(),
+        mismatches: Mismatches::default(),
+        keepalived: LocalKeepalived::default(),
+        complaint: None,
         next_advertisement: None,
         next_repeat: now,
         next_announcement: now,
@@ -147,11 +76,12 @@ struct Router<'a> {
     election: Election,
     members: Members,
     notifier: Notifier,
-    sockets: Option<Sockets>,
     notified: Option<State>,
     published: [String; 3],
-    /// The last problem that was logged.
-    complaint: String,
+    mismatches: Mismatches,
+    keepalived: LocalKeepalived,
+    /// The problem that was last logged.
+    complaint: Option<String>,
     /// Set while this node is master.
     next_advertisement: Option<Instant>,
     next_repeat: Instant,
@@ -169,7 +99,6 @@ impl Router<'_> {
                     break request;
                 }
                 self.health = self.host.observe()?;
-                self.open_sockets();
             }
             self.consult_members(now);
             self.receive(now);
@@ -180,7 +109,7 @@ impl Router<'_> {
             let polling = self.polls_members(now).map(|every| now + every);
             let deadlines = [self.election.deadline(now), self.next_advertisement, polling];
             let next = deadlines.into_iter().flatten().fold(self.next_repeat, Instant::min);
-            let sockets = self.sockets.iter().map(|sockets| sockets.as_fd());
+            let sockets = self.host.sockets.iter().map(|sockets| sockets.as_fd());
             let readers: Vec<_> = sockets.chain([self.members.as_fd()]).collect();
             has_changed = events.wait(next.saturating_duration_since(Instant::now()), &readers);
         };
@@ -195,25 +124,31 @@ impl Router<'_> {
         Ok(Code::Ok)
     }
 
-    fn complain(&mut self, text: String) {
-        if text != self.complaint {
+    /// The word for the published state that names this router's problem, if it has one. A change is logged.
+    fn problem(&mut self, now: Instant) -> Option<String> {
+        // Among members the scheduler decides, whatever their advertisements say.
+        let mismatch = self.mismatches.current(now, |source| !self.members.contains(source));
+        let (word, text) = match (&self.host.deafness, mismatch) {
+            (Some(deafness), _) => (format!("deaf={}", deafness.word()), deafness.to_string()),
+            _ if self.keepalived.is_lasting(now) => (
+                "mismatch=local,keepalived".to_owned(),
+                "a keepalived on this node has the same router".to_owned(),
+            ),
+            (None, Some((source, reason))) => (
+                format!("mismatch={},{source}", reason.word()),
+                format!("the router {source} {}", reason.text()),
+            ),
+            (None, None) => {
+                if self.complaint.take().is_some() {
+                    self.resident.log("the problem with VRRP has ended");
+                }
+                return None;
+            }
+        };
+        if self.complaint.replace(word.clone()).as_ref() != Some(&word) {
             self.resident.log(&text);
-            self.complaint = text;
         }
-    }
-
-    /// Follows the interface, which may be recreated or get another address.
-    fn open_sockets(&mut self) {
-        let endpoint = self.host.endpoint.filter(|_| self.host.settings.group.is_some());
-        if endpoint == self.sockets.as_ref().map(|sockets| sockets.endpoint) {
-            return;
-        }
-        let interface = self.host.context.text("interface").unwrap_or_default();
-        let open = |endpoint| Sockets::open(interface, endpoint, &self.host.settings.destinations);
-        self.sockets = endpoint.map(open).transpose().unwrap_or_else(|error| {
-            self.resident.log(&format!("cannot use {interface} for VRRP: {error}"));
-            None
-        });
+        Some(word)
     }
 
     /// How often the election needs news from the cluster that no advertisement brings.
@@ -223,7 +158,7 @@ impl Router<'_> {
         if self.election.needs_members(now) {
             Some(SECOND / 10)
         } else {
-            (is_delayed && self.sockets.is_none() && self.election.state() == State::Backup)
+            (is_delayed && self.host.sockets.is_none() && self.election.state() == State::Backup)
                 .then_some(SECOND)
         }
     }
@@ -239,20 +174,21 @@ impl Router<'_> {
 
     fn receive(&mut self, now: Instant) {
         for _ in 0..BATCH {
-            let both = self.sockets.as_ref().zip(self.host.settings.group.as_ref());
-            let heard = match both.and_then(|(sockets, group)| sockets.receive(group)) {
-                None => break,
-                Some(Ok(None)) => continue,
-                Some(Ok(Some(heard))) => heard,
-                Some(Err(reason)) => {
-                    self.complain(reason);
-                    continue;
-                }
+            let both = self.host.sockets.as_ref().zip(self.host.settings.group.as_ref());
+            let Some(packet) = both.and_then(|(sockets, group)| sockets.receive(group)) else {
+                break;
             };
+            let Some(Heard { advertisement: heard, difference }) = packet else { continue };
             let is_member = self.members.contains(heard.source);
             let is_routine = is_member && self.election.state() != State::Master;
+            // A router of another group may be heard for years, and asking costs a process.
+            let is_routine = is_routine || difference.is_some_and(|reason| !reason.is_rival());
             self.members.refresh(if is_routine { SECOND * 60 } else { SECOND }, now);
-            if self.election.heard(heard, is_member, now) {
+            if let Some(reason) = difference {
+                self.mismatches.note(heard, reason, now);
+                self.election.heard_differing(heard, reason, is_member, now);
+            } else if self.election.heard(heard, is_member, now) {
+                self.mismatches.note(heard, Reason::Unheard, now);
                 self.next_advertisement = Some(now);
                 if heard.priority > 0 && now >= self.next_announcement {
                     self.next_announcement = now + SECOND;
@@ -263,7 +199,7 @@ impl Router<'_> {
     }
 
     fn send(&self, priority: u8) {
-        if let (Some(sockets), Some(group)) = (&self.sockets, &self.host.settings.group) {
+        if let (Some(sockets), Some(group)) = (&self.host.sockets, &self.host.settings.group) {
             sockets.send(group, priority);
         }
     }
@@ -316,7 +252,13 @@ impl Router<'_> {
         let is_due = now >= self.next_repeat;
         if is_due {
             self.next_repeat = now + REPEAT;
+            let context = self.host.context;
+            if let Some((id, interface)) = context.text("router_id").zip(context.text("interface"))
+            {
+                self.keepalived.look(id, interface, now);
+            }
         }
+        let problem = self.problem(now).map_or(String::new(), |word| format!(" {word}"));
         let Some(name) = &self.host.settings.attribute else { return };
         let state = self.election.state().name();
         let (published, remark) = match self.election.hold() {
@@ -332,7 +274,7 @@ impl Router<'_> {
         let source = self.host.endpoint.map_or(String::new(), |(_, source)| format!(" {source}"));
         let values = [
             self.election.score(now).map_or("-INFINITY".to_owned(), |score| score.to_string()),
-            format!("{published} {}{source}", self.health.priority),
+            format!("{published} {}{source}{problem}", self.health.priority),
             format!("{state}: {}{remark}", self.health.explanation),
         ];
         for ((suffix, value), last) in super::SUFFIXES.iter().zip(values).zip(&mut self.published) {

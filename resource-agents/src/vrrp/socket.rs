@@ -9,7 +9,8 @@ use nix::sys::socket::{
 };
 use socket2::{Domain, InterfaceIndexOrAddress, Protocol, Socket, Type};
 
-use super::packet::{Advertisement, Group, PROTOCOL};
+use super::mismatch::Reason;
+use super::packet::{Group, Heard, PROTOCOL};
 
 /// Only a packet that no router has forwarded arrives with this TTL.
 const TTL: u8 = 255;
@@ -86,8 +87,8 @@ impl Sockets {
         }
     }
 
-    /// The next packet, if one is queued, as [`Group::decode`] reads it. The error names the sender.
-    pub fn receive(&self, group: &Group) -> Option<Result<Option<Advertisement>, String>> {
+    /// The next packet, if one is queued, as [`Group::decode`] reads it.
+    pub fn receive(&self, group: &Group) -> Option<Option<Heard>> {
         let (mut buffer, mut control) = ([0; 4200], nix::cmsg_space!(i32));
         let mut slices = [IoSliceMut::new(&mut buffer)];
         let (socket, flags) = (self.receiver.as_raw_fd(), MsgFlags::empty());
@@ -111,18 +112,16 @@ impl Sockets {
                 ((ip(12)?, ip(16)?), *packet.get(8)?, packet.get(header..)?)
             }
         };
-        let decoded = match group.decode(message, path) {
-            _ if path.0 == self.endpoint.1 => Ok(None),
-            Ok(Some(_)) if path.1.is_multicast() != expected.is_multicast() => {
-                Err("one router uses unicast and the other multicast")
-            }
-            Ok(Some(_)) if multicast.is_some() && ttl != TTL => Err("its TTL is not 255"),
-            decoded => decoded,
-        };
-        Some(
-            decoded
-                .map_err(|reason| format!("ignoring the advertisements of {}: {reason}", path.0)),
-        )
+        let heard = group.decode(message, path).filter(|_| path.0 != self.endpoint.1);
+        Some(heard.map(|heard| {
+            let difference = match heard.difference {
+                Some(reason) if !reason.is_rival() => Some(reason),
+                _ if path.1.is_multicast() && ttl != TTL => Some(Reason::Ttl),
+                _ if path.1.is_multicast() != expected.is_multicast() => Some(Reason::Delivery),
+                difference => difference,
+            };
+            Heard { difference, ..heard }
+        }))
     }
 }
 

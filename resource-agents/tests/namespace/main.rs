@@ -11,6 +11,7 @@ mod cases;
 mod drbd;
 mod health;
 mod network;
+mod sets;
 mod side_by_side;
 mod stops;
 mod web;
@@ -125,6 +126,7 @@ fn main() -> ExitCode {
 
 fn all() -> Vec<Case> {
     let mut all = cases::CASES.to_vec();
+    all.extend(sets::CASES);
     all.extend(side_by_side::CASES);
     all.extend(health::CASES);
     all.extend(web::CASES);

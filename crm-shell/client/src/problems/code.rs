@@ -85,6 +85,8 @@ codes! {
         "The resource is, or may be, active on more than one node, or a clone has too many active or promoted instances.";
     AgentConflict "agent-conflict" Critical Resource
         "Instances of a replicated clone run under the installed agent and under its built-in substitute.";
+    VrrpTwoMasters "vrrp-two-masters" Critical Resource
+        "A node and a VRRP router outside the cluster are both master of the same addresses.";
     ResourceStarting "resource-starting" Warning Resource
         "The resource is down, and the cluster is starting, recovering or promoting it.";
     ResourceProbing "resource-probing" Warning Resource
@@ -105,6 +107,10 @@ codes! {
         "The resource's systemd unit is also enabled, or another unit starts it, outside the cluster's control.";
     UnitConflict "unit-conflict" Warning Resource
         "The resource's systemd unit is masked, refuses to be started or stopped, or belongs to another resource too.";
+    VrrpMismatch "vrrp-mismatch" Warning Resource
+        "Another VRRP router with the same router ID has different settings, or runs on a node of the cluster.";
+    VrrpUnavailable "vrrp-unavailable" Warning Resource
+        "A node cannot send or receive VRRP advertisements, so it does not take the router's addresses.";
     NoFenceDevice "no-fence-device" Warning Cluster
         "Fencing is enabled without a device, so no resource can start.";
     NodeNotFenceable "node-not-fenceable" Warning Node

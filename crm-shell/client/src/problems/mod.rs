@@ -17,6 +17,7 @@ mod silences;
 mod survey;
 pub mod unfinished;
 pub mod units;
+mod vrrp;
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
@@ -170,6 +171,7 @@ impl Assessment {
         }
         resources::check(&it, daemon, &mut all);
         agents::check(&it, &mut all);
+        all.extend(vrrp::check(&it));
         all.sort_by_key(|problem| std::cmp::Reverse(problem.severity));
         it.problems = all;
         it

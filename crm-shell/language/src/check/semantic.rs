@@ -220,6 +220,28 @@ fn parameters(
     }
 }
 
+/// Whether a word fits the list of `ocf:crm:addresses`, whose failed reload would take all its addresses down.
+fn is_listed_address(word: &str) -> bool {
+    let mut parts = word.split(',');
+    let head = parts.next().unwrap_or_default();
+    let (ip, prefix) = head.split_once('/').unwrap_or((head, "0"));
+    let Ok(ip) = ip.parse::<IpAddr>() else { return false };
+    let is_option = |option: &str| match option.split_once('=') {
+        None => option == "noprefixroute",
+        Some((_, "")) => false,
+        Some(("nic", name)) => name.len() <= 15 && !name.contains(['/', ':']),
+        Some(("label", suffix)) => ip.is_ipv4() && suffix.len() <= 13,
+        Some(("broadcast", to)) => ip.is_ipv4() && to.parse().is_ok_and(|to: IpAddr| to.is_ipv4()),
+        Some(("preferred_lft", time)) => {
+            ip.is_ipv6() && (time == "forever" || time.parse::<u32>().is_ok())
+        }
+        Some(_) => false,
+    };
+    let longest = if ip.is_ipv4() { 32 } else { 128 };
+    let is_usable = !ip.is_multicast() && !ip.is_unspecified();
+    is_usable && prefix.parse().is_ok_and(|length: u8| length <= longest) && parts.all(is_option)
+}
+
 /// Values by the type that the agent gives them.
 fn values(id: &str, resolved: &Element, agent: &str, metadata: &Metadata, out: &mut Vec<Finding>) {
     let sets = resolved.children().filter(|c| c.name() == "instance_attributes");
@@ -234,6 +256,13 @@ fn values(id: &str, resolved: &Element, agent: &str, metadata: &Metadata, out: &
                     .help("an address looks like 192.0.2.10 or 2001:db8::10"),
             );
             continue;
+        }
+        let is_list = agent == "addresses" && matches!(name, "addresses" | "more_addresses");
+        if let Some(word) = value.split_whitespace().find(|it| is_list && !is_listed_address(it)) {
+            let text = format!("{id}: {name}: '{word}' is not a valid address");
+            out.push(Finding::error(text).about_attribute(name).help(
+                "write IP[/PREFIX][,OPTION]..., such as 192.0.2.10/24,nic=eth1, with blanks between addresses",
+            ));
         }
         let listed = metadata.parameter(name).map(|p| p.kind.as_str());
         let kind = listed.or_else(|| device_parameter_type(name)).unwrap_or("string");

@@ -1,0 +1,164 @@
+//! Problems of VRRP. The agent `ocf:crm:vrrp` names them in the last word of its node attribute `NAME-state`:
+//! `deaf=KIND,SUBJECT` or `mismatch=KIND,ROUTER`.
+
+use std::collections::BTreeMap;
+
+use crm_core::cib::Element;
+use crm_core::model::status;
+
+use super::{Assessment, Code, Problem};
+
+pub(super) fn check(it: &Assessment) -> Vec<Problem> {
+    let is_online =
+        |name: &str| it.cluster.nodes.iter().any(|node| node.online && &*node.name == name);
+    of_document(&it.cib, is_online)
+}
+
+/// The `vrrp` resources, by the attributes in which they publish their state.
+fn routers(cib: &Element) -> BTreeMap<String, &str> {
+    let is_router = |it: &&Element| {
+        it.name() == "primitive"
+            && it.attr("type") == Some("vrrp")
+            && it.attr("provider") == Some("crm")
+    };
+    let resources = cib.at(&["configuration", "resources"]).into_iter();
+    let mut all = BTreeMap::new();
+    for router in resources.flat_map(Element::descendants).filter(is_router) {
+        let id = router.id().unwrap_or_default();
+        let pairs = router.descendants().filter(|it| it.attr("name") == Some("attribute"));
+        all.extend(
+            pairs.filter_map(|it| it.attr("value")).map(|name| (format!("{name}-state"), id)),
+        );
+        all.entry(format!("{id}-score-state")).or_insert(id);
+    }
+    all
+}
+
+fn of_document(cib: &Element, is_online: impl Fn(&str) -> bool) -> Vec<Problem> {
+    let (routers, mut all) = (routers(cib), Vec::new());
+    for state in status::node_states(cib).filter(|_| !routers.is_empty()) {
+        let Some(node) = state.name().filter(|name| is_online(name)) else { continue };
+        let own = state.attributes().filter_map(|(name, value)| Some((*routers.get(name)?, value)));
+        all.extend(own.filter_map(|(id, value)| problem(id, node, value)));
+    }
+    all
+}
+
+fn problem(id: &str, node: &str, state: &str) -> Option<Problem> {
+    let (class, detail) = state.rsplit(' ').next()?.split_once('=')?;
+    let (kind, subject) = detail.split_once(',')?;
+    match class {
+        "deaf" => Some(deaf(id, node, kind, subject)),
+        "mismatch" => Some(mismatch(id, node, kind, subject, state.starts_with("MASTER "))),
+        _ => None,
+    }
+}
+
+fn deaf(id: &str, node: &str, kind: &str, subject: &str) -> Problem {
+    let edit = |name: &str| format!("correct the parameter {name} with 'crm configure edit {id}'");
+    let (why, help) = match kind {
+        "interface" => (
+            format!("it has no interface {subject}"),
+            format!("create it, or {}", edit("interface")),
+        ),
+        "address" => (
+            format!("{subject} has no address of its own"),
+            format!("give {subject} its address on {node}; the router then recovers by itself"),
+        ),
+        "source" => (
+            format!("it does not have the source address {subject}"),
+            format!("add that address on {node}, or {}", edit("source")),
+        ),
+        _ => ("its sockets cannot be opened".to_owned(), format!("'crm why {id}' has the error")),
+    };
+    let text = format!(
+        "{id} cannot speak VRRP on {node}, which therefore does not take its addresses: {why}"
+    );
+    Problem::new(Code::VrrpUnavailable, id, text, help)
+}
+
+fn mismatch(id: &str, node: &str, kind: &str, router: &str, is_master: bool) -> Problem {
+    let align = |name: &str| {
+        format!(
+            "give both routers the same {name}: change {router}, or run 'crm configure edit {id}'"
+        )
+    };
+    // With whether that router is known to serve the same addresses.
+    let (what, help, is_rival) = match kind {
+        "addresses" => ("has a different list of addresses", align("addresses"), true),
+        "password" => ("has a different password", align("password"), true),
+        "version" => ("speaks a different version of VRRP", align("version"), true),
+        "interval" => ("has a different advertisement interval", align("interval"), true),
+        "delivery" => ("differs in the use of unicast and multicast", align("kind of peers"), true),
+        "unheard" => (
+            "has a lower priority, but does not yield",
+            format!(
+                "let IP protocol 112 from {node} reach {router}, and look for dropped advertisements in its log"
+            ),
+            true,
+        ),
+        "local" => (
+            "also runs on that node, with the same router ID",
+            format!("stop and disable it on {node}: it may remove the cluster's addresses"),
+            false,
+        ),
+        "router-id" => (
+            "uses the same router ID for other addresses, and is ignored",
+            format!(
+                "give one of the groups another router ID: change {router}, or run 'crm configure edit {id}'"
+            ),
+            false,
+        ),
+        "ttl" => (
+            "sends advertisements that arrive with a TTL below 255, and is ignored",
+            format!("connect {router} to the same network, or use unicast peers on both"),
+            false,
+        ),
+        _ => (
+            "sends advertisements that are not valid, and is ignored",
+            format!("check the VRRP settings of {router}"),
+            false,
+        ),
+    };
+    let (code, consequence) = match (is_rival, is_master) {
+        (true, true) => (Code::VrrpTwoMasters, format!("; it and {node} both have the addresses")),
+        (true, false) => {
+            (Code::VrrpMismatch, format!("; {node} does not take over while it is master"))
+        }
+        (false, _) => (Code::VrrpMismatch, String::new()),
+    };
+    let text = format!("{id} on {node}: the VRRP router {router} {what}{consequence}");
+    Problem::new(code, id, text, help)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn codes(attribute: &str, value: &str, is_online: bool) -> Vec<Code> {
+        let text = format!(
+            "<cib><configuration><resources><clone id='c'><primitive id='v' class='ocf' provider='crm' type='vrrp'>\
+             <instance_attributes><nvpair name='attribute' value='V'/></instance_attributes></primitive></clone>\
+             </resources></configuration><status><node_state uname='n1'><transient_attributes><instance_attributes>\
+             <nvpair name='{attribute}' value='{value}'/></instance_attributes></transient_attributes></node_state>\
+             </status></cib>"
+        );
+        let all = of_document(&crm_core::cib::parse(&text).unwrap(), |_| is_online);
+        all.iter().map(|problem| problem.code).collect()
+    }
+
+    #[test]
+    fn the_published_state_names_the_problem() {
+        for (value, wanted) in [
+            ("MASTER 100 10.0.0.1", None),
+            ("FAULT 100 deaf=address,eth0", Some(Code::VrrpUnavailable)),
+            ("BACKUP 100 10.0.0.1 mismatch=password,10.0.0.2", Some(Code::VrrpMismatch)),
+            ("MASTER 100 10.0.0.1 mismatch=password,10.0.0.2", Some(Code::VrrpTwoMasters)),
+            ("MASTER 100 10.0.0.1 mismatch=router-id,10.0.0.2", Some(Code::VrrpMismatch)),
+        ] {
+            assert_eq!(codes("V-state", value, true), Vec::from_iter(wanted), "{value}");
+            assert_eq!(codes("V-state", value, false), []);
+            assert_eq!(codes("other-state", value, true), []);
+        }
+    }
+}

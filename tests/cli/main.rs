@@ -4,6 +4,7 @@
 
 mod operations;
 mod reference;
+mod reimport;
 mod shell_prompt;
 mod snapshot;
 mod surface;

@@ -1,6 +1,7 @@
 //! Tests with real daemons or namespaces. They run concurrently, each in its own lab: see [`runner`].
 
 mod access;
+mod addresses;
 mod advice;
 mod day_two;
 mod devices;
@@ -34,6 +35,7 @@ const CRM: &str = env!("CARGO_BIN_EXE_crm");
 
 const SUITES: &[Suite] = &[
     ("access", access::cases),
+    ("addresses", addresses::cases),
     ("advice", advice::cases),
     ("day_two", day_two::cases),
     ("devices", devices::cases),

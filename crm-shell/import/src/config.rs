@@ -1,6 +1,6 @@
 //! A crm configuration, and its text.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::net::IpAddr;
 
@@ -8,7 +8,7 @@ use std::net::IpAddr;
 const WIDTH: usize = 100;
 
 /// Names with values, in the order in which they were set.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Pairs(pub Vec<(String, String)>);
 
 impl Pairs {
@@ -18,11 +18,7 @@ impl Pairs {
 
     /// The value of a name, unless it is empty.
     pub fn get(&self, name: &str) -> Option<&str> {
-        self.0
-            .iter()
-            .find(|(own, _)| own == name)
-            .map(|(_, value)| value.as_str())
-            .filter(|v| !v.is_empty())
+        self.written(name).filter(|value| !value.is_empty())
     }
 
     pub(crate) fn set(&mut self, name: &str, value: impl ToString) {
@@ -45,13 +41,36 @@ impl Pairs {
         Some(self.0.remove(at).1)
     }
 
+    /// The pairs that have a value, by name: equal for sets that mean the same.
+    pub(crate) fn sorted(&self) -> Self {
+        let mut pairs: Vec<_> = self.0.iter().filter(|it| !it.1.is_empty()).cloned().collect();
+        pairs.sort();
+        Self(pairs)
+    }
+
+    /// The value of a name, even if it is empty.
+    fn written(&self, name: &str) -> Option<&str> {
+        self.0.iter().find(|(own, _)| own == name).map(|(_, value)| value.as_str())
+    }
+
     fn words(&self) -> impl Iterator<Item = String> {
         self.0.iter().map(|(name, value)| format!("{name}={}", quote(value)))
     }
 
     /// A continuation line that begins with `head`; nothing if there are no pairs.
     fn clause(&self, head: &str) -> String {
-        let words = self.words();
+        self.linked_clause(head, None)
+    }
+
+    /// The same, with the parameter `addresses` as the source or the user of a shared value.
+    fn linked_clause(&self, head: &str, link: Option<&Link>) -> String {
+        let words = self.0.iter().zip(self.words()).map(|((name, _), word)| match link {
+            Some(Link { id, is_source: true, .. }) if name == "addresses" => {
+                format!("${id}:{word}")
+            }
+            Some(Link { id, .. }) if name == "addresses" => format!("@{id}"),
+            _ => word,
+        });
         if self.0.is_empty() { String::new() } else { format!(" \\\n\t{}", wrap(head, words)) }
     }
 }
@@ -83,6 +102,17 @@ pub(crate) fn quote(value: &str) -> String {
     )
 }
 
+/// Makes the parameter `addresses` of two resources one value, by the ID of its pair.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Link {
+    /// The rule of the set that has the parameter; empty for the common set.
+    pub rule: String,
+    /// The ID.
+    pub id: String,
+    /// The value is written here, and not referred to.
+    pub is_source: bool,
+}
+
 /// A resource with an agent.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Primitive {
@@ -94,6 +124,8 @@ pub struct Primitive {
     pub params: Pairs,
     /// Parameters that replace those where a rule holds.
     pub conditional: Vec<(String, Pairs)>,
+    /// Which of these share their list of addresses.
+    pub links: BTreeSet<Link>,
     /// Its meta attributes.
     pub meta: Pairs,
     /// Its operations, by name.
@@ -129,16 +161,53 @@ impl Primitive {
 
     /// Makes exactly `wanted` hold on a host. An empty value unsets a parameter.
     pub(crate) fn set_params_on(&mut self, host: &str, wanted: &Pairs) {
+        if self.params_on(host).sorted() == wanted.sorted() {
+            return;
+        }
         let mut differing = Pairs::default();
         for (name, _) in wanted.0.iter().chain(&self.params.0) {
             if wanted.get(name) != self.params.get(name) {
                 differing.set(name, wanted.get(name).unwrap_or_default());
             }
         }
-        self.conditional.retain(|(rule, _)| *rule != host_rule(host));
+        self.forget(host);
         if !differing.0.is_empty() {
             self.conditional.push((host_rule(host), differing));
         }
+    }
+
+    /// Drops the values that are a host's own.
+    pub(crate) fn forget(&mut self, host: &str) {
+        self.conditional.retain(|(rule, _)| *rule != host_rule(host));
+        self.links.retain(|link| link.rule != host_rule(host));
+    }
+
+    /// Replaces the common values that none of `hosts` uses by those of the first. No host's values change. Unless the
+    /// agent `reloads`, that goes for empty values too, since the loss of one would restart the resource.
+    pub(crate) fn rebase(&mut self, hosts: &[String], reloads: bool) {
+        let set_of = |host: &String| self.conditional.iter().find(|it| it.0 == host_rule(host));
+        let Some(sets) = hosts.iter().map(set_of).collect::<Option<Vec<_>>>() else { return };
+        // A rule for another node was written by the administrator, and relies on the common values.
+        let Some((_, first)) = sets.first().filter(|_| sets.len() == self.conditional.len()) else {
+            return;
+        };
+        let is_unused = |name: &str| sets.iter().all(|(_, pairs)| pairs.written(name).is_some());
+        let unused: Vec<_> = first.0.iter().filter(|(name, _)| is_unused(name)).cloned().collect();
+        for pair in unused {
+            self.conditional.iter_mut().for_each(|(_, pairs)| pairs.0.retain(|it| *it != pair));
+            if pair.1.is_empty() && (reloads || hosts.len() == 1) {
+                self.params.take(&pair.0);
+            } else {
+                self.params.set(&pair.0, pair.1);
+            }
+        }
+        self.conditional.retain(|(_, pairs)| !pairs.0.is_empty());
+    }
+
+    /// The common parameters, with an empty rule, and then the conditional ones.
+    pub(crate) fn sets(&self) -> impl Iterator<Item = (&str, &Pairs)> {
+        let conditional = self.conditional.iter().map(|(rule, pairs)| (rule.as_str(), pairs));
+        std::iter::once(("", &self.params)).chain(conditional)
     }
 }
 
@@ -149,6 +218,11 @@ pub(crate) fn listed_addresses(list: &str) -> impl Iterator<Item = IpAddr> {
 
 pub(crate) fn host_rule(host: &str) -> String {
     format!("#uname eq {host}")
+}
+
+/// The reverse of [`host_rule`].
+pub(crate) fn host_of_rule(rule: &str) -> Option<&str> {
+    rule.strip_prefix("#uname eq ")
 }
 
 /// A rule that holds on all nodes except these.
@@ -180,6 +254,15 @@ pub enum Statement {
         /// The hosts.
         hosts: Vec<String>,
     },
+    /// A constraint that places a group by the score attributes of its routers.
+    Election {
+        /// Its ID.
+        id: String,
+        /// The group.
+        group: String,
+        /// The first attribute decides. Each rules out a node on which it is missing or `-INFINITY`.
+        attributes: Vec<String>,
+    },
     /// Any other statement.
     Other {
         /// Its ID, or what else identifies it.
@@ -195,6 +278,7 @@ impl Statement {
         match self {
             Self::Primitive(Primitive { id, .. })
             | Self::Container { id, .. }
+            | Self::Election { id, .. }
             | Self::Other { id, .. } => id.clone(),
             Self::Hosts { resource, .. } => format!("{resource}-hosts"),
         }
@@ -205,10 +289,13 @@ impl Statement {
             Self::Primitive(primitive) => {
                 let mut out = format!("primitive {} {}", primitive.id, primitive.agent);
                 let has_rules = !primitive.conditional.is_empty();
-                out += &primitive.params.clause(if has_rules { "params 1:" } else { "params" });
+                let link = |rule: &str| primitive.links.iter().find(|link| link.rule == rule);
+                let head = if has_rules { "params 1:" } else { "params" };
+                out += &primitive.params.linked_clause(head, link(""));
                 for (number, (rule, pairs)) in (2..).zip(&primitive.conditional) {
                     let id = format!("{}-params-{number}", primitive.id);
-                    out += &pairs.clause(&format!("params $id={id} 2: rule {rule}"));
+                    out += &pairs
+                        .linked_clause(&format!("params $id={id} 2: rule {rule}"), link(rule));
                 }
                 out += &primitive.meta.clause("meta");
                 out.extend(
@@ -229,6 +316,18 @@ impl Statement {
                     self.id()
                 )
             }
+            Self::Election { id, group, attributes } => {
+                let mut out = format!("location {id} {group}");
+                for (at, name) in attributes.iter().enumerate() {
+                    out += &match at {
+                        0 => format!(
+                            " \\\n\trule {name}: defined {name} \\\n\trule -inf: not_defined {name}"
+                        ),
+                        _ => format!(" \\\n\trule -inf: not_defined {name} or {name} eq -INFINITY"),
+                    };
+                }
+                out
+            }
             Self::Other { text, .. } => text.clone(),
         }
     }
@@ -245,11 +344,36 @@ pub struct Config {
     pub resource_defaults: Pairs,
     /// Defaults of operations.
     pub operation_defaults: Pairs,
-    /// The IDs of the cluster's objects that the files no longer ask for. Delete them in the same commit.
+    /// The IDs of the cluster's objects that the files no longer ask for. Delete them in the same commit: the groups
+    /// before the statements are loaded, since other groups may get their members, and the rest afterwards.
     pub removed: Vec<String>,
     /// What the files no longer ask for, but stays in the cluster: one sentence each, with the reason.
     pub left_behind: Vec<String>,
     claimed: BTreeSet<String>,
+}
+
+/// The statements of a configuration, by ID.
+pub(crate) struct Index<'a>(BTreeMap<String, &'a Statement>);
+
+impl<'a> Index<'a> {
+    pub(crate) fn get(&self, id: &str) -> Option<&'a Statement> {
+        self.0.get(id).copied()
+    }
+
+    pub(crate) fn primitive(&self, id: &str) -> Option<&'a Primitive> {
+        match self.get(id)? {
+            Statement::Primitive(primitive) => Some(primitive),
+            _ => None,
+        }
+    }
+
+    /// The hosts to which a group or clone is confined.
+    pub(crate) fn hosts(&self, resource: &str) -> Option<&'a [String]> {
+        match self.get(&format!("{resource}-hosts"))? {
+            Statement::Hosts { hosts, .. } => Some(hosts),
+            _ => None,
+        }
+    }
 }
 
 /// A valid ID that resembles a name.
@@ -273,6 +397,18 @@ impl Config {
             id = format!("{base}-{}", numbers.next().unwrap_or_default());
         }
         id
+    }
+
+    /// The first of these IDs that no call of this or of [`Config::claim`] has returned.
+    pub(crate) fn claim_any<'a>(
+        &mut self,
+        ids: impl IntoIterator<Item = &'a str>,
+    ) -> Option<String> {
+        ids.into_iter().map(str::to_owned).find(|id| self.claimed.insert(id.clone()))
+    }
+
+    pub(crate) fn index(&self) -> Index<'_> {
+        Index(self.statements.iter().map(|statement| (statement.id(), statement)).collect())
     }
 
     pub(crate) fn add(&mut self, primitive: Primitive) -> String {
@@ -351,9 +487,7 @@ impl Config {
 
     /// The IP addresses that the resources manage, on any host.
     pub fn addresses(&self) -> BTreeSet<IpAddr> {
-        let sets = self.primitives().flat_map(|it| {
-            std::iter::once(&it.params).chain(it.conditional.iter().map(|(_, pairs)| pairs))
-        });
+        let sets = self.primitives().flat_map(Primitive::sets).map(|(_, pairs)| pairs);
         let lists =
             sets.flat_map(|set| ["ip", "addresses", "more_addresses"].map(|it| set.get(it)));
         lists.flatten().flat_map(listed_addresses).collect()
@@ -374,7 +508,7 @@ impl Config {
             Statement::Primitive(_) => 0,
             Statement::Container { kind: "group", .. } => 1,
             Statement::Container { .. } => 2,
-            Statement::Other { .. } => 3,
+            Statement::Election { .. } | Statement::Other { .. } => 3,
             Statement::Hosts { .. } => 4,
         };
         let mut statements: Vec<_> = self.statements.iter().collect();

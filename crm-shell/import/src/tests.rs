@@ -97,7 +97,7 @@ fn the_hosts_of_keepalived_share_resources_and_keep_their_own_values() {
     assert_has(
         &both,
         &[
-            "ip=192.0.2.1 nic=eth0 cidr_netmask=24 iflabel=1",
+            "addresses=\"192.0.2.1/24,label=1\" nic=eth0",
             "gateway=192.0.2.254 options=\"mtu 1400\"",
             "command=\"/usr/bin/check 'two words'\"",
             "priority=150",

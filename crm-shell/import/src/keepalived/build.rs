@@ -1,10 +1,13 @@
 //! The resources for one host's configuration.
 
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::known::{Known, advertised, is_link_local};
 use super::network::{Address, Entry};
 use super::read::{Host, Instance, Subject, SyncGroup, Track};
-use super::{VRRP, stickiness};
+use super::{ADDRESS, ADDRESSES, VRRP, stickiness};
 use crate::account::{Account, At, Fate};
-use crate::config::{Config, Pairs, Primitive, Statement};
+use crate::config::{Config, Pairs, Primitive, Statement, identifier, listed_addresses};
 
 /// A check or link with a weight, for finding those that can never move anything.
 pub struct Weighted {
@@ -34,30 +37,49 @@ struct Named<'a> {
     instance: &'a Instance,
 }
 
-fn advertised(instance: &Instance) -> Vec<String> {
-    instance.addresses.iter().filter(|it| it.is_advertised).map(|it| it.ip.to_string()).collect()
+/// The resources for a block of addresses.
+#[derive(Default)]
+struct Addresses {
+    members: Vec<String>,
+    /// The parameters by which a router finds those that it advertises; empty if there are none.
+    for_router: Pairs,
+}
+
+/// What the naming of resources depends on.
+struct Naming<'a> {
+    known: Known<'a>,
+    /// The parameters of the routes and rules so far.
+    entries: BTreeSet<Pairs>,
 }
 
 impl<'a> Builder<'a> {
     pub fn build(mut self) -> Config {
         let host = self.host;
+        let naming =
+            &mut Naming { known: Known::new(self.known, self.name), entries: BTreeSet::new() };
+        let stems = self.stems(&naming.known);
+        let named = |at: usize| Named { stem: stems[at].clone(), instance: &host.instances[at] };
+        let groups: BTreeMap<usize, &SyncGroup> =
+            host.groups.iter().flat_map(|it| it.members.iter().map(move |at| (*at, it))).collect();
         let mut director_follows = None;
-        for (at, instance) in host.instances.iter().enumerate() {
-            let group = host.groups.iter().find(|group| group.members.contains(&at));
+        for at in 0..host.instances.len() {
+            let group = groups.get(&at).copied();
             let members = match group {
                 Some(group) if group.members[0] != at => continue,
-                Some(group) => group.members.iter().map(|at| &host.instances[*at]).collect(),
-                None => vec![instance],
+                Some(group) => group.members.iter().copied().map(named).collect(),
+                None => vec![named(at)],
             };
-            let id = self.unit(&members, group);
-            let is_named = |it: &&Instance| {
-                host.sync_daemon.as_ref().is_some_and(|(_, name, _)| *name == it.subject.name)
+            let id = self.unit(&members, group, naming);
+            let is_named = |it: &Named<'_>| {
+                host.sync_daemon
+                    .as_ref()
+                    .is_some_and(|(_, name, _)| *name == it.instance.subject.name)
             };
             if members.iter().any(is_named) {
                 director_follows = Some(id);
             }
         }
-        self.statics();
+        self.statics(naming);
         if host.has_virtual_servers {
             self.director(director_follows);
         }
@@ -86,50 +108,43 @@ impl<'a> Builder<'a> {
         clone
     }
 
-    /// Instances of different hosts belong together by their router ID and addresses, never by name.
-    fn stem(&mut self, instance: &Instance) -> String {
-        let (own, id) = (advertised(instance), instance.params.get("router_id"));
-        let routers: Vec<_> = self
-            .known
-            .primitives()
-            .filter(|it| it.agent == VRRP && it.params.get("router_id").is_some())
-            .collect();
-        let addresses = |it: &Primitive| {
-            it.params
-                .get("addresses")
+    /// The stem of each instance: that of its twin, or else a new one.
+    fn stems(&mut self, known: &Known<'a>) -> Vec<String> {
+        let host = self.host;
+        let twins = known.twins(&host.instances);
+        let mut stems = Vec::new();
+        for (instance, twin) in host.instances.iter().zip(twins) {
+            stems.push(twin.map(|twin| {
+                self.compare(instance, twin, known);
+                self.config.claim(twin.id.strip_suffix("-vrrp").unwrap_or(&twin.id))
+            }));
+        }
+        let mut new = |instance: &Instance| {
+            let is_taken = |stem: &str| known.index.get(&format!("{stem}-vrrp")).is_some();
+            let mut name = instance.subject.name.clone();
+            if is_taken(&name) {
+                name = format!("{name}-{}", instance.params.get("router_id").unwrap_or_default());
+            }
+            std::iter::repeat_with(|| self.config.claim(&name))
+                .find(|it| !is_taken(it))
                 .unwrap_or_default()
-                .split_whitespace()
-                .map(str::to_owned)
-                .collect::<Vec<_>>()
         };
-        let is_ipv6 = |list: &[String]| list.first().is_some_and(|ip| ip.contains(':'));
-        let is_unique =
-            self.host.instances.iter().filter(|it| it.params.get("router_id") == id).count() == 1;
-        let by_address = routers.iter().find(|it| addresses(it).iter().any(|ip| own.contains(ip)));
-        let by_id = || {
-            routers.iter().find(|it| {
-                is_unique
-                    && it.params.get("router_id") == id
-                    && is_ipv6(&addresses(it)) == is_ipv6(&own)
-            })
-        };
-        let name = &instance.subject.name;
-        let Some(twin) = by_address.or_else(by_id) else {
-            let is_taken = routers.iter().any(|it| it.id == format!("{name}-vrrp"));
-            return self.config.claim(&if is_taken {
-                format!("{name}-{}", id.unwrap_or_default())
-            } else {
-                name.clone()
-            });
-        };
-        let sorted = |mut list: Vec<String>| {
-            list.sort();
-            list
-        };
-        let differs = |key: &&str| twin.params.get(key) != instance.params.get(key);
+        host.instances.iter().zip(stems).map(|(it, stem)| stem.unwrap_or_else(|| new(it))).collect()
+    }
+
+    /// Reports what kept an instance and its twin on another host from hearing each other.
+    fn compare(&mut self, instance: &Instance, twin: &Primitive, known: &Known<'a>) {
+        let hosts = known.index.hosts(&format!("{}-clone", twin.id)).unwrap_or_default();
+        let Some(other) = hosts.iter().find(|it| *it != self.name) else { return };
+        let theirs = twin.params_on(other);
+        let differs = |key: &&str| theirs.get(key) != instance.params.get(key);
         let mut differing: Vec<&str> =
             ["router_id", "version", "password"].into_iter().filter(differs).collect();
-        differing.extend((sorted(addresses(twin)) != sorted(own)).then_some("the addresses"));
+        let addresses: BTreeSet<_> =
+            listed_addresses(theirs.get("addresses").unwrap_or_default()).collect();
+        differing.extend(
+            (addresses != BTreeSet::from_iter(advertised(instance))).then_some("the addresses"),
+        );
         differing.extend(
             Some("advert_interval")
                 .filter(|key| differs(key) && instance.params.get("version").is_none()),
@@ -141,33 +156,39 @@ impl<'a> Builder<'a> {
             );
             self.account.mistake(&instance.subject.at, text);
         }
-        self.config.claim(twin.id.strip_suffix("-vrrp").unwrap_or(&twin.id))
     }
 
     /// An instance, or the instances of a sync group: one group of resources. Returns its ID.
-    fn unit(&mut self, instances: &[&'a Instance], group: Option<&SyncGroup>) -> String {
-        let named: Vec<_> = instances
+    fn unit(
+        &mut self,
+        named: &[Named<'a>],
+        group: Option<&SyncGroup>,
+        naming: &mut Naming<'a>,
+    ) -> String {
+        let instances: Vec<&Instance> = named.iter().map(|it| it.instance).collect();
+        let earlier = named.iter().find_map(|it| naming.known.group_elected_by(&it.stem));
+        let addresses: Vec<Addresses> = named
             .iter()
-            .map(|&instance| Named { stem: self.stem(instance), instance })
+            .map(|Named { stem, instance }| {
+                let set = format!("{stem}-addresses");
+                if naming.known.allows_set(&set) {
+                    self.set(&set, &instance.addresses, Some(instance))
+                } else {
+                    self.singles(instance, earlier, &naming.known)
+                }
+            })
             .collect();
-        let mut members = Vec::new();
-        for Named { instance, .. } in &named {
-            members.extend(
-                instance
-                    .addresses
-                    .iter()
-                    .map(|it| self.address(it, instance.arp_count.as_deref(), "")),
-            );
-        }
-        let id = self.group_id(&named, group, &members);
+        let mut members: Vec<String> = addresses.iter().flat_map(|it| it.members.clone()).collect();
+        let earlier = members.iter().find_map(|it| naming.known.group_of(it)).or(earlier);
+        let id = self.group_id(named, group, earlier);
         let follows = named.iter().any(|it| advertised(it.instance).is_empty()).then(|| {
             let marker =
                 Primitive::new(&self.config.claim(&format!("{id}-master")), "ocf:crm:Dummy");
             self.config.add(marker)
         });
         members.extend(follows.clone());
-        for Named { stem, instance } in &named {
-            members.extend(instance.routes.iter().map(|entry| self.entry(entry, stem)));
+        for Named { stem, instance } in named {
+            members.extend(instance.routes.iter().map(|entry| self.entry(entry, stem, naming)));
         }
         let subjects = || instances.iter().map(|it| &it.subject).chain(group.map(|it| &it.subject));
         members.extend(self.mail(&id, subjects().filter_map(|it| it.mail.as_ref()).collect()));
@@ -177,11 +198,12 @@ impl<'a> Builder<'a> {
         // A fault of one member is a fault of all.
         let faults: Vec<Track> =
             tracks.iter().flatten().filter(|it| it.weight == 0).cloned().collect();
-        let (mut clones, mut rules) =
-            (Vec::new(), format!("rule {0}-score: defined {0}-score", named[0].stem));
-        for (Named { stem, instance }, own) in named.iter().zip(&tracks) {
+        let mut clones = Vec::new();
+        for ((Named { stem, instance }, own), addresses) in
+            named.iter().zip(&tracks).zip(&addresses)
+        {
             let mut router = Primitive::new(&self.config.claim(&format!("{stem}-vrrp")), VRRP);
-            router.params.set_some("addresses", Some(advertised(instance).join(" ")));
+            router.params = addresses.for_router.clone();
             router
                 .params
                 .set_some("follow", follows.as_ref().filter(|_| advertised(instance).is_empty()));
@@ -199,10 +221,6 @@ impl<'a> Builder<'a> {
                 own.iter().chain(&faults),
                 instance.ignores_own_link,
             ));
-            rules += &format!(" \\\n\trule -inf: not_defined {stem}-score");
-            if *stem != named[0].stem {
-                rules += &format!(" or {stem}-score eq -INFINITY");
-            }
         }
         match group {
             Some(group) if !group.subject.notify.0.is_empty() => {
@@ -210,10 +228,15 @@ impl<'a> Builder<'a> {
                     Primitive::new(&self.config.claim(&format!("{id}-notify")), VRRP);
                 notifier.params.set("sync_group", true);
                 notifier.params.set_some("follow", follows.as_ref());
-                notifier.params.set_some(
-                    "addresses",
-                    Some(advertised(instances[0]).join(" ")).filter(|_| follows.is_none()),
-                );
+                if follows.is_none() {
+                    notifier.params.0.extend(addresses[0].for_router.0.iter().cloned());
+                    // The interface of the addresses that name none. The members' faults are tracked by name.
+                    let interface = instances[0].params.get("interface");
+                    if notifier.params.get("resource").is_some() && interface.is_some() {
+                        notifier.params.set_some("interface", interface);
+                        notifier.params.set("track_own_link", false);
+                    }
+                }
                 clones.push(self.router(notifier, &group.subject, faults.iter(), false));
             }
             Some(group) => group
@@ -229,7 +252,12 @@ impl<'a> Builder<'a> {
         ]);
         self.config.contain("group", &id, members, meta);
         self.confine(&id);
-        self.config.constrain("location", &format!("{id}-election"), format!("{id} \\\n\t{rules}"));
+        let election = Statement::Election {
+            id: self.config.claim(&format!("{id}-election")),
+            group: id.clone(),
+            attributes: named.iter().map(|it| format!("{}-score", it.stem)).collect(),
+        };
+        self.config.statements.push(election);
         for clone in clones {
             // So that the scripts learn of a stop as STOP, and not as BACKUP.
             let order = format!("Optional: {clone}:stop {id}:stop symmetrical=false");
@@ -242,26 +270,18 @@ impl<'a> Builder<'a> {
         id
     }
 
+    /// The ID of a unit's group: that of the `earlier` one with its members, unless another unit has taken it.
     fn group_id(
         &mut self,
         named: &[Named<'_>],
         group: Option<&SyncGroup>,
-        addresses: &[String],
+        earlier: Option<&str>,
     ) -> String {
-        let known = self.known.statements.iter().find_map(|statement| match statement {
-            Statement::Container { kind: "group", id, members, .. }
-                if members.iter().any(|it| addresses.contains(it)) =>
-            {
-                Some(id)
-            }
-            _ => None,
-        });
-        match (known, group) {
-            (Some(id), _) if named.iter().any(|it| it.stem == *id) => id.clone(),
-            (Some(id), _) => self.config.claim(id),
-            (None, Some(group)) => self.config.claim(&group.subject.name),
-            (None, None) => named[0].stem.clone(),
-        }
+        let stem = named.iter().map(|it| &it.stem).find(|stem| Some(stem.as_str()) == earlier);
+        stem.cloned().or_else(|| self.config.claim_any(earlier)).unwrap_or_else(|| match group {
+            Some(group) => self.config.claim(&group.subject.name),
+            None => named[0].stem.clone(),
+        })
     }
 
     /// What keepalived really tracks for an instance.
@@ -326,7 +346,8 @@ impl<'a> Builder<'a> {
         tracks: impl Iterator<Item = &'t Track>,
         ignores_link: bool,
     ) -> String {
-        let own = router.params.get("interface").unwrap_or_default().to_owned();
+        let is_tracked = |_: &&str| router.params.get("sync_group").is_none();
+        let own = router.params.get("interface").filter(is_tracked).unwrap_or_default().to_owned();
         let (mut checks, mut links) = (Vec::new(), Vec::new());
         for track in tracks {
             self.account.translated(&track.at, &router.id);
@@ -362,30 +383,85 @@ impl<'a> Builder<'a> {
         id
     }
 
-    fn address(&mut self, address: &Address, arp_count: Option<&str>, prefix: &str) -> String {
-        let id = self.config.claim(&format!("{prefix}ip-{}", address.ip));
-        let mut primitive = Primitive::new(&id, "ocf:crm:IPaddr2").monitored("10s");
+    /// One resource for all addresses of an instance, or for the static ones.
+    fn set(&mut self, name: &str, addresses: &[Address], instance: Option<&Instance>) -> Addresses {
+        let Some(first) = addresses.first() else { return Addresses::default() };
+        let interface = instance.and_then(|it| it.params.get("interface"));
+        let nic = interface.filter(|it| !it.contains(':')).unwrap_or(&first.device);
+        let list = |is_first: bool| {
+            let own =
+                addresses.iter().filter(|it| (it.is_advertised || instance.is_none()) == is_first);
+            own.map(|it| it.word(nic)).collect::<Vec<_>>().join(" ")
+        };
+        let mut set = Primitive::new(&self.config.claim(name), ADDRESSES).monitored("10s");
+        set.params.set_some("addresses", Some(list(true)));
+        set.params.set_some("more_addresses", Some(list(false)));
+        set.params.set("nic", nic);
+        set.params.set_some("arp_count", instance.and_then(|it| it.arp_count.as_ref()));
+        set.params.set_some("arp_count_refresh", first.params.get("arp_count_refresh"));
+        set.params.set("restore", true);
+        addresses.iter().for_each(|address| self.account.translated(&address.at, &set.id));
+        let shared =
+            set.params.get("addresses").map(|it| [("addresses", it), ("resource", &*set.id)]);
+        let for_router = shared.map(|pairs| Pairs::of(&pairs)).unwrap_or_default();
+        Addresses { members: vec![self.config.add(set)], for_router }
+    }
+
+    /// A resource for each address of an instance, as in the cluster's `group` if that has it.
+    fn singles(
+        &mut self,
+        instance: &Instance,
+        group: Option<&'a str>,
+        known: &Known<'a>,
+    ) -> Addresses {
+        let mut all = Addresses::default();
+        for address in &instance.addresses {
+            let earlier = group.map(|group| known.singles(group, address.ip)).unwrap_or_default();
+            let id = self.config.claim_any(earlier.iter().copied()).unwrap_or_else(|| {
+                // Another group's link-local address is on another link.
+                let is_free =
+                    |id: &String| !is_link_local(address.ip) || known.index.get(id).is_none();
+                let mut ids =
+                    std::iter::repeat_with(|| self.config.claim(&format!("ip-{}", address.ip)));
+                ids.find(is_free).unwrap_or_default()
+            });
+            all.members.push(self.single(&id, address, instance.arp_count.as_deref()));
+        }
+        let list: Vec<String> = advertised(instance).iter().map(ToString::to_string).collect();
+        all.for_router.set_some("addresses", Some(list.join(" ")));
+        all
+    }
+
+    fn single(&mut self, id: &str, address: &Address, arp_count: Option<&str>) -> String {
+        let mut primitive = Primitive::new(id, ADDRESS).monitored("10s");
         primitive.params = Pairs::of(&[("ip", &address.ip.to_string()), ("nic", &address.device)]);
-        primitive.params.0.extend(address.params.0.iter().cloned());
+        // It is newer than these resources, and adding it would restart them.
+        let params = address.params.0.iter().filter(|(name, _)| name != "arp_count_refresh");
+        primitive.params.0.extend(params.cloned());
         primitive.params.set_some("arp_count", arp_count);
         primitive.params.set("restore", true);
-        self.account.translated(&address.at, &id);
+        self.account.translated(&address.at, id);
+        if address.params.get("arp_count_refresh").is_some() {
+            self.config.left_behind.push(format!(
+                "garp_master_refresh is not applied to {id}, which setting arp_count_refresh would restart"
+            ));
+        }
         self.config.add(primitive)
     }
 
-    fn entry(&mut self, entry: &Entry, owner: &str) -> String {
-        let mut primitive =
-            Primitive::new(&self.config.claim(&format!("{owner}-{}", entry.name)), entry.agent)
-                .monitored("10s");
+    fn entry(&mut self, entry: &Entry, owner: &str, naming: &mut Naming<'a>) -> String {
+        // Rules are numbered, and one that stays must keep its number when an earlier one goes.
+        let name = identifier(&format!("{owner}-{}", entry.name));
+        let earlier =
+            naming.known.with_params(&entry.params).iter().filter(|it| it.starts_with(&name));
+        let id =
+            self.config.claim_any(earlier.copied()).unwrap_or_else(|| self.config.claim(&name));
+        let mut primitive = Primitive::new(&id, entry.agent).monitored("10s");
         primitive.params = entry.params.clone();
         // keepalived keeps the addresses when it cannot add a route.
         primitive.meta.set("critical", false);
         self.account.translated(&entry.at, &primitive.id);
-        if self
-            .config
-            .primitives()
-            .any(|other| other.agent == entry.agent && other.params == entry.params)
-        {
+        if !naming.entries.insert(entry.params.clone()) {
             self.account.mistake(&entry.at, "two instances have this entry, and keepalived removed it when either left the host; it now stays until both have");
         }
         self.config.add(primitive)
@@ -416,14 +492,19 @@ impl<'a> Builder<'a> {
         Some(self.config.add(mail))
     }
 
-    fn statics(&mut self) {
+    fn statics(&mut self, naming: &mut Naming<'a>) {
         let (host, name) = (self.host, self.name);
-        let mut members: Vec<_> = host
-            .static_addresses
-            .iter()
-            .map(|it| self.address(it, None, &format!("{name}-")))
-            .collect();
-        members.extend(host.static_routes.iter().map(|entry| self.entry(entry, name)));
+        let set = identifier(&format!("{name}-static-addresses"));
+        let mut members = if naming.known.allows_set(&set) {
+            self.set(&set, &host.static_addresses, None).members
+        } else {
+            let single = |it: &Address| {
+                let id = self.config.claim(&format!("{name}-ip-{}", it.ip));
+                self.single(&id, it, None)
+            };
+            host.static_addresses.iter().map(single).collect()
+        };
+        members.extend(host.static_routes.iter().map(|entry| self.entry(entry, name, naming)));
         if !members.is_empty() {
             let id = self.config.claim(&format!("{name}-static"));
             self.config.contain("group", &id, members, Pairs::default());

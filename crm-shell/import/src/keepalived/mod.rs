@@ -1,23 +1,30 @@
 //! keepalived.
 //!
-//! An instance becomes a group of addresses and a cloned `vrrp` resource, whose node attribute places the group.
+//! An instance becomes a group with a set of addresses, and a cloned `vrrp` resource, whose node attribute places
+//! the group.
 
 use std::net::IpAddr;
 use std::path::Path;
 
 use crate::account::{Account, At};
 use crate::cluster::{is_host_name, is_same_host};
-use crate::config::{Config, Pairs, Statement};
+use crate::config::{Config, Index, Pairs, Statement, listed_addresses};
 use crate::{Import, Input, Machine, Options, Refusal};
 
 mod build;
+mod existing;
 mod keywords;
+mod known;
 mod merge;
 mod network;
 mod read;
+mod stale;
 
 use build::{Builder, Weighted};
+use merge::Source;
 
+const ADDRESS: &str = "ocf:crm:IPaddr2";
+const ADDRESSES: &str = "ocf:crm:addresses";
 /// keepalived runs scripts as this user if it exists and no other is named.
 pub const DEFAULT_USER: &str = "keepalived_script";
 const VRRP: &str = "ocf:crm:vrrp";
@@ -43,32 +50,25 @@ pub struct Router {
 
 /// The routers that a configuration defines for a host.
 fn routers(config: &Config, host: &str) -> Vec<Router> {
+    let index = config.index();
     let is_here = |id: &str| {
-        hosts_of(config, id).is_none_or(|hosts| hosts.iter().any(|it| is_same_host(it, host)))
+        hosts_of(&index, id).is_none_or(|hosts| hosts.iter().any(|it| is_same_host(it, host)))
     };
     let own = config.primitives().filter(|it| it.agent == VRRP && is_here(&it.id));
     own.map(|primitive| {
         let params = primitive.params_on(host);
-        let addresses = params.get("addresses").unwrap_or_default().split_whitespace();
         Router {
             id: primitive.id.clone(),
             attribute: params.get("attribute").map(str::to_owned),
-            addresses: addresses.filter_map(|word| word.parse().ok()).collect(),
+            addresses: listed_addresses(params.get("addresses").unwrap_or_default()).collect(),
             follows: params.get("follow").map(str::to_owned),
         }
     })
     .collect()
 }
 
-fn hosts_of<'a>(config: &'a Config, primitive: &str) -> Option<&'a [String]> {
-    config.statements.iter().find_map(|statement| match statement {
-        Statement::Hosts { resource, hosts }
-            if resource.strip_suffix("-clone") == Some(primitive) =>
-        {
-            Some(&hosts[..])
-        }
-        _ => None,
-    })
+fn hosts_of<'a>(config: &Index<'a>, primitive: &str) -> Option<&'a [String]> {
+    config.hosts(&format!("{primitive}-clone"))
 }
 
 /// The host of each file: as given, this one for a single file, or else by the names of the files or their directories.
@@ -98,8 +98,8 @@ pub fn translate(
     machine: &dyn Machine,
     import: &mut Import,
 ) -> Result<(), Refusal> {
-    let before = options.existing.as_deref().map(merge::existing).transpose()?.unwrap_or_default();
-    let (mut all, mut weighted, mut peers) = (before.clone(), Vec::new(), Vec::new());
+    let mut all = options.existing.as_deref().map(existing::read).transpose()?.unwrap_or_default();
+    let (before, mut weighted, mut peers) = (all.config.clone(), Vec::new(), Vec::new());
     let names = host_names(inputs, options)?;
     for (input, name) in inputs.iter().zip(&names) {
         let (account, start) = (&mut import.account, At::new(&input.name, 1));
@@ -107,14 +107,15 @@ pub fn translate(
         let first_included = account.files.len();
         let host = read::read(input, name, is_local, machine, account)?;
         let (path, checks) = (machine.absolute(&input.name), vec![None; host.checks.len()]);
-        let (known, weighted, config) = (&all, &mut weighted, Config::default());
+        let (known, weighted, config) = (&all.config, &mut weighted, Config::default());
         let part =
             Builder { name, path, host: &host, known, account, weighted, config, checks }.build();
         if part.statements.is_empty() {
             return Err(start.refuse("the file has no instance, virtual server or static address, so keepalived has nothing to run"));
         }
         read::account_for_directives(&mut import.account.files, input, first_included, name);
-        merge::merge(&mut all, name, part, &start)?;
+        let path = options.applies.then(|| machine.absolute(&input.name));
+        all.merge(&Source { host: name, path: path.as_deref(), at: &start }, &part)?;
         let first =
             host.instances.first().map(|instance| instance.params.clone()).unwrap_or_default();
         import.cluster.node(name).addresses =
@@ -152,12 +153,18 @@ pub fn translate(
         let own = import.cluster.nodes[0].addresses.clone();
         import.cluster.nodes.retain(|node| !own.contains(&node.name));
     }
-    weighted.iter().for_each(|weighted| judge_weight(weighted, &all, &mut import.account));
+    let (mut all, rewritten) = (all.config, all.rewritten);
+    let (index, earlier) = (all.index(), before.index());
+    weighted.iter().for_each(|weighted| judge_weight(weighted, &index, &mut import.account));
     import.routers = routers(&all, &options.local);
     // A host that is imported later must not be probed before its own parameters are there.
     let is_complete = !options.applies && names.len() > 1 && options.nodes.len() <= names.len();
     all.statements.retain(|it| !matches!(it, Statement::Hosts { hosts, .. } if is_complete && hosts.len() == names.len()));
-    all.statements.retain(|statement| !before.statements.contains(statement));
+    all.statements.retain(|statement| {
+        let is_opaque = matches!(statement, Statement::Other { text, .. } if text.is_empty());
+        let id = statement.id();
+        earlier.get(&id) != Some(statement) || (rewritten.contains(&id) && !is_opaque)
+    });
     if before.statements.is_empty() {
         all.properties = Pairs::of(&[("stonith-enabled", "false"), ("no-quorum-policy", "ignore")]);
         all.resource_defaults = Pairs::of(&[("failure-timeout", "30s")]);
@@ -186,10 +193,10 @@ For stored data, also add a fence device and run 'crm configure property stonith
 /// Reports a weight that cannot move the addresses away from the host that normally has them.
 fn judge_weight(
     Weighted { host, router, track }: &Weighted,
-    config: &Config,
+    config: &Index<'_>,
     account: &mut Account,
 ) {
-    let Some(primitive) = config.primitives().find(|it| it.id == *router) else { return };
+    let Some(primitive) = config.primitive(router) else { return };
     let healthy = |host: &str| {
         let params = primitive.params_on(host);
         let words = ["track", "track_interfaces"]
@@ -204,7 +211,7 @@ fn judge_weight(
         )
     };
     let is_file = track.check.is_some()
-        && config.primitives().any(|it| it.id == track.name && it.params.get("file").is_some());
+        && config.primitive(&track.name).is_some_and(|it| it.params.get("file").is_some());
     if track.is_reversed || is_file {
         return;
     }

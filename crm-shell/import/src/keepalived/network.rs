@@ -22,6 +22,31 @@ pub struct Address {
     pub at: At,
 }
 
+/// The longest label of an address, in bytes.
+const LONGEST_LABEL: usize = 15;
+
+impl Address {
+    /// Its word in the list of an `addresses` resource whose default interface is `nic`.
+    pub fn word(&self, nic: &str) -> String {
+        let mut word = self.ip.to_string();
+        let is_host = |length: &&str| *length == if self.ip.is_ipv4() { "32" } else { "128" };
+        word.extend(
+            self.params.get("cidr_netmask").filter(|it| !is_host(it)).map(|it| format!("/{it}")),
+        );
+        let options = [
+            ("nic", Some(&*self.device).filter(|device| *device != nic)),
+            ("label", self.params.get("iflabel")),
+            ("broadcast", self.params.get("broadcast")),
+            ("preferred_lft", self.params.get("preferred_lft").filter(|_| self.ip.is_ipv6())),
+        ];
+        word.extend(
+            options.iter().filter_map(|(name, value)| Some(format!(",{name}={}", (*value)?))),
+        );
+        word.extend(self.params.get("noprefixroute").map(|_| ",noprefixroute"));
+        word
+    }
+}
+
 /// A route or a rule.
 #[derive(Clone, Debug)]
 pub struct Entry {
@@ -79,6 +104,10 @@ impl Reader<'_> {
             return None;
         };
         let at = self.at(node);
+        if ip.is_multicast() || ip.is_unspecified() || ip == Ipv4Addr::BROADCAST {
+            self.account.changed(&at, format!("{ip} is no address of a host, and is left out"));
+            return None;
+        }
         let params = Pairs::of(&[("cidr_netmask", &length.to_string())]);
         let mut address = Address {
             ip,
@@ -108,7 +137,14 @@ impl Reader<'_> {
                         _ => {}
                     }
                 }
-                "preferred_lft" => address.params.set_some(word, words.next()),
+                "preferred_lft" => match words.next() {
+                    Some(value) if value == "forever" || value.parse::<u32>().is_ok() => {
+                        address.params.set(word, value);
+                    }
+                    _ => self
+                        .account
+                        .mistake(&address.at, "preferred_lft must be seconds or \"forever\""),
+                },
                 "noprefixroute" => address.params.set(word, true),
                 "no_track" => {
                     address.is_tracked = false;
@@ -130,12 +166,27 @@ impl Reader<'_> {
                 ),
             }
         }
+        // An alias is a label on the interface before its colon.
+        let alias = address.device.clone();
+        if let Some((device, _)) = alias.split_once(':') {
+            device.clone_into(&mut address.device);
+            label = label.or(Some(&alias));
+        }
         if let Some(label) = label.filter(|_| ip.is_ipv4()).filter(|label| *label != address.device)
         {
             let own = label.strip_prefix(&format!("{}:", address.device));
             let suffix = own.unwrap_or_else(|| label.rsplit(':').next().unwrap_or(label));
-            address.params.set("iflabel", suffix);
-            if own.is_none() {
+            // One label that the kernel refuses would fail the whole set.
+            let fits =
+                address.device.len() + suffix.len() < LONGEST_LABEL && !suffix.contains([',', ' ']);
+            address.params.set_some("iflabel", fits.then_some(suffix));
+            if !fits {
+                let text = format!(
+                    "{}:{suffix} is not a valid label, so the address gets none",
+                    address.device
+                );
+                self.account.changed(&address.at, text);
+            } else if own.is_none() {
                 self.account
                     .changed(&address.at, format!("the label becomes {}:{suffix}", address.device));
             }

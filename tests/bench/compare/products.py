@@ -15,6 +15,8 @@ FIRST_CIB = """<cib validate-with="pacemaker-3.5" admin_epoch="0" epoch="1" num_
 </cluster_property_set></crm_config><nodes/><resources/><constraints/></configuration><status/></cib>
 """
 CHECK = '/bin/true'
+# The beginning of the addresses that move together with the service's.
+OTHERS = '10.99.'
 
 
 @dataclass
@@ -273,6 +275,8 @@ class Keepalived(Stack):
 
     timing: str = ''
     check: bool = False
+    # How many addresses move. With more than one, the instance also tracks the link `cable`, whose loss moves them.
+    addresses: int = 1
 
     programs: ClassVar[tuple[str, ...]] = ('keepalived',)
 
@@ -280,22 +284,37 @@ class Keepalived(Stack):
         super().install(testbed, crm)
         script = f'vrrp_script healthy {{\n script {CHECK}\n interval 1\n}}\n' if self.check else ''
         track = ' track_script {\n  healthy\n }\n' if self.check else ''
+        track += ' track_interface {\n  cable\n }\n' if self.addresses > 1 else ''
+        # The client's address is the last to be added and announced.
+        others = ''.join(f'  {OTHERS}{number // 250}.{number % 250 + 1}/32\n' for number in range(self.addresses - 1))
         for host in testbed.hosts:
             host.write('etc-keepalived/keepalived.conf',
                        f'{script}vrrp_instance VI_1 {{\n interface eth0\n virtual_router_id 51\n'
                        f' priority {200 - 50 * host.number}\n{self.timing}{track}'
-                       f' virtual_ipaddress {{\n  {SERVICE}/24\n }}\n}}\n')
+                       f' virtual_ipaddress {{\n{others}  {SERVICE}/24\n }}\n}}\n')
+
+    def form(self) -> None:
+        for host in self.testbed.hosts if self.addresses > 1 else []:
+            host.run('ip link add cable up type veth peer name plug && ip link set plug up')
+        super().form()
+
+    def move(self, source: Host, target: Host) -> None:
+        source.run('ip link set plug down')
+
+    def count(self, host: Host) -> int:
+        """How many of the addresses a host has."""
+        listing = host.ask('ip -4 address')
+        return listing.count(f'inet {OTHERS}') + listing.count(f'inet {SERVICE}/')
 
     def start(self, host: Host) -> None:
         host.run(f'nginx -c {NGINX_CONF}')
         host.spawn('keepalived --dont-fork --log-console --vrrp')
 
     def settle(self) -> None:
-        def holds(host: Host) -> bool:
-            return f' {SERVICE}/' in host.ask('ip -4 address')
-
         first, second = self.testbed.hosts
-        wait_for('n1 to become master', lambda: self.testbed.fetch() == first.name and not holds(second))
+        if self.addresses > 1:
+            first.run('ip link set plug up')
+        wait_for('n1 to become master', lambda: self.testbed.fetch() == first.name and not self.count(second))
 
 
 @dataclass

@@ -132,7 +132,18 @@ def move(stack: Stack) -> float:
     return 1000 * (min(moment for moment, name in answers if name == target.name) - last)
 
 
-def each(trial: Callable[[Stack], float], stacks: Mapping[str, Stack]) -> Callable[[Run], Samples]:
+def move_all(stack: Keepalived) -> float:
+    """The same after a fault of the master, all of whose addresses must arrive."""
+    stack.settle()
+    # keepalived repeats its announcements after 5 s, and the client would ignore the next ones for a second.
+    time.sleep(5.5)
+    outage = move(stack)
+    wait_for('all addresses to move',
+             lambda: [stack.count(host) for host in stack.testbed.hosts] == [0, stack.addresses], 30)
+    return outage
+
+
+def each(trial: Callable[[S], float], stacks: Mapping[str, S]) -> Callable[[Run], Samples]:
     def measure(run: Run) -> Samples:
         with run.labs(stacks) as running:
             return run.alternate({name: partial(trial, stack) for name, stack in running.items()})
@@ -234,6 +245,22 @@ def scheduler(run: Run) -> Samples:
     return run.alternate(trials)
 
 
+def import_time(run: Run) -> Samples:
+    """CPU seconds to translate the files of two hosts."""
+    def trial(path: Path) -> float:
+        return cost(run.crm, 'import', f'n1={path}', f'n2={path}')[0]
+
+    trials = {}
+    for name, count in INSTANCES.items():
+        path = run.work / f'keepalived-{count}.conf'
+        path.write_text('vrrp_script web {\n script /bin/true\n weight -20\n}\n' + ''.join(
+            f'vrrp_instance V{n} {{\n interface eth{n // 250}\n virtual_router_id {n % 250 + 1}\n'
+            f' virtual_ipaddress {{\n  10.{n // 250}.0.{n % 250 + 1}/24\n }}\n track_script {{\n  web\n }}\n}}\n'
+            for n in range(count)))
+        trials[name] = partial(trial, path)
+    return run.alternate(trials)
+
+
 def scale_out(index: int) -> Callable[[Run], Samples]:
     """CPU seconds (0) or MiB (1) to plan the recovery from the loss of a member that holds remote connections."""
     def measure(run: Run) -> Samples:
@@ -275,6 +302,8 @@ class Row:
 
 SMALL, LARGE = '250 remote nodes, 2,500 resources', '1,000 remote nodes, 10,000 resources'
 SCALES = {SMALL: 250, LARGE: 1000}
+FEW, MANY = '250 instances', '2,000 instances'
+INSTANCES = {FEW: 250, MANY: 2000}
 FAST, VRRP_FAST = 'crm, profile: fast', 'keepalived, advert_int 0.1'
 LONG_TOKEN = 'crm, token: 30000'
 FAST_ADDRESS = f'{FAST}, address only'
@@ -302,6 +331,12 @@ ROWS = [
         each(crash, {'crm': Imported(2), 'keepalived': Keepalived(2), FAST: Imported(2, profile='fast'),
                      VRRP_FAST: Keepalived(2, timing=TENTH)}),
         [Goal('crm', 'keepalived', 1 / 3), Goal(FAST, VRRP_FAST, 1)]),
+    Row('addresses', 'Outage while 500 addresses leave a master that has lost a tracked link', 'ms', 5,
+        each(move_all, {'crm': Imported(2, addresses=500), 'keepalived': Keepalived(2, addresses=500),
+                        VRRP_FAST: Keepalived(2, timing=TENTH, addresses=500)}),
+        [Goal('crm', 'keepalived', 1), Goal('crm', VRRP_FAST, 1)]),
+    # Eight times the input.
+    Row('import-time', 'CPU time of crm import for a keepalived pair', 's', 3, import_time, [Goal(MANY, FEW, 10)]),
     Row('move', 'Outage during a planned move of an address and nginx', 'ms', 7,
         each(move, {'crm': Crm(3), 'its agents alone': Agents(3)}), [Goal('crm', 'its agents alone', 1.2)]),
     Row('scheduler', 'Scheduler CPU time, 32 nodes and 1,000 resources', 's', 2, scheduler,

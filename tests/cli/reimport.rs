@@ -52,17 +52,20 @@ impl Cluster {
 
     /// As `import --apply` commits.
     fn load(&self, text: &str, removed: &[String]) {
-        let delete = |id: &String| {
-            if self.xml().contains(&format!(" id=\"{id}\"")) {
-                self.crm(&["-F", "configure", "delete", id]);
+        let delete = |is_due: &dyn Fn(&str) -> bool| {
+            let xml = self.xml();
+            let ids = removed.iter().map(String::as_str).filter(|id| is_due(id));
+            let ids: Vec<&str> = ids.filter(|id| xml.contains(&format!(" id=\"{id}\""))).collect();
+            if !ids.is_empty() {
+                self.crm(&[&["-F", "configure", "delete"], &ids[..]].concat());
             }
         };
-        removed.iter().filter(|id| !self.members(id).is_empty()).for_each(delete);
+        delete(&|id| !self.members(id).is_empty());
         if !text.is_empty() {
             std::fs::write(self.0.path().join("text"), text).unwrap();
             self.crm(&["apply", "text"]);
         }
-        removed.iter().for_each(delete);
+        delete(&|_| true);
     }
 
     fn xml(&self) -> String {

@@ -99,6 +99,30 @@ pub struct Mistake {
     pub text: String,
 }
 
+/// What a difference from the old system costs, the worst first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Concern {
+    /// Data may be harmed. `--apply` refuses unless the user accepts that.
+    Data,
+    /// A failure that the old system survived unattended is no longer survived. `--apply` refuses likewise.
+    Failover,
+    /// The cluster behaves otherwise in a way that its users or operators notice.
+    Behaviour,
+}
+
+/// A difference that matters. The report begins with these.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Difference {
+    /// The line that causes it.
+    #[serde(flatten)]
+    pub at: At,
+    /// What it costs.
+    pub concern: Concern,
+    /// What differs, and what to do about it.
+    pub text: String,
+}
+
 /// The account of all files.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Account {
@@ -106,6 +130,8 @@ pub struct Account {
     pub files: Vec<Listing>,
     /// The mistakes, by file and line.
     pub mistakes: Vec<Mistake>,
+    /// The differences that matter, the worst first.
+    pub differences: Vec<Difference>,
 }
 
 /// A line up to its first secret. With `hides_value`, an XML attribute `value` is one.
@@ -196,6 +222,13 @@ impl Account {
         self.record(at, Fate::Changed, how);
     }
 
+    /// A changed line whose new behaviour matters. `text` says what differs and what to do about it.
+    pub fn matters(&mut self, at: &At, concern: Concern, text: impl Into<String>) {
+        let text = text.into();
+        self.changed(at, &text);
+        self.differences.push(Difference { at: at.clone(), concern, text });
+    }
+
     pub(crate) fn no_effect(&mut self, at: &At, why: impl AsRef<str>) {
         self.record(at, Fate::NoEffect, why);
     }
@@ -215,6 +248,11 @@ impl Account {
             (&a.at.file, a.at.line, &a.text).cmp(&(&b.at.file, b.at.line, &b.text))
         });
         self.mistakes.dedup();
+        self.differences.sort_by(|a, b| {
+            (a.concern, &a.at.file, a.at.line, &a.text)
+                .cmp(&(b.concern, &b.at.file, b.at.line, &b.text))
+        });
+        self.differences.dedup();
     }
 
     /// The account for people: a summary of each file, then its lines from the fate `least` on.

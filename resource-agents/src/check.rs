@@ -13,10 +13,14 @@ use nix::unistd::Pid;
 
 use crate::declare::{Action, Agent, Code, Context, Failure, Kind, Outcome, Parameter};
 use crate::ipaddr2::netlink::Netlink;
+use crate::placeholder::{self, Placeholder};
 use crate::program::Program;
 use crate::resident::{Events, REPEAT, Resident};
 use crate::state::StateFile;
 use crate::{attribute, process};
+
+/// How often a paused check looks for the process that it needs.
+const PAUSE: Duration = Duration::from_millis(500);
 
 const fn text(name: &'static str, short: &'static str, long: &'static str) -> Parameter {
     Parameter { name, short, long, ..Parameter::OPTIONAL }
@@ -34,7 +38,7 @@ pub const AGENT: Agent = Agent {
     long: "Tests a command, a TCP port, a network link, a process or a file, and sets a node attribute to 1 while \
            the test passes and to 0 while it fails. A failing test is not a resource failure: nothing is restarted, \
            and no fail count remains. Run it as a clone, and use the attribute in location rules or the resource in \
-           the parameter track of vrrp. Set exactly one of command, connect, interface, process and file.",
+           the parameter track of vrrp. Set exactly one of command, connect, interface, process, file and placeholder.",
     parameters: &[
         text(
             "command",
@@ -52,6 +56,16 @@ pub const AGENT: Agent = Agent {
             "file",
             "File that holds a number",
             "The attribute is that number, or 0 without the file.",
+        ),
+        text(
+            "placeholder",
+            "Daemon for which a placeholder runs",
+            "For scripts that look for, stop or restart a daemon that the cluster has replaced, such as keepalived. Once that has gone, an idle process takes its name, its pid file in /run and its systemd unit. The check fails from a stop of that process until it is started again, or this resource is.",
+        ),
+        text(
+            "paused_without",
+            "Process that the tests need",
+            "While no process of this name runs, nothing is tested and the verdict stays.",
         ),
         Parameter {
             kind: Kind::Select(&["name", "command", "exact", "initial", "partial"]),
@@ -109,6 +123,8 @@ pub enum Verdict {
     Passed,
     /// It fails.
     Failed,
+    /// Its placeholder has been stopped.
+    Stopped,
     /// The number in its file.
     Number(i32),
 }
@@ -119,6 +135,7 @@ impl Verdict {
         match verdict_file(context, resource).read().ok()??.as_str() {
             "passed" => Some(Self::Passed),
             "failed" => Some(Self::Failed),
+            "stopped" => Some(Self::Stopped),
             number => number.parse().ok().map(Self::Number),
         }
     }
@@ -126,7 +143,7 @@ impl Verdict {
     fn attribute(self) -> i32 {
         match self {
             Self::Passed => 1,
-            Self::Failed => 0,
+            Self::Failed | Self::Stopped => 0,
             Self::Number(number) => number,
         }
     }
@@ -137,6 +154,7 @@ impl fmt::Display for Verdict {
         match self {
             Self::Passed => f.write_str("passed"),
             Self::Failed => f.write_str("failed"),
+            Self::Stopped => f.write_str("stopped"),
             Self::Number(number) => number.fmt(f),
         }
     }
@@ -159,7 +177,7 @@ impl Hysteresis {
     fn record(&mut self, result: Verdict) -> bool {
         self.contrary = if self.verdict == Some(result) { 0 } else { self.contrary + 1 };
         let needed = match (self.verdict, result) {
-            (Some(Verdict::Failed), Verdict::Passed) => self.rise,
+            (Some(Verdict::Failed | Verdict::Stopped), Verdict::Passed) => self.rise,
             (Some(Verdict::Passed), Verdict::Failed) => self.fall,
             _ => 1,
         };
@@ -177,6 +195,7 @@ enum Test<'a> {
     Interface(&'a str),
     Process(&'a str),
     File(&'a str),
+    Placeholder(Placeholder<'a>),
 }
 
 impl<'a> Test<'a> {
@@ -187,6 +206,7 @@ impl<'a> Test<'a> {
             context.text("interface").map(Self::Interface),
             context.text("process").map(Self::Process),
             context.text("file").map(Self::File),
+            Placeholder::read(context)?.map(Self::Placeholder),
         ];
         let mut given = given.into_iter().flatten();
         let wrong = |reason| Err(Failure::new(Code::NotConfigured, reason));
@@ -195,7 +215,9 @@ impl<'a> Test<'a> {
                 wrong("\"interval\" must be at least 10ms")
             }
             (Some(test), None) => Ok(test),
-            _ => wrong("set exactly one of command, connect, interface, process and file"),
+            _ => wrong(
+                "set exactly one of command, connect, interface, process, file and placeholder",
+            ),
         }
     }
 }
@@ -207,6 +229,9 @@ fn run(context: &Context, action: &str) -> Outcome {
         "monitor" => resident.monitor(),
         "stop" => {
             resident.stop("stop")?;
+            if let Ok(Some(placeholder)) = Placeholder::read(context) {
+                placeholder.remove()?;
+            }
             verdict_file(context, context.resource()).remove()?;
             attribute::delete(context, attribute_name(context));
             attribute::delete(context, &format!("{}-why", attribute_name(context)));
@@ -219,6 +244,27 @@ fn run(context: &Context, action: &str) -> Outcome {
 
 fn attribute_name(context: &Context) -> &str {
     context.text("name").unwrap_or(context.resource())
+}
+
+/// The process without which the tests pause.
+struct Needed<'a> {
+    name: Option<&'a str>,
+    pid: Option<i32>,
+}
+
+impl Needed<'_> {
+    /// Whether the process that was found last still runs.
+    fn still_runs(&self) -> bool {
+        self.name.is_none_or(|name| self.pid.is_some_and(|pid| placeholder::has_name(pid, name)))
+    }
+
+    /// Whether any such process runs.
+    fn find(&mut self) -> bool {
+        if let Some(name) = self.name.filter(|_| !self.still_runs()) {
+            self.pid = process::all().find(|pid| placeholder::has_name(*pid, name));
+        }
+        self.still_runs()
+    }
 }
 
 struct Checker<'a> {
@@ -240,16 +286,31 @@ impl Checker<'_> {
         }
         self.resident.report_ready()?;
         let (mut next_test, mut next_report) = (Instant::now(), Instant::now());
+        let mut needed = Needed { name: context.text("paused_without"), pid: None };
         while self.resident.request().is_none() {
-            if Instant::now() >= next_test {
+            let is_due = Instant::now() >= next_test;
+            if is_due {
                 next_test = Instant::now() + context.time("interval");
+            }
+            if is_due && !needed.find() {
+                next_test = next_test.min(Instant::now() + PAUSE);
+            } else if is_due {
                 let result = self.perform(&test);
                 if self.resident.request().is_some() {
                     break;
                 }
                 let verdict = result.clone().unwrap_or(Verdict::Failed);
-                if hysteresis.record(verdict) {
-                    why = result.map_or_else(|why| format!("failed: {why}"), |v| v.to_string());
+                // A test may fail only because the process has ended meanwhile.
+                let counts = hysteresis.verdict.is_none() || needed.still_runs();
+                if counts && hysteresis.record(verdict) {
+                    why = match (result, &test) {
+                        (Err(why), _) => format!("failed: {why}"),
+                        (Ok(Verdict::Stopped), Test::Placeholder(placeholder)) => format!(
+                            "stopped by a script or an administrator; to end that, {}",
+                            placeholder.remedy()
+                        ),
+                        (Ok(verdict), _) => verdict.to_string(),
+                    };
                     verdict_file(context, context.resource()).write(&verdict.to_string())?;
                     self.resident.log(&why);
                     next_report = Instant::now();
@@ -261,7 +322,8 @@ impl Checker<'_> {
                 attribute::set(context, &format!("{name}-why"), &why);
                 next_report = Instant::now() + REPEAT;
             }
-            let left = next_test.min(next_report).saturating_duration_since(Instant::now());
+            let next = hysteresis.verdict.map_or(next_test, |_| next_test.min(next_report));
+            let left = next.saturating_duration_since(Instant::now());
             if self.events.wait(left, &[]) && matches!(test, Test::Interface(_)) {
                 next_test = Instant::now();
             }
@@ -301,6 +363,11 @@ impl Checker<'_> {
                 let _ = File::open(path).and_then(|file| file.take(64).read_to_string(&mut text));
                 let number = text.split_whitespace().next().and_then(|word| word.parse().ok());
                 return Ok(Verdict::Number(number.unwrap_or(0)));
+            }
+            Test::Placeholder(placeholder) => {
+                if !placeholder.has_run()? {
+                    return Ok(Verdict::Stopped);
+                }
             }
         }
         Ok(Verdict::Passed)

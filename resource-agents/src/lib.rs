@@ -30,6 +30,7 @@ mod mailto;
 mod mysql;
 mod nginx;
 mod ping;
+mod placeholder;
 mod process;
 mod program;
 mod resident;
@@ -121,6 +122,9 @@ fn stay(provider: &str, kind: &str, action: &str) -> std::io::Result<Infallible>
 /// The program `agent PROVIDER TYPE ACTION [--stay]`.
 pub fn main(arguments: &[String]) -> ExitCode {
     match arguments {
+        [word, name, pid_file] if word == placeholder::ARGUMENT => {
+            placeholder::main(name, pid_file)
+        }
         [provider, kind, action] => ExitCode::from(run(provider, kind, action)),
         // It ends when the executor has gone, so nobody is left to be told.
         [provider, kind, action, option] if option == "--stay" => {

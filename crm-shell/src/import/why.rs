@@ -64,7 +64,7 @@ pub fn explanations(cib: &Element, id: &str, on: Option<&str>) -> Vec<Explanatio
             let checks: Vec<_> = words
                 .into_iter()
                 .filter_map(explain)
-                .filter(|it| it.reason.starts_with("failed"))
+                .filter(|it| it.value == "0" && it.reason != "0")
                 .collect();
             all.push(explanation);
             all.extend(checks);

@@ -172,6 +172,11 @@ pub const AGENT: Agent = Agent {
             "Command for a stop of this resource",
             "Runs before notify. Order the stop of this resource before that of the addresses, or BACKUP is reported first.",
         ),
+        text(
+            "notify_master_rx_lower_pri",
+            "Command for a master that hears a rival",
+            "Runs, at most once a second, when this node remains master against the advertisement of another one, as after a pause or a partition.",
+        ),
         typed(
             Kind::Time,
             "5s",

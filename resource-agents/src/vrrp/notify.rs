@@ -6,6 +6,8 @@ use std::sync::mpsc::{SyncSender, sync_channel};
 use std::thread::{JoinHandle, sleep};
 use std::time::{Duration, Instant};
 
+use super::track::Track;
+use crate::check::Verdict;
 use crate::declare::{Context, Failure};
 use crate::program::Program;
 
@@ -17,6 +19,10 @@ pub struct Notifier {
     subject: [String; 2],
     general: Option<Program>,
     specific: Vec<(&'static str, Program)>,
+    /// For a master that hears another one of lower priority.
+    on_rival: Option<Program>,
+    /// STOP has been reported for a stopped placeholder, and nothing else is until that runs again.
+    is_paused: bool,
     queue: SyncSender<(Program, Vec<String>)>,
     worker: JoinHandle<()>,
 }
@@ -41,7 +47,32 @@ impl Notifier {
         let kind = if context.is_true("sync_group") { "GROUP" } else { "INSTANCE" };
         let name = context.text("name").unwrap_or(context.resource());
         let general = Program::read(context, "notify")?;
-        Ok(Self { subject: [kind.into(), name.into()], general, specific, queue, worker })
+        let on_rival = Program::read(context, "notify_master_rx_lower_pri")?;
+        let subject = [kind.into(), name.into()];
+        Ok(Self { subject, general, specific, on_rival, is_paused: false, queue, worker })
+    }
+
+    /// Reports a stopped placeholder as its daemon reported a stop. Returns whether one is stopped.
+    pub fn pause(&mut self, tracks: &[Track], priority: u8) -> bool {
+        let is_stopped = tracks.iter().any(|track| track.verdict == Some(Verdict::Stopped));
+        if is_stopped {
+            self.notify("STOP", priority);
+        }
+        self.is_paused = is_stopped;
+        is_stopped
+    }
+
+    /// Queues the script for a master that has heard another one of lower priority.
+    pub fn notify_of_rival(&self) {
+        if let Some(program) = &self.on_rival {
+            self.enqueue((program.clone(), Vec::new()), "a rival master");
+        }
+    }
+
+    fn enqueue(&self, call: (Program, Vec<String>), cause: &str) {
+        if !self.is_paused && self.queue.try_send(call).is_err() {
+            crate::warn(&format!("{QUEUE} notifications are waiting; one for {cause} is dropped"));
+        }
     }
 
     /// Queues the scripts for a new state.
@@ -50,11 +81,7 @@ impl Notifier {
         let arguments = [&self.subject[..], &[state.to_owned(), priority.to_string()]].concat();
         let general = self.general.clone().map(|program| (program, arguments));
         for call in specific.map(|(_, program)| (program.clone(), Vec::new())).chain(general) {
-            if self.queue.try_send(call).is_err() {
-                crate::warn(&format!(
-                    "{QUEUE} notifications are waiting; one for {state} is dropped"
-                ));
-            }
+            self.enqueue(call, state);
         }
     }
 

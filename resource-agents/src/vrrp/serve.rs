@@ -257,6 +257,7 @@ impl Router<'_> {
                 if heard.priority > 0 && now >= self.next_announcement {
                     self.next_announcement = now + SECOND;
                     self.host.announce();
+                    self.notifier.notify_of_rival();
                 }
             }
         }
@@ -298,6 +299,11 @@ impl Router<'_> {
     }
 
     fn notify(&mut self) {
+        let priority = self.notified_priority();
+        if self.notifier.pause(&self.host.settings.tracks, priority) {
+            self.notified = None;
+            return;
+        }
         let state = self.election.state();
         if self.notified == Some(state) {
             return;

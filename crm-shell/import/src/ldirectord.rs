@@ -3,9 +3,12 @@
 use crm_lvs::config::names::Names;
 use crm_lvs::config::{Note, Place, read_ldirectord};
 
-use crate::account::{Account, At, Fate};
+use crate::account::{Account, At, Concern, Fate};
 use crate::config::Primitive;
 use crate::{Import, Input, Machine, Options, Refusal};
+
+/// Options without effect in the director that an operator would miss.
+const MISSED: &[&str] = &["callback", "emailalert", "execute", "monitorfile"];
 
 /// Where a note of the director's reader belongs.
 pub fn place(note: &Note, file: &str) -> At {
@@ -17,8 +20,14 @@ pub fn place(note: &Note, file: &str) -> At {
 pub fn check(input: &Input, id: &str, account: &mut Account) -> Result<(), Refusal> {
     let read = read_ldirectord(&input.text, &Names::of_this_host());
     let (_, notes) = read.map_err(|note| place(&note, &input.name).refuse(note.text))?;
+    let lines: Vec<&str> = input.text.as_str().lines().collect();
     for note in notes {
-        account.changed(&place(&note, &input.name), note.text);
+        let at = place(&note, &input.name);
+        let line = lines.get(at.line.saturating_sub(1)).copied().unwrap_or_default();
+        match line.split_once('=').filter(|(key, _)| MISSED.contains(&key.trim())) {
+            Some(_) => account.matters(&at, Concern::Behaviour, note.text),
+            None => account.changed(&at, note.text),
+        }
     }
     for (number, line) in (1..).zip(input.text.as_str().lines()) {
         if !line.trim().is_empty() && !line.trim_start().starts_with('#') {
@@ -27,6 +36,13 @@ pub fn check(input: &Input, id: &str, account: &mut Account) -> Result<(), Refus
         }
     }
     Ok(())
+}
+
+/// A director needed no other host, so no node waits for one.
+pub fn serve_alone(import: &mut Import) {
+    import.cluster.starts_alone = true;
+    import.config.properties.set("stonith-enabled", false);
+    import.config.properties.set("no-quorum-policy", "ignore");
 }
 
 pub fn translate(
@@ -43,9 +59,7 @@ pub fn translate(
         check(input, &director.id, &mut import.account)?;
         import.config.add_clone(director, &[]);
     }
-    import.cluster.starts_alone = true;
-    import.config.properties.set("stonith-enabled", false);
-    import.config.properties.set("no-quorum-policy", "ignore");
+    serve_alone(import);
     import.advice.push(
         "The director runs on every node and reads this file, so keep it on all of them. ldirectord manages no \
          addresses: add each as an ocf:crm:IPaddr2 resource, or import this file together with the heartbeat files \

@@ -10,9 +10,12 @@ use crm_text::Text;
 use serde::Serialize;
 
 pub mod account;
+#[cfg(test)]
+mod behaviour_tests;
 pub mod cluster;
 pub mod config;
 mod heartbeat;
+mod ipvsadm;
 mod keepalived;
 mod ldirectord;
 mod rhcs;
@@ -104,6 +107,8 @@ pub enum System {
     Keepalived,
     /// ldirectord by itself.
     Ldirectord,
+    /// A table that `ipvsadm --save` has written.
+    Ipvsadm,
     /// heartbeat with `haresources`.
     Heartbeat1,
     /// heartbeat with a CIB.
@@ -117,6 +122,7 @@ impl fmt::Display for System {
         f.write_str(match self {
             Self::Keepalived => "keepalived",
             Self::Ldirectord => "ldirectord",
+            Self::Ipvsadm => "ipvsadm",
             Self::Heartbeat1 => "heartbeat 1",
             Self::Heartbeat2 => "heartbeat 2",
             Self::Rhcs => "RHCS",
@@ -172,6 +178,7 @@ pub struct Import {
 enum Format {
     Keepalived,
     Ldirectord,
+    Ipvsadm,
     HaCf,
     Authkeys,
     Haresources,
@@ -182,6 +189,9 @@ enum Format {
 fn recognize(input: &Input) -> Result<Format, Refusal> {
     let text = input.text.as_str();
     let start = At::new(&input.name, 1);
+    if text.trim().is_empty() {
+        return Err(start.refuse("the file is empty"));
+    }
     if text.trim_start().starts_with('<') {
         let document = xml::parse(input)?;
         return match document.root_element().tag_name().name() {
@@ -196,13 +206,19 @@ fn recognize(input: &Input) -> Result<Format, Refusal> {
         Ok(Format::Ldirectord)
     } else if crm_lvs::keepalived::is_keepalived(text) {
         Ok(Format::Keepalived)
+    } else if ipvsadm::is_table(text) {
+        Ok(Format::Ipvsadm)
+    } else if text.trim_start().starts_with("IP Virtual Server version") {
+        Err(start.refuse("this is a listing of ipvsadm; import the output of 'ipvsadm --save -n'"))
     } else if text.lines().any(|line| line.trim_start().starts_with("totem")) {
         Err(start.refuse("this is a corosync.conf; 'crm cluster import' takes over from Pacemaker"))
     } else {
         heartbeat::recognize(text).ok_or_else(|| {
-            start.refuse(
-                "not a keepalived.conf, ldirectord.cf, ha.cf, authkeys, haresources, heartbeat CIB or RHCS cluster.conf",
-            )
+            let is_comment = |line: &str| line.is_empty() || line.starts_with(['#', '!']);
+            start.refuse(match text.lines().map(str::trim).all(is_comment) {
+                true => "the file has only comments",
+                false => "not a keepalived.conf, ldirectord.cf, saved ipvsadm table, ha.cf, authkeys, haresources, heartbeat CIB or RHCS cluster.conf",
+            })
         })
     }
 }
@@ -223,6 +239,8 @@ pub fn translate(
         (System::Keepalived, &[Format::Keepalived])
     } else if has(Format::Rhcs) {
         (System::Rhcs, &[Format::Rhcs])
+    } else if has(Format::Ipvsadm) {
+        (System::Ipvsadm, &[Format::Ipvsadm])
     } else if !files.is_empty() && files.iter().all(|(format, _)| *format == Format::Ldirectord) {
         (System::Ldirectord, &[Format::Ldirectord])
     } else {
@@ -254,6 +272,7 @@ pub fn translate(
     match system {
         System::Keepalived => keepalived::translate(inputs, options, machine, &mut import)?,
         System::Ldirectord => ldirectord::translate(inputs, options, machine, &mut import)?,
+        System::Ipvsadm => ipvsadm::translate(inputs, &mut import)?,
         System::Rhcs => rhcs::translate(inputs, options, &mut import)?,
         System::Heartbeat1 | System::Heartbeat2 => {
             heartbeat::translate(&files, options, machine, &mut import)?

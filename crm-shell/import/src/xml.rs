@@ -7,6 +7,8 @@ use crate::{Input, Refusal};
 
 /// The limit for nested elements, which bounds every recursion over a document.
 const MAX_DEPTH: usize = 48;
+/// The limit for elements and texts. A running cluster's CIB, which is read for a merge, includes the status.
+const MAX_NODES: u32 = 4_000_000;
 
 pub fn parse(input: &Input) -> Result<Document<'_>, Refusal> {
     parse_text(&input.name, input.text.as_str())
@@ -20,7 +22,7 @@ pub fn parse_text<'a>(name: &str, text: &'a str) -> Result<Document<'a>, Refusal
     }
     let options = ParsingOptions {
         allow_dtd: !text.contains("<!ENTITY"),
-        nodes_limit: 200_000,
+        nodes_limit: MAX_NODES,
         ..Default::default()
     };
     Document::parse_with_options(text, options).map_err(|error| {

@@ -1,6 +1,6 @@
 //! Keywords of keepalived that have no translation, and what is said about them.
 
-use crate::account::Fate;
+use crate::account::{Concern, Fate};
 
 /// Keywords separated by blanks, of which one that ends with `*` is a prefix; their fate; and the explanation.
 pub type Entry = (&'static str, Fate, &'static str);
@@ -98,12 +98,12 @@ pub const INSTANCE: &[Entry] = &[
     ("accept promote_secondaries native_ipv6", Fate::NoEffect, "that is the normal behaviour"),
     ("no_accept", Fate::Changed, "no firewall rule drops packets for the addresses any more"),
     ("track_bfd", Fate::Changed, BFD),
-    ("track_src_ip unicast_fault_no_peer", Fate::Changed, "this condition is no FAULT any more"),
     (
-        "notify_master_rx_lower_pri notify_priority_changes",
+        "track_src_ip unicast_fault_no_peer",
         Fate::Changed,
-        "scripts are called only when the state changes",
+        "this condition is no FAULT any more; test it in a vrrp_script, and track that",
     ),
+    ("notify_priority_changes", Fate::Changed, "scripts are called only when the state changes"),
     (
         "skip_check_adv_addr check_unicast_src unicast_ttl lower_prio_no_advert higher_prio_send_advert old_unicast_checksum down_timer_adverts",
         Fate::Changed,
@@ -111,13 +111,36 @@ pub const INSTANCE: &[Entry] = &[
     ),
 ];
 
+/// The keywords above whose loss matters.
+const CONCERNS: &[(&str, Concern)] = &[
+    ("track_bfd track_src_ip", Concern::Failover),
+    (
+        "use_vmac use_ipvlan no_accept notify_fifo vrrp_notify_fifo lvs_notify_fifo startup_script shutdown_script \
+         enable_traps enable_snmp* enable_dbus lvs_timeouts interface_up_down_delays track_group net_namespace_ipvs",
+        Concern::Behaviour,
+    ),
+];
+
+fn is_among(words: &str, keyword: &str) -> bool {
+    words.split_whitespace().any(|word| {
+        word.strip_suffix('*').map_or(word == keyword, |prefix| keyword.starts_with(prefix))
+    })
+}
+
 /// The fate of a keyword and its explanation.
 pub fn find(table: &[Entry], keyword: &str) -> Option<(Fate, &'static str)> {
-    let matches = |word: &str| {
-        word.strip_suffix('*').map_or(word == keyword, |prefix| keyword.starts_with(prefix))
-    };
-    table
-        .iter()
-        .find(|(words, ..)| words.split_whitespace().any(matches))
-        .map(|(_, fate, detail)| (*fate, *detail))
+    let entry = table.iter().find(|(words, ..)| is_among(words, keyword));
+    entry.map(|(_, fate, detail)| (*fate, *detail))
+}
+
+/// What the loss of a keyword costs, if that matters.
+pub fn concern(keyword: &str) -> Option<Concern> {
+    CONCERNS.iter().find(|(words, _)| is_among(words, keyword)).map(|(_, concern)| *concern)
+}
+
+/// Whether a word is a keyword of `global_defs`, and so hardly the name of a user.
+pub fn is_global(word: &str) -> bool {
+    !word.contains('@')
+        && (find(GLOBAL, word).is_some()
+            || is_among("vrrp_* script_user enable_script_security default_interface lvs_*", word))
 }

@@ -11,16 +11,21 @@ use crate::config::{Config, Pairs, Statement};
 use crate::{Import, Input, Machine, Options, Refusal};
 
 mod build;
+mod checks;
 mod keywords;
 mod merge;
 mod network;
 mod read;
+mod scripts;
+mod shell;
 
 use build::{Builder, Weighted};
 
 /// keepalived runs scripts as this user if it exists and no other is named.
 pub const DEFAULT_USER: &str = "keepalived_script";
 const VRRP: &str = "ocf:crm:vrrp";
+/// The most that cluster.conf accepts, in milliseconds.
+const LONGEST_TOKEN: f64 = 600_000.0;
 
 /// The stickiness of each member of a group. The sum must beat the rank of an address (up to 255), and lose to one
 /// point of priority (1000).
@@ -101,6 +106,7 @@ pub fn translate(
     let before = options.existing.as_deref().map(merge::existing).transpose()?.unwrap_or_default();
     let (mut all, mut weighted, mut peers) = (before.clone(), Vec::new(), Vec::new());
     let names = host_names(inputs, options)?;
+    let mut interval = 1.0;
     for (input, name) in inputs.iter().zip(&names) {
         let (account, start) = (&mut import.account, At::new(&input.name, 1));
         let is_local = options.applies && is_same_host(name, &options.local);
@@ -108,8 +114,13 @@ pub fn translate(
         let host = read::read(input, name, is_local, machine, account)?;
         let (path, checks) = (machine.absolute(&input.name), vec![None; host.checks.len()]);
         let (known, weighted, config) = (&all, &mut weighted, Config::default());
-        let part =
+        let mut part =
             Builder { name, path, host: &host, known, account, weighted, config, checks }.build();
+        scripts::order_stops(&mut part);
+        // Such a check needs no weight to cause a failover.
+        let stops = |it: &Weighted| it.track.check.is_some_and(|at| host.checks[at].uses.stops);
+        weighted.retain(|it| it.host != *name || !stops(it));
+        interval = host.longest_interval.max(interval);
         if part.statements.is_empty() {
             return Err(start.refuse("the file has no instance, virtual server or static address, so keepalived has nothing to run"));
         }
@@ -166,6 +177,10 @@ pub fn translate(
     import.cluster.starts_alone = true;
     // keepalived gives its addresses up as soon as its interface is down.
     import.cluster.totem = vec![("isolate_without_carrier".into(), "yes".into())];
+    if interval > 1.0 {
+        let token = (interval * 3000.0).round().min(LONGEST_TOKEN);
+        import.cluster.totem.push(("token".into(), token.to_string()));
+    }
     import.advice.push(PARTITION.into());
     import.advice.push(
         "VRRP is still spoken, so hosts can be imported one at a time, and other routers can stay in the group. Once \

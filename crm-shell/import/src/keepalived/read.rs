@@ -1,30 +1,31 @@
 //! What one host's keepalived.conf means, including what keepalived 2.2 makes of mistakes in it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::path::Path;
 
 use crm_lvs::config::names::Names;
-use crm_lvs::keepalived::{self, Node, shell_words};
+use crm_lvs::keepalived::{self, Node};
 
+use super::keywords;
 use super::network::{self, Address};
-use super::{DEFAULT_USER, keywords};
-use crate::account::{Account, At, Fate, Listing};
+use super::scripts::Uses;
+use crate::account::{Account, At, Concern, Fate, Listing};
 use crate::config::Pairs;
 use crate::ldirectord::place;
-use crate::{Input, Machine, Program, Refusal};
+use crate::{Input, Machine, Refusal};
 
 /// A script, file or process that can be tracked.
 #[derive(Clone, Debug)]
 pub struct Check {
-    /// The keyword of the blocks that track it.
-    pub kind: &'static str,
     pub name: String,
     /// For the agent `check`.
     pub params: Pairs,
-    weight: (i32, bool),
+    pub weight: (i32, bool),
     /// Why keepalived does not track it.
-    defect: Option<String>,
+    pub defect: Option<String>,
+    /// What it does with keepalived.
+    pub uses: Uses,
     pub lines: Vec<At>,
 }
 
@@ -88,6 +89,10 @@ pub struct Host {
     pub virtual_interfaces: Vec<String>,
     /// The argument of `nftables`.
     pub firewall_table: Option<String>,
+    /// The first line whose script needs a process named keepalived.
+    pub needs_placeholder: Option<At>,
+    /// The longest `advert_int` that is written, in seconds.
+    pub longest_interval: f64,
     /// `no_accept` or strict mode makes keepalived add firewall rules.
     pub drops_packets: bool,
     /// The interface, instance and ID of `lvs_sync_daemon`.
@@ -103,9 +108,14 @@ pub struct Reader<'a> {
     /// The priority of the next IPv4 and IPv6 rule that names none.
     pub rule_priorities: [u32; 2],
     /// How many checks are defined above the current block. keepalived finds only those.
-    visible_checks: usize,
-    globals: Pairs,
-    host: Host,
+    pub visible_checks: usize,
+    /// The index of each check, by its kind and name.
+    pub check_named: BTreeMap<(String, String), usize>,
+    instance_named: BTreeMap<String, usize>,
+    /// The instances that are in a sync group.
+    grouped: BTreeSet<usize>,
+    pub globals: Pairs,
+    pub host: Host,
 }
 
 /// Reads the file of the host `name`.
@@ -127,6 +137,9 @@ pub fn read(
         account,
         rule_priorities: [network::FIRST_RULE_PRIORITY; 2],
         visible_checks: 0,
+        check_named: BTreeMap::new(),
+        instance_named: BTreeMap::new(),
+        grouped: BTreeSet::new(),
         globals: Pairs::default(),
         host: Host::default(),
     };
@@ -155,8 +168,10 @@ pub fn read(
         }
     }
     for node in tree.nodes.iter().filter(|node| keywords::DIRECTOR.contains(&node.keyword())) {
+        reader.director_scripts(node);
         reader.rest(node, Fate::Translated, "the director reads it from this file");
     }
+    reader.provide_placeholder();
     Ok(reader.host)
 }
 
@@ -183,7 +198,7 @@ pub fn account_for_directives(
     }
 }
 
-fn named<'n>(nodes: &'n [Node], keywords: &'n [&str]) -> impl Iterator<Item = &'n Node> {
+pub fn named<'n>(nodes: &'n [Node], keywords: &'n [&str]) -> impl Iterator<Item = &'n Node> {
     nodes.iter().filter(|node| keywords.contains(&node.keyword()))
 }
 
@@ -222,9 +237,14 @@ impl Reader<'_> {
     }
 
     /// Accounts for a statement that has no translation.
-    fn other(&mut self, node: &Node, table: &[keywords::Entry]) {
+    pub fn other(&mut self, node: &Node, table: &[keywords::Entry]) {
         match keywords::find(table, node.keyword()) {
-            Some((fate, detail)) => self.rest(node, fate, detail),
+            Some((fate, detail)) => {
+                self.rest(node, fate, detail);
+                if let Some(concern) = keywords::concern(node.keyword()) {
+                    self.account.matters(&self.at(node), concern, detail);
+                }
+            }
             None => self.ignore(
                 node,
                 format!("keepalived does not know \"{}\" here, and ignores it", node.keyword()),
@@ -233,7 +253,7 @@ impl Reader<'_> {
     }
 
     /// The first argument as a number within limits. Anything else is reported as ignored.
-    fn number(&mut self, node: &Node, least: f64, most: f64) -> Option<f64> {
+    pub fn number(&mut self, node: &Node, least: f64, most: f64) -> Option<f64> {
         let number = node.word(1).parse().ok().filter(|number| (least..=most).contains(number));
         if number.is_none() {
             self.ignore(
@@ -247,7 +267,7 @@ impl Reader<'_> {
         number
     }
 
-    fn whole(&mut self, node: &Node, least: i32, most: i32) -> Option<i32> {
+    pub fn whole(&mut self, node: &Node, least: i32, most: i32) -> Option<i32> {
         self.number(node, least.into(), most.into()).map(|number| number as i32)
     }
 
@@ -322,14 +342,16 @@ impl Reader<'_> {
                 }
                 "vrrp_strict" => {
                     self.globals.set(keyword, true);
-                    self.account
-                        .changed(&at, "no firewall rule drops packets for the addresses any more");
+                    let text = "no firewall rule drops packets for the addresses any more";
+                    self.account.matters(&at, Concern::Behaviour, text);
                 }
                 "vrrp_version"
                 | "vrrp_mcast_group4"
                 | "vrrp_mcast_group6"
                 | "default_interface"
                 | "vrrp_garp_master_repeat"
+                | "vrrp_garp_master_refresh"
+                | "vrrp_garp_master_refresh_repeat"
                 | "v3_checksum_as_v2"
                 | "smtp_alert"
                 | "smtp_alert_vrrp" => {
@@ -337,10 +359,12 @@ impl Reader<'_> {
                     self.account.translated(&at, "a default for the instances");
                 }
                 "notification_email" => {
-                    let words = node.children().iter().flat_map(|line| &line.words);
-                    self.host.recipients.extend(words.filter(|word| word.contains('@')).cloned());
-                    for stray in node.children().iter().filter(|line| !line.text.contains('@')) {
-                        self.ignore(stray, "keepalived takes this for a mail address; a '}' is probably missing above");
+                    for line in node.children() {
+                        if keywords::is_global(line.keyword()) || line.block.is_some() {
+                            self.ignore(line, "keepalived takes this for a mail address; a '}' is probably missing above");
+                        } else {
+                            self.host.recipients.extend(line.words.iter().cloned());
+                        }
                     }
                     self.rest(
                         node,
@@ -364,270 +388,9 @@ impl Reader<'_> {
         }
     }
 
-    fn default_user(&self) -> Option<String> {
-        let fallback = self.machine.has_user(DEFAULT_USER).then_some(DEFAULT_USER);
-        self.globals.get("script_user").or(fallback).map(str::to_owned)
-    }
-
-    /// Why keepalived would not run a command. A doubt about another machine is only reported.
-    fn defect(&mut self, at: &At, command: &str, user: Option<&str>) -> Option<String> {
-        let words = shell_words(command).unwrap_or_default();
-        let Some(program) = words.first() else {
-            return Some("its command is empty or has an unclosed quote".into());
-        };
-        if words.iter().any(|word| {
-            ["|", "||", "&&", ";"].contains(&&**word)
-                || word.starts_with(['>', '&'])
-                || word.starts_with("2>")
-        }) {
-            self.account.mistake(
-                at,
-                format!(
-                    "no shell is involved, so {program} gets the pipe or redirection as an argument"
-                ),
-            );
-        }
-        let name = user.and_then(|user| user.split(':').next()).unwrap_or("root");
-        let defect = match self.machine.program(program) {
-            _ if program == "[[" || program == "if" => {
-                return Some(format!("\"{program}\" is not a program"));
-            }
-            _ if !self.machine.has_user(name) => format!("there is no user {name}"),
-            Program::Missing => format!("{program} is missing or not executable"),
-            Program::Writable
-                if name == "root" && self.globals.get("enable_script_security").is_some() =>
-            {
-                format!("{program} can be changed by a user other than root")
-            }
-            _ => {
-                let text = self.machine.read(program).unwrap_or_default() + "\n" + command;
-                let ends_it = |line: &str| {
-                    line.contains("keepalived") && (line.contains("stop") || line.contains("kill"))
-                };
-                if text.lines().any(|line| {
-                    !line.trim_start().starts_with('#')
-                        && ends_it(line)
-                        && line != command
-                        && !line.contains("/etc/keepalived")
-                }) {
-                    self.account.changed(at, format!("{program} seems to stop keepalived to force a failover, which will do nothing; make it exit with status 1 instead"));
-                }
-                return None;
-            }
-        };
-        if !self.is_local {
-            self.account
-                .translated(at, format!("assumed to work, although on this machine {defect}"));
-        }
-        self.is_local.then_some(defect)
-    }
-
-    fn check(&mut self, block: &Node, kind: &'static str) {
-        let name = block.word(1).to_owned();
-        if name.is_empty()
-            || self.host.checks.iter().any(|check| check.kind == kind && check.name == name)
-        {
-            return self
-                .ignore(block, "its name is missing or already taken, so keepalived ignores it");
-        }
-        let weight = (i32::from(kind == "track_file"), false);
-        let mut check = Check {
-            kind,
-            name,
-            params: Pairs::default(),
-            weight,
-            defect: None,
-            lines: vec![self.at(block)],
-        };
-        let (mut user, mut command_at) = (self.default_user(), self.at(block));
-        for node in block.children() {
-            let params = &mut check.params;
-            match (kind, node.keyword()) {
-                (_, "weight") => {
-                    let weight = self.whole(node, -254, 254).unwrap_or(check.weight.0);
-                    check.weight = (weight, node.word(2) == "reverse");
-                }
-                ("track_script", "script") => {
-                    let words = shell_words(&node.text).unwrap_or_default();
-                    params.set_some("command", words.get(1));
-                    command_at = self.at(node);
-                    if words.len() > 2 {
-                        self.account.mistake(
-                            &command_at,
-                            "without quotes around the command, its arguments are dropped",
-                        );
-                    }
-                }
-                ("track_script", key @ ("interval" | "timeout")) => {
-                    params.set_some(
-                        key,
-                        self.number(node, 0.01, 2_000_000.0).map(|seconds| format!("{seconds}s")),
-                    );
-                }
-                ("track_script", key @ ("rise" | "fall")) => {
-                    params.set_some(key, self.whole(node, 1, i32::MAX))
-                }
-                ("track_script", "user") => user = Some(node.words[1..].join(":")),
-                ("track_script", "init_fail") => params.set("start_failed", true),
-                ("track_file", "file") => params.set("file", node.word(1)),
-                ("track_file", "init_file") => self
-                    .account
-                    .changed(&self.at(node), "the file is not created; a missing one counts as 0"),
-                ("track_process", "process") => params.set("process", node.words[1..].join(" ")),
-                ("track_process", "full_command") if params.get("match").is_none() => {
-                    params.set("match", "command")
-                }
-                ("track_process", "full_command") => {}
-                ("track_process", "param_match") => {
-                    params.set(
-                        "match",
-                        if matches!(node.word(1), "initial" | "partial") {
-                            node.word(1)
-                        } else {
-                            "exact"
-                        },
-                    );
-                }
-                ("track_process", "quorum") => {
-                    params.set_some("minimum", self.whole(node, 1, 65535))
-                }
-                ("track_process", "quorum_max") => {
-                    params.set_some("maximum", self.whole(node, 0, 65535))
-                }
-                ("track_process", key @ ("delay" | "fork_delay" | "terminate_delay")) => {
-                    let tests = self.number(node, 0.0, 3600.0).map(|seconds| seconds.ceil() + 1.0);
-                    params.set_some("rise", tests.filter(|_| key != "terminate_delay"));
-                    params.set_some("fall", tests.filter(|_| key != "fork_delay"));
-                }
-                _ => {
-                    self.other(node, &[]);
-                    continue;
-                }
-            }
-            check.lines.push(self.at(node));
-        }
-        let params = &mut check.params;
-        if check.weight.0 == 0 && params.take("start_failed").is_some() {
-            for node in named(block.children(), &["init_fail"]) {
-                self.ignore(node, "init_fail has no effect without a weight: keepalived waits for the first result");
-            }
-        }
-        let command = params.get("command").map(str::to_owned);
-        let redirection = command.as_deref().and_then(|text| text.strip_prefix('<')).map(str::trim);
-        if let Some((host, port)) =
-            redirection.and_then(|path| path.strip_prefix("/dev/tcp/")?.split_once('/'))
-        {
-            params.take("command");
-            params.0.insert(0, ("connect".into(), format!("{host}:{port}")));
-            self.account.changed(&command_at, "connects to the port itself; under keepalived this always failed where /bin/sh is dash");
-        } else if let Some(path) = redirection {
-            params.set("command", format!("test -r {path}"));
-        } else if let Some(command) = &command {
-            check.defect = self.defect(&command_at, command, user.as_deref());
-            params.set_some("user", user.filter(|user| user != "root"));
-        } else if params.get("file").or(params.get("process")).is_none() {
-            check.defect = Some("it names nothing to check".into());
-        } else {
-            self.account.changed(&command_at, "polled every second instead of watched");
-            if params.get("process").is_some_and(|words| words.contains(' '))
-                && params.get("match").is_none_or(|how| how == "command")
-            {
-                params.set("match", "exact");
-            }
-        }
-        self.host.checks.push(check);
-    }
-
-    fn tracks(&mut self, block: &Node, subject: &mut Subject) {
-        subject.lines.push(self.at(block));
-        for node in block.children() {
-            let name = node.keyword();
-            let check = self
-                .host
-                .checks
-                .iter()
-                .position(|it| it.kind == block.keyword() && it.name == name);
-            let (mut weight, mut is_reversed) =
-                check.map_or((0, false), |at| self.host.checks[at].weight);
-            if let Some(late) = check.filter(|at| *at >= self.visible_checks) {
-                let place = &self.host.checks[late].lines[0];
-                let why = format!(
-                    "{name} is defined only later, at {place}, so keepalived does not track it here"
-                );
-                self.ignore(node, why);
-            } else if let Some(defect) = check.and_then(|at| self.host.checks[at].defect.clone()) {
-                self.ignore(
-                    node,
-                    format!("{name} is not tracked and counts as always good: {defect}"),
-                );
-            } else if check.is_none() && block.keyword() != "track_interface" {
-                self.ignore(node, format!("{name} is not defined, so it is not tracked"));
-            } else if subject.tracks.iter().any(|track| track.check == check && track.name == name)
-            {
-                self.ignore(node, format!("{name} is already tracked"));
-            } else {
-                if node.word(1) == "weight" {
-                    weight = node
-                        .word(2)
-                        .parse()
-                        .ok()
-                        .filter(|w: &i32| (-254..=254).contains(w))
-                        .unwrap_or(weight);
-                    is_reversed =
-                        node.word(3) == "reverse" || (is_reversed && node.word(3) != "noreverse");
-                }
-                subject.tracks.push(Track {
-                    check,
-                    name: name.to_owned(),
-                    weight,
-                    is_reversed,
-                    at: self.at(node),
-                });
-            }
-        }
-    }
-
-    /// Reads a statement that instances and sync groups share. Returns whether it was one.
-    fn shared(&mut self, node: &Node, subject: &mut Subject) -> bool {
-        let at = self.at(node);
-        match node.keyword() {
-            "track_script" | "track_file" | "track_process" | "track_interface" => {
-                self.tracks(node, subject)
-            }
-            "smtp_alert" => {
-                subject.mail =
-                    Some(at.clone()).filter(|_| !matches!(node.word(1), "off" | "no" | "false"));
-                subject.lines.push(at);
-            }
-            key @ ("notify" | "notify_master" | "notify_backup" | "notify_fault"
-            | "notify_stop") => {
-                let words = shell_words(&node.text).unwrap_or_default();
-                let command = words.get(1).cloned().unwrap_or_default();
-                let user =
-                    words.get(2..).filter(|rest| !rest.is_empty()).map(|rest| rest.join(":"));
-                let user = user.or_else(|| self.default_user()).filter(|user| user != "root");
-                if subject.notify.get(key).is_some() {
-                    self.ignore(node, format!("only the first {key} counts"));
-                } else if let Some(defect) = self.defect(&at, &command, user.as_deref()) {
-                    self.ignore(node, format!("keepalived never calls it: {defect}"));
-                } else {
-                    if subject.notify.0.is_empty() {
-                        subject.notify.set_some("user", user);
-                    } else if subject.notify.get("user") != user.as_deref() {
-                        self.account.changed(&at, "runs as the user of the first notify script");
-                    }
-                    subject.notify.set(key, command);
-                    subject.lines.push(at);
-                }
-            }
-            _ => return false,
-        }
-        true
-    }
-
     fn instance(&mut self, block: &Node) -> Result<(), Refusal> {
         let (at, name) = (self.at(block), block.word(1).to_owned());
-        if name.is_empty() || self.host.instances.iter().any(|known| known.subject.name == name) {
+        if name.is_empty() || self.instance_named.contains_key(&name) {
             self.ignore(block, "its name is missing or already taken, so keepalived ignores it");
             return Ok(());
         }
@@ -692,7 +455,11 @@ impl Reader<'_> {
                 }
                 "authentication" => self.authentication(node, &mut it.subject.lines, &mut later),
                 "unicast_src_ip" | "mcast_src_ip" => {
-                    later.set_some("source", self.bare_address(node, 1))
+                    let source = self.bare_address(node, 1);
+                    if source.is_some_and(|ip| ip.is_multicast()) {
+                        self.ignore(node, "a multicast address cannot be a source, so the interface's own is used; mcast_dst_ip sets the group");
+                    }
+                    later.set_some("source", source.filter(|ip| !ip.is_multicast()));
                 }
                 "unicast_peer" => {
                     for peer in node.children() {
@@ -710,6 +477,8 @@ impl Reader<'_> {
                     it.arp_count =
                         self.whole(node, 0, i32::MAX).map(|count| count.min(100).to_string())
                 }
+                // Read below, together with their defaults.
+                "garp_master_refresh" | "garp_master_refresh_repeat" => continue,
                 "v3_checksum_as_v2" => later.set("pseudo_header", false),
                 "strict_mode" => is_strict = !matches!(node.word(1), "off" | "no" | "false"),
                 "lvs_sync_daemon_interface" => {
@@ -723,6 +492,7 @@ impl Reader<'_> {
             }
             it.subject.lines.push(self.at(node));
         }
+        self.refresh_announcements(block, &mut it.addresses);
         if it.params.get("router_id").is_none() {
             return Err(at.refuse(
                 "the instance has no valid virtual_router_id, so keepalived does not start",
@@ -776,7 +546,16 @@ impl Reader<'_> {
                 "advert_interval",
                 (usable != 1.0).then(|| format!("{}ms", (usable * 1000.0).round())),
             );
-            self.account.changed(&self.at(node), "between nodes of the cluster, the token in cluster.conf (3.3 s by default) detects a failure instead");
+            self.host.longest_interval = self.host.longest_interval.max(usable);
+            if usable < 1.0 {
+                let text = format!(
+                    "a crashed node is detected after 3.3 s instead of about {:.1} s; --profile fast makes that 0.17 s",
+                    usable * 3.5
+                );
+                self.account.matters(&self.at(node), Concern::Behaviour, text);
+            } else {
+                self.account.translated(&self.at(node), "the token in cluster.conf tolerates three intervals of silence, unless --profile is given");
+            }
         }
         self.host.drops_packets |= is_strict || last("no_accept").is_some();
         if is_version_3 || is_strict {
@@ -791,13 +570,38 @@ impl Reader<'_> {
         it.params.0.extend(later.0);
         if it.params.get("interface").is_none() {
             it.params.set("advertise", false);
-            self.account.changed(
+            self.account.matters(
                 &at,
+                Concern::Behaviour,
                 "without an interface no VRRP is spoken, so import all hosts at the same time",
             );
         }
+        self.instance_named.insert(it.subject.name.clone(), self.host.instances.len());
         self.host.instances.push(it);
         Ok(())
+    }
+
+    /// `garp_master_refresh`: the addresses are announced with each of their monitors.
+    fn refresh_announcements(&mut self, block: &Node, addresses: &mut [Address]) {
+        let mut setting = |keyword: &str| {
+            let Some(node) = block.children().iter().rfind(|it| it.keyword() == keyword) else {
+                return self.globals.get(&format!("vrrp_{keyword}"))?.parse().ok();
+            };
+            let value = self.whole(node, 0, i32::MAX);
+            self.account.translated(&self.at(node), "arp_count_refresh of the addresses");
+            value
+        };
+        let (seconds, count) =
+            (setting("garp_master_refresh"), setting("garp_master_refresh_repeat"));
+        let Some(seconds) = seconds.filter(|seconds: &i32| *seconds > 0) else { return };
+        for address in addresses {
+            address.params.set("arp_count_refresh", count.unwrap_or(1).clamp(1, 100));
+        }
+        if seconds != 10 {
+            let own = named(block.children(), &["garp_master_refresh"]).last().unwrap_or(block);
+            let text = format!("announced with each monitor: every 10 s, not every {seconds} s");
+            self.account.changed(&self.at(own), text);
+        }
     }
 
     fn bare_address(&mut self, node: &Node, word: usize) -> Option<IpAddr> {
@@ -816,7 +620,7 @@ impl Reader<'_> {
                 ("auth_type", "PASS") => has_type = true,
                 ("auth_type", "AH") => {
                     params.set("advertise", false);
-                    self.account.changed(&at, "AH is not supported, so no VRRP is spoken: stop keepalived on the backups, import the master, then the others");
+                    self.account.matters(&at, Concern::Behaviour, "AH is not supported, so no VRRP is spoken: stop keepalived on the backups, import the master, then the others");
                 }
                 ("auth_pass", text) => {
                     password = text[..text.floor_char_boundary(8)].to_owned();
@@ -860,20 +664,8 @@ impl Reader<'_> {
                         .iter()
                         .flat_map(|line| line.words.iter().map(move |word| (line, word)))
                     {
-                        let is_taken = |at: &usize| {
-                            self.host
-                                .groups
-                                .iter()
-                                .chain([&group])
-                                .any(|it| it.members.contains(at))
-                        };
-                        match self
-                            .host
-                            .instances
-                            .iter()
-                            .position(|it| it.subject.name == *name)
-                            .filter(|at| !is_taken(at))
-                        {
+                        let member = self.instance_named.get(name).copied();
+                        match member.filter(|at| self.grouped.insert(*at)) {
                             Some(member) => group.members.push(member),
                             None => self.ignore(
                                 line,

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod import;
 mod operations;
 mod reference;
 mod shell_prompt;

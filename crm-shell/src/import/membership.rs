@@ -59,11 +59,7 @@ pub fn own_node(request: &Request, import: &Import) -> Result<Node, Failure> {
             .help("run --apply on each node")
         },
     )?;
-    let virtual_ips: Vec<_> = import
-        .config
-        .primitives()
-        .filter_map(|it| it.params.get("ip")?.parse::<IpAddr>().ok())
-        .collect();
+    let virtual_ips = import.config.addresses();
     let is_usable = |ip: &IpAddr| {
         !virtual_ips.contains(ip) && !matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local())
     };

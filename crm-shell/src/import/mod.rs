@@ -3,33 +3,47 @@
 use std::net::IpAddr;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
+use std::rc::Rc;
 
-use crm_import::account::Fate;
+use crm_import::account::{At, Concern};
 use crm_import::cluster::is_host_name;
-use crm_import::{Import, Input, Options};
-use crm_language::message::Message;
+use crm_import::{Import, Input, Options, Refusal};
+use crm_language::message::{Message, Place, Source};
+use crm_messaging::config::MAX_LINKS;
 use crm_messaging::join::Token;
+use crm_messaging::totem::wire::MAX_NODES;
 
 use crate::session::{Call, Failure, Outcome, Session};
 
 mod apply;
+mod assessment;
+mod converge;
+mod keepalived;
 mod machine;
 mod membership;
+mod record;
+mod refusal;
+mod report;
 mod takeover;
+mod verify;
 pub(crate) mod why;
 
 use machine::ThisMachine;
+use report::Report;
 
 /// The help text of the command.
-pub const HELP: &str = "Recognizes keepalived.conf, ldirectord.cf, heartbeat's ha.cf, authkeys, haresources and CIB, and the \
+pub const HELP: &str = "Recognizes keepalived.conf, ldirectord.cf, a saved ipvsadm table, heartbeat's ha.cf, authkeys, haresources and CIB, and the \
 cluster.conf of RHCS by their content; a directory stands for those files in it. Without --apply nothing is changed: it prints \
-the new configuration, what became of each line, and the mistakes in the original.\n\
+the differences that matter, the new configuration, what became of each line, the mistakes in the original, and an \
+assessment of the new cluster.\n\
 HOST=FILE: the host that a keepalived.conf is from. Default: this host, or for several files their names.\n\
 --nodes 'NAME=IP ...': the hosts, if the files do not name them. Default: the variable NODES.\n\
 --output DIR: also write cluster.conf, configuration.crm and account.txt there.\n\
---apply: found a cluster on this host, or join the one on the other hosts, and take over from a running keepalived.\n\
+--apply: found a cluster on this host, or join the one on the other hosts, and take over from a running keepalived. \
+If the services do not run then, it hands back. Repeat it after a change of the files.\n\
+--accept failover|data: apply although failover would be lost, or data could be harmed.\n\
 --join HOST --token TOKEN: join through that member. Hosts that already share /etc/crm/authkey need neither.\n\
---profile fast|default|calm: how quickly a failed node is detected.\n\
+--profile fast|default|calm: how quickly a failed node is detected. Default: the old system's tolerance is kept.\n\
 --partition serve|wait: for heartbeat with storage and without STONITH, whether a node that has lost its peer takes over, as \
 before, or waits for an operator.";
 
@@ -54,6 +68,7 @@ struct Request {
     token: Option<Token>,
     profile: Option<String>,
     has_chosen_partition: bool,
+    accepted: Vec<Concern>,
 }
 
 fn nodes(text: &str) -> Option<Vec<(String, IpAddr)>> {
@@ -121,6 +136,14 @@ fn request(session: &mut Session, call: &Call<'_>) -> Result<Request, Failure> {
                 }
                 _ => return Err(wrong("--profile is fast, default or calm".into())),
             },
+            "--accept" => {
+                for name in value()?.split(',') {
+                    let concern = refusal::ACCEPTABLE.iter().find(|(own, _)| *own == name);
+                    let unknown =
+                        || wrong("--accept is failover, data, or both with a comma".into());
+                    request.accepted.push(concern.ok_or_else(unknown)?.1);
+                }
+            }
             "--partition" => match value()? {
                 choice @ ("serve" | "wait") => {
                     (request.has_chosen_partition, request.options.waits_in_partition) =
@@ -154,49 +177,60 @@ fn request(session: &mut Session, call: &Call<'_>) -> Result<Request, Failure> {
 
 impl Request {
     /// The translation; with the CIB of a cluster, what this host adds to it.
-    fn translate(&self, existing: Option<String>) -> Result<Import, Failure> {
+    fn translate(&self, existing: Option<String>) -> Result<Import, Refusal> {
         let options = Options { existing, ..self.options.clone() };
-        let mut import = crm_import::translate(&self.inputs, &options, &ThisMachine)
-            .map_err(|refusal| refusal.to_string())?;
+        let mut import = crm_import::translate(&self.inputs, &options, &ThisMachine)?;
         if let Some(profile) = &self.profile {
-            import.cluster.totem.retain(|(key, _)| key != "token" && key != "consensus");
+            let timeouts = ["token", "token_coefficient", "consensus"];
+            import.cluster.totem.retain(|(key, _)| !timeouts.contains(&key.as_str()));
             import.cluster.totem.push(("profile".into(), profile.clone()));
         }
-        Ok(import)
+        let cluster = &import.cluster;
+        let links = cluster.nodes.iter().map(|node| node.addresses.len());
+        let links = links.fold(cluster.interfaces.len(), usize::max);
+        let sizes = [("nodes", cluster.nodes.len(), MAX_NODES), ("links", links, MAX_LINKS)];
+        match sizes.into_iter().find(|(_, count, most)| count > most) {
+            Some((what, count, most)) => Err(Refusal {
+                at: At { file: self.inputs[0].name.clone(), line: 1 },
+                reason: format!(
+                    "the files have {count} {what}, and a cluster can have at most {most}"
+                ),
+            }),
+            None => Ok(import),
+        }
     }
+}
+
+/// In JSON, the position is that in the imported file instead of the command line.
+fn refuse(session: &Session, refusal: &Refusal) -> Failure {
+    let (name, start) = (Some(refusal.at.file.clone()), refusal.at.line.saturating_sub(1));
+    let source = Rc::new(Source { name, text: "\n".repeat(start) });
+    let place = session.printer.json.then_some(Place { source, span: start..start });
+    Message::error(refusal.to_string()).at(place).into()
 }
 
 /// `import <file>... [<option>...]`
 pub fn import(session: &mut Session, call: &Call<'_>) -> Outcome {
     let request = request(session, call)?;
-    let import = request.translate(None)?;
+    let import = request.translate(None).map_err(|refusal| refuse(session, &refusal))?;
     if let Some(directory) = &request.output {
         write_files(Path::new(directory), &import)?;
         session
             .note(format!("wrote cluster.conf, configuration.crm and account.txt in {directory}"));
     }
-    if request.options.applies {
-        apply::apply(session, &request, &import)?;
-    }
-    if session.printer.json {
-        return session.printer.print_json(&serde_json::json!({
-            "system": import.system,
-            "applied": request.options.applies,
-            "cluster_conf": import.cluster.render(),
-            "configuration": import.config.render(),
-            "files": import.account.files,
-            "mistakes": import.account.mistakes,
-            "advice": import.advice,
-        }));
-    }
-    if request.options.applies {
-        session.printer.print(&findings(&import, Fate::Changed));
+    let (changes, assessment) = if request.options.applies {
+        let changes = apply::apply(session, &request, &import)?;
+        (changes, assessment::of_cluster(session))
     } else {
-        let (cluster, config) = (import.cluster.render(), import.config.render());
-        let findings = findings(&import, Fate::NoEffect);
-        session.printer.print(&format!(
-            "# cluster.conf\n\n{cluster}\n# Configuration\n\n{config}\n{findings}"
-        ));
+        (Vec::new(), assessment::of_translation(&import, request.inputs.len()))
+    };
+    let report =
+        Report { import: &import, is_applied: request.options.applies, changes, assessment };
+    if session.printer.json {
+        return session.printer.print_json(&report.to_json());
+    }
+    session.printer.print(&report.render());
+    if !request.options.applies {
         session.note(format!(
             "this is a translation from {}, and nothing was changed; --apply puts it into effect",
             import.system
@@ -205,31 +239,12 @@ pub fn import(session: &mut Session, call: &Call<'_>) -> Outcome {
     Ok(())
 }
 
-/// The account from the fate `least` on, the mistakes, and the advice.
-fn findings(import: &Import, least: Fate) -> String {
-    let mut text = format!("# What became of each line\n\n{}", import.account.render(least));
-    if !import.account.mistakes.is_empty() {
-        text += "\n# Mistakes in the original\n\n";
-        text.extend(
-            import
-                .account
-                .mistakes
-                .iter()
-                .map(|mistake| format!("{}: {}\n", mistake.at, mistake.text)),
-        );
-    }
-    if !import.advice.is_empty() {
-        text += &format!("\n# Notes\n\n{}\n", import.advice.join("\n\n"));
-    }
-    text
-}
-
 /// No file is overwritten: the directory may be the one that holds the cluster.conf of RHCS.
 fn write_files(directory: &Path, import: &Import) -> Outcome {
     let files = [
         ("cluster.conf", import.cluster.render()),
         ("configuration.crm", import.config.render()),
-        ("account.txt", findings(import, Fate::NoEffect)),
+        ("account.txt", report::account(import)),
     ];
     let files = files.map(|(name, text)| (directory.join(name), text));
     if let Some((path, _)) = files.iter().find(|(path, _)| path.exists()) {

@@ -1,63 +1,138 @@
-//! Takes over from a running keepalived without removing an address or calling a notify script.
-//!
-//! keepalived keeps working until the cluster's routers do. It removes its addresses at any signal that it can catch,
-//! and its parent process restarts a killed child, so all its processes are first stopped and then killed.
+//! Takes over from a running keepalived without removing an address or calling a notify script, and hands back to it if
+//! the cluster does not serve what it served.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
+use std::time::Duration;
 
 use crm_api::proto::AttributeUpdate;
-use crm_import::Import;
+use crm_client::sys::interrupted;
+use crm_client::{Action, Scope};
+use crm_import::{Import, Router};
 use crm_language::message::Message;
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
 
-use super::{Request, machine};
+use super::converge::{self, Committed};
+use super::keepalived::{self, Keepalived};
+use super::{Request, machine, verify};
+use crate::daemon;
+use crate::request::attempt;
 use crate::session::{Failure, Outcome, Session};
 
-const DEFAULT_FILE: &str = "/etc/keepalived/keepalived.conf";
 /// Where agents keep their run-time files.
 const AGENT_FILES: &str = "/run/resource-agents";
 /// Above any score of a router. It keeps the addresses in place until the router publishes its own.
 const HOLDING_SCORE: &str = "256000";
 
-/// The configuration file of a keepalived process.
-fn file_of(pid: i32) -> Option<PathBuf> {
-    let line = std::fs::read_to_string(format!("/proc/{pid}/cmdline")).ok()?;
-    let words: Vec<&str> = line.split('\0').collect();
-    let separate =
-        words.windows(2).find(|pair| matches!(pair[0], "-f" | "--use-file")).map(|pair| pair[1]);
-    let attached =
-        words.iter().find_map(|word| word.strip_prefix("--use-file=").or(word.strip_prefix("-f")));
-    let file = separate.or(attached).unwrap_or(DEFAULT_FILE);
-    Path::new(&format!("/proc/{pid}/cwd")).join(file).canonicalize().ok()
+/// How long a restarted keepalived may take to win its election.
+const ELECTION: Duration = Duration::from_secs(15);
+
+fn local_addresses() -> BTreeSet<IpAddr> {
+    machine::addresses().into_iter().map(|(_, ip)| ip).collect()
 }
 
-fn processes(request: &Request) -> Vec<i32> {
-    let own = Path::new(&request.inputs[0].name).canonicalize().ok();
-    machine::processes(&["keepalived"]).into_iter().filter(|pid| file_of(*pid) == own).collect()
-}
-
-/// Whether a keepalived runs with the file. One that runs only with another file is an error.
-pub fn is_needed(request: &Request) -> Result<bool, Failure> {
-    let is_running = !processes(request).is_empty();
-    match machine::processes(&["keepalived"]).into_iter().find_map(file_of) {
-        Some(file) if !is_running => {
-            let text = format!(
-                "keepalived runs here with another file, {}; nothing was changed",
-                file.display()
-            );
-            Err(Message::error(text).help("import that file, or stop keepalived first").into())
+/// Commits this host's file beside the running keepalived, and ends that once the routers work. `own` is the translation
+/// of the file alone.
+pub fn take_over(
+    session: &mut Session,
+    request: &Request,
+    own: &Import,
+    running: &Keepalived,
+    node: &str,
+) -> Result<Option<Committed>, Failure> {
+    let local = local_addresses();
+    let all = own.routers.iter().flat_map(|router| &router.addresses);
+    let held: BTreeSet<IpAddr> = all.filter(|ip| local.contains(ip)).copied().collect();
+    // In the cluster, the routers may have the names that another host gave them.
+    let (import, committed) =
+        converge::commit_host(session, request, false, |session, it| prepare(session, it, node))?;
+    let holds = |router: &&Router| router.addresses.iter().any(|ip| held.contains(ip));
+    let served: Vec<&Router> = import.routers.iter().filter(holds).collect();
+    let mut replace = || {
+        verify::await_routers(session, &import.routers, node, true)?;
+        verify::expect_started(session, own, node, None)?;
+        let before = session.access.cib()?;
+        verify::expect_healthy(session, &before, &import.routers, node, &served)?;
+        keepalived::disable(session);
+        let is_alone = running.kill()?;
+        remove_interfaces(session, own);
+        remove_firewall_table(session, own, !is_alone);
+        verify::watch(session, own, node, &served, Some(&before))
+    };
+    match replace() {
+        Ok(()) => {}
+        Err(failure) if interrupted() => return Err(failure),
+        Err(failure) => {
+            if let Failure::Message(message) = failure {
+                session.printer.say(&message);
+            }
+            withdraw(session, committed.as_ref(), &import.routers, node)?;
+            return Err(hand_back(running, &held));
         }
-        _ => Ok(is_running),
     }
+    warn_of_unknown_addresses(session, own, &held);
+    let gone: Vec<_> = held.difference(&local_addresses()).map(IpAddr::to_string).collect();
+    if gone.is_empty() {
+        session.note(
+            "took over from keepalived without removing an address or calling a notify script",
+        );
+    } else {
+        session.warn(format!(
+            "took over from keepalived, and {} moved to another host; check 'crm status'",
+            gone.join(", ")
+        ));
+    }
+    Ok(committed)
+}
+
+/// Ends the cluster's work on this host: by reverting the import, or else by stopping the daemon.
+fn withdraw(
+    session: &mut Session,
+    committed: Option<&Committed>,
+    routers: &[Router],
+    node: &str,
+) -> Outcome {
+    let failed = verify::failed(&session.access.cib()?, node);
+    let is_reverted = committed.is_some_and(|it| it.revert(session).is_ok());
+    if is_reverted && verify::have_stopped(session, routers, node) {
+        // They would fail the next import.
+        for resource in failed {
+            let scope = Scope { resource: Some(resource), node: Some(node.to_owned()) };
+            let _ = attempt(session, &Action::Cleanup(scope));
+        }
+        return Ok(());
+    }
+    let state = session.access.state(None)?;
+    daemon::stop(session, &state, crm_client::WAIT)?;
+    if machine::has_systemd() && daemon::has_unit() {
+        daemon::service("disable")?;
+    }
+    session.warn("the import could not be reverted, so the cluster is stopped and disabled on this host; 'crm cluster enable' undoes the latter");
+    Ok(())
+}
+
+/// Restarts keepalived, whose addresses the cluster has removed, and says how that went.
+fn hand_back(running: &Keepalived, held: &BTreeSet<IpAddr>) -> Failure {
+    if let Err(why) = running.restart() {
+        let text = format!(
+            "the cluster no longer serves on this host, and keepalived does not start: {why}"
+        );
+        return Message::error(text).help("start keepalived now").into();
+    }
+    let state = match verify::until(ELECTION, || held.is_subset(&local_addresses())) {
+        _ if held.is_empty() => "",
+        true => " and has its addresses",
+        false => ", but is not master",
+    };
+    Message::error(format!("handed back to keepalived, which runs again{state}"))
+        .help("correct the fault, then run the same import again")
+        .into()
 }
 
 /// Before the commit: lets the routers begin silently, and keeps the addresses that are here from being stopped.
-pub fn prepare(session: &mut Session, import: &Import, node: &str) -> Outcome {
-    let local = machine::addresses();
+fn prepare(session: &mut Session, import: &Import, node: &str) -> Outcome {
+    let local = local_addresses();
     for router in &import.routers {
         if router.follows.is_some() {
             session.warn(format!("{} has no address that shows keepalived's state, so its notify scripts are called again", router.id));
@@ -67,7 +142,7 @@ pub fn prepare(session: &mut Session, import: &Import, node: &str) -> Outcome {
         let written =
             std::fs::create_dir_all(AGENT_FILES).and_then(|()| std::fs::write(&marker, ""));
         written.map_err(|error| format!("{}: {error}", marker.display()))?;
-        let holds = router.addresses.iter().any(|ip| local.iter().any(|(_, own)| own == ip));
+        let holds = router.addresses.iter().any(|ip| local.contains(ip));
         if let Some(name) = router.attribute.clone().filter(|_| holds) {
             let (node, value) = (node.to_owned(), Some(HOLDING_SCORE.to_owned()));
             session.access.update_attribute(&AttributeUpdate {
@@ -82,41 +157,18 @@ pub fn prepare(session: &mut Session, import: &Import, node: &str) -> Outcome {
     Ok(())
 }
 
-/// The routers' addresses that are on this host.
-pub fn held_addresses(import: &Import) -> Vec<IpAddr> {
-    let is_virtual = |ip: &IpAddr| import.routers.iter().any(|it| it.addresses.contains(ip));
-    machine::addresses().into_iter().map(|(_, ip)| ip).filter(is_virtual).collect()
-}
-
-/// Refuses to end a keepalived that was master of an instance which the cluster would not serve here.
-pub fn check_routers(
-    session: &mut Session,
-    import: &Import,
-    node: &str,
-    held: &[IpAddr],
-) -> Outcome {
-    for router in &import.routers {
-        let Some(name) = &router.attribute else { continue };
-        let reasons = session.access.transient(&format!("{name}-why"))?;
-        let states = session.access.transient(&format!("{name}-state"))?;
-        if !states.iter().any(|it| it.node == node && it.value.starts_with("FAULT")) {
-            continue;
+fn remove_interfaces(session: &mut Session, import: &Import) {
+    for interface in &import.virtual_interfaces {
+        if !Command::new("ip")
+            .args(["link", "delete", interface])
+            .output()
+            .is_ok_and(|it| it.status.success())
+        {
+            session.warn(format!(
+                "keepalived's interface {interface} could not be removed; remove it if it exists"
+            ));
         }
-        let why = reasons.iter().find(|it| it.node == node).map_or("FAULT", |it| &*it.value);
-        let text = format!("{} cannot serve on this host ({why})", router.id);
-        if router.addresses.iter().any(|ip| held.contains(ip)) {
-            let text = format!(
-                "{text}, although keepalived was master; the configuration is committed, and keepalived is still running"
-            );
-            return Err(Message::error(text)
-                .help(
-                    "correct the check, or remove it from the file; then run the same import again",
-                )
-                .into());
-        }
-        session.warn(text);
     }
-    Ok(())
 }
 
 /// A killed keepalived leaves its firewall rules, which would drop packets on this host only.
@@ -137,10 +189,9 @@ fn remove_firewall_table(session: &mut Session, import: &Import, is_shared: bool
 }
 
 /// keepalived may hold an address that was deleted from the file without a reload. Nothing marks it as keepalived's.
-fn warn_of_unknown_addresses(session: &mut Session, import: &Import, held: &[IpAddr]) {
+fn warn_of_unknown_addresses(session: &mut Session, import: &Import, held: &BTreeSet<IpAddr>) {
     let local = machine::addresses();
-    let managed: Vec<IpAddr> =
-        import.config.primitives().filter_map(|it| it.params.get("ip")?.parse().ok()).collect();
+    let managed = import.config.addresses();
     let is_unknown = |ip: &IpAddr| {
         !managed.contains(ip) && !matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local())
     };
@@ -164,70 +215,4 @@ fn warn_of_unknown_addresses(session: &mut Session, import: &Import, held: &[IpA
             ));
         }
     }
-}
-
-/// Once the routers work: ends keepalived. `held` are the addresses that it had at the beginning.
-pub fn finish(
-    session: &mut Session,
-    request: &Request,
-    import: &Import,
-    held: &[IpAddr],
-) -> Outcome {
-    // Masked, so that systemd does not restart it.
-    systemctl(&["mask", "--runtime"]);
-    let all = processes(request);
-    let has_others = machine::processes(&["keepalived"])
-        .iter()
-        .any(|pid| !all.contains(pid) && file_of(*pid).is_some());
-    for signal in [Signal::SIGSTOP, Signal::SIGKILL] {
-        for pid in &all {
-            match kill(Pid::from_raw(*pid), signal) {
-                Ok(()) | Err(nix::errno::Errno::ESRCH) => {}
-                Err(error) => {
-                    return Err(format!("cannot end keepalived (process {pid}): {error}").into());
-                }
-            }
-        }
-    }
-    for interface in &import.virtual_interfaces {
-        if !Command::new("ip")
-            .args(["link", "delete", interface])
-            .output()
-            .is_ok_and(|it| it.status.success())
-        {
-            session.warn(format!(
-                "keepalived's interface {interface} could not be removed; remove it if it exists"
-            ));
-        }
-    }
-    remove_firewall_table(session, import, has_others);
-    warn_of_unknown_addresses(session, import, held);
-    let remaining = held_addresses(import);
-    let gone: Vec<_> =
-        held.iter().filter(|ip| !remaining.contains(ip)).map(IpAddr::to_string).collect();
-    if gone.is_empty() {
-        session.note(
-            "took over from keepalived without removing an address or calling a notify script",
-        );
-    } else {
-        session.warn(format!(
-            "took over from keepalived, but this host no longer has {}; check 'crm status'",
-            gone.join(", ")
-        ));
-    }
-    Ok(())
-}
-
-/// Keeps keepalived from starting at the next boot, where it would remove the cluster's addresses.
-pub fn disable(session: &mut Session) {
-    if systemctl(&["disable"]) {
-        session.note("keepalived.service is disabled");
-    } else if !machine::has_systemd() {
-        session.note("make sure that keepalived does not start at boot any more");
-    }
-}
-
-fn systemctl(words: &[&str]) -> bool {
-    let run = || Command::new("systemctl").args(words).arg("keepalived.service").output();
-    machine::has_systemd() && run().is_ok_and(|output| output.status.success())
 }

@@ -207,7 +207,7 @@ pub const COMMANDS: &[Command] = &[
     Command::new(
         "import",
         "import [<host>=]<file> ... [--nodes <list>] [--output <dir>] [--apply [<option> ...]]",
-        "take over from keepalived, ldirectord, heartbeat or RHCS",
+        "take over from keepalived, ldirectord, ipvsadm, heartbeat or RHCS",
         (1, None),
         &[Argument::File],
         Action::Run(crate::import::import),

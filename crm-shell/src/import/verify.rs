@@ -1,0 +1,233 @@
+//! Reads back what the cluster has made of an imported keepalived.conf.
+
+use std::collections::BTreeSet;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use crm_client::sys::interrupted;
+use crm_core::cib::Element;
+use crm_core::model::status::history::{Operation, base};
+use crm_core::model::status::{self, NodeState};
+use crm_import::config::Pairs;
+use crm_import::{Import, Router};
+use crm_language::message::Message;
+
+use super::keepalived;
+use crate::daemon;
+use crate::progress::Progress;
+use crate::session::{Outcome, Session};
+
+/// The limit for the routers' start, and for a move of the addresses.
+const WAIT: Duration = Duration::from_secs(30);
+const POLL: Duration = Duration::from_millis(100);
+/// The longest that slow checks are watched.
+const LONGEST_WATCH: Duration = Duration::from_secs(120);
+
+/// Polls until a condition holds, and returns whether it has within the limit.
+pub fn until(limit: Duration, mut holds: impl FnMut() -> bool) -> bool {
+    let end = Instant::now() + limit;
+    while !holds() {
+        if Instant::now() >= end {
+            return false;
+        }
+        sleep(POLL);
+    }
+    true
+}
+
+/// What a router has published on a node, in the attribute with this suffix.
+fn published<'a>(node: NodeState<'a>, router: &Router, suffix: &str) -> Option<&'a str> {
+    node.attribute(&format!("{}{suffix}", router.attribute.as_ref()?))
+}
+
+fn is_in(node: NodeState<'_>, router: &Router, state: &str) -> bool {
+    published(node, router, "-state").is_some_and(|it| it.split(' ').next() == Some(state))
+}
+
+/// The routers for which some node is master.
+pub fn mastered<'a>(cib: &Element, import: &'a Import) -> Vec<&'a Router> {
+    let has_master = |it: &&Router| status::node_states(cib).any(|node| is_in(node, it, "MASTER"));
+    import.routers.iter().filter(has_master).collect()
+}
+
+/// A node is master, or listens to a router outside the cluster: only then does a backup not bid.
+fn is_served(cib: &Element, router: &Router) -> bool {
+    let defers =
+        |node| is_in(node, router, "BACKUP") && published(node, router, "") == Some("-INFINITY");
+    router.attribute.is_none()
+        || status::node_states(cib).any(|node| is_in(node, router, "MASTER") || defers(node))
+}
+
+/// Whether none of the routers runs on a node any more. Their attributes go shortly after their stop.
+pub fn have_stopped(session: &mut Session, routers: &[Router], node: &str) -> bool {
+    let runs = |own: NodeState<'_>| routers.iter().any(|it| published(own, it, "-state").is_some());
+    let mut cib = || session.access.cib();
+    until(WAIT / 3, || cib().is_ok_and(|cib| !status::node_named(&cib, node).is_some_and(runs)))
+}
+
+/// The resources that could not be started or probed on a node.
+pub fn failed(cib: &Element, node: &str) -> BTreeSet<String> {
+    let has_failed = |operation: Operation<'_>| {
+        let code = operation.exit_code();
+        // The OCF codes from 2 to 6 are errors of configuration or installation.
+        matches!(code, Some(2..=6)) || (operation.name() == "start" && code == Some(1))
+    };
+    let all = status::node_named(cib, node).into_iter().flat_map(NodeState::resources);
+    all.filter(|it| it.operations().any(has_failed)).map(|it| base(it.id()).to_owned()).collect()
+}
+
+fn could_not_start(resources: &BTreeSet<String>) -> String {
+    let names: Vec<_> = resources.iter().map(String::as_str).collect();
+    format!("could not start on this host: {}", names.join(", "))
+}
+
+pub fn warn_of_failures(session: &mut Session, node: &str) {
+    let all = session.access.cib().map(|cib| failed(&cib, node)).unwrap_or_default();
+    if !all.is_empty() {
+        session.warn(format!("{}; 'crm status' shows why", could_not_start(&all)));
+    }
+}
+
+/// Fails if an imported resource could not start, unless the group goes on without it, or it had failed `before`.
+/// `own` is the translation of this host's file alone.
+pub fn expect_started(
+    session: &mut Session,
+    own: &Import,
+    node: &str,
+    before: Option<&Element>,
+) -> Outcome {
+    let earlier = before.map(|cib| failed(cib, node)).unwrap_or_default();
+    let critical = own.config.primitives().filter(|it| it.meta.get("critical") != Some("false"));
+    let critical: BTreeSet<&str> = critical.map(|it| &*it.id).collect();
+    let mut all = failed(&session.access.cib()?, node);
+    all.retain(|id| critical.contains(&**id) && !earlier.contains(id));
+    match all.is_empty() {
+        true => Ok(()),
+        false => {
+            Err(Message::error(could_not_start(&all)).help("'crm history events' shows why").into())
+        }
+    }
+}
+
+/// Waits until this host's routers have published a state, and unless keepalived is still in charge, a settled one.
+pub fn await_routers(
+    session: &mut Session,
+    routers: &[Router],
+    node: &str,
+    takes_over: bool,
+) -> Outcome {
+    let _line = Progress::begin(&session.printer, "waiting for the first election");
+    let end = Instant::now() + WAIT;
+    loop {
+        let cib = session.access.cib()?;
+        let own = status::node_named(&cib, node);
+        let is_ready = |router: &Router, own| {
+            published(own, router, "-state").is_some()
+                && (takes_over || !is_in(own, router, "LISTENING"))
+        };
+        let mut electing = routers.iter().filter(|it| it.attribute.is_some());
+        let Some(late) = electing.find(|it| !own.is_some_and(|own| is_ready(it, own))) else {
+            break;
+        };
+        if Instant::now() >= end || interrupted() {
+            let why = own.and_then(|own| published(own, late, "-why")).unwrap_or("it does not run");
+            return Err(Message::error(format!("{} has no state on this host: {why}", late.id))
+                .help("'crm history events' shows why; then run the same import again")
+                .into());
+        }
+        sleep(POLL);
+    }
+    // A cluster that stays busy is judged by what follows.
+    let _ = daemon::idle_within(session, WAIT / 3);
+    Ok(())
+}
+
+/// Fails if keepalived is master of an instance, among `served`, which the cluster would not serve here.
+pub fn expect_healthy(
+    session: &mut Session,
+    cib: &Element,
+    routers: &[Router],
+    node: &str,
+    served: &[&Router],
+) -> Outcome {
+    let Some(own) = status::node_named(cib, node) else { return Ok(()) };
+    for router in routers.iter().filter(|it| is_in(own, it, "FAULT")) {
+        let why = published(own, router, "-why").unwrap_or("FAULT");
+        let text = format!("{} cannot serve on this host ({why})", router.id);
+        if served.contains(&router) {
+            return Err(Message::error(format!("{text}, although keepalived was master"))
+                .help("correct the check, or remove it from the file")
+                .into());
+        }
+        session.warn(text);
+    }
+    Ok(())
+}
+
+/// How long a check may take to change its verdict to failed.
+fn time_to_fail(params: &Pairs) -> Duration {
+    let time = |name| params.get(name)?.strip_suffix('s')?.parse::<f64>().ok();
+    let interval = time("interval").unwrap_or(1.0);
+    let fall = params.get("fall").and_then(|it| it.parse().ok()).unwrap_or(1.0);
+    let seconds = interval * fall + time("timeout").unwrap_or(interval);
+    Duration::try_from_secs_f64(seconds).unwrap_or(Duration::MAX)
+}
+
+/// Watches until every check has had the time to fail, and fails unless the `served` routers have a master then. With
+/// the CIB from `before` the end of keepalived, it also fails for a check that passed then and no longer does.
+pub fn watch(
+    session: &mut Session,
+    own: &Import,
+    node: &str,
+    served: &[&Router],
+    before: Option<&Element>,
+) -> Outcome {
+    let _line = Progress::begin(&session.printer, "watching the checks");
+    let checks = || own.config.primitives().filter(|it| it.agent == "ocf:crm:check");
+    let needs_placeholder = checks().any(|it| it.params.get("placeholder").is_some());
+    if before.is_some() && needs_placeholder && !until(WAIT, keepalived::has_placeholder) {
+        let message = Message::error("the placeholder for keepalived does not run");
+        return Err(message.help("see /var/log/crm/check.log").into());
+    }
+    let slowest = checks().map(|it| time_to_fail(&it.params)).max().unwrap_or_default();
+    if slowest > LONGEST_WATCH {
+        session.warn(format!(
+            "the checks are watched for {} s, but one needs {} s to fail; look at 'crm status' after that",
+            LONGEST_WATCH.as_secs(),
+            slowest.as_secs()
+        ));
+    }
+    let earlier = before.and_then(|cib| status::node_named(cib, node));
+    let has_passed = |id: &&str| earlier.and_then(|it| it.attribute(id)) == Some("1");
+    // The attribute of a file is its number, and no verdict.
+    let passing = checks().filter(|it| it.params.get("file").is_none()).map(|it| &*it.id);
+    let passing: Vec<&str> = passing.filter(has_passed).collect();
+    let end = Instant::now() + slowest.min(LONGEST_WATCH) + POLL * 5;
+    loop {
+        let (is_over, cib) = (Instant::now() >= end, session.access.cib()?);
+        let state = status::node_named(&cib, node);
+        let value = |name: &str| state.and_then(|it| it.attribute(name));
+        if let Some(id) = passing.iter().find(|id| value(id) == Some("0")) {
+            let why = value(&format!("{id}-why")).unwrap_or("failed");
+            let text =
+                format!("the check {id} passed while keepalived ran, and no longer does ({why})");
+            return Err(Message::error(text).help("remove from it what needs keepalived").into());
+        }
+        match served.iter().find(|it| !is_served(&cib, it)) {
+            None if is_over => return Ok(()),
+            Some(router) if Instant::now() >= end + WAIT / 2 => {
+                let why = state.and_then(|it| published(it, router, "-why")).unwrap_or("no state");
+                return Err(
+                    format!("no node is master for {} any more; here: {why}", router.id).into()
+                );
+            }
+            _ if interrupted() => {
+                return Err(
+                    "interrupted: the import is in force, but not verified; check 'crm status'"
+                        .into(),
+                );
+            }
+            _ => sleep(POLL * 2),
+        }
+    }
+}

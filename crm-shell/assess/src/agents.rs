@@ -7,51 +7,21 @@ use crm_core::cib::Element;
 use crm_core::model::status::StatusMut;
 use crm_core::model::status::simulated::StatusEditor;
 use crm_core::scheduler::Plan;
-use crm_core::scheduler::model::{Cluster, Resource, Role, RscIx};
+use crm_core::scheduler::model::{Cluster, Resource};
 
+use crate::published::{self, Attribute};
 use crate::services::{Change, Event, key};
 use crate::{Error, Name};
 
 /// The promotion score of instances that have no peer with one: that of DRBD with current data.
 const FIRST_SCORE: i64 = 10_000;
 
-/// The attribute that a connectivity agent sets, and its value on a healthy network.
-fn connectivity(cluster: &Cluster, rsc: RscIx) -> Option<(String, u64)> {
-    let param = |wanted: &str| {
-        let params = cluster.params(rsc, None);
-        params.iter().find(|(name, _)| name[..] == *wanted).map(|(_, value)| value.to_string())
-    };
-    let (name, value) = match &*cluster[rsc].agent.kind {
-        "ping" | "pingd" => {
-            let hosts = param("host_list").map_or(0, |list| list.split_whitespace().count());
-            ("pingd".to_string(), hosts as u64)
-        }
-        "ethmonitor" => (format!("ethmonitor-{}", param("interface").unwrap_or_default()), 1),
-        _ => return None,
-    };
-    let multiplier = param("multiplier").and_then(|text| text.parse().ok()).unwrap_or(1);
-    Some((param("name").unwrap_or(name), value.saturating_mul(multiplier)))
-}
-
-/// The attributes of all enabled connectivity agents.
-pub fn of_healthy_network(cluster: &Cluster) -> BTreeMap<String, u64> {
-    let is_enabled = |&rsc: &RscIx| {
-        let resource = &cluster[rsc];
-        resource.is_primitive() && !resource.orphan && resource.goal != Some(Role::Stopped)
-    };
-    cluster
-        .all_resources()
-        .filter(is_enabled)
-        .filter_map(|rsc| connectivity(cluster, rsc))
-        .collect()
-}
-
 /// The agents of a cluster.
 pub struct Agents {
     /// The promotable primitives whose agents set a promotion score.
     scoring: BTreeSet<Name>,
-    /// The attribute and the value of each connectivity agent.
-    connectivity: BTreeMap<Name, (String, u64)>,
+    /// The attribute of each connectivity agent, check and VRRP router.
+    connectivity: BTreeMap<Name, Attribute>,
 }
 
 impl Agents {
@@ -69,9 +39,7 @@ impl Agents {
         for resource in promotable().filter(|r| !r.active_on.is_empty() && !has_score(r)) {
             scoring.remove(key(resource));
         }
-        let primitives = cluster.all_resources().filter(|&rsc| cluster[rsc].is_primitive());
-        let attribute = |rsc| connectivity(cluster, rsc).map(|it| (key(&cluster[rsc]).clone(), it));
-        Agents { scoring, connectivity: primitives.filter_map(attribute).collect() }
+        Agents { scoring, connectivity: published::by_resource(cluster, false) }
     }
 
     /// Writes what the agents would during these events. Returns the assumptions on which the next steps depend.
@@ -87,7 +55,8 @@ impl Agents {
             else {
                 continue;
             };
-            if let Some((name, value)) = self.connectivity.get(resource)
+            if let Some(Attribute { name, values }) = self.connectivity.get(resource)
+                && let Some(value) = values.get(&plan[node].name)
                 && event.change == Change::Start
                 && plan[node].attr(name).is_none()
             {

@@ -11,10 +11,10 @@ use crm_core::scheduler::model::{Cluster, NodeKind, Resource, Role, RscIx, Task}
 use crm_core::scheduler::{self, Input, Recorded};
 use crm_messaging::config::Severity;
 
-use crate::agents::of_healthy_network;
 use crate::durations::UNRECORDED;
 use crate::fault::Fault;
 use crate::fencing::{DEVICE_TIME, Request};
+use crate::published::{self, Attribute};
 use crate::recovery::{Transition, Until};
 use crate::rules::{Rules, Settings, members};
 use crate::services::{Services, hosts, key};
@@ -85,10 +85,11 @@ impl Baseline {
         let is_stopped = members(&cluster, true).is_empty();
         if is_stopped {
             StatusMut::new(&mut cib).set_quorum(true);
-            let attributes = of_healthy_network(&cluster);
+            let attributes = published::by_resource(&cluster, true);
             for node in members(&cluster, false) {
                 StatusEditor::new(&mut cib).node_up(&node, Missing::default(), false)?;
-                for (name, value) in &attributes {
+                for Attribute { name, values } in attributes.values() {
+                    let Some(value) = values.get(&node) else { continue };
                     StatusEditor::new(&mut cib)
                         .update_transient(&node, name, |_| value.to_string())?;
                 }
@@ -99,7 +100,14 @@ impl Baseline {
                     .into(),
             );
             if !attributes.is_empty() {
-                let values = list(attributes.iter().map(|(name, value)| format!("{name}={value}")));
+                let describe = |Attribute { name, values }: &Attribute| {
+                    let mut values: Vec<String> = values.values().map(i64::to_string).collect();
+                    if values.iter().all(|value| Some(value) == values.first()) {
+                        values.truncate(1);
+                    }
+                    format!("{name}={}", values.join("/"))
+                };
+                let values = list(attributes.values().map(describe).collect::<BTreeSet<_>>());
                 assumptions.push(format!("Every node has full connectivity: {values}."));
             }
         }

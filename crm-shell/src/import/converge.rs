@@ -9,9 +9,10 @@ use crm_client::access::Note;
 use crm_client::{Action, Commit, Terms, revisions};
 use crm_core::cib::Element;
 use crm_import::Import;
+use crm_language::Kind;
 use crm_language::configuration::Configuration;
 use crm_language::diff::{self, Change};
-use crm_language::draft::{Declaration, Editing};
+use crm_language::draft::{self, Declaration, Editing};
 use crm_language::message::Message;
 
 use super::Request;
@@ -90,7 +91,26 @@ impl Committed {
     }
 }
 
-fn edit(editing: &mut Editing<'_>, wanted: &Wanted) -> crm_language::draft::Result<()> {
+/// Deletes those of the objects that exist and are of a wanted kind.
+fn delete(
+    editing: &mut Editing<'_>,
+    ids: &[String],
+    is_wanted: fn(Kind) -> bool,
+) -> draft::Result<()> {
+    let objects = editing.draft.now.objects();
+    let present: BTreeSet<&str> =
+        objects.iter().filter(|it| is_wanted(it.kind)).map(|it| it.id).collect();
+    let ids: Vec<String> = ids.iter().filter(|id| present.contains(id.as_str())).cloned().collect();
+    if !ids.is_empty() {
+        editing.draft.now.delete(&ids)?;
+    }
+    Ok(())
+}
+
+fn edit(editing: &mut Editing<'_>, wanted: &Wanted) -> draft::Result<()> {
+    // Groups go first, since their members may join others. The rest goes last, or a group that stays would go with its
+    // only member before it gets the new one. The difference shows what the deletions entail.
+    delete(editing, &wanted.removed, |kind| kind == Kind::Group)?;
     if !wanted.text.trim().is_empty() {
         editing.declare(&Declaration {
             files: vec![("the imported configuration".into(), wanted.text.clone())],
@@ -100,14 +120,7 @@ fn edit(editing: &mut Editing<'_>, wanted: &Wanted) -> crm_language::draft::Resu
             is_preview: false,
         })?;
     }
-    // Afterwards, since a group would go with its last member before it gets the new ones.
-    let now = &mut editing.draft.now;
-    let removed: Vec<String> =
-        wanted.removed.iter().filter(|id| now.find(id).is_some()).cloned().collect();
-    if !removed.is_empty() {
-        let side_effects = now.delete(&removed)?;
-        editing.messages.extend(crm_language::draft::consequences(&side_effects));
-    }
+    delete(editing, &wanted.removed, |_| true)?;
     for Setting { section, name, value } in &wanted.unset {
         let is_own =
             |pair: &Element| pair.attr("name") == Some(name) && pair.attr("value") == Some(value);

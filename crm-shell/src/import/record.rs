@@ -92,8 +92,13 @@ impl Record {
         }
         let mut gone: BTreeMap<_, _> =
             earlier.objects.iter().map(|(id, text)| (id, text)).collect();
+        // A group that loses a member to another is made anew, and its constraints would follow that member.
+        let is_group = |id: &str| current.find(id).is_some_and(|it| it.kind == Kind::Group);
+        let changed = self.objects.iter().filter(|(id, text)| gone.get(id) != Some(&text));
+        let groups: Vec<&str> = changed.map(|(id, _)| &**id).filter(|id| is_group(id)).collect();
         for (id, text) in &self.objects {
-            if gone.remove(id) != Some(text) || current.find(id).is_none() {
+            let names_group = text.split([' ', ':', '\n']).any(|word| groups.contains(&word));
+            if gone.remove(id) != Some(text) || names_group || current.find(id).is_none() {
                 wanted.text += text;
             }
         }

@@ -11,13 +11,10 @@ use crate::config::{Config, Pairs, Statement};
 use crate::{Import, Input, Machine, Options, Refusal};
 
 mod build;
-mod checks;
 mod keywords;
 mod merge;
 mod network;
 mod read;
-mod scripts;
-mod shell;
 
 use build::{Builder, Weighted};
 
@@ -114,9 +111,9 @@ pub fn translate(
         let host = read::read(input, name, is_local, machine, account)?;
         let (path, checks) = (machine.absolute(&input.name), vec![None; host.checks.len()]);
         let (known, weighted, config) = (&all, &mut weighted, Config::default());
-        let mut part =
+        let part =
             Builder { name, path, host: &host, known, account, weighted, config, checks }.build();
-        scripts::order_stops(&mut part);
+        let part = read::with_ordered_stops(part);
         // Such a check needs no weight to cause a failover.
         let stops = |it: &Weighted| it.track.check.is_some_and(|at| host.checks[at].uses.stops);
         weighted.retain(|it| it.host != *name || !stops(it));

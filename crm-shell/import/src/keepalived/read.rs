@@ -9,11 +9,17 @@ use crm_lvs::keepalived::{self, Node};
 
 use super::keywords;
 use super::network::{self, Address};
-use super::scripts::Uses;
 use crate::account::{Account, At, Concern, Fate, Listing};
 use crate::config::Pairs;
 use crate::ldirectord::place;
 use crate::{Input, Machine, Refusal};
+
+mod checks;
+mod scripts;
+mod shell;
+
+use scripts::Uses;
+pub use scripts::with_ordered_stops;
 
 /// A script, file or process that can be tracked.
 #[derive(Clone, Debug)]
@@ -21,9 +27,9 @@ pub struct Check {
     pub name: String,
     /// For the agent `check`.
     pub params: Pairs,
-    pub weight: (i32, bool),
+    weight: (i32, bool),
     /// Why keepalived does not track it.
-    pub defect: Option<String>,
+    defect: Option<String>,
     /// What it does with keepalived.
     pub uses: Uses,
     pub lines: Vec<At>,
@@ -90,7 +96,7 @@ pub struct Host {
     /// The argument of `nftables`.
     pub firewall_table: Option<String>,
     /// The first line whose script needs a process named keepalived.
-    pub needs_placeholder: Option<At>,
+    needs_placeholder: Option<At>,
     /// The longest `advert_int` that is written, in seconds.
     pub longest_interval: f64,
     /// `no_accept` or strict mode makes keepalived add firewall rules.
@@ -108,14 +114,14 @@ pub struct Reader<'a> {
     /// The priority of the next IPv4 and IPv6 rule that names none.
     pub rule_priorities: [u32; 2],
     /// How many checks are defined above the current block. keepalived finds only those.
-    pub visible_checks: usize,
+    visible_checks: usize,
     /// The index of each check, by its kind and name.
-    pub check_named: BTreeMap<(String, String), usize>,
+    check_named: BTreeMap<(String, String), usize>,
     instance_named: BTreeMap<String, usize>,
     /// The instances that are in a sync group.
     grouped: BTreeSet<usize>,
-    pub globals: Pairs,
-    pub host: Host,
+    globals: Pairs,
+    host: Host,
 }
 
 /// Reads the file of the host `name`.
@@ -198,7 +204,7 @@ pub fn account_for_directives(
     }
 }
 
-pub fn named<'n>(nodes: &'n [Node], keywords: &'n [&str]) -> impl Iterator<Item = &'n Node> {
+fn named<'n>(nodes: &'n [Node], keywords: &'n [&str]) -> impl Iterator<Item = &'n Node> {
     nodes.iter().filter(|node| keywords.contains(&node.keyword()))
 }
 
@@ -237,7 +243,7 @@ impl Reader<'_> {
     }
 
     /// Accounts for a statement that has no translation.
-    pub fn other(&mut self, node: &Node, table: &[keywords::Entry]) {
+    fn other(&mut self, node: &Node, table: &[keywords::Entry]) {
         match keywords::find(table, node.keyword()) {
             Some((fate, detail)) => {
                 self.rest(node, fate, detail);
@@ -253,7 +259,7 @@ impl Reader<'_> {
     }
 
     /// The first argument as a number within limits. Anything else is reported as ignored.
-    pub fn number(&mut self, node: &Node, least: f64, most: f64) -> Option<f64> {
+    fn number(&mut self, node: &Node, least: f64, most: f64) -> Option<f64> {
         let number = node.word(1).parse().ok().filter(|number| (least..=most).contains(number));
         if number.is_none() {
             self.ignore(
@@ -267,7 +273,7 @@ impl Reader<'_> {
         number
     }
 
-    pub fn whole(&mut self, node: &Node, least: i32, most: i32) -> Option<i32> {
+    fn whole(&mut self, node: &Node, least: i32, most: i32) -> Option<i32> {
         self.number(node, least.into(), most.into()).map(|number| number as i32)
     }
 

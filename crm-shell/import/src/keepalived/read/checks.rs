@@ -2,12 +2,12 @@
 
 use crm_lvs::keepalived::{Node, shell_words};
 
-use super::DEFAULT_USER;
-use super::read::{Check, Reader, Subject, Track, named};
 use super::scripts::{self, Uses};
+use super::{Check, Reader, Subject, Track, named};
 use crate::Program;
 use crate::account::At;
 use crate::config::Pairs;
+use crate::keepalived::DEFAULT_USER;
 
 /// The quotation marks that word processors and web pages put in place of `"` and `'`.
 const TYPOGRAPHIC_QUOTES: [char; 5] = ['“', '”', '„', '‘', '’'];

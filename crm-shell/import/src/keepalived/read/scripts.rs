@@ -5,11 +5,11 @@
 
 use crm_lvs::keepalived::{Node, shell_words};
 
-use super::VRRP;
-use super::read::{Check, Reader, Track};
 use super::shell::{base, commands};
+use super::{Check, Reader, Track};
 use crate::account::{At, Concern};
 use crate::config::{Config, Pairs, Statement};
+use crate::keepalived::VRRP;
 
 const DAEMON: &str = "keepalived";
 /// How many scripts are read for one command, which may call or include others.
@@ -262,7 +262,7 @@ fn is_script_name(path: &str) -> bool {
 }
 
 /// Keeps the placeholder until the notify scripts have run: one that starts keepalived must not get the real one.
-pub fn order_stops(config: &mut Config) {
+pub fn with_ordered_stops(mut config: Config) -> Config {
     let clone_of = |primitive: &str| {
         config.statements.iter().find_map(|statement| match statement {
             Statement::Container { id, members, .. } if members == &[primitive] => Some(id.clone()),
@@ -270,7 +270,7 @@ pub fn order_stops(config: &mut Config) {
         })
     };
     let placeholder = config.primitives().find(|it| it.params.get("placeholder").is_some());
-    let Some(placeholder) = placeholder.and_then(|it| clone_of(&it.id)) else { return };
+    let Some(placeholder) = placeholder.and_then(|it| clone_of(&it.id)) else { return config };
     let notifies = |params: &Pairs| params.get("notify").or(params.get("notify_stop")).is_some();
     let routers = config.primitives().filter(|it| it.agent == VRRP && notifies(&it.params));
     let routers: Vec<_> =
@@ -279,4 +279,5 @@ pub fn order_stops(config: &mut Config) {
         let order = format!("Optional: {clone}:stop {placeholder}:stop symmetrical=false");
         config.constrain("order", &format!("{router}-before-{DAEMON}"), order);
     }
+    config
 }

@@ -17,7 +17,7 @@ use crm_messaging::config::ClusterConf;
 
 use crate::session::Session;
 
-/// The most primitives times nodes that are assessed. The work grows faster than that product.
+/// The most primitives times nodes that are assessed; the same for nodes times nodes. The work grows faster than these.
 const LARGEST: usize = 200;
 /// After this time, the assessment is reported as incomplete.
 const BUDGET: Duration = Duration::from_secs(10);
@@ -38,7 +38,7 @@ pub fn empty_cib(nodes: &[&str]) -> Element {
 }
 
 fn check_size(primitives: usize, nodes: usize, command: &str) -> Result<(), String> {
-    match primitives * nodes > LARGEST {
+    match primitives.max(nodes) * nodes > LARGEST {
         true => Err(format!("the cluster is too large for a quick assessment; {command}")),
         false => Ok(()),
     }

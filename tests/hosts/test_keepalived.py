@@ -205,6 +205,13 @@ class OneHost(LabTest):
         self.assertEqual(host.run("crm configure show"), shown)
         wait_until("the address is back", lambda: holds(host))
 
+        host.write(CONF, conf(140, "/bin/true", 0))
+        host.run(IMPORT)
+        self.assertTrue(holds(host) and not holds(host, "192.0.2.101"))
+        shown = host.run("crm configure show")
+        self.assertTrue("primitive own" in shown and "placeholder" not in shown and "192.0.2.101" not in shown, shown)
+        self.assertFalse(host.succeeds("pgrep -x keepalived"))
+
     def test_4_changed_files_of_heartbeat_converge(self) -> None:
         (host,) = self.hosts
         host.write("/etc/ha.d/ha.cf", "bcast eth0\nnode node1\nnode node2\n")

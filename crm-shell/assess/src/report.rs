@@ -1,12 +1,14 @@
 //! The result of an assessment. It is also the JSON format.
 
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::fault::Fault;
 
 /// What a failure does to a service, from the mildest to the worst.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
+#[schemars(rename = "Survival")]
 pub enum Verdict {
     /// A clone keeps running with fewer instances.
     Degraded,
@@ -32,7 +34,7 @@ impl Verdict {
 }
 
 /// Why a service does not survive, and what would change that.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 pub struct Cause {
     /// One clause each.
     pub reasons: Vec<String>,
@@ -47,7 +49,7 @@ impl Cause {
 }
 
 /// The effect of a scenario on one service.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Serialize, JsonSchema)]
 pub struct Impact {
     /// A top-level resource.
     pub service: String,
@@ -67,7 +69,8 @@ pub struct Impact {
 }
 
 /// Simultaneous failures and their effects.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Serialize, JsonSchema)]
+#[schemars(rename = "FailureScenario")]
 pub struct Scenario {
     /// The faults in words.
     pub failure: String,
@@ -87,7 +90,8 @@ impl Scenario {
 }
 
 /// A point of failure: services that do not survive, for one cause.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Serialize, JsonSchema)]
+#[schemars(rename = "WeakPoint")]
 pub struct Finding {
     /// 1 for a single point of failure, 2 if it takes two failures.
     pub depth: usize,
@@ -103,7 +107,7 @@ pub struct Finding {
 }
 
 /// One service over all single failures.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Serialize, JsonSchema)]
 pub struct ServiceSummary {
     /// A top-level resource.
     pub service: String,
@@ -118,7 +122,8 @@ pub struct ServiceSummary {
 }
 
 /// An assessment.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Serialize, JsonSchema)]
+#[schemars(rename = "Assessment")]
 pub struct Report {
     /// All scenarios were simulated, there is no finding, and the services in the scope run: at least one.
     pub resilient: bool,

@@ -5,13 +5,14 @@ use std::collections::BTreeMap;
 
 use crm_core::scheduler::model::Cluster;
 use crm_core::transition::{Action, ActionIx, ActionKind, Graph};
+use schemars::JsonSchema;
 use serde::Serialize;
 
 /// The most steps that are kept; what is more is only counted.
 const MOST: usize = 200;
 
 /// How far a step is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum StepState {
     /// Ordered, and not answered yet.
@@ -23,7 +24,7 @@ pub enum StepState {
 }
 
 /// What an action does, and where.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Work {
     /// `start`, `stop`, `probe`, `fence`, ...
     pub operation: String,
@@ -59,7 +60,8 @@ impl Work {
 }
 
 /// One action.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[schemars(rename = "PlannedStep")]
 pub struct Step {
     /// How deep it is in the tree.
     pub depth: usize,
@@ -75,7 +77,7 @@ pub struct Step {
 }
 
 /// All steps, each followed by those that wait for it.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Plan {
     /// The steps.
     pub steps: Vec<Step>,

@@ -6,6 +6,8 @@ use crm_api::proto::{Revision, Version};
 use crm_core::cib::{self, Element, parse};
 use crm_core::scalar::milliseconds;
 use crm_language::configuration::Configuration;
+use schemars::JsonSchema;
+use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::access::{self, Access};
@@ -48,19 +50,48 @@ pub fn confirmation_time(text: Option<&str>) -> Result<Duration> {
     })
 }
 
+/// An entry of the revision history.
+#[derive(Clone, Debug, Serialize, JsonSchema)]
+pub struct Entry {
+    /// Its number.
+    pub revision: String,
+    /// In seconds of the epoch.
+    pub time: u64,
+    /// Who committed it.
+    pub author: String,
+    /// Where it was committed.
+    pub node: String,
+    /// The command that made it.
+    pub command: String,
+    /// The reason that its author gave.
+    pub reason: Option<String>,
+    /// The objects that it changed.
+    pub objects: Vec<String>,
+    /// The seconds within which it had to be confirmed.
+    pub trial_s: Option<u64>,
+    /// The unconfirmed revision that it confirms or rolls back.
+    pub settles: Option<String>,
+}
+
+impl From<&Revision> for Entry {
+    fn from(revision: &Revision) -> Entry {
+        Entry {
+            revision: number(revision.version),
+            time: revision.time_ms / 1000,
+            author: revision.author.clone(),
+            node: revision.node.clone(),
+            command: revision.command.clone(),
+            reason: Some(revision.reason.clone()).filter(|r| !r.is_empty()),
+            objects: revision.objects.clone(),
+            trial_s: Some(revision.trial_s.into()).filter(|s| *s > 0),
+            settles: revision.settles.map(|v| number(Some(v))),
+        }
+    }
+}
+
 /// An entry of the revision history as JSON.
 pub fn to_json(revision: &Revision) -> Value {
-    json!({
-        "revision": number(revision.version),
-        "time": revision.time_ms / 1000,
-        "author": revision.author,
-        "node": revision.node,
-        "command": revision.command,
-        "reason": Some(&revision.reason).filter(|r| !r.is_empty()),
-        "objects": revision.objects,
-        "trial_s": Some(revision.trial_s).filter(|s| *s > 0),
-        "settles": revision.settles.map(|v| number(Some(v))),
-    })
+    json!(Entry::from(revision))
 }
 
 /// A revision with the configuration before and after it.

@@ -49,6 +49,9 @@ struct Arguments {
     /// List another cluster beside this one, by the URL of its console. Can be repeated.
     #[arg(long = "cluster", value_name = "URL", value_parser = origin)]
     clusters: Vec<String>,
+    /// Print the OpenAPI document of the API, and exit.
+    #[arg(long)]
+    openapi: bool,
     /// Where the certificate, the API tokens and the control socket are kept.
     #[arg(
         long,
@@ -116,6 +119,10 @@ pub fn main(words: &[String], built_in: Vec<BuiltIn>) -> ExitCode {
             return ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(2));
         }
     };
+    if arguments.openapi {
+        print(&format!("{:#}", *crate::api::openapi::DOCUMENT));
+        return ExitCode::SUCCESS;
+    }
     let outcome = match arguments.command.take() {
         Some(command) => {
             control::send(&arguments.state_dir, &command.into()).map(|text| print(&text))

@@ -4,17 +4,16 @@ use crm_client::access::Access;
 use crm_client::{Client, Settings};
 use crm_core::cib::Element;
 use crm_language::agents::Agents;
-use serde_json::Value;
 
 use crate::app::App;
-use crate::error::{Error, Result};
+use crate::error::{Error, Message, Result};
 
 pub struct Connection {
     pub access: Box<dyn Access>,
     pub agents: Box<dyn Agents>,
     pub settings: Settings,
     /// The diagnostics so far, each once.
-    pub messages: Vec<Value>,
+    pub messages: Vec<Message>,
 }
 
 impl Connection {
@@ -42,7 +41,7 @@ impl Connection {
         let mut client = Client::new(self.access.as_mut()).with_agents(self.agents.as_mut());
         client.settings = self.settings.clone();
         let outcome = work(&mut client);
-        for message in client.take_messages().iter().map(|message| message.to_json()) {
+        for message in client.take_messages().iter().map(Message::from) {
             if !self.messages.contains(&message) {
                 self.messages.push(message);
             }

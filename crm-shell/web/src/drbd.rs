@@ -3,13 +3,15 @@
 use std::collections::BTreeSet;
 
 use crm_core::scheduler::model::{Cluster, View as _};
+use schemars::JsonSchema;
 use serde::Serialize;
 
 /// A shell command that prints the state, or nothing if DRBD is not loaded.
 pub const COMMAND: &str =
     "[ ! -e /proc/drbd ] || timeout 5 drbdsetup events2 --now --statistics all";
 
-#[derive(Debug, PartialEq, Serialize)]
+#[derive(Debug, PartialEq, Serialize, JsonSchema)]
+#[schemars(rename = "DrbdVolume")]
 pub struct Volume {
     resource: String,
     volume: String,
@@ -18,7 +20,8 @@ pub struct Volume {
     peers: Vec<Peer>,
 }
 
-#[derive(Debug, PartialEq, Serialize)]
+#[derive(Debug, PartialEq, Serialize, JsonSchema)]
+#[schemars(rename = "DrbdPeer")]
 struct Peer {
     name: String,
     connection: String,

@@ -2,11 +2,68 @@
 
 use axum::http::StatusCode;
 use crm_client::access::AccessError;
-use crm_language::message::Message;
-use serde_json::Value;
+use crm_language::message;
+use schemars::JsonSchema;
+use serde::Serialize;
 
 /// The result of a handler.
 pub type Result<T> = std::result::Result<T, Error>;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+#[schemars(rename = "MessageSeverity")]
+pub enum Severity {
+    Error,
+    Warning,
+    Info,
+}
+
+/// A diagnostic of the shell. Line and column count from 1 and refer to the text of the last edit.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct Message {
+    pub severity: Severity,
+    pub message: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub help: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    file: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    line: Option<usize>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    column: Option<usize>,
+}
+
+impl From<&message::Message> for Message {
+    fn from(message: &message::Message) -> Message {
+        let place = message.place.as_ref();
+        let (line, column) = place.map(message::Place::line_and_column).unzip();
+        Message {
+            severity: match message.severity {
+                message::Severity::Error => Severity::Error,
+                message::Severity::Warning => Severity::Warning,
+                message::Severity::Info => Severity::Info,
+            },
+            message: message.text.clone(),
+            help: message.help.clone(),
+            file: place.and_then(|place| place.source.name.clone()),
+            line,
+            column,
+        }
+    }
+}
+
+/// The body of every response with a status of 400 or more, except for health checks.
+#[derive(Serialize, JsonSchema)]
+pub struct Failure {
+    error: String,
+    messages: Vec<Message>,
+}
+
+impl From<&Error> for Failure {
+    fn from(error: &Error) -> Failure {
+        Failure { error: error.text.clone(), messages: error.messages.clone() }
+    }
+}
 
 /// Why a request failed.
 #[derive(Debug)]
@@ -14,7 +71,7 @@ pub struct Error {
     pub status: StatusCode,
     pub text: String,
     /// The diagnostics of the request.
-    pub messages: Vec<Value>,
+    pub messages: Vec<Message>,
 }
 
 impl Error {
@@ -68,9 +125,9 @@ impl From<AccessError> for Error {
     }
 }
 
-impl From<Message> for Error {
-    fn from(message: Message) -> Error {
-        Error { messages: vec![message.to_json()], ..Error::invalid(message.text) }
+impl From<message::Message> for Error {
+    fn from(message: message::Message) -> Error {
+        Error { messages: vec![Message::from(&message)], ..Error::invalid(message.text) }
     }
 }
 

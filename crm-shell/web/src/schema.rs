@@ -1,205 +1,179 @@
-//! JSON schemas, compiled from the TypeScript declarations in `api.d.ts`, and validation against them.
+//! JSON schemas, derived from the types of the requests and responses, and validation against them.
 
-use std::sync::LazyLock;
-
+use schemars::generate::{Contract, SchemaSettings};
+use schemars::transform::RecursiveTransform;
+use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde_json::{Map, Value, json};
 
-const DECLARATIONS: &str = include_str!("../api.d.ts");
 const REFERENCE: &str = "#/components/schemas/";
 
-/// The schema of every declared type. A unit test checks that the file is read without an error.
-pub static SCHEMAS: LazyLock<Map<String, Value>> =
-    LazyLock::new(|| Parser::new(DECLARATIONS).declarations().unwrap_or_default());
-
-/// The schema of a type expression such as `Token[]`.
-pub fn of(expression: &str) -> Value {
-    Parser::new(expression).union().unwrap_or_default()
+/// The schema of a type, with the named types that it refers to.
+#[derive(Clone, Debug)]
+pub struct Shape {
+    pub schema: Value,
+    pub named: Map<String, Value>,
 }
 
-struct Parser<'a> {
-    rest: &'a str,
-    /// The last documentation comment.
-    comment: Option<String>,
+/// Computes a shape. That is put off until a request needs it.
+pub type Describe = fn() -> Shape;
+
+/// Makes a schema digestible for generators of clients. They know no Rust number formats, and turn a choice of
+/// documented constants into a union instead of an enumeration.
+fn simplify(schema: &mut Schema) {
+    schema.remove("format");
+    if schema.get("default").is_some_and(|default| !default.is_boolean()) {
+        schema.remove("default");
+    }
+    let Some(choices) = schema.get("oneOf").and_then(Value::as_array) else { return };
+    let (mut words, mut text) = (Vec::new(), String::new());
+    text.extend(schema.get("description").and_then(Value::as_str).map(|own| format!("{own}\n")));
+    for choice in choices {
+        match (choice["const"].as_str(), choice["enum"].as_array()) {
+            (Some(word), _) => {
+                words.push(Value::from(word));
+                let meaning = choice["description"].as_str();
+                text.extend(meaning.map(|meaning| format!("\n- `{word}`: {meaning}")));
+            }
+            (None, Some(several)) => words.extend(several.iter().cloned()),
+            (None, None) => return,
+        }
+    }
+    *schema = schemars::json_schema!({ "type": "string", "enum": words, "description": text });
 }
 
-impl<'a> Parser<'a> {
-    fn new(rest: &'a str) -> Parser<'a> {
-        Parser { rest, comment: None }
+impl Shape {
+    fn new(contract: Contract, make: fn(&mut SchemaGenerator) -> Schema) -> Shape {
+        let settings = SchemaSettings::draft2020_12().with(|settings| {
+            settings.definitions_path = "/components/schemas".into();
+            settings.contract = contract;
+        });
+        let mut generator = settings.with_transform(RecursiveTransform(simplify)).into_generator();
+        let mut schema = make(&mut generator);
+        generator.transforms_mut().for_each(|transform| transform.transform(&mut schema));
+        Shape { schema: schema.into(), named: generator.take_definitions(true) }
     }
 
-    fn skip_comments(&mut self) {
-        loop {
-            self.rest = self.rest.trim_start();
-            if let Some((text, rest)) =
-                self.rest.strip_prefix("/**").and_then(|r| r.split_once("*/"))
-            {
-                let words: Vec<&str> =
-                    text.split_whitespace().filter(|word| *word != "*").collect();
-                (self.comment, self.rest) = (Some(words.join(" ")), rest);
-            } else if self.rest.starts_with("//") {
-                self.rest = self.rest.split_once('\n').map_or("", |(_, rest)| rest);
-            } else {
-                return;
-            }
+    /// What the server reads. A field with a default may be left out.
+    pub fn request<T: JsonSchema>() -> Shape {
+        Shape::new(Contract::Deserialize, SchemaGenerator::subschema_for::<T>)
+    }
+
+    /// The parameters of a query, which are the properties of the schema.
+    pub fn query<T: JsonSchema>() -> Shape {
+        Shape::new(Contract::Deserialize, T::json_schema)
+    }
+
+    /// What the server writes. A field is there, even if it is null, unless it is skipped.
+    pub fn response<T: JsonSchema>() -> Shape {
+        Shape::new(Contract::Serialize, SchemaGenerator::subschema_for::<T>)
+    }
+
+    /// The schema of a query parameter. It may be absent, but never null.
+    pub fn parameter(&self, name: &str) -> Option<Value> {
+        let mut schema = self.schema["properties"].get(name)?.clone();
+        if let Some(kind) = schema["type"].get(0).cloned() {
+            schema["type"] = kind;
+        }
+        match schema["anyOf"].get(0) {
+            Some(first) => Some(
+                json!({ "description": schema["description"].as_str().unwrap_or_default(), "$ref": first["$ref"] }),
+            ),
+            None => Some(schema),
         }
     }
 
-    fn eat(&mut self, token: &str) -> bool {
-        self.skip_comments();
-        self.rest.strip_prefix(token).inspect(|rest| self.rest = rest).is_some()
+    /// The named type that a schema refers to, or the schema itself.
+    pub fn resolved<'a>(&'a self, schema: &'a Value) -> &'a Value {
+        let name = schema["$ref"].as_str().and_then(|path| path.strip_prefix(REFERENCE));
+        name.and_then(|name| self.named.get(name)).unwrap_or(schema)
     }
 
-    fn expect(&mut self, token: &str) -> Result<(), String> {
-        self.eat(token)
-            .then_some(())
-            .ok_or_else(|| format!("expected {token} at {:.40}", self.rest))
+    /// Checks a value; the error names the offending field, starting from `path`. Serde alone would also take an
+    /// array for a structure. The JSON parser bounds the depth.
+    pub fn validate(&self, value: &Value, path: &str) -> Result<(), String> {
+        self.check(&self.schema, value, path)
     }
 
-    fn word(&mut self) -> Result<&'a str, String> {
-        self.skip_comments();
-        let is_part = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '-');
-        let word;
-        (word, self.rest) =
-            self.rest.split_at(self.rest.find(|c| !is_part(c)).unwrap_or(self.rest.len()));
-        if word.is_empty() {
-            Err(format!("expected a name at {:.40}", self.rest))
-        } else {
-            Ok(word)
+    fn check(&self, schema: &Value, value: &Value, path: &str) -> Result<(), String> {
+        let schema = self.resolved(schema);
+        if let Some(choices) = schema["anyOf"].as_array().or(schema["oneOf"].as_array()) {
+            let outcomes = choices.iter().map(|choice| self.check(choice, value, path));
+            outcomes.reduce(|first, next| next.or(first)).transpose()?;
         }
-    }
-
-    fn declarations(&mut self) -> Result<Map<String, Value>, String> {
-        let mut all = Map::new();
-        while self.eat("type ") {
-            let (comment, name) = (self.comment.take(), self.word()?);
-            self.expect("=")?;
-            let mut schema = self.union()?;
-            self.expect(";")?;
-            if name == "Count" {
-                schema = json!({ "type": "integer", "minimum": 0 });
-            } else if name.ends_with("Request") {
-                schema["additionalProperties"] = false.into();
-            }
-            if let Some(comment) = comment {
-                schema["description"] = comment.into();
-            }
-            all.insert(name.into(), schema);
+        if schema["enum"].as_array().is_some_and(|words| !words.contains(value)) {
+            return Err(format!("{path}: expected one of {}", schema["enum"]));
         }
-        if self.rest.is_empty() { Ok(all) } else { Err(format!("unexpected {:.40}", self.rest)) }
-    }
-
-    fn union(&mut self) -> Result<Value, String> {
-        self.eat("|");
-        let mut choices = vec![self.array()?];
-        while self.eat("|") {
-            choices.push(self.array()?);
+        if schema.get("const").is_some_and(|word| word != value) {
+            return Err(format!("{path}: expected {}", schema["const"]));
         }
-        let literals: Option<Vec<&Value>> = choices.iter().map(|c| c.get("const")).collect();
-        Ok(match (literals, choices.as_slice()) {
-            (Some(words), _) => json!({ "type": "string", "enum": words }),
-            (None, [only]) => only.clone(),
-            (None, _) => json!({ "anyOf": choices }),
-        })
-    }
-
-    fn array(&mut self) -> Result<Value, String> {
-        let item = self.single()?;
-        Ok(if self.eat("[]") { json!({ "type": "array", "items": item }) } else { item })
-    }
-
-    fn single(&mut self) -> Result<Value, String> {
-        if self.eat("\"") {
-            let literal = self.word()?;
-            return self.expect("\"").map(|()| json!({ "const": literal }));
+        let kinds = match schema.get("type") {
+            Some(Value::Array(kinds)) => kinds.as_slice(),
+            kind => kind.map_or(&[][..], std::slice::from_ref),
+        };
+        let mut kinds = kinds.iter().filter_map(Value::as_str).peekable();
+        if let Some(&first) = kinds.peek()
+            && !kinds.any(|kind| has_type(value, kind))
+        {
+            return Err(format!("{path}: expected a value of type {first}"));
         }
-        if self.eat("{") {
-            return self.object();
-        }
-        if self.eat("Record<string,") {
-            let values = self.union()?;
-            return self
-                .expect(">")
-                .map(|()| json!({ "type": "object", "additionalProperties": values }));
-        }
-        Ok(match self.word()? {
-            "unknown" => json!({}),
-            name @ ("string" | "number" | "boolean" | "null") => json!({ "type": name }),
-            name => json!({ "$ref": format!("{REFERENCE}{name}") }),
-        })
-    }
-
-    fn object(&mut self) -> Result<Value, String> {
-        let (mut properties, mut required) = (Map::new(), Vec::new());
-        while !self.eat("}") {
-            let name = self.word()?;
-            if !self.eat("?") {
-                required.push(name);
-            }
-            self.expect(":")?;
-            properties.insert(name.into(), self.union()?);
-            self.eat(";");
-        }
-        Ok(json!({ "type": "object", "properties": properties, "required": required }))
-    }
-}
-
-/// Checks a value; the error names the offending field, starting from `path`. The JSON parser bounds the depth.
-pub fn validate(schema: &Value, value: &Value, path: &str) -> Result<(), String> {
-    if let Some(name) = schema["$ref"].as_str().and_then(|r| r.strip_prefix(REFERENCE)) {
-        let named = SCHEMAS.get(name).ok_or_else(|| format!("{path}: unknown type {name}"))?;
-        return validate(named, value, path);
-    }
-    if let Some(choices) = schema["anyOf"].as_array() {
-        let outcomes = choices.iter().map(|choice| validate(choice, value, path));
-        return outcomes.reduce(|first, next| next.or(first)).unwrap_or(Ok(()));
-    }
-    if schema["enum"].as_array().is_some_and(|words| !words.contains(value)) {
-        return Err(format!("{path}: expected one of {}", schema["enum"]));
-    }
-    match (schema["type"].as_str(), value) {
-        (None, _)
-        | (Some("null"), Value::Null)
-        | (Some("string"), Value::String(_))
-        | (Some("number"), Value::Number(_))
-        | (Some("boolean"), Value::Bool(_)) => Ok(()),
-        (Some("integer"), _) if value.is_u64() => Ok(()),
-        (Some("array"), Value::Array(items)) => (0..)
-            .zip(items)
-            .try_for_each(|(at, item)| validate(&schema["items"], item, &format!("{path}[{at}]"))),
-        (Some("object"), Value::Object(fields)) => {
-            let mut required =
-                schema["required"].as_array().into_iter().flatten().filter_map(Value::as_str);
-            if let Some(missing) = required.find(|name| !fields.contains_key(*name)) {
-                return Err(format!("{path}: the field {missing} is missing"));
-            }
-            fields.iter().try_for_each(|(name, field)| {
-                match schema["properties"].get(name).unwrap_or(&schema["additionalProperties"]) {
-                    Value::Bool(false) => Err(format!("{path}: unknown field {name}")),
-                    schema => validate(schema, field, &format!("{path}.{name}")),
+        match value {
+            Value::Number(number) => {
+                let bound = |name: &str| schema[name].as_f64().zip(number.as_f64());
+                if let Some((least, _)) = bound("minimum").filter(|(least, n)| n < least) {
+                    return Err(format!("{path}: expected at least {least}"));
                 }
-            })
+                match bound("maximum").filter(|(most, n)| n > most) {
+                    Some((most, _)) => Err(format!("{path}: expected at most {most}")),
+                    None => Ok(()),
+                }
+            }
+            Value::Array(items) => items.iter().enumerate().try_for_each(|(at, item)| {
+                self.check(&schema["items"], item, &format!("{path}[{at}]"))
+            }),
+            Value::Object(fields) => self.check_fields(schema, fields, path),
+            _ => Ok(()),
         }
-        (Some(kind), _) => Err(format!("{path}: expected a value of type {kind}")),
+    }
+
+    fn check_fields(
+        &self,
+        schema: &Value,
+        fields: &Map<String, Value>,
+        path: &str,
+    ) -> Result<(), String> {
+        let mut required =
+            schema["required"].as_array().into_iter().flatten().filter_map(Value::as_str);
+        if let Some(missing) = required.find(|name| !fields.contains_key(*name)) {
+            return Err(format!("{path}: the field {missing} is missing"));
+        }
+        fields.iter().try_for_each(|(name, field)| {
+            match schema["properties"].get(name).unwrap_or(&schema["additionalProperties"]) {
+                Value::Bool(false) => Err(format!("{path}: unknown field {name}")),
+                schema => self.check(schema, field, &format!("{path}.{name}")),
+            }
+        })
+    }
+}
+
+fn has_type(value: &Value, kind: &str) -> bool {
+    match value {
+        Value::Null => kind == "null",
+        Value::Bool(_) => kind == "boolean",
+        Value::Number(number) => kind == "number" || kind == "integer" && !number.is_f64(),
+        Value::String(_) => kind == "string",
+        Value::Array(_) => kind == "array",
+        Value::Object(_) => kind == "object",
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn all_declarations_are_read_and_their_references_exist() {
-        let all = Parser::new(DECLARATIONS).declarations().unwrap();
-        let text = crate::api::openapi::document().to_string();
-        for reference in text.split(REFERENCE).skip(1) {
-            let name = reference.split('"').next().unwrap();
-            assert!(all.contains_key(name), "{name}");
-        }
-    }
+    use crate::api::configuration::DraftRequest;
 
     #[test]
     fn errors_name_the_field() {
-        let check = |value| validate(&of("DraftRequest"), &value, "body");
+        let check = |value| Shape::request::<DraftRequest>().validate(&value, "body");
         assert_eq!(check(json!({ "revision": "1", "edits": [{ "text": "" }] })), Ok(()));
         for (value, error) in [
             (json!({ "edits": [] }), "body: the field revision is missing"),
@@ -210,6 +184,10 @@ mod tests {
             (
                 json!({ "revision": "1", "edits": [{ "txt": "" }] }),
                 "body.edits[0]: unknown field txt",
+            ),
+            (
+                json!({ "revision": "1", "edits": [[]] }),
+                "body.edits[0]: expected a value of type object",
             ),
         ] {
             assert_eq!(check(value), Err(error.into()));

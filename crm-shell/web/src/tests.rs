@@ -14,7 +14,8 @@ use crate::app::App;
 use crate::auth::{control, throttle, users};
 use crate::cluster::Cluster;
 use crate::http::{limits, router};
-use crate::{lock, schema};
+use crate::lock;
+use crate::schema::Shape;
 
 const CIB: &str = r#"<cib validate-with="pacemaker-3.9" admin_epoch="0" epoch="7" num_updates="0" have-quorum="1" dc-uuid="1">
 <configuration><crm_config><cluster_property_set id="cib-bootstrap-options">
@@ -88,7 +89,7 @@ impl Console {
                     .all(|(p, part)| p == part || p.starts_with('{'))
         };
         let route = ROUTES.iter().find(|route| fits(route.path)).unwrap();
-        let document = openapi::document();
+        let document = &*openapi::DOCUMENT;
         let declared = &document["paths"][route.path][method.to_lowercase()]["responses"]
             [parts.status.as_str()];
         assert!(
@@ -96,10 +97,11 @@ impl Console {
             "{method} {path}: undeclared status {}: {body}",
             parts.status
         );
-        assert_eq!(
-            schema::validate(&declared["content"]["application/json"]["schema"], &body, path),
-            Ok(())
-        );
+        let shape = Shape {
+            schema: declared["content"]["application/json"]["schema"].clone(),
+            named: document["components"]["schemas"].as_object().unwrap().clone(),
+        };
+        assert_eq!(shape.validate(&body, path), Ok(()));
         Answer { status: parts.status.as_u16(), headers: parts.headers, body }
     }
 
@@ -125,7 +127,7 @@ async fn only_the_login_the_health_checks_and_the_document_are_public() {
     let mut console = Console::anonymous();
     console.headers.push(("authorization", "Bearer crm_wrong".into()));
     let mut public = Vec::new();
-    for route in ROUTES {
+    for route in ROUTES.iter() {
         let path = route.path.replace(['{', '}'], "");
         if console.send(route.method, &path, json!({})).await.status != 401 {
             public.push(route.path);

@@ -15,6 +15,7 @@ use crm_core::rules::Moment;
 use crm_core::scalar::Implementation;
 use crm_core::scheduler;
 use crm_core::scheduler::model::{Cluster, History, NodeIx, Role, RscIx, Task, Variant, View as _};
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use self::since::{Cause, Since};
@@ -34,7 +35,7 @@ pub use daemon::take;
 pub const RECENT: u32 = 6;
 
 /// A node.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct NodeRow {
     /// Its name.
     pub name: String,
@@ -63,7 +64,7 @@ pub struct NodeRow {
 }
 
 /// Where a resource runs.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Place {
     /// The node.
     pub node: String,
@@ -78,7 +79,7 @@ pub struct Place {
 }
 
 /// A resource, or something that resources are in.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct ResourceRow {
     /// Its id.
     pub name: String,
@@ -100,7 +101,7 @@ pub struct ResourceRow {
 }
 
 /// A constraint that a move or a ban left.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Leftover {
     /// The constraint.
     pub id: String,
@@ -142,7 +143,7 @@ impl fmt::Display for Leftover {
 }
 
 /// Something that happened.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Happening {
     /// When, in seconds of the epoch.
     pub time: i64,
@@ -155,7 +156,7 @@ pub struct Happening {
 }
 
 /// A ticket.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct TicketRow {
     /// Its name.
     pub name: String,
@@ -164,7 +165,7 @@ pub struct TicketRow {
 }
 
 /// The cluster at a glance.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Overview {
     /// When it was taken, in seconds of the epoch.
     pub time: i64,
@@ -176,6 +177,7 @@ pub struct Overview {
     pub quorate: Option<bool>,
     /// What the quorum device says, and since when in seconds of the epoch.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Vec<serde_json::Value>")]
     pub device: Option<(String, i64)>,
     /// A transition runs or is due; unknown without a daemon.
     pub busy: Option<bool>,

@@ -5,13 +5,14 @@ use std::collections::BTreeMap;
 use crm_assess::Transition;
 use crm_core::explain::{self, Reason};
 use crm_core::scheduler::model::ActionIx;
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::acl_filter::{Filter, hidden_resources};
 use crate::summary::{Line, summary};
 
 /// One thing that would happen.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Effect {
     /// `start`, `stop`, `move`, `restart`, `fence (reboot)`, ...
     pub action: String,
@@ -26,6 +27,7 @@ pub struct Effect {
     /// It depends on what an agent will do.
     pub likely: bool,
     /// Why, from the nearest reason to the event.
+    #[schemars(with = "Vec<super::shapes::Reason>")]
     pub because: Vec<Reason>,
 }
 

@@ -5,6 +5,7 @@ mod document;
 mod effect;
 pub mod environment;
 mod outlook;
+pub mod shapes;
 #[cfg(test)]
 mod tests;
 mod why;

@@ -7,6 +7,7 @@ use crm_core::cib::Element;
 use crm_core::rules::Moment;
 use crm_core::scheduler::Recorded;
 use crm_core::transition::{ActionIx, Mark};
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::Error;
@@ -19,7 +20,7 @@ use crate::plan::{is_step, words};
 const MAX_STEPS: usize = 300;
 
 /// An action in the transition graph.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Serialize, JsonSchema)]
 pub struct Step {
     /// `start`, `stop`, `promote`, `fence`, ...
     pub operation: String,
@@ -36,7 +37,7 @@ pub struct Step {
 }
 
 /// An active instance of a resource.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 pub struct Instance {
     /// Where it is active.
     pub node: String,
@@ -45,7 +46,7 @@ pub struct Instance {
 }
 
 /// Where a primitive runs.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Serialize, JsonSchema)]
 pub struct Placement {
     /// Its id.
     pub resource: String,
@@ -56,7 +57,7 @@ pub struct Placement {
 }
 
 /// What the cluster would do until it is stable.
-#[derive(Clone, Debug, Default, Serialize)]
+#[derive(Clone, Debug, Default, Serialize, JsonSchema)]
 pub struct Outlook {
     /// The actions with their reasons.
     pub effects: Vec<Effect>,

@@ -2,10 +2,12 @@
 
 use std::fmt;
 
+use schemars::JsonSchema;
 use serde::{Serialize, Serializer};
 
 /// How urgent a problem is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, JsonSchema)]
+#[schemars(rename = "ProblemSeverity", rename_all = "lowercase")]
 pub enum Severity {
     /// A risk or restriction that the administrator chose.
     Notice,
@@ -30,8 +32,9 @@ impl Severity {
 }
 
 /// What the subject of a problem names.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
+#[schemars(rename = "ProblemScope")]
 pub enum Scope {
     /// The whole cluster; there is no subject.
     Cluster,

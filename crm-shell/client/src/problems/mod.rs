@@ -32,6 +32,7 @@ use crm_core::model::status::planning::{
 use crm_core::rules::Moment;
 use crm_core::scheduler::model::Cluster;
 use crm_core::scheduler::{self, Input, Schedule};
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::access::{Access, AccessError, Sight};
@@ -46,9 +47,10 @@ pub use reported::runs_only_corosync;
 pub use survey::Survey;
 
 /// Something that is not as it should be.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Problem {
     /// What kind of problem it is.
+    #[schemars(with = "String")]
     pub code: Code,
     /// The severity of the code.
     pub severity: Severity,

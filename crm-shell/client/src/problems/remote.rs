@@ -3,13 +3,14 @@
 use std::fmt;
 
 use crm_core::scheduler::model::{Cluster, NodeIx, Role, RscIx};
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::{Code, Problem};
 use crate::describe::configured_role;
 
 /// How a node that is not a member is attached to the cluster.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Attachment {
     /// `remote`, `guest` or `bundle`.
     pub kind: &'static str,

@@ -3,13 +3,14 @@
 use crm_core::cib::Element;
 use crm_core::model::status::node_states;
 use crm_language::configuration::Configuration;
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::base_name;
 use super::names::primitives;
 
 /// A recorded operation.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Operation {
     /// The primitive, with its instance number if that is recorded.
     pub resource: String,

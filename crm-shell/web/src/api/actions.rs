@@ -1,37 +1,118 @@
 //! Actions on resources, nodes, tickets and revisions, and their previews.
 
 use crm_client::access::Note;
+use crm_client::predict::Outlook;
 use crm_client::resources::names::named;
 use crm_client::{Action, Preview, Scope, Terms, TicketChange, revisions};
 use crm_core::cib::Element;
 use crm_language::configuration::Configuration;
-use serde_json::{Value, json};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 
-use super::{Call, Reply, forecast, name, objects, written};
+use super::objects::{self, Change};
+use super::{Call, Written, forecast, name, written};
 use crate::connection::Connection;
-use crate::error::{Error, Result};
+use crate::error::{Error, Message, Result};
 
-/// The fields of a request. Its action must use all that are given.
-struct Fields<'a> {
-    body: &'a Value,
-    unused: Vec<&'static str>,
+#[derive(Clone, Copy, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+enum ActionName {
+    Start,
+    Stop,
+    Restart,
+    Move,
+    Ban,
+    Clear,
+    Promote,
+    Demote,
+    Cleanup,
+    Refresh,
+    Manage,
+    Unmanage,
+    MaintenanceOn,
+    MaintenanceOff,
+    Drain,
+    Restore,
+    Standby,
+    Online,
+    NodeMaintenance,
+    NodeReady,
+    Fence,
+    ConfirmFencing,
+    TicketGrant,
+    TicketRevoke,
+    TicketStandby,
+    TicketActivate,
+    Undo,
+    Rollback,
+    Confirm,
 }
 
-impl Fields<'_> {
-    fn text(&self, field: &str) -> &str {
-        self.body[field].as_str().unwrap_or_default()
+impl std::fmt::Display for ActionName {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.serialize(f)
+    }
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ActionRequest {
+    action: ActionName,
+    /// A resource, node, ticket or revision.
+    target: Option<String>,
+    /// Qualifies move, ban, clear, cleanup and refresh.
+    node: Option<String>,
+    /// Qualifies move and ban.
+    lifetime: Option<String>,
+    /// The real server to drain or restore.
+    server: Option<String>,
+    /// Required, except in a preview.
+    revision: Option<String>,
+    /// That of a preview. The action is refused if the nodes, the quorum or the predicted outcome have changed since.
+    forecast: Option<String>,
+    #[serde(default)]
+    reason: String,
+    #[serde(default)]
+    force: bool,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub struct ActionPreview {
+    forecast: String,
+    revision: String,
+    command: String,
+    changes: Vec<Change>,
+    outlook: Outlook,
+    /// Predicts a refusal by the ACLs; the daemon decides when the change is applied.
+    denied: Option<String>,
+    messages: Vec<Message>,
+}
+
+/// The fields of a request that are given and not yet used. Its action must use them all.
+struct Fields<'a> {
+    action: ActionName,
+    unused: Vec<(&'static str, &'a str)>,
+}
+
+impl<'a> Fields<'a> {
+    fn new(request: &'a ActionRequest) -> Fields<'a> {
+        let ActionRequest { target, node, lifetime, server, .. } = request;
+        let all = [("target", target), ("node", node), ("lifetime", lifetime), ("server", server)];
+        let given = all.into_iter().filter_map(|(field, text)| Some((field, text.as_deref()?)));
+        Fields {
+            action: request.action,
+            unused: given.filter(|(_, text)| !text.is_empty()).collect(),
+        }
     }
 
     fn optional(&mut self, field: &str) -> Result<Option<String>> {
-        self.unused.retain(|unused| *unused != field);
-        let given = Some(self.text(field)).filter(|text| !text.is_empty());
-        given.map(|text| name(text).map(str::to_string)).transpose()
+        let at = self.unused.iter().position(|(unused, _)| *unused == field);
+        at.map(|at| name(self.unused.remove(at).1).map(str::to_string)).transpose()
     }
 
     fn required(&mut self, field: &str) -> Result<String> {
-        self.optional(field)?.ok_or_else(|| {
-            Error::invalid(format!("the action {} needs a {field}", self.text("action")))
-        })
+        self.optional(field)?
+            .ok_or_else(|| Error::invalid(format!("the action {} needs a {field}", self.action)))
     }
 
     fn target(&mut self) -> Result<String> {
@@ -40,7 +121,7 @@ impl Fields<'_> {
 
     fn revision(&mut self) -> Result<crm_api::proto::Version> {
         let text = self.target()?;
-        let invalid = || format!("{}: '{text}' is not a revision", self.text("action"));
+        let invalid = || format!("{}: '{text}' is not a revision", self.action);
         revisions::version(&text).ok_or_else(|| Error::invalid(invalid()))
     }
 
@@ -55,52 +136,51 @@ impl Fields<'_> {
     }
 }
 
-fn parse(body: &Value, cib: &Element) -> Result<Action> {
-    let mut f = Fields { body, unused: vec!["target", "node", "lifetime", "server"] };
-    let kind = body["action"].as_str().unwrap_or_default();
+fn parse(request: &ActionRequest, cib: &Element) -> Result<Action> {
+    use ActionName as A;
+    let (mut f, kind) = (Fields::new(request), request.action);
     let action = match kind {
-        "start" => Action::Start(vec![f.target()?]),
-        "stop" => Action::Stop(vec![f.target()?]),
-        "restart" => Action::Restart(vec![f.target()?]),
-        "move" | "ban" => {
+        A::Start => Action::Start(vec![f.target()?]),
+        A::Stop => Action::Stop(vec![f.target()?]),
+        A::Restart => Action::Restart(vec![f.target()?]),
+        A::Move | A::Ban => {
             let (resource, node) = (f.target()?, Some(f.required("node")?));
             let lifetime = f.optional("lifetime")?.map(|text| text.parse()).transpose()?;
             match kind {
-                "move" => Action::Move { resource, node, lifetime, wait: false },
+                A::Move => Action::Move { resource, node, lifetime, wait: false },
                 _ => Action::Ban { resource, node, lifetime },
             }
         }
-        "clear" => Action::Clear { resource: f.target()?, node: f.optional("node")? },
-        "promote" => Action::Promote(f.target()?),
-        "demote" => Action::Demote(f.target()?),
-        "cleanup" => Action::Cleanup(f.scope(cib)?),
-        "refresh" => Action::Refresh(f.scope(cib)?),
-        "manage" => Action::Manage(f.target()?),
-        "unmanage" => Action::Unmanage(f.target()?),
-        "maintenance-on" => Action::Maintenance { resource: f.optional("target")?, on: true },
-        "maintenance-off" => Action::Maintenance { resource: f.optional("target")?, on: false },
-        "drain" | "restore" => Action::Drain {
+        A::Clear => Action::Clear { resource: f.target()?, node: f.optional("node")? },
+        A::Promote => Action::Promote(f.target()?),
+        A::Demote => Action::Demote(f.target()?),
+        A::Cleanup => Action::Cleanup(f.scope(cib)?),
+        A::Refresh => Action::Refresh(f.scope(cib)?),
+        A::Manage => Action::Manage(f.target()?),
+        A::Unmanage => Action::Unmanage(f.target()?),
+        A::MaintenanceOn => Action::Maintenance { resource: f.optional("target")?, on: true },
+        A::MaintenanceOff => Action::Maintenance { resource: f.optional("target")?, on: false },
+        A::Drain | A::Restore => Action::Drain {
             director: f.target()?,
             server: f.required("server")?,
-            drained: kind == "drain",
+            drained: kind == A::Drain,
         },
-        "standby" => Action::Standby { nodes: vec![f.target()?], until_reboot: false },
-        "online" => Action::Online(vec![f.target()?]),
-        "node-maintenance" => Action::NodeMaintenance { nodes: vec![f.target()?], on: true },
-        "node-ready" => Action::NodeMaintenance { nodes: vec![f.target()?], on: false },
-        "fence" => Action::Fence(f.target()?),
-        "confirm-fencing" => Action::ConfirmFencing(f.target()?),
-        "ticket-grant" => Action::Ticket(f.target()?, TicketChange::Grant),
-        "ticket-revoke" => Action::Ticket(f.target()?, TicketChange::Revoke),
-        "ticket-standby" => Action::Ticket(f.target()?, TicketChange::Standby),
-        "ticket-activate" => Action::Ticket(f.target()?, TicketChange::Activate),
-        "undo" => Action::Undo(Some(f.revision()?)),
-        "rollback" => Action::Rollback(f.revision()?),
-        "confirm" => Action::Confirm,
-        _ => return Err(Error::invalid("unknown action")),
+        A::Standby => Action::Standby { nodes: vec![f.target()?], until_reboot: false },
+        A::Online => Action::Online(vec![f.target()?]),
+        A::NodeMaintenance => Action::NodeMaintenance { nodes: vec![f.target()?], on: true },
+        A::NodeReady => Action::NodeMaintenance { nodes: vec![f.target()?], on: false },
+        A::Fence => Action::Fence(f.target()?),
+        A::ConfirmFencing => Action::ConfirmFencing(f.target()?),
+        A::TicketGrant => Action::Ticket(f.target()?, TicketChange::Grant),
+        A::TicketRevoke => Action::Ticket(f.target()?, TicketChange::Revoke),
+        A::TicketStandby => Action::Ticket(f.target()?, TicketChange::Standby),
+        A::TicketActivate => Action::Ticket(f.target()?, TicketChange::Activate),
+        A::Undo => Action::Undo(Some(f.revision()?)),
+        A::Rollback => Action::Rollback(f.revision()?),
+        A::Confirm => Action::Confirm,
     };
-    match f.unused.iter().find(|field| !f.text(field).is_empty()) {
-        Some(field) => Err(Error::invalid(format!("the action {kind} takes no {field}"))),
+    match f.unused.first() {
+        Some((field, _)) => Err(Error::invalid(format!("the action {kind} takes no {field}"))),
         None => Ok(action),
     }
 }
@@ -116,9 +196,9 @@ fn command_line(action: &Action, cib: &Element) -> Result<String> {
     Ok(format!("crm {}", words.join(" ")))
 }
 
-fn connect(call: &Call) -> Connection {
+fn connect(call: &Call, request: &ActionRequest) -> Connection {
     let mut connection = call.connect();
-    connection.settings.force = call.flag("force");
+    connection.settings.force = request.force;
     connection
 }
 
@@ -131,22 +211,22 @@ fn predict(connection: &mut Connection, cib: &Element, action: &Action) -> Resul
     connection.with(|client| client.preview(cib, action))
 }
 
-pub fn apply(call: &Call) -> Result<Reply> {
-    let expected = call.body["revision"].as_str().ok_or_else(|| {
+pub fn apply(call: &Call, request: ActionRequest) -> Result<Written> {
+    let expected = request.revision.as_deref().ok_or_else(|| {
         Error::invalid("an action needs the revision that it is based on; the overview and the preview have it")
     })?;
-    let mut connection = connect(call);
+    let mut connection = connect(call, &request);
     let (cib, current) = connection.cib()?;
-    let action = parse(&call.body, &cib)?;
+    let action = parse(&request, &cib)?;
     let command = command_line(&action, &cib)?;
     if expected != current {
         return Err(crm_client::Error::Outdated { expected: expected.into(), current }.into());
     }
-    forecast::check(call, || {
+    forecast::check(request.forecast.as_deref(), || {
         Ok(forecast::of(&cib, &predict(&mut connection, &cib, &action)?.outlook))
     })?;
     connection.messages.clear();
-    let note = Note { command, reason: call.text("reason").into(), ..Note::default() };
+    let note = Note { command, reason: request.reason, ..Note::default() };
     connection.with(|client| client.apply(&action, Terms { expected: Some(current), note }))?;
     if matches!(action, Action::ConfirmFencing(_)) {
         connection.with(|client| client.resume_import())?;
@@ -154,10 +234,10 @@ pub fn apply(call: &Call) -> Result<Reply> {
     Ok(written(connection))
 }
 
-pub fn preview(call: &Call) -> Result<Reply> {
-    let mut connection = connect(call);
+pub fn preview(call: &Call, request: ActionRequest) -> Result<ActionPreview> {
+    let mut connection = connect(call, &request);
     let (cib, revision) = connection.cib()?;
-    let action = parse(&call.body, &cib)?;
+    let action = parse(&request, &cib)?;
     let command = command_line(&action, &cib)?;
     let Preview { written, changes, outlook } = predict(&mut connection, &cib, &action)?;
     let is_fencing = matches!(action, Action::Fence(_) | Action::ConfirmFencing(_));
@@ -167,16 +247,23 @@ pub fn preview(call: &Call) -> Result<Reply> {
         }
         _ => objects::denial(&call.identity.user, &cib, &written),
     };
-    Ok(json!({
-        "revision": revision, "command": command, "changes": changes, "outlook": outlook, "denied": denied,
-        "messages": connection.messages, "forecast": forecast::of(&cib, &outlook),
+    Ok(ActionPreview {
+        forecast: forecast::of(&cib, &outlook),
+        revision,
+        command,
+        changes: objects::changes(changes),
+        outlook,
+        denied,
+        messages: connection.messages,
     })
-    .into())
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::{Value, json};
+
     use super::*;
+    use crate::api::openapi::DOCUMENT;
 
     #[test]
     fn every_declared_action_has_its_command() {
@@ -189,9 +276,10 @@ mod tests {
                 "confirm" => body["target"] = "".into(),
                 _ => {}
             }
-            command_line(&parse(&body, &cib).unwrap(), &cib).unwrap().replacen("crm ", "", 1)
+            let request = serde_json::from_value(body).unwrap();
+            command_line(&parse(&request, &cib).unwrap(), &cib).unwrap().replacen("crm ", "", 1)
         };
-        let names = crate::schema::SCHEMAS["ActionName"]["enum"].as_array().unwrap();
+        let names = DOCUMENT["components"]["schemas"]["ActionName"]["enum"].as_array().unwrap();
         assert_eq!(
             names.iter().map(command).collect::<Vec<_>>().join("; "),
             "resource start 7; resource stop 7; resource restart 7; resource move 7 n1 10m; resource ban 7 n1 10m; \

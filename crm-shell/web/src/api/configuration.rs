@@ -1,23 +1,87 @@
 //! Drafts. The browser keeps a draft as a list of edits on top of a revision, and the server replays it.
 
 use crm_client::access::Note;
+use crm_client::predict::Outlook;
 use crm_client::{Changeset, Edit, Terms, revisions};
 use crm_language::configuration::Configuration;
-use crm_language::diff::{self, Change};
-use crm_language::message::Message;
-use crm_language::{is_bare, quote_word};
-use serde_json::{Value, json};
+use crm_language::{diff, is_bare, message, quote_word};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 
-use super::{Call, Reply, forecast, items, objects, strings, written};
+use super::objects::{self, Change, ConfigObject};
+use super::{Call, Written, forecast, written};
 use crate::connection::Connection;
-use crate::error::{Error, Result};
+use crate::error::{Error, Message, Result};
 use crate::http::limits;
 
-pub fn show(call: &Call) -> Result<Reply> {
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "Configuration")]
+pub struct Objects {
+    revision: String,
+    objects: Vec<ConfigObject>,
+}
+
+/// Replaces the objects named in `replace` with those defined by `text`, or by one statement given as unquoted `words`.
+/// Without `replace` it adds objects; without a definition it deletes them.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct EditRequest {
+    #[serde(default)]
+    replace: Vec<String>,
+    text: Option<String>,
+    words: Option<Vec<String>>,
+    /// Adds objects and merges property sets into the existing ones, as wizards do.
+    merge: Option<bool>,
+    /// The one object in `replace` gets this name, as by `crm configure rename`.
+    rename: Option<String>,
+}
+
+/// Edits on top of a revision. The fields of a commit are ignored.
+#[derive(Deserialize, JsonSchema)]
+#[schemars(deny_unknown_fields)]
+pub struct DraftRequest {
+    #[serde(flatten)]
+    commit: CommitRequest,
+    /// Skips the scheduler's forecast.
+    #[serde(default)]
+    check_only: bool,
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[schemars(deny_unknown_fields)]
+pub struct CommitRequest {
+    revision: String,
+    edits: Vec<EditRequest>,
+    /// That of a preview. The commit is refused if the nodes, the quorum or the predicted outcome have changed since.
+    forecast: Option<String>,
+    #[serde(default)]
+    reason: String,
+    /// A time such as "5m". The commit is rolled back unless it is confirmed within it.
+    confirm_within: Option<String>,
+    #[serde(default)]
+    force: bool,
+}
+
+#[derive(Default, Serialize, JsonSchema)]
+pub struct DraftPreview {
+    forecast: Option<String>,
+    revision: String,
+    /// False if a commit would be refused.
+    valid: bool,
+    messages: Vec<Message>,
+    /// Null if an edit cannot be applied.
+    objects: Option<Vec<ConfigObject>>,
+    changes: Vec<Change>,
+    command: String,
+    outlook: Option<Outlook>,
+    denied: Option<String>,
+}
+
+pub fn show(call: &Call) -> Result<Objects> {
     let mut connection = call.connect();
     let (cib, revision) = connection.cib()?;
     let objects = objects::describe_all(&Configuration::new(&cib), connection.settings.hidden);
-    Ok(json!({ "revision": revision, "objects": objects }).into())
+    Ok(Objects { revision, objects })
 }
 
 /// Words as one line of the crm language.
@@ -29,23 +93,23 @@ fn statement(words: &[String]) -> String {
     words.iter().map(quoted).collect::<Vec<_>>().join(" ")
 }
 
-fn parse(edit: &Value) -> std::result::Result<Edit, &'static str> {
-    let (ids, words) = (strings(&edit["replace"]), strings(&edit["words"]));
-    if let Some(new) = edit["rename"].as_str() {
-        let has_more = ["text", "words", "merge"].iter().any(|field| edit.get(field).is_some());
+fn parse(edit: &EditRequest) -> std::result::Result<Edit, &'static str> {
+    let (ids, words) = (edit.replace.clone(), edit.words.as_deref().unwrap_or_default());
+    if let Some(new) = &edit.rename {
+        let has_more = edit.text.is_some() || edit.words.is_some() || edit.merge.is_some();
         return match &ids[..] {
             [old] if !has_more => Ok(Edit::Rename { old: old.clone(), new: new.into() }),
             _ => Err("a rename needs one object in replace, and no other field"),
         };
     }
-    if edit.get("text").is_some() && !words.is_empty() {
+    if edit.text.is_some() && !words.is_empty() {
         return Err("an edit has either text or words");
     }
     if words.iter().any(|word| word.contains(['\n', '\r'])) {
         return Err("a word cannot contain a line break");
     }
-    let text = edit["text"].as_str().map_or_else(|| statement(&words), str::to_string);
-    match (edit["merge"] == true, ids.is_empty()) {
+    let text = edit.text.clone().unwrap_or_else(|| statement(words));
+    match (edit.merge == Some(true), ids.is_empty()) {
         (false, _) => Ok(Edit::Replace { ids, text }),
         (true, true) => Ok(Edit::Merge(text)),
         (true, false) => Err("an edit cannot both merge and replace"),
@@ -53,8 +117,11 @@ fn parse(edit: &Value) -> std::result::Result<Edit, &'static str> {
 }
 
 /// The current revision, and the request's edits on top of it. The inner error is that of an invalid edit.
-fn replay(connection: &mut Connection, call: &Call) -> Result<(String, Result<Changeset>)> {
-    let edits = items(&call.body["edits"]);
+fn replay(
+    connection: &mut Connection,
+    request: &CommitRequest,
+) -> Result<(String, Result<Changeset>)> {
+    let edits = &request.edits;
     if edits.len() > limits::EDITS {
         return Err(Error::invalid(format!(
             "a draft has at most {} edits; commit it in parts",
@@ -65,10 +132,10 @@ fn replay(connection: &mut Connection, call: &Call) -> Result<(String, Result<Ch
     let revision = connection.with(|client| client.revision(&cib))?;
     let edits: Vec<Edit> = match edits.iter().map(parse).collect() {
         Ok(edits) => edits,
-        Err(text) => return Ok((revision, Err(Message::error(text).into()))),
+        Err(text) => return Ok((revision, Err(message::Message::error(text).into()))),
     };
     let outcome =
-        connection.with(|client| match client.changeset(cib, call.text("revision"), &edits) {
+        connection.with(|client| match client.changeset(cib, &request.revision, &edits) {
             Err(crm_client::Error::Rejected(text)) => Ok(Err(text)),
             other => other.map(Ok),
         })?;
@@ -77,9 +144,11 @@ fn replay(connection: &mut Connection, call: &Call) -> Result<(String, Result<Ch
 }
 
 /// The shell commands that make these changes.
-fn equivalent(edits: &[Value], changes: &[Change]) -> String {
-    let renames: Vec<(&str, &str)> =
-        edits.iter().filter_map(|e| e["replace"][0].as_str().zip(e["rename"].as_str())).collect();
+fn equivalent(edits: &[EditRequest], changes: &[Change]) -> String {
+    let renames: Vec<(&str, &str)> = edits
+        .iter()
+        .filter_map(|e| e.replace.first().map(String::as_str).zip(e.rename.as_deref()))
+        .collect();
     let mut commands: Vec<String> =
         renames.iter().map(|(old, new)| format!("crm configure rename {old} {new}")).collect();
     let defined: Vec<&str> = changes.iter().filter_map(|change| change.after.as_deref()).collect();
@@ -95,21 +164,21 @@ fn equivalent(edits: &[Value], changes: &[Change]) -> String {
     commands.join("\n")
 }
 
-pub fn preview(call: &Call) -> Result<Reply> {
+pub fn preview(call: &Call, request: DraftRequest) -> Result<DraftPreview> {
     let mut connection = call.connect();
-    let (revision, mut changeset) = match replay(&mut connection, call)? {
+    let (revision, mut changeset) = match replay(&mut connection, &request.commit)? {
         (revision, Ok(changeset)) => (revision, changeset),
         (revision, Err(error)) => {
-            return Ok(json!({
-                "revision": revision, "valid": false, "messages": error.messages, "objects": null, "changes": [],
-                "command": "", "outlook": null, "denied": null, "forecast": null,
-            })
-            .into());
+            return Ok(DraftPreview {
+                revision,
+                messages: error.messages,
+                ..DraftPreview::default()
+            });
         }
     };
     let verdict = connection.with(|client| Ok(client.verify(&mut changeset)))?;
     let Changeset { cib, draft } = &changeset;
-    let (changes, outlook, denied) = if verdict.shape == 0 && !call.flag("check_only") {
+    let (changes, outlook, denied) = if verdict.shape == 0 && !request.check_only {
         let preview = connection.with(|client| client.preview_changeset(&changeset))?;
         let denied = objects::denial(&call.identity.user, cib, &preview.written);
         (preview.changes, Some(preview.outlook), denied)
@@ -117,29 +186,34 @@ pub fn preview(call: &Call) -> Result<Reply> {
         (diff::changes(&draft.start, &draft.now, &connection.settings.hidden), None, None)
     };
     let forecast = outlook.as_ref().map(|outlook| forecast::of(cib, outlook));
-    let command = equivalent(items(&call.body["edits"]), &changes);
-    Ok(json!({
-        "revision": revision, "valid": verdict.shape + verdict.other == 0, "messages": connection.messages,
-        "objects": objects::describe_all(&draft.now, connection.settings.hidden), "command": command,
-        "changes": changes, "outlook": outlook, "denied": denied, "forecast": forecast,
+    let changes = objects::changes(changes);
+    Ok(DraftPreview {
+        forecast,
+        revision,
+        valid: verdict.shape + verdict.other == 0,
+        messages: connection.messages,
+        objects: Some(objects::describe_all(&draft.now, connection.settings.hidden)),
+        command: equivalent(&request.commit.edits, &changes),
+        changes,
+        outlook,
+        denied,
     })
-    .into())
 }
 
-pub fn commit(call: &Call) -> Result<Reply> {
-    let within = call.body["confirm_within"].as_str();
+pub fn commit(call: &Call, request: CommitRequest) -> Result<Written> {
+    let within = request.confirm_within.as_deref();
     let trial = within.map(|time| revisions::confirmation_time(Some(time))).transpose()?;
     let mut connection = call.connect();
-    let (revision, changeset) = replay(&mut connection, call)?;
+    let (revision, changeset) = replay(&mut connection, &request)?;
     let mut changeset = changeset?;
-    forecast::check(call, || {
+    forecast::check(request.forecast.as_deref(), || {
         let preview = connection.with(|client| client.preview_changeset(&changeset))?;
         Ok(forecast::of(&changeset.cib, &preview.outlook))
     })?;
-    let (command, reason) = ("crm web: configure".into(), call.text("reason").into());
+    let (command, reason) = ("crm web: configure".into(), request.reason);
     let note = Note { command, reason, trial, ..Note::default() };
     let terms = Terms { expected: Some(revision), note };
-    connection.settings.force = call.flag("force");
+    connection.settings.force = request.force;
     connection.with(|client| client.commit_changeset(&mut changeset, &terms))?;
     Ok(written(connection))
 }

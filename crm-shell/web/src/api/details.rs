@@ -2,16 +2,70 @@
 
 use crm_client::access::Access;
 use crm_client::describe::result_text;
-use crm_client::predict::{Predictor, Snapshot};
-use crm_client::resources::{constraints, operations::recorded};
+use crm_client::predict::{Predictor, Snapshot, shapes};
+use crm_client::resources::{constraints, operations};
 use crm_core::cib::Element;
 use crm_core::model::status::{self, failures};
 use crm_core::redact::attribute_value;
 use crm_language::configuration::Configuration;
-use serde_json::{Value, json};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
-use super::{Call, Reply, name, objects};
+use super::objects::{self, ConfigObject};
+use super::{Call, name};
 use crate::error::{Error, Result};
+
+/// A recorded operation, with its result in words.
+#[derive(PartialEq, Serialize, JsonSchema)]
+struct Operation {
+    #[serde(flatten)]
+    recorded: operations::Operation,
+    result: String,
+    failed: bool,
+}
+
+#[derive(Clone, Copy, Serialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+enum AttributeScope {
+    Permanent,
+    Transient,
+    Utilization,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct Attribute {
+    node: String,
+    name: String,
+    value: String,
+    scope: AttributeScope,
+}
+
+#[derive(Deserialize, Serialize, JsonSchema)]
+struct ListedConstraint {
+    kind: String,
+    id: String,
+    text: String,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub struct ResourceDetails {
+    /// Null for an orphan.
+    object: Option<ConfigObject>,
+    #[schemars(with = "shapes::ResourceReport")]
+    why: Value,
+    explanation: String,
+    operations: Vec<Operation>,
+    fail_counts: Vec<Attribute>,
+    constraints: Vec<ListedConstraint>,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub struct NodeDetails {
+    explanation: String,
+    attributes: Vec<Attribute>,
+    operations: Vec<Operation>,
+}
 
 /// The explanation as text and as JSON.
 fn why(
@@ -30,14 +84,13 @@ fn why(
 }
 
 /// The recorded operations, newest first, with their results in words.
-fn operations(cib: &Element, resource: Option<&str>, node: Option<&str>) -> Vec<Value> {
-    let mut all: Vec<Value> = recorded(cib, resource, node).iter().map(|op| json!(op)).collect();
-    for op in &mut all {
-        let code =
-            op["exit_code"].as_i64().and_then(|code| code.try_into().ok()).unwrap_or_default();
-        let is_monitor = op["operation"] == "monitor";
-        let is_probe = is_monitor && op["interval_ms"] == 0;
-        let (result, failed) = match op["status"].as_i64().unwrap_or_default() {
+fn operations(cib: &Element, resource: Option<&str>, node: Option<&str>) -> Vec<Operation> {
+    let mut all = Vec::new();
+    for recorded in operations::recorded(cib, resource, node) {
+        let code = recorded.exit_code.unwrap_or_default();
+        let is_monitor = recorded.operation == "monitor";
+        let is_probe = is_monitor && recorded.interval_ms == 0;
+        let (result, failed) = match recorded.status.unwrap_or_default() {
             -1 => ("pending", false),
             1 => ("cancelled", false),
             2 => ("timed out", true),
@@ -47,35 +100,43 @@ fn operations(cib: &Element, resource: Option<&str>, node: Option<&str>) -> Vec<
             ),
             _ => (result_text(code), true),
         };
-        (op["result"], op["failed"]) = (result.into(), failed.into());
+        all.push(Operation { recorded, result: result.into(), failed });
     }
-    all.sort_by_key(|op| std::cmp::Reverse(op["time"].as_i64()));
+    all.sort_by_key(|op| std::cmp::Reverse(op.recorded.time));
     // The last failure is recorded twice while it is also the last operation.
     all.dedup();
     all
 }
 
 /// The permanent and transient attributes of the nodes whose name is `wanted`.
-fn attributes(cib: &Element, wanted: impl Fn(&str) -> bool) -> Vec<Value> {
+fn attributes(cib: &Element, wanted: impl Fn(&str) -> bool) -> Vec<Attribute> {
     let entries = cib.at(&["configuration", "nodes"]).into_iter().flat_map(Element::children);
-    let permanent = entries.filter_map(|entry| Some((entry.attr("uname")?, entry, "permanent")));
-    let transient = status::node_states(cib)
-        .filter_map(|state| Some((state.name()?, state.attribute_owner()?, "transient")));
+    let permanent =
+        entries.filter_map(|entry| Some((entry.attr("uname")?, entry, AttributeScope::Permanent)));
+    let transient = status::node_states(cib).filter_map(|state| {
+        Some((state.name()?, state.attribute_owner()?, AttributeScope::Transient))
+    });
     let mut all = Vec::new();
     for (node, owner, lifetime) in permanent.chain(transient).filter(|(node, ..)| wanted(node)) {
         for set in owner.children() {
-            let scope = if set.name() == "utilization" { "utilization" } else { lifetime };
+            let scope =
+                if set.name() == "utilization" { AttributeScope::Utilization } else { lifetime };
             for (name, value) in
                 set.children().filter_map(|pair| pair.attr("name").zip(pair.attr("value")))
             {
-                all.push(json!({ "node": node, "name": name, "value": attribute_value(name, value), "scope": scope }));
+                all.push(Attribute {
+                    node: node.into(),
+                    name: name.into(),
+                    value: attribute_value(name, value).into(),
+                    scope,
+                });
             }
         }
     }
     all
 }
 
-pub fn resource(call: &Call) -> Result<Reply> {
+pub fn resource(call: &Call) -> Result<ResourceDetails> {
     let name = name(call.parameter("name"))?;
     let mut connection = call.connect();
     let (cib, _) = connection.cib()?;
@@ -86,27 +147,29 @@ pub fn resource(call: &Call) -> Result<Reply> {
     let operations = operations(&cib, Some(name), None);
     let mut fail_counts = attributes(&cib, |_| true);
     fail_counts.retain(|attribute| {
-        let counted = attribute["name"].as_str().and_then(failures::Name::parse_count);
-        counted.is_some_and(|name| operations.iter().any(|op| op["resource"] == name.resource))
+        let counted = failures::Name::parse_count(&attribute.name);
+        counted
+            .is_some_and(|name| operations.iter().any(|op| op.recorded.resource == name.resource))
     });
     // An orphan has a history, but no configuration.
     let constraints = object.as_ref().map(|_| constraints(&configuration, name));
-    Ok(json!({
-        "object": object.map(|object| objects::describe(&configuration, &object, &style)),
-        "why": why, "explanation": explanation, "operations": operations, "fail_counts": fail_counts,
-        "constraints": constraints.unwrap_or_default(),
+    Ok(ResourceDetails {
+        object: object.map(|object| objects::describe(&configuration, &object, &style)),
+        why,
+        explanation,
+        operations,
+        fail_counts,
+        constraints: serde_json::from_value(constraints.unwrap_or_default().into())?,
     })
-    .into())
 }
 
-pub fn node(call: &Call) -> Result<Reply> {
+pub fn node(call: &Call) -> Result<NodeDetails> {
     let name = name(call.parameter("name"))?;
     let mut connection = call.connect();
     let (cib, _) = connection.cib()?;
-    Ok(json!({
-        "explanation": why(connection.access.as_mut(), &cib, name, true)?.0,
-        "attributes": attributes(&cib, |node| node == name),
-        "operations": operations(&cib, None, Some(name)),
+    Ok(NodeDetails {
+        explanation: why(connection.access.as_mut(), &cib, name, true)?.0,
+        attributes: attributes(&cib, |node| node == name),
+        operations: operations(&cib, None, Some(name)),
     })
-    .into())
 }

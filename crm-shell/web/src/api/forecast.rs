@@ -6,7 +6,6 @@ use crm_core::cib::Element;
 use crm_core::model::status;
 use serde_json::{Value, json};
 
-use super::Call;
 use crate::auth::digest;
 use crate::error::{Error, Result};
 
@@ -25,8 +24,8 @@ pub fn of(cib: &Element, outlook: &Outlook) -> String {
 }
 
 /// Refuses a request that names a forecast other than the current one.
-pub fn check(call: &Call, current: impl FnOnce() -> Result<String>) -> Result<()> {
-    match call.body["forecast"].as_str() {
+pub fn check(shown: Option<&str>, current: impl FnOnce() -> Result<String>) -> Result<()> {
+    match shown {
         Some(shown) if shown != current()? => Err(Error::conflict(
             "the state of the cluster has changed since the preview, so nothing was applied; review the new preview",
         )),

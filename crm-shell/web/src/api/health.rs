@@ -6,10 +6,11 @@ use axum::http::StatusCode;
 use crm_client::predict::as_it_is;
 use crm_core::model::instances::{State, state_on};
 use crm_core::scheduler::model::Cluster;
-use serde_json::json;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 
 use super::status::snapshot;
-use super::{Call, Reply};
+use super::{Call, Json};
 use crate::app::App;
 use crate::auth::users;
 use crate::error::Result;
@@ -20,12 +21,31 @@ const INACTIVE: &str = "the resource is not active on this node";
 /// Why a check has failed. Anybody can ask, so the reasons are fixed texts.
 type Check<T> = std::result::Result<T, &'static str>;
 
-fn verdict(check: Check<()>) -> Result<Reply> {
+#[derive(Serialize, JsonSchema)]
+pub struct Health {
+    healthy: bool,
+    reason: &'static str,
+}
+
+#[derive(Clone, Copy, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+enum HealthRole {
+    Started,
+    Promoted,
+    Unpromoted,
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct HealthQuery {
+    /// Without a role, what is promotable must be promoted.
+    role: Option<HealthRole>,
+}
+
+fn verdict(check: Check<()>) -> Result<Json<Health>> {
     let status = if check.is_ok() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
-    Ok(Reply {
-        status,
-        ..json!({ "healthy": check.is_ok(), "reason": check.err().unwrap_or("ok") }).into()
-    })
+    Ok(Json::new(&Health { healthy: check.is_ok(), reason: check.err().unwrap_or("ok") })?
+        .status(status))
 }
 
 fn quorate(app: &App) -> Check<Arc<Snapshot>> {
@@ -35,27 +55,27 @@ fn quorate(app: &App) -> Check<Arc<Snapshot>> {
     if snapshot.overview.quorate == Some(true) { Ok(snapshot) } else { Err("no quorum") }
 }
 
-pub fn node(call: &Call) -> Result<Reply> {
+pub fn node(call: &Call) -> Result<Json<Health>> {
     verdict(quorate(&call.app).map(drop))
 }
 
-pub fn resource(call: &Call) -> Result<Reply> {
+pub fn resource(call: &Call, query: HealthQuery) -> Result<Json<Health>> {
     verdict(quorate(&call.app).and_then(|snapshot| {
         let cluster = snapshot.instances.get_or_init(|| as_it_is(&snapshot.cib).ok());
         let (cluster, node) = cluster.as_ref().zip(snapshot.node.as_ref()).ok_or(INACTIVE)?;
-        is_active(cluster, node, call.parameter("name"), call.parameter("role"))
+        is_active(cluster, node, call.parameter("name"), query.role)
     }))
 }
 
 /// Without a role, what is promotable must be promoted.
-fn is_active(cluster: &Cluster, node: &str, name: &str, role: &str) -> Check<()> {
+fn is_active(cluster: &Cluster, node: &str, name: &str, role: Option<HealthRole>) -> Check<()> {
     let state = cluster.node_named(node).and_then(|node| state_on(cluster, name, node));
     let state = state.filter(|state| state.is_healthy()).ok_or(INACTIVE)?;
-    let has_role = match role.to_ascii_lowercase().as_str() {
-        "started" => true,
-        "promoted" => state == State::Promoted,
-        "unpromoted" => state == State::Unpromoted,
-        _ => state != State::Unpromoted,
+    let has_role = match role {
+        Some(HealthRole::Started) => true,
+        Some(HealthRole::Promoted) => state == State::Promoted,
+        Some(HealthRole::Unpromoted) => state == State::Unpromoted,
+        None => state != State::Unpromoted,
     };
     if has_role { Ok(()) } else { Err("the resource has another role on this node") }
 }
@@ -111,6 +131,7 @@ mod tests {
     /// The nodes whose check succeeds.
     fn healthy(cib: &Element, name: &str, role: &str) -> Vec<&'static str> {
         let cluster = as_it_is(cib).unwrap();
+        let role = serde_json::from_value(role.to_lowercase().into()).ok();
         NODES.into_iter().filter(|node| is_active(&cluster, node, name, role).is_ok()).collect()
     }
 

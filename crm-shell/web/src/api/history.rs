@@ -2,27 +2,140 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use crm_api::proto::EventQuery;
+use crm_api::proto::{Event, EventQuery};
 use crm_client::history::{History, Source};
 use crm_client::predict::Outlook;
-use crm_client::revisions::{self, Step};
-use serde_json::{Value, json};
+use crm_client::revisions::{self, Entry, Step};
+use crm_language::diff;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 
-use super::{Call, Reply};
+use super::Call;
+use super::objects::{self, Change};
 use crate::cluster::Cluster;
 use crate::error::{Error, Result};
 use crate::http::limits;
 
-pub fn revisions(call: &Call) -> Result<Reply> {
-    let all = call.connect().access.revisions(None)?.revisions;
-    Ok(all.iter().map(revisions::to_json).collect::<Value>().into())
+#[derive(Serialize, JsonSchema)]
+pub struct Revision {
+    #[serde(flatten)]
+    entry: Entry,
+    /// Absent in a list.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Vec<Change>")]
+    changes: Option<Vec<Change>>,
 }
 
-pub fn revision(call: &Call) -> Result<Reply> {
+/// Something that has happened in the cluster.
+#[derive(Serialize, JsonSchema)]
+struct ClusterEvent {
+    time_ms: u64,
+    kind: String,
+    text: String,
+    /// Counts the events of one node.
+    seq: u64,
+    /// 0 for none.
+    transition: u64,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    node: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    resource: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    action: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    input: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    detail: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    exit_code: Option<i32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    action_count: Option<u32>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    fenced: Vec<String>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    failed: bool,
+}
+
+impl From<Event> for ClusterEvent {
+    fn from(event: Event) -> ClusterEvent {
+        let Event {
+            time_ms,
+            kind,
+            text,
+            seq,
+            transition,
+            node,
+            resource,
+            action,
+            input,
+            detail,
+            exit_code,
+            action_count,
+            fenced,
+            failed,
+        } = event;
+        ClusterEvent {
+            time_ms,
+            kind,
+            text,
+            seq,
+            transition,
+            node,
+            resource,
+            action,
+            input,
+            detail,
+            exit_code,
+            action_count,
+            fenced,
+            failed,
+        }
+    }
+}
+
+/// In milliseconds of the epoch.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Period {
+    since_ms: Option<u64>,
+    until_ms: Option<u64>,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub struct Events {
+    now_ms: u128,
+    /// Older events in the period were left out.
+    truncated: bool,
+    /// Oldest first.
+    events: Vec<ClusterEvent>,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub struct Transition {
+    number: u64,
+    node: String,
+    begun_ms: u64,
+    ended_ms: Option<u64>,
+    end: String,
+    failed: bool,
+    actions: Vec<String>,
+    /// Null if another node keeps the scheduler's input; `note` then says which.
+    outlook: Option<Outlook>,
+    note: Option<String>,
+}
+
+pub fn revisions(call: &Call) -> Result<Vec<Revision>> {
+    let all = call.connect().access.revisions(None)?.revisions;
+    Ok(all.iter().map(|revision| Revision { entry: revision.into(), changes: None }).collect())
+}
+
+pub fn revision(call: &Call) -> Result<Revision> {
     let version = revisions::version(call.parameter("revision"))
         .ok_or_else(|| Error::not_found("a revision is a number"))?;
     let mut connection = call.connect();
-    Ok(Step::read(connection.access.as_mut(), version)?.to_json(&connection.settings.hidden).into())
+    let Step { revision, before, after } = Step::read(connection.access.as_mut(), version)?;
+    let changes = objects::changes(diff::changes(&before, &after, &connection.settings.hidden));
+    Ok(Revision { entry: Entry::from(&revision), changes: Some(changes) })
 }
 
 /// The history of the cluster, or of the report if one is shown.
@@ -34,9 +147,8 @@ fn history(call: &Call) -> History {
     history
 }
 
-pub fn events(call: &Call) -> Result<Reply> {
-    let [since, until] =
-        ["since_ms", "until_ms"].map(|name| call.parameter(name).parse::<u64>().ok());
+pub fn events(call: &Call, period: Period) -> Result<Events> {
+    let Period { since_ms: since, until_ms: until } = period;
     let (mut access, mut history) = (call.connect().access, history(call));
     let mut events = match call.app.cluster.is_live() {
         true => access.events(&EventQuery {
@@ -53,10 +165,14 @@ pub fn events(call: &Call) -> Result<Reply> {
     let excess = events.len().saturating_sub(limits::EVENTS as usize);
     events.drain(..excess);
     let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
-    Ok(json!({ "now_ms": now_ms, "truncated": excess > 0, "events": events }).into())
+    Ok(Events {
+        now_ms,
+        truncated: excess > 0,
+        events: events.into_iter().map(ClusterEvent::from).collect(),
+    })
 }
 
-pub fn transition(call: &Call) -> Result<Reply> {
+pub fn transition(call: &Call) -> Result<Transition> {
     let unknown =
         || Error::not_found(format!("transition {} is not known", call.parameter("number")));
     // Only a number: the history would also take the path of a file.
@@ -71,10 +187,15 @@ pub fn transition(call: &Call) -> Result<Reply> {
         let time = time.or(i64::try_from(found.begun_ms / 1000).ok()).unwrap_or_default();
         Ok(Outlook::of_input(&input, time)?)
     });
-    Ok(json!({
-        "number": number, "node": found.node, "begun_ms": found.begun_ms, "ended_ms": found.ended_ms,
-        "end": found.end, "failed": found.failed, "actions": found.actions,
-        "outlook": outlook.as_ref().ok(), "note": outlook.as_ref().err().map(|error| &error.text),
+    Ok(Transition {
+        number,
+        node: found.node,
+        begun_ms: found.begun_ms,
+        ended_ms: found.ended_ms,
+        end: found.end,
+        failed: found.failed,
+        actions: found.actions,
+        note: outlook.as_ref().err().map(|error| error.text.clone()),
+        outlook: outlook.ok(),
     })
-    .into())
 }

@@ -4,29 +4,31 @@ mod account;
 mod actions;
 mod assessment;
 mod catalog;
-mod configuration;
+pub mod configuration;
 mod details;
 mod forecast;
 mod health;
 mod history;
 mod objects;
 pub mod openapi;
+mod route;
 mod simulation;
 mod stacks;
 pub mod status;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
-use axum::body::Bytes;
-use axum::http::StatusCode;
-use serde_json::Value;
+use schemars::JsonSchema;
+use serde::Serialize;
 
 use crate::app::App;
 use crate::auth::{Credential, Identity};
 use crate::connection::Connection;
-use crate::error::{Error, Result};
+use crate::error::{Error, Message, Result};
+pub use route::{Json, Reply, Route};
+use route::{delete, get, post, query};
 
 /// Who may make a request, and which workers run it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,29 +52,18 @@ impl Class {
     }
 }
 
-/// A request whose parameters and body are valid for its route.
+/// Who makes a request, and the parameters in its path.
 pub struct Call {
     pub app: Arc<App>,
     pub identity: Identity,
     pub credential: Option<Credential>,
     pub address: IpAddr,
-    /// From the path and the query.
     pub parameters: BTreeMap<String, String>,
-    pub body: Value,
 }
 
 impl Call {
     fn parameter(&self, name: &str) -> &str {
         self.parameters.get(name).map_or("", String::as_str)
-    }
-
-    /// A string in the body; empty if it is absent.
-    fn text(&self, field: &str) -> &str {
-        self.body[field].as_str().unwrap_or_default()
-    }
-
-    fn flag(&self, field: &str) -> bool {
-        self.body[field] == true
     }
 
     fn connect(&self) -> Connection {
@@ -88,142 +79,67 @@ fn name(text: &str) -> Result<&str> {
     }
 }
 
-/// The items of an optional array.
-fn items(array: &Value) -> &[Value] {
-    array.as_array().map_or(&[], Vec::as_slice)
+#[derive(Default, Serialize, JsonSchema)]
+pub struct Done {
+    pub messages: Vec<Message>,
 }
 
-fn strings(array: &Value) -> Vec<String> {
-    items(array).iter().filter_map(Value::as_str).map(str::to_string).collect()
-}
-
-/// A JSON response.
-pub struct Reply {
-    pub status: StatusCode,
-    pub body: Bytes,
-    pub cookie: Option<String>,
-}
-
-impl From<Value> for Reply {
-    fn from(value: Value) -> Reply {
-        Reply { status: StatusCode::OK, body: value.to_string().into(), cookie: None }
-    }
+/// A change has been committed.
+#[derive(Serialize, JsonSchema)]
+pub struct Written {
+    /// It was read after the write, and is null if the daemon did not answer then.
+    revision: Option<String>,
+    messages: Vec<Message>,
 }
 
 /// The response to a write. The write has succeeded even if the new revision cannot be read.
-fn written(mut connection: Connection) -> Reply {
+fn written(mut connection: Connection) -> Written {
     let revision = connection.cib().ok().map(|(_, revision)| revision);
-    serde_json::json!({ "revision": revision, "messages": connection.messages }).into()
-}
-
-type Handler = fn(&Call) -> Result<Reply>;
-
-/// An operation. Types are expressions over the declarations in `api.d.ts`.
-pub struct Route {
-    pub method: &'static str,
-    pub path: &'static str,
-    pub class: Class,
-    pub query: &'static [(&'static str, &'static str)],
-    pub request: Option<&'static str>,
-    pub response: &'static str,
-    /// Pages of other origins may call it.
-    pub cross_origin: bool,
-    pub handler: Handler,
-    pub summary: &'static str,
-}
-
-/// A GET that needs a login, until the methods below change that.
-const fn route(
-    path: &'static str,
-    response: &'static str,
-    handler: Handler,
-    summary: &'static str,
-) -> Route {
-    let class = Class::Read;
-    Route {
-        method: "GET",
-        path,
-        class,
-        query: &[],
-        request: None,
-        response,
-        cross_origin: false,
-        handler,
-        summary,
-    }
-}
-
-impl Route {
-    const fn post(self, request: &'static str) -> Route {
-        Route { method: "POST", request: Some(request), ..self }
-    }
-
-    const fn delete(self) -> Route {
-        Route { method: "DELETE", ..self }
-    }
-
-    const fn class(self, class: Class) -> Route {
-        Route { class, ..self }
-    }
-
-    const fn query(self, query: &'static [(&'static str, &'static str)]) -> Route {
-        Route { query, ..self }
-    }
-
-    const fn cross_origin(self) -> Route {
-        Route { cross_origin: true, ..self }
-    }
+    Written { revision, messages: connection.messages }
 }
 
 #[rustfmt::skip]
-pub const ROUTES: &[Route] = &[
-    route("/health", "Health", health::node, "Whether this node is a member of a partition with quorum")
+pub static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| vec![
+    get("/health", health::node, "Whether this node is a member of a partition with quorum")
         .class(Class::Public).cross_origin(),
-    route("/resources/{name}/health", "Health", health::resource, "Whether a resource is active on this node")
-        .class(Class::Public).query(&[("role", r#""started" | "promoted" | "unpromoted" | "Started" | "Promoted" | "Unpromoted""#)]),
-    route("/api/v1/openapi.json", "unknown", |_| Ok(openapi::document().into()), "This document").class(Class::Public),
+    query("/resources/{name}/health", health::resource, "Whether a resource is active on this node")
+        .class(Class::Public),
+    get("/api/v1/openapi.json", openapi::serve, "This document").class(Class::Public),
 
-    route("/api/v1/session", "Session", account::log_in, "Log in").post("LoginRequest").class(Class::Login),
-    route("/api/v1/session", "Session", account::session, "The current user"),
-    route("/api/v1/session", "Done", account::log_out, "Log out").delete().class(Class::Account),
-    route("/api/v1/tokens", "Token[]", account::tokens, "List API tokens"),
-    route("/api/v1/tokens", "NewToken", account::create_token, "Create an API token")
-        .post("TokenRequest").class(Class::Account),
-    route("/api/v1/tokens/{name}", "Done", account::revoke_token, "Revoke an API token").delete().class(Class::Account),
+    post("/api/v1/session", account::log_in, "Log in").class(Class::Login),
+    get("/api/v1/session", account::session, "The current user"),
+    delete("/api/v1/session", account::log_out, "Log out").class(Class::Account),
+    get("/api/v1/tokens", account::tokens, "List API tokens"),
+    post("/api/v1/tokens", account::create_token, "Create an API token").class(Class::Account),
+    delete("/api/v1/tokens/{name}", account::revoke_token, "Revoke an API token").class(Class::Account),
 
-    route("/api/v1/overview", "Overview", status::overview, "Problems, nodes and resources"),
-    route("/api/v1/summary", "Summary", status::summary, "Counts and problems").cross_origin(),
-    route("/api/v1/stream", "string", |_| Ok(Value::Null.into()), "Server-sent events that announce changes")
-        .class(Class::Stream),
-    route("/api/v1/resources/{name}", "ResourceDetails", details::resource, "A resource's placement and history"),
-    route("/api/v1/nodes/{name}", "NodeDetails", details::node, "A node's state, attributes and history"),
+    get("/api/v1/overview", status::overview, "Problems, nodes and resources"),
+    get("/api/v1/summary", status::summary, "Counts and problems").cross_origin(),
+    get("/api/v1/stream", |_| Ok(String::new()), "Server-sent events that announce changes").class(Class::Stream),
+    get("/api/v1/resources/{name}", details::resource, "A resource's placement and history"),
+    get("/api/v1/nodes/{name}", details::node, "A node's state, attributes and history"),
 
-    route("/api/v1/actions/preview", "ActionPreview", actions::preview, "Preview an action").post("ActionRequest"),
-    route("/api/v1/actions", "Written", actions::apply, "Carry out an action").post("ActionRequest").class(Class::Write),
-    route("/api/v1/simulations", "Outlook", simulation::simulate, "Simulate failures").post("SimulationRequest"),
-    route("/api/v1/assessments", "Assessment", assessment::assess, "Find single points of failure").post("AssessmentRequest"),
+    post("/api/v1/actions/preview", actions::preview, "Preview an action"),
+    post("/api/v1/actions", actions::apply, "Carry out an action").class(Class::Write),
+    post("/api/v1/simulations", simulation::simulate, "Simulate failures"),
+    post("/api/v1/assessments", assessment::assess, "Find single points of failure"),
 
-    route("/api/v1/configuration", "Configuration", configuration::show, "All objects of the configuration"),
-    route("/api/v1/configuration/preview", "DraftPreview", configuration::preview, "Check and preview edits")
-        .post("DraftRequest"),
-    route("/api/v1/configuration", "Written", configuration::commit, "Commit edits")
-        .post("CommitRequest").class(Class::Write),
-    route("/api/v1/catalog", "Catalog", catalog::list, "Agents, properties, meta attributes and wizards"),
-    route("/api/v1/agents/{name}", "Agent", catalog::agent, "An agent's metadata"),
-    route("/api/v1/wizards/{name}", "Wizard", catalog::wizard, "A wizard's parameters"),
-    route("/api/v1/wizards/{name}", "WizardResult", catalog::expand, "Expand a wizard").post("WizardRequest"),
+    get("/api/v1/configuration", configuration::show, "All objects of the configuration"),
+    post("/api/v1/configuration/preview", configuration::preview, "Check and preview edits"),
+    post("/api/v1/configuration", configuration::commit, "Commit edits").class(Class::Write),
+    get("/api/v1/catalog", catalog::list, "Agents, properties, meta attributes and wizards"),
+    get("/api/v1/agents/{name}", catalog::agent, "An agent's metadata"),
+    get("/api/v1/wizards/{name}", catalog::wizard, "A wizard's parameters"),
+    post("/api/v1/wizards/{name}", catalog::expand, "Expand a wizard"),
 
-    route("/api/v1/revisions", "Revision[]", history::revisions, "The commit history, newest first"),
-    route("/api/v1/revisions/{revision}", "Revision", history::revision, "A commit with its changes"),
-    route("/api/v1/events", "Events", history::events, "Past events")
-        .query(&[("since_ms", "Count"), ("until_ms", "Count")]),
-    route("/api/v1/transitions/{number}", "Transition", history::transition, "A past transition and its reasons"),
+    get("/api/v1/revisions", history::revisions, "The commit history, newest first"),
+    get("/api/v1/revisions/{revision}", history::revision, "A commit with its changes"),
+    query("/api/v1/events", history::events, "Past events"),
+    get("/api/v1/transitions/{number}", history::transition, "A past transition and its reasons"),
 
-    route("/api/v1/stacks", "Stacks", stacks::local, "LVS and DRBD on this node"),
-    route("/api/v1/stacks/query", "StackReport[]", stacks::query, "LVS or DRBD on other nodes, as a remote command")
-        .post("StackRequest").class(Class::Write),
+    get("/api/v1/stacks", stacks::local, "LVS and DRBD on this node"),
+    post("/api/v1/stacks/query", stacks::query, "LVS or DRBD on other nodes, as a remote command").class(Class::Write),
 
-    route("/api/v1/demo", "Demo", simulation::demo, "The machines and the client of 'crm demo'"),
-    route("/api/v1/demo", "Demo", simulation::fault, "Inject a fault in 'crm demo'")
-        .post("FaultRequest").class(Class::Write),
-];
+    get("/api/v1/demo", simulation::demo, "The machines and the client of 'crm demo'"),
+    post("/api/v1/demo", simulation::fault, "Inject a fault in 'crm demo'").class(Class::Write),
+]);

@@ -1,14 +1,21 @@
-//! The OpenAPI document, generated from the routes and the declared types.
+//! The OpenAPI document, generated from the routes and the types of their handlers.
 
-use serde_json::{Value, json};
+use std::sync::LazyLock;
 
-use super::{Class, ROUTES, Route};
-use crate::schema::{self, SCHEMAS};
+use axum::body::Bytes;
+use serde_json::{Map, Value, json};
 
-pub fn document() -> Value {
+use super::{Call, Class, Json, ROUTES, Route};
+use crate::error::{Failure, Result};
+use crate::schema::Shape;
+
+const JSON: &str = "application/json";
+
+pub static DOCUMENT: LazyLock<Value> = LazyLock::new(|| {
+    let mut named = Shape::response::<Failure>().named;
     let mut paths = json!({});
-    for route in ROUTES {
-        paths[route.path][route.method.to_lowercase()] = operation(route);
+    for route in ROUTES.iter() {
+        paths[route.path][route.method.to_lowercase()] = operation(route, &mut named);
     }
     json!({
         "openapi": "3.1.0",
@@ -16,27 +23,41 @@ pub fn document() -> Value {
         "paths": paths,
         "security": [{ "token": [] }],
         "components": {
-            "schemas": *SCHEMAS,
+            "schemas": named,
             "securitySchemes": { "token": { "type": "http", "scheme": "bearer" } },
         },
     })
+});
+
+pub fn serve(_: &Call) -> Result<Json<Value>> {
+    static TEXT: LazyLock<Bytes> = LazyLock::new(|| DOCUMENT.to_string().into());
+    Ok(Json::rendered(TEXT.clone()))
 }
 
-fn content(description: &str, media_type: &str, kind: &str) -> Value {
-    json!({ "description": description, "content": { media_type: { "schema": schema::of(kind) } } })
+fn content(description: &str, media_type: &str, schema: &Value) -> Value {
+    json!({ "description": description, "content": { media_type: { "schema": schema } } })
 }
 
-fn operation(route: &Route) -> Value {
-    const JSON: &str = "application/json";
+fn parameters(route: &Route) -> Vec<Value> {
     let in_path =
         route.path.split('/').filter_map(|part| part.strip_prefix('{')?.strip_suffix('}'));
-    let in_path = in_path.map(|name| json!({ "name": name, "in": "path", "required": true, "schema": schema::of("string") }));
-    let in_query = route
-        .query
-        .iter()
-        .map(|(name, kind)| json!({ "name": name, "in": "query", "schema": schema::of(kind) }));
+    let in_path = in_path.map(|name| json!({ "name": name, "in": "path", "required": true, "schema": { "type": "string" } }));
+    let query = route.query.get();
+    let in_query = query.schema["properties"].as_object().into_iter().flat_map(Map::keys);
+    let in_query = in_query
+        .map(|name| json!({ "name": name, "in": "query", "schema": query.parameter(name) }));
+    in_path.chain(in_query).collect()
+}
+
+/// Describes a route, and adds the types that it refers to to `named`.
+fn operation(route: &Route, named: &mut Map<String, Value>) -> Value {
+    let (request, response) = (route.request.as_ref().map(|lazy| lazy.get()), (route.response)());
+    for shape in [route.query.get(), &response].into_iter().chain(request) {
+        named.extend(shape.named.clone());
+    }
     let media_type = if route.class == Class::Stream { "text/event-stream" } else { JSON };
-    let mut responses = json!({ "200": content("Success", media_type, route.response) });
+    let mut responses = json!({ "200": content("Success", media_type, &response.schema) });
+    let failure = json!({ "$ref": "#/components/schemas/Failure" });
     let (has_body, is_private) = (route.request.is_some(), route.class != Class::Public);
     for (status, applies, description) in [
         ("400", true, "The request does not match this document"),
@@ -56,11 +77,12 @@ fn operation(route: &Route) -> Value {
         ("503", true, "The daemon is unavailable, or the server is busy"),
     ] {
         if applies {
-            responses[status] = content(description, JSON, "Failure");
+            responses[status] = content(description, JSON, &failure);
         }
     }
-    if route.response == "Health" {
-        responses["503"] = content("Not healthy, or the server is busy", JSON, "Health | Failure");
+    if route.path.ends_with("/health") {
+        let either = json!({ "anyOf": [response.schema, failure] });
+        responses["503"] = content("Not healthy, or the server is busy", JSON, &either);
     }
     let words = route.path.trim_start_matches("/api/v1").split(|c: char| !c.is_ascii_alphabetic());
     let id = words
@@ -69,15 +91,33 @@ fn operation(route: &Route) -> Value {
     let mut operation = json!({
         "operationId": id,
         "summary": route.summary,
-        "parameters": in_path.chain(in_query).collect::<Vec<_>>(),
+        "parameters": parameters(route),
         "responses": responses,
     });
-    if let Some(kind) = route.request {
+    if let Some(request) = request {
         operation["requestBody"] =
-            json!({ "required": true, "content": { JSON: { "schema": schema::of(kind) } } });
+            json!({ "required": true, "content": { JSON: { "schema": request.schema } } });
     }
     if route.class.is_public() {
         operation["security"] = json!([]);
     }
     operation
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The document has one schema for each name, and a generated client one class.
+    #[test]
+    fn a_name_means_one_type_in_all_requests_and_responses() {
+        for route in ROUTES.iter() {
+            let (request, response) = (route.request.as_ref().map(|l| l.get()), (route.response)());
+            let shapes = [route.query.get(), &response].into_iter().chain(request);
+            for (name, schema) in shapes.flat_map(|shape| &shape.named) {
+                assert_eq!(&DOCUMENT["components"]["schemas"][name], schema, "{name}");
+                assert!(!name.ends_with(|c: char| c.is_ascii_digit()), "{name} names two types");
+            }
+        }
+    }
 }

@@ -2,45 +2,90 @@
 
 use std::time::Duration;
 
-use crm_client::predict::{Fault, Predictor, Question, Snapshot};
-use crm_lab::console::Controls;
+use crm_client::predict::{Fault, Outlook, Predictor, Question, Snapshot};
+use crm_lab::console::{self, Controls};
 use crm_language::configuration::Configuration;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::{Call, Reply, items, strings};
+use super::Call;
 use crate::cluster::Cluster;
 use crate::error::{Error, Result};
 
-pub fn simulate(call: &Call) -> Result<Reply> {
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct FailureRequest {
+    resource: String,
+    node: String,
+}
+
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct SimulationRequest {
+    nodes_fail: Vec<String>,
+    nodes_up: Vec<String>,
+    failures: Vec<FailureRequest>,
+    quorum_loss: bool,
+}
+
+#[derive(Deserialize, Serialize, JsonSchema)]
+struct DemoMachine {
+    name: String,
+    powered: bool,
+    connected: bool,
+}
+
+/// A period in which the demo's client got the same answer to every request.
+#[derive(Deserialize, Serialize, JsonSchema)]
+struct DemoSpan {
+    age_ms: u64,
+    duration_ms: u64,
+    /// Null if the requests failed.
+    page: Option<String>,
+}
+
+/// The demo's machines, and what its client saw in the last minute.
+#[derive(Serialize, JsonSchema)]
+pub struct Demo {
+    machines: Vec<DemoMachine>,
+    client: Vec<DemoSpan>,
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct FaultRequest {
+    node: String,
+    #[schemars(with = "String", extend("enum" = ["pull-cable", "plug-cable", "crash", "power-on"]))]
+    fault: console::Fault,
+}
+
+pub fn simulate(call: &Call, request: SimulationRequest) -> Result<Outlook> {
     let mut connection = call.connect();
     let cib = Snapshot::new(connection.cib()?.0);
     let configuration = Configuration::new(&cib);
-    let (failing, nodes_up) = (strings(&call.body["nodes_fail"]), strings(&call.body["nodes_up"]));
+    let SimulationRequest { nodes_fail: failing, nodes_up, failures, quorum_loss } = request;
     let mut nodes = [failing.clone(), nodes_up.clone()].concat();
     let mut faults: Vec<Fault> = failing.into_iter().map(|node| Fault::Node { node }).collect();
-    faults.extend(call.flag("quorum_loss").then_some(Fault::Quorum));
-    let failures = items(&call.body["failures"]);
+    faults.extend(quorum_loss.then_some(Fault::Quorum));
     if nodes.len() + failures.len() > crate::http::limits::FAULTS {
         return Err(Error::invalid("too many simulated failures"));
     }
-    for item in failures {
-        let [resource, node] =
-            ["resource", "node"].map(|field| item[field].as_str().unwrap_or_default());
+    for FailureRequest { resource, node } in failures {
         if configuration
-            .find_resource(resource)
+            .find_resource(&resource)
             .is_none_or(|o| o.kind != crm_language::Kind::Primitive)
         {
             return Err(Error::not_found(format!("there is no primitive resource {resource}")));
         }
-        faults.push(Fault::Resource { resource: resource.into(), node: node.into() });
-        nodes.push(node.into());
+        faults.push(Fault::Resource { resource, node: node.clone() });
+        nodes.push(node);
     }
     if let Some(node) = nodes.iter().find(|node| !configuration.has_node(node)) {
         return Err(Error::not_found(format!("there is no node {node}")));
     }
     let predictor = Predictor::new(connection.access.as_mut(), &cib)?;
-    let outlook = predictor.events(&Question { nodes_up, faults, ..Question::default() })?;
-    Ok(serde_json::to_value(outlook)?.into())
+    Ok(predictor.events(&Question { nodes_up, faults, ..Question::default() })?)
 }
 
 fn controls(call: &Call) -> Result<&Controls> {
@@ -50,13 +95,15 @@ fn controls(call: &Call) -> Result<&Controls> {
     }
 }
 
-pub fn demo(call: &Call) -> Result<Reply> {
+pub fn demo(call: &Call) -> Result<Demo> {
     let controls = controls(call)?;
-    Ok(json!({ "machines": controls.machines(), "client": controls.client(Duration::from_secs(60)) }).into())
+    Ok(Demo {
+        machines: serde_json::from_value(json!(controls.machines()))?,
+        client: serde_json::from_value(json!(controls.client(Duration::from_secs(60))))?,
+    })
 }
 
-pub fn fault(call: &Call) -> Result<Reply> {
-    let fault = serde_json::from_value(call.body["fault"].clone())?;
-    controls(call)?.apply(call.text("node"), fault).map_err(Error::invalid)?;
+pub fn fault(call: &Call, request: FaultRequest) -> Result<Demo> {
+    controls(call)?.apply(&request.node, request.fault).map_err(Error::invalid)?;
     demo(call)
 }

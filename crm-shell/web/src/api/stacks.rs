@@ -7,12 +7,87 @@ use crm_core::cib::Element;
 use crm_core::rules::Moment;
 use crm_core::scheduler::{self, Input};
 use crm_language::configuration::Configuration;
-use serde_json::{Value, json};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
 
-use super::{Call, Reply, strings};
+use super::Call;
 use crate::cluster::Cluster;
 use crate::drbd;
 use crate::error::{Error, Result};
+
+#[derive(Deserialize, Serialize, JsonSchema)]
+struct RealServer {
+    server: String,
+    state: Option<String>,
+    reason: Option<String>,
+    seconds: Option<u64>,
+    weight: Option<u32>,
+    active: u32,
+    inactive: u32,
+    connections: u64,
+    connections_per_second: u64,
+}
+
+#[derive(Deserialize, Serialize, JsonSchema)]
+struct VirtualService {
+    service: String,
+    director: Option<String>,
+    scheduler: Option<String>,
+    persistent: Option<u32>,
+    fallback: Option<String>,
+    connections: u64,
+    connections_per_second: u64,
+    bytes_in_per_second: u64,
+    bytes_out_per_second: u64,
+    servers: Vec<RealServer>,
+}
+
+#[derive(Deserialize, Serialize, JsonSchema)]
+struct Director {
+    name: String,
+    role: String,
+    file: Option<String>,
+    problem: Option<String>,
+}
+
+/// The output of `crm lvs --json`.
+#[derive(Deserialize, Serialize, JsonSchema)]
+struct Lvs {
+    directors: Vec<Director>,
+    services: Vec<VirtualService>,
+}
+
+/// What one node's kernel reports.
+#[derive(Serialize, JsonSchema)]
+pub struct StackReport {
+    node: String,
+    lvs: Option<Lvs>,
+    drbd: Vec<drbd::Volume>,
+    errors: Vec<String>,
+}
+
+/// The configured directors and DRBD resources, and the report of the node that answered.
+#[derive(Serialize, JsonSchema)]
+pub struct Stacks {
+    directors: Vec<String>,
+    drbd: Vec<String>,
+    local: Option<StackReport>,
+}
+
+#[derive(PartialEq, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+enum StackName {
+    Lvs,
+    Drbd,
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct StackRequest {
+    stack: StackName,
+    nodes: Vec<String>,
+}
 
 /// The ids of the primitives with one of these agent types.
 fn primitives(configuration: &Configuration, types: &[&str]) -> Vec<String> {
@@ -50,13 +125,13 @@ fn named(mut volumes: Vec<drbd::Volume>, node: &str, cib: &Element) -> Vec<drbd:
 }
 
 /// A user gets the kernel's view of a stack only if the ACLs show one of its resources.
-pub fn local(call: &Call) -> Result<Reply> {
+pub fn local(call: &Call) -> Result<Stacks> {
     let mut connection = call.connect();
     let cib = connection.cib()?.0;
     let configuration = Configuration::new(&cib);
     let directors = primitives(&configuration, &["ipvs", "ldirectord"]);
     let disks = primitives(&configuration, &["drbd"]);
-    let mut report = Value::Null;
+    let mut report = None;
     if matches!(call.app.cluster, Cluster::Daemon(_)) {
         let mut errors = Vec::new();
         let lvs = (!directors.is_empty() && crm_lvs::command::has_director())
@@ -67,15 +142,20 @@ pub fn local(call: &Call) -> Result<Reply> {
             .and_then(|v| v.map_err(|error| errors.push(error)).ok());
         let node = connection.access.state(None)?.local_node;
         let volumes = named(volumes.unwrap_or_default(), &node, &cib);
-        report = json!({ "node": node, "lvs": lvs, "drbd": volumes, "errors": errors });
+        report = Some(StackReport {
+            node,
+            lvs: serde_json::from_value(json!(lvs))?,
+            drbd: volumes,
+            errors,
+        });
     }
-    Ok(json!({ "directors": directors, "drbd": disks, "local": report }).into())
+    Ok(Stacks { directors, drbd: disks, local: report })
 }
 
 /// Runs a fixed command through the daemons, which authorize and record it as they do `crm cluster run`.
-pub fn query(call: &Call) -> Result<Reply> {
-    let is_lvs = call.text("stack") == "lvs";
-    let nodes = strings(&call.body["nodes"]);
+pub fn query(call: &Call, request: StackRequest) -> Result<Vec<StackReport>> {
+    let is_lvs = request.stack == StackName::Lvs;
+    let nodes = request.nodes;
     if nodes.is_empty() {
         return Err(Error::invalid("name at least one node"));
     }
@@ -86,12 +166,12 @@ pub fn query(call: &Call) -> Result<Reply> {
     let cib = connection.access.cib()?;
     let reports = answers.into_iter().map(|answer| {
         let text = String::from_utf8_lossy(&answer.content);
-        let lvs = serde_json::from_str::<Value>(&text).ok().filter(|_| is_lvs);
+        let lvs = serde_json::from_str::<Lvs>(&text).ok().filter(|_| is_lvs);
         let failed = !answer.trouble.is_empty() || is_lvs && lvs.is_none();
         let errors =
             Vec::from_iter(failed.then(|| format!("{} {text}", answer.trouble).trim().to_string()));
         let volumes = named(drbd::volumes(&text), &answer.node, &cib);
-        json!({ "node": answer.node, "lvs": lvs, "drbd": volumes, "errors": errors })
+        StackReport { node: answer.node, lvs, drbd: volumes, errors }
     });
-    Ok(reports.collect::<Value>().into())
+    Ok(reports.collect())
 }

@@ -4,19 +4,63 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
-use axum::http::StatusCode;
 use crm_api::proto::StateReply;
-use crm_client::overview::{self, Overview};
+use crm_client::overview;
+use crm_client::problems::Problem;
 use crm_client::revisions;
 use crm_core::cib::Element;
 use crm_language::is_member;
-use serde_json::{Value, json};
+use schemars::JsonSchema;
+use serde::Serialize;
 
-use super::{Call, Reply};
+use super::{Call, Json};
 use crate::app::App;
 use crate::connection::Connection;
 use crate::error::Result;
 use crate::overviews::Snapshot;
+
+/// The output of `crm --json status`, and what the console needs besides.
+#[derive(Serialize, JsonSchema)]
+pub struct Overview {
+    #[serde(flatten)]
+    status: overview::Overview,
+    /// What writes must name.
+    revision: String,
+    /// The node that answered.
+    node: Option<String>,
+    /// The clone or bundle that each cloned resource is in.
+    inside: BTreeMap<String, String>,
+    links: Vec<Link>,
+    unconfirmed: Vec<Unconfirmed>,
+}
+
+/// A link from the node that answered to another.
+#[derive(Serialize, JsonSchema)]
+struct Link {
+    node: String,
+    link: usize,
+    up: bool,
+    round_trip_ms: Option<f64>,
+}
+
+/// A commit that awaits its confirmation.
+#[derive(Serialize, JsonSchema)]
+struct Unconfirmed {
+    revision: String,
+    author: String,
+    left_ms: u64,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub struct Summary {
+    cluster: String,
+    quorate: Option<bool>,
+    nodes: usize,
+    nodes_available: usize,
+    resources: usize,
+    resources_running: usize,
+    troubles: Vec<Problem>,
+}
 
 pub(super) fn snapshot(app: &App, user: &str) -> Result<Arc<Snapshot>> {
     app.overviews.get(user, app.changes.sequence(), || take(app, user))
@@ -26,35 +70,38 @@ fn take(app: &App, user: &str) -> Result<Snapshot> {
     let sequence = app.changes.sequence();
     let mut connection = Connection::new(app, user);
     let (cib, revision) = connection.cib()?;
-    let overview = overview::take(connection.access.as_mut(), &cib)?;
+    let status = overview::take(connection.access.as_mut(), &cib)?;
     let state = connection.access.state(None).ok();
-    let node = state.as_ref().map(|state| state.local_node.clone());
-    let inside = cloned_resources(&cib);
-    let mut body = serde_json::to_value(&overview)?;
-    body["revision"] = revision.into();
-    body["node"] = json!(node);
-    body["inside"] = json!(inside);
-    body["links"] = state.iter().flat_map(links).collect();
-    body["unconfirmed"] = (state.iter().flat_map(|state| &state.trials))
-        .map(|t| json!({ "revision": revisions::number(t.version), "author": t.author, "left_ms": t.left_ms }))
-        .collect();
+    let unconfirmed = state.iter().flat_map(|state| &state.trials).map(|t| Unconfirmed {
+        revision: revisions::number(t.version),
+        author: t.author.clone(),
+        left_ms: t.left_ms,
+    });
+    let whole = Overview {
+        status,
+        revision,
+        node: state.as_ref().map(|state| state.local_node.clone()),
+        inside: cloned_resources(&cib),
+        links: state.iter().flat_map(links).collect(),
+        unconfirmed: unconfirmed.collect(),
+    };
     Ok(Snapshot {
         sequence,
         taken: Instant::now(),
-        overview,
+        body: serde_json::to_vec(&whole)?.into(),
+        overview: whole.status,
         cib,
         instances: OnceLock::new(),
-        node,
-        body: body.to_string().into(),
+        node: whole.node,
     })
 }
 
-fn links(state: &StateReply) -> Vec<Value> {
+fn links(state: &StateReply) -> Vec<Link> {
     let mut all = Vec::new();
     for peer in state.ring.iter().flat_map(|ring| &ring.peers) {
         for (number, link) in peer.links.iter().enumerate() {
             let round_trip_ms = link.round_trip_us.map(|us| us as f64 / 1000.0);
-            all.push(json!({ "node": peer.name, "link": number, "up": link.up, "round_trip_ms": round_trip_ms }));
+            all.push(Link { node: peer.name.clone(), link: number, up: link.up, round_trip_ms });
         }
     }
     all
@@ -73,20 +120,22 @@ fn cloned_resources(cib: &Element) -> BTreeMap<String, String> {
     all
 }
 
-pub fn overview(call: &Call) -> Result<Reply> {
-    let body = snapshot(&call.app, &call.identity.user)?.body.clone();
-    Ok(Reply { status: StatusCode::OK, body, cookie: None })
+pub fn overview(call: &Call) -> Result<Json<Overview>> {
+    Ok(Json::rendered(snapshot(&call.app, &call.identity.user)?.body.clone()))
 }
 
-pub fn summary(call: &Call) -> Result<Reply> {
+pub fn summary(call: &Call) -> Result<Summary> {
     let snapshot = snapshot(&call.app, &call.identity.user)?;
-    let Overview { cluster, quorate, nodes, resources, troubles, .. } = &snapshot.overview;
+    let overview::Overview { cluster, quorate, nodes, resources, troubles, .. } =
+        &snapshot.overview;
     let resources = || resources.iter().filter(|row| row.kind != "group");
-    Ok(json!({
-        "cluster": cluster, "quorate": quorate, "troubles": troubles,
-        "nodes": nodes.len(), "nodes_available": nodes.iter().filter(|node| node.available).count(),
-        "resources": resources().count(),
-        "resources_running": resources().filter(|row| !row.places.is_empty() && !row.trouble).count(),
+    Ok(Summary {
+        cluster: cluster.clone(),
+        quorate: *quorate,
+        nodes: nodes.len(),
+        nodes_available: nodes.iter().filter(|node| node.available).count(),
+        resources: resources().count(),
+        resources_running: resources().filter(|row| !row.places.is_empty() && !row.trouble).count(),
+        troubles: troubles.clone(),
     })
-    .into())
 }

@@ -17,16 +17,14 @@ use axum::http::request::Parts;
 use axum::http::{HeaderValue, Method, StatusCode, header};
 use axum::response::Response;
 use axum::routing::any;
-use percent_encoding::percent_decode_str;
-use serde_json::{Value, json};
+use serde_json::json;
 use tokio::time::timeout;
 
 use crate::api::{Call, Class, ROUTES, Reply, Route};
 use crate::app::App;
 use crate::auth::{Credential, Identity, digest, users};
 use crate::cluster::Cluster;
-use crate::error::{Error, Result};
-use crate::schema;
+use crate::error::{Error, Failure, Result};
 
 const JSON: &str = "application/json";
 
@@ -94,7 +92,7 @@ fn response(status: StatusCode, content_type: &str, body: Body) -> Response {
 }
 
 fn failure(error: Error) -> Response {
-    let body = json!({ "error": error.text, "messages": error.messages }).to_string();
+    let body = json!(Failure::from(&error)).to_string();
     let mut response = response(error.status, JSON, body.into());
     if error.status == StatusCode::UNAUTHORIZED {
         set(&mut response, "www-authenticate", "Bearer");
@@ -142,27 +140,11 @@ fn authorize(
     Ok(identity)
 }
 
-async fn parameters(route: &Route, parts: &mut Parts) -> Result<BTreeMap<String, String>> {
+async fn parameters(parts: &mut Parts) -> Result<BTreeMap<String, String>> {
     let path = RawPathParams::from_request_parts(parts, &())
         .await
         .map_err(|e| bad_request(e.body_text()))?;
-    let mut all: BTreeMap<String, String> =
-        path.iter().map(|(name, value)| (name.into(), value.into())).collect();
-    for pair in parts.uri.query().unwrap_or_default().split('&').filter(|pair| !pair.is_empty()) {
-        let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-        let value = percent_decode_str(value).decode_utf8_lossy().into_owned();
-        let (_, kind) = route
-            .query
-            .iter()
-            .find(|(known, _)| *known == name)
-            .ok_or_else(|| bad_request(format!("unknown query parameter {name}")))?;
-        let typed = value.parse::<u64>().map_or_else(|_| json!(value), Value::from);
-        schema::validate(&schema::of(kind), &typed, name).map_err(bad_request)?;
-        if all.insert(name.into(), value).is_some() {
-            return Err(bad_request(format!("the query parameter {name} is repeated")));
-        }
-    }
-    Ok(all)
+    Ok(path.iter().map(|(name, value)| (name.into(), value.into())).collect())
 }
 
 async fn read_body(route: &Route, parts: &Parts, body: Body) -> Result<Bytes> {
@@ -192,7 +174,7 @@ async fn dispatch(
 ) -> Result<Response> {
     let credential = Credential::of(app, &parts.headers);
     let identity = authorize(app, route, &parts, credential.as_ref())?;
-    let parameters = parameters(route, &mut parts).await?;
+    let parameters = parameters(&mut parts).await?;
     let _queued = (!route.class.is_public())
         .then(|| app.queue.try_acquire())
         .transpose()
@@ -209,16 +191,12 @@ async fn dispatch(
     let worker =
         timeout(limits::TIMEOUT, pool.clone().acquire_owned()).await.map_err(|_| busy())?;
     let address = parts.extensions.get().copied().unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
-    let call = Call {
-        app: app.clone(),
-        identity,
-        credential: credential.clone(),
-        address,
-        parameters,
-        body: Value::Null,
-    };
+    let call =
+        Call { app: app.clone(), identity, credential: credential.clone(), address, parameters };
+    let query = parts.uri.query().unwrap_or_default().to_string();
     // The permit goes with the work, which continues if the client disconnects.
-    let work = tokio::task::spawn_blocking(move || (run(route, call, &bytes), drop(worker)).0);
+    let work =
+        tokio::task::spawn_blocking(move || (run(route, &call, &query, &bytes), drop(worker)).0);
     let Reply { status, body, cookie } = work.await.map_err(Error::internal)??;
     if let (Class::Stream, Some(credential)) = (route.class, credential) {
         return Ok(response(status, "text/event-stream", stream::subscribe(app, credential)?));
@@ -231,16 +209,11 @@ async fn dispatch(
 }
 
 /// The part of a request that may block.
-fn run(route: &Route, mut call: Call, bytes: &[u8]) -> Result<Reply> {
+fn run(route: &Route, call: &Call, query: &str, bytes: &[u8]) -> Result<Reply> {
     if !route.class.is_public() {
         users::admit(&call.identity.user)?;
     }
-    if let Some(kind) = route.request {
-        call.body = serde_json::from_slice(bytes)
-            .map_err(|e| bad_request(format!("the body is not JSON: {e}")))?;
-        schema::validate(&schema::of(kind), &call.body, "body").map_err(bad_request)?;
-    }
-    let reply = (route.handler)(&call);
+    let reply = route.run(call, query, bytes);
     if route.class == Class::Write {
         call.app.changes.announce();
     }

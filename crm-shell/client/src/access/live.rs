@@ -4,7 +4,7 @@ use std::os::fd::AsFd as _;
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 use std::pin::{Pin, pin};
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use crm_api::client::{self, Client, ConnectError};
@@ -35,9 +35,26 @@ pub fn on_slow_request(notify: fn(Duration)) {
     ON_SLOW_REQUEST.get_or_init(|| notify);
 }
 
+/// Reaches the daemon for a process that may not open its socket.
+pub trait Connector: Send + Sync {
+    /// A new connection. The daemon attributes it to the user for whom it was opened.
+    ///
+    /// # Errors
+    /// See [`AccessError`].
+    fn connect(&self) -> Result<UnixStream>;
+
+    /// The whole CIB, for predictions for a user who may read only a part; none if that is not granted.
+    ///
+    /// # Errors
+    /// See [`AccessError`].
+    fn whole_cib(&self) -> Result<Option<Element>>;
+}
+
 /// The daemon on this node. Connects at the first request and stays connected.
 pub struct LiveAccess {
     socket: PathBuf,
+    /// Opens the socket in place of this process.
+    connector: Option<Arc<dyn Connector>>,
     connection: Option<Connection>,
     /// For whom everything is asked, if that is somebody else.
     user: Option<String>,
@@ -70,6 +87,7 @@ impl LiveAccess {
     pub fn new(socket: PathBuf) -> LiveAccess {
         LiveAccess {
             socket,
+            connector: None,
             connection: None,
             user: user_in_use(),
             last_read: None,
@@ -78,8 +96,27 @@ impl LiveAccess {
         }
     }
 
+    /// Access to the daemon at `socket` through connections that `connector` opens.
+    pub fn through(socket: PathBuf, connector: Arc<dyn Connector>) -> LiveAccess {
+        LiveAccess { connector: Some(connector), user: None, ..LiveAccess::new(socket) }
+    }
+
     fn no_daemon(&self, reason: impl ToString) -> AccessError {
         AccessError::NoDaemon { socket: self.socket.clone(), reason: reason.to_string() }
+    }
+
+    fn open_socket(&self) -> Result<UnixStream> {
+        if let Some(connector) = &self.connector {
+            return connector.connect();
+        }
+        UnixStream::connect(&self.socket).map_err(|e| match e.kind() {
+            // It may well be running.
+            std::io::ErrorKind::PermissionDenied => denied(format!(
+                "you may not use the cluster's socket {}: ask root to put you into the group haclient",
+                self.socket.display()
+            )),
+            _ => self.no_daemon(e),
+        })
     }
 
     fn connect(&self) -> Result<Connection> {
@@ -88,14 +125,7 @@ impl LiveAccess {
             .build()
             .map_err(|e| self.no_daemon(e))?;
         let path = self.socket.clone();
-        let socket = UnixStream::connect(&path).map_err(|e| match e.kind() {
-            // It may well be running.
-            std::io::ErrorKind::PermissionDenied => denied(format!(
-                "you may not use the cluster's socket {}: ask root to put you into the group haclient",
-                path.display()
-            )),
-            _ => self.no_daemon(e),
-        })?;
+        let socket = self.open_socket()?;
         let same = socket.set_nonblocking(true).and_then(|()| socket.try_clone());
         let same = same.map_err(|e| self.no_daemon(e))?;
         let connected = runtime.block_on(client::connect(same, path, self.user.as_deref()));
@@ -281,7 +311,10 @@ impl Access for LiveAccess {
     fn sight(&mut self) -> Result<Sight> {
         match (self.is_partial, &self.user) {
             (false, _) => Ok(Sight::Whole),
-            (true, None) => Ok(Sight::Part),
+            (true, None) => {
+                let whole = self.connector.as_ref().map(|it| it.whole_cib()).transpose()?;
+                Ok(whole.flatten().map_or(Sight::Part, Sight::PartOf))
+            }
             (true, Some(_)) => {
                 let mut own = LiveAccess { user: None, ..LiveAccess::new(self.socket.clone()) };
                 let (cib, _) = own.query()?;

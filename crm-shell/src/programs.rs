@@ -28,7 +28,7 @@ const PROGRAMS: &[Program] = &[
     },
     Program {
         name: "web",
-        arguments: "[OPTION ...] | login | token {create|list|revoke}",
+        arguments: "[OPTION ...] | login | session {list|end} | token {create|list|revoke}",
         about: "serve the web console and the HTTP API",
         details: "It listens on port 7630 with TLS. 'crm web login' prints a one-time login link.",
         has_own_help: true,

@@ -6,7 +6,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { get } from "node:https";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { cluster, crm, largeCib, launch, newPage, run, scratch, serve, stopAll } from "./lab.js";
+import { cluster, crm, descendants, largeCib, launch, newPage, run, scratch, serve, stopAll } from "./lab.js";
 
 const [nodes = 32, resources = 1000] = process.argv.slice(2).map(Number);
 const ROUNDS = 5;
@@ -76,10 +76,13 @@ for (let round = 0; round < 4 * ROUNDS; round++) {
   await commit(`again-${round}`);
   await Promise.all(streams.map(async (stream) => (stream.resume(), (await request("overview")).toArray())));
 }
-const status = readFileSync(`/proc/${web.child.pid}/status`, "utf8");
-const mebibytes = (name) => (Number(new RegExp(`${name}:\\s+(\\d+)`).exec(status)[1]) / 1024).toFixed(1);
+// The two processes share the pages of the executable and its libraries, so those count once.
+const states = [web.child.pid, ...descendants(web.child.pid)].map((pid) => readFileSync(`/proc/${pid}/status`, "utf8"));
+const mebibytes = (name) => states.map((state) => Number(new RegExp(`${name}:\\s+(\\d+)`).exec(state)[1]) / 1024);
+const resident = mebibytes("RssAnon").reduce((a, b) => a + b) + Math.max(...mebibytes("RssFile"));
+const peaks = mebibytes("VmHWM").map((peak) => peak.toFixed(1));
 console.log(
-  `  memory, ${PAGES} pages    ${mebibytes("VmRSS")} MiB resident, peak ${mebibytes("VmHWM")} MiB (goal: 30 MiB)`,
+  `  memory, ${PAGES} pages    ${resident.toFixed(1)} MiB resident (goal: 30 MiB); peaks of the processes: ${peaks.join(", ")} MiB`,
 );
 
 streams.forEach((stream) => stream.destroy());

@@ -2,8 +2,10 @@
 
 import { execFileSync, spawn } from "node:child_process";
 import { existsSync, mkdtempSync, readFileSync, readdirSync, rmSync } from "node:fs";
+import { request as httpsRequest } from "node:https";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
+import { setTimeout as pause } from "node:timers/promises";
 import { chromium } from "playwright-core";
 
 export const repository = resolve(import.meta.dirname, "../..");
@@ -21,10 +23,16 @@ process.on("exit", () => {
   rmSync(scratch, { recursive: true, force: true });
 });
 
+/** Starts a program that is stopped at the end. */
+export function start(program, words, options) {
+  const child = spawn(program, words, options);
+  children.push(child);
+  return child;
+}
+
 /** Runs `crm` until it prints the URL of a console. */
 export function serve(words, env = {}) {
-  const child = spawn(crm, words, { env: { ...process.env, ...env }, stdio: ["ignore", "pipe", "pipe"] });
-  children.push(child);
+  const child = start(crm, words, { env: { ...process.env, ...env }, stdio: ["ignore", "pipe", "pipe"] });
   let output = "";
   return new Promise((done, fail) => {
     child.stderr.on("data", (data) => (output += data));
@@ -46,7 +54,7 @@ function unlessGone(read) {
   }
 }
 
-function descendants(pid) {
+export function descendants(pid) {
   const tasks = unlessGone(() => readdirSync(`/proc/${pid}/task`));
   const own = tasks.flatMap((task) =>
     unlessGone(() => readFileSync(`/proc/${pid}/task/${task}/children`, "utf8").match(/\d+/g)),
@@ -54,19 +62,30 @@ function descendants(pid) {
   return own.flatMap((child) => [child, ...descendants(child)]);
 }
 
-/** Three daemons in the demo's lab. `on(node)` is the environment in which `crm` talks to that node's daemon. */
+/**
+ * Three daemons in the demo's lab. `on(node)` is the environment in which `crm` talks to that node's daemon,
+ * `processes(node)` are the node's process IDs, and `root(node)` is its root directory.
+ */
 export async function cluster() {
   const demo = await serve(["demo", "--console"]);
-  const on = (node) => {
-    const roots = descendants(demo.child.pid).map((pid) => `/proc/${pid}/root`);
-    const root = roots.find(
-      (own) =>
-        existsSync(`${own}/.machine`) && unlessGone(() => readFileSync(`${own}/etc/hostname`, "utf8")) === `${node}\n`,
+  const processes = (node) =>
+    descendants(demo.child.pid).filter(
+      (pid) =>
+        existsSync(`/proc/${pid}/root/.machine`) &&
+        unlessGone(() => readFileSync(`/proc/${pid}/root/etc/hostname`, "utf8")) === `${node}\n`,
     );
-    if (!root) throw new Error(`${node} is not running`);
-    return { CRM_RUN_DIR: `${root}/run/crm`, CRM_WEB_DIR: join(scratch, node) };
+  const root = (node) => {
+    const [pid] = processes(node);
+    if (!pid) throw new Error(`${node} is not running`);
+    return `/proc/${pid}/root`;
   };
-  return { ...demo, on };
+  const on = (node) => ({
+    CRM_RUN_DIR: `${root(node)}/run/crm`,
+    CRM_STATE_DIR: `${root(node)}/var/lib/crm`,
+    CRM_AUTHKEY: `${root(node)}/etc/crm/authkey`,
+    CRM_WEB_DIR: join(scratch, node),
+  });
+  return { ...demo, on, processes, root };
 }
 
 export const run = (env, words, input) =>
@@ -77,6 +96,40 @@ export const run = (env, words, input) =>
     stdio: "pipe",
     maxBuffer: 1 << 28,
   });
+
+/** Repeats a check until it no longer throws, and returns its result. */
+export async function eventually(check) {
+  const deadline = Date.now() + 120_000;
+  for (;;) {
+    try {
+      return await check();
+    } catch (error) {
+      if (Date.now() > deadline) throw error;
+      await pause(200);
+    }
+  }
+}
+
+/** A request to a console with TLS. It resolves with the response, whose body is still unread. */
+export function open(web, path, { token, body, headers, ...options } = {}) {
+  const all = { "Content-Type": "application/json", ...(token && { Authorization: `Bearer ${token}` }), ...headers };
+  return new Promise((done, fail) =>
+    httpsRequest(
+      web.origin + path,
+      { method: body ? "POST" : "GET", headers: all, rejectUnauthorized: false, agent: false, ...options },
+      done,
+    )
+      .on("error", fail)
+      .end(body && JSON.stringify(body)),
+  );
+}
+
+/** The same, with the body as JSON. */
+export async function ask(web, path, options) {
+  const response = await open(web, path, options);
+  const body = JSON.parse(Buffer.concat(await response.toArray()).toString());
+  return { status: response.statusCode, headers: response.headers, body };
+}
 
 export function launch() {
   const executablePath =

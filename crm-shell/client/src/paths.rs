@@ -28,6 +28,10 @@ pub fn secrets() -> PathBuf {
     state().join("secrets")
 }
 
+/// The directory in [`secrets`] that holds the API tokens of the web console. No resource can refer to its content,
+/// because a colon ends the name of a resource.
+pub const CONSOLE_SECRETS: &str = "crm:web";
+
 /// The daemon's runtime directory: `CRM_RUN_DIR` or `/run/crm`.
 pub fn run() -> PathBuf {
     std::env::var_os("CRM_RUN_DIR").map_or_else(|| PathBuf::from("/run/crm"), PathBuf::from)

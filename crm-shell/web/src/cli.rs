@@ -4,7 +4,7 @@ use std::io::Write as _;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use clap::{Parser, Subcommand};
 use crm_client::access;
@@ -12,13 +12,18 @@ use crm_lrm::BuiltIn;
 use crm_messaging::address;
 use crm_service::journal::{self, Priority};
 use crm_service::manager::{self, NotifyState};
+use nix::unistd::Uid;
 
 use crate::app::App;
-use crate::auth::control::{self, Request};
-use crate::auth::tokens::Tokens;
+use crate::auth::Authority;
+use crate::auth::accounts::Accounts;
+use crate::auth::control::{self, Output, Request};
+use crate::auth::tokens::{DaemonVault, Tokens, Wanted};
 use crate::auth::users;
+use crate::broker::process::{self, Settings};
+use crate::broker::{Broker, Link};
 use crate::cluster::Cluster;
-use crate::{http, lock, sys};
+use crate::http::{server, tls};
 
 const PORT: u16 = 7630;
 
@@ -52,7 +57,7 @@ struct Arguments {
     /// Print the OpenAPI document of the API, and exit.
     #[arg(long)]
     openapi: bool,
-    /// Where the certificate, the API tokens and the control socket are kept.
+    /// Where the certificate, the control socket and this node's records of API tokens are kept.
     #[arg(
         long,
         value_name = "DIR",
@@ -74,6 +79,24 @@ enum Command {
     /// Manage API tokens.
     #[command(subcommand)]
     Token(TokenCommand),
+    /// Manage the browser sessions of this node's console.
+    #[command(subcommand)]
+    Session(SessionCommand),
+}
+
+#[derive(Subcommand)]
+enum SessionCommand {
+    /// List your sessions; root sees all.
+    List,
+    /// End a session, or all sessions and unused links of a user.
+    End {
+        /// The ID that 'list' shows.
+        #[arg(required_unless_present = "user", conflicts_with = "user")]
+        id: Option<String>,
+        /// The user (another one than you: root only).
+        #[arg(long)]
+        user: Option<String>,
+    },
 }
 
 #[derive(Subcommand)]
@@ -88,6 +111,9 @@ enum TokenCommand {
         /// Allow only requests that change nothing.
         #[arg(long)]
         read_only: bool,
+        /// How long the token is valid, such as 90d or 12h [default: until it is revoked].
+        #[arg(long, value_name = "TIME", value_parser = lifetime)]
+        expires_in: Option<u64>,
     },
     /// List your tokens; root sees all.
     List,
@@ -109,6 +135,18 @@ fn origin(url: &str) -> Result<String, String> {
     }
 }
 
+/// A time with its unit, in seconds.
+fn lifetime(text: &str) -> Result<u64, String> {
+    let seconds = |(unit, factor): (char, u64)| {
+        text.strip_suffix(unit)?.parse::<u64>().ok()?.checked_mul(factor).filter(|time| *time > 0)
+    };
+    let units = [('s', 1), ('m', 60), ('h', 3600), ('d', 24 * 3600)];
+    units
+        .into_iter()
+        .find_map(seconds)
+        .ok_or("expected a number and s, m, h or d, such as 90d".into())
+}
+
 /// Runs `crm web`; `built_in` are the agents in this executable.
 pub fn main(words: &[String], built_in: Vec<BuiltIn>) -> ExitCode {
     let words = std::iter::once("crm web").chain(words.iter().map(String::as_str));
@@ -124,9 +162,8 @@ pub fn main(words: &[String], built_in: Vec<BuiltIn>) -> ExitCode {
         return ExitCode::SUCCESS;
     }
     let outcome = match arguments.command.take() {
-        Some(command) => {
-            control::send(&arguments.state_dir, &command.into()).map(|text| print(&text))
-        }
+        Some(command) => control::send(&arguments.state_dir, &command.into()).map(show),
+        None if process::is_server() => serve_unprivileged(built_in),
         None => serve(arguments, built_in),
     };
     outcome.map_or_else(
@@ -142,13 +179,30 @@ impl From<Command> for Request {
     fn from(command: Command) -> Request {
         match command {
             Command::Login { user } => Request::Login { user },
-            Command::Token(TokenCommand::Create { name, user, read_only }) => {
-                Request::CreateToken { name, user, read_only }
+            Command::Token(TokenCommand::Create { name, user, read_only, expires_in }) => {
+                Request::CreateToken {
+                    wanted: Wanted { name, read_only, lifetime_s: expires_in },
+                    user,
+                }
             }
             Command::Token(TokenCommand::List) => Request::ListTokens,
             Command::Token(TokenCommand::Revoke { name }) => Request::RevokeToken { name },
+            Command::Session(SessionCommand::List) => Request::ListSessions,
+            Command::Session(SessionCommand::End { user: Some(user), .. }) => {
+                Request::EndSessionsOf { user }
+            }
+            Command::Session(SessionCommand::End { id, .. }) => {
+                Request::EndSession { id: id.unwrap_or_default() }
+            }
         }
     }
+}
+
+fn show(Output { text, warning }: Output) {
+    if let Some(warning) = warning {
+        let _ = writeln!(std::io::stderr(), "WARNING: {warning}");
+    }
+    print(&text);
 }
 
 fn print(text: &str) {
@@ -182,6 +236,14 @@ fn bind(wanted: Option<SocketAddr>, is_local: bool) -> Result<TcpListener, Strin
     Ok(listener)
 }
 
+/// The sessions, tokens and accounts of a console on a running cluster.
+fn authority(cluster: &Cluster, state_dir: &Path) -> Result<Authority, String> {
+    // Only root can read the cluster's key and secrets.
+    let vault = Uid::effective().is_root().then(|| DaemonVault::new(cluster.clone()));
+    let tokens = Tokens::open(state_dir, vault.map(|vault| Box::new(vault) as _))?;
+    Ok(Authority { accounts: Accounts::of_system(), tokens, ..Authority::default() })
+}
+
 fn serve(arguments: Arguments, built_in: Vec<BuiltIn>) -> Result<(), String> {
     let Arguments { listen, cert, key, no_tls, report, clusters, state_dir, .. } = arguments;
     manager::detach_from_environment();
@@ -195,32 +257,79 @@ fn serve(arguments: Arguments, built_in: Vec<BuiltIn>) -> Result<(), String> {
     }
     let listener = bind(listen, no_tls || !is_live)?;
     let address = listener.local_addr().map_err(|error| error.to_string())?;
-    let mut app = App { clusters, ..App::new(cluster, built_in, address.port()) };
-    app.tls = !no_tls && (is_live || is_exposed || cert.is_some());
+    let has_tls = !no_tls && (is_live || is_exposed || cert.is_some());
     let hostname = nix::unistd::gethostname().unwrap_or_default().to_string_lossy().into_owned();
-    let scheme = if app.tls { "https" } else { "http" };
+    let scheme = if has_tls { "https" } else { "http" };
     let url = match address.ip().is_unspecified() {
         true => format!("{scheme}://{hostname}:{}/", address.port()),
         false => format!("{scheme}://{address}/"),
     };
     let control = is_live.then(|| control::bind(&state_dir)).transpose()?;
-    let names = vec![hostname, "localhost".into(), "127.0.0.1".into(), address.ip().to_string()];
-    let tls =
-        app.tls.then(|| http::tls::acceptor(cert.zip(key), is_live.then_some(&state_dir), names));
-    let tls = tls.transpose()?;
-    if is_live {
-        app.passwords = Some(sys::check_password);
-        app.tokens = Mutex::new(Tokens::open(state_dir.join("tokens.json"))?);
-        print(&format!("Web console: {url}\nLog in with a password, or run 'crm web login'."));
-    } else {
-        let secret =
-            lock(&app.sessions).permanent_link(users::own()).map_err(|error| error.text)?;
-        print(&format!("Web console: {url}#login={secret}"));
+    let certificate = has_tls.then(|| {
+        tls::load(cert.zip(key), is_live.then_some(&state_dir), tls::names(&hostname, address.ip()))
+    });
+    let settings = Settings { certificate: certificate.transpose()?, clusters };
+    let (authority, greeting) = match control {
+        Some(control) => {
+            let authority = Arc::new(authority(&cluster, &state_dir)?);
+            let started = control::serve(control, authority.clone(), url.clone());
+            started.and_then(|()| authority.start_upkeep()).map_err(|error| error.to_string())?;
+            (authority, format!("{url}\nLog in with a password, or run 'crm web login'."))
+        }
+        None => {
+            let authority = Authority::default();
+            let secret = authority.permanent_link().map_err(|refusal| refusal.to_string())?;
+            (authority.into(), format!("{url}#login={secret}"))
+        }
+    };
+    let announce = || {
+        print(&format!("Web console: {greeting}"));
+        manager::notify(&[NotifyState::Ready]);
+        Ok(())
+    };
+    let broker = Broker { cluster: cluster.clone(), authority };
+    match is_live.then(process::server_account).transpose()?.flatten() {
+        Some(account) => process::supervise(broker, &account, listener, &settings, announce),
+        None => serve_http(cluster, Link::Local(broker), built_in, listener, settings, announce),
     }
-    let app = Arc::new(app);
-    if let Some(control) = control {
-        control::serve(control, app.clone(), url).map_err(|error| error.to_string())?;
+}
+
+/// The child of a `crm web` that root has started.
+fn serve_unprivileged(built_in: Vec<BuiltIn>) -> Result<(), String> {
+    let (channel, listener, settings) = process::drop_privileges()?;
+    let (cluster, broker) = (Cluster::Daemon(access::socket_path()), Link::Remote(channel.clone()));
+    serve_http(cluster, broker, built_in, listener, settings, || channel.report_ready())
+}
+
+fn serve_http(
+    cluster: Cluster,
+    broker: Link,
+    built_in: Vec<BuiltIn>,
+    listener: TcpListener,
+    Settings { certificate, clusters }: Settings,
+    announce: impl FnOnce() -> std::io::Result<()>,
+) -> Result<(), String> {
+    let tls = certificate.map(tls::acceptor).transpose()?;
+    let port = listener.local_addr().map_err(|error| error.to_string())?.port();
+    let app = App {
+        clusters,
+        tls: tls.is_some(),
+        has_passwords: cluster.is_live(),
+        ..App::new(cluster, broker, built_in, port)
+    };
+    let served = announce().and_then(|()| server::run(Arc::new(app), listener, tls, true));
+    served.map_err(|error| error.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lifetime_needs_a_unit() {
+        assert_eq!(["90d", "12h", "5m", "1s"].map(lifetime), [7_776_000, 43_200, 300, 1].map(Ok));
+        for wrong in ["", "d", "90", "0d", "-1d", "1w", "1é", "99999999999999999d"] {
+            assert!(lifetime(wrong).is_err(), "{wrong}");
+        }
     }
-    manager::notify(&[NotifyState::Ready]);
-    http::server::run(app, listener, tls, true).map_err(|error| error.to_string())
 }

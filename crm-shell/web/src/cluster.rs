@@ -1,6 +1,7 @@
 //! Where the console's data comes from: a daemon, a CIB file, a report, or the demo's lab.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use crm_client::access::{Access, FileAccess, LiveAccess};
 use crm_client::history::report;
@@ -12,6 +13,7 @@ use tempfile::TempDir;
 use crate::auth::users;
 
 /// The source of all data.
+#[derive(Clone)]
 pub enum Cluster {
     /// The socket of a daemon.
     Daemon(PathBuf),
@@ -20,9 +22,9 @@ pub enum Cluster {
         directory: PathBuf,
         cib: PathBuf,
         /// Where an archive was unpacked.
-        unpacked: Option<TempDir>,
+        unpacked: Option<Arc<TempDir>>,
     },
-    Demo(Controls),
+    Demo(Arc<Controls>),
 }
 
 impl Cluster {
@@ -39,13 +41,13 @@ impl Cluster {
                 path.display()
             )
         })?;
-        Ok(Cluster::Report { directory, cib, unpacked })
+        Ok(Cluster::Report { directory, cib, unpacked: unpacked.map(Arc::new) })
     }
 
     /// Removes an unpacked report. Threads share this value until the process exits, so it is never dropped.
     pub fn clean_up(&self) {
         if let Cluster::Report { unpacked: Some(directory), .. } = self
-            && let Err(error) = std::fs::remove_dir_all(directory)
+            && let Err(error) = std::fs::remove_dir_all(directory.path())
         {
             crate::log(&format!("{}: {error}", directory.path().display()));
         }
@@ -65,7 +67,7 @@ impl Cluster {
         matches!(self, Cluster::Daemon(_) | Cluster::Demo(_))
     }
 
-    /// Access on behalf of a user. The daemon applies that user's ACLs and records the user as the author.
+    /// Access with this process's rights, on behalf of a user. The daemon applies that user's ACLs and records the user as the author.
     pub fn access(&self, user: &str) -> Box<dyn Access> {
         let mut access: Box<dyn Access> = match self {
             Cluster::Daemon(socket) => Box::new(LiveAccess::new(socket.clone())),
@@ -80,10 +82,6 @@ impl Cluster {
 
     /// The agents that configurations are checked against.
     pub fn agents(&self, built_in: &[BuiltIn]) -> Box<dyn Agents> {
-        if matches!(self, Cluster::Daemon(_)) {
-            // Any user who is logged in can name an agent.
-            crm_lrm::metadata::query_without_root();
-        }
         let installed = Installed::new(built_in);
         let Cluster::Demo(demo) = self else { return Box::new(installed) };
         Box::new(installed.with_paths(AgentPaths {

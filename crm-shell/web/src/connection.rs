@@ -6,6 +6,7 @@ use crm_core::cib::Element;
 use crm_language::agents::Agents;
 
 use crate::app::App;
+use crate::auth::Credential;
 use crate::error::{Error, Message, Result};
 
 pub struct Connection {
@@ -17,9 +18,9 @@ pub struct Connection {
 }
 
 impl Connection {
-    pub fn new(app: &App, user: &str) -> Connection {
+    pub fn new(app: &App, user: &str, credential: Option<&Credential>) -> Connection {
         Connection {
-            access: app.cluster.access(user),
+            access: app.broker.access(user, credential),
             agents: app.cluster.agents(&app.built_in),
             settings: Settings::default(),
             messages: Vec::new(),

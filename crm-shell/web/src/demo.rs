@@ -7,9 +7,10 @@ use crm_lab::console::{Console, Controls};
 use crm_lrm::BuiltIn;
 
 use crate::app::App;
-use crate::auth::users;
+use crate::auth::Authority;
+use crate::broker::{Broker, Link};
 use crate::cluster::Cluster;
-use crate::{http, lock, log, sys};
+use crate::{http, log, sys};
 
 struct DemoConsole {
     built_in: Vec<BuiltIn>,
@@ -25,9 +26,10 @@ impl Console for DemoConsole {
     fn serve(&mut self, controls: Controls) -> Result<String, String> {
         let listener = self.listener.take().ok_or("the console has no port")?;
         let address = listener.local_addr().map_err(|error| error.to_string())?;
-        let app = App::new(Cluster::Demo(controls), self.built_in.clone(), address.port());
-        let secret =
-            lock(&app.sessions).permanent_link(users::own()).map_err(|error| error.text)?;
+        let (cluster, authority) = (Cluster::Demo(controls.into()), Authority::default());
+        let secret = authority.permanent_link().map_err(|refusal| refusal.to_string())?;
+        let broker = Link::Local(Broker { cluster: cluster.clone(), authority: authority.into() });
+        let app = App::new(cluster, broker, self.built_in.clone(), address.port());
         let serve = move || {
             if let Err(error) = http::server::run(Arc::new(app), listener, None, false) {
                 log(&error.to_string());

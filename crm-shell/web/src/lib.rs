@@ -5,6 +5,7 @@
 mod api;
 mod app;
 mod auth;
+mod broker;
 mod changes;
 mod cli;
 mod cluster;
@@ -12,6 +13,7 @@ mod connection;
 mod demo;
 mod drbd;
 mod error;
+mod health;
 mod http;
 mod overviews;
 mod schema;

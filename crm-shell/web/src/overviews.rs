@@ -1,13 +1,11 @@
 //! The cache of overviews.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use axum::body::Bytes;
 use crm_client::overview::Overview;
-use crm_core::cib::Element;
-use crm_core::scheduler::model::Cluster;
 
 use crate::error::Result;
 use crate::lock;
@@ -19,11 +17,6 @@ pub struct Snapshot {
     pub sequence: u64,
     pub taken: Instant,
     pub overview: Overview,
-    pub cib: Element,
-    /// The state of all resource instances, computed for the first health check.
-    pub instances: OnceLock<Option<Cluster>>,
-    /// The node that answered.
-    pub node: Option<String>,
     pub body: Bytes,
 }
 

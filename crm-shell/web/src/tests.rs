@@ -11,7 +11,10 @@ use tower::ServiceExt as _;
 
 use crate::api::{ROUTES, openapi};
 use crate::app::App;
-use crate::auth::{control, throttle, users};
+use crate::auth::accounts::Account;
+use crate::auth::tokens::Wanted;
+use crate::auth::{Authority, control, throttle, users};
+use crate::broker::{Broker, Link};
 use crate::cluster::Cluster;
 use crate::http::{limits, router};
 use crate::lock;
@@ -32,6 +35,7 @@ const CIB: &str = r#"<cib validate-with="pacemaker-3.9" admin_epoch="0" epoch="7
 
 struct Console {
     app: Arc<App>,
+    authority: Arc<Authority>,
     file: tempfile::NamedTempFile,
     /// The headers of every request.
     headers: Vec<(&'static str, String)>,
@@ -43,16 +47,24 @@ struct Answer {
     body: Value,
 }
 
+fn own() -> Account {
+    Account::named(users::own()).unwrap()
+}
+
 impl Console {
     fn anonymous() -> Console {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, CIB).unwrap();
-        let mut app = App::new(Cluster::File(file.path().into()), Vec::new(), 1);
-        app.tls = true;
-        app.passwords =
-            Some(|_, password| if password == "right" { Ok(()) } else { Err("wrong".into()) });
+        let cluster = Cluster::File(file.path().into());
+        let mut authority = Authority::default();
+        authority.accounts.password =
+            Some(|_, password, _| if password == "right" { Ok(()) } else { Err("wrong".into()) });
+        let authority = Arc::new(authority);
+        let broker = Link::Local(Broker { cluster: cluster.clone(), authority: authority.clone() });
+        let app = App { tls: true, ..App::new(cluster, broker, Vec::new(), 1) };
         Console {
             app: Arc::new(app),
+            authority,
             file,
             headers: vec![("content-type", "application/json".into())],
         }
@@ -60,7 +72,8 @@ impl Console {
 
     fn with_token(read_only: bool) -> Console {
         let mut console = Console::anonymous();
-        let secret = lock(&console.app.tokens).create("test", users::own(), read_only, 0).unwrap();
+        let wanted = Wanted { name: "test".into(), read_only, lifetime_s: None };
+        let secret = console.authority.tokens.create("root", &own(), &wanted, 0).unwrap().secret;
         console.headers.push(("authorization", format!("Bearer {secret}")));
         console
     }
@@ -163,16 +176,16 @@ async fn failed_logins_are_limited_but_a_link_still_works_once() {
     }
     assert_eq!(console.log_in(users::own(), "right").await.status, 429);
     let link =
-        json!({ "link": lock(&console.app.sessions).link(users::own(), Instant::now()).unwrap() });
+        json!({ "link": lock(&console.authority.sessions).link(own(), Instant::now()).unwrap() });
     assert_eq!(console.post("session", link.clone()).await.status, 200);
     assert_eq!(console.post("session", link).await.status, 401);
 }
 
 #[test]
 fn the_control_socket_issues_no_link_across_users() {
-    let app = Console::anonymous().app;
+    let authority = Console::anonymous().authority;
     let login = |caller: &str, user: &str| {
-        control::answer(&app, "", caller, control::Request::Login { user: Some(user.into()) })
+        control::answer(&authority, "", caller, control::Request::Login { user: Some(user.into()) })
             .is_ok()
     };
     assert!(login(users::own(), users::own()));
@@ -192,7 +205,7 @@ async fn a_token_is_limited_and_revocable() {
     let mut stream =
         console.open("GET", "/api/v1/stream", String::new()).await.into_body().into_data_stream();
     assert!(stream.next().await.unwrap().unwrap().starts_with(b"event: change\ndata: {"));
-    lock(&console.app.tokens).revoke("test", users::own()).unwrap();
+    console.authority.tokens.revoke("test", users::own(), 0).unwrap();
     console.app.changes.announce();
     assert!(stream.take(3).collect::<Vec<_>>().await.len() < 3, "the stream ends");
     assert_eq!(console.get("overview").await.status, 401);

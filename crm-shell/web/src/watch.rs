@@ -3,11 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crm_api::proto::StateReply;
-
 use crate::app::App;
-use crate::auth::users;
-use crate::cluster::Cluster;
+use crate::broker::Request;
 
 /// How often the daemon's state is compared. Not every change causes an event: a link that fails, for example.
 const POLL: Duration = Duration::from_millis(500);
@@ -20,6 +17,9 @@ pub fn start(app: &Arc<App>) -> std::io::Result<()> {
     };
     if app.cluster.is_live() {
         spawn(follow)?;
+        spawn(|app| {
+            app.health.keep_reading(|known| app.broker.ask(Request::Instances { known }).ok())
+        })?;
     }
     spawn(poll)
 }
@@ -27,10 +27,7 @@ pub fn start(app: &Arc<App>) -> std::io::Result<()> {
 fn follow(app: &App) {
     loop {
         // `poll` reports a daemon that is gone.
-        let _ = app.cluster.access(users::own()).follow(None, &mut |_| {
-            app.changes.announce();
-            true
-        });
+        app.broker.follow(|| app.changes.announce());
         std::thread::sleep(POLL);
     }
 }
@@ -38,12 +35,7 @@ fn follow(app: &App) {
 fn poll(app: &App) {
     let mut last = None;
     loop {
-        let current = match &app.cluster {
-            Cluster::File(cib) | Cluster::Report { cib, .. } => {
-                cib.metadata().ok().map(|file| format!("{:?} {}", file.modified().ok(), file.len()))
-            }
-            live => live.access(users::own()).state(None).ok().map(fingerprint),
-        };
+        let current: Option<String> = app.broker.ask(Request::Pulse).ok().flatten();
         app.changes.set_available(current.is_some());
         if current != last {
             last = current;
@@ -51,12 +43,4 @@ fn poll(app: &App) {
         }
         std::thread::sleep(POLL);
     }
-}
-
-/// The state without its counters and clocks.
-fn fingerprint(mut state: StateReply) -> String {
-    let peers = state.ring.take().map(|ring| ring.peers).unwrap_or_default();
-    let links: Vec<bool> = peers.iter().flat_map(|peer| &peer.links).map(|link| link.up).collect();
-    state.trials.iter_mut().for_each(|trial| trial.left_ms = 0);
-    format!("{state:?} {links:?}")
 }

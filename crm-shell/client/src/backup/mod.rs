@@ -95,7 +95,9 @@ impl Client<'_> {
             witness: read_optional(&paths::cluster_conf().with_file_name(WITNESS_FILE))?,
             remote_key: read_optional(remote_key)?,
             cib,
+            // Without API tokens: a restore would bring revoked ones back.
             secrets: stored
+                .filter(|it| it.resource != paths::CONSOLE_SECRETS)
                 .filter_map(|it| Some(((it.resource, it.parameter), it.value?)))
                 .collect(),
         };

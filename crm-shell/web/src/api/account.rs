@@ -1,19 +1,15 @@
 //! Logging in and out, and API tokens.
 
-use std::time::Instant;
-
-use axum::http::StatusCode;
-use crm_client::predict::now;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{Call, Done, Json};
 use crate::app::App;
 use crate::auth::sessions::LIFETIME;
-use crate::auth::tokens;
-use crate::auth::{Credential, Identity, users};
-use crate::error::{Error, Result};
-use crate::{lock, log};
+use crate::auth::tokens::{Created, Listed, Wanted};
+use crate::auth::{Identity, Login, Proof};
+use crate::broker::{Request, Task};
+use crate::error::{Message, Result};
 
 /// Either `user` and `password`, or the secret of a login link.
 #[derive(Deserialize, JsonSchema)]
@@ -43,15 +39,8 @@ pub struct TokenRequest {
     name: String,
     #[serde(default)]
     read_only: bool,
-}
-
-#[derive(Serialize, JsonSchema)]
-pub struct Token {
-    name: String,
-    user: String,
-    read_only: bool,
-    /// In seconds of the epoch.
-    created: i64,
+    /// For how many seconds the token is valid. Without it, the token is valid until it is revoked.
+    expires_in_s: Option<u64>,
 }
 
 /// The secret is shown only once.
@@ -59,6 +48,9 @@ pub struct Token {
 pub struct NewToken {
     name: String,
     secret: String,
+    /// In seconds of the epoch.
+    expires: Option<i64>,
+    messages: Vec<Message>,
 }
 
 fn describe(app: &App, identity: &Identity) -> Session {
@@ -80,49 +72,16 @@ fn with_cookie<T: Serialize>(app: &App, body: &T, id: &str, seconds: u64) -> Res
     Ok(Json::new(body)?.cookie(cookie))
 }
 
-fn unauthorized(text: &str) -> Error {
-    Error::new(StatusCode::UNAUTHORIZED, text)
-}
-
-fn check_password(call: &Call, request: &LoginRequest) -> Result<String> {
-    let (app, user) = (&call.app, request.user.as_str());
-    let check = app
-        .passwords
-        .ok_or_else(|| unauthorized("open the link that was printed in the terminal"))?;
-    lock(&app.throttle).attempt(call.address, user, Instant::now()).map_err(|wait| {
-        let text = format!(
-            "too many failed logins; try again in {} s, or run 'crm web login'",
-            wait.as_secs() + 1
-        );
-        Error::new(StatusCode::TOO_MANY_REQUESTS, text)
-    })?;
-    // The answer does not reveal which of the two checks has failed.
-    check(user, &request.password).and_then(|()| users::admit(user).map_err(|e| e.text)).map_err(
-        |why| {
-            log(&format!("failed login from {} as {user:?}: {why}", call.address));
-            unauthorized("wrong user name or password, or the user is not in the group haclient")
-        },
-    )?;
-    lock(&app.throttle).succeeded(call.address, user);
-    Ok(user.into())
+fn warnings(warning: Option<String>) -> Vec<Message> {
+    let message = warning.map(crm_language::message::Message::warning);
+    message.iter().map(Message::from).collect()
 }
 
 pub fn log_in(call: &Call, request: LoginRequest) -> Result<Json<Session>> {
-    let app = &call.app;
-    let user = match &request.link {
-        Some(secret) => lock(&app.sessions).redeem(secret, Instant::now()).ok_or_else(|| {
-            unauthorized(
-                "this link has expired or was already used; 'crm web login' prints a new one",
-            )
-        })?,
-        None => check_password(call, &request)?,
-    };
-    let id = lock(&app.sessions).open(&user, Instant::now())?;
-    let identity = Credential::Cookie(id.clone()).identity(app, true).unwrap_or_default();
-    if app.passwords.is_some() {
-        log(&format!("{user} logged in from {}", call.address));
-    }
-    with_cookie(app, &describe(app, &identity), &id, LIFETIME.as_secs())
+    let LoginRequest { user, password, link } = request;
+    let proof = link.map_or(Proof::Password { user, password }, Proof::Link);
+    let Login { cookie, identity } = call.app.broker.ask(Request::LogIn(proof, call.address))?;
+    with_cookie(&call.app, &describe(&call.app, &identity), &cookie, LIFETIME.as_secs())
 }
 
 pub fn session(call: &Call) -> Result<Session> {
@@ -130,38 +89,21 @@ pub fn session(call: &Call) -> Result<Session> {
 }
 
 pub fn log_out(call: &Call) -> Result<Json<Done>> {
-    if let Some(Credential::Cookie(id)) = &call.credential {
-        lock(&call.app.sessions).close(id);
-    }
+    call.ask::<()>(Task::LogOut)?;
     with_cookie(&call.app, &Done::default(), "", 0)
 }
 
-pub fn tokens(call: &Call) -> Result<Vec<Token>> {
-    let public = |t: &tokens::Token| Token {
-        name: t.name.clone(),
-        user: t.user.clone(),
-        read_only: t.read_only,
-        created: t.created,
-    };
-    Ok(lock(&call.app.tokens).visible_to(&call.identity.user).into_iter().map(public).collect())
+pub fn tokens(call: &Call) -> Result<Vec<Listed>> {
+    call.ask(Task::ListTokens)
 }
 
 pub fn create_token(call: &Call, request: TokenRequest) -> Result<NewToken> {
-    // Otherwise revoking a leaked token would not be enough.
-    if call.identity.csrf.is_none() {
-        return Err(Error::forbidden(
-            "a token cannot create tokens; log in, or use 'crm web token create'",
-        ));
-    }
-    let (name, user) = (request.name, &call.identity.user);
-    let secret = lock(&call.app.tokens).create(&name, user, request.read_only, now())?;
-    log(&format!("{user} created the token {name}"));
-    Ok(NewToken { name, secret })
+    let TokenRequest { name, read_only, expires_in_s } = request;
+    let wanted = Wanted { name: name.clone(), read_only, lifetime_s: expires_in_s };
+    let Created { secret, expires, warning } = call.ask(Task::CreateToken(wanted))?;
+    Ok(NewToken { name, secret, expires, messages: warnings(warning) })
 }
 
 pub fn revoke_token(call: &Call) -> Result<Done> {
-    let (name, user) = (call.parameter("name"), &call.identity.user);
-    lock(&call.app.tokens).revoke(name, user)?;
-    log(&format!("{user} revoked the token {name}"));
-    Ok(Done::default())
+    Ok(Done { messages: warnings(call.ask(Task::RevokeToken(call.parameter("name").into()))?) })
 }

@@ -229,7 +229,7 @@ pub fn apply(call: &Call, request: ActionRequest) -> Result<Written> {
     let note = Note { command, reason: request.reason, ..Note::default() };
     connection.with(|client| client.apply(&action, Terms { expected: Some(current), note }))?;
     if matches!(action, Action::ConfirmFencing(_)) {
-        connection.with(|client| client.resume_import())?;
+        connection.messages.extend(call.ask::<Vec<_>>(crate::broker::Task::ResumeImport)?);
     }
     Ok(written(connection))
 }

@@ -1,20 +1,14 @@
 //! The health checks for load balancers.
 
-use std::sync::Arc;
-
 use axum::http::StatusCode;
-use crm_client::predict::as_it_is;
-use crm_core::model::instances::{State, state_on};
-use crm_core::scheduler::model::Cluster;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::status::snapshot;
 use super::{Call, Json};
 use crate::app::App;
-use crate::auth::users;
+use crate::broker::instances::{Role, Roles};
 use crate::error::Result;
-use crate::overviews::Snapshot;
+use crate::health::Local;
 
 const INACTIVE: &str = "the resource is not active on this node";
 
@@ -48,11 +42,10 @@ fn verdict(check: Check<()>) -> Result<Json<Health>> {
         .status(status))
 }
 
-fn quorate(app: &App) -> Check<Arc<Snapshot>> {
-    let is_available = app.cluster.is_live() && app.changes.is_available();
-    let snapshot = is_available.then(|| snapshot(app, users::own()).ok()).flatten();
-    let snapshot = snapshot.ok_or("the daemon does not answer")?;
-    if snapshot.overview.quorate == Some(true) { Ok(snapshot) } else { Err("no quorum") }
+fn quorate(app: &App) -> Check<Local> {
+    let local = app.health.current().filter(|_| app.has_daemon());
+    let local = local.ok_or("the daemon does not answer")?;
+    if local.quorate { Ok(local) } else { Err("no quorum") }
 }
 
 pub fn node(call: &Call) -> Result<Json<Health>> {
@@ -60,22 +53,20 @@ pub fn node(call: &Call) -> Result<Json<Health>> {
 }
 
 pub fn resource(call: &Call, query: HealthQuery) -> Result<Json<Health>> {
-    verdict(quorate(&call.app).and_then(|snapshot| {
-        let cluster = snapshot.instances.get_or_init(|| as_it_is(&snapshot.cib).ok());
-        let (cluster, node) = cluster.as_ref().zip(snapshot.node.as_ref()).ok_or(INACTIVE)?;
-        is_active(cluster, node, call.parameter("name"), query.role)
-    }))
+    verdict(
+        quorate(&call.app)
+            .and_then(|local| is_active(&local.roles, call.parameter("name"), query.role)),
+    )
 }
 
 /// Without a role, what is promotable must be promoted.
-fn is_active(cluster: &Cluster, node: &str, name: &str, role: Option<HealthRole>) -> Check<()> {
-    let state = cluster.node_named(node).and_then(|node| state_on(cluster, name, node));
-    let state = state.filter(|state| state.is_healthy()).ok_or(INACTIVE)?;
-    let has_role = match role {
+fn is_active(roles: &Roles, name: &str, wanted: Option<HealthRole>) -> Check<()> {
+    let role = *roles.get(name).ok_or(INACTIVE)?;
+    let has_role = match wanted {
         Some(HealthRole::Started) => true,
-        Some(HealthRole::Promoted) => state == State::Promoted,
-        Some(HealthRole::Unpromoted) => state == State::Unpromoted,
-        None => state != State::Unpromoted,
+        Some(HealthRole::Promoted) => role == Role::Promoted,
+        Some(HealthRole::Unpromoted) => role == Role::Unpromoted,
+        None => role != Role::Unpromoted,
     };
     if has_role { Ok(()) } else { Err("the resource has another role on this node") }
 }
@@ -83,9 +74,11 @@ fn is_active(cluster: &Cluster, node: &str, name: &str, role: Option<HealthRole>
 #[cfg(test)]
 mod tests {
     use crm_client::overview::{Seen, overview};
+    use crm_client::predict::as_it_is;
     use crm_core::cib::{Element, parse};
 
     use super::*;
+    use crate::broker::instances::roles_on;
 
     /// Three members, on which each resource has last run one operation: node, resource, operation, exit code.
     fn cib(resources: &str, operations: &[(&str, &str, &str, i32)]) -> Element {
@@ -132,7 +125,10 @@ mod tests {
     fn healthy(cib: &Element, name: &str, role: &str) -> Vec<&'static str> {
         let cluster = as_it_is(cib).unwrap();
         let role = serde_json::from_value(role.to_lowercase().into()).ok();
-        NODES.into_iter().filter(|node| is_active(&cluster, node, name, role).is_ok()).collect()
+        NODES
+            .into_iter()
+            .filter(|node| is_active(&roles_on(&cluster, node), name, role).is_ok())
+            .collect()
     }
 
     #[test]

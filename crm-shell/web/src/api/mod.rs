@@ -22,9 +22,11 @@ use std::sync::{Arc, LazyLock};
 
 use schemars::JsonSchema;
 use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 use crate::app::App;
-use crate::auth::{Credential, Identity};
+use crate::auth::{Credential, Identity, Refusal};
+use crate::broker::{Request, Task};
 use crate::connection::Connection;
 use crate::error::{Error, Message, Result};
 pub use route::{Json, Reply, Route};
@@ -35,6 +37,8 @@ use route::{delete, get, post, query};
 pub enum Class {
     /// Needs no login.
     Public,
+    /// Needs no login and no worker: its handler must not block.
+    Health,
     Login,
     /// Changes nothing.
     Read,
@@ -48,7 +52,7 @@ pub enum Class {
 
 impl Class {
     pub fn is_public(self) -> bool {
-        matches!(self, Class::Public | Class::Login)
+        matches!(self, Class::Public | Class::Health | Class::Login)
     }
 }
 
@@ -67,7 +71,13 @@ impl Call {
     }
 
     fn connect(&self) -> Connection {
-        Connection::new(&self.app, &self.identity.user)
+        Connection::new(&self.app, &self.identity.user, self.credential.as_ref())
+    }
+
+    /// Has the broker do something for the caller.
+    fn ask<T: DeserializeOwned>(&self, task: Task) -> Result<T> {
+        let credential = self.credential.clone().ok_or_else(Refusal::no_credential)?;
+        Ok(self.app.broker.ask(Request::For(credential, task))?)
     }
 }
 
@@ -101,9 +111,9 @@ fn written(mut connection: Connection) -> Written {
 #[rustfmt::skip]
 pub static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| vec![
     get("/health", health::node, "Whether this node is a member of a partition with quorum")
-        .class(Class::Public).cross_origin(),
+        .class(Class::Health).cross_origin(),
     query("/resources/{name}/health", health::resource, "Whether a resource is active on this node")
-        .class(Class::Public),
+        .class(Class::Health),
     get("/api/v1/openapi.json", openapi::serve, "This document").class(Class::Public),
 
     post("/api/v1/session", account::log_in, "Log in").class(Class::Login),

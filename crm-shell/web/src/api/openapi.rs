@@ -58,7 +58,8 @@ fn operation(route: &Route, named: &mut Map<String, Value>) -> Value {
     let media_type = if route.class == Class::Stream { "text/event-stream" } else { JSON };
     let mut responses = json!({ "200": content("Success", media_type, &response.schema) });
     let failure = json!({ "$ref": "#/components/schemas/Failure" });
-    let (has_body, is_private) = (route.request.is_some(), route.class != Class::Public);
+    let (has_body, is_private) =
+        (route.request.is_some(), !matches!(route.class, Class::Public | Class::Health));
     for (status, applies, description) in [
         ("400", true, "The request does not match this document"),
         ("401", is_private, "The credentials are missing, wrong or expired"),

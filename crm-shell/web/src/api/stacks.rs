@@ -1,7 +1,5 @@
 //! LVS and DRBD. Their state is in each node's kernel, not in the CIB.
 
-use std::process::{Command, Stdio};
-
 use crm_api::proto::CommandRequest;
 use crm_core::cib::Element;
 use crm_core::rules::Moment;
@@ -9,9 +7,9 @@ use crm_core::scheduler::{self, Input};
 use crm_language::configuration::Configuration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 
 use super::Call;
+use crate::broker::Task;
 use crate::cluster::Cluster;
 use crate::drbd;
 use crate::error::{Error, Result};
@@ -99,19 +97,6 @@ fn primitives(configuration: &Configuration, types: &[&str]) -> Vec<String> {
     wanted.filter_map(|primitive| primitive.id().map(str::to_string)).collect()
 }
 
-fn local_drbd() -> std::result::Result<Vec<drbd::Volume>, String> {
-    let output = Command::new("/bin/sh").args(["-c", drbd::COMMAND]).stdin(Stdio::null()).output();
-    let output = output.map_err(|error| format!("drbdsetup: {error}"))?;
-    match output.status.success() {
-        true => Ok(drbd::volumes(&String::from_utf8_lossy(&output.stdout))),
-        false => Err(format!(
-            "drbdsetup failed ({}): {}",
-            output.status,
-            String::from_utf8_lossy(&output.stderr).trim()
-        )),
-    }
-}
-
 /// The volumes of a node, with the names of their peers.
 fn named(mut volumes: Vec<drbd::Volume>, node: &str, cib: &Element) -> Vec<drbd::Volume> {
     if !volumes.is_empty() {
@@ -134,20 +119,14 @@ pub fn local(call: &Call) -> Result<Stacks> {
     let mut report = None;
     if matches!(call.app.cluster, Cluster::Daemon(_)) {
         let mut errors = Vec::new();
-        let lvs = (!directors.is_empty() && crm_lvs::command::has_director())
-            .then(crm_lvs::command::look);
-        let lvs = lvs.and_then(|view| view.map_err(|error| errors.push(error)).ok());
+        let lvs = (!directors.is_empty()).then(|| call.ask(Task::Lvs));
+        let lvs = lvs.and_then(|view| view.map_err(|error| errors.push(error.text)).ok()).flatten();
         let volumes = (!disks.is_empty())
-            .then(local_drbd)
-            .and_then(|v| v.map_err(|error| errors.push(error)).ok());
+            .then(|| call.ask(Task::Drbd).map(|text: String| drbd::volumes(&text)))
+            .and_then(|v| v.map_err(|error| errors.push(error.text)).ok());
         let node = connection.access.state(None)?.local_node;
         let volumes = named(volumes.unwrap_or_default(), &node, &cib);
-        report = Some(StackReport {
-            node,
-            lvs: serde_json::from_value(json!(lvs))?,
-            drbd: volumes,
-            errors,
-        });
+        report = Some(StackReport { node, lvs, drbd: volumes, errors });
     }
     Ok(Stacks { directors, drbd: disks, local: report })
 }

@@ -1,7 +1,7 @@
 //! The overview.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Instant;
 
 use crm_api::proto::StateReply;
@@ -14,8 +14,6 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::{Call, Json};
-use crate::app::App;
-use crate::connection::Connection;
 use crate::error::Result;
 use crate::overviews::Snapshot;
 
@@ -62,13 +60,13 @@ pub struct Summary {
     troubles: Vec<Problem>,
 }
 
-pub(super) fn snapshot(app: &App, user: &str) -> Result<Arc<Snapshot>> {
-    app.overviews.get(user, app.changes.sequence(), || take(app, user))
+pub(super) fn snapshot(call: &Call) -> Result<Arc<Snapshot>> {
+    call.app.overviews.get(&call.identity.user, call.app.changes.sequence(), || take(call))
 }
 
-fn take(app: &App, user: &str) -> Result<Snapshot> {
-    let sequence = app.changes.sequence();
-    let mut connection = Connection::new(app, user);
+fn take(call: &Call) -> Result<Snapshot> {
+    let sequence = call.app.changes.sequence();
+    let mut connection = call.connect();
     let (cib, revision) = connection.cib()?;
     let status = overview::take(connection.access.as_mut(), &cib)?;
     let state = connection.access.state(None).ok();
@@ -90,9 +88,6 @@ fn take(app: &App, user: &str) -> Result<Snapshot> {
         taken: Instant::now(),
         body: serde_json::to_vec(&whole)?.into(),
         overview: whole.status,
-        cib,
-        instances: OnceLock::new(),
-        node: whole.node,
     })
 }
 
@@ -121,11 +116,11 @@ fn cloned_resources(cib: &Element) -> BTreeMap<String, String> {
 }
 
 pub fn overview(call: &Call) -> Result<Json<Overview>> {
-    Ok(Json::rendered(snapshot(&call.app, &call.identity.user)?.body.clone()))
+    Ok(Json::rendered(snapshot(call)?.body.clone()))
 }
 
 pub fn summary(call: &Call) -> Result<Summary> {
-    let snapshot = snapshot(&call.app, &call.identity.user)?;
+    let snapshot = snapshot(call)?;
     let overview::Overview { cluster, quorate, nodes, resources, troubles, .. } =
         &snapshot.overview;
     let resources = || resources.iter().filter(|row| row.kind != "group");

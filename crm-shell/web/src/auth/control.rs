@@ -1,4 +1,4 @@
-//! The local socket behind `crm web login` and `crm web token`. The kernel reports who is calling.
+//! The local socket behind `crm web login`, `session` and `token`. The kernel reports who is calling.
 
 use std::fs::Permissions;
 use std::io::{self, Read as _, Write as _};
@@ -15,9 +15,10 @@ use nix::sys::socket::{getsockopt, sockopt::PeerCredentials};
 use nix::unistd::{Group, Uid, chown};
 use serde::{Deserialize, Serialize};
 
-use super::users;
-use crate::app::App;
-use crate::error::{Error, Result};
+use super::accounts::Account;
+use super::sessions::Sessions;
+use super::tokens::{Listed, Wanted};
+use super::{Authority, Refusal, Result, users};
 use crate::{lock, log};
 
 const SOCKET: &str = "control.sock";
@@ -27,20 +28,29 @@ const MAX_REQUEST: u64 = 4096;
 #[derive(Deserialize, Serialize)]
 pub enum Request {
     Login { user: Option<String> },
-    CreateToken { name: String, user: Option<String>, read_only: bool },
+    CreateToken { wanted: Wanted, user: Option<String> },
     ListTokens,
     RevokeToken { name: String },
+    ListSessions,
+    EndSession { id: String },
+    EndSessionsOf { user: String },
 }
 
-/// The text to print, or an error.
-type Answer = std::result::Result<String, String>;
+/// What a command prints.
+#[derive(Deserialize, Serialize)]
+pub struct Output {
+    pub text: String,
+    pub warning: Option<String>,
+}
+
+type Answer = std::result::Result<Output, String>;
 
 /// Asks the running server.
 pub fn send(directory: &Path, request: &Request) -> Answer {
     let socket = directory.join(SOCKET);
     let exchange = || -> io::Result<Answer> {
         let mut stream = UnixStream::connect(&socket)?;
-        stream.set_read_timeout(Some(2 * TIMEOUT))?;
+        stream.set_read_timeout(Some(6 * TIMEOUT))?;
         stream.write_all(&serde_json::to_vec(request)?)?;
         stream.shutdown(Shutdown::Write)?;
         Ok(serde_json::from_reader(io::BufReader::new(stream))?)
@@ -84,13 +94,14 @@ pub fn bind(directory: &Path) -> std::result::Result<UnixListener, String> {
 }
 
 /// Answers requests in a thread. `url` is that of the console.
-pub fn serve(listener: UnixListener, app: Arc<App>, url: String) -> io::Result<()> {
+pub fn serve(listener: UnixListener, authority: Arc<Authority>, url: String) -> io::Result<()> {
     let converse = move |mut stream: UnixStream| -> io::Result<()> {
         stream.set_read_timeout(Some(TIMEOUT))?;
         stream.set_write_timeout(Some(TIMEOUT))?;
         let caller = users::name_of(Uid::from_raw(getsockopt(&stream, PeerCredentials)?.uid()));
         let request = serde_json::from_reader((&stream).take(MAX_REQUEST))?;
-        let answer: Answer = answer(&app, &url, &caller, request).map_err(|error| error.text);
+        let answer: Answer =
+            answer(&authority, &url, &caller, request).map_err(|it| it.to_string());
         stream.write_all(&serde_json::to_vec(&answer)?)
     };
     // A client that goes away, or sends nonsense, only loses its own answer.
@@ -98,44 +109,83 @@ pub fn serve(listener: UnixListener, app: Arc<App>, url: String) -> io::Result<(
     std::thread::Builder::new().name("control".into()).spawn(accept).map(drop)
 }
 
-pub fn answer(app: &App, url: &str, caller: &str, request: Request) -> Result<String> {
+/// The user for whom a caller asks.
+fn subject(caller: &str, user: Option<String>) -> Result<Account> {
+    let user = user.unwrap_or_else(|| caller.into());
+    // Not hacluster: a login as root would give it more than it has.
+    if user != caller && caller != users::own() && caller != "root" {
+        return Err(Refusal::Forbidden("only root may act for another user".into()));
+    }
+    users::admit(&user)?;
+    Account::named(&user)
+}
+
+pub fn answer(authority: &Authority, url: &str, caller: &str, request: Request) -> Result<Output> {
     users::admit(caller)?;
-    let subject = |user: Option<String>| {
-        let user = user.unwrap_or_else(|| caller.into());
-        // Not hacluster: a login as root would give it more than it has.
-        if user != caller && caller != users::own() && caller != "root" {
-            return Err(Error::forbidden("only root may act for another user"));
-        }
-        users::admit(&user).map(|()| user)
+    let may_manage = |user: &str| user == caller || users::is_administrator(caller);
+    let sessions = || lock(&authority.sessions);
+    let end = |is_meant: &dyn Fn(&str, &str) -> bool| {
+        let count =
+            sessions().end(Instant::now(), |id, user| may_manage(user) && is_meant(id, user));
+        let text = format!("{count} {}", if count == 1 { "session" } else { "sessions" });
+        log(&format!("{caller} ended {text}"));
+        (count, format!("{text} ended"))
     };
-    match request {
+    let text = match request {
         Request::Login { user } => {
-            let secret = lock(&app.sessions).link(&subject(user)?, Instant::now())?;
-            Ok(format!("{url}#login={secret}"))
+            format!("{url}#login={}", sessions().link(subject(caller, user)?, Instant::now())?)
         }
-        Request::CreateToken { name, user, read_only } => {
-            let user = subject(user)?;
-            let secret = lock(&app.tokens).create(&name, &user, read_only, now())?;
-            log(&format!("{caller} created the token {name} for {user}"));
-            Ok(secret)
+        Request::CreateToken { wanted, user } => {
+            let made = authority.tokens.create(caller, &subject(caller, user)?, &wanted, now())?;
+            return Ok(Output { text: made.secret, warning: made.warning });
         }
         Request::RevokeToken { name } => {
-            lock(&app.tokens).revoke(&name, caller)?;
-            log(&format!("{caller} revoked the token {name}"));
-            Ok(format!("token {name} is revoked"))
+            let warning = authority.tokens.revoke(&name, caller, now())?;
+            return Ok(Output { text: format!("token {name} is revoked"), warning });
         }
-        Request::ListTokens => {
-            let mut text = format!("{:24} {:16} {:10} CREATED", "NAME", "USER", "ACCESS");
-            for token in lock(&app.tokens).visible_to(caller) {
-                let access = if token.read_only { "read-only" } else { "full" };
-                text += &format!(
-                    "\n{:24} {:16} {access:10} {}",
-                    token.name,
-                    token.user,
-                    offset_time(token.created)
-                );
+        Request::ListTokens => token_table(&authority.tokens.visible_to(caller)),
+        Request::ListSessions => session_table(&sessions(), &may_manage),
+        Request::EndSession { id } => match end(&|own, _| own == id) {
+            (0, _) => {
+                let text = format!("there is no session {id}; 'crm web session list' shows them");
+                return Err(Refusal::NotFound(text));
             }
-            Ok(text)
+            (_, text) => text,
+        },
+        Request::EndSessionsOf { user } if may_manage(&user) => end(&|_, own| own == user).1,
+        Request::EndSessionsOf { .. } => {
+            return Err(Refusal::Forbidden("only root may end another user's sessions".into()));
         }
-    }
+    };
+    Ok(Output { text, warning: None })
+}
+
+fn token_table(tokens: &[Listed]) -> String {
+    let row = |[name, user, access, created, expires, used, nodes]: [&str; 7]| {
+        format!("{name:24} {user:16} {access:10} {created:26} {expires:26} {used:26} {nodes}")
+    };
+    let time = |time: Option<i64>| time.map_or_else(|| "never".into(), offset_time);
+    let rows = tokens.iter().map(|token| {
+        let access = if token.read_only { "read-only" } else { "full" };
+        let nodes = if token.shared { "all nodes" } else { "this node" };
+        let [created, expires, used] =
+            [Some(token.created), token.expires, token.last_used].map(time);
+        row([&token.name, &token.user, access, &created, &expires, &used, nodes])
+    });
+    let header = row(["NAME", "USER", "ACCESS", "CREATED", "EXPIRES", "LAST USED", "VALID ON"]);
+    Vec::from_iter([header].into_iter().chain(rows)).join("\n")
+}
+
+fn session_table(sessions: &Sessions, is_shown: &dyn Fn(&str) -> bool) -> String {
+    let row = |[id, user, address, created, used]: [&str; 5]| {
+        format!("{id:8} {user:16} {address:24} {created:26} {used}")
+    };
+    let time = |at: Instant| offset_time(now().saturating_sub_unsigned(at.elapsed().as_secs()));
+    let shown = sessions.list(Instant::now()).filter(|(_, it)| is_shown(&it.account.name));
+    let rows = shown.map(|(id, session)| {
+        let address = session.address.map(|it| it.to_string()).unwrap_or_default();
+        row([id, &session.account.name, &address, &time(session.created), &time(session.used)])
+    });
+    let header = row(["ID", "USER", "FROM", "LOGIN", "LAST REQUEST"]);
+    Vec::from_iter([header].into_iter().chain(rows)).join("\n")
 }

@@ -1,39 +1,32 @@
 //! The cookie or token of a request.
 
-use std::time::Instant;
+use std::net::IpAddr;
 
 use axum::http::{HeaderMap, header};
-
-use super::Identity;
-use crate::app::App;
-use crate::lock;
+use serde::{Deserialize, Serialize};
 
 /// What a request presents.
-#[derive(Clone)]
-pub enum Credential {
-    Cookie(String),
-    Bearer(String),
+#[derive(Clone, Deserialize, Serialize)]
+pub struct Credential {
+    /// An API token, and not a session's cookie.
+    pub is_token: bool,
+    pub secret: String,
+    /// Where the request comes from.
+    pub address: IpAddr,
 }
 
 impl Credential {
-    pub fn of(app: &App, headers: &HeaderMap) -> Option<Credential> {
+    /// `cookie` is the name of the session cookie.
+    pub fn of(headers: &HeaderMap, cookie: &str, address: IpAddr) -> Option<Credential> {
+        let credential =
+            |is_token, secret: &str| Credential { is_token, secret: secret.into(), address };
         if let Some(value) = headers.get(header::AUTHORIZATION) {
             let (scheme, secret) = value.to_str().ok()?.split_once(' ')?;
-            return scheme
-                .eq_ignore_ascii_case("bearer")
-                .then(|| Credential::Bearer(secret.into()));
+            return scheme.eq_ignore_ascii_case("bearer").then(|| credential(true, secret));
         }
         let lines = headers.get_all(header::COOKIE).iter().filter_map(|line| line.to_str().ok());
         let mut cookies =
             lines.flat_map(|line| line.split(';')).filter_map(|c| c.trim().split_once('='));
-        cookies.find(|(name, _)| *name == app.cookie).map(|(_, id)| Credential::Cookie(id.into()))
-    }
-
-    /// The user, while the credential is valid. With `is_activity`, a session's idle timeout starts again.
-    pub fn identity(&self, app: &App, is_activity: bool) -> Option<Identity> {
-        match self {
-            Credential::Cookie(id) => lock(&app.sessions).find(id, Instant::now(), is_activity),
-            Credential::Bearer(secret) => lock(&app.tokens).find(secret),
-        }
+        cookies.find(|(name, _)| *name == cookie).map(|(_, id)| credential(false, id))
     }
 }

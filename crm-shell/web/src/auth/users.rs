@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 
 use nix::unistd::{Group, Uid, User, getgrouplist};
 
-use crate::error::{Error, Result};
+use super::{Refusal, Result};
 
 /// The group whose members may use the cluster.
 pub const GROUP: &str = "haclient";
@@ -13,6 +13,14 @@ pub const GROUP: &str = "haclient";
 /// A user's name, or the number if there is none.
 pub fn name_of(uid: Uid) -> String {
     User::from_uid(uid).ok().flatten().map_or_else(|| uid.to_string(), |user| user.name)
+}
+
+/// The number of a user; none if there is no such user.
+pub fn uid_of(user: &str) -> Option<u32> {
+    match user == own() {
+        true => Some(Uid::effective().as_raw()),
+        false => Some(User::from_name(user).ok()??.uid.as_raw()),
+    }
 }
 
 /// The user who runs this process.
@@ -38,6 +46,6 @@ pub fn is_in_group(user: &str, group: &str) -> bool {
 pub fn admit(user: &str) -> Result<()> {
     match is_administrator(user) || is_in_group(user, GROUP) {
         true => Ok(()),
-        false => Err(Error::forbidden(format!("{user} is not a member of the group {GROUP}"))),
+        false => Err(Refusal::Forbidden(format!("{user} is not a member of the group {GROUP}"))),
     }
 }

@@ -48,7 +48,7 @@ fn page(app: &App) -> String {
                 }
                 script(type = "module", src = "/assets/main.js") {}
             }
-            body(data-passwords = app.passwords.is_some().to_string()) {
+            body(data-passwords = app.has_passwords.to_string()) {
                 noscript : "The console needs JavaScript. The API is described at /api/v1/openapi.json.";
             }
         }

@@ -4,6 +4,9 @@ use std::time::Duration;
 
 pub const CONNECTIONS: usize = 512;
 pub const CONNECTIONS_PER_ADDRESS: usize = 192;
+/// Further connections, each for one health check, while those are in use.
+pub const SPARE_CONNECTIONS: usize = 64;
+pub const SPARE_CONNECTIONS_PER_ADDRESS: usize = 16;
 /// Open event streams.
 pub const SUBSCRIBERS: usize = 128;
 /// Authenticated requests that are running or waiting.
@@ -12,6 +15,8 @@ pub const REQUESTS: usize = 128;
 pub const READERS: usize = 4;
 pub const WRITERS: usize = 4;
 pub const LOGINS: usize = 2;
+/// Cookies and tokens that are checked at the same time.
+pub const CHECKS: usize = 8;
 
 pub const HEADER_BYTES: usize = 32 << 10;
 pub const BODY_BYTES: usize = 2 << 20;

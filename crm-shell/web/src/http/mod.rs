@@ -1,6 +1,7 @@
 //! HTTP: routing, authentication of requests, and the headers of responses.
 
 mod assets;
+mod body;
 pub mod limits;
 pub mod server;
 mod stream;
@@ -11,18 +12,20 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
 use axum::Router;
-use axum::body::{Body, Bytes};
+use axum::body::{Body, BodyDataStream};
 use axum::extract::{FromRequestParts as _, RawPathParams, Request};
 use axum::http::request::Parts;
-use axum::http::{HeaderValue, Method, StatusCode, header};
+use axum::http::{HeaderValue, Method, StatusCode};
 use axum::response::Response;
 use axum::routing::any;
 use serde_json::json;
+use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use crate::api::{Call, Class, ROUTES, Reply, Route};
 use crate::app::App;
-use crate::auth::{Credential, Identity, digest, users};
+use crate::auth::{Credential, Identity, Refusal, digest};
+use crate::broker::{self, Task};
 use crate::cluster::Cluster;
 use crate::error::{Error, Failure, Result};
 
@@ -41,11 +44,12 @@ pub fn router(app: &Arc<App>) -> Router {
 
 async fn respond(app: Arc<App>, path: Option<&'static str>, request: Request) -> Response {
     let (parts, body) = request.into_parts();
+    let mut body = body.into_data_stream();
     let routes = || ROUTES.iter().filter(|route| Some(route.path) == path);
     let is_shared = routes().any(|route| route.cross_origin);
     let method = if parts.method == Method::HEAD { "GET" } else { parts.method.as_str() };
     let mut response = match routes().find(|route| route.method == method) {
-        Some(route) => dispatch(&app, route, parts, body).await.unwrap_or_else(failure),
+        Some(route) => dispatch(&app, route, parts, &mut body).await.unwrap_or_else(failure),
         None if is_shared && method == "OPTIONS" => {
             response(StatusCode::NO_CONTENT, JSON, Body::empty())
         }
@@ -60,6 +64,9 @@ async fn respond(app: Arc<App>, path: Option<&'static str>, request: Request) ->
             failure(Error::not_found("no such path; /api/v1/openapi.json describes the API"))
         }),
     };
+    if !body::discard(body).await {
+        set(&mut response, "connection", "close");
+    }
     if is_shared {
         // With the wildcard, browsers send no cookies: another console needs an API token.
         set(&mut response, "access-control-allow-origin", "*");
@@ -108,22 +115,23 @@ fn bad_request(text: impl Into<String>) -> Error {
     Error::new(StatusCode::BAD_REQUEST, text)
 }
 
-fn authorize(
-    app: &App,
+/// Asks the broker who has this credential. With `is_activity`, a session's idle timeout starts again.
+async fn identify(app: &Arc<App>, credential: Credential, is_activity: bool) -> Result<Identity> {
+    let (shared, request) =
+        (app.clone(), broker::Request::For(credential, Task::Identify { is_activity }));
+    in_pool(&app.checks, move || Ok(shared.broker.ask(request)?)).await
+}
+
+async fn authorize(
+    app: &Arc<App>,
     route: &Route,
     parts: &Parts,
-    credential: Option<&Credential>,
+    credential: Option<Credential>,
 ) -> Result<Identity> {
     if route.class.is_public() {
         return Ok(Identity::default());
     }
-    let identity =
-        credential.and_then(|credential| credential.identity(app, true)).ok_or_else(|| {
-            Error::new(
-                StatusCode::UNAUTHORIZED,
-                "log in, or send an API token as 'Authorization: Bearer TOKEN'",
-            )
-        })?;
+    let identity = identify(app, credential.ok_or_else(Refusal::no_credential)?, true).await?;
     if let Some(csrf) = identity.csrf.as_ref().filter(|_| route.method != "GET")
         && parts.headers.get("x-csrf-token").is_none_or(|sent| digest(sent) != digest(csrf))
     {
@@ -147,57 +155,55 @@ async fn parameters(parts: &mut Parts) -> Result<BTreeMap<String, String>> {
     Ok(path.iter().map(|(name, value)| (name.into(), value.into())).collect())
 }
 
-async fn read_body(route: &Route, parts: &Parts, body: Body) -> Result<Bytes> {
-    // A form on another site cannot send this content type, which also protects the login against CSRF.
-    let content_type =
-        parts.headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok());
-    if content_type.and_then(|value| value.split(';').next()).map(str::trim) != Some(JSON) {
-        return Err(Error::new(
-            StatusCode::UNSUPPORTED_MEDIA_TYPE,
-            "send 'Content-Type: application/json'",
-        ));
-    }
-    let limit = if route.class.is_public() { limits::LOGIN_BYTES } else { limits::BODY_BYTES };
-    timeout(limits::TIMEOUT, axum::body::to_bytes(body, limit))
-        .await
-        .map_err(|_| Error::new(StatusCode::REQUEST_TIMEOUT, "the body did not arrive in time"))?
-        .map_err(|_| {
-            Error::new(StatusCode::PAYLOAD_TOO_LARGE, format!("the body exceeds {limit} bytes"))
-        })
+/// Runs blocking work when the pool has room. The permit goes with the work, which continues if the client disconnects.
+async fn in_pool<T: Send + 'static>(
+    pool: &Arc<Semaphore>,
+    work: impl FnOnce() -> Result<T> + Send + 'static,
+) -> Result<T> {
+    let worker =
+        timeout(limits::TIMEOUT, pool.clone().acquire_owned()).await.map_err(|_| busy())?;
+    tokio::task::spawn_blocking(move || (work(), drop(worker)).0).await.map_err(Error::internal)?
 }
 
 async fn dispatch(
     app: &Arc<App>,
     route: &'static Route,
     mut parts: Parts,
-    body: Body,
+    body: &mut BodyDataStream,
 ) -> Result<Response> {
-    let credential = Credential::of(app, &parts.headers);
-    let identity = authorize(app, route, &parts, credential.as_ref())?;
+    if route.class != Class::Health && parts.extensions.get::<server::Spare>().is_some() {
+        return Err(busy());
+    }
+    let address = parts.extensions.get().copied().unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
+    let credential = Credential::of(&parts.headers, &app.cookie, address);
+    let identity = authorize(app, route, &parts, credential.clone()).await?;
     let parameters = parameters(&mut parts).await?;
     let _queued = (!route.class.is_public())
         .then(|| app.queue.try_acquire())
         .transpose()
         .map_err(|_| busy())?;
+    let limit = if route.class.is_public() { limits::LOGIN_BYTES } else { limits::BODY_BYTES };
     let bytes = match route.request {
-        Some(_) => read_body(route, &parts, body).await?,
-        None => Bytes::new(),
+        Some(_) => body::read(&parts, body, limit).await?,
+        None => Vec::new(),
     };
-    let pool = match route.class {
-        Class::Login => &app.logins,
-        Class::Write => &app.writers,
-        Class::Public | Class::Read | Class::Account | Class::Stream => &app.readers,
-    };
-    let worker =
-        timeout(limits::TIMEOUT, pool.clone().acquire_owned()).await.map_err(|_| busy())?;
-    let address = parts.extensions.get().copied().unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
     let call =
         Call { app: app.clone(), identity, credential: credential.clone(), address, parameters };
     let query = parts.uri.query().unwrap_or_default().to_string();
-    // The permit goes with the work, which continues if the client disconnects.
-    let work =
-        tokio::task::spawn_blocking(move || (run(route, &call, &query, &bytes), drop(worker)).0);
-    let Reply { status, body, cookie } = work.await.map_err(Error::internal)??;
+    let work = move || run(route, &call, &query, &bytes);
+    let Reply { status, body, cookie } = match route.class {
+        Class::Health => {
+            if app.has_daemon() {
+                app.health.refresh().await;
+            }
+            work()
+        }
+        Class::Login => in_pool(&app.logins, work).await,
+        Class::Write => in_pool(&app.writers, work).await,
+        Class::Public | Class::Read | Class::Account | Class::Stream => {
+            in_pool(&app.readers, work).await
+        }
+    }?;
     if let (Class::Stream, Some(credential)) = (route.class, credential) {
         return Ok(response(status, "text/event-stream", stream::subscribe(app, credential)?));
     }
@@ -210,9 +216,6 @@ async fn dispatch(
 
 /// The part of a request that may block.
 fn run(route: &Route, call: &Call, query: &str, bytes: &[u8]) -> Result<Reply> {
-    if !route.class.is_public() {
-        users::admit(&call.identity.user)?;
-    }
     let reply = route.run(call, query, bytes);
     if route.class == Class::Write {
         call.app.changes.announce();

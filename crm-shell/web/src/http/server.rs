@@ -52,14 +52,23 @@ pub fn run(
 /// Open connections by client address.
 type Open = Arc<Mutex<BTreeMap<IpAddr, usize>>>;
 
+/// The most connections in total, and from one address.
+type Limit = (usize, usize);
+const REGULAR: Limit = (limits::CONNECTIONS, limits::CONNECTIONS_PER_ADDRESS);
+const SPARE: Limit = (limits::SPARE_CONNECTIONS, limits::SPARE_CONNECTIONS_PER_ADDRESS);
+
+/// Marks a request on a connection beyond the regular limit, which serves only a health check.
+#[derive(Clone, Copy)]
+pub struct Spare;
+
 /// One counted connection.
 struct Slot(Open, IpAddr);
 
 impl Slot {
-    fn take(open: &Open, address: IpAddr) -> Option<Slot> {
+    fn take(open: &Open, address: IpAddr, (total, per_address): Limit) -> Option<Slot> {
         let mut counts = lock(open);
-        let is_full = counts.values().sum::<usize>() >= limits::CONNECTIONS
-            || counts.get(&address).is_some_and(|own| *own >= limits::CONNECTIONS_PER_ADDRESS);
+        let is_full = counts.values().sum::<usize>() >= total
+            || counts.get(&address).is_some_and(|own| *own >= per_address);
         (!is_full).then(|| {
             *counts.entry(address).or_default() += 1;
             Slot(open.clone(), address)
@@ -80,12 +89,15 @@ trait Transport: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Transport for T {}
 
 async fn accept(listener: TcpListener, router: Router, tls: Option<TlsAcceptor>) -> io::Result<()> {
-    let open = Open::default();
+    let (regular, spare) = (Open::default(), Open::default());
     loop {
         match listener.accept().await {
             Ok((stream, peer)) => {
-                if let Some(slot) = Slot::take(&open, peer.ip().to_canonical()) {
-                    tokio::spawn(serve(stream, slot, router.clone(), tls.clone()));
+                let address = peer.ip().to_canonical();
+                let slot = Slot::take(&regular, address, REGULAR);
+                let is_spare = slot.is_none();
+                if let Some(slot) = slot.or_else(|| Slot::take(&spare, address, SPARE)) {
+                    tokio::spawn(serve(stream, slot, is_spare, router.clone(), tls.clone()));
                 }
             }
             Err(error) => {
@@ -100,6 +112,7 @@ async fn accept(listener: TcpListener, router: Router, tls: Option<TlsAcceptor>)
 async fn serve(
     stream: TcpStream,
     slot: Slot,
+    is_spare: bool,
     router: Router,
     tls: Option<TlsAcceptor>,
 ) -> Option<()> {
@@ -117,9 +130,13 @@ async fn serve(
     let address = slot.1;
     let service = hyper::service::service_fn(move |mut request: Request<Incoming>| {
         request.extensions_mut().insert(address);
+        if is_spare {
+            request.extensions_mut().insert(Spare);
+        }
         router.clone().oneshot(request)
     });
     let connection = http1::Builder::new()
+        .keep_alive(!is_spare)
         .timer(TokioTimer::new())
         .header_read_timeout(limits::HEADER_TIMEOUT)
         .max_buf_size(limits::HEADER_BYTES)
@@ -137,7 +154,7 @@ mod tests {
     fn connections_are_limited_by_address_and_in_total() {
         let open = Open::default();
         let fill = |host: u8| -> Vec<Slot> {
-            std::iter::from_fn(|| Slot::take(&open, [192, 0, 2, host].into())).collect()
+            std::iter::from_fn(|| Slot::take(&open, [192, 0, 2, host].into(), REGULAR)).collect()
         };
         let slots: Vec<_> = (1..=4).map(fill).collect();
         assert_eq!(slots[0].len(), limits::CONNECTIONS_PER_ADDRESS);

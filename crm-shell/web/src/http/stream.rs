@@ -2,18 +2,19 @@
 
 use std::convert::Infallible;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use axum::body::Body;
 use axum::http::StatusCode;
 use serde_json::json;
 use tokio_stream::wrappers::ReceiverStream;
 
-use super::limits;
+use super::{identify, limits};
 use crate::app::App;
 use crate::auth::Credential;
 use crate::error::{Error, Result};
 
+/// Also how often the credential is checked.
 const HEARTBEAT: Duration = Duration::from_secs(2);
 /// Changes within this time are sent as one.
 const COALESCE: Duration = Duration::from_millis(50);
@@ -30,7 +31,14 @@ pub fn subscribe(app: &Arc<App>, credential: Credential) -> Result<Body> {
     tokio::spawn(async move {
         let mut changes = app.changes.subscribe();
         let mut event = "change";
-        while credential.identity(&app, false).is_some() {
+        let mut checked = Instant::now();
+        loop {
+            if checked.elapsed() >= HEARTBEAT {
+                if identify(&app, credential.clone(), false).await.is_err() {
+                    break;
+                }
+                checked = Instant::now();
+            }
             let sequence = *changes.borrow_and_update();
             let data = json!({ "sequence": sequence, "available": app.changes.is_available() });
             if sender.send(Ok(format!("event: {event}\ndata: {data}\n\n"))).await.is_err() {

@@ -4,23 +4,23 @@ use crm_client::access::Access;
 use crm_client::{Client, Settings};
 use crm_core::cib::Element;
 use crm_language::agents::Agents;
-use serde_json::Value;
 
 use crate::app::App;
-use crate::error::{Error, Result};
+use crate::auth::Credential;
+use crate::error::{Error, Message, Result};
 
 pub struct Connection {
     pub access: Box<dyn Access>,
     pub agents: Box<dyn Agents>,
     pub settings: Settings,
     /// The diagnostics so far, each once.
-    pub messages: Vec<Value>,
+    pub messages: Vec<Message>,
 }
 
 impl Connection {
-    pub fn new(app: &App, user: &str) -> Connection {
+    pub fn new(app: &App, user: &str, credential: Option<&Credential>) -> Connection {
         Connection {
-            access: app.cluster.access(user),
+            access: app.broker.access(user, credential),
             agents: app.cluster.agents(&app.built_in),
             settings: Settings::default(),
             messages: Vec::new(),
@@ -42,7 +42,7 @@ impl Connection {
         let mut client = Client::new(self.access.as_mut()).with_agents(self.agents.as_mut());
         client.settings = self.settings.clone();
         let outcome = work(&mut client);
-        for message in client.take_messages().iter().map(|message| message.to_json()) {
+        for message in client.take_messages().iter().map(Message::from) {
             if !self.messages.contains(&message) {
                 self.messages.push(message);
             }

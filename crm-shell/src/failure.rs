@@ -51,7 +51,7 @@ impl From<Error> for Failure {
     fn from(error: Error) -> Failure {
         match error {
             Error::Unreadable(error) | Error::Commit(error) | Error::Access(error) => error.into(),
-            Error::Rejected(_) => Failure::Said,
+            Error::Rejected(..) => Failure::Said,
             other => other.to_message().into(),
         }
     }
@@ -61,7 +61,7 @@ impl From<Rejected> for Failure {
     fn from(rejected: Rejected) -> Failure {
         match rejected {
             Rejected::Reported => Failure::Said,
-            Rejected::Because(message) => Failure::Message(message),
+            Rejected::Because(_, message) => Failure::Message(message),
         }
     }
 }

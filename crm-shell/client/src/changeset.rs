@@ -1,11 +1,15 @@
 //! Edits in the configuration language, on top of a revision.
 
 use crm_core::cib::{Element, parse};
+use crm_core::model::ownership::{keep_holds_and_records, keep_records};
 use crm_core::rules::Moment;
+use crm_language::Kind;
 use crm_language::agents::{Agents, Installed};
 use crm_language::configuration::{Configuration, merge};
-use crm_language::draft::{self, Checks, Draft, Editing, Rejected, Verdict};
-use crm_language::message::Severity;
+use crm_language::draft::{
+    self, Checks, Declaration, Declared, Draft, Editing, Fault, Rejected, Verdict,
+};
+use crm_language::message::{Message, Severity};
 
 use crate::client::Client;
 use crate::commit::{Commit, Terms};
@@ -24,7 +28,18 @@ pub enum Edit {
         /// Statements.
         text: String,
     },
-    /// Adds the objects that a text defines, and merges its sets of properties into the existing ones.
+    /// The same for a statement from a form. The object keeps its comments and empty sets, which a form does not show.
+    Fields {
+        /// The objects that are replaced.
+        ids: Vec<String>,
+        /// The statement.
+        text: String,
+    },
+    /// Adds an object, or changes the one of its name to this. Of its members only the IDs count.
+    Put(Kind, Element),
+    /// Deletes the object with this ID, and what cannot exist without it.
+    Delete(Kind, String),
+    /// Adds the objects that a text defines, and merges its sets of properties and its nodes into the existing ones.
     Merge(String),
     /// Renames an object that is not a running resource, and updates the references to it.
     Rename {
@@ -96,6 +111,34 @@ impl Client<'_> {
         Ok(changeset)
     }
 
+    /// Makes a changeset match a declaration, as `crm apply` does.
+    ///
+    /// # Errors
+    /// [`Error::Rejected`] if a file is empty or invalid, or a secret cannot be read.
+    pub fn declare(
+        &mut self,
+        changeset: &mut Changeset,
+        declaration: &Declaration,
+    ) -> Result<Declared> {
+        self.editing(&mut changeset.draft, |editing| editing.declare(declaration))
+    }
+
+    /// Gives a changeset back the records that its edits have changed, and with `holds` also the holds. Returns the
+    /// holds that it would have ended.
+    pub fn keep_owned(&mut self, changeset: &mut Changeset, holds: bool) -> Vec<String> {
+        let Draft { start, now, .. } = &mut changeset.draft;
+        if start.root() == now.root() {
+            return Vec::new();
+        }
+        let records = keep_records(start.root(), &mut now.root().clone());
+        draft::kept_records(&records).into_iter().for_each(|note| self.report(note));
+        if holds {
+            return now.edit(|now| keep_holds_and_records(start.root(), now));
+        }
+        now.edit(|now| keep_records(start.root(), now));
+        Vec::new()
+    }
+
     /// The configuration of a revision, if the history has it.
     pub fn earlier(&mut self, revision: &str) -> Option<Configuration> {
         let reply = self.access.revisions(Some(revisions::version(revision)?)).ok()?;
@@ -155,18 +198,18 @@ impl Client<'_> {
         let outcome = work(&mut editing);
         let mut messages = editing.messages;
         let outcome = outcome.map_err(|rejected| match rejected {
-            Rejected::Because(message) => {
+            Rejected::Because(fault, message) => {
                 let text = message.text.clone();
                 messages.push(*message);
-                text
+                Error::Rejected(fault, text)
             }
             Rejected::Reported => {
                 let first = messages.iter().find(|message| message.severity == Severity::Error);
-                first.map(|message| message.text.clone()).unwrap_or_default()
+                Error::Rejected(Fault::Invalid, first.map(|it| it.text.clone()).unwrap_or_default())
             }
         });
         messages.into_iter().for_each(|message| self.report(message));
-        outcome.map_err(Error::Rejected)
+        outcome
     }
 }
 
@@ -178,12 +221,17 @@ fn apply(editing: &mut Editing<'_>, cib: &Element, edit: &Edit) -> draft::Result
             Ok(())
         }
         Edit::Merge(text) => editing.add_text("edited text", text.clone()),
-        Edit::Replace { ids, text } => {
+        Edit::Put(kind, element) => editing.put_element(*kind, element),
+        Edit::Delete(kind, id) => editing.delete_object(*kind, id),
+        Edit::Replace { ids, text } | Edit::Fields { ids, text } => {
             let now = &editing.draft.now;
             if let Some(id) = ids.iter().find(|id| now.find(id).or(now.find_node(id)).is_none()) {
-                return Err(format!("{id} does not exist").into());
+                return Err(Fault::Missing.because(Message::error(format!("{id} does not exist"))));
             }
-            editing.replace(ids, text.clone(), false)
+            match edit {
+                Edit::Fields { .. } => editing.replace_fields(ids, text.clone()),
+                _ => editing.replace(ids, text.clone(), false),
+            }
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Why a request failed.
 
 use crm_language::configuration::EditError;
+use crm_language::draft::Fault;
 use crm_language::message::Message;
 
 use crate::access::AccessError;
@@ -55,8 +56,8 @@ pub enum Error {
     #[error("{}", .0.text)]
     Invalid(Reason),
     /// An edit of a changeset is invalid. This is the first error; all are among the messages, with their positions.
-    #[error("{0}")]
-    Rejected(String),
+    #[error("{1}")]
+    Rejected(Fault, String),
     /// The observer answered a question with no.
     #[error("not done without a confirmation")]
     Declined(Question),

@@ -66,6 +66,7 @@ pub mod summary;
 pub mod sys;
 #[cfg(test)]
 mod tests;
+mod watch;
 
 pub use action::{Action, Scope, TicketChange, ValueSet};
 pub use apply::{Applied, Reversion, value_owner};
@@ -75,3 +76,4 @@ pub use commit::{Commit, Terms};
 pub use error::{Error, Reason, Result};
 pub use preview::Preview;
 pub use question::Question;
+pub use watch::{Watch, Watched, disruption, expected_to_run};

@@ -12,7 +12,8 @@ use crate::client::{Client, Settings};
 use crate::commit::Terms;
 use crate::error::Result;
 use crate::predict::{Fault, Outlook, Predictor, Question, Snapshot, document};
-use crate::resources::names::require_node;
+use crate::resources::names::{owner, require_node, targets};
+use crate::resources::restart::Restart;
 
 /// What a request would do.
 pub struct Preview {
@@ -24,6 +25,20 @@ pub struct Preview {
     pub outlook: Outlook,
 }
 
+/// What a restart writes: not the `target-role` of a stop, but a request of its own for each resource that runs.
+fn with_restart_requests(cib: &Element, names: &[String]) -> Result<Element> {
+    let (configuration, mut written) = (Configuration::new(cib), cib.clone());
+    for name in names {
+        for id in targets(&configuration, name)? {
+            let restart = Restart::prepare(cib, &owner(&configuration, &id));
+            if let Some(restart) = restart.ok().filter(Restart::was_running) {
+                restart.request(written.child_or_insert("configuration"));
+            }
+        }
+    }
+    Ok(written)
+}
+
 impl Client<'_> {
     /// Predicts the outcome of an action on `cib`, and changes nothing. The messages are those of the action.
     ///
@@ -31,7 +46,7 @@ impl Client<'_> {
     /// The action would fail for a reason that can be seen in the CIB.
     pub fn preview(&mut self, cib: &Element, action: &Action) -> Result<Preview> {
         let before = Configuration::new(cib);
-        let written = match action {
+        let mut written = match action {
             Action::Fence(node) | Action::ConfirmFencing(node) => {
                 require_node(&before, node).map(|()| cib.clone())?
             }
@@ -54,7 +69,9 @@ impl Client<'_> {
                     true => self.rehearse(cib, &Action::Start(ids.clone()))?,
                     false => cib.clone(),
                 };
-                predictor.change(&written, std::slice::from_ref(&changed))?
+                let outlook = predictor.change(&written, std::slice::from_ref(&changed))?;
+                written = with_restart_requests(&changed, ids)?;
+                outlook
             }
             Action::Cleanup(_) | Action::Refresh(_) => {
                 assume_probes(&mut changed, cib);

@@ -101,7 +101,7 @@ fn a_changeset_is_merged_with_a_later_commit_unless_its_revision_is_expected() {
     let mut access = FileAccess::in_memory(cib());
     let mut client = Client::new(&mut access);
     let broken = client.changeset(cib(), "7", &[Edit::Merge("tag t db\nlocation l db".into())]);
-    assert!(matches!(broken, Err(Error::Rejected(_))));
+    assert!(matches!(broken, Err(Error::Rejected(..))));
     assert_eq!(client.take_messages()[0].to_json()["line"], 2);
     let mut changeset = client.changeset(cib(), "7", &[Edit::Merge("tag t db".into())]).unwrap();
     client.apply(&ban("node2"), Terms::default()).unwrap();

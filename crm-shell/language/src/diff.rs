@@ -1,9 +1,10 @@
 //! The difference between two configurations, object by object, in the language.
 
+use crm_core::cib::Element;
 use serde::Serialize;
 
-use crate::Style;
 use crate::configuration::Configuration;
+use crate::{Kind, Style, is_member, secrets};
 
 /// What has become of an object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -30,6 +31,12 @@ pub struct Change {
     pub before: Option<String>,
     /// Its statement as it is.
     pub after: Option<String>,
+    /// The names of the masked values that are new or have changed.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub secrets: Vec<String>,
+    /// The name of a node, and otherwise the ID.
+    #[serde(skip)]
+    pub title: String,
     /// The difference, line by line.
     #[serde(skip)]
     text: String,
@@ -63,12 +70,20 @@ pub fn changes(old: &Configuration, new: &Configuration, hidden: &[String]) -> V
         match before.iter().find(|b| same(b, is)) {
             None => {
                 mark('+', &is.masked, &mut text);
-                out.push(is.change(Fate::Added, None, Some(is.masked.clone()), text));
+                let secrets = is.new_secrets(old, hidden);
+                out.push(Change {
+                    secrets,
+                    ..is.change(Fate::Added, None, Some(is.masked.clone()), text)
+                });
             }
             Some(was) if was.plain != is.plain => {
                 lines(was, is, &mut text);
                 let (a, b) = (Some(was.masked.clone()), Some(is.masked.clone()));
-                out.push(is.change(Fate::Changed, a, b, text));
+                let secrets = is.new_secrets(old, hidden);
+                text.extend(
+                    secrets.iter().map(|name| format!("  (the masked value of {name} changes)\n")),
+                );
+                out.push(Change { secrets, ..is.change(Fate::Changed, a, b, text) });
             }
             Some(_) => {}
         }
@@ -78,8 +93,9 @@ pub fn changes(old: &Configuration, new: &Configuration, hidden: &[String]) -> V
 
 /// A statement as it is, to be compared, and as it may be shown.
 struct Listed {
-    kind: &'static str,
+    kind: Kind,
     id: String,
+    element: Element,
     plain: String,
     masked: String,
 }
@@ -87,7 +103,21 @@ struct Listed {
 impl Listed {
     /// A text with nothing to hide.
     fn of(text: &str) -> Listed {
-        Listed { kind: "", id: String::new(), plain: text.into(), masked: text.into() }
+        let (kind, element) = (Kind::Primitive, Element::new("text"));
+        Listed { kind, id: String::new(), element, plain: text.into(), masked: text.into() }
+    }
+
+    /// Those of its members are theirs.
+    fn new_secrets(&self, before: &Configuration, hidden: &[String]) -> Vec<String> {
+        let (mut own, mut names) = (self.element.clone(), Vec::<String>::new());
+        own.retain(|child| !is_member(child));
+        secrets::mask_unchanged(self.kind, &mut own, before, hidden, &mut |name| {
+            if !names.iter().any(|known| known == name) {
+                names.push(name.into());
+            }
+            String::new()
+        });
+        names
     }
 
     fn change(
@@ -97,7 +127,9 @@ impl Listed {
         after: Option<String>,
         text: String,
     ) -> Change {
-        Change { change, kind: self.kind, id: self.id.clone(), before, after, text }
+        let (kind, id) = (self.kind.keyword(), self.id.clone());
+        let title = self.element.attr("uname").unwrap_or(&id).into();
+        Change { change, kind, id, before, after, secrets: Vec::new(), title, text }
     }
 }
 
@@ -109,7 +141,8 @@ fn listing(configuration: &Configuration, hidden: &[String]) -> Vec<Listed> {
     objects
         .iter()
         .map(|o| Listed {
-            kind: o.kind.keyword(),
+            kind: o.kind,
+            element: o.element.clone(),
             id: o.id.to_string(),
             plain: configuration.show(o, &style),
             masked: configuration.show(o, &masking),
@@ -305,6 +338,7 @@ mod tests {
         let hidden = ["passw*".to_string()];
         let text = configurations(&of("one"), &of("two"), &hidden);
         assert!(text.contains("- \tparams passwd=\"******\"\n+ \tparams"), "{text}");
+        assert!(text.ends_with("(the masked value of passwd changes)\n"), "{text}");
         assert!(!text.contains("one") && !text.contains("two"), "{text}");
         assert!(configurations(&of("one"), &of("one"), &hidden).is_empty());
     }

@@ -8,6 +8,7 @@ use crm_core::cib::{Child, Element};
 
 use super::acl;
 use super::ids::{automatic, prefix_of};
+use super::secrets::{mask, shown_value};
 use super::statement::is_member;
 use super::token::{is_bare, quote};
 use super::vocabulary::{Kind, boolean};
@@ -31,19 +32,6 @@ pub struct Style {
 }
 
 impl Style {
-    fn hides(&self, name: &str) -> bool {
-        is_hidden(&self.hidden, name)
-    }
-
-    /// Masks the hidden values in an element and its descendants.
-    fn mask(&self, element: &mut Element) {
-        let hides = element.attr("name").is_some_and(|name| self.hides(name));
-        if element.name() == "nvpair" && hides && element.attr("value").is_some() {
-            element.set_attr("value", MASK);
-        }
-        element.children_mut().for_each(|child| self.mask(child));
-    }
-
     fn shows_id(&self, element: &Element, owner: &str) -> bool {
         match element.id() {
             Some(id) => {
@@ -405,7 +393,8 @@ pub fn pair(e: &Element, owner: &str, style: &Style) -> String {
         return name.map_or(format!("@{reference}"), |n| format!("@{reference}:{n}"));
     }
     let name = name.unwrap_or_default();
-    let value = e.attr("value").map(|v| if style.hides(name) { MASK } else { v });
+    let shown = shown_value(e, &style.hidden);
+    let value = shown.as_deref();
     let text = value.map_or(name.to_string(), |v| format!("{name}={}", quote(v)));
     match e.id() {
         Some(id) if style.ids && automatic(e, owner) != id => {
@@ -615,7 +604,7 @@ fn bundle_part(e: &Element) -> String {
 pub fn as_xml(element: &Element, style: &Style) -> String {
     let mut element = element.clone();
     if !style.hidden.is_empty() {
-        style.mask(&mut element);
+        mask(&mut element, &style.hidden);
     }
     let mut out = String::new();
     xml_lines(&element, 0, &mut out);

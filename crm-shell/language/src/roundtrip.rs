@@ -71,20 +71,23 @@ pub fn text(kind: Kind, element: &Element, style: &Style, world: &dyn World) -> 
     text_noting(kind, element, style, world, &mut Vec::new())
 }
 
+/// Whether an attribute of an element only repeats the default.
+pub fn is_default(element: &Element, name: &str, value: &str) -> bool {
+    matches!(
+        (element.name(), name, value),
+        ("node", "type", "normal")
+            | ("resource_set", "sequential" | "require-all", "true")
+            | ("rule", "boolean-op", "and")
+            | ("expression", "type", "string")
+            | ("expression", "value-source", "literal")
+    )
+}
+
 /// Removes attributes that only repeat a default, and moves members behind the sets.
 pub fn normalized(element: &Element) -> Element {
     let mut out = element.clone();
-    let drop = match element.name() {
-        "node" => [("type", "normal")].as_slice(),
-        "resource_set" => &[("sequential", "true"), ("require-all", "true")],
-        "rule" => &[("boolean-op", "and")],
-        "expression" => &[("type", "string"), ("value-source", "literal")],
-        _ => &[],
-    };
-    for (name, value) in drop {
-        if out.attr(name) == Some(value) {
-            out.remove_attr(name);
-        }
+    for (name, _) in element.attrs().filter(|(name, value)| is_default(element, name, value)) {
+        out.remove_attr(name);
     }
     if Kind::from_element(element.name(), "").is_some_and(Kind::is_container)
         && element.name() != "bundle"

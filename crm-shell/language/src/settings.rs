@@ -330,6 +330,16 @@ fn defaults_kind(set: &Element) -> Kind {
     if set.descendants().any(names_op) { Kind::OpDefaults } else { Kind::RscDefaults }
 }
 
+/// Quoted XML has `&apos;` for every apostrophe, which the XML parser leaves as it is in a comment.
+fn restore_apostrophes(element: &mut Element) {
+    for node in element.nodes_mut() {
+        if let cib::Child::Comment(text) = node {
+            *text = text.replace("&apos;", "'").into();
+        }
+    }
+    element.children_mut().for_each(restore_apostrophes);
+}
+
 /// `xml <element .../>`
 pub fn xml(input: Input<'_>) -> Res<'_, Statement> {
     if input.rest().is_empty() {
@@ -346,7 +356,7 @@ pub fn xml(input: Input<'_>) -> Res<'_, Statement> {
     let first = input.here();
     let span = first.start..input.rest().last().map_or(first.end, |w| w.span.end);
     let end = nom::Input::take_from(&input, input.rest().len());
-    let text = text.replace("\\\n", "\n");
+    let text = text.replace(" \\\n", "\n").replace("\\\n", "\n");
     let mut element = match cib::parse(&text) {
         Ok(element) => element,
         Err(e) if text.contains('=') && !text.contains(['"', '\'']) => {
@@ -360,6 +370,7 @@ pub fn xml(input: Input<'_>) -> Res<'_, Statement> {
             return fail_at(span, format!("the XML cannot be parsed: {e}"), Vec::new());
         }
     };
+    restore_apostrophes(&mut element);
     let kind = match element.name() {
         tag @ ("rsc_defaults" | "op_defaults") => {
             let kind = if tag == "rsc_defaults" { Kind::RscDefaults } else { Kind::OpDefaults };

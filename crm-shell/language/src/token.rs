@@ -126,8 +126,7 @@ fn raw_xml(text: &str, base: usize) -> Option<Vec<Word>> {
         return None;
     }
     let start = text.len() - xml.len();
-    let joined: Vec<&str> =
-        xml.lines().map(|l| l.trim_end().strip_suffix('\\').unwrap_or(l)).collect();
+    let joined: Vec<&str> = xml.lines().map(without_continuation).collect();
     Some(vec![
         Word { text: keyword.into(), span: base + lead..base + lead + 3, quoted: false },
         Word {
@@ -136,6 +135,12 @@ fn raw_xml(text: &str, base: usize) -> Option<Vec<Word>> {
             quoted: true,
         },
     ])
+}
+
+/// A line of XML without the ` \` that continues it.
+fn without_continuation(line: &str) -> &str {
+    let text = line.trim_end().strip_suffix('\\');
+    text.map_or(line, |text| text.strip_suffix(' ').unwrap_or(text))
 }
 
 /// Splits one logical line into words.
@@ -315,7 +320,7 @@ mod tests {
         let all = lines(source);
         assert_eq!(all[0].content, Content::Comment("# one \\".into()));
         let Content::Words(words) = &all[1].content else { panic!("words") };
-        assert_eq!(words[1].text, "<a b=\"c\"> \n  <d/> \n</a>");
+        assert_eq!(words[1].text, "<a b=\"c\">\n  <d/>\n</a>");
         assert_eq!(all[2].content, Content::Blank);
         let Content::Words(words) = all[1].clone().split(source).content else { panic!("words") };
         assert_eq!(words[2].text, "b=c>");

@@ -2,6 +2,7 @@
 
 use crm_core::redact::is_secret_name;
 
+use crate::secrets::without_url_passwords;
 use crate::{MASK, matches_glob, quote_word};
 
 /// Joins the words of a command line and masks secrets: those with a well-known name, and those that match `hidden`.
@@ -48,7 +49,7 @@ pub fn without_secrets<'a>(words: impl IntoIterator<Item = &'a str>, hidden: &[S
                 format!("{name}={MASK}")
             }
             None if holds_secret(word) => MASK.to_string(),
-            _ => quote_word(word),
+            _ => quote_word(&without_url_passwords(word)),
         }
     };
     words.iter().enumerate().map(shown).collect::<Vec<_>>().join(" ")
@@ -79,6 +80,10 @@ mod tests {
             (
                 "crm_resource --parameter-value=hush --set-parameter=passwd",
                 "crm_resource --parameter-value=****** --set-parameter=passwd",
+            ),
+            (
+                "crm resource param a set url pg://u:hush@h/d",
+                "crm resource param a set url pg://u:******@h/d",
             ),
             ("crm resource stop web", "crm resource stop web"),
             ("crm_attribute -n rack -v 4", "crm_attribute -n rack -v 4"),

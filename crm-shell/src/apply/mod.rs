@@ -8,12 +8,9 @@ use std::time::Duration;
 
 use crm_client::files::read_text;
 use crm_client::predict::Outlook;
-use crm_client::{Action, Terms, WAIT, revisions};
-use crm_core::cib::Element;
-use crm_language::Kind;
-use crm_language::diff::{self, Change, Fate};
+use crm_client::{WAIT, Watch, Watched, expected_to_run, revisions};
+use crm_language::diff::{self, Change};
 use crm_language::draft::{Declaration, Declared, Secret};
-use crm_language::message::Message;
 use serde_json::json;
 
 use crate::assess::commit as failover;
@@ -34,8 +31,6 @@ pub const HELP: &str = "Shows the difference and its effects, and commits. Stand
 
 /// How long the search for new single points of failure may take.
 const FAILOVER_BUDGET: Duration = Duration::from_secs(10);
-/// The part of the time for a rollback that is left for the confirmation.
-const CONFIRMATION: Duration = Duration::from_secs(15);
 
 #[derive(Default)]
 struct Request {
@@ -126,7 +121,9 @@ fn run(session: &mut Session, request: &Request) -> Outcome {
     }
     warnings.iter().for_each(|warning| session.printer.say(warning));
     if request.forbids_disruption && outlook.disturbs() {
-        return Err(disruption(&outlook).into());
+        return Err(crm_client::disruption(&outlook)
+            .help("apply it without --no-disruption when an interruption is acceptable")
+            .into());
     }
     if request.is_dry_run {
         session.has_drift = true;
@@ -168,36 +165,11 @@ fn show(session: &mut Session, changes: &[Change], outlook: &Outlook, holds: &[S
     Ok(())
 }
 
-fn disruption(outlook: &Outlook) -> Message {
-    let disruptive = outlook.effects.iter().filter(|effect| effect.disturbs);
-    let disruptive: Vec<String> =
-        disruptive.map(|it| format!("{} {}", it.action, it.subject)).collect();
-    let why = match disruptive.is_empty() {
-        true => "its effects cannot be predicted".to_string(),
-        false => format!("it would {}", disruptive.join(", ")),
-    };
-    Message::error(format!("not applied: {why}"))
-        .help("apply it without --no-disruption when an interruption is acceptable")
-}
-
-/// The resources that are predicted to run, and the new ones, which may have nowhere to run.
-fn expected_to_run(changes: &[Change], outlook: &Outlook) -> BTreeSet<String> {
-    let placed = outlook.placement.iter().filter(|it| !it.after.is_empty()).map(|it| &it.resource);
-    let is_new = |it: &&Change| {
-        it.change == Fate::Added
-            && [Kind::Primitive, Kind::Clone].iter().any(|kind| kind.keyword() == it.kind)
-    };
-    placed.chain(changes.iter().filter(is_new).map(|it| &it.id)).cloned().collect()
-}
-
 fn commit(session: &mut Session, request: &Request, expected: &BTreeSet<String>) -> Outcome {
     let mut terms = terms(session);
     if !request.reason.is_empty() {
         terms.note.reason.clone_from(&request.reason);
     }
-    let note = terms.note.clone();
-    terms.note.trial = request.rollback.map(|time| time + CONFIRMATION);
-    terms.note.awaited = expected.iter().filter(|_| request.rollback.is_some()).cloned().collect();
     let Some(editor) = session.editor.take() else { return Ok(()) };
     let commit = crm_client::Commit {
         base: &editor.base,
@@ -205,33 +177,13 @@ fn commit(session: &mut Session, request: &Request, expected: &BTreeSet<String>)
         wanted: &editor.now,
         replaces: false,
     };
-    if request.rollback.is_some()
-        && session.access.is_live()
-        && !session.access.state(None)?.trials.is_empty()
-    {
-        let message = Message::error("not applied: an earlier commit awaits its confirmation");
-        return Err(message
-            .help("run 'crm configure confirm' or 'crm configure undo' first")
-            .into());
-    }
-    with_client(session, |client| client.commit(commit, &terms))?;
-    if !(request.waits || session.options.wait || request.rollback.is_some()) {
-        return Ok(());
-    }
-    let (before, timeout): (&Element, _) = (&editor.base, request.rollback.unwrap_or(WAIT));
-    let outcome = with_client(session, |client| client.await_services(before, expected, timeout));
-    if request.rollback.is_none() {
-        return Ok(outcome?);
-    }
-    let terms = Terms { expected: None, note };
-    let Err(error) = outcome else {
-        return Ok(with_client(session, |client| client.apply(&Action::Confirm, terms)).map(drop)?);
+    let watch = match request.rollback {
+        Some(time) => Watch::RollBack(time),
+        None if request.waits || session.options.wait => Watch::Wait,
+        None => Watch::No,
     };
-    session.printer.say(&error.to_message());
-    // If this fails too, the daemon reverts the commit when its time is up.
-    let trial = session.access.state(None)?.trials.first().and_then(|trial| trial.version);
-    if trial.is_some() {
-        with_client(session, |client| client.apply(&Action::Undo(trial), terms))?;
+    match with_client(session, |client| client.commit_watched(commit, terms, watch, expected))? {
+        Watched::InForce => Ok(()),
+        Watched::RolledBack => Err(Failure::Said),
     }
-    Err(Failure::Said)
 }

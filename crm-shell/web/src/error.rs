@@ -2,6 +2,7 @@
 
 use axum::http::StatusCode;
 use crm_client::access::AccessError;
+use crm_language::draft::Fault;
 use crm_language::message;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -52,16 +53,81 @@ impl From<&message::Message> for Message {
     }
 }
 
+/// Why a request has failed, for programs. A code keeps its meaning; later releases may add codes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+#[schemars(rename = "ErrorCode")]
+pub enum Code {
+    /// The request does not match this document.
+    BadRequest,
+    /// The credentials are missing, wrong or expired.
+    Unauthenticated,
+    /// The ACLs or the kind of credential do not allow the request.
+    Forbidden,
+    /// Something that the request names does not exist.
+    NotFound,
+    /// The request defines an object whose name is taken.
+    Exists,
+    /// The revision of the request is not the current one.
+    Outdated,
+    /// The state of the cluster has changed since the preview.
+    ForecastChanged,
+    /// Another commit has changed the same object, or the name of a token is taken.
+    Conflict,
+    /// An edit has a syntax error, or does not fit the configuration.
+    InvalidEdit,
+    /// The checks of the configuration have found errors.
+    ChecksFailed,
+    /// The object is in use; `force` deletes it all the same.
+    InUse,
+    /// The change would stop, restart or move a resource, and the request forbids that.
+    Disruptive,
+    /// The request cannot be carried out for another reason.
+    Refused,
+    /// The change is in force, but the cluster has not reached the intended state.
+    NotReached,
+    /// The change was reverted, because its services did not come up.
+    RolledBack,
+    /// The daemon did not answer in time, or a wait has expired. A change may be in force.
+    TimedOut,
+    /// It is unknown whether the commit was applied.
+    Undecided,
+    /// A limit on attempts or streams has been reached.
+    TooManyRequests,
+    /// The daemon is unavailable, or the server is busy.
+    Unavailable,
+    /// A defect of the server.
+    Internal,
+}
+
+impl Code {
+    /// The code of an error about which only its status is known.
+    fn of(status: StatusCode) -> Code {
+        match status {
+            StatusCode::UNAUTHORIZED => Code::Unauthenticated,
+            StatusCode::FORBIDDEN => Code::Forbidden,
+            StatusCode::NOT_FOUND => Code::NotFound,
+            StatusCode::CONFLICT => Code::Conflict,
+            StatusCode::UNPROCESSABLE_ENTITY => Code::Refused,
+            StatusCode::TOO_MANY_REQUESTS => Code::TooManyRequests,
+            StatusCode::SERVICE_UNAVAILABLE => Code::Unavailable,
+            _ if status.is_client_error() => Code::BadRequest,
+            _ => Code::Internal,
+        }
+    }
+}
+
 /// The body of every response with a status of 400 or more, except for health checks.
 #[derive(Serialize, JsonSchema)]
 pub struct Failure {
+    code: Code,
     error: String,
     messages: Vec<Message>,
 }
 
 impl From<&Error> for Failure {
     fn from(error: &Error) -> Failure {
-        Failure { error: error.text.clone(), messages: error.messages.clone() }
+        Failure { code: error.code, error: error.text.clone(), messages: error.messages.clone() }
     }
 }
 
@@ -69,6 +135,7 @@ impl From<&Error> for Failure {
 #[derive(Debug)]
 pub struct Error {
     pub status: StatusCode,
+    pub code: Code,
     pub text: String,
     /// The diagnostics of the request.
     pub messages: Vec<Message>,
@@ -76,7 +143,12 @@ pub struct Error {
 
 impl Error {
     pub fn new(status: StatusCode, text: impl Into<String>) -> Error {
-        Error { status, text: text.into(), messages: Vec::new() }
+        Error { status, code: Code::of(status), text: text.into(), messages: Vec::new() }
+    }
+
+    /// The same error with a code that says more than its status.
+    pub fn code(self, code: Code) -> Error {
+        Error { code, ..self }
     }
 
     /// The request is well-formed, but cannot be carried out as it is.
@@ -119,9 +191,17 @@ fn status_of(error: &AccessError) -> StatusCode {
     }
 }
 
+fn code_of(error: &AccessError) -> Code {
+    match error {
+        AccessError::TimedOut(_) => Code::TimedOut,
+        AccessError::Undecided(_) => Code::Undecided,
+        _ => Code::of(status_of(error)),
+    }
+}
+
 impl From<AccessError> for Error {
     fn from(error: AccessError) -> Error {
-        Error::new(status_of(&error), error.to_string())
+        Error::new(status_of(&error), error.to_string()).code(code_of(&error))
     }
 }
 
@@ -134,23 +214,31 @@ impl From<message::Message> for Error {
 impl From<crm_client::Error> for Error {
     fn from(error: crm_client::Error) -> Error {
         use crm_client::Error as E;
-        let status = match &error {
-            E::Unreadable(cause) | E::Commit(cause) | E::Undecided(cause) | E::Access(cause) => {
-                status_of(cause)
+        let refused = StatusCode::UNPROCESSABLE_ENTITY;
+        let (status, code) = match &error {
+            E::Unreadable(cause) | E::Commit(cause) | E::Access(cause) => {
+                (status_of(cause), code_of(cause))
             }
-            E::Outdated { .. } | E::Conflict(_) => return Error::conflict(error.to_string()),
+            E::Undecided(cause) => (status_of(cause), Code::Undecided),
+            E::Outdated { .. } => return Error::conflict(error.to_string()).code(Code::Outdated),
+            E::Conflict(_) => return Error::conflict(error.to_string()),
             // Its diagnostics have been reported.
-            E::Rejected(_) => return Error::invalid(error.to_string()),
-            E::NoSuchResource(_)
-            | E::NoSuchNode { .. }
-            | E::Prediction(_)
+            E::Rejected(fault, text) => {
+                return Error::invalid(text).code(match fault {
+                    Fault::Exists => Code::Exists,
+                    Fault::Missing => Code::NotFound,
+                    Fault::Invalid => Code::InvalidEdit,
+                });
+            }
+            E::NoSuchResource(_) | E::NoSuchNode { .. } => (refused, Code::NotFound),
+            E::Failed(_) => (refused, Code::NotReached),
+            E::Prediction(_)
             | E::Invalid(_)
             | E::Declined(_)
             | E::NotFenced { .. }
-            | E::Failed(_)
-            | E::Interrupted => StatusCode::UNPROCESSABLE_ENTITY,
+            | E::Interrupted => (refused, Code::Refused),
         };
-        Error { status, ..error.to_message().into() }
+        Error { status, code, ..error.to_message().into() }
     }
 }
 

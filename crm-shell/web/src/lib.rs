@@ -18,6 +18,7 @@ mod schema;
 mod sys;
 #[cfg(test)]
 mod tests;
+pub mod typed;
 mod watch;
 
 pub use cli::main;

@@ -1,7 +1,7 @@
 //! JSON schemas, derived from the types of the requests and responses, and validation against them.
 
 use schemars::generate::{Contract, SchemaSettings};
-use schemars::transform::RecursiveTransform;
+use schemars::transform::{RecursiveTransform, ReplaceBoolSchemas};
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde_json::{Map, Value, json};
 
@@ -47,7 +47,13 @@ impl Shape {
             settings.definitions_path = "/components/schemas".into();
             settings.contract = contract;
         });
-        let mut generator = settings.with_transform(RecursiveTransform(simplify)).into_generator();
+        // Some generators take no `true` for a schema.
+        let mut objects = ReplaceBoolSchemas::default();
+        objects.skip_additional_properties = true;
+        let mut generator = settings
+            .with_transform(objects)
+            .with_transform(RecursiveTransform(simplify))
+            .into_generator();
         let mut schema = make(&mut generator);
         generator.transforms_mut().for_each(|transform| transform.transform(&mut schema));
         Shape { schema: schema.into(), named: generator.take_definitions(true) }
@@ -97,8 +103,7 @@ impl Shape {
     fn check(&self, schema: &Value, value: &Value, path: &str) -> Result<(), String> {
         let schema = self.resolved(schema);
         if let Some(choices) = schema["anyOf"].as_array().or(schema["oneOf"].as_array()) {
-            let outcomes = choices.iter().map(|choice| self.check(choice, value, path));
-            outcomes.reduce(|first, next| next.or(first)).transpose()?;
+            self.check_choice(choices, value, path)?;
         }
         if schema["enum"].as_array().is_some_and(|words| !words.contains(value)) {
             return Err(format!("{path}: expected one of {}", schema["enum"]));
@@ -133,6 +138,23 @@ impl Shape {
             Value::Object(fields) => self.check_fields(schema, fields, path),
             _ => Ok(()),
         }
+    }
+
+    /// Where a field `kind` tells the choices apart, the error is that of the intended one.
+    fn check_choice(&self, choices: &[Value], value: &Value, path: &str) -> Result<(), String> {
+        let kinds = |choice: &Value| -> Vec<Value> {
+            let kind = self.resolved(&self.resolved(choice)["properties"]["kind"]);
+            kind["enum"].as_array().cloned().unwrap_or_default()
+        };
+        if value.is_object() && choices.iter().all(|choice| !kinds(choice).is_empty()) {
+            let intended = choices.iter().find(|choice| kinds(choice).contains(&value["kind"]));
+            let all = || choices.iter().flat_map(kinds).collect::<Value>();
+            let intended =
+                intended.ok_or_else(|| format!("{path}.kind: expected one of {}", all()))?;
+            return self.check(intended, value, path);
+        }
+        let outcomes = choices.iter().map(|choice| self.check(choice, value, path));
+        outcomes.reduce(|first, next| next.or(first)).unwrap_or(Ok(()))
     }
 
     fn check_fields(

@@ -17,7 +17,9 @@ use crate::http::{limits, router};
 use crate::lock;
 use crate::schema::Shape;
 
-const CIB: &str = r#"<cib validate-with="pacemaker-3.9" admin_epoch="0" epoch="7" num_updates="0" have-quorum="1" dc-uuid="1">
+mod objects;
+
+pub const CIB: &str = r#"<cib validate-with="pacemaker-3.9" admin_epoch="0" epoch="7" num_updates="0" have-quorum="1" dc-uuid="1">
 <configuration><crm_config><cluster_property_set id="cib-bootstrap-options">
 <nvpair id="o1" name="stonith-enabled" value="false"/></cluster_property_set></crm_config>
 <nodes><node id="1" uname="n1"/><node id="2" uname="n2"/></nodes>
@@ -81,6 +83,7 @@ impl Console {
     async fn send(&self, method: &str, path: &str, body: Value) -> Answer {
         let (parts, body) = self.open(method, path, body.to_string()).await.into_parts();
         let body = serde_json::from_slice(&to_bytes(body, usize::MAX).await.unwrap()).unwrap();
+        let path = path.split('?').next().unwrap();
         let fits = |pattern: &str| {
             pattern.split('/').count() == path.split('/').count()
                 && pattern

@@ -1,6 +1,7 @@
 //! One module for each suite.
 
 pub mod bad_input;
+pub mod edits;
 pub mod explanations;
 pub mod graph_checker;
 pub mod import;

@@ -1,11 +1,13 @@
 //! Reports as files: directories and archives, without secrets.
 
+use std::borrow::Cow;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command as Process, Stdio};
 use std::time::UNIX_EPOCH;
 
 use crm_core::cib::Element;
+use crm_language::secrets::without_url_passwords;
 use crm_language::{MASK, matches_glob};
 use crm_messaging::config::ClusterConf;
 use regex::Regex;
@@ -20,9 +22,13 @@ pub const INPUTS: &str = "inputs";
 /// The end of a log that is taken along.
 const MAX_LOG: u64 = 8 << 20;
 
-/// A text with masks for what `secrets` finds.
-pub fn conceal<'a>(secrets: &Regex, text: &'a str) -> std::borrow::Cow<'a, str> {
-    secrets.replace_all(text, format!("${{1}}{MASK}"))
+/// A text with masks for what `secrets` finds, and for the passwords in URLs.
+pub fn conceal<'a>(secrets: &Regex, text: &'a str) -> Cow<'a, str> {
+    let mask = format!("${{1}}{MASK}");
+    match without_url_passwords(text) {
+        Cow::Borrowed(text) => secrets.replace_all(text, mask),
+        Cow::Owned(text) => secrets.replace_all(&text, mask).into_owned().into(),
+    }
 }
 
 /// `name=value` in texts such as recorded commands and logs.
@@ -55,6 +61,11 @@ fn mask(element: &mut Element, hidden: &[String]) {
         });
     if secret && element.attr("value").is_some_and(|value| value != crm_lrm::secrets::REFERENCE) {
         element.set_attr("value", MASK);
+    } else if let Some(value) =
+        element.attr("value").filter(|_| element.name() == "nvpair" && !hidden.is_empty())
+        && let Cow::Owned(masked) = without_url_passwords(value)
+    {
+        element.set_attr("value", masked);
     }
     element.children_mut().for_each(|c| mask(c, hidden));
 }

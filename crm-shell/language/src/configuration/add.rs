@@ -4,8 +4,9 @@ use crm_core::cib::{Child, Element};
 use crm_core::model::properties::names_of;
 use crm_core::scalar::milliseconds;
 
+use crate::revise::revised;
 use crate::vocabulary::nearest;
-use crate::{Kind, Reference, Statement, assign, automatic, is_member, is_object_id};
+use crate::{Kind, Reference, Seen, Statement, assign, automatic, is_member, is_object_id};
 
 use super::{Configuration, Consequence, EditError, Result};
 
@@ -88,20 +89,29 @@ impl Configuration {
     /// # Errors
     /// There is no such object, or a member is in another container.
     pub fn replace(&mut self, statement: Statement, merge_sets: bool) -> Result<Added> {
-        self.undone_if_refused(statement, |c, s| c.replace_inner(s, merge_sets))
+        if statement.kind.is_set() && merge_sets {
+            return self.merge_set(statement.kind, statement);
+        }
+        self.undone_if_refused(statement, |c, s| c.replace_inner(s, None))
     }
 
-    fn replace_inner(&mut self, mut statement: Statement, merge_sets: bool) -> Result<Added> {
+    /// Changes an object to what an edited statement of it says, and nothing else about it.
+    ///
+    /// # Errors
+    /// As [`replace`](Self::replace).
+    pub fn revise(&mut self, statement: Statement, seen: Seen) -> Result<Added> {
+        self.undone_if_refused(statement, |c, s| c.replace_inner(s, Some(seen)))
+    }
+
+    /// `seen` is given for the result of editing the object.
+    fn replace_inner(&mut self, mut statement: Statement, seen: Option<Seen>) -> Result<Added> {
         let kind = statement.kind;
-        if kind.is_set() && merge_sets {
-            return self.merge_set(kind, statement);
-        }
         let id = match kind {
             Kind::Fencing => "fencing_topology".to_string(),
             _ => statement.id.as_ref().map(|i| i.id.clone()).unwrap_or_default(),
         };
         let embedded = std::mem::take(&mut statement.embedded);
-        self.add_embedded(embedded, &statement)?;
+        self.add_embedded(embedded, &statement, seen)?;
         let object = match kind {
             Kind::Node => self.find_node(&id),
             _ => self.find(&id).filter(|o| o.kind != Kind::Node),
@@ -121,14 +131,21 @@ impl Configuration {
         let kept: Vec<Element> = old.children().filter(|c| is_member(c)).cloned().collect();
         let members = self.members_for(&statement, &kept)?;
         let mut element = prepared(&statement, &id);
-        let mut frame = old;
+        let mut frame = old.clone();
         frame.retain(|c| !is_member(c));
         self.ids.remove(&frame);
-        self.ids.add(&element);
         self.resolve_id_refs(&mut element);
-        assign(&mut element, Some(&frame), &mut self.ids);
+        if let Some(seen) = seen {
+            self.take_members(&mut element, &members.names, &kept);
+            element = revised(&old, &element, seen);
+            self.ids.add(&element);
+            assign(&mut element, None, &mut self.ids);
+        } else {
+            self.ids.add(&element);
+            assign(&mut element, Some(&frame), &mut self.ids);
+            self.take_members(&mut element, &members.names, &kept);
+        }
         let same = kept.iter().filter_map(Element::id).eq(members.names.iter().map(String::as_str));
-        self.take_members(&mut element, &members.names, &kept);
         for member in kept {
             if !members.names.iter().any(|name| member.id() == Some(name)) {
                 self.section_mut("resources").push(member);
@@ -137,7 +154,7 @@ impl Configuration {
         self.index.changed(&element);
         // Text that says what is there already is no change, whatever the order in the document.
         if let Some(target) = self.element_mut(kind, &id)
-            && !crate::same(target, &element)
+            && (seen.is_some() || !crate::same(target, &element))
         {
             *target = element;
         }
@@ -152,7 +169,7 @@ impl Configuration {
         let id = statement.id.as_ref().map(|i| i.id.clone()).unwrap_or_default();
         self.check_free(kind, &id)?;
         let embedded = std::mem::take(&mut statement.embedded);
-        self.add_embedded(embedded, &statement)?;
+        self.add_embedded(embedded, &statement, None)?;
         let members = self.members_for(&statement, &[])?;
         let mut element = prepared(&statement, &id);
         self.ids.add(&element);
@@ -168,13 +185,18 @@ impl Configuration {
     }
 
     /// Members that came with their definition become objects first.
-    fn add_embedded(&mut self, embedded: Vec<Element>, owner: &Statement) -> Result<()> {
+    fn add_embedded(
+        &mut self,
+        embedded: Vec<Element>,
+        owner: &Statement,
+        seen: Option<Seen>,
+    ) -> Result<()> {
         for element in embedded {
             let id = element.id().unwrap_or_default().to_string();
             let kind = Kind::from_element(element.name(), "resources").unwrap_or(owner.kind);
             if self.find_resource(&id).is_some() {
                 let statement = Statement::of_element(kind, &element, Reference::unplaced(&id));
-                self.replace_inner(statement, false)?;
+                self.replace_inner(statement, seen)?;
                 continue;
             }
             self.check_free(kind, &id)?;

@@ -2,8 +2,7 @@
 
 use crm_core::cib::Element;
 
-use crate::print::is_hidden;
-use crate::{IdStore, Kind, MASK, assign, is_member};
+use crate::{IdStore, Kind, assign};
 
 use super::{Configuration, EditError, Result};
 
@@ -110,31 +109,6 @@ impl Configuration {
         let mut pairs =
             object.element.children().filter(|c| c.name() == tag).flat_map(Element::children);
         pairs.find(|p| p.attr("name") == Some(name))?.attr("value")
-    }
-
-    /// Puts the values of another configuration in place of masked ones of an object, where a
-    /// name fits one of the patterns; the name of a value that the other one does not have.
-    pub fn unmask(&mut self, id: &str, old: &Configuration, hidden: &[String]) -> Option<String> {
-        let object = self.find(id).or_else(|| self.find_node(id))?;
-        let (kind, own) = (object.kind, object.element.id().unwrap_or(id).to_string());
-        // The XML of a group, clone or bundle includes its members.
-        let members = object.element.children().filter(|child| is_member(child));
-        let members: Vec<String> = members.filter_map(Element::id).map(str::to_string).collect();
-        let before = match kind {
-            Kind::Node => old.find_node(object.element.attr("uname").unwrap_or(id)),
-            _ => old.find(id).filter(|o| o.kind == kind),
-        };
-        let mut known = Vec::new();
-        if let Some(before) = before {
-            pairs(before.element, &mut known);
-        }
-        if let Some(name) = members.iter().find_map(|member| self.unmask(member, old, hidden)) {
-            return Some(name);
-        }
-        let element = self.element_mut(kind, &own);
-        let mut missing = None;
-        put_values(element?, &known, hidden, &mut missing);
-        missing
     }
 
     /// Puts a finished constraint into the document, replacing one of the same id.
@@ -252,38 +226,4 @@ fn set_in(
         set.push(pair);
     }
     assign(element, None, ids);
-}
-
-/// Every pair of an element: the kind of set that it is in, its name and its value. Pairs of members
-/// are theirs.
-fn pairs(element: &Element, out: &mut Vec<(String, Element)>) {
-    for child in element.children().filter(|c| !is_member(c)) {
-        if child.name() == "nvpair" && child.attr("value").is_some() {
-            out.push((element.name().into(), child.clone()));
-        }
-        pairs(child, out);
-    }
-}
-
-fn put_values(
-    element: &mut Element,
-    known: &[(String, Element)],
-    hidden: &[String],
-    missing: &mut Option<String>,
-) {
-    let tag = element.name().to_string();
-    for child in element.children_mut().filter(|c| !is_member(c)) {
-        let name = child.attr("name").unwrap_or_default().to_string();
-        let hides = is_hidden(hidden, &name);
-        if child.name() == "nvpair" && child.attr("value") == Some(MASK) && hides {
-            let same = || known.iter().filter(|(t, p)| *t == tag && p.attr("name") == Some(&name));
-            // Several sets may have a value of this name.
-            let own = same().find(|(_, pair)| pair.id() == child.id()).or_else(|| same().next());
-            match own.and_then(|(_, pair)| pair.attr("value")) {
-                Some(value) => child.set_attr("value", value),
-                None => *missing = Some(name),
-            }
-        }
-        put_values(child, known, hidden, missing);
-    }
 }

@@ -5,13 +5,13 @@ use std::rc::Rc;
 
 use crm_core::cib::Element;
 
-use super::{Editing, Result, consequences};
+use super::{Editing, Result, consequences, refused};
 use crate::agents::default_provider;
 use crate::check::About;
 use crate::configuration::Configuration;
 use crate::message::{Message, Place, Source};
 use crate::notation::convert;
-use crate::{Kind, Notes, SchemaVersion, Statement, Word, World, legacy, parse};
+use crate::{Kind, MASK, Notes, SchemaVersion, Statement, Word, World, legacy, parse, secrets};
 
 /// What the grammar needs to know about a draft.
 struct DraftWorld<'a> {
@@ -46,7 +46,15 @@ impl Editing<'_> {
         if let Some(agent) = words.get(2).filter(|_| defines) {
             let kind = agent.text.strip_prefix("ocf:").unwrap_or(&agent.text);
             if !kind.contains(':') && !kind.starts_with('@') {
-                providers.insert(kind.to_string(), default_provider(self.agents, kind));
+                // Listings leave this provider out, whichever agents this machine has.
+                let id = words[1].text.as_str();
+                let is_listed = self.draft.now.find_resource(id).is_some_and(|it| {
+                    it.element.attr("type") == Some(kind)
+                        && it.element.attr("provider") == Some("heartbeat")
+                });
+                if !is_listed {
+                    providers.insert(kind.to_string(), default_provider(self.agents, kind));
+                }
             }
         }
         let world = DraftWorld { configuration: &self.draft.now, providers };
@@ -63,7 +71,7 @@ impl Editing<'_> {
         converted.statements
     }
 
-    /// Renames a parameter `a-b` to `a_b` if the agent has only the latter.
+    /// Renames a parameter `a-b` to `a_b` if the agent has only the latter, unless the resource has the former already.
     pub fn normalize(&mut self, statement: &mut Statement) {
         let e = &statement.element;
         let mut pairs = e.children_named("instance_attributes").flat_map(Element::children);
@@ -73,11 +81,15 @@ impl Editing<'_> {
         drop(pairs);
         let (Some(class), Some(kind)) = (e.attr("class"), e.attr("type")) else { return };
         let Some(metadata) = self.agents.metadata(class, e.attr("provider"), kind) else { return };
+        let id = e.id().unwrap_or_default().to_string();
         for set in statement.element.children_mut().filter(|c| c.name() == "instance_attributes") {
             for pair in set.children_mut() {
                 let Some(name) = pair.attr("name").map(str::to_string) else { continue };
                 let other = name.replace('-', "_");
-                if metadata.parameter(&name).is_none() && metadata.parameter(&other).is_some() {
+                if metadata.parameter(&name).is_none()
+                    && metadata.parameter(&other).is_some()
+                    && self.draft.now.value(&id, "instance_attributes", &name).is_none()
+                {
                     pair.set_attr("name", other);
                 }
             }
@@ -90,7 +102,7 @@ impl Editing<'_> {
     /// The ID is taken, a member is missing, or a masked value has no counterpart in force.
     pub fn add(
         &mut self,
-        statement: Statement,
+        mut statement: Statement,
         words: &[Word],
         source: &Rc<Source>,
     ) -> Result<String> {
@@ -108,10 +120,10 @@ impl Editing<'_> {
         }
         // At the prompt and on the command line, an unknown member is a typing error.
         self.refuse_missing(&statement, source, source.name.is_none())?;
+        self.unmask(&mut statement, words, source)?;
         let place =
             statement.id.as_ref().map(|id| Place { source: source.clone(), span: id.span.clone() });
-        let added =
-            self.draft.now.add(statement).map_err(|e| Message::error(e.to_string()).at(place))?;
+        let added = self.draft.now.add(statement).map_err(|e| refused(&e, place))?;
         self.draft.remember(&added.id, words, source);
         for missing in &added.missing {
             let text = format!("{} refers to missing object {missing}; it is left out", added.id);
@@ -120,7 +132,6 @@ impl Editing<'_> {
             self.messages.push(Message::error(text).at(place));
         }
         self.messages.extend(consequences(&added.consequences));
-        self.unmask(&added.id)?;
         Ok(added.id)
     }
 
@@ -150,13 +161,25 @@ impl Editing<'_> {
         Err(first.into())
     }
 
-    /// Replaces the masked values of an object, which may have been copied from a listing, with those in force.
-    pub(super) fn unmask(&mut self, id: &str) -> Result<()> {
-        let draft = &mut *self.draft;
-        let Some(name) = draft.now.unmask(id, &draft.start, self.hidden) else { return Ok(()) };
-        let text =
-            format!("{id}: the value of {name} is masked, and there is none in force for it");
-        let place = draft.definitions.place_of(id, Some(&About::Attribute(name)));
+    /// Replaces the masked values of a statement, which may have been copied from a listing, with those in force.
+    pub(super) fn unmask(
+        &self,
+        statement: &mut Statement,
+        words: &[Word],
+        source: &Rc<Source>,
+    ) -> Result<()> {
+        let members = statement.embedded.iter_mut();
+        let members = members.filter_map(|it| Some((Kind::from_element(it.name(), "")?, it)));
+        let outcome = members
+            .chain([(statement.kind, &mut statement.element)])
+            .try_for_each(|(kind, it)| secrets::unmask(kind, it, &self.draft.start, self.hidden));
+        let Err(name) = outcome else { return Ok(()) };
+        let id = statement.id.as_ref().map_or("", |it| &it.id);
+        let text = format!(
+            "{id}: the value of {name} is masked, and there is none in force that it clearly stands for"
+        );
+        let word = words.iter().find(|word| word.text.contains(&name) && word.text.contains(MASK));
+        let place = word.map(|word| Place { source: source.clone(), span: word.span.clone() });
         Err(Message::error(text).at(place).help("give the value itself").into())
     }
 }

@@ -6,13 +6,11 @@ use std::rc::Rc;
 use crm_core::cib::{self, Child, Element, needs_upgrade, upgrade};
 use crm_core::model::ownership::keep_records;
 
-use super::{Editing, Rejected, Result, consequences, kept_records};
-use crate::configuration::{Configuration, references};
+use super::{Editing, Rejected, Result, consequences, kept_records, refused};
+use crate::configuration::{self, Added, Configuration, references};
 use crate::message::{Message, Place, Source};
 use crate::notation::whole_of;
-use crate::{
-    Content, Kind, Reference, SchemaVersion, Statement, Word, World as _, is_member, legacy, lines,
-};
+use crate::{Content, Kind, Reference, SchemaVersion, Statement, Word, World as _, legacy, lines};
 
 /// What happens to the existing objects when others are loaded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,6 +31,11 @@ pub(super) struct Loaded {
 }
 
 impl Loaded {
+    /// A statement that stands in no text.
+    pub(super) fn unplaced(statement: Statement) -> Loaded {
+        Loaded { statement, words: Vec::new(), source: Rc::default() }
+    }
+
     pub(super) fn place(&self) -> Option<Place> {
         let word = self.words.first()?;
         Some(Place { source: self.source.clone(), span: word.span.clone() })
@@ -90,61 +93,15 @@ impl Editing<'_> {
         self.atomically(|this| this.put(loaded, false))
     }
 
-    /// Adds new objects, and merges sets of properties.
-    ///
-    /// # Errors
-    /// The text is invalid, or defines an object that exists.
-    pub fn add_text(&mut self, name: &str, text: String) -> Result<()> {
-        let loaded = self.parse_text(name, text)?;
-        if let Some(id) = self.first_existing(&loaded, &[]) {
-            let message = Message::error(format!("{id} is there already"));
-            return Err(message.help("choose another id, or delete it first").into());
-        }
-        self.atomically(|this| this.put(loaded, true))
-    }
-
-    /// Replaces the objects `ids` with those that an edited text defines.
-    ///
-    /// # Errors
-    /// The text is invalid, or defines another object that exists.
-    pub fn replace(&mut self, ids: &[String], text: String, xml: bool) -> Result<()> {
-        const NAME: &str = "edited text";
-        let loaded = if xml { self.parse_xml(NAME, &text)? } else { self.parse_text(NAME, text)? };
-        if let Some(id) = self.first_existing(&loaded, ids) {
-            return Err(format!("{id} already exists, and is not part of what you edit").into());
-        }
-        let mut kept: BTreeSet<String> = loaded.iter().map(Loaded::id).collect();
-        // In XML, members are nested in their containers.
-        let embedded =
-            loaded.iter().flat_map(|l| &l.statement.embedded).flat_map(Element::descendants);
-        kept.extend(embedded.filter(|e| is_member(e)).filter_map(Element::id).map(str::to_string));
-        let is_node = |id: &str| self.draft.now.find(id).is_some_and(|o| o.kind == Kind::Node);
-        let mut gone: Vec<String> =
-            ids.iter().filter(|id| !kept.contains(*id) && !is_node(id)).cloned().collect();
-        self.atomically(|this| {
-            this.put(loaded, false)?;
-            gone.retain(|id| this.draft.now.find(id).is_some());
-            this.delete(&gone)
-        })
-    }
-
     pub(super) fn atomically(&mut self, edit: impl FnOnce(&mut Self) -> Result<()>) -> Result<()> {
         let before = self.draft.now.clone();
         edit(self).inspect_err(|_| self.draft.now = before)
     }
 
-    fn delete(&mut self, ids: &[String]) -> Result<()> {
+    pub(super) fn delete(&mut self, ids: &[String]) -> Result<()> {
         let report = self.draft.now.delete(ids)?;
         self.messages.extend(consequences(&report));
         Ok(())
-    }
-
-    /// The first loaded object that exists and is not `expected` to. Sets and nodes do not count.
-    fn first_existing(&self, loaded: &[Loaded], expected: &[String]) -> Option<String> {
-        let expected: BTreeSet<&String> = expected.iter().collect();
-        let own =
-            loaded.iter().filter(|l| !l.statement.kind.is_set() && l.statement.kind != Kind::Node);
-        own.map(Loaded::id).find(|id| !expected.contains(id) && self.draft.now.find(id).is_some())
     }
 
     /// Converts the properties of old clusters that the current schema refuses, and reports each.
@@ -162,7 +119,7 @@ impl Editing<'_> {
             let at = loaded.iter().position(|l| l.statement.kind == kind).unwrap_or_else(|| {
                 let mut statement = Statement::new(kind, Element::new(kind.tag()));
                 statement.id = kind.default_id().map(Reference::unplaced);
-                loaded.push(Loaded { statement, words: Vec::new(), source: Rc::default() });
+                loaded.push(Loaded::unplaced(statement));
                 loaded.len() - 1
             });
             let pairs = &mut loaded[at].statement.element;
@@ -245,7 +202,7 @@ impl Editing<'_> {
     }
 
     /// Parses every statement of a text, and reports all syntax errors.
-    fn parse_text(&mut self, name: &str, text: String) -> Result<Vec<Loaded>> {
+    pub(super) fn parse_text(&mut self, name: &str, text: String) -> Result<Vec<Loaded>> {
         let source = Rc::new(Source { name: Some(name.into()), text });
         let (mut loaded, mut comments, mut failed) = (Vec::new(), Vec::new(), false);
         for line in lines(&source.text) {
@@ -269,7 +226,7 @@ impl Editing<'_> {
                     }
                     Err(rejected) => {
                         failed = true;
-                        if let Rejected::Because(message) = rejected {
+                        if let Rejected::Because(_, message) = rejected {
                             self.messages.push(*message);
                         }
                     }
@@ -280,7 +237,7 @@ impl Editing<'_> {
     }
 
     /// The objects of a document, which is upgraded first if its schema is older than that of the draft.
-    fn parse_xml(&mut self, file: &str, text: &str) -> Result<Vec<Loaded>> {
+    pub(super) fn parse_xml(&mut self, file: &str, text: &str) -> Result<Vec<Loaded>> {
         let root = cib::parse(text).map_err(|e| {
             format!("{file}:{}:{}: the XML cannot be parsed: {}", e.line, e.column, e.message)
         })?;
@@ -311,22 +268,31 @@ impl Editing<'_> {
     }
 
     /// Adds or replaces objects, each after those that it can refer to.
-    pub(super) fn put(&mut self, mut loaded: Vec<Loaded>, merge: bool) -> Result<()> {
+    pub(super) fn put(&mut self, loaded: Vec<Loaded>, merge: bool) -> Result<()> {
+        self.put_with(loaded, &mut |now, statement| now.replace(statement, merge))
+    }
+
+    /// The same; `change` takes the statements for the objects that exist.
+    pub(super) fn put_with(
+        &mut self,
+        mut loaded: Vec<Loaded>,
+        change: &mut dyn FnMut(&mut Configuration, Statement) -> configuration::Result<Added>,
+    ) -> Result<()> {
         loaded.sort_by_key(|l| l.statement.kind.rank());
         for item in loaded {
             let (place, id) = (item.place(), item.id());
-            let Loaded { statement, words, source } = item;
+            let Loaded { mut statement, words, source } = item;
             self.refuse_missing(&statement, &source, true)?;
+            self.unmask(&mut statement, &words, &source)?;
             let now = &mut self.draft.now;
             let exists = match statement.kind {
                 Kind::Node => now.find_node(&id).is_some(),
                 Kind::Monitor => false,
                 _ => now.find(&id).is_some_and(|o| o.kind != Kind::Node),
             };
-            let added = if exists { now.replace(statement, merge) } else { now.add(statement) };
-            let added = added.map_err(|e| Message::error(e.to_string()).at(place))?;
+            let added = if exists { change(now, statement) } else { now.add(statement) };
+            let added = added.map_err(|e| refused(&e, place))?;
             self.draft.remember(&added.id, &words, &source);
-            self.unmask(&added.id)?;
             self.messages.extend(consequences(&added.consequences));
         }
         Ok(())

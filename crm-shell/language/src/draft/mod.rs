@@ -4,7 +4,10 @@
 
 mod declare;
 mod define;
+mod edit;
 mod load;
+#[cfg(test)]
+mod tests;
 mod verify;
 
 use std::collections::BTreeSet;
@@ -71,12 +74,40 @@ pub enum Rejected {
     /// The errors are among the messages.
     Reported,
     /// This error, which is not among the messages.
-    Because(Box<Message>),
+    Because(Fault, Box<Message>),
+}
+
+/// What kind of mistake an edit has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fault {
+    /// It defines an object whose name is taken.
+    Exists,
+    /// It changes an object that does not exist.
+    Missing,
+    /// Any other.
+    Invalid,
+}
+
+impl Fault {
+    /// An error of this kind.
+    pub fn because(self, message: Message) -> Rejected {
+        Rejected::Because(self, Box::new(message))
+    }
+}
+
+/// A refused change, at the statement that asked for it.
+fn refused(error: &EditError, place: Option<Place>) -> Rejected {
+    let fault = match error {
+        EditError::Exists { .. } => Fault::Exists,
+        EditError::NoObject { .. } => Fault::Missing,
+        EditError::Other(_) => Fault::Invalid,
+    };
+    fault.because(Message::error(error.to_string()).at(place))
 }
 
 impl From<Message> for Rejected {
     fn from(message: Message) -> Rejected {
-        Rejected::Because(Box::new(message))
+        Fault::Invalid.because(message)
     }
 }
 
@@ -88,7 +119,7 @@ impl From<String> for Rejected {
 
 impl From<EditError> for Rejected {
     fn from(error: EditError) -> Rejected {
-        error.to_string().into()
+        refused(&error, None)
     }
 }
 

@@ -266,22 +266,12 @@ pub fn cib_xml(
         let is_template = |c: &Child| matches!(c, Child::Element(e) if e.name() == "template");
         resources.nodes_mut().sort_by_key(|c| !is_template(c));
     }
-    mask(&mut configuration, style);
+    crm_language::secrets::mask(&mut configuration, &style.hidden);
     cib.retain(|_| false);
     cib.push(configuration);
     let mut out = String::from("<?xml version=\"1.0\" ?>\n");
     xml_lines(&cib, 0, &mut out);
     out
-}
-
-fn mask(e: &mut Element, style: &Style) {
-    let hides = e
-        .attr("name")
-        .is_some_and(|n| style.hidden.iter().any(|p| crm_language::matches_glob(p, n)));
-    if e.name() == "nvpair" && hides && e.attr("value").is_some() {
-        e.set_attr("value", crm_language::MASK);
-    }
-    e.children_mut().for_each(|c| mask(c, style));
 }
 
 /// Runs a program of the user's choice with text on its input; the text it prints.

@@ -74,6 +74,9 @@ pub struct ActionRequest {
     reason: String,
     #[serde(default)]
     force: bool,
+    /// Answer when the cluster has carried the action out, and fail unless it has the intended result.
+    #[serde(default)]
+    wait: bool,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -147,7 +150,7 @@ fn parse(request: &ActionRequest, cib: &Element) -> Result<Action> {
             let (resource, node) = (f.target()?, Some(f.required("node")?));
             let lifetime = f.optional("lifetime")?.map(|text| text.parse()).transpose()?;
             match kind {
-                A::Move => Action::Move { resource, node, lifetime, wait: false },
+                A::Move => Action::Move { resource, node, lifetime, wait: request.wait },
                 _ => Action::Ban { resource, node, lifetime },
             }
         }
@@ -199,6 +202,7 @@ fn command_line(action: &Action, cib: &Element) -> Result<String> {
 fn connect(call: &Call, request: &ActionRequest) -> Connection {
     let mut connection = call.connect();
     connection.settings.force = request.force;
+    connection.settings.wait = request.wait;
     connection
 }
 

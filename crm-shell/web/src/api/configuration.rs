@@ -2,16 +2,16 @@
 
 use crm_client::access::Note;
 use crm_client::predict::Outlook;
-use crm_client::{Changeset, Edit, Terms, revisions};
+use crm_client::{Changeset, Commit, Edit, Terms, revisions};
 use crm_language::configuration::Configuration;
 use crm_language::{diff, is_bare, message, quote_word};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::objects::{self, Change, ConfigObject};
-use super::{Call, Written, forecast, written};
+use super::{Call, Written, equivalent, forecast, writes, written};
 use crate::connection::Connection;
-use crate::error::{Error, Message, Result};
+use crate::error::{Code, Error, Message, Result};
 use crate::http::limits;
 
 #[derive(Serialize, JsonSchema)]
@@ -22,7 +22,8 @@ pub struct Objects {
 }
 
 /// Replaces the objects named in `replace` with those defined by `text`, or by one statement given as unquoted `words`.
-/// Without `replace` it adds objects; without a definition it deletes them.
+/// Without a definition it deletes them. Objects that `replace` does not name are added; sets of properties or defaults
+/// and nodes that exist are merged. An object that is replaced by `words` keeps its comments.
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct EditRequest {
@@ -30,7 +31,7 @@ struct EditRequest {
     replace: Vec<String>,
     text: Option<String>,
     words: Option<Vec<String>>,
-    /// Adds objects and merges property sets into the existing ones, as wizards do.
+    /// The same as an edit without `replace`.
     merge: Option<bool>,
     /// The one object in `replace` gets this name, as by `crm configure rename`.
     rename: Option<String>,
@@ -60,6 +61,9 @@ pub struct CommitRequest {
     confirm_within: Option<String>,
     #[serde(default)]
     force: bool,
+    /// Answer when the cluster has carried the commit out, and fail if a service is down because of it.
+    #[serde(default)]
+    wait: bool,
 }
 
 #[derive(Default, Serialize, JsonSchema)]
@@ -110,6 +114,7 @@ fn parse(edit: &EditRequest) -> std::result::Result<Edit, &'static str> {
     }
     let text = edit.text.clone().unwrap_or_else(|| statement(words));
     match (edit.merge == Some(true), ids.is_empty()) {
+        (false, _) if !words.is_empty() => Ok(Edit::Fields { ids, text }),
         (false, _) => Ok(Edit::Replace { ids, text }),
         (true, true) => Ok(Edit::Merge(text)),
         (true, false) => Err("an edit cannot both merge and replace"),
@@ -132,36 +137,20 @@ fn replay(
     let revision = connection.with(|client| client.revision(&cib))?;
     let edits: Vec<Edit> = match edits.iter().map(parse).collect() {
         Ok(edits) => edits,
-        Err(text) => return Ok((revision, Err(message::Message::error(text).into()))),
+        Err(text) => {
+            return Ok((
+                revision,
+                Err(Error::from(message::Message::error(text)).code(Code::InvalidEdit)),
+            ));
+        }
     };
     let outcome =
         connection.with(|client| match client.changeset(cib, &request.revision, &edits) {
-            Err(crm_client::Error::Rejected(text)) => Ok(Err(text)),
+            Err(error @ crm_client::Error::Rejected(..)) => Ok(Err(error)),
             other => other.map(Ok),
         })?;
-    let rejected = |text| Error { messages: connection.messages.clone(), ..Error::invalid(text) };
+    let rejected = |error| Error { messages: connection.messages.clone(), ..Error::from(error) };
     Ok((revision, outcome.map_err(rejected)))
-}
-
-/// The shell commands that make these changes.
-fn equivalent(edits: &[EditRequest], changes: &[Change]) -> String {
-    let renames: Vec<(&str, &str)> = edits
-        .iter()
-        .filter_map(|e| e.replace.first().map(String::as_str).zip(e.rename.as_deref()))
-        .collect();
-    let mut commands: Vec<String> =
-        renames.iter().map(|(old, new)| format!("crm configure rename {old} {new}")).collect();
-    let defined: Vec<&str> = changes.iter().filter_map(|change| change.after.as_deref()).collect();
-    if !defined.is_empty() {
-        commands.push(format!("crm configure load update - <<'EOF'\n{}\nEOF", defined.join("\n")));
-    }
-    let mut deleted: Vec<&str> =
-        changes.iter().filter(|c| c.after.is_none()).map(|c| c.id.as_str()).collect();
-    deleted.retain(|id| renames.iter().all(|(old, _)| old != id));
-    if !deleted.is_empty() {
-        commands.push(format!("crm configure delete --force {}", deleted.join(" ")));
-    }
-    commands.join("\n")
 }
 
 pub fn preview(call: &Call, request: DraftRequest) -> Result<DraftPreview> {
@@ -187,13 +176,18 @@ pub fn preview(call: &Call, request: DraftRequest) -> Result<DraftPreview> {
     };
     let forecast = outlook.as_ref().map(|outlook| forecast::of(cib, outlook));
     let changes = objects::changes(changes);
+    let edits = request.commit.edits.iter();
+    let renames: Vec<(&str, &str)> = edits
+        .filter_map(|it| it.replace.first().map(String::as_str).zip(it.rename.as_deref()))
+        .collect();
+    let command = equivalent::commands(draft, &renames, &changes, &connection.settings.hidden);
     Ok(DraftPreview {
         forecast,
         revision,
         valid: verdict.shape + verdict.other == 0,
         messages: connection.messages,
         objects: Some(objects::describe_all(&draft.now, connection.settings.hidden)),
-        command: equivalent(&request.commit.edits, &changes),
+        command,
         changes,
         outlook,
         denied,
@@ -214,6 +208,13 @@ pub fn commit(call: &Call, request: CommitRequest) -> Result<Written> {
     let note = Note { command, reason, trial, ..Note::default() };
     let terms = Terms { expected: Some(revision), note };
     connection.settings.force = request.force;
-    connection.with(|client| client.commit_changeset(&mut changeset, &terms))?;
+    connection.settings.wait = request.wait;
+    if changeset.is_changed() {
+        writes::check(&mut connection, &mut changeset)?;
+        let Changeset { cib, draft } = &changeset;
+        let commit = Commit { base: cib, start: &draft.start, wanted: &draft.now, replaces: false };
+        connection
+            .with(|client| client.commit(commit, &terms).and_then(|()| client.await_change(cib)))?;
+    }
     Ok(written(connection))
 }

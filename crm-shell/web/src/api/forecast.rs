@@ -7,7 +7,7 @@ use crm_core::model::status;
 use serde_json::{Value, json};
 
 use crate::auth::digest;
-use crate::error::{Error, Result};
+use crate::error::{Code, Error, Result};
 
 /// A digest of the membership, the quorum and the predicted outcome. Reasons are left out, since they may quote
 /// the time.
@@ -28,7 +28,7 @@ pub fn check(shown: Option<&str>, current: impl FnOnce() -> Result<String>) -> R
     match shown {
         Some(shown) if shown != current()? => Err(Error::conflict(
             "the state of the cluster has changed since the preview, so nothing was applied; review the new preview",
-        )),
+        ).code(Code::ForecastChanged)),
         _ => Ok(()),
     }
 }

@@ -4,8 +4,10 @@ mod account;
 mod actions;
 mod assessment;
 mod catalog;
+mod collections;
 pub mod configuration;
 mod details;
+mod equivalent;
 mod forecast;
 mod health;
 mod history;
@@ -15,6 +17,7 @@ mod route;
 mod simulation;
 mod stacks;
 pub mod status;
+mod writes;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -27,8 +30,12 @@ use crate::app::App;
 use crate::auth::{Credential, Identity};
 use crate::connection::Connection;
 use crate::error::{Error, Message, Result};
+use collections::{
+    Acls, Alerts, Constraints, Nodes, OperationDefaults, Properties, ResourceDefaults, Resources,
+    Tags, Topology,
+};
 pub use route::{Json, Reply, Route};
-use route::{delete, get, post, query};
+use route::{change, delete, get, post, query, remove};
 
 /// Who may make a request, and which workers run it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -142,4 +149,60 @@ pub static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| vec![
 
     get("/api/v1/demo", simulation::demo, "The machines and the client of 'crm demo'"),
     post("/api/v1/demo", simulation::fault, "Inject a fault in 'crm demo'").class(Class::Write),
+
+    get("/api/v1/resources", collections::resource_states, "The state of all resources"),
+    get("/api/v1/nodes", collections::node_states, "The state of all nodes"),
+    change("POST", "/api/v1/apply", writes::apply, "Make the configuration match a text, as 'crm apply' does"),
+
+    get("/api/v1/configuration/resources", collections::list::<Resources>, "The configured resources"),
+    get("/api/v1/configuration/resources/{id}", collections::show::<Resources>, "Read a resource"),
+    change("PUT", "/api/v1/configuration/resources/{id}", collections::put::<Resources>, "Create or replace a resource"),
+    change("PATCH", "/api/v1/configuration/resources/{id}", collections::patch::<Resources>, "Change a resource"),
+    remove("/api/v1/configuration/resources/{id}", collections::delete::<Resources>, "Delete a resource"),
+
+    get("/api/v1/configuration/constraints", collections::list::<Constraints>, "The configured constraints"),
+    get("/api/v1/configuration/constraints/{id}", collections::show::<Constraints>, "Read a constraint"),
+    change("PUT", "/api/v1/configuration/constraints/{id}", collections::put::<Constraints>, "Create or replace a constraint"),
+    change("PATCH", "/api/v1/configuration/constraints/{id}", collections::patch::<Constraints>, "Change a constraint"),
+    remove("/api/v1/configuration/constraints/{id}", collections::delete::<Constraints>, "Delete a constraint"),
+
+    get("/api/v1/configuration/nodes", collections::list::<Nodes>, "The configured nodes"),
+    get("/api/v1/configuration/nodes/{id}", collections::show::<Nodes>, "Read a node's attributes"),
+    change("PUT", "/api/v1/configuration/nodes/{id}", collections::put::<Nodes>, "Replace a node's attributes"),
+    change("PATCH", "/api/v1/configuration/nodes/{id}", collections::patch::<Nodes>, "Change a node's attributes"),
+    remove("/api/v1/configuration/nodes/{id}", collections::delete::<Nodes>, "Delete a node's entry"),
+
+    get("/api/v1/configuration/tags", collections::list::<Tags>, "The configured tags"),
+    get("/api/v1/configuration/tags/{id}", collections::show::<Tags>, "Read a tag"),
+    change("PUT", "/api/v1/configuration/tags/{id}", collections::put::<Tags>, "Create or replace a tag"),
+    change("PATCH", "/api/v1/configuration/tags/{id}", collections::patch::<Tags>, "Change a tag"),
+    remove("/api/v1/configuration/tags/{id}", collections::delete::<Tags>, "Delete a tag"),
+
+    get("/api/v1/configuration/alerts", collections::list::<Alerts>, "The configured alerts"),
+    get("/api/v1/configuration/alerts/{id}", collections::show::<Alerts>, "Read an alert"),
+    change("PUT", "/api/v1/configuration/alerts/{id}", collections::put::<Alerts>, "Create or replace an alert"),
+    change("PATCH", "/api/v1/configuration/alerts/{id}", collections::patch::<Alerts>, "Change an alert"),
+    remove("/api/v1/configuration/alerts/{id}", collections::delete::<Alerts>, "Delete an alert"),
+
+    get("/api/v1/configuration/acls", collections::list::<Acls>, "The configured ACL roles, users and groups"),
+    get("/api/v1/configuration/acls/{id}", collections::show::<Acls>, "Read an ACL role, user or group"),
+    change("PUT", "/api/v1/configuration/acls/{id}", collections::put::<Acls>, "Create or replace an ACL role, user or group"),
+    change("PATCH", "/api/v1/configuration/acls/{id}", collections::patch::<Acls>, "Change an ACL role, user or group"),
+    remove("/api/v1/configuration/acls/{id}", collections::delete::<Acls>, "Delete an ACL role, user or group"),
+
+    get("/api/v1/configuration/properties", collections::show::<Properties>, "Read the cluster properties"),
+    change("PUT", "/api/v1/configuration/properties", collections::put::<Properties>, "Replace the cluster properties"),
+    change("PATCH", "/api/v1/configuration/properties", collections::patch::<Properties>, "Change the cluster properties"),
+
+    get("/api/v1/configuration/resource-defaults", collections::show::<ResourceDefaults>, "Read the defaults of resources"),
+    change("PUT", "/api/v1/configuration/resource-defaults", collections::put::<ResourceDefaults>, "Replace the defaults of resources"),
+    change("PATCH", "/api/v1/configuration/resource-defaults", collections::patch::<ResourceDefaults>, "Change the defaults of resources"),
+
+    get("/api/v1/configuration/operation-defaults", collections::show::<OperationDefaults>, "Read the defaults of operations"),
+    change("PUT", "/api/v1/configuration/operation-defaults", collections::put::<OperationDefaults>, "Replace the defaults of operations"),
+    change("PATCH", "/api/v1/configuration/operation-defaults", collections::patch::<OperationDefaults>, "Change the defaults of operations"),
+
+    get("/api/v1/configuration/fencing-topology", collections::show::<Topology>, "Read the fencing topology"),
+    change("PUT", "/api/v1/configuration/fencing-topology", collections::put::<Topology>, "Replace the fencing topology"),
+    remove("/api/v1/configuration/fencing-topology", collections::delete::<Topology>, "Delete the fencing topology"),
 ]);

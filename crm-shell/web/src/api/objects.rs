@@ -35,10 +35,14 @@ pub struct ConfigObject {
 pub struct Change {
     #[schemars(with = "String", extend("enum" = ["added", "removed", "changed"]))]
     change: diff::Fate,
-    kind: &'static str,
+    pub kind: &'static str,
     pub id: String,
+    /// The name of a node, and otherwise the ID.
+    title: String,
     pub before: Option<String>,
     pub after: Option<String>,
+    /// The names of the masked values that are new or have changed.
+    pub secrets: Vec<String>,
 }
 
 pub fn changes(all: Vec<diff::Change>) -> Vec<Change> {
@@ -48,6 +52,8 @@ pub fn changes(all: Vec<diff::Change>) -> Vec<Change> {
         id: c.id,
         before: c.before,
         after: c.after,
+        title: c.title,
+        secrets: c.secrets,
     };
     all.into_iter().map(change).collect()
 }
@@ -100,4 +106,30 @@ pub fn denial(user: &str, before: &Element, after: &Element) -> Option<String> {
         *changed.child_or_insert(section.name()) = section.clone();
     }
     policy.allows(before, &changed).err().map(|denied| denied.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use crm_client::access::FileAccess;
+    use crm_client::{Action, Client};
+
+    #[test]
+    fn a_role_that_may_only_stop_is_told_that_it_may_not_restart() {
+        let cib = crate::tests::CIB
+            .replace(r#"name="stonith-enabled" value="false""#, r#"name="enable-acl" value="true""#)
+            .replace(
+                "<constraints/>",
+                r#"<constraints/><acls><acl_role id="operator"><acl_permission id="r" kind="read" xpath="/cib"/>
+                <acl_permission id="w" kind="write" xpath="//nvpair[@name='target-role']"/></acl_role>
+                <acl_target id="an-operator"><role id="operator"/></acl_target></acls>"#,
+            );
+        let cib = crm_core::cib::parse(&cib).unwrap();
+        let denial = |action| {
+            let preview =
+                Client::new(&mut FileAccess::in_memory(cib.clone())).preview(&cib, &action);
+            super::denial("an-operator", &cib, &preview.unwrap().written)
+        };
+        assert_eq!(denial(Action::Stop(vec!["db".into()])), None);
+        assert!(denial(Action::Restart(vec!["db".into()])).unwrap().contains("cli-restart-db"));
+    }
 }

@@ -65,7 +65,11 @@ fn operation(route: &Route, named: &mut Map<String, Value>) -> Value {
         ("403", is_private, "The ACLs or the kind of credential do not allow the request"),
         ("404", true, "Something that the request names does not exist"),
         ("408", has_body, "The body did not arrive in time"),
-        ("409", has_body, "The request conflicts with a newer revision or an existing name"),
+        (
+            "409",
+            has_body || route.class == Class::Write,
+            "The request conflicts with a newer revision or an existing name",
+        ),
         ("413", has_body, "The body is too large"),
         ("415", has_body, "The body is not JSON"),
         ("422", is_private, "The cluster refused the request, or the checks found errors"),

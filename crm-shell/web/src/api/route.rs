@@ -151,6 +151,33 @@ pub fn delete<R: Response>(
     Route { method: "DELETE", ..get(path, handler, summary) }
 }
 
+/// A request with a query and a body that changes the cluster.
+pub fn change<Q: Input, B: Input, R: Response>(
+    method: &'static str,
+    path: &'static str,
+    handler: fn(&Call, Q, B) -> Result<R>,
+    summary: &'static str,
+) -> Route {
+    let handler =
+        move |call: &Call, query, body| handler(call, read(query)?, read(body)?)?.into_reply();
+    let request = Some(Lazy::new(Shape::request::<B>));
+    Route {
+        method,
+        request,
+        class: Class::Write,
+        ..Route::new::<Q, R>(path, summary, Box::new(handler))
+    }
+}
+
+/// A DELETE with a query that changes the cluster.
+pub fn remove<Q: Input, R: Response>(
+    path: &'static str,
+    handler: fn(&Call, Q) -> Result<R>,
+    summary: &'static str,
+) -> Route {
+    Route { method: "DELETE", class: Class::Write, ..query(path, handler, summary) }
+}
+
 impl Route {
     fn new<Q: Input, R: Response>(
         path: &'static str,

@@ -1,0 +1,189 @@
+//! Writes that say what the configuration is to be, and change nothing when they are repeated.
+
+use std::time::Duration;
+
+use crm_client::access::Note;
+use crm_client::predict::Effect;
+use crm_client::{
+    Changeset, Commit, Preview, Terms, Watch, Watched, disruption, expected_to_run, revisions,
+};
+use crm_language::draft::Declaration;
+use crm_language::message;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::objects::{self, Change};
+use super::{Call, Written, written};
+use crate::connection::Connection;
+use crate::error::{Code, Error, Message, Result, Severity};
+
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct Options {
+    /// Check and predict the change, but do not make it.
+    dry_run: bool,
+    /// Answer when the cluster has carried the change out, and fail unless its services are up.
+    wait: bool,
+    /// Refuse a change that would stop, restart or move a resource.
+    no_disruption: bool,
+    /// Commit although the checks find errors, and delete what is in use.
+    pub force: bool,
+    /// Refuse the change unless the configuration is at this revision.
+    revision: Option<String>,
+    /// For the revision history.
+    reason: String,
+}
+
+/// What a write has done, or in a dry run would do.
+#[derive(Serialize, JsonSchema)]
+pub struct Applied {
+    /// False if the configuration was as requested already. No revision is made then.
+    changed: bool,
+    changes: Vec<Change>,
+    /// How the cluster is predicted to react.
+    effects: Vec<Effect>,
+    /// The holds that stay in force although the request lacks them, such as standby or a manual stop.
+    holds: Vec<String>,
+    #[serde(flatten)]
+    written: Written,
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ApplyRequest {
+    /// Statements or a CIB, as in a file for `crm apply`. It cannot refer to files or variables of the server.
+    text: String,
+    /// Delete the objects and properties that the text lacks.
+    #[serde(default)]
+    prune: bool,
+    /// A time such as "2m", at most 10 minutes. The commit is reverted unless its services are up within it.
+    rollback_on_failure: Option<String>,
+}
+
+/// The longest time for which a request may occupy a worker while it waits for a rollback.
+const ROLLBACK: Duration = Duration::from_secs(600);
+
+/// A write in progress.
+pub struct Write<'a> {
+    call: &'a Call,
+    pub options: Options,
+    pub connection: Connection,
+    pub changeset: Changeset,
+    pub revision: String,
+    pub holds: Vec<String>,
+    watch: Watch,
+}
+
+/// Refuses a changeset in which the checks find errors.
+pub fn check(connection: &mut Connection, changeset: &mut Changeset) -> Result<()> {
+    let known = connection.messages.len();
+    let verdict = connection.with(|client| Ok(client.verify(changeset)))?;
+    if verdict.refusal(connection.settings.force).is_none() {
+        if verdict.other > 0 {
+            connection.messages.push(Message::from(&message::Message::info("commit forced")));
+        }
+        return Ok(());
+    }
+    let found = &connection.messages[known..];
+    let first = found.iter().find(|it| it.severity == Severity::Error).or(found.first());
+    let first = first.map(|it| format!(": {}", it.message)).unwrap_or_default();
+    let text = match verdict.shape {
+        0 => format!("not committed: the checks found errors, which 'force' overrides{first}"),
+        _ => format!("not committed: the schema does not allow it{first}"),
+    };
+    Err(with_messages(connection, Error::invalid(text).code(Code::ChecksFailed)))
+}
+
+fn with_messages(connection: &mut Connection, error: Error) -> Error {
+    Error { messages: std::mem::take(&mut connection.messages), ..error }
+}
+
+impl<'a> Write<'a> {
+    pub fn begin(call: &'a Call, options: Options) -> Result<Write<'a>> {
+        let mut connection = call.connect();
+        connection.settings.force = options.force;
+        let cib = connection.with(|client| client.cib_for_change())?;
+        let revision = connection.with(|client| client.revision(&cib))?;
+        if let Some(expected) = options.revision.clone().filter(|it| *it != revision) {
+            return Err(crm_client::Error::Outdated { expected, current: revision }.into());
+        }
+        let watch = if options.wait { Watch::Wait } else { Watch::No };
+        Ok(Write {
+            call,
+            options,
+            connection,
+            changeset: Changeset::new(cib),
+            revision,
+            holds: Vec::new(),
+            watch,
+        })
+    }
+
+    /// Checks, predicts and commits the changeset. `what` is for the revision history.
+    pub fn finish(self, what: &str) -> Result<Applied> {
+        let Write { call, options, mut connection, mut changeset, revision, holds, watch } = self;
+        let (mut changes, mut effects) = (Vec::new(), Vec::new());
+        let changed = changeset.is_changed();
+        if changed {
+            check(&mut connection, &mut changeset)?;
+            let Preview { written, changes: all, outlook } =
+                connection.with(|client| client.preview_changeset(&changeset))?;
+            if options.no_disruption && outlook.disturbs() {
+                return Err(Error::from(disruption(&outlook)).code(Code::Disruptive));
+            }
+            let Changeset { cib, draft } = &changeset;
+            if !options.dry_run {
+                let note = Note {
+                    command: format!("crm web: {what}"),
+                    reason: options.reason,
+                    ..Note::default()
+                };
+                let terms = Terms { expected: options.revision, note };
+                let commit =
+                    Commit { base: cib, start: &draft.start, wanted: &draft.now, replaces: false };
+                let expected = expected_to_run(&all, &outlook);
+                let outcome = connection
+                    .with(|client| client.commit_watched(commit, terms, watch, &expected))?;
+                if outcome == Watched::RolledBack {
+                    let error = Error::invalid(
+                        "the commit was rolled back, because its services did not come up",
+                    );
+                    return Err(with_messages(&mut connection, error.code(Code::RolledBack)));
+                }
+            } else if let Some(why) = objects::denial(&call.identity.user, cib, &written) {
+                return Err(Error::forbidden(why));
+            }
+            (changes, effects) = (objects::changes(all), outlook.effects);
+        } else if options.wait && !options.dry_run {
+            // An earlier attempt may have made the change.
+            connection.with(|client| client.wait(crm_client::WAIT))?;
+        }
+        let written = match changed && !options.dry_run {
+            true => written(connection),
+            false => Written { revision: Some(revision), messages: connection.messages },
+        };
+        Ok(Applied { changed, changes, effects, holds, written })
+    }
+}
+
+pub fn apply(call: &Call, options: Options, request: ApplyRequest) -> Result<Applied> {
+    let mut write = Write::begin(call, options)?;
+    if let Some(text) = &request.rollback_on_failure {
+        let time = revisions::confirmation_time(Some(text)).ok().filter(|time| *time <= ROLLBACK);
+        let wrong = || {
+            Error::invalid(format!("rollback_on_failure: {text:?} is not a time from 1s to 10m"))
+        };
+        write.watch = Watch::RollBack(time.ok_or_else(wrong)?);
+    }
+    let declaration = Declaration {
+        files: vec![("the text".into(), request.text)],
+        prunes: request.prune,
+        read_secret: |_, secret| {
+            Err(format!("the server does not read {secret}; send the value itself"))
+        },
+        is_preview: false,
+    };
+    write.holds =
+        write.connection.with(|client| client.declare(&mut write.changeset, &declaration))?.holds;
+    write.finish("apply")
+}

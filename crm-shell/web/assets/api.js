@@ -1,7 +1,7 @@
 // Requests to the API, and the session that they belong to.
 
 export class ApiError extends Error {
-  /** @param {number} status @param {Failure} failure */
+  /** @param {number} status @param {Omit<Failure, "code">} failure */
   constructor(status, failure) {
     super(failure.error);
     this.status = status;

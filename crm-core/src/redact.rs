@@ -1,6 +1,7 @@
 //! Prepares user-supplied text for logs and the history: no secret values, one line, bounded length.
 
 use std::borrow::Cow;
+use std::ops::Range;
 
 /// Shown in place of a secret value.
 pub const MASK: &str = "******";
@@ -18,6 +19,27 @@ pub fn is_secret_name(name: &str) -> bool {
 /// The rule of [`is_secret_name`] as glob patterns.
 pub fn secret_patterns() -> impl Iterator<Item = String> {
     SECRET_NAME_PARTS.iter().map(|part| format!("*{part}*"))
+}
+
+/// Where a text has the password of a URL, as in `pg://user:PASSWORD@host/db`.
+pub fn url_passwords(text: &str) -> impl Iterator<Item = Range<usize>> {
+    text.match_indices("://").filter_map(|(at, separator)| {
+        let start = at + separator.len();
+        let mut parts = text[start..].split(|c: char| c.is_whitespace() || "/\"<>".contains(c));
+        let (credentials, _) = parts.next()?.rsplit_once('@')?;
+        let password = start + credentials.find(':')? + 1..start + credentials.len();
+        Some(password).filter(|password| !password.is_empty())
+    })
+}
+
+/// The text with masks for the passwords in its URLs.
+pub fn without_url_passwords(text: &str) -> Cow<'_, str> {
+    let (mut masked, mut from) = (String::new(), 0);
+    for password in url_passwords(text) {
+        masked.extend([&text[from..password.start], MASK]);
+        from = password.end;
+    }
+    if from == 0 { Cow::Borrowed(text) } else { Cow::Owned(masked + &text[from..]) }
 }
 
 /// A shell command line without the secrets that it names.
@@ -63,7 +85,11 @@ pub fn one_line(text: &str, limit: usize) -> Cow<'_, str> {
 /// The value of a node attribute as events report it.
 pub fn attribute_value<'a>(name: &str, value: &'a str) -> Cow<'a, str> {
     const MAX_BYTES: usize = 256;
-    if is_secret_name(name) { Cow::Borrowed(MASK) } else { one_line(value, MAX_BYTES) }
+    match without_url_passwords(value) {
+        _ if is_secret_name(name) => Cow::Borrowed(MASK),
+        Cow::Borrowed(value) => one_line(value, MAX_BYTES),
+        Cow::Owned(value) => Cow::Owned(one_line(&value, MAX_BYTES).into_owned()),
+    }
 }
 
 #[cfg(test)]
@@ -93,6 +119,17 @@ mod tests {
             ("x=hush; set-secret $x", "x ******"),
         ] {
             assert_eq!(shell_command(command), recorded);
+        }
+    }
+
+    #[test]
+    fn urls_lose_their_passwords() {
+        assert_eq!(
+            attribute_value("db", "pg://u:p@ss@h/db x://a:b@c"),
+            "pg://u:******@h/db x://a:******@c"
+        );
+        for plain in ["http://h:80/a@b", "ssh://user@h:22", "pg://u:@h", "://"] {
+            assert_eq!(without_url_passwords(plain), plain);
         }
     }
 

@@ -4,32 +4,12 @@ use std::borrow::Cow;
 use std::ops::Range;
 
 use crm_core::cib::Element;
+use crm_core::redact::{url_passwords, without_url_passwords};
 
 use crate::configuration::Configuration;
 use crate::partners::partners;
 use crate::print::is_hidden;
 use crate::{Kind, MASK, is_member};
-
-/// Where a text has the password of a URL, as in `pg://user:PASSWORD@host/db`.
-fn url_passwords(text: &str) -> impl Iterator<Item = Range<usize>> {
-    text.match_indices("://").filter_map(|(at, separator)| {
-        let start = at + separator.len();
-        let mut parts = text[start..].split(|c: char| c.is_whitespace() || "/\"<>".contains(c));
-        let (credentials, _) = parts.next()?.rsplit_once('@')?;
-        let password = start + credentials.find(':')? + 1..start + credentials.len();
-        Some(password).filter(|password| !password.is_empty())
-    })
-}
-
-/// The text with masks for the passwords in its URLs.
-pub fn without_url_passwords(text: &str) -> Cow<'_, str> {
-    let (mut masked, mut from) = (String::new(), 0);
-    for password in url_passwords(text) {
-        masked.extend([&text[from..password.start], MASK]);
-        from = password.end;
-    }
-    if from == 0 { Cow::Borrowed(text) } else { Cow::Owned(masked + &text[from..]) }
-}
 
 /// The `value` of an element as it may be shown. Without patterns nothing is masked.
 pub(crate) fn shown_value<'a>(element: &'a Element, hidden: &[String]) -> Option<Cow<'a, str>> {

@@ -1,8 +1,7 @@
 //! Command lines as they are recorded in the history: without secret values.
 
-use crm_core::redact::is_secret_name;
+use crm_core::redact::{is_secret_name, without_url_passwords};
 
-use crate::secrets::without_url_passwords;
 use crate::{MASK, matches_glob, quote_word};
 
 /// Joins the words of a command line and masks secrets: those with a well-known name, and those that match `hidden`.

@@ -7,7 +7,7 @@ use std::process::{Command as Process, Stdio};
 use std::time::UNIX_EPOCH;
 
 use crm_core::cib::Element;
-use crm_language::secrets::without_url_passwords;
+use crm_core::redact::without_url_passwords;
 use crm_language::{MASK, matches_glob};
 use crm_messaging::config::ClusterConf;
 use regex::Regex;

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use quick_xml::Reader;
 use quick_xml::events::{BytesStart, Event};
 
-pub use ask::{Cache, MetadataError, ask, fetch, query_without_root};
+pub use ask::{Cache, MetadataError, ask, fetch};
 pub use plugin::plugin_document;
 
 /// Meta-data that is kept of one agent, at most (longer documents are cut, and say so).

@@ -89,13 +89,6 @@ impl From<&Command> for Program {
 }
 
 impl Program {
-    /// Runs it as another user, without supplementary groups.
-    #[must_use]
-    pub fn as_user(self, uid: u32, gid: u32) -> Self {
-        self.process().uid(uid).gid(gid);
-        self
-    }
-
     fn process(&self) -> MutexGuard<'_, std::process::Command> {
         self.process.lock().unwrap_or_else(PoisonError::into_inner)
     }

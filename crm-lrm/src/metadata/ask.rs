@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 
@@ -15,27 +14,6 @@ use crate::process::{self, Abort, Command, Ending, Limits, Program};
 
 /// How long an agent may think about who it is.
 const TIMEOUT: Duration = Duration::from_secs(20);
-
-/// The user and group `nobody`.
-const NOBODY: u32 = 65534;
-
-/// Set by [`query_without_root`].
-static AS_NOBODY: AtomicBool = AtomicBool::new(false);
-
-/// From now on, this process runs installed agents as `nobody` to read their metadata. For a server that runs as root
-/// and lets its clients name agents. It has no effect for another user, or in a user namespace without `nobody`.
-pub fn query_without_root() {
-    let ranges = std::fs::read_to_string("/proc/self/uid_map");
-    // A kernel without user namespaces has no such file.
-    let exists = ranges.map_or(true, |ranges| ranges.lines().any(|range| maps(range, NOBODY)));
-    AS_NOBODY.store(exists && nix::unistd::geteuid().is_root(), Ordering::Relaxed);
-}
-
-/// Whether a line of `uid_map` includes an id.
-fn maps(range: &str, id: u32) -> bool {
-    let numbers: Vec<u32> = range.split_whitespace().filter_map(|n| n.parse().ok()).collect();
-    matches!(numbers[..], [first, _, count] if id >= first && id - first < count)
-}
 
 /// Why there is no meta-data.
 #[derive(Debug, thiserror::Error)]
@@ -122,10 +100,7 @@ pub async fn ask(
     };
     command.args.extend(words.iter().map(OsString::from));
     let limits = Limits { timeout: TIMEOUT, kill_grace: TIMEOUT / 20, cgroup: None, note: None };
-    let mut program = Program::from(&command);
-    if !agent.built_in && AS_NOBODY.load(Ordering::Relaxed) {
-        program = program.as_user(NOBODY, NOBODY);
-    }
+    let program = Program::from(&command);
     let (_never, abort) = tokio::sync::watch::channel(Abort::No);
     let finished = process::run(&program, &limits, abort).await;
     let text = String::from_utf8_lossy(&finished.stdout).into_owned();

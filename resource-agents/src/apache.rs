@@ -75,6 +75,13 @@ pub const AGENT: Agent = Agent {
         ),
         text("testname", "Test to run from that file", "Default: the first."),
         text("options", "Further options", "Passed to the server when it is started."),
+        text("pidfile", "PID file", "Overrides PidFile in the configuration."),
+        text(
+            "fallback_address",
+            "Second address for the monitor",
+            "Tried if no status page is set and the configured address does not answer, as with a server that \
+             rgmanager has started.",
+        ),
         Parameter {
             name: "envfiles",
             default: Some("/etc/apache2/envvars"),
@@ -151,12 +158,13 @@ impl<'a> Server<'a> {
         let variables = variables(context, &file)?;
         let config = config::apache(&file, &variables).map_err(missing)?;
         let word = |name: &str| config.first(name).and_then(|words| words.first()).cloned();
-        let (pid_file, pid_by_us) = match word("PidFile") {
-            Some(path) => {
+        let (pid_file, pid_by_us) = match (context.text("pidfile"), word("PidFile")) {
+            (Some(path), _) => (PathBuf::from(path), true),
+            (None, Some(path)) => {
                 let root = word("ServerRoot").unwrap_or_else(|| "/".to_owned());
                 (Path::new(&root).join(path), false)
             }
-            None => {
+            (None, None) => {
                 let name = program.file_name().map(|name| name.to_string_lossy().into_owned());
                 let name = name.unwrap_or_default();
                 let name = name.split('-').next().unwrap_or_default();
@@ -269,8 +277,18 @@ impl<'a> Server<'a> {
         let Err(failure) = test.perform(&self.base(), REQUEST) else { return Ok(Code::Ok) };
         let named = ["testregex", "testregex10", "testurl", "statusurl", "testconffile"];
         let unnamed = named.iter().all(|name| self.context.text(name).is_none());
-        let any = || Url::parse(&self.base()).is_some_and(|url| http::answers(&url, REQUEST));
-        if unnamed && any() { Ok(Code::Ok) } else { Err(failure) }
+        let answers =
+            |base: String| Url::parse(&base).is_some_and(|url| http::answers(&url, REQUEST));
+        let fallback = || {
+            let ip = self.context.text("fallback_address")?.parse().ok()?;
+            let port = self.addresses().first().map_or(80, SocketAddr::port);
+            Some(config::base_url(SocketAddr::new(ip, port)))
+        };
+        if unnamed && (answers(self.base()) || fallback().is_some_and(answers)) {
+            Ok(Code::Ok)
+        } else {
+            Err(failure)
+        }
     }
 
     fn extended_test(&self) -> Result<Test, Failure> {

@@ -409,6 +409,8 @@ fn needs_program(target: &Target<'_>) -> bool {
     let tagged = tagged.iter().any(|tag| target.device.starts_with(tag));
     image
         || tagged
+        // Only the program detects the type.
+        || target.fstype == "auto"
         || target.options.needs_program
         || find_program(&format!("mount.{}", target.fstype)).is_some()
 }

@@ -477,6 +477,14 @@ fn interface_note(context: &Context, wanted: &Wanted) -> StateFile {
     StateFile::in_place(context, &format!("IPaddr2-{resource}-{}.interface", wanted.ip))
 }
 
+/// Whether a resource of this agent has added the address to this node, as opposed to having found it there.
+pub(crate) fn has_added(context: &Context, ip: IpAddr) -> bool {
+    let files = std::fs::read_dir(crate::state::directory(context)).into_iter().flatten().flatten();
+    let end = format!("-{ip}.interface");
+    let mut names = files.filter_map(|file| file.file_name().into_string().ok());
+    names.any(|name| name.starts_with("IPaddr2-") && name.ends_with(&end))
+}
+
 fn record_interface(context: &Context, wanted: &Wanted, index: u32) {
     // Without the record, a stop still finds the address by the parameters.
     let _ = interface_note(context, wanted).write(&index.to_string());

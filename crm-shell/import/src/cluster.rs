@@ -38,7 +38,12 @@ pub struct Cluster {
     pub quorum_device: Vec<String>,
     /// The log file.
     pub logfile: Option<String>,
+    /// The daemon serves Corosync's client API, which DLM needs.
+    pub has_corosync_api: bool,
 }
+
+/// The values that cluster.conf accepts for `token`, in milliseconds.
+pub(crate) const TOKENS: std::ops::RangeInclusive<u64> = 100..=600_000;
 
 /// Whether two names mean the same host: they are equal, or one is the other without its domain.
 pub fn is_same_host(one: &str, other: &str) -> bool {
@@ -62,6 +67,18 @@ impl Cluster {
             self.nodes.len() - 1
         });
         &mut self.nodes[at]
+    }
+
+    /// Declares a node failed after the same silence as the old system did. Returns the advice on faster detection.
+    pub(crate) fn keep_failure_timeout(&mut self, milliseconds: u64) -> String {
+        let token = milliseconds.clamp(*TOKENS.start(), *TOKENS.end());
+        self.totem.push(("token".into(), token.to_string()));
+        format!(
+            "Without --profile, a node is declared failed after {} s of silence, as before ('token' in cluster.conf). \
+             --profile default takes 3.3 s, and --profile calm 5 s; a network or a paused machine that is silent for \
+             longer then causes a failover.",
+            token as f64 / 1000.0
+        )
     }
 
     pub(crate) fn names(&self) -> Vec<String> {
@@ -120,6 +137,9 @@ impl Cluster {
             let _ = writeln!(out, "    device {{\n{lines}    }}");
         }
         out += "}\n";
+        if self.has_corosync_api {
+            out += "\nsystem {\n    corosync_api: yes\n}\n";
+        }
         if let Some(path) = &self.logfile {
             let _ = writeln!(out, "\nlogging {{\n    to_logfile: yes\n    logfile: {path}\n}}");
         }

@@ -13,9 +13,12 @@ pub mod account;
 pub mod cluster;
 pub mod config;
 mod heartbeat;
+#[cfg(test)]
+mod host;
 mod keepalived;
 mod ldirectord;
 mod rhcs;
+mod script;
 mod xml;
 
 use account::{Account, At};
@@ -49,6 +52,10 @@ pub enum Program {
 pub trait Machine {
     /// The content of a text file, if it can be read.
     fn read(&self, path: &str) -> Option<String>;
+    /// The paths of the entries of a directory, if it can be read.
+    fn list(&self, _directory: &str) -> Option<Vec<String>> {
+        None
+    }
     /// The absolute form of a path.
     fn absolute(&self, path: &str) -> String;
     /// Looks for a program by its path, or in `PATH`.
@@ -254,7 +261,7 @@ pub fn translate(
     match system {
         System::Keepalived => keepalived::translate(inputs, options, machine, &mut import)?,
         System::Ldirectord => ldirectord::translate(inputs, options, machine, &mut import)?,
-        System::Rhcs => rhcs::translate(inputs, options, &mut import)?,
+        System::Rhcs => rhcs::translate(inputs, options, machine, &mut import)?,
         System::Heartbeat1 | System::Heartbeat2 => {
             heartbeat::translate(&files, options, machine, &mut import)?
         }

@@ -2,7 +2,7 @@
 
 use roxmltree::{Document, Node, ParsingOptions};
 
-use crate::account::{Account, At, Fate};
+use crate::account::{Account, At, Concern, Fate};
 use crate::{Input, Refusal};
 
 /// The limit for nested elements, which bounds every recursion over a document.
@@ -123,6 +123,13 @@ impl<'a> Ledger<'a> {
 
     pub fn changed(&mut self, node: Node<'_, '_>, how: impl AsRef<str>) {
         self.record(node, Fate::Changed, how);
+    }
+
+    /// A difference that matters.
+    pub fn matters(&mut self, node: Node<'_, '_>, concern: Concern, text: impl Into<String>) {
+        let (at, text) = (self.at(node), text.into());
+        self.changed(node, &text);
+        self.account.matters(&at, concern, text);
     }
 
     /// A mistake for which the old program ignored an element.

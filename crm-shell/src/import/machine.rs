@@ -17,6 +17,11 @@ impl Machine for ThisMachine {
         Path::new(path).is_file().then(|| crm_text::read(path).ok().map(crm_text::Text::lenient))?
     }
 
+    fn list(&self, directory: &str) -> Option<Vec<String>> {
+        let entries = std::fs::read_dir(directory).ok()?.flatten();
+        Some(entries.map(|entry| entry.path().display().to_string()).collect())
+    }
+
     fn absolute(&self, path: &str) -> String {
         std::path::absolute(path)
             .map_or_else(|_| path.to_owned(), |path| path.display().to_string())

@@ -6,8 +6,8 @@ use roxmltree::Node;
 
 use super::constraints;
 use super::ha_cf::truth;
-use super::haresources::replace_script;
-use crate::account::Fate;
+use super::haresources::{is_storage, replace_script};
+use crate::account::{Concern, Fate};
 use crate::cluster::is_host_name;
 use crate::config::{Config, Pairs, Primitive, Statement, identifier, quote};
 use crate::xml::{self, Ledger, elements, path, tag};
@@ -134,7 +134,7 @@ pub fn translate(input: &Input, import: &mut Import) -> Result<(), Refusal> {
         import.risks_data = import
             .config
             .primitives()
-            .any(|it| it.agent.ends_with(":Filesystem") || it.agent.ends_with(":drbd"));
+            .any(|it| it.agent.rsplit(':').next().is_some_and(is_storage));
         import.advice.push(
             "heartbeat gave quorum to either of two nodes, so in a partition both ran everything; no-quorum-policy=ignore \
              keeps that. To make it safe, add a fence device and run 'crm configure property stonith-enabled=true \
@@ -159,7 +159,11 @@ impl Translator<'_> {
         // The first value of a name counts.
         for set in sets.into_iter().rev() {
             if let Some(rule) = path(set, &["rule"]).first() {
-                self.ledger.rest(*rule, Fate::Changed, "a property set with a rule is left out");
+                self.ledger.matters(
+                    *rule,
+                    Concern::Behaviour,
+                    "a property set with a rule is left out",
+                );
                 self.ledger.rest(
                     set,
                     Fate::Changed,
@@ -419,8 +423,22 @@ impl Translator<'_> {
         };
         it.agent = match (class, word("provider").unwrap_or("heartbeat"), kind) {
             ("ocf", "heartbeat", "IPaddr" | "IPaddr2") => {
-                let netmask = it.params.take("netmask");
-                it.params.set_some("cidr_netmask", netmask);
+                for (old, new) in [
+                    ("netmask", "cidr_netmask"),
+                    ("ARP_INTERVAL_MS", "arp_interval"),
+                    ("ARP_REPEAT", "arp_count"),
+                ] {
+                    let value = it.params.take(old);
+                    it.params.set_some(new, value);
+                }
+                for name in
+                    ["local_start_script", "local_stop_script", "ARP_BACKGROUND", "ARP_NETMASK"]
+                {
+                    if it.params.take(name).is_some_and(|value| !value.is_empty()) {
+                        let text = format!("ocf:crm:IPaddr2 has no {name}, so it is left out");
+                        self.ledger.matters(node, Concern::Behaviour, text);
+                    }
+                }
                 "ocf:crm:IPaddr2".into()
             }
             ("ocf", "heartbeat", "drbd") => {

@@ -1,15 +1,18 @@
 //! `ha.cf`: nodes, media, timing, ping nodes and STONITH.
 
 use super::statements;
-use crate::account::{Account, At};
-use crate::cluster::is_host_name;
-use crate::config::{Primitive, other_hosts_rule, quote};
+use crate::account::{Account, At, Concern};
+use crate::cluster::{TOKENS, is_host_name, is_same_host};
+use crate::config::{Primitive, Statement, other_hosts_rule, quote};
 use crate::{Import, Input, Machine, Refusal};
 
-const TRANSLATED: &str = "node ucast ucast6 bcast udp mcast mcast6 rds serial deadtime initdead auto_failback nice_failback ping ping6 \
+/// The default of `deadtime`, in milliseconds.
+pub const DEADTIME: u64 = 30_000;
+
+const TRANSLATED: &str = "node ucast ucast6 bcast udp mcast mcast6 rds serial deadtime deadping initdead auto_failback nice_failback ping ping6 \
     ping_group hbaping respawn failfast stonith stonith_host watchdog crm pacemaker logfile autojoin";
 const WITHOUT_EFFECT: &[(&str, &str)] = &[
-    ("keepalive warntime deadping", "it is derived from the failure detection time"),
+    ("keepalive warntime", "it is derived from the failure detection time"),
     (
         "debugfile logfacility use_logd debug syslogmsgfmt log_badpack conn_logd_time",
         "the daemon has one log",
@@ -82,6 +85,10 @@ pub struct HaCf {
     pub pings: Vec<Ping>,
     pub ipfail: Option<At>,
     pub has_stonith: bool,
+    /// The silence after which a node is dead, in milliseconds.
+    pub deadtime: u64,
+    /// The same for ping nodes, if it differs.
+    deadping: Option<u64>,
     respawned: Vec<(Vec<String>, At)>,
 }
 
@@ -103,15 +110,16 @@ impl HaCf {
         machine: &dyn Machine,
         import: &mut Import,
     ) -> Result<Self, Refusal> {
-        let mut own = Self { fails_back: true, ..Self::default() };
+        let mut own = Self { fails_back: true, deadtime: DEADTIME, ..Self::default() };
         let (mut has_medium, mut joins_any) = (false, false);
+        let (mut initdead, mut fencers) = (None, Vec::new());
         for statement in statements(&input.name, input.text.as_str()) {
             let (at, keyword) = (&statement[0].1, statement[0].0.to_lowercase());
             let words: Vec<&str> = statement[1..].iter().map(|(word, _)| *word).collect();
             let Some(&first) = words.first() else {
                 return Err(at.refuse(format!("\"{keyword}\" needs a value")));
             };
-            let Import { account, cluster, config, .. } = import;
+            let Import { account, cluster, .. } = import;
             match &*keyword {
                 "node" => {
                     if let Some(name) = words.iter().find(|name| !is_host_name(name)) {
@@ -136,21 +144,29 @@ impl HaCf {
                 }
                 "serial" => {
                     has_medium = true;
-                    account.changed(at, "serial lines are not supported, so this path is lost; add a second network link");
+                    account.matters(at, Concern::Behaviour, "serial lines are not supported, so this path is lost; add a second network link");
                 }
-                "deadtime" | "initdead" if milliseconds(first).is_none() => {
+                "deadtime" | "deadping" | "initdead" if milliseconds(first).is_none() => {
                     return Err(at.refuse(format!("\"{first}\" is not a time")));
                 }
                 "deadtime" => {
-                    let token = milliseconds(first).unwrap_or_default();
-                    account.changed(at, format!("a failure is detected after 3.3 s; 'token: {token}' in cluster.conf is as tolerant as before"));
+                    own.deadtime = milliseconds(first).unwrap_or_default();
+                    account.translated(at, "totem.token, unless --profile is given");
+                    if !TOKENS.contains(&own.deadtime) {
+                        account.matters(
+                            at,
+                            Concern::Behaviour,
+                            "the failure timeout is limited to between 0.1 and 600 s",
+                        );
+                    }
+                }
+                "deadping" => {
+                    own.deadping = milliseconds(first);
+                    account.translated(at, "dampen of the ping resources");
                 }
                 "initdead" => {
-                    config.properties.set(
-                        "dc-deadtime",
-                        format!("{}ms", milliseconds(first).unwrap_or_default()),
-                    );
-                    account.changed(at, "dc-deadtime; without STONITH a node that starts alone waits only 1.5 s for the other");
+                    initdead = milliseconds(first);
+                    account.translated(at, "dc-deadtime");
                 }
                 "auto_failback" | "nice_failback" => {
                     let value =
@@ -168,8 +184,11 @@ impl HaCf {
                         .collect();
                     own.pings.push(Ping { group, hosts, at: at.clone() });
                 }
-                "hbaping" => account
-                    .changed(at, "Fibre Channel adapters are not pinged; use an ocf:crm:check"),
+                "hbaping" => account.matters(
+                    at,
+                    Concern::Failover,
+                    "Fibre Channel adapters are not pinged; use an ocf:crm:check",
+                ),
                 "respawn" | "failfast" => match words.get(1) {
                     Some(program) if program.ends_with("ipfail") => own.ipfail = Some(at.clone()),
                     Some(_) => own
@@ -179,11 +198,14 @@ impl HaCf {
                 },
                 "stonith" | "stonith_host" => {
                     own.has_stonith = true;
+                    fencers.push((if keyword == "stonith" { "*" } else { first }, at.clone()));
                     stonith(&keyword, &words, at, machine, import)?;
                 }
-                "watchdog" => {
-                    account.changed(at, "the watchdog is not armed; 'crm sbd' sets it up")
-                }
+                "watchdog" => account.matters(
+                    at,
+                    Concern::Behaviour,
+                    "the watchdog is not armed; 'crm sbd' sets it up",
+                ),
                 "crm" | "pacemaker" => {
                     own.uses_cib = (truth(first) != Some(false)).then(|| at.clone());
                     account.translated(at, "selects which file has the resources");
@@ -222,6 +244,23 @@ impl HaCf {
                 "there is no bcast, mcast, ucast or serial line, so heartbeat does not start",
             ));
         }
+        let wait = initdead.unwrap_or(match own.deadtime {
+            ..6000 => 12_000,
+            6000..=10_000 => 2 * own.deadtime,
+            longer => longer,
+        });
+        import.config.properties.set("dc-deadtime", format!("{wait}ms"));
+        for node in import.cluster.names() {
+            let is_covered =
+                fencers.iter().any(|(host, _)| *host == "*" || is_same_host(host, &node));
+            if let Some((_, at)) = fencers.first().filter(|_| !is_covered) {
+                let text = format!(
+                    "no line lets {node} reset its peer. heartbeat took over all the same, but the cluster waits for \
+                     fencing; add a device that {node} can use"
+                );
+                import.account.matters(at, Concern::Failover, text);
+            }
+        }
         Ok(own)
     }
 
@@ -235,9 +274,10 @@ impl HaCf {
             let option =
                 |name: &str| words.windows(2).find(|pair| pair[0] == name).map(|pair| &*pair[1]);
             match words[1].rsplit('/').next().unwrap_or_default() {
-                "dopd" => account.changed(
+                "dopd" => account.matters(
                     at,
-                    "replace DRBD's outdate-peer handler with crm-fence-peer and crm-unfence-peer",
+                    Concern::Failover,
+                    "without dopd, DRBD cannot outdate its peer and refuses the promotion; replace DRBD's outdate-peer handler with crm-fence-peer and crm-unfence-peer",
                 ),
                 "mgmtd" | "hbagent" | "cibmon" | "ccm" | "evmsd" => {
                     account.no_effect(at, "it belongs to heartbeat")
@@ -266,8 +306,9 @@ impl HaCf {
                     daemon.params.set("binfile", &words[1]);
                     daemon.params.set_some("cmdline_options", Some(words[2..].join(" ")));
                     daemon.params.set("user", &words[0]);
-                    account.changed(
+                    account.matters(
                         at,
+                        Concern::Behaviour,
                         format!(
                             "{} runs it on every node, but heartbeat's client API is gone",
                             daemon.id
@@ -279,7 +320,7 @@ impl HaCf {
         }
         for Ping { hosts, at, .. } in self.pings.iter().filter(|_| !uses_pings) {
             let users = config.statements.iter_mut().filter_map(|statement| match statement {
-                crate::config::Statement::Primitive(it) if it.agent == "ocf:crm:ping" => Some(it),
+                Statement::Primitive(it) if it.agent == "ocf:crm:ping" => Some(it),
                 _ => None,
             });
             match users.into_iter().next() {
@@ -290,6 +331,19 @@ impl HaCf {
                     account.translated(at, &ping.id);
                 }
                 None => account.ignored(at, "a ping node moves nothing unless ipfail or pingd is started with a respawn line"),
+            }
+        }
+        // A ping node counted until it had been silent for so long.
+        let silence = self.deadping.unwrap_or(self.deadtime);
+        for statement in config.statements.iter_mut().filter(|_| !self.pings.is_empty()) {
+            if let Statement::Primitive(ping) = statement
+                && ping.agent == "ocf:crm:ping"
+            {
+                let own = ping.params.get("dampen").unwrap_or("0");
+                let own = milliseconds(own).or(milliseconds(own.trim_end_matches('s')));
+                if let Some(own) = own {
+                    ping.params.set("dampen", format!("{}s", (own + silence).div_ceil(1000)));
+                }
             }
         }
     }
@@ -350,7 +404,7 @@ fn stonith(
                 device.params.set_some(name, values.get(position..end).map(|values| values.join(" ")));
             }
         }
-        _ => account.changed(at, format!("its arguments cannot be translated: set the parameters that 'crm ra info stonith:{kind}' lists")),
+        _ => account.matters(at, Concern::Failover, format!("its arguments cannot be translated, so fencing fails and no node takes over; set the parameters that 'crm ra info stonith:{kind}' lists")),
     }
     account.translated(at, &device.id);
     let id = config.add(device);

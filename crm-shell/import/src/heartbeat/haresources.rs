@@ -4,9 +4,10 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use super::ha_cf::HaCf;
 use super::statements;
-use crate::account::At;
+use crate::account::{At, Concern};
 use crate::cluster::is_same_host;
 use crate::config::{Config, Pairs, Primitive};
+use crate::script::{self, Status};
 use crate::{Import, Input, Machine, Options, Refusal};
 
 /// The score of the preferred node. Stickiness without failback is above it, and one ping node above both.
@@ -18,7 +19,7 @@ const PING_NODE: usize = 1000;
 const SCRIPTS: &[(&str, &str, &str)] = &[
     ("Filesystem", "ocf:crm:Filesystem", "device directory fstype options"),
     ("MailTo", "ocf:crm:MailTo", "email subject"),
-    ("Delay", "ocf:crm:Delay", "startdelay stopdelay mondelay"),
+    ("Delay", "ocf:crm:Delay", "startdelay stopdelay"),
     ("apache", "ocf:crm:apache", "configfile"),
     ("ldirectord", "ocf:crm:ldirectord", "configfile"),
     ("LVM", "ocf:heartbeat:LVM", "volgrpname"),
@@ -32,9 +33,56 @@ const SCRIPTS: &[(&str, &str, &str)] = &[
     ("ICP", "ocf:heartbeat:ICP", "driveid device"),
     ("LinuxSCSI", "ocf:heartbeat:LinuxSCSI", "scsi"),
     ("ServeRAID", "ocf:heartbeat:ServeRAID", "serveraid mergegroup"),
-    ("WAS", "ocf:heartbeat:WAS", "config port"),
+    ("WAS", "ocf:heartbeat:WAS", "config"),
+    ("SendArp", "ocf:heartbeat:SendArp", ""),
     ("WinPopup", "ocf:heartbeat:WinPopup", "hostfile"),
 ];
+
+/// Whether a script or agent of this name attaches storage that two nodes must not use at once.
+pub fn is_storage(name: &str) -> bool {
+    let names = [
+        "drbd",
+        "drbddisk",
+        "drbdupper",
+        "Filesystem",
+        "LVM",
+        "Raid1",
+        "ServeRAID",
+        "ICP",
+        "LinuxSCSI",
+    ];
+    names.contains(&name)
+}
+
+/// The name of a resource's script, and its arguments.
+fn script_of(word: &str) -> (&str, Vec<&str>) {
+    if word.split('/').next().is_some_and(|ip| ip.parse::<Ipv4Addr>().is_ok()) {
+        return ("IPaddr", vec![word]);
+    }
+    let mut parts = word.split("::");
+    (parts.next().unwrap_or_default(), parts.collect())
+}
+
+/// The address that a word of a group adds, if it does.
+fn address_of(word: &str) -> Option<String> {
+    let ((name, arguments), mut primitive) = (script_of(word), Primitive::default());
+    replace_script(&mut primitive, name, &arguments).ok().filter(|_| name != "SendArp")?;
+    primitive.params.take("ip")
+}
+
+/// The path and text of the script that heartbeat runs for a name, and whether it is an init script.
+fn find_script(name: &str, machine: &dyn Machine) -> Option<(String, String, bool)> {
+    let places = match name.starts_with('/') {
+        true => vec![(name.to_owned(), true)],
+        false => vec![
+            (format!("/etc/ha.d/resource.d/{name}"), false),
+            (format!("/etc/init.d/{name}"), true),
+        ],
+    };
+    places
+        .into_iter()
+        .find_map(|(file, is_init)| machine.read(&file).map(|text| (file, text, is_init)))
+}
 
 /// Makes `primitive` the replacement for one of heartbeat's own scripts. `Ok(false)`: `name` is not one.
 pub fn replace_script(
@@ -64,6 +112,21 @@ pub fn replace_script(
         ("Filesystem", [_, _]) => primitive.params.set("fstype", "auto"),
         ("ldirectord", [file, ..]) if !file.starts_with('/') => {
             primitive.params.set("configfile", format!("/etc/ha.d/{file}"))
+        }
+        ("Delay", _) => {
+            primitive.params.set("startdelay", arguments.first().unwrap_or(&"10"));
+            // It would otherwise delay every probe as well.
+            primitive.params.set("mondelay", 0);
+        }
+        ("WAS", [port]) if port.parse::<u16>().is_ok() => {
+            primitive.params = Pairs::of(&[("port", port)])
+        }
+        ("WinPopup", []) => primitive.params.set("hostfile", "hosts"),
+        ("AudibleAlarm", nodes) => primitive.params.set_some("nodelist", Some(nodes.join(" "))),
+        ("SendArp", _) => {
+            let given = arguments.first().and_then(|it| it.split_once('/'));
+            let (ip, nic) = given.ok_or("SendArp needs ADDRESS/INTERFACE")?;
+            primitive.params = Pairs::of(&[("ip", ip), ("nic", nic)]);
         }
         ("MailTo" | "LVM", []) => return Err(format!("{name} needs an argument")),
         _ => {}
@@ -118,29 +181,36 @@ pub fn translate(
             )));
         };
         let (mut members, mut replicas) = (Vec::new(), Vec::new());
+        let address = statement[1..].iter().find_map(|(word, _)| address_of(word));
+        let has_replica = statement.iter().any(|(word, _)| word.starts_with("drbddisk::"));
         for (word, at) in &statement[1..] {
-            let is_address =
-                word.split('/').next().is_some_and(|ip| ip.parse::<Ipv4Addr>().is_ok());
-            let mut parts: Vec<&str> =
-                if is_address { vec!["IPaddr", word] } else { word.split("::").collect() };
-            let name = parts.remove(0);
+            let (name, parts) = script_of(word);
+            let is_replaced = replace_script(&mut Primitive::default(), name, &parts) != Ok(false);
+            let own = find_script(name, machine).filter(|_| !is_replaced);
             has_storage |=
-                matches!(name, "drbddisk" | "drbdupper" | "Filesystem" | "LVM" | "Raid1");
+                is_storage(name) || own.is_some_and(|(_, text, _)| script::attaches_storage(&text));
             match (name, &parts[..]) {
                 ("drbddisk", []) => {
                     return Err(at.refuse("name each DRBD resource, as in drbddisk::r0"));
                 }
                 ("drbddisk", [resource, ..]) => {
                     replicas.push(import.config.add_drbd(resource));
-                    import.account.changed(at, format!("the cluster starts and promotes {resource}, so DRBD must no longer start at boot"));
+                    import.account.matters(at, Concern::Behaviour, format!("the cluster starts and promotes {resource}, so DRBD must no longer start at boot"));
                 }
-                ("LVSSyncDaemonSwap", _) => {
+                ("drbd", []) if has_replica => {
                     import.account.changed(
                         at,
+                        "the init script drbd is left out, because the cluster starts DRBD",
+                    );
+                }
+                ("LVSSyncDaemonSwap", _) => {
+                    import.account.matters(
+                        at,
+                        Concern::Behaviour,
                         "connections are not synchronized; see sync_interface of ocf:crm:ipvs",
                     );
                 }
-                _ => members.push(resource(name, &parts, at, machine, import)?),
+                _ => members.push(resource(name, &parts, address.as_deref(), at, machine, import)?),
             }
         }
         let Import { config, account, .. } = import;
@@ -180,11 +250,12 @@ pub fn translate(
     }
     partition(ha_cf, options, has_storage, import);
     import.config.resource_defaults.set("failure-timeout", "60s");
-    // heartbeat has no timeouts.
-    import.config.operation_defaults.set("timeout", "120s");
+    // heartbeat has no timeouts, so a file system check or a database recovery may have taken long.
+    import.config.operation_defaults.set("timeout", "600s");
     import.advice.push(
         "heartbeat never monitored resources. Now a failed resource is restarted, so check that each init script's \
-         status action exits with 0 while it runs and with 3 when it is stopped."
+         status action exits with 0 while it runs and with 3 when it is stopped. After a failed stop heartbeat \
+         rebooted the node; without STONITH, the group now stays where it is until 'crm resource cleanup'."
             .into(),
     );
     Ok(())
@@ -246,6 +317,7 @@ fn ping_rules(ha_cf: &HaCf, Import { config, account, .. }: &mut Import) -> Stri
 fn resource(
     name: &str,
     arguments: &[&str],
+    address: Option<&str>,
     at: &At,
     machine: &dyn Machine,
     import: &mut Import,
@@ -253,14 +325,38 @@ fn resource(
     let mut primitive = Primitive::default();
     let mut label = name.rsplit('/').next().unwrap_or(name).to_owned();
     let mut interval = Some("30s");
-    let init_script = machine.read(&format!("/etc/init.d/{name}"));
+    let found = find_script(name, machine);
+    let is_unit = arguments.is_empty()
+        && found.as_ref().is_none_or(|(.., is_init)| *is_init)
+        && machine.has_unit(name);
+    // Scripts for heartbeat answer in words that the cluster cannot check, and an address is the better witness.
+    let unreliable = found.as_ref().filter(|(_, text, is_init)| match script::status(text) {
+        Status::Missing => true,
+        Status::Doubtful => *is_init || address.is_some(),
+        Status::ByExitStatus => !is_init && address.is_some(),
+    });
     if replace_script(&mut primitive, name, arguments).map_err(|reason| at.refuse(reason))? {
-        if let Some(ip) = primitive.params.get("ip") {
+        if let Some(ip) = primitive.params.get("ip").filter(|_| name != "SendArp") {
             (label, interval) = (format!("ip-{ip}"), Some("10s"));
         } else if let Some(directory) = primitive.params.get("directory") {
             label = format!("fs{}", directory.replace('/', "-"));
         }
-        interval = interval.filter(|_| !matches!(name, "MailTo" | "Delay" | "WinPopup"));
+        interval =
+            interval.filter(|_| !matches!(name, "MailTo" | "Delay" | "WinPopup" | "SendArp"));
+    } else if let Some((file, ..)) = unreliable.filter(|_| !is_unit) {
+        script::keep_state(&mut primitive, file, address);
+        primitive.params.set_some("arguments", Some(arguments.join(" ")));
+        primitive.id = import.config.claim(&label);
+        let text = format!(
+            "{}: the cluster records where it has started it, and does not ask its status",
+            primitive.id
+        );
+        import.account.translated(at, text);
+        if address.is_none() {
+            import.account.matters(at, Concern::Data, script::unplaced(file));
+        }
+        // The first monitor records a state that a probe has taken from the address.
+        return Ok(import.config.add(primitive.monitored("30s")));
     } else if name.starts_with('/') && arguments.is_empty() {
         primitive.agent = "ocf:crm:script".into();
         primitive.params.set("file", name);
@@ -268,20 +364,25 @@ fn resource(
         return Err(at.refuse(format!(
             "\"{name}\" is not the name of a script in /etc/ha.d/resource.d or /etc/init.d"
         )));
-    } else if !arguments.is_empty()
-        || machine.read(&format!("/etc/ha.d/resource.d/{name}")).is_some()
-    {
+    } else if !arguments.is_empty() || found.as_ref().is_some_and(|(.., is_init)| !is_init) {
         primitive.agent = format!("heartbeat:{name}");
         (1..)
             .zip(arguments)
             .for_each(|(position, value)| primitive.params.set(&position.to_string(), value));
         // Many such scripts are one-time actions.
         interval = None;
-    } else if machine.has_unit(name) {
+    } else if is_unit {
         primitive.agent = format!("systemd:{name}");
     } else {
         primitive.agent = format!("lsb:{name}");
-        interval = interval.filter(|_| init_script.is_none_or(|text| text.contains("status")));
+    }
+    if found.is_none()
+        && !is_unit
+        && (primitive.agent.ends_with(":script") || !primitive.agent.starts_with("ocf:"))
+    {
+        let text =
+            format!("{name} is not on this host, so it is assumed to have a working status action");
+        import.account.changed(at, text);
     }
     primitive.id = import.config.claim(&label);
     match interval {

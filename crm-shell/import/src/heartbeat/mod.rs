@@ -7,6 +7,8 @@ mod cib;
 mod constraints;
 mod ha_cf;
 mod haresources;
+#[cfg(test)]
+mod tests;
 
 use ha_cf::HaCf;
 
@@ -159,6 +161,9 @@ pub fn translate(
     if let Some(ha_cf) = &ha_cf {
         ha_cf.add_daemons(import);
     }
+    let deadtime = ha_cf.as_ref().map_or(ha_cf::DEADTIME, |it| it.deadtime);
+    let advice = import.cluster.keep_failure_timeout(deadtime);
+    import.advice.push(advice);
     for input in of(Format::Ldirectord) {
         let directors = import.config.primitives().filter(|it| it.agent.ends_with(":ldirectord"));
         let id = directors.map(|it| it.id.clone()).next();

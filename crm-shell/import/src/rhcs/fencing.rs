@@ -2,6 +2,7 @@
 
 use roxmltree::Node;
 
+use super::number;
 use crate::account::Fate;
 use crate::cluster::Cluster;
 use crate::config::{Config, Pairs, Primitive, Statement, identifier};
@@ -111,6 +112,9 @@ pub fn translate(
             ledger.rest(section, Fate::Translated, "the fencing of this node");
         }
     }
+    let daemon = path(root, &["fence_daemon"]);
+    let fail_delay =
+        daemon.first().and_then(|it| number(it.attribute("post_fail_delay"))).unwrap_or(0);
     for Device { mut primitive, targets } in devices {
         let names: Vec<_> = targets.iter().map(|(node, _)| &**node).collect();
         let mapped = targets.iter().filter(|(node, plug)| !plug.is_empty() && plug != node);
@@ -121,6 +125,10 @@ pub fn translate(
         } else {
             primitive.params.set("pcmk_host_list", names.join(" "));
             primitive.params.set_some("pcmk_host_map", Some(map.join(";")));
+            if fail_delay > 0 {
+                let own = number(primitive.params.get("pcmk_delay_base")).unwrap_or(0);
+                primitive.params.set("pcmk_delay_base", own.saturating_add(fail_delay));
+            }
             primitive = primitive.monitored("600s");
         }
         config.add(primitive);

@@ -2,16 +2,23 @@
 
 use roxmltree::Node;
 
-use crate::account::Fate;
-use crate::cluster::{Cluster, is_host_name};
+use crate::account::{Concern, Fate};
+use crate::cluster::{Cluster, TOKENS, is_host_name};
 use crate::xml::{self, Ledger, elements, path, tag};
-use crate::{Import, Input, Options, Refusal};
+use crate::{Import, Input, Machine, Options, Refusal};
 
 mod agents;
 mod fencing;
+mod options;
 mod placement;
+mod servers;
 mod services;
+#[cfg(test)]
+mod tests;
 mod tree;
+
+/// cman's `token`, in milliseconds.
+const TOKEN: u32 = 10_000;
 
 fn is_true(value: Option<&str>) -> bool {
     value.is_some_and(|text| {
@@ -23,7 +30,12 @@ fn number(value: Option<&str>) -> Option<u32> {
     value?.trim().parse().ok()
 }
 
-pub fn translate(inputs: &[Input], options: &Options, import: &mut Import) -> Result<(), Refusal> {
+pub fn translate(
+    inputs: &[Input],
+    options: &Options,
+    machine: &dyn Machine,
+    import: &mut Import,
+) -> Result<(), Refusal> {
     let input = &inputs[0];
     if let Some(second) = inputs.get(1) {
         return Err(crate::account::At::new(&second.name, 1)
@@ -51,7 +63,7 @@ pub fn translate(inputs: &[Input], options: &Options, import: &mut Import) -> Re
         match tag(section) {
             "cman" => cman(section, ledger, cluster),
             "totem" => {
-                let known = ["token", "consensus", "rrp_mode", "netmtu"].into_iter();
+                let known = ["consensus", "rrp_mode", "netmtu"].into_iter();
                 let given = known
                     .filter_map(|key| Some((key.to_owned(), section.attribute(key)?.to_owned())));
                 cluster
@@ -74,10 +86,7 @@ pub fn translate(inputs: &[Input], options: &Options, import: &mut Import) -> Re
                     .set_some("dc-deadtime", delay.map(|seconds| format!("{}s", seconds.max(20))));
                 ledger.translated(section, "startup-fencing and dc-deadtime");
                 if number(section.attribute("post_fail_delay")).is_some_and(|seconds| seconds > 0) {
-                    ledger.changed(
-                        section,
-                        "post_fail_delay is not applied; set pcmk_delay_base on the devices",
-                    );
+                    ledger.translated(section, "pcmk_delay_base of each device");
                 }
             }
             "quorumd" => quorum_disk(section, ledger, cluster),
@@ -93,11 +102,24 @@ pub fn translate(inputs: &[Input], options: &Options, import: &mut Import) -> Re
         advice.push("fence_pcmk shows that Pacemaker has the services and fence devices: load its CIB with 'crm configure load'.".into());
     }
     for manager in path(root, &["rm"]) {
-        services::translate(manager, ledger, config, cluster, advice)?;
+        services::translate(manager, ledger, config, cluster, machine, advice)?;
     }
-    if !cluster.totem.iter().any(|(key, _)| key == "token") {
-        advice.push("cman detected a failed node after 10 s; now it takes 3.3 s. 'token: 10000' in cluster.conf restores the old time.".into());
+    let setting = |section, name| {
+        let element = *path(root, &[section]).first()?;
+        Some((element, number(element.attribute(name))?))
+    };
+    // The cman of RHEL 4 had no token, but a timeout in seconds.
+    let older =
+        setting("cman", "deadnode_timeout").map(|(it, seconds)| (it, seconds.saturating_mul(1000)));
+    let (element, token) = setting("totem", "token").or(older).unwrap_or((root, TOKEN));
+    if !TOKENS.contains(&token.into()) {
+        ledger.matters(
+            element,
+            Concern::Behaviour,
+            "the failure timeout is limited to between 0.1 and 600 s",
+        );
     }
+    advice.push(cluster.keep_failure_timeout(token.into()));
     ledger.rest(root, Fate::Ignored, "RHCS does not read it");
     Ok(())
 }
@@ -193,7 +215,7 @@ fn quorum_disk(section: Node<'_, '_>, ledger: &mut Ledger<'_>, cluster: &mut Clu
     } else {
         "put its path in cluster.conf in place of the label, and "
     };
-    ledger.changed(section, format!("quorum.device; {by_label}format it with 'crm mkqdisk' once qdiskd has stopped everywhere"));
+    ledger.matters(section, Concern::Behaviour, format!("the quorum disk has no vote until its section quorum.device is in cluster.conf; {by_label}format it with 'crm mkqdisk' once qdiskd has stopped everywhere"));
     let mut tests = Vec::new();
     for heuristic in path(section, &["heuristic"]) {
         match heuristic
@@ -202,10 +224,16 @@ fn quorum_disk(section: Node<'_, '_>, ledger: &mut Ledger<'_>, cluster: &mut Clu
         {
             Some(program) => {
                 tests.push((program, u64::from(number(heuristic.attribute("score")).unwrap_or(1))));
-                ledger.changed(heuristic, "quorum.device.heuristics; a node that fails loses the disk's vote, but does not reboot");
+                ledger.matters(
+                    heuristic,
+                    Concern::Failover,
+                    "a node that fails its heuristics loses the disk's vote, but does not reboot, so its services \
+                     stay; to move them, add an ocf:crm:check and a location rule",
+                );
             }
-            None => ledger.changed(
+            None => ledger.matters(
                 heuristic,
+                Concern::Failover,
                 "left out: put the command in a script, and add that to quorum.device.heuristics",
             ),
         }

@@ -8,11 +8,11 @@ use super::agents::{self, Translation};
 use super::placement::{self, Domain};
 use super::tree::Resource;
 use super::{is_true, number};
-use crate::Refusal;
-use crate::account::Fate;
+use crate::account::{Concern, Fate};
 use crate::cluster::Cluster;
 use crate::config::{Config, Pairs, Primitive};
 use crate::xml::{Ledger, elements, path, tag};
+use crate::{Machine, Refusal};
 
 /// rgmanager waits for ever unless told otherwise, which an operation cannot.
 const TIMEOUT: &str = "600s";
@@ -39,18 +39,28 @@ struct Translator<'a, 'l> {
     config: &'a mut Config,
     /// How many services use each cluster file system, and its clone once there is one.
     shared: BTreeMap<String, (usize, Option<String>)>,
+    machine: &'a dyn Machine,
+    /// The clone of DLM, once a cluster file system needs it.
+    lock_manager: Option<String>,
+    /// The cluster starts DRBD itself.
+    has_drbd: bool,
 }
 
 pub fn translate(
     manager: Node<'_, '_>,
     ledger: &mut Ledger<'_>,
     config: &mut Config,
-    cluster: &Cluster,
+    cluster: &mut Cluster,
+    machine: &dyn Machine,
     advice: &mut Vec<String>,
 ) -> Result<(), Refusal> {
     ledger.translated(manager, "resources");
     if is_true(manager.attribute("central_processing")) {
-        ledger.changed(manager, "central_processing is gone; the default rules are translated");
+        ledger.matters(
+            manager,
+            Concern::Behaviour,
+            "central_processing is gone; the default rules are translated",
+        );
     }
     path(manager, &["events"])
         .into_iter()
@@ -60,7 +70,16 @@ pub fn translate(
     let roots = elements(manager).filter(|it| matches!(tag(*it), "service" | "vm"));
     let mut services: Vec<_> =
         roots.filter_map(|it| Resource::read(it, &library, ledger)).collect();
-    let mut it = Translator { ledger, config, shared: BTreeMap::new() };
+    let has_drbd = services.iter().any(|service| service.contains("drbd"));
+    cluster.has_corosync_api |= services.iter().any(|service| service.contains("clusterfs"));
+    let mut it = Translator {
+        ledger,
+        config,
+        shared: BTreeMap::new(),
+        machine,
+        lock_manager: None,
+        has_drbd,
+    };
     services.iter().for_each(|service| it.count_shared(service));
     it.clone_pinned_scripts(&mut services, &domains)?;
     let ids: Vec<String> = services.iter().map(|service| it.config.claim(service.name())).collect();
@@ -91,7 +110,7 @@ pub fn translate(
                     format!("-inf: {other} {id}"),
                 );
             }
-            it.ledger.changed(service.used, "an exclusive service now displaces the others instead of waiting for an empty node");
+            it.ledger.matters(service.used, Concern::Behaviour, "an exclusive service now displaces the others instead of waiting for an empty node");
         }
         let Some(wanted) = service.get("depend") else { continue };
         let name = wanted.split_once(':').map_or(wanted, |(_, name)| name);
@@ -170,7 +189,29 @@ fn recovery(service: &Resource<'_, '_>) -> Recovery {
     recovery
 }
 
+fn starts_drbd(resource: &Resource<'_, '_>) -> bool {
+    resource.kind() == "script"
+        && resource.get("file").is_some_and(|it| it.ends_with("/init.d/drbd"))
+}
+
 impl Translator<'_, '_> {
+    /// The clone that runs DLM for a cluster file system, as cman did.
+    fn lock_manager(&mut self, file_system: &Resource<'_, '_>) -> String {
+        self.ledger.matters(
+            file_system.defined,
+            Concern::Behaviour,
+            "the cluster runs DLM, with corosync_api and no-quorum-policy=freeze; unmount the file system before cman \
+             stops, and replace clvmd with lvmlockd (see the guide Cluster file systems)",
+        );
+        let config = &mut *self.config;
+        let add = || {
+            let dlm = Primitive::new(&config.claim("dlm"), "ocf:crm:controld").monitored("30s");
+            config.properties.set("no-quorum-policy", "freeze");
+            config.add_clone(dlm, &[("interleave", "true")])
+        };
+        self.lock_manager.get_or_insert_with(add).clone()
+    }
+
     fn count_shared(&mut self, resource: &Resource<'_, '_>) {
         if resource.kind() == "clusterfs" {
             self.shared.entry(resource.name().to_owned()).or_default().0 += 1;
@@ -189,6 +230,7 @@ impl Translator<'_, '_> {
         services: &mut Vec<Resource<'_, '_>>,
         domains: &[Domain],
     ) -> Result<(), Refusal> {
+        let has_drbd = self.has_drbd;
         let pinned = |service: &Resource<'_, '_>| {
             let domain =
                 domains.iter().find(|domain| Some(&*domain.name) == service.get("domain"))?;
@@ -196,7 +238,8 @@ impl Translator<'_, '_> {
                 ([script], [(node, _)])
                     if domain.is_restricted
                         && script.kind() == "script"
-                        && script.children.is_empty() =>
+                        && script.children.is_empty()
+                        && !(has_drbd && starts_drbd(script)) =>
                 {
                     Some((script.get("file")?.to_owned(), node.clone()))
                 }
@@ -249,19 +292,23 @@ impl Translator<'_, '_> {
             self.ledger.changed(service.used, "smb now stops before the addresses, not after them");
         }
         if service.get("recovery") == Some("restart-disable") {
-            self.ledger.changed(
+            self.ledger.matters(
                 service.used,
+                Concern::Behaviour,
                 "after its restarts the service moves instead of being disabled",
             );
         }
         if is_true(service.get("nfslock")) {
-            self.ledger
-                .changed(service.used, "NFS locks are not reclaimed; add ocf:heartbeat:nfsnotify");
+            self.ledger.matters(
+                service.used,
+                Concern::Behaviour,
+                "NFS locks are not reclaimed; add ocf:heartbeat:nfsnotify",
+            );
         }
         let mut meta = recovery.meta;
         if service.get("autostart").is_some_and(|value| !is_true(Some(value))) {
             meta.set("target-role", "Stopped");
-            self.ledger.changed(service.used, format!("it stays stopped; if it runs now, 'crm resource start {id}' before maintenance ends"));
+            self.ledger.matters(service.used, Concern::Behaviour, format!("it stays stopped; if it runs now, 'crm resource start {id}' before maintenance ends"));
         }
         meta.set_some(
             "resource-stickiness",
@@ -344,12 +391,19 @@ impl Translator<'_, '_> {
             ("nfsexport" | "service", _) => {
                 self.note(resource, "passes its settings to its children")
             }
+            ("script", _) if self.has_drbd && starts_drbd(resource) => {
+                let text = "left out, because the cluster starts DRBD for each <drbd> resource; other DRBD devices \
+                            need a clone of their own";
+                self.note(resource, "the clones of DRBD");
+                self.ledger.matters(resource.used, Concern::Behaviour, text);
+            }
             ("drbd", _) => {
                 let clone =
                     self.config.add_drbd(resource.get("resource").unwrap_or(resource.name()));
                 self.note(resource, &clone);
-                self.ledger.changed(
+                self.ledger.matters(
                     resource.used,
+                    Concern::Behaviour,
                     "the cluster starts DRBD, so it must no longer start at boot",
                 );
                 members.clones.push((clone, true));
@@ -360,16 +414,22 @@ impl Translator<'_, '_> {
                     None => {
                         let primitive =
                             self.primitive(resource, ancestors, &Recovery::default())?;
-                        self.config.add_clone(primitive, &[("interleave", "true")])
+                        let clone = self.config.add_clone(primitive, &[("interleave", "true")]);
+                        let dlm = self.lock_manager(resource);
+                        self.config.depend(&clone, &dlm, false);
+                        clone
                     }
                 };
                 self.note(resource, &clone);
                 self.shared.insert(resource.name().to_owned(), (users, Some(clone.clone())));
                 members.clones.push((clone, false));
             }
-            _ => {
+            (kind, _) => {
                 let primitive = self.primitive(resource, ancestors, recovery)?;
                 members.ids.push(self.config.add(primitive));
+                let dlm = (kind == "clusterfs").then(|| (self.lock_manager(resource), false));
+                let dlm = dlm.filter(|dlm| !members.clones.contains(dlm));
+                members.clones.extend(dlm);
             }
         }
         ancestors.push(resource);
@@ -387,16 +447,21 @@ impl Translator<'_, '_> {
         ancestors: &[&Resource<'_, '_>],
         recovery: &Recovery,
     ) -> Result<Primitive, Refusal> {
-        let translation = agents::translate(resource, ancestors)
+        let translation = agents::translate(resource, ancestors, self.machine)
             .map_err(|reason| self.ledger.at(resource.defined).refuse(reason))?;
-        let Translation { mut primitive, interval, change } = translation;
+        let Translation { mut primitive, interval, deep_check, differences } = translation;
         primitive.id = self.config.claim(&if resource.kind() == "vm" {
             format!("vm-{}", primitive.id)
         } else {
             primitive.id
         });
         self.note(resource, &primitive.id);
-        change.inspect(|change| self.ledger.changed(resource.defined, change));
+        for (concern, text) in differences {
+            match concern {
+                Some(concern) => self.ledger.matters(resource.defined, concern, text),
+                None => self.ledger.changed(resource.defined, text),
+            }
+        }
         let is_twin = |other: &Primitive| {
             (&other.agent, &other.params) == (&primitive.agent, &primitive.params)
         };
@@ -439,12 +504,20 @@ impl Translator<'_, '_> {
         primitive
             .operation("monitor")
             .set_some("on-fail", recovery.stays_stopped.then_some("stop"));
+        // An <action> replaces the checks of every depth.
+        if let Some((seconds, level)) = deep_check.filter(|_| intervals.is_empty()) {
+            let mut deep = primitive.operation("monitor").clone();
+            deep.set("interval", format!("{seconds}s"));
+            deep.set("OCF_CHECK_LEVEL", level);
+            primitive.operations.push(("monitor".into(), deep));
+        }
         primitive
             .operation("stop")
             .set("on-fail", if is_true(resource.get("self_fence")) { "fence" } else { "block" });
         if resource.get("__max_failures").is_some() {
-            self.ledger.changed(
+            self.ledger.matters(
                 resource.used,
+                Concern::Behaviour,
                 "__max_failures has no counterpart: the first failed check counts",
             );
         }

@@ -1,5 +1,8 @@
 //! The resource tree of a service, in the order in which rgmanager starts it.
 
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+
 use roxmltree::Node;
 
 use crate::xml::{Ledger, elements, tag};
@@ -13,6 +16,8 @@ pub struct Resource<'a, 'i> {
     pub defined: Node<'a, 'i>,
     /// In the order of their start.
     pub children: Vec<Self>,
+    /// The attributes that were asked for, so that the others can be reported.
+    asked: RefCell<BTreeSet<&'static str>>,
 }
 
 /// The types of children that a parent starts first, in this order. The others follow as they are written.
@@ -28,7 +33,13 @@ fn typed_children(parent: &str) -> &'static [&'static str] {
 }
 
 fn key<'a>(node: Node<'a, '_>) -> Option<&'a str> {
-    node.attribute(if tag(node) == "ip" { "address" } else { "name" })
+    let primary = match tag(node) {
+        "ip" => "address",
+        "SAPInstance" => "InstanceName",
+        "SAPDatabase" => "SID",
+        _ => "name",
+    };
+    node.attribute(primary)
 }
 
 impl<'a, 'i> Resource<'a, 'i> {
@@ -69,7 +80,7 @@ impl<'a, 'i> Resource<'a, 'i> {
         children.sort_by_key(|child| {
             order.iter().position(|kind| *kind == child.kind()).unwrap_or(order.len())
         });
-        Some(Self { used, defined, children })
+        Some(Self { used, defined, children, asked: RefCell::default() })
     }
 
     pub fn kind(&self) -> &'a str {
@@ -81,8 +92,32 @@ impl<'a, 'i> Resource<'a, 'i> {
     }
 
     /// An attribute that is not empty. Those that begin with `__` stand at the place of use.
-    pub fn get(&self, name: &str) -> Option<&'a str> {
+    pub fn get(&self, name: &'static str) -> Option<&'a str> {
+        self.asked.borrow_mut().insert(name);
         self.used.attribute(name).or(self.defined.attribute(name)).filter(|value| !value.is_empty())
+    }
+
+    /// The attributes of its definition that are switched on, and that nobody has asked for.
+    pub fn unread(&self) -> impl Iterator<Item = &'a str> {
+        let is_off = |value: &str| ["", "0", "no", "off", "false", "auto"].contains(&value);
+        let all = self.defined.attributes().filter(move |it| !is_off(it.value()));
+        all.map(|it| it.name())
+            .filter(|name| !name.starts_with("__") && !self.asked.borrow().contains(*name))
+    }
+
+    /// If it is an `ip`, its address without the prefix length.
+    pub fn address(&self) -> Option<&'a str> {
+        self.name().split('/').next().filter(|_| self.kind() == "ip")
+    }
+
+    /// The first address in its tree.
+    pub fn first_address(&self) -> Option<&'a str> {
+        self.address().or_else(|| self.children.iter().find_map(Self::first_address))
+    }
+
+    /// Whether it, or a resource below it, is of this type.
+    pub fn contains(&self, kind: &str) -> bool {
+        self.kind() == kind || self.children.iter().any(|child| child.contains(kind))
     }
 
     /// Its `<action>` elements.

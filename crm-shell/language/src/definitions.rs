@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use crate::Word;
-use crate::check::About;
-use crate::message::{Place, Source};
+use crate::check::{About, Finding};
+use crate::message::{Place, Severity, Source};
 use crate::vocabulary::SECTION_WORDS;
 
 /// A word of a definition, and where it stands.
@@ -33,6 +33,15 @@ fn attribute<'a>(words: &'a [Placed], name: &str) -> Option<&'a Placed> {
     pair.or_else(|| words.iter().skip(2).find(|(word, _)| named(word)))
 }
 
+/// The words after the `at`-th `op`, up to the next section.
+fn operation(words: &[Placed], at: usize) -> &[Placed] {
+    let is_op = |index: &usize| words[*index].0.eq_ignore_ascii_case("op");
+    let begin = (2..words.len()).filter(is_op).nth(at).map(|index| index + 1);
+    let op = begin.and_then(|begin| words.get(begin..)).unwrap_or_default();
+    let end = op.iter().position(|(word, _)| SECTION_WORDS.contains(&word.as_str()));
+    &op[..end.unwrap_or(op.len())]
+}
+
 /// The words that defined each object, by its name.
 #[derive(Debug, Default)]
 pub struct Definitions(BTreeMap<String, Vec<Placed>>);
@@ -44,6 +53,16 @@ impl Definitions {
         self.0.insert(id.to_string(), words.iter().map(|w| (w.text.clone(), place(w))).collect());
     }
 
+    /// Makes a finding an error if it [needs `op_params`](Finding::needs_op_params), and was typed without.
+    pub fn judge(&self, id: &str, finding: &mut Finding) {
+        if finding.needs_op_params
+            && let Some(About::Operation { at, attribute: name }) = &finding.about
+            && self.0.get(id).is_some_and(|words| attribute(operation(words, *at), name).is_some())
+        {
+            (finding.severity, finding.blocks) = (Severity::Error, true);
+        }
+    }
+
     /// Where the definition of an object says what a finding is about; else its name.
     pub fn place_of(&self, id: &str, about: Option<&About>) -> Option<Place> {
         let words = self.0.get(id)?;
@@ -51,11 +70,7 @@ impl Definitions {
             About::Word(about) => word_about(words, about),
             About::Attribute(name) => attribute(words, name),
             About::Operation { at, attribute: name } => {
-                let is_op = |index: &usize| words[*index].0.eq_ignore_ascii_case("op");
-                let begin = (2..words.len()).filter(is_op).nth(*at).map(|index| index + 1);
-                let op = begin.and_then(|begin| words.get(begin..)).unwrap_or_default();
-                let end = op.iter().position(|(word, _)| SECTION_WORDS.contains(&word.as_str()));
-                let op = &op[..end.unwrap_or(op.len())];
+                let op = operation(words, *at);
                 attribute(op, name).or(op.first())
             }
         };

@@ -88,7 +88,8 @@ pub fn check(configuration: &Configuration, agents: &mut dyn Agents) -> Vec<Find
 
 /// What a commit reports once, and is then easily forgotten.
 fn misspellings(object: &Object<'_>, out: &mut Vec<Finding>) {
-    let checks = [spelling::scores, spelling::operations, spelling::meta_attributes];
+    let checks =
+        [spelling::scores, spelling::options, spelling::operations, spelling::meta_attributes];
     for found in checks.iter().flat_map(|check| check(object)) {
         let text = found.text.strip_prefix(&format!("{}: ", object.id)).unwrap_or(&found.text);
         let help = found.help.unwrap_or_else(|| "correct it with 'configure edit'".into());

@@ -58,6 +58,8 @@ pub struct Finding {
     pub blocks_live: bool,
     /// A command that sets just this value only warns of it.
     pub is_tolerated_alone: bool,
+    /// It is an error if the statement has it among an operation's own attributes, and not after `op_params`.
+    pub needs_op_params: bool,
     /// The object that has it, if the check was not asked about just that one.
     pub object: Option<String>,
     /// The object refers to something that does not exist, which `about` names.
@@ -76,6 +78,7 @@ impl Finding {
             blocks: true,
             blocks_live: false,
             is_tolerated_alone: false,
+            needs_op_params: false,
             object: None,
             is_dangling: false,
         }

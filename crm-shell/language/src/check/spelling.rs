@@ -5,7 +5,7 @@ use crm_core::cib::Element;
 use super::Finding;
 use crate::configuration::Object;
 use crate::vocabulary::{nearest, nearest_op_attribute, stray_word};
-use crate::{Kind, meta};
+use crate::{Kind, is_member, meta};
 
 /// The scores of an object that were taken for the names of node attributes.
 pub fn scores(object: &Object<'_>) -> Vec<Finding> {
@@ -40,9 +40,11 @@ pub fn operations(object: &Object<'_>) -> Vec<Finding> {
         for pair in op.children_named("instance_attributes").flat_map(Element::children) {
             let Some(key) = pair.attr("name") else { continue };
             let finding = match (nearest_op_attribute(key), pair.attr("value")) {
-                (Some(near), _) => Finding::error(format!(
-                    "{id}: {name} has no attribute '{key}'; did you mean '{near}'?"
-                )),
+                (Some(near), _) => {
+                    let text =
+                        format!("{id}: {name} has no attribute '{key}'; did you mean '{near}'?");
+                    Finding { needs_op_params: true, ..Finding::warning(text) }
+                }
                 (None, None) => match stray_word(key) {
                     Some(mistake) => Finding::warning(format!("{id}: {name}: {mistake}")),
                     None => continue,
@@ -53,6 +55,28 @@ pub fn operations(object: &Object<'_>) -> Vec<Finding> {
         }
     }
     out
+}
+
+/// Options of pcs, such as `--group`, which would become attributes without an effect.
+pub fn options(object: &Object<'_>) -> Vec<Finding> {
+    let own = object.element.children().filter(|it| object.kind.is_resource() && !is_member(it));
+    let pairs = own.flat_map(Element::descendants).filter(|it| it.name() == "nvpair");
+    let finding = |name: &str| {
+        let help = match name {
+            "--group" => "add it to a group with 'group' or 'modgroup'",
+            "--clone" | "--master" | "--promotable" => "clone it with 'clone'",
+            "--disabled" => "write 'meta target-role=Stopped'",
+            _ => "remove it; statements have no options",
+        };
+        let text =
+            format!("{}: '{name}' looks like an option of pcs, and is not an attribute", object.id);
+        Finding::error(text).about_attribute(name).help(help)
+    };
+    pairs
+        .filter_map(|pair| pair.attr("name"))
+        .filter(|name| name.starts_with("--"))
+        .map(finding)
+        .collect()
 }
 
 /// The meta attributes of an object whose names resemble a known one.

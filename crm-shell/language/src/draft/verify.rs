@@ -47,6 +47,7 @@ impl Editing<'_> {
         let Some(object) = object.filter(|_| self.checks != Checks::Never) else { return };
         let mut context = Context { configuration, agents: &mut *self.agents };
         let mut findings = check::semantic(&mut context, &object);
+        findings.iter_mut().for_each(|finding| self.draft.definitions.judge(id, finding));
         if self.is_live {
             findings.iter_mut().for_each(Finding::apply_live_rules);
         }
@@ -97,6 +98,7 @@ impl Editing<'_> {
                 continue;
             }
             for mut finding in check::semantic(&mut context, &object) {
+                self.draft.definitions.judge(object.id, &mut finding);
                 if self.is_live {
                     finding.apply_live_rules();
                 }

@@ -10,6 +10,7 @@ mod histories;
 mod lab;
 mod lab_tool;
 mod members;
+mod older_systems;
 mod pcs;
 mod real_agents;
 mod ring;
@@ -43,6 +44,7 @@ const SUITES: &[Suite] = &[
     ("lab", lab::cases),
     ("lab_tool", lab_tool::cases),
     ("members", members::cases),
+    ("older_systems", older_systems::cases),
     ("pcs", pcs::cases),
     ("real_agents", real_agents::cases),
     ("ring", ring::cases),

@@ -68,7 +68,7 @@ fn import_alone(stage: &Stage) -> Result<(), Failed> {
 
 pub(super) fn restore(stage: &Stage) -> Result<(), Failed> {
     import_alone(stage)?;
-    has(&stage.sh("a", "crm -F node clearstate b 2>&1")?, "1 resources are taken over")?;
+    has(&stage.sh("a", "crm -F node clearstate b 2>&1")?, "1 resource is taken over")?;
     stage.sh("a", "crm maintenance off")?;
     until(stage, "test -e /run/counted")
 }
@@ -107,7 +107,7 @@ pub(super) fn restore_in_console(stage: &Stage) -> Result<(), Failed> {
     let overview: Value = serde_json::from_str(&api("overview", "")?)?;
     let action =
         json!({ "action": "confirm-fencing", "target": "b", "revision": overview["revision"] });
-    has(&api("actions", &format!("-d '{action}'"))?, "1 resources are taken over")?;
+    has(&api("actions", &format!("-d '{action}'"))?, "1 resource is taken over")?;
     stage.sh("a", "crm maintenance off")?;
     until(stage, "test -e /run/counted")
 }

@@ -255,7 +255,7 @@ pub const TABLE: &[Try] = &[
     good("cluster import $HOME/exported", "configuration already"),
     good("configure property stonith-max-attempts=7", ""),
     bad("cluster import $HOME/exported", "stonith-max-attempts=7"),
-    good("cluster import --replace $HOME/exported", "resources are taken over"),
+    good("cluster import --replace $HOME/exported", "taken over from"),
     good("cluster import $HOME/exported", "configuration already"),
     good("maintenance off", ""),
     bad("cluster geo-init", "usage"),

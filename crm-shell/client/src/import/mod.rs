@@ -133,10 +133,13 @@ impl Client<'_> {
             if let Some(text) = self.access.unselected_rules(&base, &document) {
                 self.warn(text);
             }
+            let resources = match primitives(&document) {
+                1 => "1 resource is".to_owned(),
+                count => format!("{count} resources are"),
+            };
             self.note(format!(
-                "{} resources are taken over from {file}, in maintenance mode: nothing is started or stopped. When all \
-                 nodes are here and 'crm status' shows what runs, 'crm maintenance off' ends that",
-                primitives(&document)
+                "{resources} taken over from {file}, in maintenance mode: nothing is started or stopped. When all \
+                 nodes are here and 'crm status' shows what runs, 'crm maintenance off' ends that"
             ));
             return Ok(());
         }

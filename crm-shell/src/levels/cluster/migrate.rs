@@ -7,6 +7,8 @@
 //! [`facts`] examines the machine, and [`plan`] decides from that. `--check` prints the plan; the import carries it out.
 
 mod agents;
+mod assessment;
+mod conf;
 pub(super) mod environment;
 mod facts;
 mod findings;
@@ -25,7 +27,7 @@ use crm_lrm::neighbors;
 use crm_remote::credentials::{AUTHKEY, KEPT_AUTHKEY, read_key};
 use serde_json::json;
 
-use self::facts::Facts;
+use self::facts::{Facts, Partition};
 use self::findings::{Finding, Level, Plan, Step};
 use self::pacemaker::{Files, failed, write};
 use crate::daemon;
@@ -33,12 +35,18 @@ use crate::levels::cluster::adopted_dlm;
 use crate::session::{Call, Failure, Outcome, Session};
 use crate::setup::init;
 
-/// `cluster import [--check] [--keep-corosync] [--replace] [<directory>]`
+/// `cluster import [--check] [--keep-corosync] [--replace] [--partition serve|wait] [<directory>]`
 pub fn import(session: &mut Session, call: &Call<'_>) -> Outcome {
     let (mut only_checks, mut keeps_corosync, mut replaces) = (false, false, false);
-    let mut directory = None;
-    for word in call.arguments {
-        match word.text.as_str() {
+    let (mut directory, mut partition) = (None, None);
+    let mut words = call.arguments.iter().map(|word| word.text.as_str());
+    while let Some(word) = words.next() {
+        match word {
+            "--partition" => match words.next() {
+                Some("serve") => partition = Some(Partition::Serve),
+                Some("wait") => partition = Some(Partition::Wait),
+                _ => return Err("--partition is serve or wait".into()),
+            },
             "--check" => only_checks = true,
             "--keep-corosync" => keeps_corosync = true,
             "--replace" => replaces = true,
@@ -48,7 +56,7 @@ pub fn import(session: &mut Session, call: &Call<'_>) -> Outcome {
     }
     let mut theirs = Files::of(directory);
     theirs.conf = saved_by_rpm(&theirs.conf).unwrap_or(theirs.conf);
-    let facts = Facts::gather(session, &theirs, keeps_corosync)?;
+    let facts = Facts::gather(session, &theirs, keeps_corosync, partition)?;
     let plan = Plan::new(&facts, only_checks);
     if only_checks {
         return report(session, &plan);
@@ -73,7 +81,8 @@ pub fn import(session: &mut Session, call: &Call<'_>) -> Outcome {
     if keeps_corosync {
         adopted_dlm::redirect(session);
     }
-    load::when_possible(session, facts.document, &theirs.cib, replaces)
+    load::when_possible(session, facts.document, &theirs.cib, replaces)?;
+    assessment::print(session, &facts.conf)
 }
 
 /// Prints the plan. It is a failure if something needs attention before the migration.

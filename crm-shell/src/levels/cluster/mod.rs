@@ -226,13 +226,13 @@ pub const COMMANDS: &[Command] = &[
     .help(HERE),
     Command::new(
         "import",
-        "import [--check] [--keep-corosync] [--replace] [<directory>]",
+        "import [--check] [--keep-corosync] [--replace] [--partition serve|wait] [<directory>]",
         "migrate this node's Pacemaker and Corosync cluster; resources keep running",
-        (0, Some(4)),
+        (0, Some(6)),
         &[Argument::File],
         Action::Run(migrate::import),
     )
-    .help("Run it on every node. It takes corosync.conf and the key from /etc/corosync, and the configuration from\n/var/lib/pacemaker/cib/cib.xml, or all three from a directory. The cluster begins in maintenance mode.\nWith --keep-corosync only Pacemaker is replaced: Corosync keeps running, and becomes the engine of the cluster.\nIf the cluster already has a different configuration, the differences are shown; --replace loads the CIB in its place.\n--check changes nothing, and works while Pacemaker runs: it lists what the import will do and what will behave differently,\nand exits with 1 if something needs attention first."),
+    .help("Run it on every node. It takes corosync.conf and the key from /etc/corosync, and the configuration from\n/var/lib/pacemaker/cib/cib.xml, or all three from a directory. The cluster begins in maintenance mode.\nWith --keep-corosync only Pacemaker is replaced: Corosync keeps running, and becomes the engine of the cluster.\nIf the cluster already has a different configuration, the differences are shown; --replace loads the CIB in its place.\nOne of two nodes without fencing takes over only with --partition serve, which lets both run everything in a network partition.\n--check changes nothing, and works while Pacemaker runs: it lists what the import will do and what will behave differently,\nand exits with 1 if something needs attention first."),
     Command::new(
         "export",
         "export [<directory>]",

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use crm_client::import::{differences, primitives, read_cib};
 use crm_client::{files, paths};
 use crm_core::cib::Element;
+use crm_core::model::properties::{Properties, name, written};
 use crm_language::message::Message;
 use crm_lrm::calls::settings::{self, saved_by_rpm};
 use crm_lrm::neighbors;
@@ -13,7 +14,7 @@ use crm_messaging::config::ClusterConf;
 use crm_remote::credentials;
 
 use super::pacemaker::{Files, is_in_maintenance};
-use super::{agents, environment, units};
+use super::{agents, conf, environment, units};
 use crate::conf_file::{self, of_new_cluster, on_corosync};
 use crate::levels::cluster::export;
 use crate::session::{Failure, Session};
@@ -22,9 +23,30 @@ use crate::setup::init;
 /// The processes that matter, as the kernel names them.
 const PROCESSES: [&str; 4] = ["pacemakerd", "corosync", "sbd", "dlm_controld"];
 
+/// What one of two nodes without fencing does when it has lost the other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Partition {
+    /// It takes over, as under Pacemaker.
+    Serve,
+    /// It waits for an administrator.
+    Wait,
+}
+
+/// Whether Pacemaker would fail over unattended with these files, and this program would not.
+pub(super) fn stops_failing_over(conf: &ClusterConf, document: &Element) -> bool {
+    let properties = Properties::in_force(document);
+    let is_pair =
+        conf.quorum.two_node && conf.nodes.len() == 2 && conf.quorum_options.device.is_none();
+    is_pair && !properties.is_fencing_enabled() && !properties.ignores_quorum()
+}
+
 /// Everything that the plan depends on.
 pub(super) struct Facts {
     pub(super) keeps_corosync: bool,
+    /// The user's choice.
+    pub(super) partition: Option<Partition>,
+    /// `conf` has Corosync's default timeout, which corosync.conf leaves out.
+    pub(super) adds_token: bool,
     /// The cluster.conf that this node will have.
     pub(super) conf: ClusterConf,
     /// Pacemaker's CIB. Only one node needs it.
@@ -69,16 +91,37 @@ impl Facts {
         session: &mut Session,
         theirs: &Files,
         keeps_corosync: bool,
+        partition: Option<Partition>,
     ) -> Result<Facts, Failure> {
         let path = theirs.conf.display().to_string();
         let text = of_new_cluster(&files::read_text(&path)?);
         let text = if keeps_corosync { on_corosync::for_cluster_conf(&text) } else { text };
-        let conf = ClusterConf::parse(&path, &text).map_err(|wrong| wrong.to_string())?;
-        let document = read_cib(&theirs.cib).map_err(Failure::from);
-        let is_imported = conf_file::read_config().is_ok_and(|own| {
-            let own = of_new_cluster(&own);
-            own == text || export::with_encryption(&own) == text
-        });
+        let parse = |text: &str| {
+            let conf = ClusterConf::parse(&path, text);
+            conf.map_err(|wrong| wrong.to_string().trim_start_matches("error: ").to_owned())
+        };
+        let plain =
+            parse(&if keeps_corosync { text } else { conf::with_node_ids(&text, conf::resolve) })?;
+        let tolerant = conf::with_token(&plain).filter(|_| !keeps_corosync);
+        let own = conf_file::read_config().ok().map(|own| of_new_cluster(&own));
+        let is_own = |text: &str| {
+            own.as_ref().is_some_and(|own| own == text || export::with_encryption(own) == text)
+        };
+        // The cluster's own export, or an import by an earlier release, has no token.
+        let tolerant = tolerant.filter(|_| !is_own(plain.text()));
+        let (adds_token, conf) =
+            (tolerant.is_some(), tolerant.as_deref().map_or(Ok(plain), parse)?);
+        let is_imported = is_own(conf.text());
+        let mut document = read_cib(&theirs.cib).map_err(Failure::from);
+        if let Ok(document) = &mut document
+            && partition == Some(Partition::Serve)
+        {
+            if !keeps_corosync && stops_failing_over(&conf, document) {
+                written::set(document, name::QUORUM_POLICY, Some("ignore"));
+            } else {
+                session.warn("--partition has no effect: it is for two nodes that would wait for lack of fencing");
+            }
+        }
         let daemon_runs = session.access.is_live() && session.access.state(None).is_ok();
         let mut conflicts = Vec::new();
         if !is_imported {
@@ -100,6 +143,8 @@ impl Facts {
         }
         Ok(Facts {
             keeps_corosync,
+            partition,
+            adds_token,
             conf,
             document,
             is_imported,

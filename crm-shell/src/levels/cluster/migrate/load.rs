@@ -33,10 +33,11 @@ pub(super) fn when_possible(
         state = session.access.state(None)?;
     }
     if !may_commit(&state) {
+        let cluster = format!("the cluster {}", state.cluster_name);
         session.note(format!(
-            "{} is a node of the cluster {}. Run this on the other nodes, too: the last one of a majority brings \
+            "{} is a node of {}. Run this on the other nodes, too: the last one of a majority brings \
              the configuration. If they are lost, run 'crm cluster continue' here",
-            state.local_node, state.cluster_name
+            state.local_node, cluster.trim_end()
         ));
         if document.is_err() {
             return Ok(());

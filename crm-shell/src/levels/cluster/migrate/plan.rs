@@ -1,16 +1,14 @@
 //! Decides from the facts what the import does, and what it reports.
 
-use std::time::Duration;
-
 use crm_client::describe::node_list;
 use crm_core::cib::{self, Element};
 use crm_core::model::properties::written;
 use crm_language::configuration::Configuration;
 use crm_language::legacy;
-use crm_messaging::config::{Severity, TotemConf};
-use crm_messaging::totem::Timing;
+use crm_messaging::config::Severity;
 
-use super::facts::{Facts, Machine, Sbd};
+use super::conf::COROSYNC_TOKEN;
+use super::facts::{Facts, Machine, Partition, Sbd, stops_failing_over};
 use super::findings::{DAEMONS, Level, Plan, Step, list};
 use super::pacemaker::is_in_maintenance;
 use crate::session::Failure;
@@ -91,17 +89,10 @@ impl Plan {
                 self.add(level, remark);
             }
         }
-        let totem = &facts.conf.totem;
-        if !facts.keeps_corosync && totem.token.is_none() && totem.profile.is_none() {
-            // With Corosync's default written out, the timeout grows with the number of nodes as it does there.
-            let theirs = TotemConf { token: Some(Duration::from_secs(3)), ..totem.clone() };
-            let [ours, theirs] = [totem, &theirs].map(|totem| {
-                Timing::from_conf(totem, facts.conf.nodes.len()).dead_after.as_millis()
-            });
-            if ours < theirs {
-                self.add(Level::Difference, format!("a silent node is declared failed after {ours} ms, where Corosync waits for {theirs} ms"))
-                    .help("to keep Corosync's timeout, set 'token: 3000' in the section totem of corosync.conf on all nodes");
-            }
+        if facts.adds_token && !facts.is_imported {
+            let token = COROSYNC_TOKEN.as_millis();
+            self.add(Level::Note, format!("cluster.conf gets 'token: {token}', so that a silent node is tolerated as long as under Corosync"))
+                .help("for faster detection, replace it with 'profile: default' on all nodes");
         }
     }
 
@@ -112,11 +103,24 @@ impl Plan {
             }
         }
         let configuration = Configuration::new(document);
-        if !configuration.properties().is_fencing_enabled() {
+        if !facts.keeps_corosync && stops_failing_over(&facts.conf, document) {
+            let level =
+                if facts.partition == Some(Partition::Wait) { Level::Note } else { Level::Warning };
+            self.add(level, "automatic failover ends: without fencing, one of two nodes takes over only after 'crm node clearstate NODE'")
+                .help(
+                    "add a fence device or a witness; or give '--partition serve', which sets no-quorum-policy=ignore, so \
+                     that both nodes run everything in a network partition, as under Pacemaker; '--partition wait' \
+                     accepts the change",
+                );
+        } else if !configuration.properties().is_fencing_enabled() {
             match facts.keeps_corosync {
                 true => self.add(
                     Level::Warning,
                     "stonith-enabled is false: on Corosync no resource is managed until fencing is configured",
+                ),
+                false if configuration.properties().ignores_quorum() => self.add(
+                    Level::Difference,
+                    "stonith-enabled is false: a node that has lost its quorum or its only peer accepts no commits",
                 ),
                 false => self.add(
                     Level::Difference,
@@ -213,6 +217,8 @@ mod tests {
         };
         Facts {
             keeps_corosync: false,
+            partition: None,
+            adds_token: false,
             conf: ClusterConf::parse("corosync.conf", conf).unwrap(),
             document: Ok(cib::parse(&cib).unwrap()),
             is_imported: false,
@@ -260,6 +266,27 @@ mod tests {
             !reports(&facts, Level::Obstacle, "dlm_controld")
                 && reports(&facts, Level::Obstacle, "sbd")
         );
+    }
+
+    #[test]
+    fn two_nodes_without_fencing_are_warned_that_failover_ends() {
+        let node = |id| format!("node {{\nnodeid: {id}\nring0_addr: 192.0.2.{id}\n}}\n");
+        let conf = format!("quorum {{\ntwo_node: 1\n}}\nnodelist {{\n{}{}}}", node(1), node(2));
+        let warns = |fencing: &str, policy: &str, partition| {
+            let set = format!(
+                "<crm_config><cluster_property_set id='s'><nvpair id='f' name='stonith-enabled' value='{fencing}'/>\
+                 <nvpair id='p' name='no-quorum-policy' value='{policy}'/></cluster_property_set></crm_config>"
+            );
+            let conf = ClusterConf::parse("corosync.conf", &conf).unwrap();
+            reports(
+                &Facts { conf, partition, ..facts(&[], &set) },
+                Level::Warning,
+                "automatic failover ends",
+            )
+        };
+        assert!(warns("false", "stop", None));
+        assert!(!warns("true", "stop", None) && !warns("false", "ignore", None));
+        assert!(!warns("false", "stop", Some(Partition::Wait)));
     }
 
     #[test]

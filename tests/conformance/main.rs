@@ -25,6 +25,7 @@ fn main() -> ExitCode {
         ("schema_upgrades", suites::schema_upgrades::tests()),
         ("bad_input", suites::bad_input::tests()),
         ("import", suites::import::tests()),
+        ("rehearsal", suites::rehearsal::tests()),
         ("tools", suites::tools::tests()),
         ("monitor", suites::monitor::tests()),
     ]);

@@ -28,8 +28,11 @@ pub enum Command {
     Up(Creation),
     /// Run a production configuration with stand-in agents; starts a lab if none is running
     Load {
-        /// CIB XML or crm syntax; '-' is standard input
+        /// CIB XML, crm syntax, or the directory of 'crm import --output'; '-' is standard input
         file: String,
+        /// Check the file and print the CIB that a new lab would run, without starting one
+        #[arg(long)]
+        dry_run: bool,
         #[command(flatten)]
         options: Loading,
         #[command(flatten)]

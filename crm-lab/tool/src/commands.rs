@@ -8,6 +8,7 @@ use std::process::{ExitCode, Stdio};
 use clap::Parser;
 use crm_lab::LabError;
 use crm_lab::console::Console;
+use crm_shell::assess::input;
 
 use crate::arguments::{
     Arguments, CANNOT_RUN, ChaosArguments, Command, Creation, Loading, NodeList, check_nodes,
@@ -15,7 +16,7 @@ use crate::arguments::{
 use crate::cluster::SETTLE_LIMIT;
 use crate::connection::{Connection, Started, print};
 use crate::production::Production;
-use crate::protocol::{Chaos, Fencing, HeldRole, NodeStatus, Request, Setup, Status};
+use crate::protocol::{Chaos, Fencing, HeldRole, NodeStatus, Rehearsal, Request, Setup, Status};
 use crate::{Result, changes, server, stand_ins, verify};
 
 /// What chaos runs in a lab without resources.
@@ -56,7 +57,17 @@ fn run(lab: &Connection, command: Command) -> Result<ExitCode> {
         Command::Chaos(arguments) => return chaos(lab, arguments),
         Command::Up(_) if lab.is_running() => return Err(lab.already_running()),
         Command::Up(creation) => load(lab, Source::Nothing, &Loading::default(), &creation)?,
-        Command::Load { file, options, creation } => {
+        Command::Load { file, dry_run: true, options, creation } => {
+            let Prepared { rehearsal, notes, .. } =
+                prepare(Source::File(&file), None, &options, &creation)?;
+            notes.iter().filter_map(|note| note.strip_prefix(stand_ins::WARNING)).for_each(warn);
+            let configuration =
+                crm_core::cib::parse(&rehearsal.configuration).map_err(|error| error.message)?;
+            let mut cib = input::document(configuration);
+            rehearsal.schema.inspect(|schema| cib.set_attr("validate-with", schema));
+            print(cib.to_pretty().trim_end());
+        }
+        Command::Load { file, dry_run: false, options, creation } => {
             load(lab, Source::File(&file), &options, &creation)?;
         }
         Command::List => list(lab)?,
@@ -152,30 +163,35 @@ fn load(lab: &Connection, source: Source<'_>, options: &Loading, creation: &Crea
     print_nodes(lab)
 }
 
-/// Loads a configuration, and first starts the lab if it is not running.
-fn configure(
-    lab: &Connection,
+/// A configuration that is ready for a lab with these nodes.
+struct Prepared {
+    nodes: Vec<String>,
+    rehearsal: Rehearsal,
+    notes: Vec<String>,
+}
+
+/// Reads and checks a configuration, for the `nodes` of a running lab or for a new one.
+fn prepare(
     source: Source<'_>,
+    nodes: Option<Vec<String>>,
     options: &Loading,
     creation: &Creation,
-) -> Result<Option<Started>> {
-    let production = match source {
-        Source::Nothing => Production::parse("", "")?,
-        Source::Example => Production::parse("mysql-drbd.crm", EXAMPLE)?,
-        Source::File(file) => match crm_client::files::read_text(file)? {
+) -> Result<Prepared> {
+    let file = if let Source::File(path) = source { Some(input::resolve(path)) } else { None };
+    let production = match (&file, source) {
+        (Some(file), _) => match crm_client::files::read_text(file)? {
             text if text.trim().is_empty() => return Err(format!("{file} is empty").into()),
             text => Production::parse(file, &text)?,
         },
+        (None, Source::Example) => Production::parse("mysql-drbd.crm", EXAMPLE)?,
+        (None, _) => Production::parse("", "")?,
     };
-    let is_running = lab.is_running();
-    let nodes = if is_running {
-        refuse_creation(lab, creation)?;
-        lab.ask::<Status>(&Request::Status)?.nodes.into_iter().map(|node| node.name).collect()
-    } else {
-        choose_nodes(&production, creation.nodes.as_ref())?
+    let nodes = match nodes {
+        Some(nodes) => nodes,
+        None => choose_nodes(&production, file.as_deref(), creation.nodes.as_ref())?,
     };
     let (mut rehearsal, notes) = stand_ins::translate(&production, &nodes, &options.durations)?;
-    if let Source::File(file) = source {
+    if let Some(file) = &file {
         if !verify::verify(production, &nodes) {
             if !options.force {
                 return Err(
@@ -191,6 +207,25 @@ fn configure(
     rehearsal
         .source
         .extend(durations.map(|(id, action, ms)| format!("--duration={id}:{action}={ms}ms")));
+    Ok(Prepared { nodes, rehearsal, notes })
+}
+
+/// Loads a configuration, and first starts the lab if it is not running.
+fn configure(
+    lab: &Connection,
+    source: Source<'_>,
+    options: &Loading,
+    creation: &Creation,
+) -> Result<Option<Started>> {
+    let is_running = lab.is_running();
+    let mut nodes = None;
+    if is_running {
+        refuse_creation(lab, creation)?;
+        nodes = Some(
+            lab.ask::<Status>(&Request::Status)?.nodes.into_iter().map(|node| node.name).collect(),
+        );
+    }
+    let Prepared { nodes, rehearsal, notes } = prepare(source, nodes, options, creation)?;
     let mut started = None;
     if !is_running {
         let executable = creation.executable.as_deref().map(checked_executable).transpose()?;
@@ -223,11 +258,18 @@ fn refuse_creation(lab: &Connection, creation: &Creation) -> Result {
 }
 
 /// The production nodes, with `node1`, `node2` and so on added to reach the wanted number.
-fn choose_nodes(production: &Production, wanted: Option<&NodeList>) -> Result<Vec<String>> {
+fn choose_nodes(
+    production: &Production,
+    file: Option<&str>,
+    wanted: Option<&NodeList>,
+) -> Result<Vec<String>> {
     let mut names = production.declared_nodes();
     let mut count = names.len();
     if names.is_empty() {
-        names = production.mentioned_nodes();
+        names = match file.and_then(input::imported_conf) {
+            Some(conf) => conf.nodes.into_iter().map(|node| node.name).collect(),
+            None => input::mentioned_nodes(&production.cib),
+        };
         count = names.len().max(2);
     }
     match wanted {
@@ -241,9 +283,7 @@ fn choose_nodes(production: &Production, wanted: Option<&NodeList>) -> Result<Ve
         Some(NodeList::Count(wanted)) => count = *wanted,
         None => {}
     }
-    let unused = (1..).map(|number| format!("node{number}")).filter(|name| !names.contains(name));
-    let added: Vec<String> = unused.take(count - names.len()).collect();
-    names.extend(added);
+    input::fill_nodes(&mut names, count);
     check_nodes(&names)?;
     Ok(names)
 }

@@ -14,6 +14,7 @@ mod failures;
 mod node;
 mod production;
 mod protocol;
+mod scores;
 mod secrets;
 mod server;
 mod stand_ins;

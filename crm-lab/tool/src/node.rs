@@ -11,6 +11,8 @@ use crate::Result;
 
 /// Where the stand-in agents keep a file `INSTANCE.started` and a file `INSTANCE.promoted`.
 pub const STATE: &str = "run/lab";
+/// The suffix of a state file that is no role: the instance still has the promotion score from production.
+pub const AS_RECORDED: &str = "recorded";
 /// The script that a node runs at boot.
 pub const BOOT: &str = "/opt/lab/boot";
 
@@ -89,7 +91,7 @@ pub struct Role {
 impl Role {
     /// The role that a state file of this name stands for.
     pub fn of_file(name: &str) -> Option<Role> {
-        let (instance, role) = name.rsplit_once('.')?;
+        let (instance, role) = name.rsplit_once('.').filter(|(_, role)| *role != AS_RECORDED)?;
         let resource = instance.rsplit_once(':').map_or(instance, |(resource, _)| resource);
         Some(Role { resource: resource.to_owned(), promoted: role == "promoted" })
     }

@@ -5,6 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crm_assess::{Attribute, healthy_attributes};
+use crm_client::predict::environment::local_settings;
 use crm_client::resources::places::Places;
 use crm_core::cib::Element;
 use crm_core::cib::remote::names_connection;
@@ -12,10 +14,13 @@ use crm_core::model::properties::name::{self, WATCHDOG_TIMEOUT};
 use crm_core::model::properties::{Properties, names_of, written};
 use crm_core::model::status::failures;
 use crm_core::redact::is_secret_name;
+use crm_shell::assess::input::document;
 
 use crate::Result;
+use crate::node::AS_RECORDED;
 use crate::production::{Production, value};
 use crate::protocol::Rehearsal;
+use crate::scores::Scores;
 use crate::secrets::is_secret;
 
 /// What the providers and plug-ins of stand-ins begin with.
@@ -58,7 +63,7 @@ pub fn translate(
         notes: Vec::new(),
     };
     translation.renumber(nodes)?;
-    translation.keep_attributes(nodes);
+    translation.keep_attributes();
     translation.provide_fencing();
     translation.replace_agents();
     translation.write_profiles(durations)?;
@@ -123,10 +128,14 @@ impl Translation<'_> {
     }
 
     /// Rules may depend on attributes that real agents set. They become permanent attributes.
-    fn keep_attributes(&mut self, nodes: &[String]) {
+    fn keep_attributes(&mut self) {
         let mut attributes: BTreeMap<(&str, String), String> = BTreeMap::new();
-        for (name, value) in self.production.section("resources").filter_map(healthy_attribute) {
-            attributes.extend(nodes.iter().map(|node| ((&**node, name.clone()), value.clone())));
+        let cib = document(self.configuration.clone());
+        let healthy = healthy_attributes(&cib, local_settings(&cib).now);
+        for Attribute { name, values } in &healthy {
+            attributes.extend(
+                values.iter().map(|(node, value)| ((&node[..], name.clone()), value.to_string())),
+            );
         }
         for (node, name, value) in self.production.transient_attributes() {
             let is_own = OWN_ATTRIBUTES.iter().any(|prefix| name.starts_with(prefix))
@@ -263,22 +272,19 @@ impl Translation<'_> {
                 }
             }
             let running = places.running(id);
-            for (key, promoted) in [("promoted-score", true), ("unpromoted-score", false)] {
-                let has_role =
-                    |node| running.iter().any(|r| r.node == node && r.promoted == promoted);
-                let recorded = attributes.iter().filter(|(node, name, _)| {
-                    name.strip_prefix("master-") == Some(id) && has_role(*node)
-                });
-                let recorded = recorded.filter_map(|(.., score)| score.parse::<i32>().ok()).max();
-                // DRBD's score for up-to-date data; it outweighs the usual stickiness.
-                let usual = (resource.attr("type") == Some("drbd")).then_some(10_000);
-                if let Some(score) = recorded.or(usual) {
-                    profile += &format!("{key} {score}\n");
-                }
-            }
+            // DRBD's score for up-to-date data; it outweighs the usual stickiness.
+            let usual = (resource.attr("type") == Some("drbd")).then_some(10_000);
+            let scores = Scores::read(id, &attributes, usual);
+            profile +=
+                &scores.profile(|node| running.iter().any(|it| it.node == node && it.promoted));
             self.rehearsal.files.insert(format!("{PROFILES}/{id}"), profile);
             for place in running {
                 self.rehearsal.running.push((place.node.clone(), format!("{id}.started")));
+                if scores.has_node(&place.node) {
+                    self.rehearsal
+                        .running
+                        .push((place.node.clone(), format!("{id}.{AS_RECORDED}")));
+                }
                 if place.promoted {
                     self.rehearsal.running.push((place.node, format!("{id}.promoted")));
                 }
@@ -301,21 +307,6 @@ pub fn stand_ins(root: &Element) -> Vec<&Element> {
         agent.attr("provider").is_some_and(|provider| provider.starts_with(PREFIX))
     };
     root.descendants().filter(|element| element.name() == "primitive").filter(is_stand_in).collect()
-}
-
-/// The attribute that a connectivity monitor sets while all is well.
-fn healthy_attribute(resource: &Element) -> Option<(String, String)> {
-    let parameter = |name| value(resource, "instance_attributes", name);
-    let (name, healthy) = match resource.attr("type")? {
-        "ping" | "pingd" => {
-            ("pingd".to_owned(), parameter("host_list")?.split_whitespace().count())
-        }
-        "ethmonitor" => (format!("ethmonitor-{}", parameter("interface")?), 1),
-        _ => return None,
-    };
-    let multiplier = parameter("multiplier").and_then(|text| text.parse().ok()).unwrap_or(1);
-    let name = parameter("name").map_or(name, str::to_owned);
-    Some((name, healthy.saturating_mul(multiplier).to_string()))
 }
 
 /// Renames the agents in and below `element`, and removes secrets. The parser limits the depth.
@@ -474,6 +465,18 @@ mod tests {
         let text = "primitive p ocf:pacemaker:ping params host_list='x y' multiplier=100";
         let (rehearsal, _) = translated(text).unwrap();
         assert_eq!(rehearsal.configuration.matches(r#"name="pingd" value="200""#).count(), 2);
+    }
+
+    #[test]
+    fn a_router_bids_its_priority_on_each_node() {
+        let text = "primitive c ocf:crm:check params connect=127.0.0.1:80\n\
+            primitive v ocf:crm:vrrp params 1: priority=100 track='c=5 d=-9' params 2: rule #uname eq b priority=90";
+        let has = |text: &str, score: &str| {
+            let pair = format!(r#"name="v-score" value="{score}""#);
+            translated(text).unwrap().0.configuration.matches(&pair).count() == 1
+        };
+        assert!(has(text, "105000") && has(text, "95000"));
+        assert!(has(&text.replace("priority=100", "priority=100 preempt=false"), "105"));
     }
 
     #[test]

@@ -6,10 +6,11 @@ use crm_language::agents::{Agents, Installed, Metadata, Parameter};
 use crm_language::quote_word;
 use crm_lrm::BuiltIn;
 use crm_lrm::standalone::Standalone;
+use crm_shell::assess::input::no_agents;
 use crm_shell::editor;
 use crm_shell::levels::configure::load::load_text;
 
-use crate::production::{Production, no_agents};
+use crate::production::Production;
 
 /// The provider of the built-in agents.
 const PROVIDER: &str = "crm";

@@ -1,12 +1,13 @@
 //! `crm assess`: the command line around `crm_assess`.
 
 pub mod commit;
+pub mod input;
 
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use crm_assess::{Baseline, Scope, Settings};
-use crm_client::access::{Access, FileAccess};
+use crm_client::access::Access;
 use crm_client::problems::{self, Code, units};
 use crm_client::sys::{Interrupts, interrupted};
 use crm_core::cib::Element;
@@ -25,7 +26,7 @@ cluster is not changed. The exit status is 1 if a service would not survive, is 
 unclean. With resources, only their services count.
 --depth 2: also every pair of failures.
 --all: do not shorten long lists.
---cib <file>: assess a CIB file instead of the cluster.
+--cib <file>: assess a file instead of the cluster: a CIB, crm syntax, or the directory of 'import --output'.
 --conf <file>: take votes, witness and timeouts from this cluster.conf or corosync.conf.
 --fence-time <time>: how long a fence device takes (default: 5s, and 10s for sbd).";
 
@@ -81,28 +82,24 @@ fn parse(call: &Call<'_>) -> Result<Options, Failure> {
     Ok(options)
 }
 
-/// The file that the options name, if any.
-fn file(options: &Options) -> Result<Option<FileAccess>, Failure> {
-    if options.cib.as_ref().is_some_and(|path| path.ends_with(".crm")) {
-        let help = "convert it: cibadmin --empty > new.xml; CIB_file=new.xml crm configure load update FILE";
-        return Err(Message::error("assess: --cib takes XML, not crm syntax").help(help).into());
-    }
-    Ok(options.cib.as_ref().map(|path| FileAccess::new(path.into())))
+fn read_conf(path: &str) -> Result<ClusterConf, Failure> {
+    let text = crm_client::files::read_cluster_conf(Path::new(path))
+        .map_err(|error| format!("{path}: {error}"))?;
+    ClusterConf::parse(path, &text)
+        .map_err(|error| error.to_string().trim_start_matches("error: ").into())
 }
 
-fn baseline(predictor: &Predictor<'_>, options: &Options) -> Result<Baseline, Failure> {
+fn baseline(
+    predictor: &Predictor<'_>,
+    options: &Options,
+    conf: Option<ClusterConf>,
+) -> Result<Baseline, Failure> {
     if let Some(name) = options.scope.resources.iter().find(|name| !predictor.shows(name)) {
         return Err(crm_assess::Error::UnknownService(name.clone()).into());
     }
     let (cib, settings) = predictor.baseline_input()?;
-    let mut settings = Settings { fence_time: options.fence_time, ..settings };
-    if let Some(path) = &options.conf {
-        let text = crm_client::files::read_cluster_conf(Path::new(path))
-            .map_err(|error| format!("{path}: {error}"))?;
-        let conf = ClusterConf::parse(path, &text)
-            .map_err(|error| error.to_string().trim_start_matches("error: ").to_string())?;
-        settings.conf = Some(conf);
-    }
+    let conf = conf.or(settings.conf.clone());
+    let settings = Settings { fence_time: options.fence_time, conf, ..settings };
     Ok(Baseline::new(&cib, &settings)?)
 }
 
@@ -111,9 +108,22 @@ pub fn assess(session: &mut Session, call: &Call<'_>) -> Outcome {
     let options = parse(call)?;
     crate::editor::settle(session)?;
     let begin = Instant::now();
-    let mut file = file(&options)?;
+    let path = options.cib.as_deref().map(input::resolve);
+    let conf = match &options.conf {
+        Some(path) => Some(read_conf(path)?),
+        None => path.as_deref().and_then(input::imported_conf),
+    };
+    let mut file = match &path {
+        Some(path) => Some(input::File::open(path, conf.as_ref())?),
+        None if session.access.is_live() => None,
+        None => {
+            let cib = Some(session.access.cib()?).filter(input::lacks_nodes);
+            cib.map(|cib| input::File::with_nodes(cib, conf.as_ref())).transpose()?
+        }
+    };
+    let assumption = file.as_mut().and_then(|file| file.assumption.take());
     let access: &mut dyn Access = match &mut file {
-        Some(file) => file,
+        Some(file) => &mut file.access,
         None => session.access.as_mut(),
     };
     let cib = Snapshot::new(access.cib()?);
@@ -122,7 +132,7 @@ pub fn assess(session: &mut Session, call: &Call<'_>) -> Outcome {
     }
     let predictor = Predictor::new(access, &cib)?;
     let conflicts = unit_conflicts(access, &cib)?;
-    let baseline = baseline(&predictor, &options)?;
+    let baseline = baseline(&predictor, &options, conf)?;
     // Ctrl-C prints what is known so far. The prompt notes it by itself.
     let _interrupts = (session.attended && !session.interactive).then(|| Interrupts::noted(false));
     let is_watched = session.printer.terminal && session.printer.captured.is_none();
@@ -137,6 +147,7 @@ pub fn assess(session: &mut Session, call: &Call<'_>) -> Outcome {
     bar.get().into_iter().for_each(ProgressBar::finish_and_clear);
     let mut report = report?;
     report.warnings.extend(conflicts);
+    report.assumptions.extend(assumption);
     predictor.filter_report(&mut report);
     if session.printer.json {
         session.printer.print_json(&report)?;

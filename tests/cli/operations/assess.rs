@@ -57,6 +57,26 @@ fn a_finding_or_bad_input_fails_the_command() {
 }
 
 #[test]
+fn a_script_without_nodes_is_assessed() {
+    let (mut session, _file) = session();
+    let script = NamedTempFile::new().expect("a file");
+    let text = "configure\nproperty stonith-enabled=false no-quorum-policy=ignore\nprimitive ip ocf:x:ip\ngroup web ip\n\
+                primitive app ocf:x:app op monitor interval=5s\nmodgroup web add app\nlocation l web 50: east\ncommit\n";
+    let mut assess = |text: &str| {
+        std::fs::write(script.path(), text).expect("a writable file");
+        run(&mut session, &format!("assess --all --cib {}", script.path().display())).1
+    };
+    let report = assess(text);
+    for line in ["(1 service,", "web moves to node1", "app fails on east", "they are east, node1."]
+    {
+        assert!(report.contains(line), "{line}: {report}");
+    }
+    for wrong in ["modgroup web add absent", "cluster stop"] {
+        assert!(assess(&format!("{text}{wrong}\n")).contains("was not loaded"), "{wrong}");
+    }
+}
+
+#[test]
 fn a_commit_warns_of_a_new_single_point_of_failure_or_says_that_it_has_not_checked() {
     let (mut session, _file) = session();
     session.options.force = true;

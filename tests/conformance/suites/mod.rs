@@ -5,6 +5,7 @@ pub mod explanations;
 pub mod graph_checker;
 pub mod import;
 pub mod monitor;
+pub mod rehearsal;
 pub mod scheduler_conformance;
 pub mod scheduler_differential;
 pub mod schema_upgrades;

@@ -26,6 +26,7 @@ const TESTS: &[(&str, Test)] = &[
     ("the_guide_page_is_true", |user| guide(user, false)),
     ("the_guide_pages_chaos_is_clean", |user| guide(user, true)),
     ("a_cib_keeps_its_placement_durations_and_alerts", production_cib),
+    ("a_pending_switchover_happens_once_and_an_import_is_rehearsed", real_files),
     ("chaos_finds_a_split_brain_and_prints_how_to_replay_it", split_brain),
     ("failures_are_awaited_and_changes_are_reported", failures_and_changes),
     ("the_kernel_is_read_only_even_for_root", confinement),
@@ -179,6 +180,29 @@ fn production_cib(user: &User) -> Outcome {
 }
 
 /// The console's link logs in, and its API shows the lab's cluster.
+fn real_files(user: &User) -> Outcome {
+    fs::write(user.0.path().join("scores.xml"), include_str!("scores.xml"))?;
+    user.expect(0, &format!("crm lab load scores.xml {TOKEN}"), &["b ... db (promoted)"])?;
+    user.expect(0, "crm lab down", &[])?;
+
+    let router = |priority| {
+        format!(
+            "vrrp_instance V {{\ninterface eth0\nvirtual_router_id 1\npriority {priority}\nvirtual_ipaddress {{\n192.0.2.1\n}}\n}}\n"
+        )
+    };
+    fs::write(user.0.path().join("left.conf"), router(90))?;
+    fs::write(user.0.path().join("right.conf"), router(100))?;
+    let load = format!(
+        "crm import left.conf right.conf --output new > /dev/null && crm lab load new {TOKEN}"
+    );
+    user.expect(0, &load, &["starting the lab 'lab' with the nodes left, right"])?;
+    // The addresses run beside the router.
+    user.expect(0, "crm lab status | grep -E '^right .*running +[^ ]+, [^ ]+$'", &[])?;
+    user.expect(0, "crm lab status | grep -E '^left .*running +V-vrrp$'", &[])?;
+    user.expect(0, "crm lab down", &[])?;
+    user.check_clean()
+}
+
 fn console(user: &User, node: &str) -> Outcome {
     let link = user.expect(0, "crm lab console", &[])?;
     let link = link.trim().trim_start_matches("http://");

@@ -13,15 +13,22 @@ state=/run/lab/$resource
 [ "${OCF_RESKEY_CRM_meta_globally_unique:-}" = true ] && state=/run/lab/$OCF_RESOURCE_INSTANCE
 
 # The resource's profile has a line "ACTION SECONDS" for each duration, and the promotion scores.
-duration='' promoted_score=10 unpromoted_score=5
+duration='' recorded_score='' promoted_score=10 unpromoted_score=5
 if [ -e "/opt/lab/profiles/$resource" ]; then
     while read -r key value; do
         case $key in
         "$1") duration=$value ;;
+        "score-on-${OCF_RESKEY_CRM_meta_on_node:-}") recorded_score=$value ;;
         promoted-score) promoted_score=$value ;;
         unpromoted-score) unpromoted_score=$value ;;
         esac
     done < "/opt/lab/profiles/$resource"
+fi
+
+# An instance that was taken over keeps its node's score from production until it changes its role.
+case $1 in start | stop | promote | demote) rm -f "$state.recorded" ;; esac
+if [ -n "$recorded_score" ] && [ -e "$state.recorded" ]; then
+    promoted_score=$recorded_score unpromoted_score=$recorded_score
 fi
 
 work() { [ -z "$duration" ] || sleep "$duration"; }

@@ -7,13 +7,13 @@ use crm_client::access::FileAccess;
 use crm_core::cib::{Element, parse};
 use crm_core::edit::empty_configuration;
 use crm_language::agents::Installed;
+use crm_language::draft::Method;
 use crm_language::message::Source;
 use crm_language::{Content, lines};
 use crm_lrm::AgentPaths;
 use crm_messaging::config::ClusterConf;
 
 use crate::editor;
-use crate::levels::configure::load::load_text;
 use crate::session::{Failure, Options, Outcome, Session};
 
 /// The name under which `crm import --output` writes the configuration.
@@ -114,7 +114,10 @@ fn apply(session: &mut Session, name: &str, text: &str) -> Outcome {
 }
 
 fn load(session: &mut Session, name: &str, text: String) -> Outcome {
-    if text.trim().is_empty() { Ok(()) } else { load_text(session, name, text, false) }
+    if text.trim().is_empty() {
+        return Ok(());
+    }
+    editor::edit(session, |editing| editing.load_file(name, text, false, false, Method::Update))
 }
 
 /// The file that `path` stands for: in a directory, the one that `crm import --output` has written.

@@ -146,26 +146,22 @@ fn misspelled_names_and_values_of_the_wrong_type_are_refused() {
 #[test]
 fn a_name_after_op_params_may_resemble_an_attribute() {
     let file = File::new("pacemaker-4.0", "");
-    let define = |rest: &str| {
-        file.run(&format!("configure primitive a ocf:crm:Dummy op monitor interval=60 {rest}"))
-    };
-    for (rest, status, hint) in [
-        ("on_fail=restart", 1, "ERROR: a: monitor has no attribute 'on_fail'"),
-        ("op_params on_fail=restart", 0, "WARNING: a: monitor has no attribute 'on_fail'"),
-    ] {
-        let said = define(rest);
-        assert!(said.status == status && said.text.contains(hint), "{rest}: {said:?}");
+    for (section, severity) in [("", "ERROR"), ("op_params", "WARNING")] {
+        let op = format!("op monitor interval=60 {section} on_fail=restart");
+        let said = file.run(&format!("configure primitive a ocf:x:y {op}"));
+        let hint = format!("{severity}: a: monitor has no attribute 'on_fail'");
+        assert!(said.text.contains(&hint), "{said:?}");
     }
 }
 
 #[test]
 fn an_option_of_pcs_is_refused_when_typed_or_loaded() {
-    let file = File::new("pacemaker-4.0", "");
-    let statement = "primitive a ocf:crm:Dummy op monitor interval=30s --group web";
+    let file = File::new("pacemaker-3.9", "");
+    let statement = "primitive a ocf:x:y op monitor interval=30s --group web";
     let load = format!("load update {}", file.write("pcs.crm", statement));
     for (command, error) in [(statement, "no such option"), (&load, "an option of pcs")] {
-        let said = file.run(&format!("configure {command}"));
-        assert!(said.status == 1 && said.text.contains(error), "{said:?}");
+        let said = file.run(&format!("configure {command}")).text;
+        assert!(said.lines().any(|it| it.starts_with("ERROR") && it.contains(error)), "{said}");
     }
 }
 

@@ -15,8 +15,9 @@ use crate::CRM;
 
 /// heartbeat did not start with this one.
 const REFUSED: &str = "heartbeat1/apache";
-/// A service of these is confined to a node that does not exist, or the file has no service that starts by itself.
-const INCOMPLETE: &[&str] = &["rhcs/nfs-uneven-votes"];
+/// `assess` cannot place one service of each: it is confined to a node that does not exist, or to the coordinator,
+/// which a file does not name. The others are compared.
+const INCOMPLETE: &[&str] = &["rhcs/nfs-uneven-votes", "heartbeat2/legacy-class"];
 
 /// The tests of this suite.
 pub fn tests() -> Vec<Test> {
@@ -72,7 +73,10 @@ fn rehearse(set: &Path) -> Result<(), Failed> {
         ));
     }
     succeeded(import.output()?)?;
-    let cib = succeeded(crm(&["lab", "load", ".", "--dry-run"]).output()?)?;
+    // The lab would add a second node to a single one.
+    let conf = fs::read_to_string(directory.path().join("cluster.conf"))?;
+    let nodes = conf.matches("ring0_addr").count().to_string();
+    let cib = succeeded(crm(&["lab", "load", ".", "--dry-run", "--nodes", &nodes]).output()?)?;
     fs::write(directory.path().join("lab.xml"), cib)?;
     let services = |file: &str| -> Result<Vec<String>, Failed> {
         let output = crm(&["--json", "assess", "--cib", file]).output()?;
@@ -82,11 +86,7 @@ fn rehearse(set: &Path) -> Result<(), Failed> {
         if warnings.contains("not assessed") && !INCOMPLETE.iter().any(|name| set.ends_with(name)) {
             return Err(format!("{file}: {warnings}").into());
         }
-        // A clone also runs on the node that the lab adds to a single one.
-        let place = |it: &Value| match it["service"].as_str() {
-            Some(name) if name.ends_with("-clone") => name.to_owned(),
-            _ => format!("{} on {}", it["service"], it["nodes"]),
-        };
+        let place = |it: &Value| format!("{} on {}", it["service"], it["nodes"]);
         let mut all: Vec<_> =
             report["services"].as_array().ok_or("no report")?.iter().map(place).collect();
         all.sort();

@@ -144,6 +144,28 @@ fn misspelled_names_and_values_of_the_wrong_type_are_refused() {
 }
 
 #[test]
+fn a_name_after_op_params_may_resemble_an_attribute() {
+    let file = File::new("pacemaker-4.0", "");
+    for (section, severity) in [("", "ERROR"), ("op_params", "WARNING")] {
+        let op = format!("op monitor interval=60 {section} on_fail=restart");
+        let said = file.run(&format!("configure primitive a ocf:x:y {op}"));
+        let hint = format!("{severity}: a: monitor has no attribute 'on_fail'");
+        assert!(said.text.contains(&hint), "{said:?}");
+    }
+}
+
+#[test]
+fn an_option_of_pcs_is_refused_when_typed_or_loaded() {
+    let file = File::new("pacemaker-3.9", "");
+    let statement = "primitive a ocf:x:y op monitor interval=30s --group web";
+    let load = format!("load update {}", file.write("pcs.crm", statement));
+    for (command, error) in [(statement, "no such option"), (&load, "an option of pcs")] {
+        let said = file.run(&format!("configure {command}")).text;
+        assert!(said.lines().any(|it| it.starts_with("ERROR") && it.contains(error)), "{said}");
+    }
+}
+
+#[test]
 fn a_warning_marks_only_the_property_that_it_names() {
     let file = File::new("pacemaker-4.0", "");
     assert!(file.run("configure property x-trial=1").text.contains("x-trial=1\n"));

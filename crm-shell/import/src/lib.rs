@@ -15,9 +15,9 @@ mod behaviour_tests;
 pub mod cluster;
 pub mod config;
 mod heartbeat;
-mod ipvsadm;
 #[cfg(test)]
 mod host;
+mod ipvsadm;
 mod keepalived;
 mod ldirectord;
 mod rhcs;

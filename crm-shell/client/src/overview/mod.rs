@@ -1,16 +1,17 @@
 //! The cluster at a glance: problems, nodes, resources, constraints left by moves, and recent events. It is a pure
 //! function of a CIB, the daemon's answers and the time.
 
+mod copies;
 mod daemon;
 mod nodes;
 mod since;
+pub mod standby;
 
 use std::collections::BTreeSet;
 use std::fmt;
 
 use crm_api::proto::{Event, Revision, StateReply};
 use crm_core::cib::Element;
-use crm_core::model::instances::{self, State};
 use crm_core::rules::Moment;
 use crm_core::scalar::Implementation;
 use crm_core::scheduler;
@@ -28,6 +29,7 @@ use crate::problems::{
     Assessment, Attachment, Code, Daemon, Problem, Scope, Severity, failover_advice,
 };
 
+pub use copies::{InstanceRow, InstanceState, MemberRow};
 pub use daemon::take;
 
 /// How many happenings are shown.
@@ -97,6 +99,12 @@ pub struct ResourceRow {
     /// The nodes on which a built-in substitute runs it, or an instance of it.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub built_in_on: Vec<String>,
+    /// The instances of a clone or bundle that are not stopped.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub instances: Vec<InstanceRow>,
+    /// It is a clone or bundle that can have promoted instances.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub promotable: bool,
 }
 
 /// A constraint that a move or a ban left.
@@ -314,9 +322,10 @@ fn add_row(
         primitive_state(cluster, rsc)
     } else {
         let expected = leaves.iter().filter(|l| !cluster[**l].orphan).count();
-        match active {
+        let (complete, expected) = copies::replicas(cluster, rsc).unwrap_or((active, expected));
+        match complete {
             _ if is_unclean(cluster, &leaves) => UNCLEAN.to_string(),
-            0 => "Stopped".to_string(),
+            _ if active == 0 => "Stopped".to_string(),
             n if n >= expected => "Started".to_string(),
             n => format!("{n} of {expected}"),
         }
@@ -328,6 +337,7 @@ fn add_row(
     // The members of a group have rows of their own.
     let is_group = matches!(resource.variant, Variant::Group(_));
     let built_in = implementations.nodes(cluster, &leaves, Implementation::BuiltIn);
+    let instances = copies::rows(cluster, rsc);
     rows.push(ResourceRow {
         name: printable_id(resource).to_string(),
         depth,
@@ -336,7 +346,9 @@ fn add_row(
         places: places(cluster, rsc),
         trouble: leaves.iter().any(|l| cluster[*l].failed)
             || std::iter::once(&rsc).chain(&leaves).any(|r| is_down(printable_id(&cluster[*r]))),
-        notes: notes(cluster, rsc),
+        notes: notes(cluster, rsc, &instances),
+        instances,
+        promotable: copies::is_promotable(cluster, rsc),
         built_in_on: built_in.into_iter().filter(|_| !is_group).map(String::from).collect(),
     });
     if is_group {
@@ -411,7 +423,7 @@ fn since_of(cluster: &Cluster, rsc: RscIx, node: NodeIx) -> Option<Since> {
     (since.cause != Cause::Stopped).then_some(since)
 }
 
-fn notes(cluster: &Cluster, rsc: RscIx) -> Vec<String> {
+fn notes(cluster: &Cluster, rsc: RscIx, instances: &[InstanceRow]) -> Vec<String> {
     let resource = &cluster[rsc];
     let mut notes = Vec::new();
     if resource.orphan {
@@ -432,12 +444,9 @@ fn notes(cluster: &Cluster, rsc: RscIx) -> Vec<String> {
         notes.push("active more than once".to_string());
     }
     // The row of a clone or bundle has one state for all its instances.
-    if matches!(resource.variant, Variant::Clone(_) | Variant::Bundle(_)) {
-        let mut failed = instances::of(cluster, rsc);
-        failed.retain(|it| it.state == State::Failed && !cluster[it.node].unclean);
-        let nodes: BTreeSet<&str> = failed.iter().map(|it| &*cluster[it.node].name).collect();
-        notes.extend((!nodes.is_empty()).then(|| format!("failed on {}", node_list(nodes, " "))));
-    }
+    let failed = instances.iter().filter(|instance| instance.state == InstanceState::Failed);
+    let nodes: BTreeSet<&str> = failed.map(|instance| &*instance.node).collect();
+    notes.extend((!nodes.is_empty()).then(|| format!("failed on {}", node_list(nodes, " "))));
     notes
 }
 

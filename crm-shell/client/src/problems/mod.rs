@@ -5,6 +5,7 @@
 //! for a reply from every member.
 
 pub mod agents;
+mod causes;
 mod code;
 mod daemon;
 mod failover;
@@ -37,6 +38,7 @@ use serde::Serialize;
 use crate::access::{Access, AccessError, Sight};
 use crate::acl_filter::Filter;
 
+pub use causes::Cause;
 pub use code::{Code, Scope, Severity};
 pub use daemon::{Daemon, manages_nothing, realtime_advice};
 pub use failover::failover_advice;
@@ -60,6 +62,9 @@ pub struct Problem {
     pub text: String,
     /// What to do, with the next command.
     pub help: String,
+    /// The problem of which this is a consequence. That one has no cause itself.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cause: Option<Cause>,
 }
 
 impl Problem {
@@ -72,7 +77,8 @@ impl Problem {
     ) -> Problem {
         let subject = (code.scope() != Scope::Cluster).then(|| subject.to_string());
         let (text, help) = (text.into(), help.into());
-        Problem { code, severity: code.severity(), scope: code.scope(), subject, text, help }
+        let (severity, scope) = (code.severity(), code.scope());
+        Problem { code, severity, scope, subject, text, help, cause: None }
     }
 
     /// The `crm` commands that its text and its help advise, each once.
@@ -171,6 +177,7 @@ impl Assessment {
         resources::check(&it, daemon, &mut all);
         agents::check(&it, &mut all);
         all.sort_by_key(|problem| std::cmp::Reverse(problem.severity));
+        causes::link(&it, &mut all);
         it.problems = all;
         it
     }
@@ -204,6 +211,12 @@ impl Assessment {
                 !needs_devices && !subject.is_some_and(is_orphan)
             });
             it.schedule.graph = Default::default();
+        }
+        if !matches!(filter, Filter::Open) {
+            let shown: BTreeSet<Cause> = it.problems.iter().map(Cause::of).collect();
+            for problem in &mut it.problems {
+                problem.cause.take_if(|cause| !filter.shows_reasons() || !shown.contains(cause));
+            }
         }
         Assessment { filter, ..it }
     }

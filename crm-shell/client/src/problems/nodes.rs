@@ -13,7 +13,7 @@ const SKEW: i64 = 10;
 /// The node attribute in which the agent `ocf:crm:ClockSkew` records its result.
 const CLOCK_HEALTH: &str = "#health-clock";
 /// Codes that already explain why a node is not a working member.
-const MEMBERSHIP: [Code; 7] = [
+pub(super) const MEMBERSHIP: [Code; 7] = [
     Code::FencingFailed,
     Code::FencingUnconfirmed,
     Code::ConfigurationForked,

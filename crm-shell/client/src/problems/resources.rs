@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crm_core::explain::{self, ResourceReport};
 use crm_core::model::status::history::base;
 use crm_core::scalar::is_true;
-use crm_core::scheduler::model::{Cause, NodeIx, Role, RscIx, Task, View as _};
+use crm_core::scheduler::model::{Cause, HistoryOp, NodeIx, Role, RscIx, Task, View as _};
 use crm_core::transition::OpKey;
 
 use super::remote::{awaits_guest, connects_offline_node};
@@ -66,6 +66,7 @@ fn held_back(all: &mut [Problem]) {
         let name = problem.subject.clone().unwrap_or_default();
         let text = format!("{name} is down while {node} has not been confirmed to be off");
         *problem = Problem::new(Code::ResourceStopped, &name, text, cause.help.as_str());
+        problem.cause = Some(super::Cause::of(&cause));
     }
 }
 
@@ -372,9 +373,14 @@ fn maintenance(it: &Assessment, top: RscIx) -> Option<Problem> {
     Some(Problem::new(Code::ResourceUnmanaged, name, text, help))
 }
 
+/// The subject of the problem that reports a failed operation.
+pub(super) fn failed_resource(op: &HistoryOp) -> &str {
+    OpKey::parse(&op.key).map_or(&*op.key, |key| key.resource)
+}
+
 fn failed_operations(it: &Assessment, all: &mut Vec<Problem>) {
     for (history, op) in describe::failed_operations(&it.cluster) {
-        let name = OpKey::parse(&op.key).map_or(&*op.key, |key| key.resource);
+        let name = failed_resource(op);
         let (node, id) = (&it.cluster[history.node].name, base(name));
         let help = format!(
             "see 'crm history agents {id}' on {node}; fix the cause, then 'crm resource cleanup {id}'"

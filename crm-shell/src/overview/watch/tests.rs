@@ -39,6 +39,8 @@ fn resource(name: &str, state: &str, node: &str) -> ResourceRow {
         trouble: state == "FAILED",
         notes: Vec::new(),
         built_in_on: Vec::new(),
+        instances: Vec::new(),
+        promotable: false,
     }
 }
 

@@ -1,0 +1,259 @@
+//! Which problems are consequences of others.
+
+use std::collections::BTreeMap;
+
+use crm_core::explain::{self, Origin};
+use crm_core::model::properties::name;
+use crm_core::scheduler::model::{Cause as Step, NodeIx, RscIx, View as _};
+use serde::Serialize;
+
+use super::nodes::MEMBERSHIP;
+use super::resources::failed_resource;
+use super::{Assessment, Code, Problem};
+use crate::describe::{failed_operations, printable_id};
+
+/// Names the first problem in the same list that has this code and subject.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub struct Cause {
+    /// Its code.
+    pub code: Code,
+    /// Its subject.
+    pub subject: Option<String>,
+}
+
+impl Cause {
+    pub(super) fn of(problem: &Problem) -> Cause {
+        Cause { code: problem.code, subject: problem.subject.clone() }
+    }
+}
+
+/// Sets the cause of each consequence to the problem at the beginning of its chain.
+pub(super) fn link(it: &Assessment, all: &mut [Problem]) {
+    let is_root = |problem: &Problem| {
+        MEMBERSHIP.contains(&problem.code)
+            || matches!(problem.code, Code::NoQuorum | Code::NoFenceDevice | Code::OperationFailed)
+    };
+    if !all.iter().any(is_root) {
+        return;
+    }
+    let search = Search::new(it, all);
+    let direct: Vec<Option<usize>> = all.iter().map(|problem| search.direct(problem)).collect();
+    for at in 0..all.len() {
+        // A cycle has no beginning.
+        let chain = std::iter::successors(direct[at], |&next| direct[next]).take(all.len());
+        let root = chain.last().filter(|&root| direct[root].is_none());
+        all[at].cause = root.map(|root| Cause::of(&all[root]));
+    }
+}
+
+/// Finds problems by their position in the list.
+struct Search<'a> {
+    it: &'a Assessment,
+    positions: BTreeMap<(Code, Option<&'a str>), usize>,
+    /// The primitives of each resource, with all their instances.
+    leaves: BTreeMap<&'a str, Vec<RscIx>>,
+}
+
+impl<'a> Search<'a> {
+    fn new(it: &'a Assessment, all: &'a [Problem]) -> Search<'a> {
+        let keys = all.iter().map(|problem| (problem.code, problem.subject.as_deref()));
+        let positions = keys.enumerate().rev().map(|(at, key)| (key, at)).collect();
+        let mut leaves: BTreeMap<&str, Vec<RscIx>> = BTreeMap::new();
+        for rsc in it.cluster.all_resources() {
+            let name = printable_id(&it.cluster[rsc]);
+            leaves.entry(name).or_default().extend(it.cluster.leaves(rsc));
+        }
+        Search { it, positions, leaves }
+    }
+
+    fn find(&self, codes: &[Code], subject: Option<&str>) -> Option<usize> {
+        codes.iter().find_map(|&code| self.positions.get(&(code, subject)).copied())
+    }
+
+    fn of_node(&self, node: NodeIx) -> Option<usize> {
+        self.find(&MEMBERSHIP, Some(&self.it.cluster[node].name))
+    }
+
+    fn failure(&self, leaf: RscIx) -> Option<usize> {
+        let resource = &self.it.cluster[leaf];
+        let mut names = [&*resource.id, &*resource.xml_id].into_iter();
+        names.find_map(|name| self.find(&[Code::OperationFailed], Some(name)))
+    }
+
+    fn direct(&self, problem: &Problem) -> Option<usize> {
+        if let Some(Cause { code, subject }) = &problem.cause {
+            return self.find(&[*code], subject.as_deref());
+        }
+        let subject = problem.subject.as_deref()?;
+        match problem.code {
+            Code::NodeOffline | Code::NodeUnclean => {
+                self.behind_node(self.it.cluster.node_named(subject)?)
+            }
+            Code::ResourceUnclean | Code::ResourceStarting | Code::ResourceBlocked => {
+                self.behind_outage(self.leaves.get(subject)?)
+            }
+            Code::CloneDegraded => {
+                self.leaves.get(subject)?.iter().find_map(|&leaf| self.banning_failure(leaf))
+            }
+            Code::ResourceStopped | Code::FenceDeviceStopped => {
+                let leaves = self.leaves.get(subject)?;
+                self.behind_outage(leaves).or_else(|| self.behind_stop(*leaves.first()?))
+            }
+            _ => None,
+        }
+    }
+
+    /// A guest goes down with its container, and any remote node with the member that holds its connection.
+    fn behind_node(&self, node: NodeIx) -> Option<usize> {
+        let cluster = &*self.it.cluster;
+        let parts = [cluster.guest_container(node), cluster[node].connection];
+        self.behind_outage(&Vec::from_iter(parts.into_iter().flatten()))
+    }
+
+    /// The unclean node on which one of these was active, or its own failure.
+    fn behind_outage(&self, leaves: &[RscIx]) -> Option<usize> {
+        let cluster = &*self.it.cluster;
+        let nodes = leaves.iter().flat_map(|&leaf| &cluster[leaf].active_on);
+        let mut unclean = nodes.filter(|&&node| cluster[node].unclean);
+        let mut failed = leaves.iter().filter(|&&l| cluster[l].failed || cluster[l].blocked);
+        let node = unclean.find_map(|&node| self.of_node(node));
+        node.or_else(|| failed.find_map(|&leaf| self.failure(leaf)))
+    }
+
+    /// What forbids a node to a leaf, or to what it is in.
+    fn bans(&self, leaf: RscIx) -> Vec<(NodeIx, Step)> {
+        let (cluster, plan) = (&*self.it.cluster, &self.it.schedule.plan);
+        let owners = std::iter::successors(Some(leaf), |&rsc| cluster[rsc].parent);
+        let steps = owners.flat_map(|rsc| plan[rsc].allowed.contributions());
+        steps.filter(|step| step.score.is_forbidden()).map(|step| (step.node, step.cause)).collect()
+    }
+
+    fn banning_failure(&self, leaf: RscIx) -> Option<usize> {
+        let mut steps = self.bans(leaf).into_iter().map(|(_, step)| step);
+        let is_banned = steps.any(|step| matches!(step, Step::Failure | Step::FailureThreshold));
+        self.failure(leaf).filter(|_| is_banned)
+    }
+
+    /// Why a leaf gets no node, or cannot start on the one it has got.
+    fn behind_stop(&self, leaf: RscIx) -> Option<usize> {
+        let (cluster, plan) = (&*self.it.cluster, &self.it.schedule.plan);
+        let bans = self.bans(leaf);
+        let primary = || {
+            let others = bans.iter().filter_map(|(_, step)| match step {
+                Step::Colocation(_, other) => Some(*other),
+                _ => None,
+            });
+            others.flat_map(|other| cluster.leaves(other)).find_map(|other| {
+                let name = printable_id(&cluster[other]);
+                self.find(&[Code::ResourceStopped, Code::ResourceBlocked], Some(name))
+            })
+        };
+        let explained = || {
+            let report = explain::resource(plan, leaf);
+            let ends = [report.held.last(), report.because.last()].into_iter().flatten();
+            ends.filter_map(|end| end.origin.as_ref()).find_map(|origin| self.at_origin(origin))
+        };
+        // A node that it could use if that were online.
+        let missed = || {
+            let is_usable = |node: &NodeIx| {
+                let mut steps = bans.iter().filter(|(on, _)| on == node).map(|(_, step)| step);
+                plan[leaf].assigned.is_none()
+                    && plan[leaf].allowed.get(*node).is_some()
+                    && steps.all(|step| matches!(step, Step::NodeUnavailable | Step::NodeScore))
+            };
+            cluster.node_order.iter().copied().filter(is_usable).find_map(|node| self.of_node(node))
+        };
+        self.banning_failure(leaf).or_else(primary).or_else(explained).or_else(missed)
+    }
+
+    fn at_origin(&self, origin: &Origin) -> Option<usize> {
+        let cluster = &*self.it.cluster;
+        match origin {
+            Origin::Node { node } => self.find(&MEMBERSHIP, Some(node)),
+            Origin::Option { name: name::QUORUM_POLICY } => self.find(&[Code::NoQuorum], None),
+            Origin::Option { name: name::FENCING } => self.find(&[Code::NoFenceDevice], None),
+            Origin::Operation { id, node } => {
+                let (_, op) = failed_operations(cluster)
+                    .find(|(history, op)| op.id == *id && cluster[history.node].name == *node)?;
+                self.find(&[Code::OperationFailed], Some(failed_resource(op)))
+            }
+            Origin::Option { .. } | Origin::Cib { .. } | Origin::Rule { .. } => None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crm_core::cib::parse;
+
+    use super::super::Assessment;
+
+    /// `PROBLEM < CAUSE` for each consequence. n1 is a member that has run these operations, n2 is in the given state.
+    fn links(quorum: u8, n2: &str, configuration: &str, on_n1: &str) -> Vec<String> {
+        let cib = format!(
+            "<cib validate-with='pacemaker-3.9' have-quorum='{quorum}' dc-uuid='1'><configuration><crm_config/><nodes>\
+             <node id='1' uname='n1'/><node id='2' uname='n2'/></nodes>{configuration}</configuration><status>\
+             <node_state id='1' uname='n1' in_ccm='true' crmd='online' join='member' expected='member'>{}</node_state>\
+             <node_state id='2' uname='n2' in_ccm='false' crmd='offline' join='down' {n2}</node_state></status></cib>",
+            history(on_n1)
+        );
+        let cib = cib
+            .replace(
+                "<resources>",
+                "<resources><primitive id='power' class='stonith' type='fence_x'/>",
+            )
+            .replace('@', "class='ocf' provider='x' type='y'");
+        let all = Assessment::new(&parse(&cib).unwrap(), None, 10).problems;
+        let links = all.iter().filter(|p| p.subject.as_deref() != Some("power")).filter_map(|p| {
+            let cause = p.cause.as_ref()?;
+            let subject = cause.subject.as_deref().unwrap_or("-");
+            Some(format!("{} < {} {subject}", p.subject.as_deref()?, cause.code))
+        });
+        links.collect()
+    }
+
+    /// Of words such as `db=1`: a start with this exit code.
+    fn history(starts: &str) -> String {
+        let one = |(id, rc): (&str, &str)| {
+            format!(
+                "<lrm_resource id='{id}' @><lrm_rsc_op id='{id}_last_0' operation='start' operation_key='{id}_start_0' \
+                 call-id='9' rc-code='{rc}' op-status='0' interval='0' transition-key='1:1:0:x'/></lrm_resource>"
+            )
+        };
+        let all: String = starts.split(' ').filter_map(|w| w.split_once('=')).map(one).collect();
+        format!("<lrm id='l'><lrm_resources>{all}</lrm_resources></lrm>")
+    }
+
+    const DOWN: &str = "expected='down'>";
+    const GROUP: &str =
+        "<resources><group id='g'><primitive id='a' @/><primitive id='b' @/></group></resources>";
+
+    #[test]
+    fn what_ran_on_a_lost_node_is_its_consequence() {
+        let lost = format!("expected='member'>{}", history("a=0 b=0"));
+        assert_eq!(links(1, &lost, GROUP, ""), ["a < node-unclean n2", "b < node-unclean n2"]);
+    }
+
+    #[test]
+    fn a_failed_start_is_the_cause_for_the_whole_group() {
+        let all = links(1, DOWN, GROUP, "a=6");
+        assert_eq!(all, ["a < operation-failed a", "b < operation-failed a"]);
+    }
+
+    #[test]
+    fn the_loss_of_quorum_is_a_cause() {
+        assert_eq!(links(0, DOWN, GROUP, ""), ["a < no-quorum -", "b < no-quorum -"]);
+    }
+
+    #[test]
+    fn an_offline_node_is_the_cause_only_if_the_resource_could_run_there() {
+        let ban = |rsc: &str, node: &str| {
+            format!("<rsc_location id='{rsc}{node}' rsc='{rsc}' node='{node}' score='-INFINITY'/>")
+        };
+        let configuration = format!(
+            "<resources><primitive id='a' @/><primitive id='b' @/></resources><constraints>{}</constraints>",
+            [ban("a", "n1"), ban("b", "n1"), ban("b", "n2")].concat()
+        );
+        assert_eq!(links(1, DOWN, &configuration, ""), ["a < node-offline n2"]);
+    }
+}

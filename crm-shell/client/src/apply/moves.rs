@@ -59,7 +59,10 @@ impl Client<'_> {
                 leftovers(now, &family, Some(node)).into_iter().filter(|name| is_ban(name)),
             );
             now.delete(&stale)?;
-            now.put_constraint(constraint(&id, node, false, role, lifetime.map(Lifetime::end)));
+            // The roles within a bundle are placed on its own nodes, not on their hosts.
+            let places = promoted.then(|| Places::of(cib));
+            let target = places.as_ref().and_then(|it| it.bundle_node(&id, node)).unwrap_or(node);
+            now.put_constraint(constraint(&id, target, false, role, lifetime.map(Lifetime::end)));
             let arrives = !is_live || {
                 let snapshot = Snapshot::new(cib.clone());
                 let predictor = Predictor::new(this.access, &snapshot)?;

@@ -74,6 +74,12 @@ pub(crate) fn is_promotable(configuration: &Configuration, id: &str) -> bool {
         Some(Kind::Clone) => {
             configuration.value(id, "meta_attributes", "promotable").and_then(boolean) == Some(true)
         }
+        Some(Kind::Bundle) => configuration.find_resource(id).is_some_and(|bundle| {
+            let parts = || bundle.element.children();
+            let most = parts().find_map(|part| part.attr("promoted-max").or(part.attr("masters")));
+            parts().any(is_member)
+                && most.and_then(|n| n.parse::<u32>().ok()).is_some_and(|n| n > 0)
+        }),
         _ => false,
     }
 }

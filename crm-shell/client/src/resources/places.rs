@@ -3,7 +3,7 @@
 
 use crm_core::cib::Element;
 use crm_core::rules::Moment;
-use crm_core::scheduler::model::{Cluster, Role, RscIx, View as _};
+use crm_core::scheduler::model::{Cluster, Role, RscIx, Variant, View as _};
 use crm_core::scheduler::{self, Input};
 
 use crate::predict::now;
@@ -33,7 +33,9 @@ impl Places {
         let named = |r: &RscIx| *cluster[*r].id == *id || *cluster[*r].xml_id == *id;
         let mut places: Vec<Running> = Vec::new();
         for leaf in cluster.all_resources().filter(named).flat_map(|r| cluster.leaves(r)) {
-            let promoted = cluster[leaf].role == Role::Promoted;
+            // The container of a replica stands for the resource in it.
+            let is_promoted = |rsc: RscIx| cluster[rsc].role == Role::Promoted;
+            let promoted = is_promoted(leaf) || inside(cluster, leaf).is_some_and(is_promoted);
             for node in &cluster[leaf].active_on {
                 let node = cluster[*node].name.to_string();
                 match places.iter_mut().find(|place| place.node == node) {
@@ -45,10 +47,28 @@ impl Places {
         places
     }
 
+    /// The node inside the container that a bundle has on a host.
+    pub fn bundle_node(&self, id: &str, host: &str) -> Option<&str> {
+        let cluster = &self.0;
+        let Variant::Bundle(bundle) = &cluster[cluster.resource(id)?].variant else { return None };
+        let host = cluster.node_named(host)?;
+        let here =
+            bundle.replicas.iter().find(|it| cluster[it.container].active_on.contains(&host));
+        Some(&cluster[here?.node?].name)
+    }
+
     /// Whether any of it runs anywhere.
     pub fn is_running(&self, id: &str) -> bool {
         !self.running(id).is_empty()
     }
+}
+
+/// The resource in the container of a bundle's replica.
+fn inside(cluster: &Cluster, container: RscIx) -> Option<RscIx> {
+    let Variant::Bundle(bundle) = &cluster[cluster.bundle_of(container)?].variant else {
+        return None;
+    };
+    bundle.replicas.iter().find(|replica| replica.container == container)?.child
 }
 
 #[cfg(test)]

@@ -1,0 +1,162 @@
+//! Whether every node could be fenced. The members query their fence devices, and nothing is switched.
+
+use std::collections::BTreeMap;
+
+use crm_api::proto::FileCopy;
+use crm_api::topic::Topic;
+use crm_lrm::Survey;
+use crm_lrm::fencing::Surveys;
+use serde::Serialize;
+
+use crate::access::{Access, Result};
+
+/// What each node has heard from the devices that it may run.
+type Answers = BTreeMap<String, Surveys>;
+
+/// How a node could be fenced.
+#[derive(Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Verdict {
+    /// The target.
+    pub node: String,
+    /// Each way to do it: the devices that have to work together, and from where each works.
+    #[serde(rename = "by")]
+    pub ways: Vec<String>,
+    /// Why other ways do not work.
+    pub troubles: Vec<String>,
+}
+
+/// The result of a test.
+#[derive(Debug)]
+pub struct FenceTest {
+    /// One for each target.
+    pub verdicts: Vec<Verdict>,
+    /// The members that have not queried their devices, each with the reason.
+    pub silent: Vec<(String, String)>,
+    /// The devices that do not name their nodes, and are asked for them.
+    pub nameless: Vec<String>,
+}
+
+impl FenceTest {
+    /// Tests the fencing of these nodes.
+    ///
+    /// # Errors
+    /// The daemon cannot be asked, or refuses.
+    pub fn run(access: &mut dyn Access, nodes: &[String]) -> Result<FenceTest> {
+        let (answers, silent) = read(access.read_file(&Topic::FenceDevices.query())?);
+        let verdicts = nodes.iter().map(|node| judge(&answers, node)).collect();
+        Ok(FenceTest { verdicts, silent, nameless: nameless(&answers) })
+    }
+}
+
+/// What was heard, and who has said nothing of it.
+fn read(copies: Vec<FileCopy>) -> (Answers, Vec<(String, String)>) {
+    let (mut answers, mut silent) = (Answers::new(), Vec::new());
+    for copy in copies {
+        match serde_json::from_slice(&copy.content) {
+            Ok(surveys) if copy.trouble.is_empty() => _ = answers.insert(copy.node, surveys),
+            _ => silent.push((copy.node, copy.trouble)),
+        }
+    }
+    (answers, silent)
+}
+
+/// Devices that have to be asked which nodes they have.
+fn nameless(answers: &Answers) -> Vec<String> {
+    let surveys = answers.values().flat_map(|heard| &heard.devices);
+    let mut devices: Vec<String> =
+        surveys.filter(|survey| survey.is_asked).map(|survey| survey.device.clone()).collect();
+    devices.sort();
+    devices.dedup();
+    devices
+}
+
+/// Who could switch a node off: all devices of one of its levels together, or without levels any device.
+/// None of them helps if only the node itself can ask it.
+fn judge(answers: &Answers, node: &str) -> Verdict {
+    let others = || {
+        let others = answers.iter().filter(|(from, _)| *from != node);
+        others.flat_map(|(from, heard)| heard.devices.iter().map(move |survey| (from, survey)))
+    };
+    // All nodes have the same configuration.
+    let known = answers.values().find_map(|heard| heard.levels.get(node));
+    let mut levels = known.cloned().unwrap_or_default();
+    if levels.is_empty() {
+        let mut ids: Vec<&String> = others().map(|(_, survey)| &survey.device).collect();
+        ids.sort();
+        ids.dedup();
+        levels = ids.into_iter().map(|id| vec![id.clone()]).collect();
+    }
+    let mut verdict = Verdict { node: node.into(), ..Verdict::default() };
+    for level in levels {
+        let mut way = Vec::new();
+        for device in &level {
+            let asked: Vec<(&String, &Survey)> =
+                others().filter(|(_, survey)| survey.device == *device).collect();
+            let able =
+                asked.iter().filter(|(_, survey)| survey.hosts.iter().any(|host| host == node));
+            let able: Vec<&str> = able.map(|(from, _)| from.as_str()).collect();
+            if !able.is_empty() {
+                way.push(format!("{device} (from {})", able.join(", ")));
+            }
+            let about = |doubt: &&String| doubt.split(':').next() == Some(node);
+            for (from, survey) in asked {
+                let trouble = Some(&survey.trouble).filter(|trouble| !trouble.is_empty());
+                let doubts = survey.doubts.iter().filter(about);
+                for why in trouble.into_iter().chain(doubts) {
+                    verdict.troubles.push(format!("{device} from {from}: {why}"));
+                }
+            }
+        }
+        if way.len() == level.len() {
+            verdict.ways.push(way.join(" with "));
+        }
+    }
+    if answers.values().any(|heard| heard.watchdog) {
+        verdict.ways.push("its own watchdog".into());
+    }
+    verdict
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A device with the nodes that it knows, or why it cannot be used.
+    fn survey(device: &str, hosts: &[&str], trouble: &str) -> Survey {
+        let hosts = hosts.iter().map(ToString::to_string).collect();
+        Survey { device: device.into(), hosts, trouble: trouble.into(), ..Survey::default() }
+    }
+
+    fn heard(devices: Vec<Survey>, levels: &[&[&str]]) -> Surveys {
+        let level = |devices: &&[&str]| devices.iter().map(ToString::to_string).collect();
+        let levels = [("n2".into(), levels.iter().map(level).collect())].into();
+        Surveys { devices, levels, watchdog: false }
+    }
+
+    #[test]
+    fn a_node_needs_somebody_else_who_can_switch_it_off() {
+        let devices = vec![survey("a", &["n1", "n2"], ""), survey("b", &["n1"], "")];
+        let answers: Answers = [
+            ("n1".into(), heard(devices, &[])),
+            ("n2".into(), heard(vec![survey("a", &[], "login denied")], &[])),
+        ]
+        .into();
+        let verdict = judge(&answers, "n2");
+        assert_eq!((verdict.ways, verdict.troubles.len()), (vec!["a (from n1)".into()], 0));
+        // What n1 could do to itself is worth nothing.
+        let verdict = judge(&answers, "n1");
+        assert_eq!(verdict.ways, [""; 0]);
+        assert_eq!(verdict.troubles, ["a from n2: login denied"]);
+    }
+
+    #[test]
+    fn the_devices_of_a_level_are_needed_together() {
+        let ways = |b: &[&str]| {
+            let devices =
+                vec![survey("a", &["n2"], ""), survey("b", b, ""), survey("d", &["n2"], "")];
+            judge(&[("n1".into(), heard(devices, &[&["a", "b"], &["c"]]))].into(), "n2").ways
+        };
+        assert_eq!(ways(&["n2"]), ["a (from n1) with b (from n1)"]);
+        assert_eq!(ways(&[]), [""; 0]);
+    }
+}

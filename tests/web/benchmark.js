@@ -25,7 +25,7 @@ for (let round = 0; round < ROUNDS; round++) {
   const [server, page] = await Promise.all([serve(["web", "--listen", "127.0.0.1:0"], env), newPage(browser)]);
   start = performance.now();
   await page.goto(server.url, { waitUntil: "commit" });
-  await page.waitForFunction((n) => document.querySelectorAll(".card.node").length >= n, nodes);
+  await page.waitForFunction((n) => document.querySelectorAll(".card.node, .matrix thead a").length >= n, nodes);
   overview.push(performance.now() - start);
   await page.context().close();
   server.child.kill();

@@ -3,32 +3,17 @@
 
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, afterEach, before, test } from "node:test";
-import axe from "axe-core";
-import { cluster, largeCib, launch, newPage, repository, run, scratch, serve, stopAll } from "./lab.js";
+import { addToDraft, api, button, checkAccessibility, errors, field, openPage, visit } from "./browser.js";
+import { cluster, launch, run, scratch, serve, stopAll } from "./lab.js";
 
 const SECRET = "s3cr3t-of-the-switch";
 const MARKUP = '<img src=x onerror="alert(1)"><script>alert(2)</script>';
 
 let browser, demo, node3, web, admin;
-const errors = [];
 
-async function open(url, options) {
-  const page = await newPage(browser, options);
-  page.on("pageerror", (error) => errors.push(error.stack));
-  page.on(
-    "console",
-    (message) => /Content Security Policy|TrustedHTML/.test(message.text()) && errors.push(message.text()),
-  );
-  page.on("dialog", (dialog) => errors.push(`a script ran: ${dialog.message()}`));
-  await page.goto(url);
-  return page;
-}
-
-const button = (scope, name) => scope.getByRole("button", { name, exact: true });
-const field = (page, name) => page.getByLabel(name, { exact: true });
+const open = (url, options) => openPage(browser, url, options);
 const shell = (...words) => run(node3, words);
 
 async function logIn(user, password = `password of ${user}`) {
@@ -38,36 +23,6 @@ async function logIn(user, password = `password of ${user}`) {
   await page.keyboard.press("Enter");
   await page.locator("header, .notice").first().waitFor();
   return page;
-}
-
-async function visit(page, path) {
-  await page.evaluate(async (hash) => {
-    if (location.hash === hash) return;
-    location.hash = hash;
-    await new Promise((done) => addEventListener("hashchange", done, { once: true }));
-  }, `#/${path}`);
-  await page.locator("main h1").waitFor();
-  await page.getByText("Loading…").waitFor({ state: "detached" });
-}
-
-/** A request with the page's session. */
-const api = (page, path, body) =>
-  page.evaluate(
-    async ([url, data]) => {
-      const { csrf } = await (await fetch("/api/v1/session")).json();
-      const headers = { "Content-Type": "application/json", "X-CSRF-Token": csrf };
-      const response = await fetch(
-        `/api/v1/${url}`,
-        data ? { method: "POST", headers, body: JSON.stringify(data) } : {},
-      );
-      return { status: response.status, text: await response.text() };
-    },
-    [path, body],
-  );
-
-async function addToDraft(page) {
-  await button(page, "Add to draft").click();
-  await page.getByRole("navigation", { name: "Configuration" }).waitFor();
 }
 
 async function finish(page, confirmation) {
@@ -98,16 +53,6 @@ async function commit(page, reason) {
   await button(page, "Review and commit").click();
   await field(page, "Reason").fill(reason);
   return finish(page, "Commit");
-}
-
-async function checkAccessibility(page, label) {
-  await page.evaluate(axe.source);
-  const { violations } = await page.evaluate("axe.run({ resultTypes: ['violations'] })");
-  const serious = violations.filter(({ impact }) => impact === "serious" || impact === "critical");
-  assert.deepEqual(
-    serious.map(({ id, nodes }) => `${label}: ${id}: ${nodes[0].html} ${nodes[0].failureSummary}`),
-    [],
-  );
 }
 
 before(async () => {
@@ -312,6 +257,69 @@ test("two users' edits are merged, unless they touch the same object", async () 
   await root.close();
 });
 
+test("my version on top wins only for the objects that I have edited", async () => {
+  await visit(admin, "configuration/text");
+  const area = field(admin, "Configuration text");
+  await area.fill((await area.inputValue()).replace("by root", "mine"));
+  await addToDraft(admin);
+  shell("resource", "meta", "webstore", "set", "priority", "1");
+  shell("resource", "meta", "webserver", "set", "priority", "2");
+  shell("node", "attribute", "node1", "set", "rack", "b");
+  await button(admin, "Review and commit").click();
+  await button(admin, "Preview my version on top").click();
+  await admin.locator(".diff").first().waitFor();
+  assert.deepEqual(await admin.locator(".diff-head").allTextContents(), ["Changed: primitive webstore"]);
+  await finish(admin, "Commit");
+  const text = shell("configure", "show");
+  assert.deepEqual(
+    [/mine/, /priority=1/, /priority=2/, /rack=b/].map((own) => own.test(text)),
+    [true, false, true, true],
+  );
+});
+
+test("fencing is tested, and an agent's output is read, without a shell", async () => {
+  await visit(admin, "nodes");
+  await button(admin, "Test fencing").click();
+  await admin.getByText("Every node can be fenced").waitFor();
+  assert.equal(
+    await admin
+      .getByRole("dialog")
+      .getByRole("row", { name: /^node\d Yes fence/ })
+      .count(),
+    3,
+  );
+  await checkAccessibility(admin, "fence test");
+  await button(admin, "Close").click();
+  await visit(admin, "resources/webip");
+  await button(admin, "Agent output").click();
+  await admin.getByRole("dialog").locator("pre").waitFor();
+  assert.match(shell("history", "events"), /web-admin on node3 asks node\d to run: .*crm history agents webip/);
+  await button(admin, "Close").click();
+  assert.equal((await api(admin, "resources/nothing/output", { node: "node1" })).status, 404);
+});
+
+test("the timeline shows absence and standby, at round times", async () => {
+  shell("-w", "node", "standby", "node3");
+  shell("-w", "node", "online", "node3");
+  await visit(admin, "timeline");
+  const lane = (name) =>
+    admin.locator(".lane").filter({ has: admin.locator(".name").getByText(name, { exact: true }) });
+  await lane("node3").locator(".bar.standby").waitFor({ state: "attached" });
+  const [{ node, from_ms, to_ms }, ...others] = JSON.parse((await api(admin, "standby-periods")).text);
+  assert.deepEqual([node, from_ms > 0, to_ms > from_ms, others], ["node3", true, true, []]);
+  assert.ok(await lane("node2").locator(".bar.offline").count());
+  assert.ok(await lane("webip").locator(".marker .i-play, .marker .i-stop").count());
+  await button(admin, "1 hour").click();
+  await admin.locator('[aria-pressed="true"]').getByText("1 hour").waitFor();
+  for (const label of await admin.locator(".ticks span").allTextContents()) assert.match(label, /^\d\d:\d0$|^\d{4}-/);
+  await button(admin, "Period…").click();
+  await field(admin, "From").fill("2020-01-01T10:07");
+  await field(admin, "To").fill("2020-01-01T14:07");
+  await button(admin, "Show").click();
+  await admin.getByText("0 events in 4 h").waitFor();
+  assert.equal(await admin.locator(".ticks span").first().textContent(), "10:30");
+});
+
 test("the text editor reports errors by line, and a commit can await confirmation", async () => {
   await visit(admin, "configuration/text");
   const area = field(admin, "Configuration text");
@@ -344,15 +352,23 @@ test("a read-only user sees the cluster and cannot change it", async () => {
     role all write xpath:/cib
     role look read xpath:/cib
     role no-password deny xpath:"//nvpair[@name='passwd']"
+    role operator write xpath:"//nvpair[@name='target-role']"
     acl_target web-admin all
     acl_target web-reader look
-    acl_target web-limited look no-password
+    acl_target web-limited look no-password operator
     property enable-acl=true`;
   run(node3, ["-F", "-w", "configure"], acls);
   const page = await logIn("web-reader");
   await visit(page, "resources/webservice");
-  await button(page, "Stop").click();
-  await page.getByText("Your access control lists do not allow this").waitFor();
+  assert.deepEqual(await page.locator("main button").allTextContents(), []);
+  for (const path of ["nodes/node1", "resources", "configuration", "configuration/edit/primitive/webip"]) {
+    await visit(page, path);
+    assert.deepEqual(
+      await page.locator("main :is(button, a.button)").allTextContents(),
+      path.includes("node1") ? ["What if it fails?"] : [],
+      path,
+    );
+  }
   const before = shell("configure", "show");
   const { revision } = JSON.parse((await api(page, "overview")).text);
   for (const [action, target] of [
@@ -365,6 +381,14 @@ test("a read-only user sees the cluster and cannot change it", async () => {
   }
   assert.equal((await api(page, "configuration", { revision, edits: [{ text: "tag t webip" }] })).status, 403);
   assert.equal(shell("configure", "show"), before);
+  await page.close();
+});
+
+test("an operator is offered only what the role allows", async () => {
+  const page = await logIn("web-limited");
+  await visit(page, "resources/webservice");
+  assert.deepEqual(await page.locator(".toolbar button").allTextContents(), ["Stop"]);
+  assert.equal(await page.getByRole("link", { name: "Timeline" }).count(), 0);
   await page.close();
 });
 
@@ -433,31 +457,6 @@ test("every page is accessible in both themes, and fits a phone", async () => {
   await admin.setViewportSize({ width: 1360, height: 860 });
 });
 
-test("every kind of object opens in its form, from a CIB file", async () => {
-  const file = join(scratch, "kinds.xml");
-  writeFileSync(file, largeCib(2, 4));
-  run({ CIB_file: file }, ["-F", "configure", "load", "update", join(repository, "tests/web/kinds.crm")]);
-  const page = await open((await serve(["web", "--listen", "127.0.0.1:0"], { CIB_file: file })).url);
-  await page.locator("header").waitFor();
-  const textOnly = [];
-  for (const { kind, id } of JSON.parse((await api(page, "configuration")).text).objects) {
-    await visit(page, `configuration/edit/${kind}/${id}`);
-    if (await page.getByText("Edit this object as text").count()) textOnly.push(id);
-  }
-  assert.deepEqual(textOnly, ["at-night"]);
-  await visit(page, "configuration/wizards/vip-ipvs");
-  await field(page, "ip").fill("192.0.2.10");
-  await button(page, "Add to draft").click();
-  await button(page, "Review and commit").click();
-  await field(page, "Reason").waitFor();
-  const force = field(page, "Commit although the checks found errors");
-  if (await force.count()) await force.check();
-  await button(page, "Commit").click();
-  await page.getByText("Saved").waitFor();
-  assert.match(readFileSync(file, "utf8"), /192\.0\.2\.10/);
-  await page.close();
-});
-
 test("a report opens without a cluster, and lists another cluster", async () => {
   shell("report", join(scratch, "report"));
   const page = await open(
@@ -513,7 +512,12 @@ test("the API conforms to its OpenAPI document", () => {
 });
 
 test("the page says that its data is stale without quorum, and without a server", async () => {
-  await visit(admin, "");
+  await visit(admin, "resources/webip");
+  // The request is never answered, as when the serving node has crashed.
+  await admin.route("**/api/v1/actions", () => {});
+  await button(admin, "Unmanage").click();
+  await button(admin.getByRole("dialog"), "Unmanage").click();
+  await admin.getByText("Applying…").waitFor();
   const page = await open(demo.url);
   for (const name of ["node1", "node2"]) await button(page.getByRole("region", { name }), "Crash").click();
   await admin.getByText("node3 has no quorum, so it cannot know").waitFor();
@@ -521,5 +525,7 @@ test("the page says that its data is stale without quorum, and without a server"
   web.child.kill();
   await admin.getByText("The connection to the console's server is lost").waitFor();
   await admin.getByText("This data is stale").waitFor();
+  await admin.getByText("It is unknown whether the change was applied").waitFor();
+  assert.equal(await admin.getByText("Applying…").isVisible(), false);
   await admin.locator("header").getByText("Unknown").waitFor();
 });

@@ -1,9 +1,11 @@
 // The dialog that every action goes through: options, preview, confirmation, progress.
 
-import { ApiError, post, session } from "./api.js";
+import { ApiError, post } from "./api.js";
 import { div, h, show } from "./dom.js";
+import { presences } from "./instances.js";
 import { isReachable, live } from "./live.js";
 import { follow, holdBack, obstacle, outlookView, watchPreview } from "./preview.js";
+import { mayPerform } from "./rights.js";
 import { button, code, dialog, diff, failure, icon, loading, messages } from "./widgets.js";
 
 /** @type {Record<ActionName, string>} */
@@ -49,24 +51,48 @@ const RISKS = {
 /** @type {Partial<Record<ActionName, import("./widgets.js").Icon>>} */
 const SYMBOLS = { start: "play", stop: "stop", restart: "restart", move: "arrow", fence: "bolt", promote: "star" };
 
-/** @param {ActionName} action @param {string} [target] @param {Partial<ActionRequest>} more */
+/** Nothing if the user may not take the action. @param {ActionName} action @param {string} [target] @param {Partial<ActionRequest>} more */
 export function actionButton(action, target, more = {}) {
+  if (!mayPerform(action, target)) return null;
   const symbol = SYMBOLS[action];
-  const props = { class: action.includes("fenc") && "danger", disabled: session.source === "report" || !isReachable() };
+  const props = { class: action.includes("fenc") && "danger", disabled: !isReachable() };
   return button([symbol && icon(symbol), TITLES[action]], () => perform({ action, target, ...more }), props);
 }
 
-/** The choice of node and lifetime for a move or a ban. @param {ActionRequest} request @param {() => void} changed */
-function placeOptions(request, changed) {
-  const { resources = [], nodes = [], inside = {} } = live.overview ?? {};
+/** Moves the promoted role of a clone or bundle to a healthy unpromoted instance. @param {ResourceRow} row */
+export function switchOverButton(row) {
+  const states = presences(row).map(({ state }) => state);
+  if (!row.promotable || !states.includes("promoted") || !states.includes("unpromoted")) return null;
+  if (!mayPerform("move", row.name)) return null;
+  return button([icon("swap"), "Switch over"], () => perform({ action: "move", target: row.name }, true), {
+    disabled: !isReachable(),
+  });
+}
+
+/** The choice of node and lifetime for a move or a ban.
+ * @param {ActionRequest} request @param {boolean} isSwitchover @param {() => void} changed
+ */
+function placeOptions(request, isSwitchover, changed) {
+  const { resources = [], nodes: all = [], inside = {} } = live.overview ?? {};
   const target = request.target ?? "";
-  const places =
-    resources.find((row) => row.name === (inside[target] ?? target))?.places.map((place) => place.node) ?? [];
-  const suggested =
-    request.action === "ban" ? places[0] : nodes.find((node) => node.available && !places.includes(node.name))?.name;
-  request.node ??= suggested ?? nodes[0]?.name;
-  const label = (/** @type {NodeRow} */ n) =>
-    n.name + (places.includes(n.name) ? " (runs here)" : n.available ? "" : ` (${n.state.toLowerCase()})`);
+  const row = resources.find((own) => own.name === (inside[target] ?? target));
+  const active = row ? presences(row) : [];
+  const stateOn = (/** @type {NodeRow} */ n) => active.find((own) => own.node === n.name)?.state;
+  const isBan = request.action === "ban";
+  // A move to a node that has an instance would move the promoted role instead.
+  const nodes = all.filter((n) =>
+    isSwitchover
+      ? stateOn(n) === "unpromoted"
+      : n.remote?.kind !== "bundle" && (isBan || !row?.promotable || !stateOn(n)),
+  );
+  const suggested = isBan
+    ? (nodes.find((n) => stateOn(n) && stateOn(n) !== "promoted") ?? nodes.find(stateOn))
+    : nodes.find((n) => n.available && (isSwitchover || !stateOn(n)));
+  request.node ??= (suggested ?? nodes[0])?.name;
+  const label = (/** @type {NodeRow} */ n) => {
+    const remark = stateOn(n) === "started" ? "runs here" : (stateOn(n) ?? (!n.available && n.state.toLowerCase()));
+    return remark ? `${n.name} (${remark})` : n.name;
+  };
   const node = h(
     "select",
     {},
@@ -90,25 +116,24 @@ function placeOptions(request, changed) {
   return h(
     "div",
     { class: "columns", onchange },
-    h("label", { class: "field" }, request.action === "ban" ? "From node" : "To node", node),
+    h("label", { class: "field" }, isBan ? "From node" : isSwitchover ? "Promote on" : "To node", node),
     h("label", { class: "field" }, "Lifetime", lifetime),
   );
 }
 
 /** @param {ActionRequest} request */
-export function perform(request) {
+export function perform(request, isSwitchover = false) {
   const { action } = request;
+  const title = isSwitchover ? "Switch over" : TITLES[action];
   const subject =
     request.server ??
     (action === "undo" || action === "rollback"
       ? `${action === "undo" ? "" : "to "}revision ${request.target}`
       : request.target);
   const { body, footer, close, signal } = dialog(
-    subject
-      ? `${TITLES[action]}${/maint|ready|clear|standby|fencing|refresh/.test(action) ? ":" : ""} ${subject}`
-      : TITLES[action],
+    subject ? `${title}${/maint|ready|clear|standby|fencing|refresh/.test(action) ? ":" : ""} ${subject}` : title,
   );
-  const options = (action === "move" || action === "ban") && placeOptions(request, () => void preview());
+  const options = (action === "move" || action === "ban") && placeOptions(request, isSwitchover, () => void preview());
   const reason = h("input", { placeholder: "Reason (optional)", "aria-label": "Reason" });
   const result = div("stack");
   let current = new AbortController();
@@ -128,7 +153,7 @@ export function perform(request) {
       if (own.aborted) return;
       const barrier = obstacle(shown);
       const risk = RISKS[action];
-      const confirm = button(TITLES[action], () => apply(shown), {
+      const confirm = button(title, () => apply(shown), {
         class: risk ? "primary danger" : "primary",
         disabled: Boolean(risk || barrier),
       });

@@ -9,6 +9,9 @@ export class ApiError extends Error {
   }
 }
 
+/** A read that takes longer is given up; the server answers or refuses within 30 seconds. */
+const READ_TIMEOUT_MS = 60_000;
+
 /** @type {Session} */
 export const session = { user: "", csrf: null, source: "daemon", version: "", clusters: [] };
 
@@ -21,6 +24,7 @@ export async function request(method, path, body) {
   const response = await fetch(`/api/v1/${path}`, {
     method,
     headers,
+    ...(method === "GET" && { signal: AbortSignal.timeout(READ_TIMEOUT_MS) }),
     ...(body && { body: JSON.stringify(body) }),
   }).catch(() => {
     throw new ApiError(0, { error: "the connection to the console's server is lost", messages: [] });

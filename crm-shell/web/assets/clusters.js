@@ -3,6 +3,7 @@
 import { get, session } from "./api.js";
 import { div, h, span, update } from "./dom.js";
 import { watch } from "./live.js";
+import { incidents } from "./problems.js";
 import { badge, button, count, heading, icon, notice, problemTone } from "./widgets.js";
 
 /** @param {string} url @param {import("./widgets.js").Tone} tone @param {string} state @param {string} name @param {import("./dom.js").Child[]} body */
@@ -17,10 +18,10 @@ const clusterCard = (url, tone, state, name, ...body) =>
 
 /** @param {string} url @param {Summary} summary @param {import("./dom.js").Child} [action] */
 function summaryCard(url, summary, action) {
-  const { troubles } = summary;
+  const troubles = incidents(summary.troubles);
   return clusterCard(
     url,
-    troubles.length ? problemTone(troubles[0]) : "ok",
+    troubles.length ? problemTone(troubles[0].worst) : "ok",
     troubles.length ? count(troubles.length, "problem") : "Healthy",
     summary.cluster || "Cluster",
     div(
@@ -28,7 +29,7 @@ function summaryCard(url, summary, action) {
       div("tile", h("strong", {}, `${summary.nodes_available} of ${summary.nodes}`), span("muted", "nodes")),
       div("tile", h("strong", {}, `${summary.resources_running} of ${summary.resources}`), span("muted", "resources")),
     ),
-    troubles.slice(0, 3).map((problem) => notice(problemTone(problem), problem.text)),
+    troubles.slice(0, 3).map(({ root, worst }) => notice(problemTone(worst), root.text)),
     action,
   );
 }

@@ -8,6 +8,7 @@ import { editorPage } from "./editor.js";
 import { FORMS } from "./forms.js";
 import { coalesced, watch } from "./live.js";
 import { revisionsTab } from "./revisions.js";
+import { may, mayChange, maySeeHistory } from "./rights.js";
 import { badge, button, dialog, failure, heading, icon, loading, path, searchable, table } from "./widgets.js";
 import { wizardsTab } from "./wizards.js";
 
@@ -53,7 +54,7 @@ function objectsTab(root, signal) {
         div(
           "actions",
           kind !== "node" &&
-            session.source !== "report" &&
+            (change?.change === "added" || mayChange("delete", kind, id)) &&
             button("Delete", () => addEdit(revision, { replace: [id] }), { "aria-label": `Delete ${id}` }),
         ),
       ];
@@ -80,8 +81,8 @@ export function configurationPage(root, signal, [tab = "", ...rest]) {
     ["text", "Text", editorPage],
     ["graph", "Constraints", constraintsTab],
   ];
-  if (session.source !== "report") tabs.push(["wizards", "Wizards", wizardsTab]);
-  if (isLive()) tabs.push(["revisions", "Revisions", revisionsTab]);
+  if (may("add")) tabs.push(["wizards", "Wizards", wizardsTab]);
+  if (isLive() && maySeeHistory()) tabs.push(["revisions", "Revisions", revisionsTab]);
   const content = div("stack", loading());
   show(
     root,
@@ -89,8 +90,10 @@ export function configurationPage(root, signal, [tab = "", ...rest]) {
       "Configuration",
       session.source === "report"
         ? "A report cannot be changed."
-        : "Edits collect in a draft. Nothing changes until you commit it.",
-      session.source !== "report" && button([icon("plus"), "Add"], chooseKind, { class: "primary" }),
+        : may("edit")
+          ? "Edits collect in a draft. Nothing changes until you commit it."
+          : "Your access control lists do not let you change it.",
+      may("add") && button([icon("plus"), "Add"], chooseKind, { class: "primary" }),
     ),
     h(
       "nav",

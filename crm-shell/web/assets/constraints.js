@@ -3,58 +3,35 @@
 import { watchConfiguration } from "./configuration.js";
 import { div, h, span, update } from "./dom.js";
 import { graph } from "./graph.js";
-import { count, empty, icon, path, searchable } from "./widgets.js";
+import { relations } from "./relations.js";
+import { button, count, empty, icon, path, searchable } from "./widgets.js";
 
-/** `from` comes first, or is what `to` depends on. @typedef {{ from: string, to: string, kind: string, label: string, id: string }} Relation */
+/** @typedef {import("./relations.js").Relation} Relation */
 
-/** @param {ConfigObject} object @returns {Relation[]} */
-function relations({ kind, id, element }) {
-  const a = element.attributes;
-  const score = (a.score ?? "").replace("INFINITY", "∞");
-  const sets = element.children.filter((child) => child.tag === "resource_set");
-  /** @param {Xml[]} all */
-  const stages = (all) =>
-    all.flatMap((set) => {
-      const ids = set.children.map((reference) => reference.attributes.id);
-      return set.attributes.sequential === "false" ? [ids] : ids.map((own) => [own]);
-    });
-  /** @param {string[][]} chain @param {string} label */
-  const link = (chain, label) =>
-    chain
-      .slice(1)
-      .flatMap((stage, at) => stage.flatMap((to) => chain[at].map((from) => ({ from, to, kind, label, id }))));
-  const resources = sets.length ? stages(sets).flat() : [a.rsc ?? `/${a["rsc-pattern"]}/`];
-  switch (kind) {
-    case "order":
-      return link(
-        sets.length ? stages(sets) : [[a.first], [a.then]],
-        a["first-action"] && a["first-action"] !== "start" ? `${a["first-action"]}, then` : "then",
-      );
-    case "colocation":
-      return link(sets.length ? stages(sets.toReversed()) : [[a["with-rsc"]], [a.rsc]], `with ${score}`);
-    case "location":
-      return link([[a.node ? `node ${a.node}` : `rule ${id}`], resources], score || "rule");
-    case "rsc_ticket":
-      return link([[`ticket ${a.ticket}`], resources], "needs");
-    case "group":
-    case "clone":
-      return link(
-        [
-          [id],
-          ...element.children
-            .filter(({ tag }) => tag === "primitive" || tag === "group")
-            .map((member) => [member.attributes.id]),
-        ],
-        "",
-      );
-    default:
-      return [];
+/** The kinds of relations, each with the kinds of objects that state it. */
+const KINDS = {
+  Order: ["order"],
+  Colocation: ["colocation"],
+  Location: ["location", "rsc_ticket"],
+  Members: ["group", "clone"],
+};
+/** Beyond this many relations, a graph opens with only as many kinds as fit. */
+const LEGIBLE = 30;
+
+/** Splits relations into the parts that have nothing to do with each other, the largest first. @param {Relation[]} all */
+function components(all) {
+  /** @type {Relation[][]} */
+  let parts = [];
+  for (const relation of all) {
+    const ends = [relation.from, relation.to];
+    const touched = parts.filter((part) => part.some(({ from, to }) => ends.includes(from) || ends.includes(to)));
+    parts = [...parts.filter((part) => !touched.includes(part)), [...touched.flat(), relation]];
   }
+  return parts.sort((a, b) => b.length - a.length);
 }
 
 /** @param {Relation[]} shown @param {ConfigObject[]} objects */
-function drawing(shown, objects) {
-  if (!shown.length) return empty("settings", "Nothing to draw", "Constraints, groups and clones appear here.");
+function component(shown, objects) {
   const names = [...new Set(shown.flatMap(({ from, to }) => [from, to]))];
   const boxes = names.map((name) => {
     const [prefix, rest] = name.split(" ");
@@ -77,6 +54,12 @@ function drawing(shown, objects) {
     kind,
     label,
   }));
+  return graph(boxes, edges, 84);
+}
+
+/** @param {Relation[]} shown @param {ConfigObject[]} objects */
+function drawing(shown, objects) {
+  if (!shown.length) return empty("settings", "Nothing to draw", "Constraints, groups and clones appear here.");
   const legend = [
     ["order", "order"],
     ["colocation", "colocation"],
@@ -85,7 +68,10 @@ function drawing(shown, objects) {
   ];
   return div(
     "pad",
-    graph(boxes, edges, 84),
+    div(
+      "components",
+      components(shown).map((part) => component(part, objects)),
+    ),
     div(
       "legend",
       legend.map(([kind, text]) => span("", span(`sample ${kind}`), text)),
@@ -97,14 +83,37 @@ function drawing(shown, objects) {
 /** @type {import("./main.js").Page} */
 export function constraintsTab(root, signal) {
   const view = { filter: "", limit: 80 };
+  /** @type {Map<string, boolean>} */
+  const chosen = new Map();
   watchConfiguration(root, signal, function draw(configuration) {
     const { objects } = configuration;
+    const all = objects.flatMap(relations);
+    let total = 0;
+    const kinds = Object.entries(KINDS).map(([name, of]) => {
+      const own = all.filter((relation) => of.includes(relation.kind));
+      const fits = Boolean(view.filter) || !total || total + own.length <= LEGIBLE;
+      total += own.length;
+      return { name, own, isShown: chosen.get(name) ?? fits };
+    });
+    const toggles = kinds.map(({ name, own, isShown }) =>
+      button(
+        `${name} (${own.length})`,
+        () => {
+          chosen.set(name, !isShown);
+          draw(configuration);
+        },
+        {
+          "aria-pressed": String(isShown),
+        },
+      ),
+    );
     update(
       root,
+      h("div", { class: "switch", role: "group", "aria-label": "Kinds of relations" }, toggles),
       searchable(
         view,
         () => draw(configuration),
-        objects.flatMap(relations),
+        kinds.flatMap(({ own, isShown }) => (isShown ? own : [])),
         (r) => `${r.from} ${r.to} ${r.id}`,
         (shown) => drawing(shown, objects),
       ),

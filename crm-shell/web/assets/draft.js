@@ -2,6 +2,7 @@
 
 import { ApiError, get, isLive, post, session } from "./api.js";
 import { div, h, show, span } from "./dom.js";
+import { fenceTestButton } from "./fence.js";
 import { follow, holdBack, obstacle, outlookView, watchPreview } from "./preview.js";
 import { button, code, count, dialog, diff, failure, icon, loading, messages, notice } from "./widgets.js";
 
@@ -88,6 +89,7 @@ function review() {
   };
   const leave = () => [button("Discard draft", drop, { class: "danger apart" }), button("Keep editing", close)];
 
+  /** An edit names only the objects that it changes, so all others stay as they are now. */
   async function rebase() {
     draft.revision = (await get("configuration")).revision;
     save();
@@ -120,16 +122,26 @@ function review() {
             "The other changes concern other objects, and are kept.",
           ),
         messages(shown.messages),
-        shown.changes.length ? diff(shown.changes) : notice("info", "The draft changes nothing."),
-        shown.outlook && outlookView(shown.outlook),
+        shown.changes.length
+          ? shown.outlook && outlookView(shown.outlook)
+          : notice("info", "The draft changes nothing."),
         draft.notes.map((note) => notice("info", "Manual steps", note)),
+        shown.changes.length > 0 && [
+          h("h3", {}, count(shown.changes.length, "changed object")),
+          ...diff(shown.changes),
+        ],
         shown.command && h("details", {}, h("summary", {}, "Equivalent command"), code(shown.command)),
+      );
+      footer.prepend(
         div(
-          "columns",
+          "terms columns",
           h("label", { class: "field" }, "Reason", reason),
           h("label", { class: "field" }, "Roll back automatically", rollback),
         ),
-        !shown.valid && !isBarred && h("label", { class: "check" }, force, "Commit although the checks found errors"),
+        div(
+          "terms",
+          !shown.valid && !isBarred && h("label", { class: "check" }, force, "Commit although the checks found errors"),
+        ),
       );
       footer.append(submit);
       if (refusal) holdBack(submit);
@@ -142,7 +154,7 @@ function review() {
   }
 
   /** @param {DraftPreview} shown */
-  async function commit({ outlook, valid, forecast }) {
+  async function commit({ outlook, valid, forecast, changes, objects }) {
     current.abort();
     const progress = div("stack");
     const done = button("Close", close);
@@ -162,9 +174,14 @@ function review() {
     );
     show(footer, done);
     done.focus();
-    await follow(progress, signal, outlook, () =>
-      post("configuration", request).then((answer) => (discard(), answer)),
-    ).catch(preview);
+    const isDevice = (/** @type {ConfigObject} */ { id, kind, element }) =>
+      (kind === "fencing_topology" || element.attributes.class === "stonith") && changes.some((own) => own.id === id);
+    await follow(progress, signal, outlook, async () => {
+      const answer = await post("configuration", request);
+      discard();
+      if (objects?.some(isDevice)) footer.prepend(span("", fenceTestButton()));
+      return answer;
+    }).catch(preview);
   }
 
   void preview();

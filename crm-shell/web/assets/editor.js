@@ -1,9 +1,14 @@
 // Edits one object in a form beside its text, or the whole configuration as text. The server keeps the two in step.
 
-import { catalog, session } from "./api.js";
+import { catalog } from "./api.js";
+import { bundleXml } from "./bundles.js";
 import { div, h, show } from "./dom.js";
 import { addEdit, check, drafted } from "./draft.js";
+import { fenceTestButton } from "./fence.js";
 import { FORMS } from "./forms.js";
+import { colocationSentences } from "./relations.js";
+import { may, mayChange } from "./rights.js";
+import { narrowed } from "./statements.js";
 import { badge, button, card, dialog, empty, failure, heading, messages, notice, path } from "./widgets.js";
 
 /** Kinds of which "add" opens the existing object. */
@@ -36,6 +41,12 @@ function rename(revision, { id }) {
   );
   show(footer, button("Cancel", close), button("Add to draft", submit, { class: "primary" }));
   name.select();
+}
+
+/** The words of a form as part of an edit. @param {string[]} words @param {ConfigObject | undefined} object */
+function definition(words, object) {
+  const text = object?.kind === "bundle" && bundleXml(words, object);
+  return text ? { text } : { words };
 }
 
 /** A text area with line numbers. @param {string} text */
@@ -71,11 +82,16 @@ export async function editorPage(root, signal, [kind, id]) {
   const form = FORMS[object?.element.attributes.class === "stonith" && kind === "primitive" ? "stonith" : kind];
   const { area, mark, view } = textEditor(edited.map((own) => own.text).join("\n"));
   const [formView, state, diagnostics] = [div("pad"), h("div", { role: "status" }), div("stack tight")];
+  const meaning = div("");
+  const isWritable = object ? mayChange("edit", object.kind, object.id) : may(kind ? "add" : "edit");
+  area.readOnly = !isWritable;
   const save = button("Add to draft", submit, { class: "primary", disabled: true });
   /** @type {EditRequest} */
   let edit = { replace, text: area.value };
   /** @type {() => string[]} */
   let words = Array;
+  /** The object that the form was built from. */
+  let source = object;
   let [latest, timer] = [0, 0];
 
   /** The objects that an edit defines. @param {DraftPreview} result */
@@ -83,6 +99,12 @@ export async function editorPage(root, signal, [kind, id]) {
     result.objects?.filter(
       (own) => (own.kind === object?.kind && own.id === object.id) || !objects.some((old) => old.id === own.id),
     ) ?? [];
+
+  /** States a colocation in words, since the order of its resources is easily misread. @param {ConfigObject | undefined} shown */
+  function explain(shown) {
+    const sentences = shown?.kind === "colocation" ? colocationSentences(shown) : [];
+    show(meaning, sentences.length > 0 && notice("info", "This means", sentences.slice(0, 30).join("\n")));
+  }
 
   /** Shows the form, unless it would lose part of the object. @param {ConfigObject | undefined} shown */
   async function buildForm(shown) {
@@ -96,9 +118,10 @@ export async function editorPage(root, signal, [kind, id]) {
       names,
     });
     const built = () => [form.keyword ?? kind, ...field.words()];
-    const again = shown && defined(await check(revision, edit, { replace: [shown.id], words: built() }))[0];
+    const again =
+      shown && defined(await check(revision, edit, { replace: [shown.id], ...definition(built(), shown) }))[0];
     if (own !== latest) return;
-    words = built;
+    [words, source] = [built, shown];
     show(
       formView,
       !shown || (again && isSame(again.element, shown.element))
@@ -109,6 +132,9 @@ export async function editorPage(root, signal, [kind, id]) {
     // Another name would define another object, and delete this one.
     const name = formView.querySelector("input");
     if (name && name.value === object?.id) name.readOnly = true;
+    if (isWritable) return;
+    formView.querySelectorAll("button").forEach((control) => control.remove());
+    formView.querySelectorAll("input, select").forEach((control) => control.setAttribute("disabled", ""));
   }
 
   /** @param {boolean} isForm */
@@ -126,17 +152,29 @@ export async function editorPage(root, signal, [kind, id]) {
       // For a form, positions refer to a text that the user does not see.
       const said = result.messages.map((m) => (isForm ? { ...m, line: null } : m));
       mark(said);
-      show(diagnostics, messages(said));
+      // What a form still needs, though the cluster would accept the object without it.
+      const missing = [...formView.querySelectorAll("input")].map((own) => own.validationMessage);
+      const needs = isForm ? missing.filter(Boolean) : [];
+      show(
+        diagnostics,
+        needs.map((text) => notice("info", text)),
+        messages(said),
+      );
+      explain(kind ? made[0] : undefined);
       show(
         state,
-        result.valid
-          ? badge("ok", "Valid")
-          : badge(
-              result.objects ? "warn" : "bad",
-              result.objects ? "The checks found errors" : "Incomplete or invalid",
-            ),
+        needs.length
+          ? badge("warn", "Incomplete")
+          : result.valid
+            ? badge("ok", "Valid")
+            : badge(
+                result.objects ? "warn" : "bad",
+                result.objects ? "The checks found errors" : "Incomplete or invalid",
+              ),
       );
-      save.disabled = !result.objects || session.source === "report";
+      // An edit that changes nothing could only conflict with those of others.
+      const isIdle = !isForm && !edit.replace?.length && !edit.text?.trim();
+      save.disabled = !result.objects || needs.length > 0 || isIdle;
       if (!isForm && made.length === 1 && made[0].kind === (form?.keyword ?? kind)) await buildForm(made[0]);
     } catch (error) {
       if (own !== latest) return;
@@ -147,7 +185,7 @@ export async function editorPage(root, signal, [kind, id]) {
 
   /** @param {boolean} isForm */
   function changed(isForm) {
-    edit = isForm ? { replace, words: words() } : { replace, text: area.value };
+    edit = isForm ? { replace, ...definition(words(), source) } : narrowed(edited, area.value);
     latest += 1;
     unsaved.exists = true;
     save.disabled = true;
@@ -166,26 +204,36 @@ export async function editorPage(root, signal, [kind, id]) {
   formView.addEventListener("input", () => changed(true));
   area.addEventListener("input", () => changed(false));
   await buildForm(object);
+  explain(object);
   const text = div(
     "stack sticky",
     card("Text", view, state),
+    meaning,
     diagnostics,
-    div(
-      "actions",
-      h("a", { class: "button", href: path("configuration"), onclick: () => void (unsaved.exists = false) }, "Cancel"),
-      save,
-    ),
+    isWritable &&
+      div(
+        "actions",
+        h(
+          "a",
+          { class: "button", href: path("configuration"), onclick: () => void (unsaved.exists = false) },
+          "Cancel",
+        ),
+        save,
+      ),
   );
   if (!kind) return show(root, text);
   show(
     root,
     heading(
-      object ? `Edit ${object.id}` : `New ${form?.title.replace(/^[A-Z][a-z]/, (start) => start.toLowerCase())}`,
+      object
+        ? `${isWritable ? "Edit " : ""}${object.id}`
+        : `New ${form?.title.replace(/^[A-Z][a-z]/, (start) => start.toLowerCase())}`,
       form ? `${form.about}.` : kind,
+      object && form === FORMS.stonith && fenceTestButton(),
       object &&
         kind !== "node" &&
         !SINGLE.includes(kind) &&
-        session.source !== "report" &&
+        mayChange("delete", kind, object.id) &&
         button("Rename", () => rename(revision, object)),
     ),
     form ? div("split", card("Form", formView), text) : text,

@@ -117,21 +117,28 @@ export function repeated(noun, items, make) {
 }
 
 /** Name and value pairs: a field for each known parameter, and free rows for others.
- * @param {Parameter[]} known @param {[string, string][]} values @returns {Field}
+ * Deprecated ones are offered only if they are set.
+ * @param {Parameter[]} all @param {[string, string][]} values @param {string[]} main Those that are never folded away.
+ * @returns {Field}
  */
-export function parameters(known, values) {
+export function parameters(all, values, main = []) {
   const given = new Map(values);
+  const known = all.filter((p) => !p.deprecated || given.has(p.name));
   const fields = known.map((p) => {
     const choices = p.kind === "boolean" ? ["true", "false"] : p.choices;
     const own = input(p.name, given.get(p.name), {
-      help: p.short || p.long.slice(0, 200),
+      help: (p.deprecated ? "Deprecated. " : "") + (p.short || p.long.slice(0, 200)),
       placeholder: p.default,
       required: p.required,
       choices,
       secret: /passw|secret/i.test(p.name) && !/script|file/.test(p.name),
     });
     own.view.title = p.long;
-    return { ...own, name: p.name, isMain: p.required || given.has(p.name) || known.length <= 6 };
+    return {
+      ...own,
+      name: p.name,
+      isMain: p.required || given.has(p.name) || main.includes(p.name) || known.length <= 6,
+    };
   });
   const others = repeated(
     "value",
@@ -145,8 +152,6 @@ export function parameters(known, values) {
     );
   const optional = fields.filter((field) => !field.isMain).length;
   const isFolded = optional > 0 && optional < fields.length;
-  // The existing order is kept, so that an untouched form changes nothing.
-  const rank = (/** @type {string} */ word) => values.findIndex(([name]) => word.startsWith(`${name}=`)) >>> 0;
   return {
     view: div(
       "stack tight",
@@ -155,10 +160,16 @@ export function parameters(known, values) {
       others.view,
     ),
     words: () =>
-      [...fields.map((field) => pair(field.name, field.get())).filter(Boolean), ...others.words()].sort(
-        (a, b) => rank(a) - rank(b),
-      ),
+      inOrder(values, [...fields.map((field) => pair(field.name, field.get())).filter(Boolean), ...others.words()]),
   };
+}
+
+/** Keeps the existing order of pairs, so that an untouched form changes nothing.
+ * @param {[string, string][]} values @param {string[]} words
+ */
+export function inOrder(values, words) {
+  const rank = (/** @type {string} */ word) => values.findIndex(([name]) => word.startsWith(`${name}=`)) >>> 0;
+  return words.toSorted((a, b) => rank(a) - rank(b));
 }
 
 /** A field that is built again when the value of an input changes.

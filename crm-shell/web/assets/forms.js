@@ -2,7 +2,20 @@
 
 import { get } from "./api.js";
 import { h } from "./dom.js";
-import { dependent, folded, input, line, pair, parameters, prefixed, repeated, section, sequence } from "./fields.js";
+import { access, targets } from "./fence.js";
+import {
+  dependent,
+  folded,
+  inOrder,
+  input,
+  line,
+  pair,
+  parameters,
+  prefixed,
+  repeated,
+  section,
+  sequence,
+} from "./fields.js";
 
 /** @typedef {import("./fields.js").Field} Field */
 /** @typedef {{ element: Xml, catalog: Catalog, names: (...kinds: string[]) => string[] }} Context */
@@ -46,8 +59,13 @@ const references = (noun, items, choices) =>
     line([input(noun, item?.attributes.id, { choices })], (id) => [id]),
   );
 
-/** @param {Xml} element @param {Agent | null} agent */
-function operations(element, agent) {
+/** @param {Xml} element @param {Agent | null} agent @param {boolean} isDevice */
+function operations(element, agent, isDevice) {
+  /** The controller of a fence device is slow, and may lock out a client that polls it often.
+   * @param {string | null | undefined} interval
+   */
+  const proposed = (interval) =>
+    isDevice && !(Number(/^(\d+)s?$/.exec(interval ?? "")?.[1]) >= 60) ? "60s" : (interval ?? "10s");
   /** @type {Xml[]} */
   const advised = (agent?.operations ?? [])
     .filter(
@@ -60,7 +78,7 @@ function operations(element, agent) {
       children: [],
       attributes: {
         name,
-        interval: name === "monitor" ? (interval ?? "10s") : "0s",
+        interval: name === "monitor" ? proposed(interval) : "0s",
         timeout: timeout ?? "",
         role: role ?? "",
       },
@@ -104,6 +122,14 @@ async function primitive({ element, catalog, names }, isDevice) {
   /** @param {string} name @returns {Promise<Agent | null>} */
   const metadata = (name) => get(`agents/${encodeURIComponent(name)}`).catch(() => null);
   const fencer = isDevice ? await metadata("pacemaker-fenced") : null;
+  const [values, isNew] = [pairsOf(children(element, "instance_attributes")[0]), !element.attributes.id];
+  const nodes = isDevice ? targets(names("node"), values, isNew) : null;
+  /** @param {Parameter[]} known @returns {Field} */
+  const params = (known) => {
+    if (!nodes) return section("Parameters", set("params", element, "instance_attributes", known));
+    const { view, words } = access(known, values, isNew);
+    return prefixed("params", { view, words: () => inOrder(values, [...nodes.words(), ...words()]) });
+  };
   const details = await dependent(agent, async (name) => {
     const found = name && (name === current || catalog.agents.includes(name)) ? await metadata(name) : null;
     const own = found?.parameters ?? [];
@@ -113,23 +139,51 @@ async function primitive({ element, catalog, names }, isDevice) {
     ];
     return sequence(
       { view: h("p", { class: "muted" }, found?.short ?? "Choose an agent to see its parameters."), words: () => [] },
-      section("Parameters", set("params", element, "instance_attributes", known)),
+      params(known),
       meta(element, catalog.resource_meta),
       utilization(element),
-      section("Operations", operations(element, found)),
+      section("Operations", operations(element, found, isDevice)),
     );
   });
   return sequence(
     line([nameInput(element), agent], (id, name) => [id, name]),
     description(element),
+    ...(nodes ? [{ view: nodes.view, words: () => [] }] : []),
     details,
+  );
+}
+
+/** @typedef {{ ids: string[], value: string, mode: string }} Row */
+
+/** @param {Row[]} rows */
+const setWords = (rows) =>
+  rows.flatMap(({ ids, value, mode }) => {
+    const all = ids.map((id) => (value ? `${id}:${value}` : id));
+    return !mode ? all : mode === "unordered" ? ["(", ...all, ")"] : ["[", ...all, "]"];
+  });
+
+/** Words in which each row follows the one below it. The language joins more than two plain resources into one set, in
+ * which each follows the one before it.
+ * @param {Row[]} rows
+ */
+function colocationWords(rows) {
+  const isSingle = (/** @type {Row} */ row) => !row.mode && row.ids.length === 1;
+  if (rows.every(isSingle) && rows.length <= 2) return setWords(rows);
+  if (rows.every((row) => isSingle(row) && row.value === rows[0].value)) return setWords(rows.toReversed());
+  const joins = (/** @type {Row} */ row, /** @type {Row | undefined} */ other) =>
+    other && !other.mode && other.value === row.value;
+  return setWords(
+    rows.map((row, at) =>
+      isSingle(row) && (joins(row, rows[at - 1]) || joins(row, rows[at + 1])) ? { ...row, mode: "unordered" } : row,
+    ),
   );
 }
 
 /** The resources of a constraint; a row with several is a set.
  * @param {Context} context @param {[resource: string, qualifier: string][]} plain @param {string} qualifier @param {string[]} choices
+ * @returns {Field}
  */
-function members({ element, names }, plain, qualifier, choices) {
+function members({ element, names }, plain, qualifier, choices, words = setWords) {
   const sets = children(element, "resource_set").map(({ attributes, children: own }) => ({
     ids: own.map((reference) => reference.attributes.id).join(" "),
     value: attributes[qualifier.toLowerCase()],
@@ -138,17 +192,16 @@ function members({ element, names }, plain, qualifier, choices) {
   const rows = sets.length
     ? sets
     : plain.map(([id, value]) => ({ ids: element.attributes[id], value: element.attributes[value], mode: "" }));
-  return repeated("resource or set", rows, (row) => {
+  const field = repeated("resource or set", rows, (row) => {
     const inputs = [
       input("Resources", row?.ids, { suggestions: names(...RESOURCES) }),
       input(qualifier, row?.value, { choices }),
       input("As a set", row?.mode, { choices: ["unordered", "any one"], placeholder: "ordered" }),
     ];
-    return line(inputs, (ids, value, mode) => {
-      const all = ids ? split(ids).map((id) => (value ? `${id}:${value}` : id)) : [];
-      return !mode || !ids ? all : mode === "unordered" ? ["(", ...all, ")"] : ["[", ...all, "]"];
-    });
+    // One word holds a whole row until all rows are known.
+    return line(inputs, (ids, value, mode) => [ids && JSON.stringify({ ids: split(ids), value, mode })]);
   });
+  return { view: field.view, words: () => words(field.words().map((row) => JSON.parse(row))) };
 }
 
 /** @param {Context} context */
@@ -238,13 +291,16 @@ function bundle({ element, catalog, names }) {
       [nameInput(element), input("Runtime", runtime?.tag ?? "docker", { choices: ["docker", "podman"] })],
       (id, name) => [id, name],
     ),
-    section("Container", parameters(known("image replicas replicas-per-host run-command options"), values(runtime))),
+    section(
+      "Container",
+      parameters(known("image replicas replicas-per-host promoted-max network run-command options"), values(runtime)),
+    ),
     folded(
       "Network",
       prefixed(
         "network",
         sequence(
-          parameters(known("ip-range-start host-interface host-netmask"), values(network)),
+          parameters(known("control-port ip-range-start host-interface host-netmask"), values(network)),
           mappings("port-mapping", network, "id port internal-port"),
         ),
       ),
@@ -319,7 +375,7 @@ export const FORMS = {
           (id, score) => [id, `${score}:`],
         ),
         section(
-          "Of two resources, the first follows the second",
+          "Each row follows the one below it",
           members(
             context,
             [
@@ -328,6 +384,7 @@ export const FORMS = {
             ],
             "Role",
             ROLES,
+            colocationWords,
           ),
         ),
         line(

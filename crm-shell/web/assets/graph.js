@@ -5,7 +5,11 @@ import { scroller } from "./widgets.js";
 
 /** @typedef {{ from: number, to: number, kind?: string, label?: string }} Edge */
 
-const [WIDTH, HEIGHT, GAP_Y] = [150, 58, 16];
+const [HEIGHT, GAP_Y] = [58, 16];
+
+/** The width that a box needs for its longest line; beyond the limit, that wraps. @param {HTMLElement} box */
+const widthOf = (box) =>
+  Math.min(330, Math.max(130, ...Array.from(box.children, (line) => 26 + 8.6 * (line.textContent?.length ?? 0))));
 
 /** The column of each vertex: the length of the longest path to it. Edges that close a cycle are ignored.
  * @param {number[][]} inputs
@@ -54,10 +58,14 @@ export function graph(boxes, edges, gap = 26) {
     taken.add(`${column[vertex]} ${at}`);
     row[vertex] = at;
   }
-  const x = (/** @type {number} */ vertex) => column[vertex] * (WIDTH + gap);
+  const widths = Array.from({ length: Math.max(...column) + 1 }, (_, at) =>
+    Math.round(Math.max(0, ...boxes.filter((_box, vertex) => column[vertex] === at).map(widthOf))),
+  );
+  const w = (/** @type {number} */ vertex) => widths[column[vertex]];
+  const x = (/** @type {number} */ vertex) => widths.slice(0, column[vertex]).reduce((sum, own) => sum + own + gap, 0);
   const y = (/** @type {number} */ vertex) => 14 + row[vertex] * (HEIGHT + GAP_Y);
   boxes.forEach(
-    (box, at) => (box.style.cssText = `left:${x(at)}px;top:${y(at)}px;width:${WIDTH}px;height:${HEIGHT}px`),
+    (box, at) => (box.style.cssText = `left:${x(at)}px;top:${y(at)}px;width:${w(at)}px;height:${HEIGHT}px`),
   );
   /** The places of the labels so far. @type {number[][]} */
   const labels = [];
@@ -66,7 +74,7 @@ export function graph(boxes, edges, gap = 26) {
     const [left, right] = isBack ? [edge.to, edge.from] : [edge.from, edge.to];
     const parallel = edges.filter(({ from, to }) => (from === left && to === right) || (from === right && to === left));
     const offset = HEIGHT / 2 + (parallel.indexOf(edge) - (parallel.length - 1) / 2) * 24;
-    const [x1, y1, x2, y2] = [x(left) + WIDTH, y(left) + offset, x(right), y(right) + offset];
+    const [x1, y1, x2, y2] = [x(left) + w(left), y(left) + offset, x(right), y(right) + offset];
     // An edge that skips a column passes above the boxes of its row.
     const lift = y1 === y2 && x2 - x1 > gap ? HEIGHT * 0.85 : 0;
     const bend = lift ? 10 : (x2 - x1) / 2;
@@ -85,7 +93,7 @@ export function graph(boxes, edges, gap = 26) {
       hasRoom && svg("text", { x: labelX, y: labelY }, edge.label),
     );
   });
-  const width = Math.max(...boxes.map((_, at) => x(at))) + WIDTH;
+  const width = Math.max(...boxes.map((_, at) => x(at) + w(at)));
   const height = Math.max(...boxes.map((_, at) => y(at))) + HEIGHT + 14;
   const canvas = div("canvas", svg("svg", { width, height, "aria-hidden": "true" }, lines), boxes);
   return scroller("graph", canvas);

@@ -12,7 +12,9 @@ import { logIn } from "./login.js";
 import { nodesPage } from "./nodes.js";
 import { overviewPage } from "./overview.js";
 import { perform } from "./actions.js";
+import { incidents } from "./problems.js";
 import { resourcesPage } from "./resources.js";
+import { mayPerform, maySeeHistory } from "./rights.js";
 import { drbdPage, lvsPage } from "./stacks.js";
 import { timelinePage } from "./timeline.js";
 import { tokensPage } from "./tokens.js";
@@ -90,7 +92,7 @@ function drawStatus() {
       (!isReachable()
         ? badge("off", "Unknown")
         : worst
-          ? badge(problemTone(worst), count(overview.troubles.length, "problem"))
+          ? badge(problemTone(worst), count(incidents(overview.troubles).length, "problem"))
           : badge("ok", "Healthy")),
     stale
       ? badge("bad", "Stale")
@@ -112,8 +114,8 @@ function drawStatus() {
         "warn",
         `Revision ${commit.revision} by ${commit.author} awaits confirmation`,
         ["It is rolled back at ", time(overview.time + commit.left_ms / 1000), "."],
-        button("Keep it", () => perform({ action: "confirm" }), { class: "primary" }),
-        button("Roll back now", () => perform({ action: "undo", target: commit.revision })),
+        mayPerform("confirm") && button("Keep it", () => perform({ action: "confirm" }), { class: "primary" }),
+        mayPerform("undo") && button("Roll back now", () => perform({ action: "undo", target: commit.revision })),
       ),
     ),
   );
@@ -128,10 +130,12 @@ async function navigate() {
   try {
     const [name = "", ...rest] = location.hash.replace(/^#\/?/, "").split("/").map(decodeURIComponent);
     const page = PAGES.find(([path]) => path === name);
-    const links = PAGES.map(([path, title, symbol, , section]) => [
-      section && div("section", section),
-      h("a", { href: `#/${path}`, "aria-current": path === name && "page" }, icon(symbol), title),
-    ]);
+    const links = PAGES.filter(([path]) => path !== "timeline" || maySeeHistory()).map(
+      ([path, title, symbol, , section]) => [
+        section && div("section", section),
+        h("a", { href: `#/${path}`, "aria-current": path === name && "page" }, icon(symbol), title),
+      ],
+    );
     update(
       nav,
       div("brand", h("img", { src: "/assets/icon.svg", alt: "" }), "crm", h("small", {}, session.version)),

@@ -3,9 +3,12 @@
 import { actionButton } from "./actions.js";
 import { get, isLive } from "./api.js";
 import { div, h, span, update } from "./dom.js";
+import { fenceTestButton } from "./fence.js";
 import { watch } from "./live.js";
-import { linkStates, problemList } from "./overview.js";
+import { linkStates } from "./overview.js";
+import { problemList, problemsOf } from "./problems.js";
 import { resourceTable } from "./resources.js";
+import { mayChange } from "./rights.js";
 import {
   card,
   code,
@@ -38,8 +41,8 @@ export function nodesPage(root, signal, [name]) {
     ]);
     update(
       root,
-      heading("Nodes", "The machines of the cluster."),
-      div("card", table(["Name", "State", "Resources", "Links", "Version", "Since", ""], rows, "No nodes.")),
+      heading("Nodes", "The machines of the cluster.", fenceTestButton()),
+      div("card node-table", table(["Name", "State", "Resources", "Links", "Version", "Since", ""], rows, "No nodes.")),
     );
   });
 }
@@ -64,6 +67,7 @@ function nodePage(root, signal, name) {
         [name, nodeBadge(node), node.coordinator && span("tag", "DC")],
         span("list", linkStates(node, overview), node.version && span("", `crm ${node.version}`)),
         !node.remote &&
+          mayChange("edit", "node", name) &&
           h("a", { class: "button", href: path("configuration", "edit", "node", name) }, icon("edit"), "Edit"),
       ),
       div(
@@ -76,7 +80,7 @@ function nodePage(root, signal, name) {
           /offline|unclean/i.test(node.state) && actionButton("confirm-fencing", name),
         ],
       ),
-      problemList(overview.troubles.filter((problem) => problem.scope === "node" && problem.subject === name)),
+      problemList(problemsOf("node", [name])),
       card(
         "Resources",
         resourceTable(overview.resources.filter((row) => row.places.some((place) => place.node === name))),

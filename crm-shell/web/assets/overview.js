@@ -4,24 +4,27 @@ import { actionButton } from "./actions.js";
 import { session } from "./api.js";
 import { clientStrip, machineControls, watchDemo } from "./demo.js";
 import { div, h, span, update } from "./dom.js";
-import { live, watch } from "./live.js";
+import { hasInstances, look, presences, summarize } from "./instances.js";
+import { watch } from "./live.js";
+import { matrix } from "./matrix.js";
+import { incidents, problemList } from "./problems.js";
 import { attachmentText, isFolded, remoteCard } from "./remote.js";
+import { may, maySeeHistory } from "./rights.js";
 import {
   badge,
+  button,
   card,
   count,
   empty,
   eventText,
+  go,
   heading,
   icon,
   nodeBadge,
   nodeLink,
   nodeTone,
-  notice,
   path,
-  problemTone,
   resourceLink,
-  resourceTone,
   sentence,
   table,
   time,
@@ -29,81 +32,11 @@ import {
 
 /** @typedef {import("./dom.js").Child} Child */
 
-/** @param {string} label @param {string[]} parts */
-const go = (label, ...parts) => h("a", { class: "button", href: path(...parts) }, label);
-
-/** The next step for a problem. @param {Problem} problem @returns {Child} */
-function nextStep({ code, scope, subject }) {
-  const name = subject ?? "";
-  const isOpen = location.hash === path(`${scope}s`, name);
-  const details = isOpen
-    ? null
-    : scope === "cluster"
-      ? go("Open timeline", "timeline")
-      : go("Explain", `${scope}s`, name);
-  const { nodes = [], troubles = [] } = live.overview ?? {};
-  switch (code) {
-    case "resource-stopped": {
-      const resting = !nodes.some((node) => node.available) && nodes.find((node) => node.state.includes("standby"));
-      return [details, resting && actionButton("online", resting.name)];
-    }
-    case "configuration-read-only": {
-      const unfenced = troubles.find((other) => /^fencing-(failed|unconfirmed)$/.test(other.code))?.subject;
-      return unfenced ? actionButton("confirm-fencing", unfenced) : details;
-    }
-    case "operation-failed":
-    case "resource-blocked":
-    case "fence-device-stopped":
-      return [details, actionButton("cleanup", name)];
-    case "fencing-failed":
-    case "fencing-unconfirmed":
-      return [details, actionButton("confirm-fencing", name)];
-    case "no-fence-device":
-    case "node-not-fenceable":
-    case "fencing-disabled":
-      return go("Add a fence device", "configuration", "new", "stonith");
-    case "maintenance":
-      return actionButton("maintenance-off");
-    case "all-resources-stopped":
-    case "watchdog":
-      return go("Edit properties", "configuration", "new", "property");
-    case "commit-unconfirmed":
-      return actionButton("confirm");
-    case "no-quorum":
-      return go("Show nodes", "nodes");
-    default:
-      return details;
-  }
-}
-
-/** Advice that only leads from the shell to what the console shows already. */
-const SHELL_ADVICE = /^'crm (why \S+|status --watch)' (has the details|shows the progress)$/;
-
-/** @param {Problem[]} problems */
-export function problemList(problems) {
-  // Problems of nodes and of the cluster cause those of resources, so they must not be folded away behind them.
-  const isCause = (/** @type {Problem} */ p) => p.scope !== "resource" && p.severity !== "notice";
-  const causes = problems.filter(isCause).slice(0, 2);
-  const others = problems.filter((problem) => !causes.includes(problem));
-  const first = [...causes, ...others.slice(0, 4 - causes.length)];
-  const all = [...problems.filter((p) => first.includes(p)), ...others.slice(4 - causes.length)]
-    .slice(0, 200)
-    .map((p) =>
-      notice(problemTone(p), [span("severity", p.severity), p.text], !SHELL_ADVICE.test(p.help) && p.help, nextStep(p)),
-    );
-  const rest =
-    problems.length > 4 &&
-    h(
-      "details",
-      {},
-      h("summary", {}, `${count(problems.length - 4, "more problem")}`),
-      div("stack tight", all.slice(4)),
-    );
-  return h("section", { class: "stack tight", "aria-label": "Problems" }, all.slice(0, 4), rest);
-}
+/** Up to this many nodes, and resources on one node, have room in cards. */
+const [CARDS, ITEMS] = [8, 14];
 
 /** Top-level resources, each with its members. @param {ResourceRow[]} rows */
-export function families(rows) {
+function families(rows) {
   /** @type {{ row: ResourceRow, members: ResourceRow[] }[]} */
   const all = [];
   for (const row of rows) {
@@ -113,36 +46,38 @@ export function families(rows) {
   return all;
 }
 
+/** The node inside a bundle's container is shown as a replica on its host. @param {Overview} overview */
+const hosts = ({ nodes }) => nodes.filter((node) => node.remote?.kind !== "bundle");
+
 /** @param {ResourceRow} row @param {Overview} overview @param {string} [node] */
 function resourceItem(row, overview, node) {
-  const place = row.places.find((p) => p.node === node);
-  const pending = overview.plan.steps.find(({ text, state }) => {
-    const [, id = "", , on] = text.split(" ");
-    return state === "running" && on === node && (overview.inside[id.replace(/:\d+$/, "")] ?? id) === row.name;
+  const here = presences(row).filter((own) => own.node === node);
+  const pending = overview.plan.steps.find(({ resource, state, node: on }) => {
+    const id = resource?.replace(/:\d+$/, "") ?? "";
+    return state === "running" && on === node && (overview.inside[id] ?? id) === row.name;
   });
-  const isClone = row.kind.includes("clone");
-  let [tone, state] = [resourceTone(row), row.state.toLowerCase()];
-  if (pending) [tone, state] = ["busy", `${pending.text.split(" ")[0]}…`];
-  else if (place?.unclean) [tone, state] = ["bad", "unclean"];
-  else if (node && !place) [tone, state] = [row.trouble ? "bad" : "off", row.places.length ? "elsewhere" : "stopped"];
-  else if (place && isClone && row.state !== "FAILED" && tone !== "bad")
-    [tone, state] = ["ok", place.role.toLowerCase()];
+  const { state, text } = pending
+    ? { state: "pending", text: `${pending.operation}…` }
+    : here.length
+      ? summarize(here)
+      : { state: "stopped", text: node && row.places.length ? "elsewhere" : "stopped" };
+  const [tone, symbol] = state === "stopped" && row.trouble ? look("failed") : look(state);
+  const notes = row.notes.filter(
+    (note) => /^(disabled|unmanaged|maintenance)$/.test(note) || (note === "blocked" && tone === "bad"),
+  );
   return h(
     "a",
     { class: `item ${tone}`, href: path("resources", row.name), title: row.kind },
-    icon(state === "promoted" ? "star" : tone),
+    icon(symbol),
     h("b", {}, row.name),
-    span("kind", isClone ? "clone" : row.kind.split(":").at(-1)),
-    span(
-      "state",
-      [state, ...row.notes.filter((note) => /^(disabled|unmanaged|maintenance|blocked)$/.test(note))].join(", "),
-    ),
+    span("kind", row.name.length <= 16 && (hasInstances(row) ? row.kind.split(" ") : row.kind.split(":")).at(-1)),
+    span("state", [text, ...notes].join(", ")),
   );
 }
 
 /** @param {ReturnType<typeof families>} list @param {Overview} overview @param {string} [node] */
 function resourceItems(list, overview, node) {
-  let room = overview.nodes.length > 9 ? 4 : 14;
+  let room = hosts(overview).length > CARDS ? 4 : ITEMS;
   const shown = list
     .toSorted((a, b) => Number(b.row.trouble) - Number(a.row.trouble))
     .filter(({ members }) => (room -= 1 + members.length) + members.length >= 0);
@@ -182,7 +117,7 @@ function nodeCard(node, overview, all) {
     .filter((s) => s.state === "running" && s.operation === "start" && s.node === node.name)
     .map((s) => s.resource);
   const isHere = (/** @type {ResourceRow} */ row) =>
-    row.places.some((p) => p.node === node.name) || starting.includes(row.name);
+    presences(row).some((own) => own.node === node.name) || starting.includes(row.name);
   const own = all.filter(({ row, members }) => isHere(row) || members.some(isHere));
   return h(
     "section",
@@ -205,12 +140,10 @@ const tile = (label, value, detail, tone) =>
   div(`card tile ${tone}`, span("muted", label), h("strong", {}, icon(tone), value), span("muted", detail));
 
 /** @param {Overview} overview */
-function tiles({ nodes, resources, quorate, coordinator, device, busy, plan, revision }) {
+function tiles(overview) {
+  const { nodes, resources, resources_running, quorate, coordinator, device, busy, plan, revision } = overview;
   const available = nodes.filter((node) => node.available).length;
   const leaves = resources.filter((row) => row.kind !== "group");
-  const running = leaves.filter(
-    (row) => row.places.some((place) => !place.unclean) && !["FAILED", "starting"].includes(row.state),
-  ).length;
   const troubled = leaves.filter((row) => row.trouble).length;
   const steps = plan.steps.length + plan.more;
   return div(
@@ -224,8 +157,8 @@ function tiles({ nodes, resources, quorate, coordinator, device, busy, plan, rev
     tile("Nodes", `${available} of ${nodes.length}`, "can run resources", available === nodes.length ? "ok" : "warn"),
     tile(
       "Resources",
-      `${running} of ${leaves.length}`,
-      troubled ? `running; ${troubled} of ${leaves.length} with problems` : "running",
+      `${resources_running} of ${leaves.length}`,
+      troubled ? `healthy; ${troubled} with problems` : "running",
       troubled ? "bad" : leaves.some((row) => row.state === "starting") ? "busy" : leaves.length ? "ok" : "off",
     ),
     session.source === "report"
@@ -283,7 +216,7 @@ function sideCards({ plan, leftovers, tickets, recent }) {
     card(
       "Recent events",
       events.length ? h("ul", { class: "events" }, events) : div("pad muted", "Nothing has happened yet."),
-      h("a", { href: path("timeline") }, "Timeline"),
+      maySeeHistory() && h("a", { href: path("timeline") }, "Timeline"),
     ),
     leftRows.length > 0 && card("Moves and bans in force", table(["Resource", "Constraint", ""], leftRows)),
     ticketRows.length > 0 && card("Tickets", table(["Ticket", "State", ""], ticketRows)),
@@ -292,31 +225,57 @@ function sideCards({ plan, leftovers, tickets, recent }) {
 
 /** @type {import("./main.js").Page} */
 export function overviewPage(root, signal) {
+  const view = { filter: "", limit: 100 };
+  /** @param {"cards" | "matrix"} layout @param {boolean} isChosen */
+  const layoutButton = (layout, isChosen) =>
+    button(
+      sentence(layout),
+      () => {
+        sessionStorage.setItem("layout", layout);
+        redraw();
+      },
+      { "aria-pressed": String(isChosen) },
+    );
+  /** @type {() => void} */
   const redraw = watch(signal, (overview) => {
     const all = families(overview.resources);
     const folded = isFolded(overview);
-    const shown = overview.nodes.filter((node) => !(folded && node.remote));
+    const shown = hosts(overview).filter((node) => !(folded && node.remote));
     const stopped = all.filter(({ row }) => !row.places.length);
     const inMaintenance = overview.troubles.some((problem) => problem.code === "maintenance");
-    const worst = overview.troubles[0];
+    const causes = incidents(overview.troubles).length;
+    const consequences = overview.troubles.length - causes;
+    const load = (/** @type {NodeRow} */ { name }) =>
+      overview.resources.filter((row) => row.places.some((place) => place.node === name)).length;
+    const isLarge = hosts(overview).length > CARDS || shown.some((node) => load(node) > ITEMS);
+    const isMatrix = all.length > 0 && (sessionStorage.getItem("layout") ?? (isLarge && "matrix")) === "matrix";
     update(
       root,
       heading(
         "Overview",
-        worst
-          ? sentence(`${count(overview.troubles.length, "problem")} to look at.`)
+        causes
+          ? `${count(causes, "problem")} to look at${consequences ? `, with ${count(consequences, "consequence")}` : ""}.`
           : "All nodes are online, and everything that should run is running.",
+        all.length > 0 &&
+          h(
+            "div",
+            { class: "switch", role: "group", "aria-label": "Layout" },
+            layoutButton("cards", !isMatrix),
+            layoutButton("matrix", isMatrix),
+          ),
         !inMaintenance && actionButton("maintenance-on"),
-        session.source !== "report" && go("Add resource", "configuration", "new", "primitive"),
+        may("add") && go("Add resource", "configuration", "new", "primitive"),
       ),
       problemList(overview.troubles),
       tiles(overview),
       div("", clientStrip()),
       h("h2", { class: "hidden-label" }, "Nodes"),
+      div("", isMatrix && matrix(view, () => redraw(), hosts(overview), all)),
       div(
         "nodes",
-        shown.map((node) => nodeCard(node, overview, all)),
-        stopped.length > 0 &&
+        !isMatrix && shown.map((node) => nodeCard(node, overview, all)),
+        !isMatrix &&
+          stopped.length > 0 &&
           h(
             "section",
             { class: "card node parked" },
@@ -334,7 +293,7 @@ export function overviewPage(root, signal) {
               "resource",
               "No resources yet",
               "A wizard sets up a common stack from a few values.",
-              go("Choose a wizard", "configuration", "wizards"),
+              may("add") && go("Choose a wizard", "configuration", "wizards"),
             ),
           ),
       ),

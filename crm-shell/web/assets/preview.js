@@ -1,7 +1,7 @@
 // What a change would cause, as a list and as a graph; and the same graph while the cluster carries it out.
 
 import { ApiError, get, isLive } from "./api.js";
-import { div, h, span, update } from "./dom.js";
+import { div, h, show, span, update } from "./dom.js";
 import { essentialEdges, graph } from "./graph.js";
 import { isReachable, live, refresh, watch } from "./live.js";
 import { badge, count, icon, notice, sentence, table } from "./widgets.js";
@@ -160,8 +160,19 @@ const eventsSince = (since) =>
  * @param {() => Promise<Done>} apply
  */
 export async function follow(target, signal, outlook, apply) {
+  let [isApplied, isUnanswered] = [false, false];
+  const [outage, report] = [div(""), div("stack")];
+  // Requests to a node that has crashed hang, so this must not wait for any.
+  const drawOutage = () => {
+    report.hidden = isUnanswered || !isReachable();
+    const title = isApplied ? "Applied, but the progress is unknown" : "It is unknown whether the change was applied";
+    const advice = "The serving node does not answer. Check the state on another node's console before you repeat it.";
+    update(outage, report.hidden && h("div", { role: "alert" }, notice("warn", title, advice)));
+  };
+  show(target, outage, report);
+  show(report, notice("busy", "Applying…"));
+  watch(signal, drawOutage);
   const start = isLive() ? await eventsSince(Number.MAX_SAFE_INTEGER) : null;
-  let isApplied = false;
   const isOutstanding = (/** @type {Overview["plan"]["steps"][0]} */ { state }) => state !== "blocked";
   const draw = async (/** @type {Overview} */ overview) => {
     const wasApplied = isApplied;
@@ -204,7 +215,7 @@ export async function follow(target, signal, outlook, apply) {
       summary = notice(critical.length ? "warn" : "ok", critical.length ? "Applied, and problems remain" : "Finished");
     if (!isRefused)
       update(
-        target,
+        report,
         h(
           "div",
           { class: "stack tight", role: "status" },
@@ -220,6 +231,8 @@ export async function follow(target, signal, outlook, apply) {
     await apply();
   } catch (error) {
     isRefused = true;
+    isUnanswered = error instanceof ApiError && error.status === 0;
+    if (isUnanswered) return drawOutage();
     throw error;
   }
   live.overview = await get("overview").catch(() => live.overview);

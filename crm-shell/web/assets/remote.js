@@ -7,7 +7,7 @@ import { card, count, nodeBadge, nodeLink, path, table } from "./widgets.js";
 const FEW = 8;
 
 /** @param {Overview} overview */
-export const isFolded = ({ nodes }) => nodes.filter((node) => node.remote).length > FEW;
+export const isFolded = ({ nodes }) => nodes.filter(({ remote }) => remote && remote.kind !== "bundle").length > FEW;
 
 /** @param {Attachment} remote */
 export function attachmentText({ kind, holder, container, host, failure }) {

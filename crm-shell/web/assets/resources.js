@@ -1,10 +1,14 @@
 // The list of resources, and the page of one.
 
-import { actionButton } from "./actions.js";
-import { get, session } from "./api.js";
+import { actionButton, switchOverButton } from "./actions.js";
+import { get } from "./api.js";
 import { div, h, span, update } from "./dom.js";
+import { fenceTestButton } from "./fence.js";
+import { hasInstances, instancesCard, placesView, presences } from "./instances.js";
 import { watch } from "./live.js";
-import { problemList } from "./overview.js";
+import { canReadOutput, outputButton } from "./output.js";
+import { problemList, problemsOf } from "./problems.js";
+import { may, mayChange } from "./rights.js";
 import {
   badge,
   card,
@@ -12,6 +16,7 @@ import {
   count,
   empty,
   failure,
+  go,
   heading,
   icon,
   nodeLink,
@@ -25,31 +30,24 @@ import {
   time,
 } from "./widgets.js";
 
-/** @param {ResourceRow} row */
-function places({ places: all }) {
-  const shown = all
-    .slice(0, 4)
-    .map((place) =>
-      span("", nodeLink(place.node), place.role === "Promoted" && " (promoted)", place.unclean && " (unclean)"),
-    );
-  return span("list", shown, all.length > 4 && span("muted", `${all.length - 4} more`), !all.length && "–");
-}
-
 /** @param {ResourceRow[]} rows */
 export function resourceTable(rows) {
   const cells = rows.map((row) => [
-    span(
+    div(
       row.depth ? "name member" : "name",
-      icon(row.kind === "group" ? "group" : row.kind.includes("clone") ? "clone" : "resource"),
-      resourceLink(row.name),
+      icon(row.kind === "group" ? "group" : hasInstances(row) ? "clone" : "resource"),
+      div("", resourceLink(row.name), h("small", {}, row.kind)),
     ),
-    [resourceBadge(row), row.notes.map((note) => span("tag", note))],
-    places(row),
-    span("muted", row.kind),
+    span(
+      "list states",
+      resourceBadge(row),
+      row.notes.map((note) => span("tag", note)),
+    ),
+    placesView(row),
     time(row.places[0]?.since ?? null),
     div("actions", actionButton(row.notes.includes("disabled") || !row.places.length ? "start" : "stop", row.name)),
   ]);
-  return div("resource-table", table(["Name", "State", "Runs on", "Type", "Since", ""], cells, "No resources."));
+  return div("resource-table", table(["Name", "State", "Runs on", "Since", ""], cells, "No resources."));
 }
 
 /** @type {import("./main.js").Page} */
@@ -57,7 +55,7 @@ export function resourcesPage(root, signal, [name]) {
   if (name) return resourcePage(root, signal, name);
   const view = { filter: "", limit: 100 };
   const add = () =>
-    session.source !== "report" &&
+    may("add") &&
     h("a", { class: "button primary", href: path("configuration", "new", "primitive") }, icon("plus"), "Add resource");
   /** @type {() => void} */
   const redraw = watch(signal, ({ resources }) => {
@@ -74,7 +72,7 @@ export function resourcesPage(root, signal, [name]) {
               "resource",
               "No resources yet",
               "Add one, or start from a wizard.",
-              h("a", { class: "button", href: path("configuration", "wizards") }, "Choose a wizard"),
+              may("add") && go("Choose a wizard", "configuration", "wizards"),
             ),
           ),
     );
@@ -115,6 +113,12 @@ function scoreTable(report) {
       score.contributions.some((part) => part.score !== "0")
         ? score.contributions
             .filter((part, at) => at > 0 || part.score !== "0")
+            // A ban that the scheduler applies repeatedly counts once.
+            .filter(
+              (part, at, all) =>
+                !part.score.includes("INFINITY") ||
+                at === all.findIndex((other) => other.score === part.score && other.source.text === part.source.text),
+            )
             .map((part) =>
               div(
                 "",
@@ -168,24 +172,35 @@ function pairs(object, tag) {
   );
 }
 
-/** @param {string} name @param {ResourceRow | undefined} row @param {Overview} overview */
-function actions(name, row, overview) {
+/** @param {string} name @param {ResourceRow | undefined} row @param {Overview} overview @param {boolean} isPrimitive */
+function actions(name, row, overview, isPrimitive) {
   const has = (/** @type {string} */ note) => row?.notes.includes(note);
   const isRunning = Boolean(row?.places.length);
-  const isPromoted = row?.places.some((place) => place.role === "Promoted");
+  const active = row ? presences(row) : [];
+  const isPromoted = active.some(({ state }) => state === "promoted");
+  // An instance of a clone can move only to a node that has none.
+  const canMove =
+    !row ||
+    !hasInstances(row) ||
+    overview.nodes.some(
+      (node) => node.available && node.remote?.kind !== "bundle" && !active.some((own) => own.node === node.name),
+    );
   return div(
     "actions toolbar",
     (has("disabled") || !isRunning) && actionButton("start", name),
     !has("disabled") && actionButton("stop", name),
     isRunning && actionButton("restart", name),
-    actionButton("move", name),
+    row && switchOverButton(row),
+    canMove && actionButton("move", name),
     actionButton("ban", name),
     overview.leftovers.some((left) => left.resource === name) && actionButton("clear", name),
-    row?.kind === "promotable clone" && actionButton(isPromoted ? "demote" : "promote", row.name),
+    row?.promotable && actionButton(isPromoted ? "demote" : "promote", row.name),
     actionButton("cleanup", name),
     actionButton("refresh", name),
     actionButton(has("maintenance") ? "maintenance-off" : "maintenance-on", name),
     actionButton(has("unmanaged") ? "manage" : "unmanage", name),
+    row?.kind.startsWith("stonith:") && fenceTestButton(),
+    isPrimitive && outputButton(name),
   );
 }
 
@@ -209,6 +224,7 @@ function resourcePage(root, signal, name) {
       object?.element.children
         .filter(({ tag }) => tag === "primitive" || tag === "group")
         .map((m) => m.attributes.id) ?? [];
+    const parts = row?.instances?.flatMap((own) => own.members?.map((member) => member.name) ?? []) ?? [];
     const failures = operations
       .filter((op) => op.failed)
       .map((op) => {
@@ -221,15 +237,16 @@ function resourcePage(root, signal, name) {
           [
             op.reason && `The agent reports: ${op.reason}\n`,
             times && `Fail count: ${times}\n`,
-            `For the agent's log, run 'crm history agents ${op.resource}' on ${op.node}.`,
+            !canReadOutput() && `For the agent's log, run 'crm history agents ${op.resource}' on ${op.node}.`,
           ],
+          outputButton(op.resource, op.node),
         );
       });
     const about = span(
       "list",
       row && span("", row.name === name ? row.kind : "cloned"),
       object?.parent && span("", "in ", resourceLink(object.parent)),
-      row?.places.length ? span("", "on ", places(row)) : null,
+      row && row.places.length > 0 && !hasInstances(row) && span("", "on ", placesView(row)),
       object?.element.attributes.description && span("", object.element.attributes.description),
     );
     update(
@@ -238,19 +255,22 @@ function resourcePage(root, signal, name) {
         [name, row && resourceBadge(row), row?.notes.map((note) => span("tag", note))],
         about,
         object &&
-          h("a", { class: "button", href: path("configuration", "edit", object.kind, name) }, icon("edit"), "Edit"),
+          mayChange("edit", object.kind, name) &&
+          go([icon("edit"), "Edit"], "configuration", "edit", object.kind, name),
       ),
-      actions(name, row, overview),
+      actions(name, row, overview, object?.kind === "primitive"),
       problemList(
-        overview.troubles.filter(
-          (p) =>
-            p.scope === "resource" && p.code !== "operation-failed" && [name, ...members].includes(p.subject ?? ""),
-        ),
+        problemsOf("resource", [name, ...members, ...parts]).filter((problem) => problem.code !== "operation-failed"),
       ),
       div("stack tight", failures.slice(0, 10)),
       div(
         "split",
-        div("stack", placement(details), card("Operation history", operationTable(operations, "resource"))),
+        div(
+          "stack",
+          row && hasInstances(row) && instancesCard(row),
+          placement(details),
+          card("Operation history", operationTable(operations, "resource")),
+        ),
         div(
           "stack",
           members.length > 0 &&

@@ -5,6 +5,7 @@ import { get, post, session } from "./api.js";
 import { div, h, span, update } from "./dom.js";
 import { watch } from "./live.js";
 import { resourceTable } from "./resources.js";
+import { may } from "./rights.js";
 import { badge, button, card, empty, failure, heading, icon, notice, path, sentence, table, time } from "./widgets.js";
 
 /** @param {number} bytes */
@@ -133,11 +134,13 @@ const stackPage = (stack) => (root, signal) => {
       ...view(report),
     ];
     const local = stacks.local ? shown(stacks.local) : [];
-    const canAsk = nodes.length > 0 && overview.node !== null;
+    const canAsk = nodes.length > 0 && overview.node !== null && may("administer");
     const absent = canAsk
       ? "It is active on other nodes. Ask them, or open the console there."
       : session.source === "daemon"
-        ? "It is not active on any node."
+        ? nodes.length
+          ? `It is active on ${nodes.join(", ")}. Open the console there.`
+          : "It is not active on any node."
         : "It is read from the kernels of a running cluster.";
     update(
       root,
@@ -161,7 +164,12 @@ const stackPage = (stack) => (root, signal) => {
               stack === "lvs" ? "balance" : "disk",
               none,
               "A wizard sets up the whole stack.",
-              h("a", { class: "button", href: path("configuration", "wizards", wizard) }, `Open the wizard ${wizard}`),
+              may("add") &&
+                h(
+                  "a",
+                  { class: "button", href: path("configuration", "wizards", wizard) },
+                  `Open the wizard ${wizard}`,
+                ),
             ),
           ),
     );

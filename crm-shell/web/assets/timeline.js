@@ -3,6 +3,7 @@
 import { get, isLive, session } from "./api.js";
 import { div, h, show, span, update } from "./dom.js";
 import { coalesced, watch } from "./live.js";
+import { activity, DAY, downtime, ticks } from "./periods.js";
 import { effectTable, resultOf, transitionGraph } from "./preview.js";
 import {
   badge,
@@ -23,8 +24,37 @@ import {
 } from "./widgets.js";
 
 const MAX_LANES = 60;
-/** Events within one such part of the width share a marker. */
-const SLOTS = 48;
+/** @type {[label: string, ms: number][]} */
+const PRESETS = [
+  ["15 min", DAY / 96],
+  ["1 hour", DAY / 24],
+  ["1 day", DAY],
+  ["1 week", 7 * DAY],
+];
+
+/** @type {Record<string, [import("./widgets.js").Tone, import("./widgets.js").Icon]>} */
+const OPERATIONS = { start: ["ok", "play"], stop: ["off", "stop"], promote: ["ok", "star"], demote: ["off", "down"] };
+
+/** Asks for a period. @param {[number, number]} current @param {(period: [number, number]) => void} chosen */
+function askPeriod(current, chosen) {
+  const { body, footer, close } = dialog("Period");
+  const [from, to] = current.map((ms) =>
+    h("input", { type: "datetime-local", step: 1, value: new Date(ms).toLocaleString("sv").replace(" ", "T") }),
+  );
+  const problem = div("");
+  const submit = () => {
+    const [start, end] = [from, to].map(({ value }) => new Date(value).getTime());
+    if (!(start < end)) return show(problem, failure("Enter two times, the earlier one first."));
+    close();
+    chosen([start, end]);
+  };
+  show(
+    body,
+    div("columns two", h("label", { class: "field" }, "From", from), h("label", { class: "field" }, "To", to)),
+    problem,
+  );
+  show(footer, button("Cancel", close), button("Show", submit, { class: "primary" }));
+}
 
 /** @param {number} number */
 async function showTransition(number) {
@@ -49,7 +79,18 @@ async function showTransition(number) {
       ]),
       t.outlook
         ? [t.outlook.effects.length > 0 && effectTable(t.outlook.effects), transitionGraph(t.outlook, progress)]
-        : notice("info", "The reasons are not available here", t.note),
+        : notice(
+            "info",
+            "The reasons are not available here",
+            t.note,
+            session.source === "daemon" &&
+              /^[\w.-]+$/.test(t.node) &&
+              h(
+                "a",
+                { class: "button", href: `${location.protocol}//${t.node}:${location.port}/#/timeline/${number}` },
+                `Open on ${t.node}`,
+              ),
+          ),
       t.actions.length > 0 &&
         h("details", { open: !t.outlook?.steps.length }, h("summary", {}, "All actions"), code(t.actions.join("\n"))),
     );
@@ -79,26 +120,8 @@ function openEvents(events) {
   show(dialog(count(events.length, "event")).body, div("boxed", eventTable(events)));
 }
 
-/** The periods in which a resource was active on a node. @param {ClusterEvent[]} own @param {ClusterEvent[]} all @param {ResourceRow | undefined} row */
-function activity(own, all, row) {
-  /** @type {{ node: string, from: number, to: number }[]} */
-  const periods = [];
-  const fenced = all.filter((event) => event.kind === "fencing" && !event.failed && event.action);
-  const sorted = [...own, ...fenced].sort((a, b) => a.time_ms - b.time_ms);
-  for (const { node = "", time_ms, action = "", exit_code, kind, failed } of sorted) {
-    // OCF: 0 is success, 7 is "not running", and 8 is "promoted".
-    const ends = kind === "fencing" || exit_code === 7 || (action === "stop" && !failed);
-    const runs = ["start", "monitor", "migrate_from"].includes(action) && (exit_code === 0 || exit_code === 8);
-    const open = periods.find((period) => period.node === node && period.to === Infinity);
-    if (open && ends) open.to = time_ms;
-    else if (!open && !failed && runs) periods.push({ node, from: time_ms, to: Infinity });
-  }
-  const earlier = row?.places.filter((place) => !periods.some((period) => period.node === place.node)) ?? [];
-  return [...periods, ...earlier.map((place) => ({ node: place.node, from: (place.since ?? 0) * 1000, to: Infinity }))];
-}
-
 /** @type {import("./main.js").Page} */
-export function timelinePage(root, signal) {
+export function timelinePage(root, signal, [transition]) {
   const head = (/** @type {import("./dom.js").Child} */ actions) =>
     heading("Timeline", "What happened, and why. Click a marker to open it; drag across the lanes to zoom.", actions);
   if (session.source === "file")
@@ -113,14 +136,18 @@ export function timelinePage(root, signal) {
   let overview;
   /** The period shown; null fits all events. @type {[number, number] | null} */
   let zoom = null;
-  let filter = "";
+  /** Without a zoom, the length of a period that ends now; 0 fits all events. */
+  let recent = 0;
+  /** @type {StandbyPeriod[]} */
+  let standbys = [];
+  let [filter, revision] = ["", ""];
 
   /** @returns {[number, number]} */
   function period() {
     const first = data.events[0]?.time_ms ?? data.now_ms - 60_000;
     const last = isLive() ? data.now_ms : (data.events.at(-1)?.time_ms ?? data.now_ms);
-    const margin = Math.max(last - first, 1000) * 0.03;
-    return zoom ?? [first - margin, last + margin];
+    const margin = (recent || Math.max(last - first, 1000)) * 0.03;
+    return zoom ?? [recent ? last - recent : first - margin, last + margin];
   }
 
   const load = coalesced(async () => {
@@ -129,6 +156,8 @@ export function timelinePage(root, signal) {
       const isPartial = zoom && data.truncated;
       data = await get(isPartial ? `events?until_ms=${Math.max(1, Math.ceil(period()[1]))}` : "events");
       data.truncated ||= Boolean(isPartial);
+      if (isLive() && revision !== overview.revision)
+        [revision, standbys] = [overview.revision, await get("standby-periods")];
       // An event belongs to the transition that was running at its time.
       let running = 0;
       for (const event of data.events) {
@@ -152,17 +181,23 @@ export function timelinePage(root, signal) {
   function draw() {
     const [from, to] = period();
     const percent = (/** @type {number} */ ms) => Math.min(100, Math.max(0, (100 * (ms - from)) / (to - from)));
+    const isNarrow = innerWidth < 760;
+    // Events within one such part of the width share a marker.
+    const slotCount = isNarrow ? 15 : 48;
     const visible = data.events.filter((event) => event.time_ms >= from && event.time_ms <= to);
-    /** @param {string} name @param {import("./widgets.js").Icon} symbol @param {ClusterEvent[]} events @param {ReturnType<typeof activity>} periods */
-    const lane = (name, symbol, events, periods = []) => {
+    /** @param {string} name @param {import("./widgets.js").Icon} symbol @param {ClusterEvent[]} events @param {ReturnType<typeof activity>} periods @param {ReturnType<typeof downtime>} absences */
+    const lane = (name, symbol, events, periods = [], absences = []) => {
       /** @type {Map<number, ClusterEvent[]>} */
       const slots = new Map();
       for (const event of events.filter((own) => own.time_ms >= from && own.time_ms <= to)) {
-        const slot = Math.round((percent(event.time_ms) * SLOTS) / 100);
+        const slot = Math.round((percent(event.time_ms) * slotCount) / 100);
         slots.set(slot, [...(slots.get(slot) ?? []), event]);
       }
       const markers = [...slots].map(([slot, own]) => {
         const has = (/** @type {string} */ kind) => own.some((event) => event.kind === kind);
+        const last = own.findLast(
+          (event) => event.kind === "operation" && Object.hasOwn(OPERATIONS, event.action ?? ""),
+        );
         /** @type {[string, import("./widgets.js").Icon]} */
         const [tone, mark] = has("fencing")
           ? ["bad", "bolt"]
@@ -174,14 +209,14 @@ export function timelinePage(root, signal) {
                 ? ["info", "arrow"]
                 : has("commit")
                   ? ["off", "edit"]
-                  : ["ok", "ok"];
+                  : (OPERATIONS[last?.action ?? ""] ?? ["ok", "ok"]);
         const label = own
           .slice(0, 6)
           .map((event) => event.text)
           .join("\n");
         return button(icon(mark), () => openEvents(own), {
           class: `marker ${tone}`,
-          style: `left:${(100 * slot) / SLOTS}%`,
+          style: `left:${(100 * slot) / slotCount}%`,
           title: label,
           "aria-label": label,
         });
@@ -205,7 +240,14 @@ export function timelinePage(root, signal) {
             (!overlaps || hosts.length === 2) && own.node,
           );
         });
-      return div("lane", span("name", icon(symbol), name), div("track", bars, markers));
+      const gaps = absences
+        .filter((own) => own.to > from && own.from < to)
+        .map((own) => {
+          const [left, right] = [percent(own.from), percent(Math.min(own.to, data.now_ms))];
+          const style = `left:${left}%;width:${right - left}%`;
+          return h("span", { class: `bar ${own.state}`, style, title: own.state }, own.state);
+        });
+      return div("lane", span("name", icon(symbol), name), div("track", bars, gaps, markers));
     };
     const matches = (/** @type {string} */ name) => name.toLowerCase().includes(filter);
     const idOf = (/** @type {ClusterEvent} */ event) => event.resource?.replace(/:\d+$/, "") ?? "";
@@ -229,11 +271,13 @@ export function timelinePage(root, signal) {
       ),
       ...overview.nodes
         .filter((node) => matches(node.name))
-        .map(({ name }) =>
+        .map((node) =>
           lane(
-            name,
+            node.name,
             "node",
-            visible.filter((event) => event.node === name && !event.resource && !ofCluster(event)),
+            visible.filter((event) => event.node === node.name && !event.resource && !ofCluster(event)),
+            [],
+            downtime(node, data.events, standbys),
           ),
         ),
       ...resources.slice(0, MAX_LANES).map((name) => {
@@ -250,13 +294,17 @@ export function timelinePage(root, signal) {
         );
       }),
     ];
-    const ticks = [0, 1, 2, 3, 4]
-      .map((at) => from + ((to - from) * at) / 4)
-      .map((ms) => span("", time(ms / 1000), to - from < 8000 && `.${String(Math.floor(ms % 1000)).padStart(3, "0")}`));
-    const fit = () => {
-      zoom = null;
+    const scale = ticks(from, to, isNarrow ? 4 : 9);
+    const labels = scale.all.map(({ at, label }) => h("span", { style: `left:${percent(at)}%` }, label));
+    const grid = `--step:${scale.step / (to - from)};--first:${(scale.first - from) / (to - from)}`;
+    /** @param {[number, number] | null} exact @param {number} length */
+    const choose = (exact, length = 0) => {
+      [zoom, recent] = [exact, length];
       void load();
     };
+    const presets = [...PRESETS, /** @type {const} */ (["All", 0])].map(([label, length]) =>
+      button(label, () => choose(null, length), { "aria-pressed": String(!zoom && recent === length) }),
+    );
     const oninput = (/** @type {{ target: HTMLInputElement }} */ event) => {
       filter = event.target.value.toLowerCase();
       draw();
@@ -268,19 +316,23 @@ export function timelinePage(root, signal) {
         button("Later", () => view(0.5, 1.5)),
         button("Zoom in", () => view(0.25, 0.75)),
         button("Zoom out", () => view(-0.5, 1.5)),
-        button("Fit all", fit),
       ]),
       div(
         "card",
         div(
           "card-head",
           h("input", { type: "search", placeholder: "Filter lanes…", "aria-label": "Filter lanes", oninput }),
+          div(
+            "actions",
+            h("div", { class: "switch", role: "group", "aria-label": "Period" }, presets),
+            button("Period…", () => askPeriod(period(), choose)),
+          ),
           span(
             "muted",
             `${count(visible.length, "event")} in ${duration(to - from)}${data.truncated ? "; go earlier for older ones" : ""}`,
           ),
         ),
-        div("scroll", div("lanes", div("lane axis", span(""), div("scale", ticks)), lanes)),
+        h("div", { class: "lanes", style: grid }, div("lane axis", span(""), div("ticks", labels)), lanes),
         resources.length > MAX_LANES &&
           div("pad muted", `${resources.length - MAX_LANES} more resources; filter to see them.`),
       ),
@@ -309,4 +361,5 @@ export function timelinePage(root, signal) {
     );
   });
   watch(signal, (current) => ((overview = current), load()));
+  if (/^\d+$/.test(transition ?? "")) void showTransition(Number(transition));
 }

@@ -37,6 +37,8 @@ const ICONS = {
   close: "M6 6l12 12M18 6 6 18",
   play: "M7 4l13 8-13 8z",
   stop: "M6 6h12v12H6z",
+  swap: "M4 8h15M15 4l4 4-4 4M20 16H5M9 12l-4 4 4 4",
+  down: "M12 4v16M6 14l6 6 6-6",
   restart: "M20 12a8 8 0 1 1-3-6.200M20 3v5h-5",
   arrow: "M4 12h16M14 6l6 6-6 6",
   bolt: "M13 2 4 14h7l-1 8 9-12h-7z",
@@ -50,16 +52,18 @@ const ICONS = {
 export const icon = (name) =>
   svg("svg", { class: `icon i-${name}`, viewBox: "0 0 24 24", "aria-hidden": "true" }, svg("path", { d: ICONS[name] }));
 
-/** @param {Tone} tone @param {string} text */
-export const badge = (tone, text) => span(`badge ${tone}`, icon(tone), text);
+/** @param {Tone} tone @param {string} text @param {Icon} symbol */
+export const badge = (tone, text, symbol = tone) => span(`badge ${tone}`, icon(symbol), text);
 
 /** @param {Child} label @param {(event: MouseEvent) => unknown} onclick @param {Props} props */
 export const button = (label, onclick, props = {}) => h("button", { type: "button", onclick, ...props }, label);
 
 /** The address of a page. @param {string[]} parts */
 export const path = (...parts) => `#/${parts.map(encodeURIComponent).join("/")}`;
+/** A link that looks like a button. @param {Child} label @param {string[]} parts */
+export const go = (label, ...parts) => h("a", { class: "button", href: path(...parts) }, label);
 /** @param {string} name */
-export const nodeLink = (name) => h("a", { href: path("nodes", name) }, name);
+export const nodeLink = (name) => h("a", { class: "host", href: path("nodes", name) }, name);
 /** @param {string} name */
 export const resourceLink = (name) => h("a", { href: path("resources", name.replace(/:\d+$/, "")) }, name);
 
@@ -204,19 +208,29 @@ export function searchable(view, redraw, items, text, draw) {
   );
 }
 
+/** The lines of two texts in order, by their longest common subsequence. @param {string[]} before @param {string[]} after */
+function diffLines(before, after) {
+  const [a, b] = [before, after].map((lines) => lines.map((line) => line.replace(/ \\$/, "")));
+  const common = Array.from({ length: a.length + 1 }, () => new Uint32Array(b.length + 1));
+  for (let i = a.length - 1; i >= 0; i--)
+    for (let j = b.length - 1; j >= 0; j--)
+      common[i][j] = a[i] === b[j] ? common[i + 1][j + 1] + 1 : Math.max(common[i + 1][j], common[i][j + 1]);
+  const lines = [];
+  for (let [i, j] = [0, 0]; i < a.length || j < b.length;) {
+    if (a[i] === b[j]) {
+      lines.push(div("", `  ${after[j++]}`));
+      i++;
+    } else if (j === b.length || (i < a.length && common[i + 1][j] >= common[i][j + 1]))
+      lines.push(div("removed", `- ${before[i++]}`));
+    else lines.push(div("added", `+ ${after[j++]}`));
+  }
+  return lines;
+}
+
 /** @param {Change[]} changes */
 export function diff(changes) {
   return changes.map((change) => {
-    const [before, after] = [change.before, change.after].map((text) => text?.split("\n") ?? []);
-    /** @param {string[]} lines @param {string} line */
-    const has = (lines, line) => lines.some((other) => other.replace(/ \\$/, "") === line.replace(/ \\$/, ""));
-    const same = after.findIndex((line) => !has(before, line));
-    const lines = after.map((line) => (has(before, line) ? div("", `  ${line}`) : div("added", `+ ${line}`)));
-    lines.splice(
-      same < 0 ? lines.length : same,
-      0,
-      ...before.filter((line) => !has(after, line)).map((line) => div("removed", `- ${line}`)),
-    );
+    const lines = diffLines(change.before?.split("\n") ?? [], change.after?.split("\n") ?? []);
     return div(
       "diff",
       div("diff-head", `${sentence(change.change)}: ${change.kind} `, h("b", {}, change.id)),
@@ -239,11 +253,19 @@ export function resourceTone(row) {
   if (row.state.endsWith("ing")) return "busy";
   if (row.trouble || row.state === "UNCLEAN") return "bad";
   if (row.state === "Stopped") return "off";
-  return row.state.includes(" of ") ? "warn" : "ok";
+  return row.state.includes(" of ") && !isSpread(row) ? "warn" : "ok";
 }
+
+/** A clone need not run on every node; if an instance is missing, that is reported as a problem. @param {ResourceRow} row */
+const isSpread = ({ kind, instances }) =>
+  kind.endsWith("clone") && instances?.every(({ state }) => /^(started|(un)?promoted)$/.test(state));
+
 /** @param {ResourceRow} row */
-export const resourceBadge = (row) =>
-  badge(resourceTone(row), row.trouble && row.state === "Started" ? "Degraded" : sentence(row.state.toLowerCase()));
+export function resourceBadge(row) {
+  const isPartial = row.state.includes(" of ") && isSpread(row);
+  const state = isPartial ? count(row.instances?.length ?? 0, "instance") : sentence(row.state.toLowerCase());
+  return badge(resourceTone(row), row.trouble && row.state === "Started" ? "Degraded" : state);
+}
 
 /** The daemon calls a transition complete even if some of its actions could not run.
  * @param {{ failed?: boolean, text: string }} event

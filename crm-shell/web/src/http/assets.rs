@@ -23,6 +23,8 @@ const ASSETS: &[(&str, &str)] = assets![
     "actions.js" "overview.js" "demo.js" "resources.js" "nodes.js" "remote.js" "draft.js" "configuration.js" "editor.js"
     "fields.js" "forms.js" "constraints.js" "wizards.js" "revisions.js" "what-if.js" "timeline.js" "stacks.js"
     "clusters.js" "tokens.js" "assessment.js"
+    "rights.js" "instances.js" "problems.js" "matrix.js" "fence.js" "output.js" "relations.js" "statements.js" "periods.js"
+    "bundles.js"
 ];
 
 /// Changes whenever an asset does.

@@ -1,0 +1,151 @@
+// Problems, each with its consequences and its next step.
+
+import { actionButton } from "./actions.js";
+import { div, h, span } from "./dom.js";
+import { live } from "./live.js";
+import { canReadOutput, outputButton } from "./output.js";
+import { may, maySeeHistory } from "./rights.js";
+import { count, go, notice, path, problemTone } from "./widgets.js";
+
+/** @typedef {import("./dom.js").Child} Child */
+/** `worst` is the most severe of them all. @typedef {{ root: Problem, consequences: Problem[], worst: Problem }} Incident */
+
+const SEVERITIES = ["critical", "warning", "notice"];
+/** Incidents that are shown before the list is expanded, and the most problems in any list. */
+const [SHOWN, MOST] = [4, 200];
+
+/** @param {{ code: string, subject: string | null }} problem */
+const key = ({ code, subject }) => `${code} ${subject}`;
+
+/** The problems that have no cause in this list, each with its consequences; the worst first. @param {Problem[]} problems */
+export function incidents(problems) {
+  const known = new Set(problems.map(key));
+  const isConsequence = (/** @type {Problem} */ { cause }) => cause && known.has(key(cause));
+  /** @type {Incident[]} */
+  const all = problems.filter((p) => !isConsequence(p)).map((root) => ({ root, consequences: [], worst: root }));
+  const byKey = new Map(all.toReversed().map((incident) => [key(incident.root), incident]));
+  const rank = (/** @type {Problem} */ p) => SEVERITIES.indexOf(p.severity);
+  for (const problem of problems) {
+    const incident = problem.cause && byKey.get(key(problem.cause));
+    if (!incident) continue;
+    incident.consequences.push(problem);
+    if (rank(problem) < rank(incident.worst)) incident.worst = problem;
+  }
+  const isOfResource = (/** @type {Incident} */ { root }) => Number(root.scope === "resource");
+  return all.sort((a, b) => rank(a.worst) - rank(b.worst) || isOfResource(a) - isOfResource(b));
+}
+
+/** The problems of the cluster that are about one of these nodes or resources, or follow from such a problem.
+ * @param {Problem["scope"]} scope @param {string[]} names
+ */
+export function problemsOf(scope, names) {
+  const all = live.overview?.troubles ?? [];
+  const own = all.filter((p) => p.scope === scope && names.includes(p.subject ?? ""));
+  const keys = new Set(own.map(key));
+  return all.filter((p) => own.includes(p) || (p.cause && keys.has(key(p.cause))));
+}
+
+/** The next step for a problem. @param {Problem} problem @returns {Child} */
+function nextStep({ code, scope, subject }) {
+  const name = subject ?? "";
+  const isOpen = location.hash === path(`${scope}s`, name);
+  const details = isOpen
+    ? null
+    : scope === "cluster"
+      ? maySeeHistory() && go("Open timeline", "timeline")
+      : go("Explain", `${scope}s`, name);
+  const { nodes = [], troubles = [] } = live.overview ?? {};
+  switch (code) {
+    case "resource-stopped": {
+      const resting = !nodes.some((node) => node.available) && nodes.find((node) => node.state.includes("standby"));
+      return [details, resting && actionButton("online", resting.name)];
+    }
+    case "configuration-read-only": {
+      const unfenced = troubles.find((other) => /^fencing-(failed|unconfirmed)$/.test(other.code))?.subject;
+      return unfenced ? actionButton("confirm-fencing", unfenced) : details;
+    }
+    case "operation-failed":
+      return [details, outputButton(name), actionButton("cleanup", name)];
+    case "resource-blocked":
+    case "fence-device-stopped":
+      return [details, actionButton("cleanup", name)];
+    case "fencing-failed":
+    case "fencing-unconfirmed":
+      return [details, actionButton("confirm-fencing", name)];
+    case "no-fence-device":
+    case "node-not-fenceable":
+    case "fencing-disabled":
+      return may("add") && go("Add a fence device", "configuration", "new", "stonith");
+    case "maintenance":
+      return actionButton("maintenance-off");
+    case "all-resources-stopped":
+    case "watchdog":
+      return may("edit") && go("Edit properties", "configuration", "new", "property");
+    case "commit-unconfirmed":
+      return actionButton("confirm");
+    case "no-quorum":
+      return go("Show nodes", "nodes");
+    default:
+      return details;
+  }
+}
+
+/** Advice that only leads from the shell to what the console shows already. */
+const SHELL_ADVICE = /^'crm (why \S+|status --watch)' (has the details|shows the progress)$/;
+
+/** @param {Problem} problem */
+function advice(problem) {
+  const cause = problem.cause && live.overview?.troubles.find((other) => key(other) === key(problem.cause ?? problem));
+  if (cause) return `Cause: ${cause.text}`;
+  if (problem.code === "operation-failed" && canReadOutput())
+    return "Read the agent's output, fix the cause, then clean up.";
+  return !SHELL_ADVICE.test(problem.help) && problem.help;
+}
+
+/** @param {Problem[]} all */
+function consequencesView(all) {
+  const subjects = [...new Set(all.map((p) => p.subject ?? "the cluster"))];
+  const item = (/** @type {Problem} */ p) =>
+    h(
+      "li",
+      { class: problemTone(p) },
+      span("severity", p.severity),
+      p.subject ? h("a", { href: path(`${p.scope}s`, p.subject) }, p.text) : p.text,
+    );
+  return h(
+    "details",
+    { class: "consequences" },
+    h(
+      "summary",
+      {},
+      `${count(all.length, "consequence")}: `,
+      span("muted", subjects.slice(0, 3).join(", "), subjects.length > 3 && ", …"),
+    ),
+    h("ul", {}, all.slice(0, MOST).map(item), all.length > MOST && h("li", {}, `And ${all.length - MOST} more.`)),
+  );
+}
+
+/** @param {Incident} incident */
+function incidentView({ root, consequences, worst }) {
+  const view = notice(problemTone(worst), [span("severity", worst.severity), root.text], advice(root), nextStep(root));
+  if (consequences.length) view.append(consequencesView(consequences));
+  return view;
+}
+
+/** @param {Problem[]} problems */
+export function problemList(problems) {
+  const all = incidents(problems);
+  const rest =
+    all.length > SHOWN &&
+    h(
+      "details",
+      {},
+      h("summary", {}, count(all.length - SHOWN, "more problem")),
+      div(
+        "stack tight",
+        all.slice(SHOWN, MOST).map(incidentView),
+        all.length > MOST && span("muted", `And ${all.length - MOST} more.`),
+      ),
+    );
+  return h("section", { class: "stack tight", "aria-label": "Problems" }, all.slice(0, SHOWN).map(incidentView), rest);
+}

@@ -14,7 +14,11 @@ export async function openPage(browser, url, options) {
     "console",
     (message) => /Content Security Policy|TrustedHTML/.test(message.text()) && errors.push(message.text()),
   );
-  page.on("dialog", (dialog) => errors.push(`a script ran: ${dialog.message()}`));
+  page.on("dialog", (dialog) => {
+    errors.push(`a script ran: ${dialog.message()}`);
+    // An open dialog would block all later tests.
+    return dialog.accept();
+  });
   await page.goto(url);
   return page;
 }

@@ -55,7 +55,9 @@ before(async () => {
   site = await show("site", siteCib());
   await site.route("**/agents/*fence_ipmilan", (route) => route.fulfill({ json: IPMI }));
   const catalog = JSON.parse((await api(site, "catalog")).text);
-  await site.route("**/catalog", (route) => route.fulfill({ json: { ...catalog, agents: [...catalog.agents, IPMI.name] } }));
+  await site.route("**/catalog", (route) =>
+    route.fulfill({ json: { ...catalog, agents: [...catalog.agents, IPMI.name] } }),
+  );
 });
 
 afterEach(() => assert.deepEqual(errors.splice(0), []));
@@ -170,7 +172,13 @@ test("a promotable clone or bundle is switched over to an unpromoted instance", 
     );
     const { command, outlook } = await (await answered).json();
     assert.equal(command, `crm resource move ${name} ${HOSTS[1]}`);
-    assert.equal(outlook.steps.findLast((step) => step.operation === "promote")?.node, promoted);
+    const promotions = outlook.steps.filter(
+      (step) => step.operation === "promote" && name.startsWith(step.resource.split(":")[0]),
+    );
+    assert.deepEqual(
+      promotions.map((step) => step.node),
+      [promoted],
+    );
     await button(site, "Cancel").click();
   }
 });

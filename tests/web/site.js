@@ -139,7 +139,15 @@ export const STACKS = {
   },
 };
 
-const parameter = (name, more) => ({ name, kind: "string", required: false, default: null, short: "", long: "", ...more });
+const parameter = (name, more) => ({
+  name,
+  kind: "string",
+  required: false,
+  default: null,
+  short: "",
+  long: "",
+  ...more,
+});
 
 /** A simulated description of a fence agent, which need not be installed. */
 export const IPMI = {

@@ -6,6 +6,7 @@ use crm_api::proto::FileCopy;
 use crm_api::topic::Topic;
 use crm_lrm::Survey;
 use crm_lrm::fencing::Surveys;
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::access::{Access, Result};
@@ -14,7 +15,8 @@ use crate::access::{Access, Result};
 type Answers = BTreeMap<String, Surveys>;
 
 /// How a node could be fenced.
-#[derive(Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
+#[schemars(rename = "FenceVerdict")]
 pub struct Verdict {
     /// The target.
     pub node: String,

@@ -11,6 +11,7 @@ use crm_core::model::attributes::{AttributeChange, set_attribute};
 use crm_core::model::properties::{name, written};
 use crm_language::configuration::Configuration;
 use crm_language::is_member;
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::resources::moves::constraint;
@@ -20,7 +21,7 @@ use crate::resources::names::owner;
 const CONSTRAINTS: usize = 2000;
 
 /// A kind of request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Right {
     /// Of the cluster: what needs write access to the whole CIB, such as fencing and remote commands.
@@ -54,7 +55,7 @@ pub enum Right {
 type Rights = BTreeSet<Right>;
 
 /// What a user may do. Whatever is not listed is refused.
-#[derive(Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Permissions {
     /// To the cluster as a whole.
     pub cluster: Rights,
@@ -89,6 +90,15 @@ impl Permissions {
         }
         all.follow_owners(&configuration);
         Some(all)
+    }
+
+    /// Drops the objects and nodes that are not in the part of the CIB that the user has read.
+    #[must_use]
+    pub fn within(mut self, seen: &Element) -> Permissions {
+        let configuration = Configuration::new(seen);
+        self.objects.retain(|id, _| configuration.find(id).is_some());
+        self.nodes.retain(|name, _| configuration.has_node(name));
+        self
     }
 
     /// Notes the rights that an element and its descendants stand for. Denied elements yield none.

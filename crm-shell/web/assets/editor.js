@@ -114,6 +114,7 @@ export async function editorPage(root, signal, [kind, id]) {
       objects.filter((o) => kinds.includes(o.kind) && o !== object).map((o) => o.id);
     const field = await form.build({
       element: shown?.element ?? { tag: "", attributes: {}, children: [] },
+      text: shown?.text ?? "",
       catalog: known,
       names,
     });

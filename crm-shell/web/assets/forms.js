@@ -18,7 +18,7 @@ import {
 } from "./fields.js";
 
 /** @typedef {import("./fields.js").Field} Field */
-/** @typedef {{ element: Xml, catalog: Catalog, names: (...kinds: string[]) => string[] }} Context */
+/** @typedef {{ element: Xml, text: string, catalog: Catalog, names: (...kinds: string[]) => string[] }} Context */
 /** @typedef {{ title: string, about: string, keyword?: string, build: (context: Context) => Field | Promise<Field> }} Form */
 
 const RESOURCES = ["primitive", "group", "clone", "ms", "bundle", "tag"];
@@ -266,11 +266,18 @@ function location({ element, names }) {
 }
 
 /** @param {Context} context */
-function bundle({ element, catalog, names }) {
+function bundle({ element, text, catalog, names }) {
   const runtime = children(element, "docker", "podman")[0];
   const [network, storage] = ["network", "storage"].map((tag) => children(element, tag)[0]);
-  /** @param {Xml | undefined} own @returns {[string, string][]} */
-  const values = (own) => Object.entries(own?.attributes ?? {});
+  const parts = element.children.flatMap((part) => [part, ...part.children]);
+  /** The attributes of a part, in the order of the statement. @param {Xml | undefined} own @returns {[string, string][]} */
+  const values = (own) => {
+    if (!own) return [];
+    const number = parts.filter(({ tag }) => tag === own.tag).indexOf(own);
+    const rest = text.split(new RegExp(`[<\\s]${own.tag}(?=\\s)`))[number + 1] ?? "";
+    const at = (/** @type {string} */ name) => rest.indexOf(` ${name}=`);
+    return Object.entries(own.attributes).sort(([a], [b]) => at(a) - at(b));
+  };
   /** @param {string} list @returns {Parameter[]} */
   const known = (list) =>
     split(list).map((name) => ({

@@ -3,8 +3,6 @@
 import { session } from "./api.js";
 import { live } from "./live.js";
 
-/** @typedef {NonNullable<Overview["permissions"]>["cluster"][number]} Right */
-
 /** @param {(permissions: NonNullable<Overview["permissions"]>) => boolean} test */
 function allows(test) {
   const permissions = live.overview?.permissions;

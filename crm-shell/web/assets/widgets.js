@@ -233,7 +233,8 @@ export function diff(changes) {
     const lines = diffLines(change.before?.split("\n") ?? [], change.after?.split("\n") ?? []);
     return div(
       "diff",
-      div("diff-head", `${sentence(change.change)}: ${change.kind} `, h("b", {}, change.id)),
+      div("diff-head", `${sentence(change.change)}: ${change.kind} `, h("b", {}, change.title)),
+      change.secrets.length > 0 && div("diff-head", `The masked value of ${change.secrets.join(", ")} changes.`),
       scroller("mono", lines),
     );
   });

@@ -2,12 +2,13 @@
 
 use crm_core::model::instances::{self, Instance, State};
 use crm_core::scheduler::model::{Cluster, RscIx, Variant};
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::describe::printable_id;
 
 /// The state of an instance, or of a member of one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum InstanceState {
     /// A member does not run on the node of its instance.
@@ -31,7 +32,7 @@ pub enum InstanceState {
 }
 
 /// An instance of a clone or a replica of a bundle that is not stopped.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct InstanceRow {
     /// Where it runs. For a replica, this is the host of its container.
     pub node: String,
@@ -43,7 +44,7 @@ pub struct InstanceRow {
 }
 
 /// A primitive within an instance.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct MemberRow {
     /// Its ID.
     pub name: String,

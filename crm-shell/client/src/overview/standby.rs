@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use crm_core::cib::{Element, parse};
 use crm_core::model::attributes::permanent;
 use crm_core::scalar::is_true;
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::access::Access;
@@ -14,7 +15,8 @@ use crate::error::Result;
 const COMMITS: usize = 40;
 
 /// A period in which a node had the permanent attribute `standby`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[schemars(rename = "StandbyPeriod")]
 pub struct Standby {
     /// The node.
     pub node: String,

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use crm_core::explain::{self, Origin};
 use crm_core::model::properties::name;
 use crm_core::scheduler::model::{Cause as Step, NodeIx, RscIx, View as _};
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::nodes::MEMBERSHIP;
@@ -13,9 +14,11 @@ use super::{Assessment, Code, Problem};
 use crate::describe::{failed_operations, printable_id};
 
 /// Names the first problem in the same list that has this code and subject.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
+#[schemars(rename = "ProblemCause")]
 pub struct Cause {
     /// Its code.
+    #[schemars(with = "String")]
     pub code: Code,
     /// Its subject.
     pub subject: Option<String>,

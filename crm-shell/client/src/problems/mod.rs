@@ -66,6 +66,7 @@ pub struct Problem {
     pub help: String,
     /// The problem of which this is a consequence. That one has no cause itself.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Cause")]
     pub cause: Option<Cause>,
 }
 

@@ -18,6 +18,9 @@ struct Parameter {
     name: String,
     kind: String,
     required: bool,
+    /// Another parameter of the agent replaces it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    deprecated: bool,
     /// Of an agent's parameter: the group of those whose values must be unique together.
     #[serde(skip_serializing_if = "Option::is_none")]
     unique: Option<Option<String>>,
@@ -114,6 +117,7 @@ fn parameters(properties: &[Property]) -> Vec<Parameter> {
             name: property.name.into(),
             kind: kind.into(),
             required: false,
+            deprecated: false,
             unique: None,
             default: Some(property.default.into()),
             short: property.about.into(),
@@ -153,7 +157,9 @@ pub fn list(call: &Call) -> Result<Catalog> {
 }
 
 fn describe(name: String, metadata: &Metadata) -> Agent {
+    let former: Vec<&String> = metadata.parameters.iter().flat_map(|p| &p.obsoletes).collect();
     let parameters = metadata.parameters.iter().cloned().map(|p| Parameter {
+        deprecated: former.contains(&&p.name),
         name: p.name,
         kind: p.kind,
         required: p.required,
@@ -219,4 +225,17 @@ pub fn expand(call: &Call, request: WizardRequest) -> Result<WizardResult> {
     let made = wizard::expand(&found, &request.values)
         .map_err(|faults| Error::invalid(faults.join("\n")))?;
     Ok(WizardResult { text: made.configuration, after: made.after })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_parameter_that_another_obsoletes_is_deprecated() {
+        let text = "<resource-agent name='fence_x'><parameters><parameter name='ip' obsoletes='ipaddr'/>\
+            <parameter name='ipaddr' deprecated='1'/></parameters></resource-agent>";
+        let agent = describe(String::new(), &Metadata::parse(text).unwrap());
+        assert_eq!(Vec::from_iter(agent.parameters.iter().map(|p| p.deprecated)), [false, true]);
+    }
 }

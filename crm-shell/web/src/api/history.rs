@@ -4,6 +4,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use crm_api::proto::{Event, EventQuery};
 use crm_client::history::{History, Source};
+use crm_client::overview::standby::{self, Standby};
 use crm_client::predict::Outlook;
 use crm_client::revisions::{self, Entry, Step};
 use crm_language::diff;
@@ -136,6 +137,10 @@ pub fn revision(call: &Call) -> Result<Revision> {
     let Step { revision, before, after } = Step::read(connection.access.as_mut(), version)?;
     let changes = objects::changes(diff::changes(&before, &after, &connection.settings.hidden));
     Ok(Revision { entry: Entry::from(&revision), changes: Some(changes) })
+}
+
+pub fn standby_periods(call: &Call) -> Result<Vec<Standby>> {
+    Ok(standby::periods(call.connect().access.as_mut())?)
 }
 
 /// The history of the cluster, or of the report if one is shown.

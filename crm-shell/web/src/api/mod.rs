@@ -6,6 +6,7 @@ mod assessment;
 mod catalog;
 pub mod configuration;
 mod details;
+mod diagnosis;
 mod forecast;
 mod health;
 mod history;
@@ -118,6 +119,9 @@ pub static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| vec![
     get("/api/v1/stream", |_| Ok(String::new()), "Server-sent events that announce changes").class(Class::Stream),
     get("/api/v1/resources/{name}", details::resource, "A resource's placement and history"),
     get("/api/v1/nodes/{name}", details::node, "A node's state, attributes and history"),
+    post("/api/v1/resources/{name}/output", diagnosis::agent_output, "An agent's log on a node, as a remote command")
+        .class(Class::Write),
+    post("/api/v1/fence-tests", diagnosis::fence_test, "Have every member query its fence devices").class(Class::Write),
 
     post("/api/v1/actions/preview", actions::preview, "Preview an action"),
     post("/api/v1/actions", actions::apply, "Carry out an action").class(Class::Write),
@@ -135,6 +139,7 @@ pub static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| vec![
     get("/api/v1/revisions", history::revisions, "The commit history, newest first"),
     get("/api/v1/revisions/{revision}", history::revision, "A commit with its changes"),
     query("/api/v1/events", history::events, "Past events"),
+    get("/api/v1/standby-periods", history::standby_periods, "When nodes were in standby, from the latest commits"),
     get("/api/v1/transitions/{number}", history::transition, "A past transition and its reasons"),
 
     get("/api/v1/stacks", stacks::local, "LVS and DRBD on this node"),

@@ -37,6 +37,8 @@ pub struct Change {
     change: diff::Fate,
     kind: &'static str,
     pub id: String,
+    title: String,
+    secrets: Vec<String>,
     pub before: Option<String>,
     pub after: Option<String>,
 }
@@ -45,6 +47,8 @@ pub fn changes(all: Vec<diff::Change>) -> Vec<Change> {
     let change = |c: diff::Change| Change {
         change: c.change,
         kind: c.kind,
+        title: c.id.clone(),
+        secrets: Vec::new(),
         id: c.id,
         before: c.before,
         after: c.after,

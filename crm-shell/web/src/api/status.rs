@@ -5,7 +5,9 @@ use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
 use crm_api::proto::StateReply;
+use crm_client::access::{Access, Sight};
 use crm_client::overview;
+use crm_client::permissions::Permissions;
 use crm_client::problems::Problem;
 use crm_client::revisions;
 use crm_core::cib::Element;
@@ -13,7 +15,7 @@ use crm_language::is_member;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::{Call, Json};
+use super::{Call, Json, objects};
 use crate::app::App;
 use crate::connection::Connection;
 use crate::error::Result;
@@ -32,6 +34,10 @@ pub struct Overview {
     inside: BTreeMap<String, String>,
     links: Vec<Link>,
     unconfirmed: Vec<Unconfirmed>,
+    /// As in the summary.
+    resources_running: usize,
+    /// What the user's access control lists allow; null if they allow everything, or cannot be read.
+    permissions: Option<Permissions>,
 }
 
 /// A link from the node that answered to another.
@@ -78,6 +84,8 @@ fn take(app: &App, user: &str) -> Result<Snapshot> {
         left_ms: t.left_ms,
     });
     let whole = Overview {
+        resources_running: running(&status),
+        permissions: permissions(connection.access.as_mut(), user, &cib, &status)?,
         status,
         revision,
         node: state.as_ref().map(|state| state.local_node.clone()),
@@ -94,6 +102,26 @@ fn take(app: &App, user: &str) -> Result<Snapshot> {
         instances: OnceLock::new(),
         node: whole.node,
     })
+}
+
+/// How many resources run and have no problem. A group counts by its members.
+fn running(status: &overview::Overview) -> usize {
+    let rows = status.resources.iter().filter(|row| row.kind != "group");
+    rows.filter(|row| !row.places.is_empty() && !row.trouble).count()
+}
+
+fn permissions(
+    access: &mut dyn Access,
+    user: &str,
+    seen: &Element,
+    status: &overview::Overview,
+) -> Result<Option<Permissions>> {
+    // The lists may hide themselves.
+    let sight = access.sight()?;
+    let cib = if let Sight::PartOf(whole) = &sight { whole } else { seen };
+    let tickets: Vec<&str> = status.tickets.iter().map(|ticket| &*ticket.name).collect();
+    let all = objects::policy(user, cib).and_then(|policy| Permissions::of(&policy, cib, &tickets));
+    Ok(all.map(|all| all.within(seen)))
 }
 
 fn links(state: &StateReply) -> Vec<Link> {
@@ -128,14 +156,13 @@ pub fn summary(call: &Call) -> Result<Summary> {
     let snapshot = snapshot(&call.app, &call.identity.user)?;
     let overview::Overview { cluster, quorate, nodes, resources, troubles, .. } =
         &snapshot.overview;
-    let resources = || resources.iter().filter(|row| row.kind != "group");
     Ok(Summary {
         cluster: cluster.clone(),
         quorate: *quorate,
         nodes: nodes.len(),
         nodes_available: nodes.iter().filter(|node| node.available).count(),
-        resources: resources().count(),
-        resources_running: resources().filter(|row| !row.places.is_empty() && !row.trouble).count(),
+        resources: resources.iter().filter(|row| row.kind != "group").count(),
+        resources_running: running(&snapshot.overview),
         troubles: troubles.clone(),
     })
 }

@@ -44,7 +44,7 @@ export function downtime(node, all, standbys) {
 const [SECOND, MINUTE, HOUR] = [1000, 60_000, 3_600_000];
 export const DAY = 24 * HOUR;
 const STEPS = [
-  ...[5, 10, 20, 50, 100, 200, 500],
+  ...[10, 100].flatMap((unit) => [1, 2, 5].map((n) => n * unit)),
   ...[SECOND, MINUTE].flatMap((unit) => [1, 2, 5, 10, 15, 30].map((n) => n * unit)),
   ...[1, 2, 3, 6, 12].map((n) => n * HOUR),
   ...[1, 2, 7, 14, 30, 90].map((n) => n * DAY),

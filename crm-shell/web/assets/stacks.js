@@ -48,7 +48,10 @@ function lvsView({ node, lvs }) {
     const rates = `${service.connections_per_second} connections/s · ${size(service.bytes_in_per_second)}/s in · ${size(service.bytes_out_per_second)}/s out`;
     return card(
       [service.service, span("tag", node), span("tag", service.scheduler ?? "standby")],
-      table(["Real server", "Health", "Weight", "Connections", "Inactive", "New", ""], rows, "No real servers."),
+      div(
+        "compact-table",
+        table(["Real server", "Health", "Weight", "Connections", "Inactive", "New", ""], rows, "No real servers."),
+      ),
       service.fallback && badge("warn", `Fallback ${service.fallback}`),
       span("muted", rates),
     );

@@ -128,7 +128,15 @@ impl<'a> Search<'a> {
         let (cluster, plan) = (&*self.it.cluster, &self.it.schedule.plan);
         let owners = std::iter::successors(Some(leaf), |&rsc| cluster[rsc].parent);
         let steps = owners.flat_map(|rsc| plan[rsc].allowed.contributions());
-        steps.filter(|step| step.score.is_forbidden()).map(|step| (step.node, step.cause)).collect()
+        // The bans of its dependents are merged into its scores, but do not keep it from running.
+        let is_own = |step: &Step| match *step {
+            Step::Colocation(ix, other) => {
+                plan[ix].primary == other || cluster.is_ancestor(plan[ix].primary, other)
+            }
+            _ => true,
+        };
+        let bans = steps.filter(|step| step.score.is_forbidden() && is_own(&step.cause));
+        bans.map(|step| (step.node, step.cause)).collect()
     }
 
     fn banning_failure(&self, leaf: RscIx) -> Option<usize> {
@@ -166,7 +174,7 @@ impl<'a> Search<'a> {
             };
             cluster.node_order.iter().copied().filter(is_usable).find_map(|node| self.of_node(node))
         };
-        self.banning_failure(leaf).or_else(primary).or_else(explained).or_else(missed)
+        self.banning_failure(leaf).or_else(explained).or_else(primary).or_else(missed)
     }
 
     fn at_origin(&self, origin: &Origin) -> Option<usize> {

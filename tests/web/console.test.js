@@ -293,7 +293,7 @@ test("fencing is tested, and an agent's output is read, without a shell", async 
   await visit(admin, "resources/webip");
   await button(admin, "Agent output").click();
   await admin.getByRole("dialog").locator("pre").waitFor();
-  assert.match(shell("history", "events"), /web-admin on node3 asks node\d to run: .*crm history agents webip/);
+  assert.match(shell("history", "events"), /web-admin on node3 asks node\d to run: .*crm history agents 'webip'/);
   await button(admin, "Close").click();
   assert.equal((await api(admin, "resources/nothing/output", { node: "node1" })).status, 404);
 });
@@ -304,7 +304,7 @@ test("the timeline shows absence and standby, at round times", async () => {
   await visit(admin, "timeline");
   const lane = (name) =>
     admin.locator(".lane").filter({ has: admin.locator(".name").getByText(name, { exact: true }) });
-  await lane("node3").locator(".bar.standby").waitFor({ state: "attached" });
+  await lane("node3").locator(".bar.standby").first().waitFor({ state: "attached" });
   const [{ node, from_ms, to_ms }, ...others] = JSON.parse((await api(admin, "standby-periods")).text);
   assert.deepEqual([node, from_ms > 0, to_ms > from_ms, others], ["node3", true, true, []]);
   assert.ok(await lane("node2").locator(".bar.offline").count());

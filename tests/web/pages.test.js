@@ -292,14 +292,12 @@ test("every kind of object opens in its form, and saving it changes nothing", as
   const page = await show("kinds", largeCib(2, 4), join(repository, "tests/web/kinds.crm"));
   const textOnly = [];
   for (const { kind, id } of JSON.parse((await api(page, "configuration")).text).objects) {
+    // The editor has the server check the words of the untouched form.
+    const answered = page.waitForResponse("**/configuration/preview");
     await visit(page, `configuration/edit/${kind}/${id}`);
-    if (await page.getByText("Edit this object as text").count()) {
-      textOnly.push(id);
-      continue;
-    }
-    const { changes, objects } = await edit(page, () => page.locator(".card .pad").first().dispatchEvent("input"));
-    assert.deepEqual([id, changes, Boolean(objects)], [id, [], true]);
-    await leaveEditor(page);
+    const { changes } = await (await answered).json();
+    if (await page.getByText("Edit this object as text").count()) textOnly.push(id);
+    else assert.deepEqual([id, changes], [id, []]);
   }
   assert.deepEqual(textOnly, ["at-night"]);
   await visit(page, "configuration/wizards/vip-ipvs");

@@ -42,7 +42,10 @@ export function nodesPage(root, signal, [name]) {
     update(
       root,
       heading("Nodes", "The machines of the cluster.", fenceTestButton()),
-      div("card compact-table", table(["Name", "State", "Resources", "Links", "Version", "Since", ""], rows, "No nodes.")),
+      div(
+        "card compact-table",
+        table(["Name", "State", "Resources", "Links", "Version", "Since", ""], rows, "No nodes."),
+      ),
     );
   });
 }

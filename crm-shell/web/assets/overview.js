@@ -70,7 +70,7 @@ function resourceItem(row, overview, node) {
     { class: `item ${tone}`, href: path("resources", row.name), title: row.kind },
     icon(symbol),
     h("b", {}, row.name),
-    span("kind", row.name.length <= 16 && (hasInstances(row) ? row.kind.split(" ") : row.kind.split(":")).at(-1)),
+    span("kind", (hasInstances(row) ? row.kind.split(" ") : row.kind.split(":")).at(-1)),
     span("state", [text, ...notes].join(", ")),
   );
 }
@@ -247,7 +247,8 @@ export function overviewPage(root, signal) {
     const consequences = overview.troubles.length - causes;
     const load = (/** @type {NodeRow} */ { name }) =>
       overview.resources.filter((row) => row.places.some((place) => place.node === name)).length;
-    const isLarge = hosts(overview).length > CARDS || shown.some((node) => load(node) > ITEMS);
+    const isLarge =
+      hosts(overview).length > CARDS || stopped.length > ITEMS || shown.some((node) => load(node) > ITEMS);
     const isMatrix = all.length > 0 && (sessionStorage.getItem("layout") ?? (isLarge && "matrix")) === "matrix";
     update(
       root,

@@ -27,7 +27,7 @@ export function downtime(node, all, standbys) {
     .map(({ from_ms, to_ms }) => ({ state: "standby", from: from_ms ?? 0, to: to_ms ?? Infinity }));
   const since = (node.since ?? 0) * 1000;
   // A standby until the next reboot is no commit, so only the current one is known.
-  if (node.state.startsWith("standby") && !periods.some(({ to }) => to === Infinity))
+  if (node.state.startsWith("standby") && !periods.some(({ to }) => to > since))
     periods.push({ state: "standby", from: since, to: Infinity });
   // A node's last event before it joins is its departure.
   const own = all.filter((event) => event.kind === "membership" && event.node === node.name);

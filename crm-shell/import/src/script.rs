@@ -26,7 +26,7 @@ pub enum Status {
     /// It tests something, but its exit status may not show the result.
     Doubtful,
     /// Its exit status is the result of a test.
-    ByExitStatus,
+    Reliable,
 }
 
 /// The lines without comments.
@@ -54,7 +54,7 @@ pub fn status(text: &str) -> Status {
     let code = lines.join("\n");
     // Debian's library implements the actions.
     if text.contains("/lib/init/init-d-script") {
-        return Status::ByExitStatus;
+        return Status::Reliable;
     }
     let Some(branch) = status_branch(&code) else {
         // It may dispatch in another way, or pass the action on to another program.
@@ -89,7 +89,7 @@ pub fn status(text: &str) -> Status {
             .contains(&words[0])
     }) && lines.last().is_some_and(|it| matches!(*it, "esac" | "exit $?"));
     if commands.iter().any(passes_on) || ends_with_test {
-        Status::ByExitStatus
+        Status::Reliable
     } else {
         Status::Doubtful
     }
@@ -148,7 +148,7 @@ mod tests {
             ("status) [ -e /run/a ] || exit 3;;", ""),
             ("status) pidof a;;", ""),
         ] {
-            assert_eq!(with(branch, end), Status::ByExitStatus, "{branch}");
+            assert_eq!(with(branch, end), Status::Reliable, "{branch}");
         }
         assert_eq!(status("#!/bin/sh\nexec apachectl \"$@\""), Status::Doubtful);
     }

@@ -68,6 +68,9 @@ fn family(element: &Element) -> String {
     }
 }
 
+/// The key by which elements are paired, if an element has one.
+type Criterion<'a> = &'a dyn Fn(&Element) -> Option<String>;
+
 /// For each child element of `new`, the index of its original among the child elements of `old`. Ever looser
 /// criteria are tried on those that remain. Several elements that fit one are paired in order, but only if there are
 /// as many on both sides: otherwise it is unknown which were added or deleted.
@@ -76,7 +79,7 @@ pub fn partners(old: &Element, new: &Element, hidden: &[String]) -> Vec<Option<u
     let id = |it: &Element| {
         it.id().filter(|_| !(counts && it.name() == "recipient")).map(str::to_string)
     };
-    let criteria: [&dyn Fn(&Element) -> Option<String>; 4] =
+    let criteria: [Criterion<'_>; 4] =
         [&id, &|it| Some(content(it, hidden)), &|it| Some(identity(it)), &|it| Some(family(it))];
     let mut found = vec![None; new.children().count()];
     let mut is_taken = vec![false; old.children().count()];

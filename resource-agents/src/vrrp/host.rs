@@ -20,23 +20,23 @@ use crate::state::StateFile;
 /// Why a router that must speak VRRP cannot. It would not hear a master, so this is a fault.
 pub enum Deafness {
     /// This interface does not exist.
-    NoInterface(String),
+    Interface(String),
     /// It has no address of its own.
-    NoAddress(String),
+    Address(String),
     /// The node does not have the configured source address.
-    NoSource(IpAddr),
+    Source(IpAddr),
     /// The sockets cannot be opened.
-    NoSocket(io::Error),
+    Socket(io::Error),
 }
 
 impl Deafness {
     /// Its name and subject in the node attribute, from which `crm status` reads them.
     pub fn word(&self) -> String {
         match self {
-            Self::NoInterface(name) => format!("interface,{name}"),
-            Self::NoAddress(name) => format!("address,{name}"),
-            Self::NoSource(ip) => format!("source,{ip}"),
-            Self::NoSocket(_) => "socket,".to_owned(),
+            Self::Interface(name) => format!("interface,{name}"),
+            Self::Address(name) => format!("address,{name}"),
+            Self::Source(ip) => format!("source,{ip}"),
+            Self::Socket(_) => "socket,".to_owned(),
         }
     }
 }
@@ -44,10 +44,10 @@ impl Deafness {
 impl fmt::Display for Deafness {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::NoInterface(name) => write!(f, "there is no interface {name} for VRRP"),
-            Self::NoAddress(name) => write!(f, "{name} has no address of its own for VRRP"),
-            Self::NoSource(ip) => write!(f, "this node does not have the source address {ip}"),
-            Self::NoSocket(error) => write!(f, "cannot open the sockets for VRRP: {error}"),
+            Self::Interface(name) => write!(f, "there is no interface {name} for VRRP"),
+            Self::Address(name) => write!(f, "{name} has no address of its own for VRRP"),
+            Self::Source(ip) => write!(f, "this node does not have the source address {ip}"),
+            Self::Socket(error) => write!(f, "cannot open the sockets for VRRP: {error}"),
         }
     }
 }
@@ -169,19 +169,19 @@ impl<'a> Host<'a> {
         addresses: &[Address],
     ) -> Result<Endpoint, Deafness> {
         let name = || self.context.text("interface").unwrap_or_default().to_owned();
-        let link = link.ok_or_else(|| Deafness::NoInterface(name()))?;
+        let link = link.ok_or_else(|| Deafness::Interface(name()))?;
         // No socket can be bound to an address before its duplicate detection has ended.
         let mut usable = addresses.iter().filter(|it| !it.tentative && !it.dad_failed);
         if let Some(source) = self.settings.source {
             let found = usable.any(|address| address.ip == source);
-            return found.then_some((link.index, source)).ok_or(Deafness::NoSource(source));
+            return found.then_some((link.index, source)).ok_or(Deafness::Source(source));
         }
         let listed = self.settings.addresses.iter().map(|entry| entry.ip);
         let moving: BTreeSet<IpAddr> = listed.chain(self.held.iter().map(|it| it.ip)).collect();
         let own = usable.filter(|it| it.index == link.index && !moving.contains(&it.ip));
         let is_multicast = self.settings.destinations.iter().any(IpAddr::is_multicast);
         let best = own.map(|it| it.ip).min_by_key(|ip| is_link_local(*ip) != is_multicast);
-        best.map(|source| (link.index, source)).ok_or_else(|| Deafness::NoAddress(name()))
+        best.map(|source| (link.index, source)).ok_or_else(|| Deafness::Address(name()))
     }
 
     /// Follows the interface, which may be recreated or get another address.
@@ -191,7 +191,7 @@ impl<'a> Host<'a> {
         if self.sockets.is_none() {
             let interface = self.context.text("interface").unwrap_or_default();
             let sockets = Sockets::open(interface, endpoint, &self.settings.destinations);
-            self.sockets = Some(sockets.map_err(Deafness::NoSocket)?);
+            self.sockets = Some(sockets.map_err(Deafness::Socket)?);
         }
         Ok(())
     }

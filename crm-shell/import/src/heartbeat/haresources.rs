@@ -333,7 +333,7 @@ fn resource(
     let unreliable = found.as_ref().filter(|(_, text, is_init)| match script::status(text) {
         Status::Missing => true,
         Status::Doubtful => *is_init || address.is_some(),
-        Status::ByExitStatus => !is_init && address.is_some(),
+        Status::Reliable => !is_init && address.is_some(),
     });
     if replace_script(&mut primitive, name, arguments).map_err(|reason| at.refuse(reason))? {
         if let Some(ip) = primitive.params.get("ip").filter(|_| name != "SendArp") {

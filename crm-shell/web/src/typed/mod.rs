@@ -86,6 +86,7 @@ macro_rules! choice {
         $(#[$about])*
         #[derive(PartialEq, serde::Deserialize, serde::Serialize, schemars::JsonSchema)]
         #[serde(untagged)]
+        #[allow(clippy::enum_variant_names, reason = "each variant has the name of its type")]
         pub(crate) enum $name {
             $($part(Box<$part>),)*
         }

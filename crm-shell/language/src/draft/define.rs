@@ -120,7 +120,8 @@ impl Editing<'_> {
         }
         // At the prompt and on the command line, an unknown member is a typing error.
         self.refuse_missing(&statement, source, source.name.is_none())?;
-        self.unmask(&mut statement, words, source)?;
+        // As with other errors of a definition, the object stays in the draft, and a forced commit keeps it.
+        let unmasked = self.unmask(&mut statement, words, source);
         let place =
             statement.id.as_ref().map(|id| Place { source: source.clone(), span: id.span.clone() });
         let added = self.draft.now.add(statement).map_err(|e| refused(&e, place))?;
@@ -132,7 +133,7 @@ impl Editing<'_> {
             self.messages.push(Message::error(text).at(place));
         }
         self.messages.extend(consequences(&added.consequences));
-        Ok(added.id)
+        unmasked.map(|()| added.id)
     }
 
     /// Refuses a container with members that do not exist. Unless `strict`, it is accepted as in crmsh, provided

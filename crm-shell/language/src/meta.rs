@@ -36,18 +36,6 @@ pub const RESOURCE: &[Property] = &[
     ),
     m("description", Kind::Text, "", "a free-text comment"),
     m("failure-timeout", Kind::Time, "0", "failures expire after this time; 0: never"),
-    m(
-        "import-missing-on",
-        Kind::Text,
-        "",
-        "kept by crm import: the hosts whose keepalived.conf lacks this member of a group",
-    ),
-    m(
-        "import-source",
-        Kind::Text,
-        "",
-        "kept by crm import: the hosts that imported this group from an unusual path, with that path",
-    ),
     m("interval-origin", Kind::Text, "", "the time from which operation intervals are counted"),
     m("is-managed", Kind::Boolean, "true", "the cluster may start and stop the resource"),
     m("maintenance", Kind::Boolean, "false", "do not start, stop or monitor the resource"),
@@ -148,3 +136,19 @@ pub const CLONE: &[Property] = &[
 /// Those of groups, beside the ones of any resource.
 pub const GROUP: &[Property] =
     &[m("container", Kind::Text, "", "the resource that the group's members run in")];
+
+/// Those that `crm import` keeps on groups and their members.
+pub const IMPORT: &[Property] = &[
+    m(
+        "import-missing-on",
+        Kind::Text,
+        "",
+        "the hosts whose keepalived.conf lacks this member of a group",
+    ),
+    m(
+        "import-source",
+        Kind::Text,
+        "",
+        "the hosts that imported this group from an unusual path, with that path",
+    ),
+];

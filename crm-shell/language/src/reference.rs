@@ -46,5 +46,6 @@ pub fn page() -> String {
     );
     out += &table("Meta attributes of clones", "In addition to those of resources.", meta::CLONE);
     out += &table("Meta attributes of groups", "In addition to those of resources.", meta::GROUP);
+    out += &table("Meta attributes of imports", "`crm import` maintains these.", meta::IMPORT);
     out
 }

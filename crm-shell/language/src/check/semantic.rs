@@ -32,7 +32,7 @@ pub fn check(context: &mut Context<'_>, object: &Object<'_>) -> Vec<Finding> {
     let mut out = match object.kind {
         Kind::Primitive | Kind::Template => primitive(context, object),
         Kind::Group => {
-            let mut out = meta_attributes(object, &[meta::RESOURCE, meta::GROUP]);
+            let mut out = meta_attributes(object, &[meta::RESOURCE, meta::GROUP, meta::IMPORT]);
             let members = object.element.children().filter(|c| is_member(c));
             let members = members.filter_map(Element::id);
             out.extend(remote_connections(context.configuration, object, members));
@@ -102,7 +102,7 @@ pub fn unknown_properties(id: &str, set: &Element) -> Vec<Finding> {
 }
 
 fn primitive(context: &mut Context<'_>, object: &Object<'_>) -> Vec<Finding> {
-    let mut out = meta_attributes(object, &[meta::RESOURCE]);
+    let mut out = meta_attributes(object, &[meta::RESOURCE, meta::IMPORT]);
     let Some(resolved) = context.configuration.resolved(object.element) else {
         let template = object.element.attr("template").unwrap_or_default();
         out.push(

@@ -27,6 +27,11 @@ pub enum State {
 }
 
 impl State {
+    /// The state of this [name](Self::name).
+    pub fn named(name: &str) -> Option<Self> {
+        [Self::Backup, Self::Master, Self::Fault].into_iter().find(|state| state.name() == name)
+    }
+
     /// As notification scripts get it.
     pub fn name(self) -> &'static str {
         match self {

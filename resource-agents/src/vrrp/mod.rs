@@ -336,8 +336,8 @@ fn run(context: &Context, action: &str) -> Outcome {
         "monitor" => resident.monitor(),
         "reload-agent" => {
             validate(context)?;
-            resident.stop(CONTINUE)?;
             resident.file(CONTINUE).write("")?;
+            resident.stop(CONTINUE)?;
             resident.start()
         }
         "stop" => {

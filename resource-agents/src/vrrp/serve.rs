@@ -28,7 +28,8 @@ pub fn serve(context: &Context, resident: &Resident<'_>) -> Outcome {
     let failed = |error: io::Error| Failure::new(Code::Error, error);
     let (settings, events) = (Settings::read(context)?, Events::open(context)?);
     let notifier = Notifier::new(context)?;
-    let continues = resident.file(CONTINUE).read()?.is_some();
+    let handover = resident.file(CONTINUE).read()?;
+    let continues = handover.is_some();
     let mut host = Host::new(context, settings, continues).map_err(failed)?;
     resident.file(CONTINUE).remove()?;
     resident.report_ready()?;
@@ -52,7 +53,8 @@ pub fn serve(context: &Context, resident: &Resident<'_>) -> Outcome {
     let name = format!("{}-state", host.settings.attribute.as_deref().unwrap_or_default());
     let router = Router {
         members: Members::new(context, name).map_err(failed)?,
-        notified: continues.then(|| election.state()),
+        // keepalived and older releases do not say what they have reported.
+        notified: handover.map(|name| State::named(&name).unwrap_or(election.state())),
         resident,
         host,
         health,
@@ -113,7 +115,11 @@ impl Router<'_> {
             let readers: Vec<_> = sockets.chain([self.members.as_fd()]).collect();
             has_changed = events.wait(next.saturating_duration_since(Instant::now()), &readers);
         };
-        if request != CONTINUE {
+        if request == CONTINUE {
+            // The successor reports a state that differs from this one.
+            let state = self.notified.map(State::name).unwrap_or_default();
+            let _ = self.resident.file(CONTINUE).write(state);
+        } else {
             if self.election.is_last_master() {
                 self.send(0);
             }

@@ -113,7 +113,7 @@ codes! {
     VrrpMismatch "vrrp-mismatch" Warning Resource
         "Another VRRP router with the same router ID has different settings, or runs on a node of the cluster.";
     VrrpUnavailable "vrrp-unavailable" Warning Resource
-        "A node cannot send or receive VRRP advertisements, so it does not take the router's addresses.";
+        "A check has failed on a node, or it cannot send or receive VRRP advertisements, so it does not take the router's addresses.";
     NoFenceDevice "no-fence-device" Warning Cluster
         "Fencing is enabled without a device, so no resource can start.";
     NodeNotFenceable "node-not-fenceable" Warning Node

@@ -38,8 +38,12 @@ fn of_document(cib: &Element, is_online: impl Fn(&str) -> bool) -> Vec<Problem> 
     let (routers, mut all) = (routers(cib), Vec::new());
     for state in status::node_states(cib).filter(|_| !routers.is_empty()) {
         let Some(node) = state.name().filter(|name| is_online(name)) else { continue };
-        let own = state.attributes().filter_map(|(name, value)| Some((*routers.get(name)?, value)));
-        all.extend(own.filter_map(|(id, value)| problem(id, node, value)));
+        for (name, value) in state.attributes() {
+            let Some(id) = routers.get(name) else { continue };
+            let why = || state.attribute(&format!("{}-why", name.strip_suffix("-state")?));
+            let faulty = || value.starts_with("FAULT ").then(|| fault(id, node, why()));
+            all.extend(problem(id, node, value).or_else(faulty));
+        }
     }
     all
 }
@@ -52,6 +56,13 @@ fn problem(id: &str, node: &str, state: &str) -> Option<Problem> {
         "mismatch" => Some(mismatch(id, node, kind, subject, state.starts_with("MASTER "))),
         _ => None,
     }
+}
+
+fn fault(id: &str, node: &str, why: Option<&str>) -> Problem {
+    let why = why.unwrap_or("FAULT");
+    let text = format!("{id} does not take its addresses on {node} ({why})");
+    let help = format!("repair what its checks test on {node}; 'crm why {id}' lists them");
+    Problem::new(Code::VrrpUnavailable, id, text, help)
 }
 
 fn deaf(id: &str, node: &str, kind: &str, subject: &str) -> Problem {
@@ -151,6 +162,7 @@ mod tests {
     fn the_published_state_names_the_problem() {
         for (value, wanted) in [
             ("MASTER 100 10.0.0.1", None),
+            ("FAULT 100 10.0.0.1", Some(Code::VrrpUnavailable)),
             ("FAULT 100 deaf=address,eth0", Some(Code::VrrpUnavailable)),
             ("BACKUP 100 10.0.0.1 mismatch=password,10.0.0.2", Some(Code::VrrpMismatch)),
             ("MASTER 100 10.0.0.1 mismatch=password,10.0.0.2", Some(Code::VrrpTwoMasters)),

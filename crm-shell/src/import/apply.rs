@@ -110,12 +110,12 @@ fn without_keepalived(
 ) -> Result<Option<Committed>, Failure> {
     let before = session.access.cib()?;
     let (import, committed) = converge::commit_host(session, request, was_member, |_, _| Ok(()))?;
+    let served = verify::mastered(&before, &import);
     let mut check = || {
         verify::await_routers(session, &import.routers, node, false)?;
         verify::expect_started(session, own, node, Some(&before))?;
         let cib = session.access.cib()?;
         verify::expect_healthy(session, &cib, &import.routers, node, &[])?;
-        let served = verify::mastered(&before, &import);
         match committed.is_some() && !served.is_empty() {
             true => verify::watch(session, own, node, &served, None),
             false => Ok(()),
@@ -123,7 +123,11 @@ fn without_keepalived(
     };
     match (check(), &committed) {
         (Err(failure), Some(committed)) if was_member => {
-            Err(committed.revert_after(session, failure))
+            let failure = committed.revert_after(session, failure);
+            if !crm_client::sys::interrupted() {
+                verify::await_masters(session, &served);
+            }
+            Err(failure)
         }
         (outcome, _) => outcome,
     }?;

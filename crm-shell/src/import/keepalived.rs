@@ -67,6 +67,8 @@ pub fn disable(session: &mut Session) {
         systemctl(&["unmask", "--runtime"]);
     }
     if answers("is-enabled", "enabled") {
+        // After a hand-back the cluster is disabled, and the host would boot with neither.
+        crate::daemon::start_at_boot(session);
         systemctl(&["disable"]);
         match answers("is-enabled", "enabled") {
             true => session.warn("keepalived.service could not be disabled, and would compete with the cluster after a reboot; run 'systemctl disable keepalived'"),

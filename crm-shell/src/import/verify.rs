@@ -20,6 +20,8 @@ use crate::session::{Outcome, Session};
 /// The limit for the routers' start, and for a move of the addresses.
 const WAIT: Duration = Duration::from_secs(30);
 const POLL: Duration = Duration::from_millis(100);
+/// How long all routers may be in FAULT, as during the restart of a service, before the import is given up.
+const LONGEST_FAULT: Duration = Duration::from_secs(3);
 /// The longest that slow checks are watched.
 const LONGEST_WATCH: Duration = Duration::from_secs(120);
 
@@ -56,6 +58,21 @@ fn is_served(cib: &Element, router: &Router) -> bool {
         |node| is_in(node, router, "BACKUP") && published(node, router, "") == Some("-INFINITY");
     router.attribute.is_none()
         || status::node_states(cib).any(|node| is_in(node, router, "MASTER") || defers(node))
+}
+
+/// Whether the router is in FAULT wherever it runs, so that no election is under way.
+fn has_no_candidate(cib: &Element, router: &Router) -> bool {
+    let mut nodes =
+        status::node_states(cib).filter(|it| published(*it, router, "-state").is_some());
+    nodes.all(|node| is_in(node, router, "FAULT"))
+}
+
+/// Waits until the routers have a master again, and warns if they do not.
+pub fn await_masters(session: &mut Session, routers: &[&Router]) {
+    let mut cib = || session.access.cib();
+    if !until(WAIT, || cib().is_ok_and(|cib| routers.iter().all(|it| is_served(&cib, it)))) {
+        session.warn("some addresses still have no master; check 'crm status'");
+    }
 }
 
 /// Whether none of the routers runs on a node any more. Their attributes go shortly after their stop.
@@ -203,6 +220,7 @@ pub fn watch(
     let passing = checks().filter(|it| it.params.get("file").is_none()).map(|it| &*it.id);
     let passing: Vec<&str> = passing.filter(has_passed).collect();
     let end = Instant::now() + slowest.min(LONGEST_WATCH) + POLL * 5;
+    let mut had_candidates = Instant::now();
     loop {
         let (is_over, cib) = (Instant::now() >= end, session.access.cib()?);
         let state = status::node_named(&cib, node);
@@ -213,9 +231,13 @@ pub fn watch(
                 format!("the check {id} passed while keepalived ran, and no longer does ({why})");
             return Err(Message::error(text).help("remove from it what needs keepalived").into());
         }
+        if !served.iter().any(|it| has_no_candidate(&cib, it)) {
+            had_candidates = Instant::now();
+        }
+        let is_hopeless = had_candidates.elapsed() > LONGEST_FAULT;
         match served.iter().find(|it| !is_served(&cib, it)) {
             None if is_over => return Ok(()),
-            Some(router) if Instant::now() >= end + WAIT / 2 => {
+            Some(router) if is_hopeless || Instant::now() >= end + WAIT / 2 => {
                 let why = state.and_then(|it| published(it, router, "-why")).unwrap_or("no state");
                 return Err(
                     format!("no node is master for {} any more; here: {why}", router.id).into()

@@ -153,7 +153,9 @@ fn without_secret(line: &str, hides_value: bool) -> String {
         after("value=").filter(|_| hides_value),
         after("://").filter(|at| lower[*at..].contains('@')),
     ];
-    let after_option = SECRET_OPTIONS.iter().filter_map(|option| after(option));
+    // The options of a saved ipvsadm table have other meanings.
+    let options = if lower.trim_start().starts_with("-a -") { &[] } else { SECRET_OPTIONS };
+    let after_option = options.iter().filter_map(|option| after(option));
     match after_word.chain(after_option).chain(others.into_iter().flatten()).min() {
         Some(end) => format!("{} ******", &line[..end]),
         None => line,

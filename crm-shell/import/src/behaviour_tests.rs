@@ -78,6 +78,7 @@ fn a_check_that_stops_or_looks_for_keepalived_gets_a_placeholder() {
         ("/etc/rc.d/init.d/keepalived stop", "stops"),
         ("sudo service keepalived restart", "stops"),
         ("os.system(\"pkill keepalived\")", "stops"),
+        ("pidof nginx || pkill keepalive", "stops"),
         ("killall -0 keepalived", "looks for"),
         ("echo \"$(pidof keepalived)\"", "looks for"),
         ("ps -ef | grep -q [k]eepalived", "looks for"),
@@ -106,6 +107,28 @@ fn comments_messages_paths_and_untracked_checks_need_no_placeholder() {
     for conf in [checked("script /s"), untracked] {
         let import = with_script(script, &conf);
         assert!(values(&import, "placeholder").is_empty() && concerns(&import).is_empty());
+    }
+}
+
+#[test]
+fn a_script_beside_its_caller_is_found() {
+    for call in ["cd /etc; pidof nginx || ./a.sh", ". $(dirname $0)/a.sh", "$DIR/a.sh"] {
+        let files = [("/etc/s", call), ("/etc/a.sh", "pkill keepalived")];
+        let host = Host { files: &files, has_systemd: true };
+        let import = import_on(&host, &[&checked("script /etc/s")]).unwrap();
+        assert_eq!(values(&import, "placeholder"), ["keepalived"], "{call}");
+    }
+}
+
+#[test]
+fn editing_the_file_or_reading_the_journal_loses_failover() {
+    for script in [
+        "sed -i 's/priority 100/priority 50/' /etc/keepalived/keepalived.conf",
+        "cp /etc/keepalived/backup.conf /etc/keepalived/keepalived.conf",
+        "journalctl -u keepalived -n1 | grep -q MASTER",
+    ] {
+        let import = with_script(script, &checked("script /s"));
+        assert_eq!(concerns(&import), [(2, Concern::Failover)], "{script}");
     }
 }
 

@@ -9,7 +9,7 @@ pub type Entry = (&'static str, Fate, &'static str);
 pub const DIRECTOR: &[&str] = &["virtual_server", "virtual_server_group", "SSL"];
 
 const OWN_PROCESS: &str = "it concerns keepalived's own processes";
-const ANNOUNCEMENTS: &str = "an address is announced five times when it starts, and again when another master is heard; see arp_count and arp_count_refresh of IPaddr2";
+const ANNOUNCEMENTS: &str = "an address is announced five times when it starts, and again when another master is heard; see 'crm ra info addresses'";
 const BFD: &str = "BFD is not supported; track an ocf:crm:check instead";
 
 pub const TOP_LEVEL: &[Entry] = &[

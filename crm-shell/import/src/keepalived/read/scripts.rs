@@ -56,6 +56,13 @@ fn names_daemon(word: &str) -> bool {
         || is_init_script(word)
 }
 
+/// Whether a command finds keepalived by a part of its name.
+fn matches_daemon(words: &[String]) -> bool {
+    let is_part = |word: &String| word.starts_with("keepa") && DAEMON.starts_with(word.as_str());
+    words.first().is_some_and(|it| ["pgrep", "pkill"].contains(&base(it)))
+        && words.iter().any(is_part)
+}
+
 /// What the placeholder cannot imitate of a command, and the edit.
 fn obstacle(words: &[String], has_unit: bool) -> Option<&'static str> {
     let (first, rest) = words.split_first()?;
@@ -70,10 +77,17 @@ fn obstacle(words: &[String], has_unit: bool) -> Option<&'static str> {
         ["keepalived.data", "keepalived.stats", "keepalived.json"].contains(&base(word))
             || word.starts_with("org.keepalived")
     };
+    let is_file = |word: &str| base(word) == "keepalived.conf";
+    let edits_file = (program == "sed" && has(&|word| word.starts_with("-i")) && has(&is_file))
+        || (["cp", "mv", "ln"].contains(&program) && rest.last().is_some_and(|it| is_file(it)));
     let has_only_options = rest.iter().all(|word| word.starts_with(['-', '/']));
     if has(&is_other_pid_file) {
         Some("reads a pid file that will not exist; use /run/keepalived.pid")
-    } else if has(&is_dump) {
+    } else if edits_file {
+        Some(
+            "changes keepalived.conf, which the cluster does not read again; use a check with a weight",
+        )
+    } else if has(&is_dump) || (is_named && program == "journalctl") {
         Some(
             "reads keepalived's state, which will not exist; test for the address with 'ip address show' instead",
         )
@@ -109,7 +123,7 @@ impl Uses {
     fn read(&mut self, line: &str, place: &str, has_unit: bool) -> Vec<String> {
         let commands = commands(line);
         let words = || commands.iter().flatten().map(String::as_str);
-        if words().any(names_daemon) {
+        if words().any(names_daemon) || commands.iter().any(|it| matches_daemon(it)) {
             self.place.get_or_insert_with(|| place.to_owned());
             let ends =
                 |word: &str| ["stop", "restart", "kill", "killall", "pkill"].contains(&base(word));
@@ -132,7 +146,7 @@ impl Uses {
             self.obstacles.extend(obstacle(command, has_unit).map(|it| format!("{place} {it}")));
         }
         let programs = commands.into_iter().filter_map(|words| words.into_iter().next());
-        programs.filter(|word| word.starts_with('/') && !names_daemon(word)).collect()
+        programs.filter(|word| word.contains('/') && !names_daemon(word)).collect()
     }
 }
 
@@ -147,12 +161,19 @@ impl Reader<'_> {
         files.extend(arguments.filter(|word| word.starts_with('/') && is_script_name(word)));
         let mut done = Vec::new();
         while let Some(file) = files.pop().filter(|_| done.len() < MOST_FILES) {
-            if done.contains(&file) {
+            if done.contains(&file) || !file.starts_with('/') {
                 continue;
             }
             let Some(text) = self.machine.read(&file) else { continue };
             for (number, line) in (1..).zip(text.lines()) {
-                files.extend(uses.read(line, &format!("{file}:{number}"), has_unit));
+                // A path that is relative or computed mostly leads to a script beside this one.
+                let directory = file.rsplit_once('/').map_or("", |(directory, _)| directory);
+                for called in uses.read(line, &format!("{file}:{number}"), has_unit) {
+                    if is_script_name(&called) || called.starts_with("./") {
+                        files.push(format!("{directory}/{}", base(&called)));
+                    }
+                    files.push(called);
+                }
             }
             done.push(file);
         }

@@ -171,13 +171,20 @@ fn positional(params: &BTreeMap<String, String>) -> Vec<OsString> {
 /// Whether an agent was given a secret. Its log lines may quote command lines, so they must not be copied into the
 /// replicated status.
 fn has_secrets(operation: &Operation) -> bool {
-    let is_secret = |name: &String| {
-        let name = name.to_ascii_lowercase();
-        ["pass", "pwd", "secret", "token", "key", "credential", "community"]
-            .iter()
-            .any(|part| name.contains(part))
-    };
-    crate::secrets::are_in(&operation.params) || operation.params.keys().any(is_secret)
+    crate::secrets::are_in(&operation.params) || operation.params.keys().any(|name| is_secret(name))
+}
+
+fn is_secret(name: &str) -> bool {
+    let name = name.to_ascii_lowercase();
+    ["pass", "pwd", "secret", "token", "key", "credential", "community"]
+        .iter()
+        .any(|part| name.contains(part))
+}
+
+/// What an agent has said, with masks for the values of its secret parameters. Very short ones would mask anything.
+pub(crate) fn masked(said: String, params: &BTreeMap<String, String>) -> String {
+    let secrets = params.iter().filter(|(name, value)| is_secret(name) && value.len() > 2);
+    secrets.fold(said, |said, (_, value)| said.replace(value, "******"))
 }
 
 /// What the end of an agent's program means.
@@ -198,7 +205,7 @@ pub fn outcome(interface: Interface, operation: &Operation, finished: Finished) 
                 }
                 _ => reason,
             };
-            (ExecutionStatus::Done, exit, reason)
+            (ExecutionStatus::Done, exit, masked(reason, &operation.params))
         }
         Ending::Signalled(signal) => {
             let name = signal_name(signal);

@@ -42,6 +42,13 @@ fn exit(agent: &str, interface: Interface, action: &str, code: i32, stdout: &str
 }
 
 #[test]
+fn a_reason_does_not_repeat_a_password() {
+    let start = operation("stonith:fence_x", "start", &[("passwd", "hush"), ("login", "joe")]);
+    let end = outcome(Interface::Fence, &start, finished(1, "joe is refused with hush"));
+    assert_eq!(end.exit_reason, "joe is refused with ******");
+}
+
+#[test]
 fn the_environment_of_an_ocf_agent() {
     let operation = operation(
         "ocf:pacemaker:Stateful",

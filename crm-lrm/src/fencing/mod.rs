@@ -317,12 +317,13 @@ fn judge(device: &FenceDevice, finished: Finished, timeout: Duration) -> FenceRe
             if said.is_empty() {
                 said = stonith::last_words(&stdout, &stderr);
             }
+            let said = crate::calls::masked(said, &device.params);
             let colon = if said.is_empty() { "" } else { ": " };
             let reason = format!("{} failed with exit code {code}{colon}{said}", device.id);
             (ExecutionStatus::Done, ExitCode::ERROR, reason)
         }
         Ending::TimedOut => {
-            let said = stonith::last_words(&stdout, &stderr);
+            let said = crate::calls::masked(stonith::last_words(&stdout, &stderr), &device.params);
             let before = if said.is_empty() { "" } else { "; its output: " };
             let reason = format!("{} did not answer within {timeout:?}{before}{said}", device.id);
             (ExecutionStatus::Timeout, ExitCode::ERROR, reason)

@@ -26,7 +26,8 @@ pub fn show(session: &mut Session, call: &Call<'_>) -> Outcome {
     let path = crm_client::paths::cluster_conf();
     let conf = crm_client::files::read_cluster_conf(&path)
         .map_err(|e| format!("{}: {e}", path.display()))?;
-    let log = log_with(&conf, &["--facility=daemon"])?;
+    // Agents log to the facility `daemon`. The daemon's own entries have none.
+    let log = log_with(&conf, &["SYSLOG_FACILITY=3", "+", "SYSLOG_IDENTIFIER=crmd"])?;
     let wanted = call.texts();
     let is_wanted = |id: &str| wanted.is_empty() || wanted.iter().any(|name| name == id);
     let journals = journals(session, is_wanted);

@@ -1,6 +1,6 @@
 //! Whether every node could be fenced. The members query their fence devices, and nothing is switched.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crm_api::proto::FileCopy;
 use crm_api::topic::Topic;
@@ -36,6 +36,8 @@ pub struct FenceTest {
     pub silent: Vec<(String, String)>,
     /// The devices that do not name their nodes, and are asked for them.
     pub nameless: Vec<String>,
+    /// The devices that the fencing topology leaves out.
+    pub unused: Vec<String>,
 }
 
 impl FenceTest {
@@ -46,7 +48,12 @@ impl FenceTest {
     pub fn run(access: &mut dyn Access, nodes: &[String]) -> Result<FenceTest> {
         let (answers, silent) = read(access.read_file(&Topic::FenceDevices.query())?);
         let verdicts = nodes.iter().map(|node| judge(&answers, node)).collect();
-        Ok(FenceTest { verdicts, silent, nameless: nameless(&answers) })
+        Ok(FenceTest {
+            verdicts,
+            silent,
+            nameless: nameless(&answers),
+            unused: unused(&answers, nodes),
+        })
     }
 }
 
@@ -70,6 +77,18 @@ fn nameless(answers: &Answers) -> Vec<String> {
     devices.sort();
     devices.dedup();
     devices
+}
+
+/// Devices that are in no level, if all of these nodes have levels.
+fn unused(answers: &Answers, nodes: &[String]) -> Vec<String> {
+    let Some(Surveys { levels, .. }) = answers.values().next() else { return Vec::new() };
+    if nodes.iter().any(|node| levels.get(node).is_none_or(Vec::is_empty)) {
+        return Vec::new();
+    }
+    let all = answers.values().flat_map(|heard| &heard.devices).map(|survey| &survey.device);
+    let left_out =
+        all.filter(|device| !levels.values().flatten().flatten().any(|it| it == *device));
+    left_out.cloned().collect::<BTreeSet<_>>().into_iter().collect()
 }
 
 /// Who could switch a node off: all devices of one of its levels together, or without levels any device.
@@ -149,6 +168,14 @@ mod tests {
         let verdict = judge(&answers, "n1");
         assert_eq!(verdict.ways, [""; 0]);
         assert_eq!(verdict.troubles, ["a from n2: login denied"]);
+    }
+
+    #[test]
+    fn a_device_in_no_level_is_named() {
+        let devices = vec![survey("a", &["n2"], ""), survey("b", &["n2"], "")];
+        let answers: Answers = [("n1".into(), heard(devices, &[&["a"]]))].into();
+        assert_eq!(unused(&answers, &["n2".into()]), ["b"]);
+        assert_eq!(unused(&answers, &["n1".into(), "n2".into()]), [""; 0]);
     }
 
     #[test]

@@ -32,10 +32,13 @@ pub fn fence_test(session: &mut Session, call: &Call<'_>) -> Outcome {
     let line = Progress::begin(&session.printer, "every node asks its fencing devices");
     let test = FenceTest::run(session.access.as_mut(), &nodes);
     drop(line);
-    let FenceTest { verdicts, silent, nameless } = test?;
+    let FenceTest { verdicts, silent, nameless, unused } = test?;
     say(session, &verdicts)?;
     for (node, why) in &silent {
         session.warn(format!("{node} has not asked its devices: {why}"));
+    }
+    for device in unused {
+        session.warn(format!("{device} is in no fencing level, so it is neither used nor tested"));
     }
     for device in nameless {
         let text = format!(

@@ -46,7 +46,9 @@ pub fn fence_test(call: &Call, _: FenceTestRequest) -> Result<FenceTest> {
     let nameless = test.nameless.iter().map(|device| {
         format!("{device} does not name its nodes: it is asked for them when one has to be fenced")
     });
-    Ok(FenceTest { warnings: silent.chain(nameless).collect(), nodes: test.verdicts })
+    let unused = (test.unused.iter())
+        .map(|device| format!("{device} is in no fencing level, so it is neither used nor tested"));
+    Ok(FenceTest { warnings: silent.chain(nameless).chain(unused).collect(), nodes: test.verdicts })
 }
 
 /// Runs a fixed command through the daemons, which authorize and record it as they do `crm cluster run`.

@@ -96,7 +96,7 @@ fn run(session: &mut Session, request: &Request) -> Outcome {
     let files = request.files.iter().map(read).collect::<Result<_, _>>()?;
     let declaration =
         Declaration { files, prunes: request.prunes, read_secret, is_preview: request.is_dry_run };
-    let Declared { holds, secrets } =
+    let Declared { holds, secrets, objects } =
         editor::edit(session, |editing| editing.declare(&declaration))?;
     let hidden: Vec<String> = session.options.hidden().into_iter().chain(secrets).collect();
     let editor = open(session)?;
@@ -105,6 +105,12 @@ fn run(session: &mut Session, request: &Request) -> Outcome {
         false => Vec::new(),
     };
     if changes.is_empty() {
+        let waits = request.waits || session.options.wait;
+        // An earlier attempt may have made the change, and failed.
+        if waits && !request.is_dry_run && session.access.is_live() {
+            let cib = session.access.cib()?;
+            with_client(session, |client| client.await_services(&cib, &objects, crm_client::WAIT))?;
+        }
         return show(session, &changes, &Outlook::default(), &holds);
     }
     let verdict = editor::verify(session, false)?;

@@ -77,6 +77,8 @@ pub struct Declared {
     pub holds: Vec<String>,
     /// The names of the parameters that have got their value from a secret.
     pub secrets: BTreeSet<String>,
+    /// The IDs of the objects that the files define.
+    pub objects: BTreeSet<String>,
 }
 
 impl Editing<'_> {
@@ -121,6 +123,7 @@ impl Editing<'_> {
         let mut without = self.draft.now.root().clone();
         ownership::remove(&mut without, &[ownership::Kind::Hold]);
         declared.holds = keep_holds_and_records(before.root(), &mut without);
+        declared.objects = names;
         Ok(declared)
     }
 

@@ -181,6 +181,7 @@ pub(super) fn put<C: Collection>(
     let (target, mut write) = (Target::new(call, C::KINDS), Write::begin(call, options)?);
     let edit = target.edit(&write, serde_json::to_value(object)?)?;
     stage(&mut write, edit, true)?;
+    write.subjects.insert(target.name().into());
     write.finish(&format!("put {}", target.name()))
 }
 
@@ -211,6 +212,7 @@ fn patch_target(
     shape().validate(&value, target.name()).map_err(wrong)?;
     let edit = target.edit(&write, value)?;
     stage(&mut write, edit, false)?;
+    write.subjects.insert(target.name().into());
     write.finish(&format!("patch {}", target.name()))
 }
 

@@ -1,5 +1,6 @@
 //! Writes that say what the configuration is to be, and change nothing when they are repeated.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crm_client::access::Note;
@@ -71,6 +72,8 @@ pub struct Write<'a> {
     pub changeset: Changeset,
     pub revision: String,
     pub holds: Vec<String>,
+    /// The objects that the request describes.
+    pub subjects: BTreeSet<String>,
     watch: Watch,
 }
 
@@ -115,13 +118,23 @@ impl<'a> Write<'a> {
             changeset: Changeset::new(cib),
             revision,
             holds: Vec::new(),
+            subjects: BTreeSet::new(),
             watch,
         })
     }
 
     /// Checks, predicts and commits the changeset. `what` is for the revision history.
     pub fn finish(self, what: &str) -> Result<Applied> {
-        let Write { call, options, mut connection, mut changeset, revision, holds, watch } = self;
+        let Write {
+            call,
+            options,
+            mut connection,
+            mut changeset,
+            revision,
+            holds,
+            subjects,
+            watch,
+        } = self;
         let (mut changes, mut effects) = (Vec::new(), Vec::new());
         let changed = changeset.is_changed();
         if changed {
@@ -156,7 +169,9 @@ impl<'a> Write<'a> {
             (changes, effects) = (objects::changes(all), outlook.effects);
         } else if options.wait && !options.dry_run {
             // An earlier attempt may have made the change.
-            connection.with(|client| client.wait(crm_client::WAIT))?;
+            connection.with(|client| {
+                client.await_services(&changeset.cib, &subjects, crm_client::WAIT)
+            })?;
         }
         let written = match changed && !options.dry_run {
             true => written(connection),
@@ -183,7 +198,8 @@ pub fn apply(call: &Call, options: Options, request: ApplyRequest) -> Result<App
         },
         is_preview: false,
     };
-    write.holds =
-        write.connection.with(|client| client.declare(&mut write.changeset, &declaration))?.holds;
+    let declared =
+        write.connection.with(|client| client.declare(&mut write.changeset, &declaration))?;
+    (write.holds, write.subjects) = (declared.holds, declared.objects);
     write.finish("apply")
 }

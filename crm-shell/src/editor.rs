@@ -119,7 +119,10 @@ fn convert_pasted_dump(session: &mut Session, statement: &mut Statement) -> Outc
 /// The CIB cannot be read.
 pub fn verify(session: &mut Session, all: bool) -> Result<Verdict, Failure> {
     let interactive = session.interactive;
+    open(session)?;
+    let is_partial = session.access.sight().is_ok_and(|sight| sight.is_partial());
     edit(session, |editing| {
+        editing.draft.is_partial = is_partial;
         if interactive {
             // What was reported when it was typed has scrolled away by now.
             editing.draft.forget_findings();

@@ -148,6 +148,7 @@ impl Client<'_> {
     /// Checks the changed objects and the configuration as a whole. The findings are among the messages.
     pub fn verify(&mut self, changeset: &mut Changeset) -> Verdict {
         let moment = Moment { epoch: now(), offset: 0 };
+        changeset.draft.is_partial = self.access.sight().is_ok_and(|sight| sight.is_partial());
         self.editing(&mut changeset.draft, |editing| Ok(editing.verify(false, moment)))
             .unwrap_or_default()
     }

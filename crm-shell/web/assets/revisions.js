@@ -4,6 +4,7 @@ import { actionButton } from "./actions.js";
 import { get } from "./api.js";
 import { div, h, show, span, update } from "./dom.js";
 import { watch } from "./live.js";
+import { may, mayChange } from "./rights.js";
 import { button, code, dialog, diff, failure, notice, searchable, table, time } from "./widgets.js";
 
 /** @param {Revision} revision */
@@ -19,6 +20,9 @@ async function showRevision({ revision, author, node, command }) {
   }
 }
 
+/** An object that has been deleted has no rights of its own. @param {string} id */
+const mayRestore = (id) => may("add") || mayChange("edit", "resource", id) || mayChange("edit", "node", id);
+
 /** @param {Revision} r */
 const row = (r) => [
   h("b", {}, r.revision),
@@ -28,7 +32,7 @@ const row = (r) => [
   div(
     "actions",
     button("Diff", () => showRevision(r)),
-    r.objects.length > 0 && r.revision !== "1" && actionButton("undo", r.revision),
+    r.objects.length > 0 && r.revision !== "1" && r.objects.every(mayRestore) && actionButton("undo", r.revision),
   ),
 ];
 

@@ -129,11 +129,24 @@ fn pam(user: &str, password: Option<&str>, address: IpAddr) -> Result<c_int, Str
     }
 }
 
+/// For the log, what a status of <security/_pam_types.h> means.
+fn refusal(status: c_int) -> String {
+    let meaning = match status {
+        6 => "permission denied",
+        7 => "authentication failed, or the account has expired",
+        10 => "unknown user",
+        PAM_NEW_AUTHTOK_REQD => "the password must be changed",
+        13 => "the account has expired",
+        _ => "see the log of PAM",
+    };
+    format!("PAM returned status {status}: {meaning}")
+}
+
 /// Authenticates a user with PAM, and checks that the account may be used from this address.
 pub fn check_password(user: &str, password: &str, address: IpAddr) -> Result<(), String> {
     match pam(user, Some(password), address)? {
         PAM_SUCCESS => Ok(()),
-        status => Err(format!("PAM returned status {status}")),
+        status => Err(refusal(status)),
     }
 }
 
@@ -142,7 +155,7 @@ pub fn check_password(user: &str, password: &str, address: IpAddr) -> Result<(),
 pub fn check_account(user: &str, address: IpAddr) -> Result<(), String> {
     match pam(user, None, address)? {
         PAM_SUCCESS | PAM_NEW_AUTHTOK_REQD => Ok(()),
-        status => Err(format!("PAM returned status {status}")),
+        status => Err(refusal(status)),
     }
 }
 

@@ -149,6 +149,13 @@ pub enum Sight {
     Part,
 }
 
+impl Sight {
+    /// Whether something is hidden from the user.
+    pub fn is_partial(&self) -> bool {
+        !matches!(self, Sight::Whole)
+    }
+}
+
 /// A CIB that can be read and changed, and the cluster behind it where there is one.
 pub trait Access {
     /// True for a running cluster, false for a file.

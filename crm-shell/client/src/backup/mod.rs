@@ -82,7 +82,7 @@ impl Client<'_> {
         let state = self.access.state(None)?;
         let mut cib = self.cib()?;
         if !nix::unistd::geteuid().is_root() && std::fs::File::open(paths::authkey()).is_err()
-            || !matches!(self.access.sight()?, Sight::Whole)
+            || self.access.sight()?.is_partial()
         {
             return Err(Error::invalid("only root can make a backup: it contains the cluster key"));
         }

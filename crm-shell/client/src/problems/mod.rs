@@ -293,7 +293,8 @@ pub(crate) fn as_planned(cib: &Element, daemon: &Daemon) -> Element {
 /// # Errors
 /// The section is hidden.
 pub fn require_status(cib: &Element) -> Result<(), AccessError> {
-    if status::section(cib).is_some() {
+    // Without the nodes, every resource would look stopped.
+    if status::section(cib).is_some() && cib.at(&["configuration", "nodes"]).is_some() {
         return Ok(());
     }
     let text = "the access control lists do not let you read the nodes and the status; ask for a role with \

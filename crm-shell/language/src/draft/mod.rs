@@ -29,6 +29,8 @@ pub struct Draft {
     pub start: Configuration,
     /// The configuration with the changes.
     pub now: Configuration,
+    /// Access control lists hide a part of the configuration.
+    pub is_partial: bool,
     definitions: Definitions,
     /// The findings that have been reported; each is reported once.
     reported: BTreeSet<String>,
@@ -38,7 +40,7 @@ impl Draft {
     /// A draft without changes.
     pub fn new(start: Configuration) -> Draft {
         let (definitions, reported) = Default::default();
-        Draft { now: start.clone(), start, definitions, reported }
+        Draft { now: start.clone(), start, is_partial: false, definitions, reported }
     }
 
     /// Lets the next check report all its findings again.

@@ -66,6 +66,11 @@ impl Editing<'_> {
             let known = check::schema(&self.draft.start);
             shape.retain(|finding| known.iter().all(|old| old.text != finding.text));
         }
+        if self.draft.is_partial && !all {
+            // What seemed to be missing before, such as a fence device, may only be hidden.
+            let known = check::cluster(&self.draft.start, now);
+            cluster.retain(|finding| known.iter().all(|old| old.text != finding.text));
+        }
         if self.force {
             cluster.iter_mut().for_each(|finding| finding.severity = Severity::Warning);
         }

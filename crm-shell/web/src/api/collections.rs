@@ -233,6 +233,9 @@ fn usage(cib: &Element, configuration: &Configuration, object: &Object<'_>) -> O
             let user = all.iter().find(|it| it.element.attr("template") == Some(id))?;
             Some(format!("{} uses the template {id}, and would be deleted with it", user.id))
         }
+        kind if kind.is_resource() && crm_client::problems::require_status(cib).is_err() => {
+            Some(format!("{id} may be running, which your access control lists do not let you see"))
+        }
         kind => (kind.is_resource() && places.is_running(id))
             .then(|| format!("{id} is running; stop it first")),
     }

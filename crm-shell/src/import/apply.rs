@@ -109,6 +109,9 @@ fn without_keepalived(
     was_member: bool,
 ) -> Result<Option<Committed>, Failure> {
     let before = session.access.cib()?;
+    if was_member {
+        refusal::check_interfaces(request, own, &before)?;
+    }
     let (import, committed) = converge::commit_host(session, request, was_member, |_, _| Ok(()))?;
     let served = verify::mastered(&before, &import);
     let mut check = || {

@@ -4,9 +4,11 @@ use std::process::{Command, Stdio};
 
 use crm_client::import::primitives;
 use crm_client::problems::{Daemon, failover_advice};
+use crm_core::cib::Element;
 use crm_import::account::Concern;
 use crm_import::{Import, System};
 use crm_language::message::Message;
+use nix::net::if_::if_nametoindex;
 
 use super::{Request, assessment};
 use crate::session::{Outcome, Session};
@@ -58,6 +60,19 @@ pub fn check_cluster(session: &mut Session, request: &Request) -> Outcome {
             Err(Message::error(text).help("change that first, or give --accept failover").into())
         }
         None => Ok(()),
+    }
+}
+
+/// Refuses a changed file with a new interface that this host lacks, since its addresses would leave before the revert.
+pub fn check_interfaces(request: &Request, import: &Import, cib: &Element) -> Outcome {
+    let is_known = |name: &str| cib.descendants().any(|it| it.attr("value") == Some(name));
+    let mut all = import.config.primitives().filter_map(|it| it.params.get("interface"));
+    match all.find(|name| if_nametoindex(*name).is_err() && !is_known(name)) {
+        Some(name) if !request.accepted.contains(&Concern::Failover) => {
+            let text = format!("this host has no interface {name}; nothing was changed");
+            Err(Message::error(text).help("correct the file, or give --accept failover").into())
+        }
+        _ => Ok(()),
     }
 }
 

@@ -14,7 +14,6 @@ use crm_core::model::status;
 use crm_lrm::secrets::{self, Hidden, REFERENCE};
 use crm_messaging::config::{AuthKey, ClusterConf};
 
-use crate::access::Sight;
 use crate::client::Client;
 use crate::error::{Error, Reason, Result};
 use crate::{files, paths, predict};

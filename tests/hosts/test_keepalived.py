@@ -212,6 +212,12 @@ class OneHost(LabTest):
         self.assertTrue("primitive own" in shown and "placeholder" not in shown and "192.0.2.101" not in shown, shown)
         self.assertFalse(host.succeeds("pgrep -x keepalived"))
 
+        host.run(": > /var/log/calls; crm resource param VI_1-vrrp set track_interfaces missing0")
+        host.wait_for("grep FAULT /var/log/calls")
+        host.wait_for("crm status | grep 'does not take its addresses'")
+        host.run("crm resource param VI_1-vrrp delete track_interfaces")
+        wait_until("the address is back", lambda: holds(host))
+
     def test_4_changed_files_of_heartbeat_converge(self) -> None:
         (host,) = self.hosts
         host.write("/etc/ha.d/ha.cf", "bcast eth0\nnode node1\nnode node2\n")

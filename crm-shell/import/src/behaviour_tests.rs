@@ -198,6 +198,18 @@ fn a_small_weight_is_a_mistake_only_if_the_script_never_gets_to_stop_keepalived(
 }
 
 #[test]
+fn strict_mode_keeps_nopreempt_and_drops_the_delay() {
+    let value = |body: &str, name| {
+        let text = format!("global_defs {{\nvrrp_strict\n}}\n{}", instance(body));
+        params(&import(&text).unwrap(), "A-vrrp").get(name).map(str::to_owned)
+    };
+    let master = "state MASTER\npriority 100\nnopreempt";
+    assert_eq!(value(master, "preempt").as_deref(), Some("false"));
+    assert_eq!(value(&format!("{master}\nstrict_mode off"), "preempt"), None);
+    assert_eq!(value("priority 100\npreempt_delay 300", "preempt_delay"), None);
+}
+
+#[test]
 fn the_tolerated_silence_is_kept() {
     for (body, token, differences) in [
         ("advert_int 1", None, 0),

@@ -404,7 +404,7 @@ impl Reader<'_> {
             self.globals.get(key).is_some_and(|value| !matches!(value, "off" | "no" | "false"))
         };
         let mail = (global("smtp_alert") || global("smtp_alert_vrrp")).then(|| at.clone());
-        let mut is_strict = global("vrrp_strict");
+        let is_strict_by_default = global("vrrp_strict");
         let mut it = Instance {
             subject: Subject {
                 name,
@@ -418,7 +418,13 @@ impl Reader<'_> {
         };
         let last = |keyword| block.children().iter().rfind(|node| node.keyword() == keyword);
         let interface = last("interface").map_or("", |node| node.word(1));
-        let is_master = last("state").is_some_and(|node| node.word(1) == "MASTER");
+        let is_strict = last("strict_mode")
+            .map_or(is_strict_by_default, |node| !matches!(node.word(1), "off" | "no" | "false"));
+        // In strict mode, only the owner of the addresses begins as master.
+        let is_master = match last("priority").filter(|_| is_strict) {
+            Some(priority) => priority.word(1) == "255",
+            None => last("state").is_some_and(|node| node.word(1) == "MASTER"),
+        };
         let mut version = self.globals.get("vrrp_version").and_then(|text| text.parse().ok());
         let (mut priority, mut interval, mut peers) = (None, None, Vec::new());
         let mut later = Pairs::default();
@@ -453,6 +459,9 @@ impl Reader<'_> {
                         ),
                     );
                 }
+                "preempt_delay" if is_strict => {
+                    self.ignore(node, "preempt_delay has no effect in strict mode");
+                }
                 "nopreempt" => later.set("preempt", false),
                 "preempt" => drop(later.take("preempt")),
                 "preempt_delay" => {
@@ -486,7 +495,7 @@ impl Reader<'_> {
                 // Read below, together with their defaults.
                 "garp_master_refresh" | "garp_master_refresh_repeat" => continue,
                 "v3_checksum_as_v2" => later.set("pseudo_header", false),
-                "strict_mode" => is_strict = !matches!(node.word(1), "off" | "no" | "false"),
+                "strict_mode" => {}
                 "lvs_sync_daemon_interface" => {
                     self.host.sync_daemon =
                         Some((node.word(1).to_owned(), it.subject.name.clone(), None));

@@ -109,7 +109,7 @@ fn run(session: &mut Session, request: &Request) -> Outcome {
         // An earlier attempt may have made the change, and failed.
         if waits && !request.is_dry_run && session.access.is_live() {
             let cib = session.access.cib()?;
-            with_client(session, |client| client.await_services(&cib, &objects, crm_client::WAIT))?;
+            with_client(session, |client| client.await_services(&cib, &objects, WAIT))?;
         }
         return show(session, &changes, &Outlook::default(), &holds);
     }

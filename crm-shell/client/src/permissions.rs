@@ -152,7 +152,7 @@ impl Permissions {
             }
             // The set of a restart has a score, so it is not created as a mere container.
             ("resources", None) if restart::is_part_of_request(element) => Some(Right::Restart),
-            ("crm_config", Some(name::MAINTENANCE)) => {
+            (_, Some(name::MAINTENANCE)) if set.is_some_and(|set| written::is_set(set)) => {
                 self.cluster.insert(Right::Maintenance);
                 None
             }

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use crm_core::cib::Element;
 
+use crate::masks::shown_value;
 use crate::roundtrip::is_default;
-use crate::secrets::shown_value;
 use crate::{is_member, is_reference};
 
 /// Whether the ID of an element is part of what it says.

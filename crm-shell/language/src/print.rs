@@ -8,7 +8,7 @@ use crm_core::cib::{Child, Element};
 
 use super::acl;
 use super::ids::{automatic, prefix_of};
-use super::secrets::{mask, shown_value};
+use super::masks::{mask, shown_value};
 use super::statement::is_member;
 use super::token::{is_bare, quote};
 use super::vocabulary::{Kind, boolean};
@@ -41,34 +41,6 @@ impl Style {
             None => false,
         }
     }
-}
-
-/// A pattern with `*` and `?`.
-pub fn matches_glob(pattern: &str, text: &str) -> bool {
-    let (p, t): (Vec<char>, Vec<char>) = (pattern.chars().collect(), text.chars().collect());
-    let (mut i, mut j) = (0, 0);
-    let mut star: Option<(usize, usize)> = None;
-    while j < t.len() {
-        if i < p.len() && p[i] == '*' {
-            star = Some((i, j));
-            i += 1;
-        } else if i < p.len() && (p[i] == '?' || p[i] == t[j]) {
-            i += 1;
-            j += 1;
-        } else if let Some((si, sj)) = star {
-            i = si + 1;
-            j = sj + 1;
-            star = Some((si, sj + 1));
-        } else {
-            return false;
-        }
-    }
-    p[i..].iter().all(|c| *c == '*')
-}
-
-/// Whether a name matches one of the patterns, as it is or in lower case.
-pub(crate) fn is_hidden(patterns: &[String], name: &str) -> bool {
-    patterns.iter().any(|p| matches_glob(p, name) || matches_glob(p, &name.to_ascii_lowercase()))
 }
 
 /// Everything that belongs to an object: a head, and parts that go to a line each.

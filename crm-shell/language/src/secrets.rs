@@ -1,33 +1,15 @@
-//! Secret values in objects: masking them, and finding the value that a mask stands for.
+//! Secret values in edited objects: which have changed, and which value a mask stands for.
 
-use std::borrow::Cow;
 use std::ops::Range;
 
 use crm_core::cib::Element;
-use crm_core::redact::{url_passwords, without_url_passwords};
+use crm_core::redact::url_passwords;
 
 use crate::configuration::Configuration;
+use crate::masks::is_hidden;
+pub use crate::masks::mask;
 use crate::partners::partners;
-use crate::print::is_hidden;
 use crate::{Kind, MASK, is_member};
-
-/// The `value` of an element as it may be shown. Without patterns nothing is masked.
-pub(crate) fn shown_value<'a>(element: &'a Element, hidden: &[String]) -> Option<Cow<'a, str>> {
-    let value = element.attr("value")?;
-    Some(match element.attr("name").filter(|_| element.name() == "nvpair" && !hidden.is_empty()) {
-        Some(name) if is_hidden(hidden, name) => MASK.into(),
-        Some(_) => without_url_passwords(value),
-        None => value.into(),
-    })
-}
-
-/// Masks the values whose names match a pattern, and the passwords in URLs, in an element and its descendants.
-pub fn mask(element: &mut Element, hidden: &[String]) {
-    if let Some(value) = shown_value(element, hidden).map(Cow::into_owned) {
-        element.set_attr("value", value);
-    }
-    element.children_mut().for_each(|child| mask(child, hidden));
-}
 
 /// The secret parts of a value that a pair of this name has.
 fn secrets<'a>(name: &str, value: &'a str, hidden: &[String]) -> Vec<&'a str> {

@@ -18,14 +18,12 @@ pub mod netlink;
 pub mod network;
 pub mod restore;
 
-use netlink::{Address, Link, Netlink, Plan};
+use netlink::{Address, LOOPBACK, Link, Netlink, Plan};
 use network::Wanted;
 
 use crate::state::StateFile;
 use crate::warn;
 
-/// The number of the loopback interface in every network.
-const LOOPBACK: u32 = 1;
 /// How long another host has to say that it has the address.
 const DUPLICATE: Duration = Duration::from_secs(2);
 

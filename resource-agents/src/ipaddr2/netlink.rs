@@ -9,6 +9,9 @@ use crm_netlink::{
 };
 use nix::libc;
 
+/// The index of the loopback interface in every network namespace.
+pub const LOOPBACK: u32 = 1;
+
 /// Attributes of an address label (`linux/if_addrlabel.h`).
 const IFAL_ADDRESS: u16 = 1;
 const IFAL_LABEL: u16 = 2;
@@ -40,7 +43,7 @@ pub struct Address {
 impl Address {
     /// Whether it is on the loopback interface, as on a real server of LVS.
     pub fn is_on_loopback(&self) -> bool {
-        self.index == super::LOOPBACK
+        self.index == LOOPBACK
     }
 }
 

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use crm_core::cib::{Child, Element, restart};
-use crm_core::model::properties::names_of;
+use crm_core::model::properties::{names_of, written};
 use crm_core::scalar::parse_bool;
 use crm_language::{is_member, numeric_score};
 
@@ -169,7 +169,7 @@ impl Place<Values> for OwnPairs {
 
     fn write(&self, values: &Values, set: &mut Element) {
         let (old, mut new) = (self.read(set), values.clone());
-        if set.name() == "cluster_property_set" {
+        if written::is_set(set) {
             // A property that has two names is set by the one that is added.
             for added in values.keys().filter(|name| !old.contains_key(*name)) {
                 new.retain(|name, _| {

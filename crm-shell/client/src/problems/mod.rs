@@ -294,7 +294,8 @@ pub(crate) fn as_planned(cib: &Element, daemon: &Daemon) -> Element {
 /// The section is hidden.
 pub fn require_status(cib: &Element) -> Result<(), AccessError> {
     // Without the nodes, every resource would look stopped.
-    if status::section(cib).is_some() && cib.at(&["configuration", "nodes"]).is_some() {
+    let has = |section| cib.at(&["configuration", section]).is_some();
+    if status::section(cib).is_some() && (has("nodes") || !has("resources")) {
         return Ok(());
     }
     let text = "the access control lists do not let you read the nodes and the status; ask for a role with \

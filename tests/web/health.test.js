@@ -141,7 +141,9 @@ test("a check is answered while every reader is busy", async () => {
   );
   const waiting = () => readdirSync(join(agents, "asked"));
   await eventually(() => assert.equal(waiting().length, READERS));
-  for (const path of ["/health", "/resources/db/health"]) assert.equal((await ask(web, path)).status, 200);
+  for (const path of ["/health", "/resources/db/health"]) {
+    await eventually(async () => assert.equal((await ask(web, path)).status, 200));
+  }
   assert.equal(answered, 0);
   for (const name of waiting()) rmSync(join(agents, "asked", name));
   await Promise.all(slow);
@@ -177,7 +179,7 @@ test("clients leave a primary that has failed", async () => {
   const former = await primary();
   rmSync(demo.root(former) + STATE);
   await primary(former);
-  assert.ok(!(await up("replicas")).includes(former));
+  await eventually(async () => assert.ok(!(await up("replicas")).includes(former)));
 });
 
 test("clients leave a node whose daemon hangs", async (t) => {

@@ -9,6 +9,14 @@ AGENT = """#!/bin/sh
 id -un >> /run/agent-users
 echo '<resource-agent name="mock"><parameters/></resource-agent>'
 """
+REFUSING = """#!/bin/sh
+request="$*$(cat)"
+case $request in
+*metadata*) echo '<resource-agent name="refusing"><parameters/></resource-agent>' ;;
+*) echo "refused $(echo "$request" | sed -n 's/^password=//p')" >&2; exit 1 ;;
+esac
+"""
+JSON = "-H 'Content-Type: application/json'"
 # A token as release 0.2.0 stored it.
 OLD_SECRET = "crm_made_by_0_2_0"
 OLD_TOKEN = {"name": "old", "user": "reader", "read_only": True, "created": 1, "sha256": hashlib.sha256(OLD_SECRET.encode()).hexdigest()}
@@ -45,7 +53,7 @@ class Console(LabTest):
         for path in ("/run/crm/crm.sock", "/var/lib/crm-web/control.sock", "/var/lib/crm-web/self-signed.key"):
             host.run(f"test -e {path}; runuser -u crm-web -- test ! -r {path} -a ! -w {path}")
         login = json.dumps({"user": "reader", "password": "sesame"})
-        self.assertEqual(status(host, "session", f"-H 'Content-Type: application/json' -d '{login}'"), "200")
+        self.assertEqual(status(host, "session", f"{JSON} -d '{login}'"), "200")
         self.assertEqual(status(host, "overview", bearer(OLD_SECRET)), "200")
         host.run("systemctl stop crm-web; test $(systemctl show --value -p Result crm-web) = success; systemctl start crm-web")
 
@@ -76,3 +84,38 @@ class Console(LabTest):
         self.assertEqual([status(second, "overview", bearer(token)) for token in (OLD_SECRET, revoked)], ["200", "401"])
         self.assertRegex(second.run("crm web token list"), r"(?m)^made +reader .* all nodes$")
         self.assert_nobody_fenced()
+
+    def test_4_a_repeated_write_fails_while_its_service_is_down(self) -> None:
+        host = self.hosts[0]
+        text = "primitive broken ocf:crm:Dummy params state=/proc/missing/state"
+        host.write("/root/broken.crm", text)
+        options = f"{bearer(host.run('crm web token create writer'))} {JSON} -d '{json.dumps({'text': text})}'"
+        self.assertEqual([status(host, "apply?wait=true", options) for _ in range(2)], ["422", "422"])
+        self.assertEqual(host.attempt("crm apply --wait /root/broken.crm").status, 1)
+        host.run("crm -F -w configure delete broken")
+
+    def test_5_the_output_of_a_failed_fence_device_is_shown_without_its_password(self) -> None:
+        host = self.hosts[0]
+        host.write("/usr/sbin/fence_refusing", REFUSING, "755")
+        host.run("""crm -F configure <<END
+primitive pdu stonith:fence_refusing params password=sesame pcmk_host_list=other
+location only pdu resource-discovery=exclusive 0: node1
+END""")
+        host.wait_for("crm history agents pdu | grep 'output of start pdu: refused'")
+        self.assertIn("refused ******", host.wait_for("crm status | grep refused"))
+        self.assertNotIn("sesame", host.run("crm history events") + host.journal("-u crm"))
+        host.run("crm -F -w configure delete pdu")
+
+    def test_6_nothing_is_concluded_from_what_acls_hide(self) -> None:
+        host = self.hosts[0]
+        host.run("""crm -w configure <<END
+primitive app ocf:crm:Dummy
+role part read xpath:/cib/status write ref:app
+acl_target reader part
+property enable-acl=true
+END""")
+        token = bearer(host.run("crm web token create part --user reader"))
+        patch = f"{token} -X PATCH {JSON} -d '{json.dumps({'description': 'mine'})}'"
+        self.assertEqual(status(host, "configuration/resources/app", patch), "200", "the fence device is hidden")
+        self.assertNotEqual(status(host, "overview", token), "200", "without the nodes, app would look stopped")
+        self.assertEqual(status(host, "configuration/resources/app?dry_run=true", f"{token} -X DELETE"), "422")

@@ -185,10 +185,11 @@ class OneHost(LabTest):
     def test_2_a_check_that_looks_for_keepalived_keeps_passing(self) -> None:
         (host,) = self.hosts
         host.write(CONF, conf(150, "/usr/bin/pgrep -x keepalived", 0))
-        host.run("systemctl restart keepalived")
+        host.run("systemctl restart keepalived; crm cluster disable")
         wait_until("keepalived is master", lambda: holds(host))
         self.assertIn("without removing an address", host.run(f"{IMPORT} 2>&1"))
         self.assertTrue(holds(host) and not runs_real_keepalived(host))
+        self.assertTrue(host.succeeds("systemctl is-enabled crm"))
 
     def test_3_a_changed_file_converges(self) -> None:
         (host,) = self.hosts
@@ -204,6 +205,9 @@ class OneHost(LabTest):
         self.assertIn("the import is reverted", host.attempt(IMPORT).stderr)
         self.assertEqual(host.run("crm configure show"), shown)
         wait_until("the address is back", lambda: holds(host))
+
+        host.write(CONF, conf(140, "/bin/true", 0).replace("eth0", "eht0"))
+        self.assertIn("no interface eht0; nothing was changed", host.attempt(IMPORT).stderr)
 
         host.write(CONF, conf(140, "/bin/true", 0))
         host.run(IMPORT)

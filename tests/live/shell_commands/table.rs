@@ -435,7 +435,8 @@ pub const TABLE: &[Try] = &[
     good("options reset", ""),
     // === the end ===
     // Another node coordinates after it, and has what comes then.
-    good("cluster crash_test --kill-crmd --force", "no service was started or stopped"),
+    // Without fencing, the verdict depends on how fast the daemon is back.
+    Try("cluster crash_test --kill-crmd --force", ANY, "was killed, and is back after"),
     good("-F cluster restart", ""),
     good("cluster wait 100", ""),
     // Otherwise the host starts the daemon again, which looks like a crash during the stop.

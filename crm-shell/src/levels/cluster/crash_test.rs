@@ -9,6 +9,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use crm_api::proto::{EventQuery, StateReply};
 use crm_client::access::socket_path;
 use crm_core::cib::Element;
+use crm_core::model::properties::Properties;
 use crm_language::message::Message;
 use nix::sys::signal::{Signal, kill};
 use nix::sys::socket::getsockopt;
@@ -127,7 +128,13 @@ fn kill_daemon(session: &mut Session, times: usize) -> Outcome {
         session.printer.print("no service was started or stopped");
         return Ok(());
     }
-    Err(format!("services were disturbed: {}", changes.join("; ")).into())
+    let error = Message::error(format!("services were disturbed: {}", changes.join("; ")));
+    Err(match Properties::in_force(&session.access.cib()?).is_fencing_enabled() {
+        true => error.help("'crm incident last' shows why").into(),
+        false => error
+            .help("without fencing, a node stops its services unless its daemon is back at once")
+            .into(),
+    })
 }
 
 /// Kills the engine as a crash would. Nothing restarts it.

@@ -117,7 +117,7 @@ def main() -> int:
             if not options.print:
                 save(results)
     if results:
-        print(report.tables(results), end='')
+        print(report.tables(results), report.goals(results), sep='\n', end='')
     if failed:
         print(f'Not measured: {", ".join(failed)}. The logs of the hosts are in {work}.', file=sys.stderr)
         return 1

@@ -49,11 +49,16 @@ def verdict(row: Row, goal: Goal, samples: Samples) -> str:
     return f'{goal.subject}: {wanted} | {found} | {"yes" if value <= goal.limit else "**no**"}'
 
 
-def tables(results: Results) -> str:
+def goals(results: Results) -> str:
+    """Which goals are met. This is for developers, and is not part of the page."""
     lines = ['| benchmark | goal | result | met |', '| --- | --- | --- | --- |']
     for row, result in measured(results):
         lines += [f'| `{row.name}` | {verdict(row, goal, result["samples"])} |' for goal in row.goals]
-    lines += ['', '| benchmark | of | median | range | samples |', '| --- | --- | --- | --- | --- |']
+    return '\n'.join(lines) + '\n'
+
+
+def tables(results: Results) -> str:
+    lines = ['| benchmark | of | median | range | samples |', '| --- | --- | --- | --- | --- |']
     for row, result in measured(results):
         title = f'`{row.name}`: {row.title}'
         for name, values in result['samples'].items():

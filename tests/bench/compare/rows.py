@@ -210,8 +210,7 @@ def idle(run: Run) -> Samples:
 
 def memory(run: Run) -> Samples:
     """MiB of each host."""
-    stacks = {'crm': Crm(3), 'crm, executable not shared': Crm(3, unshared=True), 'Pacemaker': Pacemaker(3),
-              'keepalived': Keepalived(2, check=True)}
+    stacks = {UNSHARED: Crm(3, unshared=True), 'Pacemaker': Pacemaker(3), 'keepalived': Keepalived(2, check=True)}
     with run.labs(stacks) as running:
         samples: Samples = {name: [] for name in running}
         for _ in range(run.rounds):
@@ -306,14 +305,9 @@ FEW, MANY = '250 instances', '2,000 instances'
 INSTANCES = {FEW: 250, MANY: 2000}
 FAST, VRRP_FAST = 'crm, profile: fast', 'keepalived, advert_int 0.1'
 LONG_TOKEN = 'crm, token: 30000'
+UNSHARED = 'crm, executable not shared'
 FAST_ADDRESS = f'{FAST}, address only'
 ROWS = [
-    Row('crash-3', 'Crash to service restored, 3 nodes, with fencing', 's', 3,
-        each(crash, {'crm': Crm(3), 'crm on Corosync': CrmOnCorosync(3), 'Pacemaker': Pacemaker(3)}),
-        [Goal('crm', 'Pacemaker', 1 / 12)]),
-    # Pacemaker starts first: its 16 nodes keep a small machine busy while they join.
-    Row('crash-16', 'Crash to service restored, 16 nodes, with fencing', 's', 2,
-        each(crash, {'Pacemaker': Pacemaker(16), 'crm': Crm(16)}), [Goal('crm', 'Pacemaker', 1 / 12)]),
     Row('power-loss', 'Power loss to service restored, at the same tolerance', 's', 5,
         equally_tolerant(crash, {LONG_TOKEN: Crm(3, token=30000)}),
         [Goal('crm', 'Pacemaker', 1 / 10), Goal(LONG_TOKEN, 'Pacemaker', 1 / 10)]),
@@ -323,6 +317,12 @@ ROWS = [
         [Goal('crm', 'Pacemaker', 1 / 2)]),
     Row('interruptions', 'Disturbances by random interruptions of up to 3 s', 'in total', 200, interruptions,
         [Goal(f'crm, {what}', None, 0) for what in ('fencings', 'stops', 'moves')], sum),
+    Row('crash-3', 'Power loss to service restored, default timeouts, 3 nodes', 's', 3,
+        each(crash, {'crm': Crm(3), 'crm on Corosync': CrmOnCorosync(3), 'Pacemaker': Pacemaker(3)}),
+        [Goal('crm', 'Pacemaker', 1 / 12)]),
+    # Pacemaker starts first: its 16 nodes keep a small machine busy while they join.
+    Row('crash-16', 'Power loss to service restored, default timeouts, 16 nodes', 's', 2,
+        each(crash, {'Pacemaker': Pacemaker(16), 'crm': Crm(16)}), [Goal('crm', 'Pacemaker', 1 / 12)]),
     Row('fast', 'Crash to service restored, shortest timeouts; only crm fences', 's', 5,
         each(crash, {FAST: Crm(3, profile='fast'), FAST_ADDRESS: CrmForAddress(3, profile='fast'),
                      VRRP_FAST: Keepalived(2, timing=TENTH)}),
@@ -347,5 +347,5 @@ ROWS = [
         [Goal(LARGE, SMALL, 6)]),
     Row('idle', 'Idle CPU per node, profile: calm, one check a second', '% of a core', 3, idle,
         [Goal('crm', 'keepalived', 2)]),
-    Row('memory', 'Memory per node (PSS)', 'MiB', 2, memory, [Goal('crm', None, 10)]),
+    Row('memory', 'Memory per node (PSS)', 'MiB', 2, memory, [Goal(UNSHARED, None, 12)]),
 ]

@@ -252,7 +252,7 @@ impl Session {
                 Ok(command)
             }
             table::Found::Guess(command) => {
-                self.note(format!("'{}' is taken for '{}'", name.text, command.name));
+                self.note(format!("'{}' is unknown; using '{}'", name.text, command.name));
                 Ok(command)
             }
             table::Found::None(near) => {

@@ -103,7 +103,7 @@ fn troubles(session: &mut Session) {
     if all.is_empty() {
         return;
     }
-    session.printer.print("Trouble:\n");
+    session.printer.print("Problems:\n");
     for problem in &all {
         session.printer.print(&format!("  * {}\n", problem.text));
     }

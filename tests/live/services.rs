@@ -538,7 +538,7 @@ fn reload(s: &Stage) -> Result<(), Failed> {
         Ok(events.lines().filter_map(action).collect())
     };
     let told = s.sh("solo", "crm ra info ocf:pacemaker:Dummy")?;
-    expect(told.contains(&format!("Answered by {DUMMY}")), told)?;
+    expect(told.contains(&format!("Implemented by {DUMMY}")), told)?;
     let before = actions()?;
     s.sh("solo", "crm resource param d set fake two")?;
     s.rest(&["solo"])?;

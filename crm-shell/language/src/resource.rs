@@ -81,8 +81,10 @@ fn agent<'a>(input: Input<'a>, element: Element) -> Res<'a, Element> {
         _ => ("", None, ""),
     };
     if class.is_empty() || kind.is_empty() {
-        let message =
-            format!("Unknown resource type: '{}' has not the form [class:[provider:]]type", w.text);
+        let message = format!(
+            "Unknown resource type: '{}' is not of the form [class:[provider:]]type",
+            w.text
+        );
         return fail_at(w.span.clone(), message, Vec::new());
     }
     let mut element = element.with("class", class);

@@ -58,7 +58,7 @@ fn trouble_stands_first_and_unclean_has_its_reason() {
     let overview = of(CIB);
     let plain = text(&overview, Look { fancy: false, width: None });
     let at = |what: &str| plain.find(what).unwrap_or_else(|| panic!("{what} not in\n{plain}"));
-    assert!(at("Trouble:") < at("Nodes:") && at("Nodes:") < at("Resources:"), "{plain}");
+    assert!(at("Problems:") < at("Nodes:") && at("Nodes:") < at("Resources:"), "{plain}");
     assert!(at("db does not run: ") < at("Nodes:"));
     for line in plain.lines().filter(|l| l.contains("UNCLEAN")) {
         assert!(line.contains(": peer is no longer part"), "no reason: {line}");
@@ -181,7 +181,7 @@ fn a_cluster_without_trouble_says_so() {
     let overview = of(&calm());
     assert_eq!(overview.troubles, []);
     let plain = text(&overview, Look { fancy: false, width: None });
-    assert!(plain.lines().nth(1) == Some("No trouble."), "{plain}");
+    assert!(plain.lines().nth(1) == Some("No problems."), "{plain}");
 }
 
 /// What makes a calm cluster one in trouble; each has to say what comes next.

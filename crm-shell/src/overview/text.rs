@@ -72,7 +72,7 @@ pub fn text(overview: &Overview, look: Look) -> String {
         }
     }
     if !overview.recent.is_empty() {
-        section("Last", look, &mut out);
+        section("Recent events", look, &mut out);
         out.push_str(&recent(&overview.recent, overview.time, look));
     }
     out
@@ -104,10 +104,10 @@ fn headline(overview: &Overview, look: Look) -> String {
 
 fn troubles(overview: &Overview, look: Look, out: &mut String) {
     if overview.troubles.is_empty() {
-        out.push_str(&format!("{}\n", paint("No trouble.", "32", look)));
+        out.push_str(&format!("{}\n", paint("No problems.", "32", look)));
         return;
     }
-    out.push_str(&format!("\n{}\n", paint("Trouble:", "1;31", look)));
+    out.push_str(&format!("\n{}\n", paint("Problems:", "1;31", look)));
     let is_crowded = remote::is_crowded(overview);
     let mut subjects: BTreeMap<Code, Vec<&str>> = BTreeMap::new();
     for Problem { code, severity, text, help, subject, .. } in &overview.troubles {

@@ -25,7 +25,7 @@ pub fn agreed(cluster: &Running) -> Vec<Value> {
     assert_eq!(outage.status, u8::from(count("critical") > 0), "{}", outage.text);
 
     let status = cluster.run("status").text;
-    assert_eq!(status.contains("No trouble."), problems.is_empty(), "{status}");
+    assert_eq!(status.contains("No problems."), problems.is_empty(), "{status}");
     for problem in &problems {
         let text = field(problem, "text");
         assert!(status.contains(&text) && outage.text.contains(&text), "{text}");

@@ -150,7 +150,7 @@ pub struct Editing<'a> {
 pub fn consequences(all: &[Consequence]) -> impl Iterator<Item = Message> {
     all.iter().map(|item| {
         Message::info(match item {
-            Consequence::Hanging(what) => format!("{what} deleted too, it was left hanging"),
+            Consequence::Hanging(what) => format!("{what} is deleted as a result of this change"),
             Consequence::Updated(what) => format!("constraint {what} updated"),
             Consequence::Redirected { constraint, from, to } => {
                 format!("constraint {constraint} is about {to} now, it was about {from}")

@@ -43,7 +43,8 @@ pub fn export(session: &mut Session, call: &Call<'_>) -> Outcome {
         std::fs::remove_file(&checksum).map_err(failed(&checksum))?;
     }
     if hidden > 0 {
-        session.warn(format!("{hidden} secret parameters are not in these files"));
+        session
+            .warn(format!("these files lack the values of secret parameters ({hidden} in total)"));
     }
     obstacles(&document, &conf).into_iter().for_each(|obstacle| session.warn(obstacle));
     if let Some(text) = oldest_pacemaker(&document) {

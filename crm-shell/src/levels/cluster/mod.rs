@@ -137,7 +137,7 @@ pub const COMMANDS: &[Command] = &[
     Command::new(
         "delete",
         "delete <node>",
-        "remove a node from the running cluster: its resources move and its daemon exits",
+        "remove a node from the running cluster: its resources move and its daemon exits. Also named 'remove'",
         (1, Some(1)),
         &[Argument::Node],
         Action::Run(crate::setup::join::remove),

@@ -166,7 +166,7 @@ fn info(session: &mut Session, call: &Call<'_>) -> Outcome {
     }
     let mut text = describe(&full, &metadata);
     if let Ok(answer) = answer {
-        text.push_str(&format!("\nAnswered by {}\n", catalog::origin(&answer)));
+        text.push_str(&format!("\nImplemented by {}\n", catalog::origin(&answer)));
     }
     let mut others: Vec<String> = match &provider {
         Some(own) => session.agents.providers(&kind).into_iter().filter(|p| p != own).collect(),

@@ -39,7 +39,7 @@ pub fn draw(model: &Model, frame: &mut Frame<'_>) {
     if troubles > 0 {
         let lines: Vec<Line<'_>> =
             overview.troubles.iter().map(|t| Line::styled(t.text.clone(), red())).collect();
-        let block = Block::bordered().title("Trouble").border_style(red());
+        let block = Block::bordered().title("Problems").border_style(red());
         frame.render_widget(Paragraph::new(lines).wrap(Wrap { trim: false }).block(block), trouble);
     }
     node_table(model, frame, nodes);
@@ -227,7 +227,8 @@ fn happenings(overview: &Overview, frame: &mut Frame<'_>, area: Rect) {
         Line::styled(format!("{:>8}  {}{node}", ago(h.time, overview.time), h.text), style)
     };
     let lines: Vec<Line<'_>> = overview.recent.iter().map(line).collect();
-    frame.render_widget(Paragraph::new(lines).block(Block::bordered().title("Last")), area);
+    frame
+        .render_widget(Paragraph::new(lines).block(Block::bordered().title("Recent events")), area);
 }
 
 fn footer(model: &Model, frame: &mut Frame<'_>, area: Rect) {

@@ -35,9 +35,10 @@ pub(super) fn when_possible(
     if !may_commit(&state) {
         let cluster = format!("the cluster {}", state.cluster_name);
         session.note(format!(
-            "{} is a node of {}. Run this on the other nodes, too: the last one of a majority brings \
-             the configuration. If they are lost, run 'crm cluster continue' here",
-            state.local_node, cluster.trim_end()
+            "{} is a node of {}. Run this on the other nodes, too: the configuration is loaded \
+             once there is quorum. If they are lost, run 'crm cluster continue' here",
+            state.local_node,
+            cluster.trim_end()
         ));
         if document.is_err() {
             return Ok(());

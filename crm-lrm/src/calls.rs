@@ -203,6 +203,17 @@ pub fn outcome(interface: Interface, operation: &Operation, finished: Finished) 
                 {
                     last_error(&stderr)
                 }
+                (Interface::Lsb | Interface::Heartbeat, ExitCode(1..))
+                    if reason.is_empty()
+                        && operation.action != "monitor"
+                        && !has_secrets(operation) =>
+                {
+                    crate::output::last_line(if stderr.trim_ascii().is_empty() {
+                        &stdout
+                    } else {
+                        &stderr
+                    })
+                }
                 _ => reason,
             };
             (ExecutionStatus::Done, exit, masked(reason, &operation.params))

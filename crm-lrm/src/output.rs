@@ -63,6 +63,12 @@ pub fn last_error(stderr: &[u8]) -> String {
     line_after(&String::from_utf8_lossy(stderr), "ERROR: ")
 }
 
+/// The last line that is not empty, in the form of [`exit_reason`].
+pub fn last_line(printed: &[u8]) -> String {
+    let text = String::from_utf8_lossy(printed);
+    as_reason(text.trim_end().lines().next_back().unwrap_or_default())
+}
+
 /// The first warnings that a built-in agent wrote to standard error, in the form of [`exit_reason`].
 pub fn warnings(stderr: &[u8]) -> Vec<String> {
     const PREFIX: &str = "WARNING: ";
@@ -74,7 +80,11 @@ pub fn warnings(stderr: &[u8]) -> Vec<String> {
 
 fn line_after(text: &str, prefix: &str) -> String {
     let Some((_, reason)) = text.rsplit_once(prefix) else { return String::new() };
-    let line = reason.lines().next().unwrap_or_default().trim();
+    as_reason(reason.lines().next().unwrap_or_default())
+}
+
+fn as_reason(line: &str) -> String {
+    let line = line.trim();
     let mut kept = String::new();
     for c in line.chars().filter(|c| !c.is_control() && !matches!(c, '\u{fffe}' | '\u{ffff}')) {
         if kept.len() + c.len_utf8() > REASON_MAX {

@@ -3,7 +3,7 @@
 pub struct Envelope {
     #[prost(
         oneof = "envelope::Body",
-        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 30, 120, 31, 32, 33, 110, 111, 210"
+        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 30, 120, 31, 32, 33, 110, 111, 210, 220"
     )]
     pub body: ::core::option::Option<envelope::Body>,
 }
@@ -73,6 +73,8 @@ pub mod envelope {
         Receipt(super::Receipt),
         #[prost(message, tag = "210")]
         Remote(super::RemoteChange),
+        #[prost(message, tag = "220")]
+        Note(super::Note),
     }
 }
 /// A ring, as the epoch of a coordinator.
@@ -987,6 +989,27 @@ pub struct Step {
     /// The nodes that it fences or unfences.
     #[prost(string, repeated, tag = "81")]
     pub fenced: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// As in crm.v1.Event. Releases 0.1 and 0.2 send none of these.
+    #[prost(uint64, tag = "100")]
+    pub id: u64,
+    #[prost(uint64, repeated, tag = "101")]
+    pub causes: ::prost::alloc::vec::Vec<u64>,
+    #[prost(string, tag = "102")]
+    pub reason: ::prost::alloc::string::String,
+    /// At its end: the next transition continues its work.
+    #[prost(bool, tag = "103")]
+    pub is_continued: bool,
+    /// Without a number: the resource that is active on several nodes.
+    #[prost(string, tag = "104")]
+    pub resource: ::prost::alloc::string::String,
+}
+/// An event that only the sender knows of, for the history of every member. It changes nothing and does not count for
+/// a replica's position, so that older releases, which cannot read it, stay in sync.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Note {
+    /// An encoded crm.v1.Event.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub event: ::prost::bytes::Bytes,
 }
 /// A client's question that members answer from their own machines, each by a Finding.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1050,6 +1073,8 @@ pub struct FileWanted {
     pub units: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(string, repeated, tag = "82")]
     pub agents: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, tag = "83")]
+    pub history: ::prost::alloc::string::String,
 }
 /// Read cluster.conf again and take what can be taken while the daemon runs.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -14,6 +14,7 @@ mod fencer;
 mod group;
 mod machine;
 mod node_queries;
+mod output;
 mod planner;
 mod supervision;
 
@@ -43,6 +44,7 @@ pub use fencer::Fencer;
 pub use group::Group;
 use group::GroupInput;
 pub use node_queries::NodeQueries;
+pub use output::AgentOutput;
 pub use planner::Planner;
 pub use supervision::Supervision;
 use supervision::SupervisionInput;
@@ -87,6 +89,8 @@ pub struct Parts {
     pub configuration: Configuration,
     /// The event history, its watchers and alert agents.
     pub events: EventLog,
+    /// What failed agents and units have printed.
+    pub output: AgentOutput,
     /// The supervisor process and signals.
     pub supervision: Supervision,
     /// Results of background work.
@@ -318,11 +322,8 @@ impl Driver {
                 parts.queries.start(to, inquiry, controller, parts.configuration.keys());
             }
 
-            Effect::Event { kind, node, resource, text, failed, step, action, exit_code } => {
-                let event = events::event(kind, node, resource, &text, failed, step);
-                parts.events.record(crm_api::proto::Event { action, exit_code, ..event });
-            }
-            Effect::LogOutput(result) => parts.events.log_output(*result),
+            Effect::Event(event) => parts.events.record(*event),
+            Effect::LogOutput { result, event } => parts.output.collect(*result, event),
             Effect::Alert(news) => parts.events.alert(controller.replica().cib(), &news),
             Effect::Warn(text) => tracing::warn!("{text}"),
 

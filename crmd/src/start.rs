@@ -26,8 +26,8 @@ use tokio::sync::mpsc;
 use self::environment::Environment;
 use crate::adopt::Own;
 use crate::driver::{
-    self, Background, Clients, Configuration, Disk, End, EventLog, Fencer, Group, NodeQueries,
-    Parts, Planner, Supervision,
+    self, AgentOutput, Background, Clients, Configuration, Disk, End, EventLog, Fencer, Group,
+    NodeQueries, Parts, Planner, Supervision,
 };
 use crate::engine::corosync_api;
 use crate::join_service::JoinService;
@@ -426,13 +426,8 @@ async fn serve(
         running,
         scores: ScoreFile::new(&places.run, node),
         clients: Clients::new(requests, server::SocketMode::new(socket.clone(), open)),
-        events: EventLog::new(
-            journal,
-            watchers,
-            Alerts::new(&lrm),
-            node,
-            places.state.join("secrets"),
-        ),
+        events: EventLog::new(journal, watchers, Alerts::new(&lrm)),
+        output: AgentOutput::new(node, places.state.join("secrets"), background.clone()),
         queries: NodeQueries::new(places.config.clone(), lrm, background.clone()),
         configuration: Configuration::new(in_force, keys, state, &peers, engine, background),
         supervision,

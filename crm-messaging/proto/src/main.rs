@@ -24,17 +24,20 @@ fn generate(source: &Path, file: &str, target: &Path) -> Result<(), Box<dyn Erro
     // Events are kept and printed as JSON; what is empty is left out.
     let derive = "#[derive(serde::Serialize, serde::Deserialize)] #[serde(default)]";
     code = code.type_attribute("crm.v1.Event", derive);
-    for field in ["node", "resource", "input", "detail", "action"] {
-        let empty = "#[serde(skip_serializing_if = \"String::is_empty\")]";
-        code = code.field_attribute(format!("crm.v1.Event.{field}"), empty);
+    let optional: [(&str, &[&str]); 5] = [
+        ("String::is_empty", &["node", "resource", "input", "detail", "action", "code", "reason", "author", "revision", "recorder"]),
+        ("Option::is_none", &["exit_code", "action_count"]),
+        ("Vec::is_empty", &["fenced", "causes", "active", "promoted"]),
+        ("std::ops::Not::not", &["failed", "timed_out"]),
+        ("crate::event::is_zero", &["id", "uptime_ms", "duration_ms", "interval_ms"]),
+    ];
+    for (test, fields) in optional {
+        for field in fields {
+            let attribute = format!("#[serde(skip_serializing_if = \"{test}\")]");
+            code = code.field_attribute(format!("crm.v1.Event.{field}"), attribute);
+        }
     }
-    let none = "#[serde(skip_serializing_if = \"Option::is_none\")]";
-    code = code.field_attribute("crm.v1.Event.exit_code", none);
-    code = code.field_attribute("crm.v1.Event.action_count", none);
-    let empty = "#[serde(skip_serializing_if = \"Vec::is_empty\")]";
-    code = code.field_attribute("crm.v1.Event.fenced", empty);
-    let no = "#[serde(skip_serializing_if = \"std::ops::Not::not\")]";
-    code.field_attribute("crm.v1.Event.failed", no).compile_fds(files)?;
+    code.compile_fds(files)?;
     Ok(())
 }
 

@@ -64,12 +64,10 @@ The wait ends early for a suspected node whose power fence device
 returns with a new daemon, or is confirmed as fenced.
 
 `fast` needs a quiet network and machines that are never paused; it tolerates 20% packet loss. With it, a
-third of the timeout suffices when the node's host reports that the daemon's port is closed. Set `profile`
-only after every node has been upgraded to a release that supports it.
+third of the timeout suffices when the node's host reports that the daemon's port is closed.
 
-While a node of an older release is a member, all nodes use that release's timeout, and no fence device is
-asked for a status. Release 0.2 has a default of 600 ms, and the [first release](formats.md) also uses only
-60% of `token`. With `engine: corosync`, Corosync owns the timeout, and no node is suspected.
+Other timeouts can apply [during an upgrade](../guide/upgrade.md#while-releases-are-mixed).
+With `engine: corosync`, Corosync owns the timeout, and no node is suspected.
 ";
 
 const QUORUM: &str = "
@@ -88,8 +86,7 @@ const QUORUM: &str = "
   return, the others stay without quorum, because their state is older. Remove the dead nodes from the
   node list on all others and restart them, or delete the file on all nodes while the cluster is stopped.
 - The set of voting nodes can change only in clusters of up to 40 nodes whose members all support these
-  options; otherwise quorum needs a plain majority. Bring all nodes online before downgrading one to the
-  [first release](formats.md).
+  options; otherwise quorum needs a plain majority.
 ";
 
 /// The whole page.

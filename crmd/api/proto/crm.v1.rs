@@ -392,6 +392,12 @@ pub struct StateReply {
     /// Why the cluster cannot act as it should; empty if nothing is wrong.
     #[prost(message, repeated, tag = "80")]
     pub problems: ::prost::alloc::vec::Vec<TroubleReport>,
+    /// How many operations at a time each node accepts that is busier than `load-threshold`.
+    #[prost(btree_map = "string, uint32", tag = "81")]
+    pub load_limits: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        u32,
+    >,
 }
 /// A problem that a daemon reports. src/trouble.rs lists the kinds and their fields.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -573,7 +579,7 @@ pub struct Event {
     /// Wall clock, for display only.
     #[prost(uint64, tag = "1")]
     pub time_ms: u64,
-    /// membership, suspicion, quorum, dc, transition, operation, fencing, commit, attribute
+    /// membership, suspicion, quorum, dc, transition, operation, output, fencing, commit, attribute, ticket, cleanup, daemon
     #[prost(string, tag = "2")]
     pub kind: ::prost::alloc::string::String,
     #[prost(string, tag = "3")]
@@ -620,6 +626,58 @@ pub struct Event {
     #[prost(string, repeated, tag = "83")]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub fenced: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Releases 0.1 and 0.2 record none of the following.
+    /// Below 2^48, and the same on every node that has recorded this event.
+    #[prost(uint64, tag = "100")]
+    #[serde(skip_serializing_if = "crate::event::is_zero")]
+    pub id: u64,
+    /// The IDs of the events that have led to this one. They may come later in a history, or be missing from it.
+    #[prost(uint64, repeated, tag = "101")]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub causes: ::prost::alloc::vec::Vec<u64>,
+    /// What has happened; src/event/code.rs lists the codes and the fields that each uses. Empty for minor events.
+    #[prost(string, tag = "102")]
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub code: ::prost::alloc::string::String,
+    /// Since the start of the daemon that has recorded it. Unlike `time_ms`, it never jumps.
+    #[prost(uint64, tag = "103")]
+    #[serde(skip_serializing_if = "crate::event::is_zero")]
+    pub uptime_ms: u64,
+    /// How long an operation or a silence has lasted.
+    #[prost(uint64, tag = "104")]
+    #[serde(skip_serializing_if = "crate::event::is_zero")]
+    pub duration_ms: u64,
+    /// The interval of a recurring operation, or the failure timeout.
+    #[prost(uint64, tag = "105")]
+    #[serde(skip_serializing_if = "crate::event::is_zero")]
+    pub interval_ms: u64,
+    /// An agent's exit reason, or the reason for a commit, a transition or a fencing.
+    #[prost(string, tag = "106")]
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub reason: ::prost::alloc::string::String,
+    /// Who has made a commit, or asked for a fencing.
+    #[prost(string, tag = "107")]
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub author: ::prost::alloc::string::String,
+    /// The name of a commit's revision.
+    #[prost(string, tag = "108")]
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub revision: ::prost::alloc::string::String,
+    /// The operation was ended by its timeout.
+    #[prost(bool, tag = "109")]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub timed_out: bool,
+    /// The resources that were active on a lost node, and those of them that were promoted.
+    #[prost(string, repeated, tag = "110")]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub active: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "111")]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub promoted: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The node whose history it comes from, if that is not the node that was asked. `seq` and the times are that node's.
+    #[prost(string, tag = "112")]
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub recorder: ::prost::alloc::string::String,
 }
 /// Which events; what is empty or 0 does not choose.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -638,6 +696,9 @@ pub struct EventQuery {
     /// Only the newest of those that fit, at most 100000.
     #[prost(uint32, tag = "6")]
     pub limit: u32,
+    /// Also the events that this node has fetched from other nodes; see `Event.recorder`.
+    #[prost(bool, tag = "7")]
+    pub merged: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct InputInfo {
@@ -691,6 +752,9 @@ pub struct FileQuery {
     /// Instead of a file: what is installed for these agents.
     #[prost(string, repeated, tag = "82")]
     pub agents: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Instead of a file: a part of each member's history, described in JSON.
+    #[prost(string, tag = "83")]
+    pub history: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FileCopy {

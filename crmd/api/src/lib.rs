@@ -3,7 +3,7 @@
 pub mod agent_query;
 mod attribute;
 pub mod client;
-mod event;
+pub mod event;
 mod fence;
 pub mod legacy;
 mod state;

@@ -11,8 +11,8 @@ const MAX_LINES: usize = 20;
 const MAX_BYTES: usize = 4096;
 
 /// Logs the end of standard error, or else of standard output, without the values of secret parameters. Reads files
-/// in `secrets`, the directory of this node's secrets.
-pub fn log(result: &OperationResult, node: &str, secrets: &Path) {
+/// in `secrets`, the directory of this node's secrets. Returns what it has logged.
+pub fn log(result: &OperationResult, node: &str, secrets: &Path) -> String {
     let Operation { action, resource, .. } = &result.operation;
     let printed = if result.stderr.is_empty() { &result.stdout } else { &result.stderr };
     let output = excerpt(printed, &result.operation, secrets);
@@ -26,9 +26,11 @@ pub fn log(result: &OperationResult, node: &str, secrets: &Path) {
             "output of {action} {resource}: {output}"
         );
     }
+    output
 }
 
-fn excerpt(printed: &[u8], operation: &Operation, directory: &Path) -> String {
+/// The end of a text about an operation, without the values of its secret parameters.
+pub fn excerpt(printed: &[u8], operation: &Operation, directory: &Path) -> String {
     let mut text = String::from_utf8_lossy(printed).trim_end().to_owned();
     if text.is_empty() {
         return text;

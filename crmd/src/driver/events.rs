@@ -1,13 +1,11 @@
 //! Publishes cluster events: to the log, the history on disk, watching clients and alert agents.
 
-use std::path::PathBuf;
+use std::time::Instant;
 
-use crm_api::proto;
+use crm_api::event::Code;
+use crm_api::proto::Event;
 use crm_core::cib::Element;
 use crm_lrm::alerts::Alerts;
-use crm_lrm::operation::OperationResult;
-use crm_messaging::proto::peer::Step;
-use crm_service::agent_output;
 use crmd_core::controller::{AlertNews, Series};
 
 use crate::journal::{Journal, MAX_TEXT};
@@ -19,64 +17,35 @@ pub struct EventLog {
     journal: Journal,
     watchers: Watchers,
     alerts: Alerts,
-    node: String,
-    secrets: PathBuf,
-}
-
-/// An event that happens now.
-pub(super) fn event(
-    kind: &str,
-    node: String,
-    resource: String,
-    text: &str,
-    failed: bool,
-    step: Option<Box<Step>>,
-) -> proto::Event {
-    let step = step.map(|step| *step).unwrap_or_default();
-    proto::Event {
-        time_ms: clock::wall_ms(),
-        kind: kind.to_string(),
-        node,
-        resource,
-        text: crm_core::redact::one_line(text, MAX_TEXT).into_owned(),
-        seq: 0,
-        transition: step.number,
-        input: step.input,
-        detail: step.detail,
-        action_count: step.action_count,
-        fenced: step.fenced,
-        failed,
-        ..proto::Event::default()
-    }
+    started: Instant,
 }
 
 impl EventLog {
-    /// Publishes to these destinations. `secrets` is the directory with the values that the log must not contain.
-    pub fn new(
-        journal: Journal,
-        watchers: Watchers,
-        alerts: Alerts,
-        node: &str,
-        secrets: PathBuf,
-    ) -> EventLog {
-        EventLog { journal, watchers, alerts, node: node.to_string(), secrets }
+    /// Publishes to these destinations.
+    pub fn new(journal: Journal, watchers: Watchers, alerts: Alerts) -> EventLog {
+        EventLog { journal, watchers, alerts, started: Instant::now() }
     }
 
-    /// Logs an event, stores it and sends it to the watchers.
-    pub(super) fn record(&mut self, event: proto::Event) {
-        logging::log_event(&event, event.exit_code.map(|code| (event.action.as_str(), code)));
+    /// Logs an event that happens now, stores it and sends it to the watchers.
+    pub(super) fn record(&mut self, mut event: Event) {
+        event.time_ms = clock::wall_ms();
+        event.uptime_ms = u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX);
+        event.text = crm_core::redact::one_line(&event.text, MAX_TEXT).into_owned();
+        // The node that has the output logs all of it.
+        if event.code() != Some(Code::Output) {
+            logging::log_event(&event, event.exit_code.map(|code| (event.action.as_str(), code)));
+        }
         let event = self.journal.event(event);
         self.watchers.publish(event);
     }
 
-    /// Logs the output of a failed agent. Masking its secrets reads files, so the main loop does not wait for it.
-    pub(super) fn log_output(&self, result: OperationResult) {
-        let (node, secrets) = (self.node.clone(), self.secrets.clone());
-        tokio::task::spawn_blocking(move || agent_output::log(&result, &node, &secrets));
-    }
-
     pub(super) fn membership_failure(&mut self, text: &str) {
-        self.record(event("membership", String::new(), String::new(), text, true, None));
+        self.record(Event {
+            kind: "membership".into(),
+            text: text.into(),
+            failed: true,
+            ..Event::default()
+        });
     }
 
     pub(super) fn save_scheduler_input(

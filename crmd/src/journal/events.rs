@@ -16,7 +16,7 @@ const KEPT: usize = 4;
 /// Bytes that wait for more lines at most.
 const MAX_LINES: usize = 64 << 10;
 /// A line that is longer was not written by us.
-const MAX_LINE: usize = 64 << 10;
+const MAX_LINE: usize = 256 << 10;
 
 /// The open file.
 pub(super) struct Log {

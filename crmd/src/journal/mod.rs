@@ -110,6 +110,7 @@ impl Journal {
         event.seq = self.next;
         self.next += 1;
         cut(&mut event.text, MAX_TEXT);
+        cut(&mut event.reason, MAX_TEXT);
         cut(&mut event.detail, 2 * MAX_TEXT);
         self.archive.remember(event.clone());
         self.push(Job::Event(Box::new(event.clone())));

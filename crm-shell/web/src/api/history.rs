@@ -74,6 +74,7 @@ impl From<Event> for ClusterEvent {
             action_count,
             fenced,
             failed,
+            ..
         } = event;
         ClusterEvent {
             time_ms,

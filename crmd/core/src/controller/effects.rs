@@ -14,7 +14,7 @@ use crm_lrm::secrets::Secret;
 use crm_lrm::{FenceDevice, PowerStatus};
 use crm_messaging::config::{ClusterConf, NodeConf};
 use crm_messaging::group::{ListId, NodeId, Silence, View};
-use crm_messaging::proto::peer::{Agent, Finding, Inquiry, Step};
+use crm_messaging::proto::peer::{Agent, Finding, Inquiry};
 use crm_remote::link;
 
 use super::cib::calls;
@@ -146,6 +146,8 @@ pub enum Input {
     },
     /// This node's reply to an [`Effect::LookUp`] is ready.
     Found(Box<Finding>),
+    /// An event on this machine belongs into the history of every member.
+    Share(Box<proto::Event>),
     /// The supervisor reports the state of this node's watchdog.
     Watchdog(Watchdog),
     /// How busy this machine is.
@@ -442,27 +444,15 @@ pub enum Effect {
     },
     /// Answer a client.
     Reply(RequestId, Reply),
-    /// Add an entry to the event history.
-    Event {
-        /// membership, suspicion, quorum, dc, transition, operation, fencing, commit, attribute
-        kind: &'static str,
-        /// The node concerned.
-        node: String,
-        /// The resource concerned.
-        resource: String,
-        /// One line.
-        text: String,
-        /// Whether it reports a failure.
-        failed: bool,
-        /// The start or end of a transition that it reports.
-        step: Option<Box<Step>>,
-        /// See [`crm_api::proto::Event::action`].
-        action: String,
-        /// The agent's exit code, if it reports the result of an operation.
-        exit_code: Option<i32>,
+    /// Add an entry to the event history. The driver adds the times and the sequence number.
+    Event(Box<proto::Event>),
+    /// Log the output of an agent that has failed on this node, and return it as an [`Input::Share`].
+    LogOutput {
+        /// The failure.
+        result: Box<OperationResult>,
+        /// The ID of its event.
+        event: u64,
     },
-    /// Log the output of an agent that has failed on this node.
-    LogOutput(Box<OperationResult>),
     /// Keep the document that a plan was made from.
     KeepInput {
         /// Of the plan.

@@ -45,6 +45,7 @@ mod effects;
 mod events;
 mod outbox;
 mod receipts;
+mod recorder;
 mod report;
 mod routing;
 pub mod rules;
@@ -208,6 +209,7 @@ impl Controller {
     pub fn handle_all(&mut self, now: Now, inputs: impl IntoIterator<Item = Input>) -> Vec<Effect> {
         self.context.now = now;
         inputs.into_iter().for_each(|input| self.route_input(input));
+        self.begin_local();
         self.advance();
         self.step(|c| c.start_state.run(&c.context, &mut c.out));
         self.out.take_effects()

@@ -1,8 +1,12 @@
 //! Where components put their output.
 
+use crm_api::proto;
+use crm_messaging::proto::peer::Note;
 use crm_messaging::proto::peer::envelope::Body;
+use prost::Message as _;
 
 use super::events::{Change, Event};
+use super::recorder::Recorder;
 use super::{Effect, Refusal, Reply, RequestId, wire};
 
 /// Effects for the driver, and events for other components.
@@ -11,18 +15,18 @@ pub struct Outbox {
     effects: Vec<Effect>,
     events: Vec<Event>,
     last_request: u64,
+    pub recorder: Recorder,
 }
 
-fn event(
-    kind: &'static str,
-    node: &str,
-    resource: &str,
-    action: &str,
-    text: String,
-    failed: bool,
-) -> Effect {
-    let [node, resource, action] = [node, resource, action].map(str::to_string);
-    Effect::Event { kind, node, resource, text, failed, step: None, action, exit_code: None }
+/// An entry of the history that has no code.
+fn minor(kind: &str, node: &str, resource: &str, text: String) -> proto::Event {
+    proto::Event {
+        kind: kind.into(),
+        node: node.into(),
+        resource: resource.into(),
+        text,
+        ..Default::default()
+    }
 }
 
 impl Outbox {
@@ -49,29 +53,40 @@ impl Outbox {
         self.reply(client, Reply::Refused(why, text.into()));
     }
 
-    /// Adds an entry to the event history that users see.
+    /// Adds an entry to the event history that users see. Returns its ID.
+    pub fn record(&mut self, mut event: proto::Event) -> u64 {
+        self.recorder.complete(&mut event);
+        let id = event.id;
+        self.push(Effect::Event(Box::new(event)));
+        id
+    }
+
+    /// Like [`Outbox::record`], for what the other members cannot see themselves, but should remember if this node fails.
+    pub fn share(&mut self, mut event: proto::Event) {
+        self.recorder.complete(&mut event);
+        self.send(Body::Note(Note { event: event.encode_to_vec().into() }));
+        self.push(Effect::Event(Box::new(event)));
+    }
+
+    /// Records an event that another member has shared.
+    pub fn record_note(&mut self, note: Note) {
+        if let Ok(event) = proto::Event::decode(note.event) {
+            self.recorder.follow(&event);
+            self.push(Effect::Event(Box::new(event)));
+        }
+    }
+
+    /// Records a minor event, which only people read.
     pub fn log(&mut self, kind: &'static str, node: &str, resource: &str, text: String) {
-        self.log_outcome(kind, node, resource, text, false);
+        self.record(minor(kind, node, resource, text));
     }
 
     /// Like [`Outbox::log`], for a failure.
     pub fn log_failure(&mut self, kind: &'static str, node: &str, resource: &str, text: String) {
-        self.log_outcome(kind, node, resource, text, true);
+        self.record(proto::Event { failed: true, ..minor(kind, node, resource, text) });
     }
 
-    /// Like [`Outbox::log`], for something that may have failed.
-    pub fn log_outcome(
-        &mut self,
-        kind: &'static str,
-        node: &str,
-        resource: &str,
-        text: String,
-        failed: bool,
-    ) {
-        self.push(event(kind, node, resource, "", text, failed));
-    }
-
-    /// Like [`Outbox::log_outcome`], for an event about a node that clients recognize by its action.
+    /// Like [`Outbox::log`], for an event about a node that clients recognize by its action.
     pub fn log_action(
         &mut self,
         kind: &'static str,
@@ -80,7 +95,7 @@ impl Outbox {
         text: String,
         failed: bool,
     ) {
-        self.push(event(kind, node, "", action, text, failed));
+        self.record(proto::Event { action: action.into(), failed, ..minor(kind, node, "", text) });
     }
 
     /// Writes a warning to the daemon's log only.

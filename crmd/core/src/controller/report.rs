@@ -58,6 +58,12 @@ impl Controller {
             ring: None,
             needed_for_quorum: None,
             suspicions: self.suspicions.report(cx),
+            load_limits: self
+                .coordination
+                .load_limits(cx, false)
+                .into_iter()
+                .map(|(node, limit)| (node, u32::try_from(limit).unwrap_or(u32::MAX)))
+                .collect(),
         };
         self.warnings().iter().for_each(|trouble| state.add_trouble(trouble));
         state

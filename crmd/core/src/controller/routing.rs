@@ -1,5 +1,6 @@
 //! Which component gets each input, request, message and event, and in which order they then advance.
 
+use crm_core::transition::Action;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Answer, Ask, AskState, Commit, Fenced, Stored, ask};
@@ -21,7 +22,13 @@ use super::{
 const MAX_WAITING: usize = 4096;
 
 impl Controller {
+    /// The next events of the history follow from something that only this daemon sees.
+    pub(super) fn begin_local(&mut self) {
+        self.out.recorder.begin_local(&self.context.settings().incarnation);
+    }
+
     pub(super) fn route_input(&mut self, input: Input) {
+        self.begin_local();
         let (cx, out) = (&self.context, &mut self.out);
         match input {
             Input::View(view) => self.on_view(view),
@@ -55,6 +62,7 @@ impl Controller {
                 self.fencing.on_device_result(cx, &self.watchdogs, job, device, verdict, out);
             }
             Input::Found(finding) => out.send(Body::Finding(*finding)),
+            Input::Share(event) => out.share(*event),
             Input::Watchdog(watchdog) => self.watchdogs.on_report(cx, watchdog, out),
             Input::Load { percent, cores } => {
                 self.coordination.publish_load(cx, percent, cores, out)
@@ -171,7 +179,7 @@ impl Controller {
         while let Some(action) =
             self.coordination.start_actions(&self.context, &mut round, &mut self.out)
         {
-            self.step(|c| c.fencing.fence_for_plan(&c.context, &c.watchdogs, &action, &mut c.out));
+            self.step(|c| c.fence_for_plan(&action));
         }
         // A transition that ends here may call for the plan that starts next.
         self.step(|c| c.coordination.end_transitions(&c.context, &mut c.out));
@@ -185,6 +193,11 @@ impl Controller {
                 self.send_state(to, request);
             }
         }
+    }
+
+    fn fence_for_plan(&mut self, action: &Action) {
+        fencing::log_need(action, self.coordination.causes(), &mut self.out);
+        self.fencing.fence_for_plan(&self.context, &self.watchdogs, action, &mut self.out);
     }
 
     /// Runs one step, and dispatches the events that it raises.
@@ -243,9 +256,7 @@ impl Controller {
                 self.context.authority.record(LastRun::Left, out);
                 out.push(Effect::GiveUp { reason, reboot });
             }
-            Event::FencingNeeded(action) => {
-                self.fencing.fence_for_plan(cx, &self.watchdogs, &action, out)
-            }
+            Event::FencingNeeded(action) => self.fence_for_plan(&action),
             Event::FencingPlanned(planned) => self.fencing.keep_planned(&planned),
             Event::SelfFencingOrdered { job } => self.watchdogs.fence_self(cx, job, out),
             Event::Unfenced(mut record) => {
@@ -338,6 +349,12 @@ impl Controller {
         if self.context.membership.is_excluded(from) {
             return;
         }
+        if let Some((ring, applied)) = self.context.membership.shared_position() {
+            self.out.recorder.begin_shared(format_args!(
+                "message {} {} {applied} {from}",
+                ring.seq, ring.representative
+            ));
+        }
         self.leases.note_heard(from);
         self.remotes.observe(&self.context, from, &body, &mut self.out);
         let (cx, out) = (&mut self.context, &mut self.out);
@@ -402,9 +419,13 @@ impl Controller {
                 self.reconfiguration.on_list(&mut cx.lists(), &message, out);
             }
             Body::HandOver(order) => self.on_hand_over(from, &order),
-            // The membership component has consumed these.
-            Body::Hello(_) | Body::State(_) | Body::Rejoin(_) | Body::Part(_) | Body::Silent(_) => {
-            }
+            // These are consumed before they get here.
+            Body::Hello(_)
+            | Body::State(_)
+            | Body::Rejoin(_)
+            | Body::Part(_)
+            | Body::Silent(_)
+            | Body::Note(_) => {}
         }
         self.dispatch();
         self.step(|c| facts::follow(&mut c.context.status(), &mut c.out));

@@ -67,7 +67,8 @@ impl Alone {
                         inputs.push_back(Input::Message { from: ME, data });
                     }
                     Effect::Send(_)
-                    | Effect::Event { .. }
+                    | Effect::Event(_)
+                    | Effect::LogOutput { .. }
                     | Effect::KeepInput { .. }
                     | Effect::Mark(..)
                     | Effect::Guard(_)

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crm_api::trouble::Trouble;
-use crm_messaging::group::{Departure, NodeId, View};
+use crm_messaging::group::{Departure, NodeId, RingId, View};
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{HandOver, Hello};
 
@@ -18,6 +18,7 @@ use crate::replication::Word;
 
 impl Controller {
     pub(super) fn on_view(&mut self, view: View) {
+        self.begin_view_events(view.ring);
         let cx = &mut self.context;
         membership::log_view(cx, &view, &mut self.out);
         let early = self.suspicions.begin_view(cx, &view, &mut self.out);
@@ -32,6 +33,7 @@ impl Controller {
             self.apply_held(held);
         }
 
+        self.begin_view_events(view.ring);
         let (cx, out) = (&mut self.context, &mut self.out);
         cx.membership.drop_departed(&view);
         self.leases.begin_view(&view);
@@ -75,8 +77,22 @@ impl Controller {
         }
     }
 
+    /// The next events of the history follow from a view or its synchronization.
+    fn begin_view_events(&mut self, ring: RingId) {
+        self.out.recorder.begin_shared(format_args!("view {} {}", ring.seq, ring.representative));
+    }
+
     /// Applies a message at once, or holds it until this member is in sync.
     pub(super) fn on_message(&mut self, from: NodeId, body: Body) {
+        if let Body::Note(note) = body {
+            if from != self.context.local() {
+                self.out.record_note(note);
+            }
+            return;
+        }
+        if !self.context.is_in_sync() {
+            self.begin_view_events(self.context.ring());
+        }
         let (membership, env) = self.context.membership_mut();
         if let Some(body) = membership.receive(env, from, body, &mut self.out) {
             let bytes = body.encoded_len();
@@ -205,8 +221,12 @@ impl Controller {
             facts::migrations::on_view(&mut c.context.status(), &mut c.out);
         });
         self.step(|c| c.remotes.on_sync(&mut c.context.status(), &mut c.out));
-        self.coordination
-            .take_over_after_view(&self.context, agreement.is_cold_start || is_resumed);
+        let changes = self.out.recorder.end_view_change();
+        self.coordination.take_over_after_view(
+            &self.context,
+            agreement.is_cold_start || is_resumed,
+            changes,
+        );
         self.fencing.take_over(&self.context);
 
         for held in self.context.membership.take_held() {
@@ -228,7 +248,7 @@ impl Controller {
         self.context.membership.set_coordinator(successor);
         self.step_down();
         self.fencing.drop_suspended_jobs();
-        self.coordination.take_over_after_hand_over(&self.context);
+        self.coordination.take_over_after_hand_over(&self.context, self.out.recorder.current());
         self.fencing.take_over(&self.context);
         self.repeat_requests();
         self.fencing.record_orphaned_orders(&self.context, &mut self.out);

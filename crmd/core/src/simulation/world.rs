@@ -566,12 +566,15 @@ impl World {
                 self.kill_daemon(node);
                 self.daemon_ended(node, End::Exited(1));
             }
-            Effect::Event { kind, node: about, text, .. } => {
+            Effect::Event(event) => {
                 if self.log {
-                    println!("{:>7} {node} {kind} {about}: {text}", self.now);
+                    println!(
+                        "{:>7} {node} {} {}: {}",
+                        self.now, event.kind, event.node, event.text
+                    );
                 }
             }
-            Effect::LogOutput(_) => {}
+            Effect::LogOutput { .. } => {}
             Effect::Warn(text) => {
                 if self.log {
                     println!("{:>7} {node} WARN {text}", self.now);

@@ -5,6 +5,8 @@ mod dampening;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use crm_api::event::Code;
+use crm_api::proto::Event as Entry;
 use crm_api::proto::{Attribute, AttributeQuery, AttributeUpdate};
 use crm_core::cib::Element;
 use crm_core::model::status::{NodeState, StatusMut, remote_state, transient};
@@ -239,7 +241,8 @@ impl Attributes {
         if is_changed {
             let shown =
                 value.map_or("(deleted)".into(), |v| crm_core::redact::attribute_value(name, v));
-            out.log_action("attribute", name, node, format!("{name} of {node} is {shown}"), false);
+            let entry = Entry::new(Code::Attribute, node, format!("{name} of {node} is {shown}"));
+            out.record(Entry { action: name.into(), ..entry });
             alerts::attribute(cx, node, name, value.unwrap_or_default(), out);
         }
         if is_node_known && value.is_none() && change.delta.is_none() {

@@ -5,6 +5,8 @@
 
 use std::time::Duration;
 
+use crm_api::event::Code;
+use crm_api::proto::Event as Entry;
 use crm_core::model::status::holds::Lease;
 use crm_messaging::proto::peer::Stored;
 use crm_messaging::proto::peer::envelope::Body;
@@ -106,7 +108,12 @@ impl Disk {
 
     fn fail(&mut self, env: Env<'_>, error: String, out: &mut Outbox) {
         let node = env.roster.name_of(env.roster.local());
-        out.log_failure("commit", &node, "", format!("the disk cannot be written: {error}"));
+        let entry = Entry::new(
+            Code::DiskFailed,
+            &node,
+            format!("the disk of {node} cannot be written: {error}"),
+        );
+        out.share(Entry { reason: error.clone(), ..entry });
         self.error = Some(error.clone());
         out.send(Body::Stored(Stored { trouble: error, ..Stored::default() }));
     }

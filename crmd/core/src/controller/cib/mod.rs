@@ -13,6 +13,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Write as _};
 use std::time::Duration;
 
+use crm_api::event::Code;
+use crm_api::proto::Event as Entry;
 use crm_api::trouble::Trouble;
 use crm_core::cib::{Element, Version};
 use crm_core::model::status::StatusMut;
@@ -342,8 +344,16 @@ impl Cib {
         if !commit.reason.is_empty() {
             text.push_str(&format!(" ({})", commit.reason));
         }
+        let (author, reason, detail) =
+            (commit.author.clone(), commit.reason.clone(), command.clone());
         self.disk.write(env.now, Effect::Store(Box::new(entry)), out);
-        out.log("commit", &origin, "", text);
+        out.record(Entry {
+            author,
+            reason,
+            detail,
+            revision,
+            ..Entry::new(Code::Commit, &origin, text)
+        });
         out.changed(Change::Configuration);
         Ok(version)
     }

@@ -28,7 +28,7 @@ use super::related::Related;
 use super::remote;
 use super::rule_clock::RuleClock;
 use super::transitions::Transitions;
-use super::{Activity, Counters};
+use super::{Activity, Lineage};
 use crate::controller::cib::calls::{self, Host};
 use crate::controller::commits::by_cluster;
 use crate::controller::context::Context;
@@ -36,7 +36,7 @@ use crate::controller::events::{Change, Event};
 use crate::controller::outbox::Outbox;
 use crate::controller::replica::Chain;
 use crate::controller::requests::Asker;
-use crate::controller::{Effect, Planned, Series};
+use crate::controller::{Effect, Planned, Series, recorder};
 
 /// The pause after transitions have been found to loop.
 const LOOP_PAUSE: Duration = Duration::from_secs(2);
@@ -93,6 +93,11 @@ impl Coordinator {
 
     pub(super) fn transitions_mut(&mut self) -> &mut Transitions {
         &mut self.transitions
+    }
+
+    /// How often a plan has been asked for.
+    pub(super) fn plan_requests(&self) -> u64 {
+        self.planner.requests()
     }
 
     pub(super) fn scheduler_error(&self) -> Option<String> {
@@ -348,7 +353,13 @@ impl Coordinator {
         }
     }
 
-    pub(super) fn end_transitions(&mut self, cx: &Context, hold: &mut Hold, out: &mut Outbox) {
+    pub(super) fn end_transitions(
+        &mut self,
+        cx: &Context,
+        hold: &mut Hold,
+        lineage: &mut Lineage,
+        out: &mut Outbox,
+    ) {
         let now = cx.now.mono;
         // This comes after the first actions have started, so that every plan makes progress.
         if let Some(reason) =
@@ -379,10 +390,14 @@ impl Coordinator {
         if complete > 0 {
             self.check_for_loop(cx, hold, out);
         }
+        let is_continued = ended.is_reduced || failed || self.planner.is_busy();
+        lineage.causes.end(is_continued);
         out.send(Body::Step(Step {
             number,
             text,
             failed,
+            is_continued,
+            causes: vec![recorder::transition_id(&cx.settings().incarnation, number)],
             ring: cx.wire_ring(),
             ..Step::default()
         }));
@@ -394,18 +409,19 @@ impl Coordinator {
         hold: &Hold,
         must_stop: bool,
         to_evacuate: &[&str],
-        counters: &mut Counters,
+        lineage: &mut Lineage,
         out: &mut Outbox,
     ) {
         let is_blocked =
             || self.transitions.has_current() || hold.is_active(cx) || misses_a_member(cx);
-        if self.planner.start(cx, is_blocked, must_stop, counters.plan + 1) {
-            counters.plan += 1;
+        if self.planner.start(cx, is_blocked, must_stop, lineage.plan + 1) {
+            lineage.plan += 1;
+            lineage.causes.start_plan();
             let mut cib = input::scheduler_input(cx);
             for node in to_evacuate {
                 StatusMut::new(&mut cib).set_transient(node, "standby", Some("true"));
             }
-            out.push(Effect::Plan { generation: counters.plan, cib, now_s: cx.now.wall_ms / 1000 });
+            out.push(Effect::Plan { generation: lineage.plan, cib, now_s: cx.now.wall_ms / 1000 });
         }
     }
 
@@ -413,17 +429,26 @@ impl Coordinator {
         &mut self,
         cx: &Context,
         planned: Planned,
-        counters: &mut Counters,
+        lineage: &mut Lineage,
         out: &mut Outbox,
     ) {
         let generation = planned.generation;
+        let reason = self.planner.reason().to_string();
         // Numbers the transition, keeps its input on this node, and reports it to all members.
-        let mut announce = |series: Series, summary: String, described: Step, out: &mut Outbox| {
-            counters.transition += 1;
-            let number = counters.transition;
+        let announce = |series: Series,
+                        summary: String,
+                        described: Step,
+                        lineage: &mut Lineage,
+                        out: &mut Outbox| {
+            lineage.transition += 1;
+            let number = lineage.transition;
             out.push(Effect::KeepInput { generation, series, number });
             let (text, input) = (format!("transition {number}: {summary}"), series.name(number));
+            let id = recorder::transition_id(&cx.settings().incarnation, number);
             out.send(Body::Step(Step {
+                id,
+                causes: lineage.causes.begin(id),
+                reason: reason.clone(),
                 number,
                 text,
                 input,
@@ -440,6 +465,7 @@ impl Coordinator {
                     Series::Error,
                     format!("no plan could be made: {error}"),
                     Step::default(),
+                    lineage,
                     out,
                 );
                 return out.warn(error);
@@ -448,12 +474,16 @@ impl Coordinator {
         };
         out.raise(Event::FencingPlanned(planned_fencing(&graph)));
         if graph.is_empty() {
+            // Operations that are still running will lead to another plan for the same causes.
+            if self.transitions.is_empty() && pending(cx).next().is_none() {
+                lineage.causes.settle();
+            }
             return;
         }
         let has_waived = maintenance::waive(cx, &mut graph);
         let summary =
             format!("{} action{}", graph.work(), if graph.work() == 1 { "" } else { "s" });
-        let (described, duplicates) = (describe(&graph), multiply_active(&graph));
+        let (described, duplicates) = (describe(&graph), multiply_active(cx.document(), &graph));
         let graph =
             probe_before_promoting(probe_before_leaving(remote::add_announcements(cx, graph)));
         let mut executor = Executor::new(probe_before_restarting(graph), limits(cx.document()));
@@ -469,12 +499,20 @@ impl Coordinator {
         // If nothing is left, the outstanding results lead to the next plan.
         if !is_reduced || executor.has_work() {
             // Without a number, a step is neither the beginning nor the end of a transition.
-            for text in duplicates {
-                let step = Step { text, failed: true, ring: cx.wire_ring(), ..Step::default() };
+            for (resource, text) in duplicates {
+                let causes = lineage.causes.of_action(false);
+                let step = Step {
+                    resource,
+                    text,
+                    causes,
+                    failed: true,
+                    ring: cx.wire_ring(),
+                    ..Step::default()
+                };
                 out.send(Body::Step(step));
             }
             let series = if described.fenced.is_empty() { Series::Input } else { Series::Warn };
-            let number = announce(series, summary, described, out);
+            let number = announce(series, summary, described, lineage, out);
             self.transitions.begin(executor, number, is_reduced);
         }
     }

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crm_core::cib::Element;
+use crm_core::model::status;
 use crm_core::transition::{Action, ActionIx, ActionKind, Graph};
 use crm_messaging::proto::peer::Step;
 
@@ -29,8 +31,14 @@ pub(super) fn describe(graph: &Graph) -> Step {
     }
 }
 
-/// A line for each resource that the transition stops on several nodes, because it is active on all of them.
-pub(super) fn multiply_active(graph: &Graph) -> Vec<String> {
+/// Whether a resource has migrated away from a node, where only its stop is left to do.
+fn has_migrated(cib: &Element, node: &str, resource: &str) -> bool {
+    let last = status::node_named(cib, node).and_then(|state| state.resource(resource)?.last());
+    last.is_some_and(|op| op.name() == "migrate_to" && op.has_succeeded())
+}
+
+/// Each resource that the transition stops on several nodes because it is active on all of them, with a line about it.
+pub(super) fn multiply_active(cib: &Element, graph: &Graph) -> Vec<(String, String)> {
     let mut stops: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for (_, action) in graph.included() {
         if let (Some(resource), Some(node)) = (&action.owner, &action.node)
@@ -40,12 +48,16 @@ pub(super) fn multiply_active(graph: &Graph) -> Vec<String> {
             stops.entry(resource).or_default().insert(&node.name);
         }
     }
+    for (resource, nodes) in stops.iter_mut().filter(|(_, nodes)| nodes.len() > 1) {
+        nodes.retain(|node| !has_migrated(cib, node, resource));
+    }
     let several = stops.into_iter().filter(|(_, nodes)| nodes.len() > 1);
     let line = |(resource, nodes): (&str, BTreeSet<&str>)| {
         let nodes = Vec::from_iter(nodes).join(", ");
-        format!(
+        let text = format!(
             "{resource} is active on more than one node ({nodes}), and is stopped on each to recover it"
-        )
+        );
+        (resource.to_string(), text)
     };
     several.take(DESCRIBED).map(line).collect()
 }
@@ -105,7 +117,9 @@ mod tests {
              </crm_config><nodes><node id='1' uname='n1'/><node id='2' uname='n2'/></nodes>\
              <resources>{resources}</resources><constraints/></configuration><status>{status}</status></cib>"
         );
-        multiply_active(&schedule(&Input::new(&parse(&text).unwrap(), Moment::default())).graph)
+        let cib = parse(&text).unwrap();
+        let found = multiply_active(&cib, &schedule(&Input::new(&cib, Moment::default())).graph);
+        found.into_iter().map(|(_, text)| text).collect()
     }
 
     #[test]

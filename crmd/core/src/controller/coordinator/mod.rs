@@ -5,6 +5,7 @@
 //! member, with the little that has to outlive a coordinator.
 
 mod active;
+mod causes;
 mod describe;
 pub(super) mod graph;
 mod hold;
@@ -30,12 +31,12 @@ use crm_messaging::group::{NodeId, RingId};
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{AttributeChange, HandOver, Load, Step};
 
+use super::Planned;
 use super::context::{Context, StatusWriter};
 use super::events::Change;
 use super::membership::{Capability, Exchange};
 use super::outbox::Outbox;
 use super::requests::Asker;
-use super::{Effect, Planned};
 use active::Coordinator;
 pub use transitions::Round;
 
@@ -52,9 +53,10 @@ pub enum Activity {
     Idle,
 }
 
-/// Numbers that are never used twice.
+/// What plans and transitions continue from one coordinator to the next.
 #[derive(Debug)]
-struct Counters {
+struct Lineage {
+    causes: causes::PlanCauses,
     /// The newest transition that this member knows of.
     transition: u64,
     /// The newest plan of this daemon.
@@ -65,7 +67,7 @@ struct Counters {
 #[derive(Debug)]
 pub struct Coordination {
     active: Option<Coordinator>,
-    counters: Counters,
+    lineage: Lineage,
     hold: hold::Hold,
     loads: load::Loads,
     /// The last ring in which this member has handed over.
@@ -79,7 +81,11 @@ impl Coordination {
     pub fn new(last_transition: u64) -> Coordination {
         Coordination {
             active: None,
-            counters: Counters { transition: last_transition, plan: 0 },
+            lineage: Lineage {
+                causes: causes::PlanCauses::default(),
+                transition: last_transition,
+                plan: 0,
+            },
             hold: hold::Hold::default(),
             loads: load::Loads::default(),
             handed_over_in: None,
@@ -138,8 +144,9 @@ impl Coordination {
         self.active = None;
     }
 
-    /// Begins to coordinate if the view's agreement names this member.
-    pub fn take_over_after_view(&mut self, cx: &Context, is_cold_start: bool) {
+    /// Begins to coordinate if the view's agreement names this member. `changes` are the events of the view.
+    pub fn take_over_after_view(&mut self, cx: &Context, is_cold_start: bool, changes: Vec<u64>) {
+        self.note_takeover(cx, &changes);
         self.is_cold_start = is_cold_start;
         self.active = cx
             .is_coordinator()
@@ -147,9 +154,24 @@ impl Coordination {
     }
 
     /// Begins to coordinate if the previous coordinator has named this member.
-    pub fn take_over_after_hand_over(&mut self, cx: &Context) {
+    pub fn take_over_after_hand_over(&mut self, cx: &Context, events: &[u64]) {
+        self.note_takeover(cx, events);
         self.active =
             cx.is_coordinator().then(|| Coordinator::new("the coordinator has handed over"));
+    }
+
+    fn note_takeover(&mut self, cx: &Context, events: &[u64]) {
+        match cx.is_coordinator() {
+            true => self.lineage.causes.add(events),
+            false => self.lineage.causes.forget_plans(),
+        }
+    }
+
+    /// The IDs of the events that have led to an action which starts now.
+    pub fn causes(&self) -> Vec<u64> {
+        let is_in_transition =
+            self.active.as_ref().is_some_and(|dc| dc.transitions().has_current());
+        self.lineage.causes.of_action(is_in_transition)
     }
 
     /// The coordinator reports the start or the end of a transition.
@@ -158,17 +180,11 @@ impl Coordination {
             return;
         }
         // A successor continues the count.
-        self.counters.transition = self.counters.transition.max(step.number);
-        out.push(Effect::Event {
-            kind: "transition",
-            node: cx.name_of(from),
-            resource: String::new(),
-            text: step.text.clone(),
-            failed: step.failed,
-            step: Some(Box::new(step)),
-            action: String::new(),
-            exit_code: None,
-        });
+        self.lineage.transition = self.lineage.transition.max(step.number);
+        if from != cx.local() {
+            self.lineage.causes.follow(&step);
+        }
+        out.record(causes::event(&cx.name_of(from), step));
     }
 
     /// Broadcasts how many operations this node accepts at a load of `percent` of its cores, if that has changed.
@@ -198,14 +214,18 @@ impl Coordination {
 
     pub fn on_change(&mut self, cx: &Context, change: Change, out: &mut Outbox) {
         if let Some(dc) = &mut self.active {
+            let requests = dc.plan_requests();
             dc.on_change(cx, change, &mut self.hold, out);
+            if dc.plan_requests() != requests {
+                self.lineage.causes.add(out.recorder.current());
+            }
         }
     }
 
     /// The scheduler has finished.
     pub fn on_planned(&mut self, cx: &Context, planned: Planned, out: &mut Outbox) {
         if let Some(dc) = &mut self.active {
-            dc.on_planned(cx, planned, &mut self.counters, out);
+            dc.on_planned(cx, planned, &mut self.lineage, out);
         }
     }
 
@@ -274,7 +294,7 @@ impl Coordination {
     /// Aborts and ends transitions as their time comes.
     pub fn end_transitions(&mut self, cx: &Context, out: &mut Outbox) {
         if let Some(dc) = &mut self.active {
-            dc.end_transitions(cx, &mut self.hold, out);
+            dc.end_transitions(cx, &mut self.hold, &mut self.lineage, out);
         }
     }
 
@@ -288,7 +308,7 @@ impl Coordination {
         out: &mut Outbox,
     ) {
         if let Some(dc) = &mut self.active {
-            dc.start_planning(cx, &self.hold, must_stop, to_evacuate, &mut self.counters, out);
+            dc.start_planning(cx, &self.hold, must_stop, to_evacuate, &mut self.lineage, out);
         }
     }
 

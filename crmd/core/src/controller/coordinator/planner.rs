@@ -73,6 +73,10 @@ pub(super) struct Planner {
     /// The monotonic time and the wall clock in seconds, when the timers were last checked.
     clocks: (Duration, u64),
     error: Option<String>,
+    /// How often a plan has been asked for.
+    requests: u64,
+    /// Why the first scheduler run since the last usable plan began.
+    reason: String,
 }
 
 impl Planner {
@@ -93,6 +97,14 @@ impl Planner {
 
     pub(super) fn error(&self) -> Option<&str> {
         self.error.as_deref()
+    }
+
+    pub(super) fn requests(&self) -> u64 {
+        self.requests
+    }
+
+    pub(super) fn reason(&self) -> &str {
+        &self.reason
     }
 
     pub(super) fn stale(&self) -> &Stale {
@@ -137,6 +149,7 @@ impl Planner {
             urgency,
             is_for_commits_only: is_commit,
         };
+        self.requests += 1;
         let due = self.due.get_or_insert_with(new);
         due.urgency = due.urgency.max(urgency);
         due.is_for_commits_only &= is_commit;
@@ -199,6 +212,9 @@ impl Planner {
         }
         if due.is_for_commits_only {
             self.last_commits = Some(now);
+        }
+        if self.trying_since.is_none() {
+            self.reason.clone_from(&due.reason);
         }
         (self.due, self.running, self.stale) = (None, Some(generation), Stale::default());
         self.trying_since.get_or_insert(now);

@@ -14,7 +14,7 @@ use super::context::Context;
 use super::events::{Event, ResourceEvent};
 use super::operations::implementation;
 use super::outbox::Outbox;
-use super::{Effect, Service};
+use super::{Effect, Service, recorder};
 use orders::{
     ACTIVATING, aim_at, cancelled_operation, finds_running, is_probe, needs_running_service,
     operation_of, result_message, service_of,
@@ -270,9 +270,9 @@ impl Execution {
         let Some(message) = calls::to_report(cx.document(), &node, &order, message) else {
             return;
         };
-        let has_output = !(result.stderr.is_empty() && result.stdout.is_empty());
-        if has_output && calls::is_failure(&message) && !calls::is_discovery(&message) {
-            out.push(Effect::LogOutput(Box::new(result.clone())));
+        if calls::is_failure(&message) && !calls::is_discovery(&message) {
+            let event = recorder::result_id(&cx.local_name(), &message);
+            out.push(Effect::LogOutput { result: Box::new(result.clone()), event });
         }
         out.send(Body::Result(message));
     }

@@ -557,7 +557,7 @@ impl Runner<'_> {
         let Some(at) = self.jobs.iter().position(|job| job.id == id) else { return };
         let Job { target, action, askers, .. } = self.jobs.remove(at);
         self.orders.remove_own(self.cx, id);
-        self.out.log_failure("fencing", &target, "", reason.clone());
+        super::log::log_abandoned(&target, &reason, self.out);
         self.answered.answer(askers, false, &reason, self.out);
         self.out.changed(Change::FencingAbandoned { target, action, reason });
     }

@@ -5,6 +5,7 @@
 
 pub(super) mod devices;
 mod jobs;
+mod log;
 mod orders;
 mod records;
 
@@ -30,9 +31,10 @@ use super::watchdogs::Watchdogs;
 use super::{Effect, FenceTask, FenceVerdict};
 pub use devices::{WATCHDOG, levels, local_devices, watchdog_wait};
 use jobs::{Job, Runner, State};
+pub use log::{log_need, log_record};
 use orders::Orders;
 use records::{OPERATOR, new_record};
-pub use records::{Recorded, clean_up_history, declare_dead, log_record};
+pub use records::{Recorded, clean_up_history, declare_dead};
 
 /// How long a job waits for the record of an earlier order that would make it unnecessary.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(2);
@@ -230,11 +232,6 @@ impl Fencing {
         let Some(target) = action.node.as_ref().map(|node| node.name.as_str()) else { return };
         let what = action.meta("stonith_action").unwrap_or("reboot");
         let delay = action.meta("priority_fencing_delay").and_then(milliseconds).unwrap_or(0);
-        let text = match &action.reason {
-            Some(reason) => format!("{target} must be fenced ({what}): {reason}"),
-            None => format!("{target} must be fenced ({what})"),
-        };
-        out.log("fencing", target, "", text);
         // An order that an earlier coordinator has left behind says nothing about a later job.
         let is_overtaken = |job: &Job| {
             let order = self.orders.own(cx, job.id).filter(|_| job.serves(target, what));
@@ -322,6 +319,10 @@ impl Fencing {
         }
         let client = if ask.client.is_empty() { cx.name_of(asker.0) } else { ask.client.clone() };
         let delay = u64::try_from(ask.delay_s).ok().map(Duration::from_secs);
+        // A request is repeated in each view, and one for a node that is being fenced changes nothing.
+        if !self.jobs.iter().any(|job| job.serves(&name, action)) {
+            log::log_request(&name, action, &client, out);
+        }
         let job = self.job_for(&name, action, &client, delay);
         job.is_other_host = is_other_host;
         job.add_asker(asker, ask);
@@ -380,11 +381,9 @@ impl Fencing {
             return;
         }
         self.orders.add(cx, from, &order);
-        let executor = cx.name_of(NodeId(order.executor));
-        let text = format!("{executor} asks {} to {} {}", order.device, order.action, order.target);
         // A device for other nodes declines at once. Naming it would look like a wiring error.
         if !devices::is_for_other_nodes(&order.params, &order.target) {
-            out.log("fencing", &order.target, &order.device, text);
+            log::log_order(cx, &order, out);
         }
         let is_own = cx.node_named(&order.target) == Some(cx.local());
         if is_own && order.device == WATCHDOG {

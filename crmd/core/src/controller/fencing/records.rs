@@ -9,6 +9,7 @@ use crm_messaging::proto::peer::{Fenced, Forget};
 
 use super::WATCHDOG;
 use super::orders::Orders;
+use crate::controller::Effect;
 use crate::controller::cib::calls::Host;
 use crate::controller::context::{Context, StatusWriter};
 use crate::controller::events::{Event, FencedNode};
@@ -16,7 +17,6 @@ use crate::controller::membership::Capability;
 use crate::controller::outbox::Outbox;
 use crate::controller::roster::removed::find_node;
 use crate::controller::wire::ring_from_wire;
-use crate::controller::{Effect, alerts};
 use crate::replication::Word;
 
 /// The device in the record of an operator's confirmation.
@@ -141,16 +141,6 @@ fn may_outlive_fencing(cx: &Context, node: NodeId, device: &str) -> bool {
             || Devices::new(cx.document(), cx.moment())
                 .find(device)
                 .is_some_and(|d| is_self_fencing(d.kind())))
-}
-
-/// Logs a record, and raises the alert.
-pub fn log_record(cx: &Context, name: &str, fenced: &Fenced, out: &mut Outbox) {
-    let text = match fenced.success {
-        true => format!("{} of {name} confirmed by {}", fenced.action, fenced.device),
-        false => format!("{} of {name} failed: {}", fenced.action, fenced.message),
-    };
-    out.log_action("fencing", &fenced.action, name, text, !fenced.success);
-    alerts::fencing(cx, fenced, out);
 }
 
 /// Erases fencing history. No plan depends on it.

@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use crm_api::event::Code;
+use crm_api::proto::Event as Entry;
 use crm_api::trouble::Trouble;
 use crm_core::model::status::history::base;
 use crm_core::model::status::{self, Standing};
@@ -149,7 +151,7 @@ pub fn on_expiry(cx: &mut StatusWriter<'_>, from: NodeId, expiry: &LeaseOver, ou
         Some(Standing::Away) => format!("{name} has not returned from its restart in time"),
         _ => format!("lease of {name} expired; its resources can be recovered"),
     };
-    out.log("quorum", &name, "", text);
+    out.record(Entry::new(Code::LeaseExpired, &name, text));
     out.replan("a lease has expired");
 }
 

@@ -11,6 +11,8 @@ mod terms;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use crm_api::event::Code;
+use crm_api::proto::Event as Entry;
 use crm_api::trouble::Trouble;
 use crm_core::model::status::history;
 use crm_messaging::group::{NodeId, View};
@@ -214,7 +216,11 @@ impl Leases {
                 let text = format!(
                     "not stopped within the lease, so other nodes may start them too: {names} (see the quorum-lease property)"
                 );
-                out.log_failure("quorum", &cx.local_name(), "", text);
+                let active = self.overrun.iter().cloned().collect();
+                out.record(Entry {
+                    active,
+                    ..Entry::new(Code::LeaseOverrun, &cx.local_name(), text)
+                });
             }
         }
         self.guests.update(cx, self.expires_at.is_some());

@@ -7,6 +7,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use crm_api::event::Code;
+use crm_api::proto::Event as Entry;
 use crm_core::cib::{Version, parse};
 use crm_core::model::status::{self, NodeState, Standing};
 use crm_messaging::group::{NodeId, RingId};
@@ -93,7 +95,12 @@ impl Lifecycle {
         }
         self.stopping_since = Some(cx.now.mono);
         self.stop_request = Some((cx.replica().version().configuration(), cx.now.wall_ms / 1000));
-        out.log("membership", "", "", "clean stop requested".into());
+        let name = cx.local_name();
+        out.share(Entry::new(
+            Code::StopRequested,
+            &name,
+            format!("clean stop requested on {name}"),
+        ));
         // The configuration has no nodes before the first quorum, and nothing is planned for a node that it lacks.
         if cx.is_in_sync() && configuration::has_entry(cx.document(), cx.local()) {
             self.request_shutdown(cx, out);
@@ -175,12 +182,8 @@ impl Lifecycle {
     ) {
         let name = cx.name_of(from);
         cx.update(|status| status.set_away(from, &name, seconds.min(MAX_RESTART_S)));
-        out.log(
-            "membership",
-            &name,
-            "",
-            format!("the daemon of {name} restarts; its services keep running unmonitored"),
-        );
+        let text = format!("the daemon of {name} restarts; its services keep running unmonitored");
+        out.record(Entry::new(Code::RestartAnnounced, &name, text));
         if from == cx.local() {
             self.announced = Some((cx.ring(), cx.now.mono + STORE_TIMEOUT));
         }
@@ -266,7 +269,7 @@ impl Lifecycle {
     }
 
     fn abort(&mut self, cx: &Context, reason: String, reboot: bool, out: &mut Outbox) {
-        out.log_failure("membership", &cx.local_name(), "", reason.clone());
+        out.record(Entry::new(Code::Aborted, &cx.local_name(), reason.clone()));
         self.is_aborted = true;
         out.raise(Event::Aborted { reason, reboot });
     }

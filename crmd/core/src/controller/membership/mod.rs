@@ -5,6 +5,7 @@
 
 mod capabilities;
 mod hello;
+mod log;
 mod node_states;
 mod resolution;
 mod silence;
@@ -20,13 +21,13 @@ use crm_messaging::group::{Departure, NodeId, RingId, View};
 use crm_messaging::proto::peer::Hello;
 use crm_messaging::proto::peer::envelope::Body;
 
-use super::alerts;
 use super::cib::Cib;
 use super::context::Context;
 use super::outbox::Outbox;
 use super::roster::Roster;
 pub use capabilities::{Capabilities, Capability};
 pub use hello::{Introduction, fits_hello, hello};
+pub use log::{log_view, loss};
 pub use node_states::{merge_node_states, write_node_states};
 pub use resolution::claims;
 pub use sync::Exchange;
@@ -177,6 +178,11 @@ impl Membership {
         self.position
     }
 
+    /// The same without the mark of a gap, so that members which have applied the same messages agree on it.
+    pub fn shared_position(&self) -> Option<(RingId, u64)> {
+        self.position.map(|(ring, applied)| (ring, applied & ((1 << 31) - 1)))
+    }
+
     /// Whether the view in which this member last synchronized has quorum.
     pub fn has_quorum(&self) -> bool {
         self.has_quorum
@@ -323,32 +329,6 @@ impl Membership {
     #[cfg(test)]
     pub fn set_transfer_sizes(&mut self, sizes: Sizes) {
         self.transfer = transfer::Transfer::with_sizes(sizes);
-    }
-}
-
-/// Logs how `view` differs from the current one, and raises the alerts.
-pub fn log_view(cx: &Context, view: &View, out: &mut Outbox) {
-    for (node, how) in &view.departed {
-        let name = cx.name_of(*node);
-        match how {
-            Departure::Left => out.log("membership", &name, "", format!("{name} has left")),
-            Departure::Lost => {
-                out.log_failure("membership", &name, "", format!("contact with {name} is lost"))
-            }
-        }
-        alerts::node(cx, *node, "lost", out);
-    }
-    for node in &view.joined {
-        let name = cx.name_of(*node);
-        let text = format!("{name} is in the ring");
-        out.log_action("membership", crm_api::proto::Event::JOINED, &name, text, false);
-        alerts::node(cx, *node, "member", out);
-    }
-    if cx.view().map(|before| before.quorate) != Some(view.quorate) {
-        let state = if view.quorate { "this partition has quorum" } else { "no quorum" };
-        let text = format!("{state} ({} of {} votes)", view.votes, view.expected_votes);
-        // A node that is starting had no quorum to lose.
-        out.log_outcome("quorum", "", "", text, !view.quorate && cx.view().is_some());
     }
 }
 

@@ -8,6 +8,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use crm_api::event::Code;
+use crm_api::proto::Event as Entry;
 use crm_api::trouble::Trouble;
 use crm_core::model::properties::Properties;
 use crm_messaging::group::NodeId;
@@ -115,7 +117,8 @@ impl Membership {
             let text = format!(
                 "{name} does not synchronize with the cluster: the other nodes continue without it"
             );
-            out.log_failure("membership", &name, "", text);
+            let id = out.record(Entry::new(Code::Unresponsive, &name, text));
+            out.recorder.note_view_event(id);
         }
         self.silence.nodes.extend(&nodes);
         if nodes.contains(&env.roster.local()) {

@@ -7,11 +7,14 @@ mod remote;
 
 use std::collections::BTreeMap;
 
+use crm_api::event::Code;
+use crm_api::proto::Event as Entry;
 use crm_core::cib::Element;
 use crm_core::model::status::Standing;
 use crm_core::model::status::failures::Count;
 use crm_core::model::status::history::{self, Cleanup, TransitionKey};
 use crm_core::model::status::remote_state::{self, Phase};
+use crm_lrm::operation::ExecutionStatus;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::{Agent, Failure, Forget, Order, Result as OpResult};
 
@@ -22,7 +25,7 @@ use super::facts::migrations;
 use super::membership::Capability;
 use super::outbox::Outbox;
 use super::roster::removed;
-use super::{Effect, alerts};
+use super::{alerts, recorder};
 
 /// Why a cleanup aborts a transition.
 const CLEANED_UP: &str = "the history has been cleaned up";
@@ -153,7 +156,9 @@ fn record(cx: &mut StatusWriter<'_>, from: NodeId, mut result: OpResult, out: &m
     }
     if is_current {
         implementation::record(cx, node, &result);
-        log_result(cx, &name, from == cx.local(), &result, failed, out);
+        let is_ordered = result.interval_ms == 0 || is_first_run;
+        let cause = recorder::ordered_by(&result).filter(|_| is_ordered);
+        log_result(cx, &name, from == cx.local(), &result, failed, cause, out);
         let failed = failed && !calls::is_degraded(&result);
         out.changed(Change::Result { result: Box::new(result), failed, is_first_run });
     }
@@ -165,6 +170,7 @@ fn log_result(
     is_own: bool,
     result: &OpResult,
     failed: bool,
+    cause: Option<u64>,
     out: &mut Outbox,
 ) {
     let mut text = format!(
@@ -178,15 +184,18 @@ fn log_result(
     if failed && !result.exit_reason.is_empty() {
         text.push_str(&format!(": {}", result.exit_reason));
     }
-    out.push(Effect::Event {
-        kind: "operation",
-        node: name.to_string(),
+    out.record(Entry {
+        id: recorder::result_id(name, result),
+        causes: Vec::from_iter(cause),
         resource: result.resource.clone(),
-        text,
         failed: failed && !calls::is_discovery(result),
-        step: None,
         action: result.operation.clone(),
         exit_code: Some(result.rc),
+        duration_ms: result.exec_ms,
+        interval_ms: result.interval_ms,
+        reason: if failed { result.exit_reason.clone() } else { String::new() },
+        timed_out: result.status == ExecutionStatus::Timeout as i32,
+        ..Entry::new(Code::Result, name, text)
     });
     if is_own {
         alerts::resource(cx, name, result, out);
@@ -233,13 +242,26 @@ pub fn on_cleanup(
             cleaned.iter().map(|(node, id)| format!("{id} on {}", cx.name_of_host(node))).collect();
         out.raise(Event::CleanedUp { request: forget.request, cleaned });
     }
-    if !forget.key.is_empty() {
+    if forget.key.is_empty() {
+        log_cleanup(forget, out);
+    } else {
         out.changed(Change::StatusActionDone { key: forget.key.clone() });
     }
     // A plan that clears failures has still placed its resources by them.
     if forget.key.is_empty() || (forget.counts_only && is_changed) {
         out.replan(CLEANED_UP);
     }
+}
+
+fn log_cleanup(forget: &Forget, out: &mut Outbox) {
+    let what = match (forget.resource.as_str(), forget.others.len()) {
+        ("", _) => "all resources".to_string(),
+        (resource, 0) => resource.to_string(),
+        (resource, others) => format!("{resource} and {others} more"),
+    };
+    let place = if forget.node.is_empty() { "all nodes" } else { &forget.node };
+    let entry = Entry::new(Code::Cleanup, &forget.node, format!("cleanup of {what} on {place}"));
+    out.record(Entry { resource: forget.resource.clone(), ..entry });
 }
 
 /// The erased history of a resource takes its recurring operations with it, and makes plans that have read it stale.
@@ -278,7 +300,7 @@ pub fn on_failure(cx: &mut StatusWriter<'_>, from: NodeId, failure: &Failure, ou
         cx.update(|status| _ = calls::record_result(status, node, &name, result, is_release_03));
         let is_own =
             *node == Host::Member(cx.local()) || cx.holder_of_node(&name) == Some(cx.local());
-        log_result(cx, &name, is_own, result, true, out);
+        log_result(cx, &name, is_own, result, true, None, out);
         out.changed(Change::History { resource: resource.clone() });
         out.replan(format!("{resource} has failed on {name}"));
     }

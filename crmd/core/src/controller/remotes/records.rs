@@ -1,5 +1,7 @@
 //! What every member writes into the status when the state of a remote node changes.
 
+use crm_api::event::Code;
+use crm_api::proto::Event as Entry;
 use crm_core::cib::remote::names_connection;
 use crm_core::cib::{Element, remote};
 use crm_core::model::properties::Properties;
@@ -115,7 +117,7 @@ fn connected(cx: &mut StatusWriter<'_>, holder: &str, change: &RemoteChange, out
         alerts::remote_node(cx, name, "member", out);
     }
     let text = format!("remote node {name} is connected through {holder}");
-    out.log_action("membership", crm_api::proto::Event::JOINED, name, text, false);
+    out.record(Entry { action: Entry::JOINED.into(), ..Entry::new(Code::Joined, name, text) });
     out.changed(Change::LinkEnded { node: name.into() });
     out.changed(Change::Connected { node: name.into() });
     if had_history || drops_attributes || is_leaving {
@@ -181,7 +183,7 @@ fn stopped(cx: &mut StatusWriter<'_>, name: &str, out: &mut Outbox) {
         }
     });
     alerts::remote_node(cx, name, "lost", out);
-    out.log("membership", name, "", format!("remote node {name} is disconnected"));
+    out.record(Entry::new(Code::Left, name, format!("remote node {name} is disconnected")));
     out.changed(Change::LinkEnded { node: name.into() });
 }
 
@@ -227,7 +229,13 @@ fn lost(cx: &mut StatusWriter<'_>, name: &str, reason: &str, out: &mut Outbox) {
     });
     alerts::remote_node(cx, name, "lost", out);
     let text = format!("remote node {name} is lost: {reason}");
-    out.log_failure("membership", name, "", text.clone());
+    let entry = crate::controller::membership::loss(
+        cx,
+        Code::Lost,
+        &Host::Remote(name.into()),
+        text.clone(),
+    );
+    out.record(Entry { reason: reason.into(), ..entry });
     out.changed(Change::LinkEnded { node: name.into() });
     out.replan(text);
 }

@@ -67,6 +67,7 @@ pub fn read_file(query: proto::FileQuery) -> Result<Query, Box<Reply>> {
         fence_devices,
         units,
         agents,
+        history: String::new(),
     });
     Ok(Query { nodes: query.nodes, what, author: String::new() })
 }

@@ -9,6 +9,8 @@ mod records;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use crm_api::event::Code;
+use crm_api::proto::Event as Entry;
 use crm_api::proto::NodeSuspicions;
 use crm_lrm::{FenceDevice, PowerStatus};
 use crm_messaging::group::{NodeId, Silence, View};
@@ -21,8 +23,6 @@ use super::{Effect, PowerQuery};
 use queries::{RateLimit, Round};
 use records::Record;
 
-/// The kind of this component's events.
-const KIND: &str = "suspicion";
 /// With less time than this left of the timeout, a query gains nothing.
 const LEAST_GAIN: Duration = Duration::from_millis(250);
 /// The longest time that a query may occupy a device, unless `pcmk_status_timeout` is set.
@@ -74,25 +74,25 @@ impl Suspicions {
     /// The ring reports a silence.
     pub fn on_silence(&mut self, cx: &Context, silence: Silence, out: &mut Outbox) {
         let now = cx.now.mono;
-        let (node, what, length, timeout) = match silence {
+        let (code, node, what, length, timeout) = match silence {
             Silence::Began { node, length, timeout, may_end_early } => {
                 let search = if may_end_early { Search::Due(now) } else { Search::Over };
                 let expires_at = now + timeout.saturating_sub(length);
                 self.end(node, out);
                 self.suspects.insert(node, Suspect { expires_at, search, was_queried: false });
                 self.records.entry(node).or_default().count();
-                (node, "is suspected: it has been silent for", length, timeout)
+                (Code::Suspected, node, "is suspected: it has been silent for", length, timeout)
             }
             Silence::Ended { node, length, timeout } => {
                 self.end(node, out);
                 self.records.entry(node).or_default().note_silence(now, length);
-                (node, "is heard again after a silence of", length, timeout)
+                (Code::HeardAgain, node, "is heard again after a silence of", length, timeout)
             }
             Silence::Paused { length, timeout } => {
                 if length < timeout {
                     self.records.entry(cx.local()).or_default().note_silence(now, length);
                 }
-                (cx.local(), "did not run for", length, timeout)
+                (Code::Paused, cx.local(), "did not run for", length, timeout)
             }
         };
         self.timeout = timeout;
@@ -100,9 +100,12 @@ impl Suspicions {
         for suspect in self.suspects.values_mut().filter(|it| matches!(it.search, Search::Idle)) {
             suspect.search = Search::Due(now);
         }
-        let (name, length, timeout) = (cx.name_of(node), length.as_millis(), timeout.as_millis());
-        let text = format!("{name} {what} {length} ms (the failure timeout is {timeout} ms)");
-        out.log(KIND, &name, "", text);
+        let name = cx.name_of(node);
+        let [duration_ms, interval_ms] =
+            [length, timeout].map(|it| u64::try_from(it.as_millis()).unwrap_or(u64::MAX));
+        let text =
+            format!("{name} {what} {duration_ms} ms (the failure timeout is {interval_ms} ms)");
+        out.record(Entry { duration_ms, interval_ms, ..Entry::new(code, &name, text) });
     }
 
     /// Ends a suspicion and its queries. Returns when its timeout would have expired.
@@ -198,9 +201,21 @@ impl Suspicions {
                 continue;
             }
             let name = cx.name_of(node);
-            if let (PowerStatus::Failed(why), false) = (&status, suspect.was_queried) {
-                let text = format!("the power status of {name} is unknown: {why}");
-                out.log(KIND, &name, device, text);
+            let entry =
+                |code, text| Entry { resource: device.into(), ..Entry::new(code, &name, text) };
+            match &status {
+                _ if suspect.was_queried => {}
+                PowerStatus::Failed(why) => {
+                    let text = format!("the power status of {name} is unknown: {why}");
+                    out.record(Entry { reason: why.clone(), ..entry(Code::PowerUnknown, text) });
+                }
+                PowerStatus::On => {
+                    _ = out.record(entry(
+                        Code::PowerOn,
+                        format!("{name} has power according to {device}"),
+                    ))
+                }
+                PowerStatus::Off | PowerStatus::Unsupported => {}
             }
             round.note(device, status);
             if let Some(devices) = round.proof() {
@@ -208,7 +223,7 @@ impl Suspicions {
                     "{name} is off according to {}, so the failure timeout is not awaited",
                     devices.join(" and ")
                 );
-                out.log(KIND, &name, device, text);
+                out.record(entry(Code::PowerOff, text));
                 out.push(Effect::CancelPowerQueries(id));
                 out.push(Effect::PresumeDead(node));
                 suspect.search = Search::Over;

@@ -85,7 +85,7 @@ impl Cluster {
             match effect {
                 Effect::Send(data) => self.send(node, data),
                 Effect::Store(_) | Effect::Mark(..) | Effect::Snapshot => has_written = true,
-                Effect::Event { text, failed: true, .. } => self.failures.push(text),
+                Effect::Event(event) if event.failed => self.failures.push(event.text),
                 Effect::Reply(_, Reply::Refused(_, text)) => self.refusals.push(text),
                 _ => {}
             }

@@ -10,6 +10,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crm_api::event::Code;
+use crm_api::proto::Event as Entry;
 use crm_api::proto::TicketUpdate;
 use crm_core::model::status::tickets::{self, Switch, TicketChange};
 use crm_messaging::group::NodeId;
@@ -113,7 +115,7 @@ impl Tickets {
             if tickets::find(cx.document(), change.ticket) != tickets::find(&before, change.ticket)
             {
                 let text = format!("the ticket {} has changed", message.ticket);
-                out.log("ticket", "", "", text.clone());
+                out.record(Entry::new(Code::TicketChanged, "", text.clone()));
                 out.replan(text);
             }
         }

@@ -1,0 +1,159 @@
+//! The codes of events, which programs use instead of their text.
+
+macro_rules! codes {
+    ($($(#[$doc:meta])* $variant:ident = $name:literal, $kind:literal, $is_failure:literal;)*) => {
+        /// What an event reports. The names in backticks are fields of [`Event`](crate::proto::Event).
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        pub enum Code {
+            $($(#[$doc])* $variant,)*
+        }
+
+        impl Code {
+            /// Its name in the field `code`.
+            pub fn name(self) -> &'static str {
+                match self {
+                    $(Code::$variant => $name,)*
+                }
+            }
+
+            /// The code with this name.
+            pub fn named(name: &str) -> Option<Code> {
+                match name {
+                    $($name => Some(Code::$variant),)*
+                    _ => None,
+                }
+            }
+
+            pub(super) fn kind(self) -> &'static str {
+                match self {
+                    $(Code::$variant => $kind,)*
+                }
+            }
+
+            /// Whether every event with this code reports a failure.
+            pub(super) fn is_failure(self) -> bool {
+                match self {
+                    $(Code::$variant => $is_failure,)*
+                }
+            }
+        }
+    };
+}
+
+codes! {
+    /// The daemon of `node` has started. `action` is the [`PreviousEnd`], and `reason` may say more.
+    Started = "started", "daemon", false;
+    /// The daemon of `node` exits in an orderly way.
+    Stopped = "stopped", "daemon", false;
+    /// The supervisor on `node` ran, but did not hear from the daemon for `duration_ms`.
+    Stalled = "stalled", "daemon", true;
+    /// The daemon of `node` exits without handing over its resources.
+    Aborted = "aborted", "membership", true;
+    /// `node` is to hand over its resources and leave.
+    StopRequested = "stop-requested", "membership", false;
+    /// The daemon of `node` restarts, and its resources keep running.
+    RestartAnnounced = "restart-announced", "membership", false;
+    /// `node` has been silent for `duration_ms`; `interval_ms` is the failure timeout. Each member records its own suspicions.
+    Suspected = "suspected", "suspicion", false;
+    /// The silence of `node` has ended after `duration_ms`.
+    HeardAgain = "heard-again", "suspicion", false;
+    /// The daemon of `node`, which records this, did not run for `duration_ms`.
+    Paused = "paused", "suspicion", false;
+    /// The fence device `resource` reports that the suspected `node` has power.
+    PowerOn = "power-on", "suspicion", false;
+    /// The fence devices report that the suspected `node` is off.
+    PowerOff = "power-off", "suspicion", false;
+    /// The fence device `resource` has failed to report the power status of `node`, for `reason`.
+    PowerUnknown = "power-unknown", "suspicion", false;
+    /// Contact with a member or a remote node is lost, or its daemon was replaced without notice. See `active` and `promoted`.
+    /// `interval_ms` is the failure timeout of a member.
+    Lost = "lost", "membership", true;
+    /// A member has left the ring, or a remote node was disconnected, in an orderly way.
+    Left = "left", "membership", false;
+    /// `node` is in the ring, or is a remote node that is connected.
+    Joined = "joined", "membership", false;
+    /// `node` is in the ring, but its daemon does not synchronize, so the others continue without it.
+    Unresponsive = "unresponsive", "membership", true;
+    /// This partition has no quorum. It has `failed` unless the daemon is starting.
+    QuorumLost = "quorum-lost", "quorum", false;
+    /// This partition has quorum.
+    QuorumGained = "quorum-gained", "quorum", false;
+    /// The resources of the absent `node` can be recovered without fencing.
+    LeaseExpired = "lease-expired", "quorum", false;
+    /// `node` has not stopped the resources in `active` within its lease.
+    LeaseOverrun = "lease-overrun", "quorum", true;
+    /// The scheduler wants `node` fenced, for `reason`.
+    FencingNeeded = "fencing-needed", "fencing", false;
+    /// `author` has asked for `node` to be fenced.
+    FencingRequested = "fencing-requested", "fencing", false;
+    /// The device `resource` is to power `node` off or to reset it, after a delay of `duration_ms`.
+    FencingOrdered = "fencing-ordered", "fencing", false;
+    /// A device has confirmed that `node` was powered off or reset.
+    Fenced = "fenced", "fencing", false;
+    /// `node` could not be fenced, for `reason`.
+    FencingFailed = "fencing-failed", "fencing", true;
+    /// `author` has confirmed that `node` is off.
+    ConfirmedOff = "confirmed-off", "fencing", false;
+    /// The coordinator `node` begins a `transition`, for `reason`.
+    TransitionBegun = "transition-begun", "transition", false;
+    /// A `transition` is complete, or has been aborted.
+    TransitionEnded = "transition-ended", "transition", false;
+    /// The coordinator `node` has found `resource` active on several nodes.
+    MultiplyActive = "multiply-active", "transition", true;
+    /// The `action` of `resource` on `node` has ended with `exit_code` after `duration_ms`. See also `interval_ms`, `reason`
+    /// and `timed_out`. A later run of a recurring operation has no cause, and is recorded only if its result differs.
+    Result = "result", "operation", false;
+    /// `detail` is the end of what a failed agent has printed, or of its unit's journal. The cause is the result.
+    Output = "output", "output", false;
+    /// `author` has committed `revision` on `node`, with the command in `detail` and for `reason`.
+    Commit = "commit", "commit", false;
+    /// The disk of `node` cannot be written, for `reason`.
+    DiskFailed = "disk-failed", "commit", true;
+    /// A client has erased the history or failures of `resource` on `node`. Either is empty for all.
+    Cleanup = "cleanup", "cleanup", false;
+    /// A ticket was granted, revoked or otherwise changed.
+    TicketChanged = "ticket-changed", "ticket", false;
+    /// The transient attribute `action` of `node` has a new value.
+    Attribute = "attribute", "attribute", false;
+}
+
+/// How the previous daemon of a node has ended, as the next one finds it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PreviousEnd {
+    /// Nothing is known of a previous daemon.
+    Unknown,
+    /// It stopped or restarted in an orderly way.
+    Orderly,
+    /// It was killed or has failed, and the machine kept running.
+    Crash,
+    /// It hung, and its supervisor replaced it.
+    Hang,
+    /// The machine has booted since, without an orderly stop.
+    Reset,
+}
+
+impl PreviousEnd {
+    const ALL: [PreviousEnd; 5] = [
+        PreviousEnd::Unknown,
+        PreviousEnd::Orderly,
+        PreviousEnd::Crash,
+        PreviousEnd::Hang,
+        PreviousEnd::Reset,
+    ];
+
+    /// Its name in the field `action` of [`Code::Started`].
+    pub fn name(self) -> &'static str {
+        match self {
+            PreviousEnd::Unknown => "unknown",
+            PreviousEnd::Orderly => "orderly",
+            PreviousEnd::Crash => "crash",
+            PreviousEnd::Hang => "hang",
+            PreviousEnd::Reset => "reset",
+        }
+    }
+
+    /// The end with this name.
+    pub fn named(name: &str) -> PreviousEnd {
+        Self::ALL.into_iter().find(|end| end.name() == name).unwrap_or(PreviousEnd::Unknown)
+    }
+}

@@ -5,7 +5,7 @@ use crate::controller::testing::*;
 
 fn coordinating(cx: &Context) -> Coordination {
     let mut coordination = Coordination::new(0);
-    coordination.take_over_after_view(cx, false);
+    coordination.take_over_after_view(cx, false, Vec::new());
     coordination
 }
 

@@ -49,6 +49,20 @@ fn a_reason_does_not_repeat_a_password() {
 }
 
 #[test]
+fn the_last_line_of_a_failed_init_script_is_its_reason() {
+    let reason = |action, code, stderr: &str| {
+        let end = Finished { stderr: stderr.into(), ..finished(code, "Starting web\nfailed\n\n") };
+        outcome(Interface::Lsb, &operation("lsb:web", action, &[]), end).exit_reason
+    };
+    assert_eq!(
+        reason("start", 1, "checking\nSyntax error on line 12\n"),
+        "Syntax error on line 12"
+    );
+    assert_eq!(reason("stop", 1, "\n"), "failed");
+    assert_eq!([reason("start", 0, "a warning"), reason("monitor", 3, "not running")], ["", ""]);
+}
+
+#[test]
 fn the_environment_of_an_ocf_agent() {
     let operation = operation(
         "ocf:pacemaker:Stateful",

@@ -148,12 +148,17 @@ impl Output {
         self.events.is_empty() && self.effects.is_empty()
     }
 
+    /// The messages, without those that only add to the history.
     pub fn sent(&self) -> Vec<Body> {
         let message = |effect: &Effect| match effect {
             Effect::Send(data) => wire::decode(data.clone()),
             _ => None,
         };
-        self.effects.iter().filter_map(message).collect()
+        self.effects
+            .iter()
+            .filter_map(message)
+            .filter(|body| !matches!(body, Body::Note(_)))
+            .collect()
     }
 
     /// The kind of each reply, or of its refusal.

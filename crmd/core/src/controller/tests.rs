@@ -18,6 +18,7 @@ use crm_messaging::proto::peer::{Order, Ring};
 use super::replica::{Chain, Replica, empty_cib};
 use super::*;
 
+mod causes;
 mod housekeeping;
 mod together;
 mod transfer;
@@ -30,6 +31,7 @@ struct Alone {
     /// What was to be done, in words, since it was last asked.
     done: Vec<String>,
     operations: Vec<Operation>,
+    events: Vec<proto::Event>,
     generation: u64,
     lost: bool,
 }
@@ -49,6 +51,7 @@ impl Alone {
             ms: 0,
             done: Vec::new(),
             operations: Vec::new(),
+            events: Vec::new(),
             generation: 0,
             lost: false,
         };
@@ -66,8 +69,8 @@ impl Alone {
                     Effect::Send(data) if !self.lost => {
                         inputs.push_back(Input::Message { from: ME, data });
                     }
+                    Effect::Event(event) => self.events.push(*event),
                     Effect::Send(_)
-                    | Effect::Event(_)
                     | Effect::LogOutput { .. }
                     | Effect::KeepInput { .. }
                     | Effect::Mark(..)

@@ -102,15 +102,21 @@ mod tests {
 
     /// The lines for a configuration in which the probes of `db` on n1 and n2 have these exit codes.
     fn lines(resources: &str, codes: [u8; 2]) -> Vec<String> {
-        let state = |(id, rc): (u8, u8)| {
+        lines_after(resources, codes.map(|rc| ("monitor", rc)))
+    }
+
+    /// The same for any last operations.
+    fn lines_after(resources: &str, results: [(&str, u8); 2]) -> Vec<String> {
+        let state = |(id, (operation, rc)): (u8, (&str, u8))| {
+            let wanted = if operation == "monitor" { 7 } else { 0 };
             format!(
                 "<node_state id='{id}' uname='n{id}' in_ccm='true' crmd='online' join='member' expected='member'>\
                  <lrm><lrm_resources><lrm_resource id='db' class='systemd' type='db'><lrm_rsc_op id='db_last_0' \
-                 operation='monitor' interval='0' call-id='1' op-status='0' rc-code='{rc}' \
-                 transition-key='1:1:7:x'/></lrm_resource></lrm_resources></lrm></node_state>"
+                 operation='{operation}' migrate_source='n1' migrate_target='n2' interval='0' call-id='1' op-status='0' rc-code='{rc}' \
+                 transition-key='1:1:{wanted}:x'/></lrm_resource></lrm_resources></lrm></node_state>"
             )
         };
-        let status: String = (1..).zip(codes).map(state).collect();
+        let status: String = (1..).zip(results).map(state).collect();
         let text = format!(
             "<cib validate-with='pacemaker-3.9' have-quorum='1' dc-uuid='1'><configuration><crm_config>\
              <cluster_property_set id='o'><nvpair id='p' name='stonith-enabled' value='false'/></cluster_property_set>\
@@ -131,5 +137,7 @@ mod tests {
         assert_eq!(lines(db, [0, 7]), [""; 0]);
         let stopped = "<meta_attributes id='m'><nvpair id='r' name='target-role' value='Stopped'/></meta_attributes>";
         assert_eq!(lines(&format!("<clone id='c'>{stopped}{db}</clone>"), [0, 0]), [""; 0]);
+        let guest = format!("<primitive id='db' class='systemd' type='db'>{stopped}</primitive>");
+        assert_eq!(lines_after(&guest, [("migrate_to", 0), ("migrate_from", 0)]), [""; 0]);
     }
 }

@@ -319,6 +319,27 @@ fn a_target_does_not_leave_with_a_machine_whose_source_restarts() {
     }
 }
 
+/// The pair has no fencing, so the source may continue with the migration until it is confirmed as off.
+#[test]
+fn a_target_does_not_leave_with_a_machine_whose_source_is_unreachable() {
+    for variant in 0..8 {
+        let mut w = cluster(2, Fencing::Off, Arrival::Early, N2);
+        (0..variant).for_each(|_| _ = w.draw("clocks", 2));
+        w.clocks_jump = true;
+        w.change(N1, |configuration| send_to(configuration, N1));
+        w.run_to("the migration", |w| w.is_pending(N2, "migrate_to", "vm"));
+        w.run_for(100);
+        w.split(&[N1]);
+        w.stop(N1);
+        w.run_for(5_000);
+        assert!(w.is_up(N1));
+        w.crash(N2);
+        w.confirm_off(N2);
+        w.run_to("the target has left", |w| !w.is_up(N1));
+        assert_eq!(w.running("vm"), 0);
+    }
+}
+
 #[test]
 fn a_machine_is_recovered_only_once_after_a_failed_arrival() {
     let mut w = cluster(2, Fencing::Power, Arrival::Early, N1);

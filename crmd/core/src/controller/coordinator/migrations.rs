@@ -22,8 +22,7 @@ pub(super) fn withhold(cx: &Context, executor: &mut Executor) -> bool {
             operations.iter().any(|name| name == "monitor") && runs_guest(cx, &migration.resource);
         let target = cx.name_of_host(&migration.target);
         // The scheduler compares the clocks of both nodes, and may take an old probe of the target for a newer one.
-        let awaits_source = cx.has_quorum()
-            && matches!(migration.source, Host::Member(node) if cx.standing(node) == Some(Standing::Away));
+        let awaits_source = cx.has_quorum() && may_continue_unseen(cx, &migration);
         let must_wait = |action: &Action| match action.operation.as_str() {
             "do_shutdown" => {
                 (awaits_source || !operations.is_empty())
@@ -41,6 +40,16 @@ pub(super) fn withhold(cx: &Context, executor: &mut Executor) -> bool {
         }
     }
     is_reduced
+}
+
+/// Whether the source is absent, and may still be sending the resource or have sent it.
+fn may_continue_unseen(cx: &Context, migration: &Migration) -> bool {
+    let Host::Member(source) = migration.source else { return false };
+    match cx.standing(source) {
+        Some(Standing::Away) => true,
+        Some(Standing::Leased | Standing::Lost) => !migration.has_left_source,
+        _ => false,
+    }
 }
 
 /// A partition that cannot fence a lost target does not restart the resource, which may have arrived there. Returns whether

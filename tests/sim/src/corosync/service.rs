@@ -156,6 +156,11 @@ impl Corosync {
         self.forming.is_empty() && self.nodes.values().all(|node| node.pause.is_none())
     }
 
+    /// Whether the partition of a node has yet to form its ring.
+    pub fn is_forming(&self, node: NodeId) -> bool {
+        self.forming.keys().any(|partition| partition.contains(&node))
+    }
+
     /// Sets the directed pairs that carry nothing.
     pub fn set_cut(&mut self, cut: BTreeSet<(NodeId, NodeId)>) {
         self.cut = cut;

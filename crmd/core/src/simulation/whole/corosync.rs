@@ -223,6 +223,45 @@ fn a_node_that_joins_and_clears_its_sbd_slot_is_not_reported_as_fenced() {
 }
 
 #[test]
+fn a_new_daemon_without_quorum_stops_its_resources_once_corosync_has_formed_its_ring() {
+    let scenario = Scenario { clone: true, ..Scenario::new(5, Quorum::Majority, Fencing::Power) };
+    let mut w = start(scenario, 1, 4000, None).w;
+    w.fencing_works = false;
+    w.split(&[N1, N2]);
+    w.kill_only_the_daemon(N2);
+    w.crash_corosync(N1);
+    w.run_for(15_000);
+    w.boot(N1);
+    // The only other Corosync that it reaches fails just before its `dc-deadtime` ends.
+    w.run_for(17_900);
+    w.crash(N2);
+    w.run_for(7_500);
+    assert!(w.awaits_corosync(N1) && w.runs_where("p").contains(&N1));
+    w.run_to("the new ring", |w| !w.awaits_corosync(N1));
+    w.run_for(1_000);
+    assert!(!w.runs_where("p").contains(&N1));
+}
+
+/// With `ffsplit`, a pause of the other node's Corosync moves the vote of the device.
+#[test]
+fn a_new_daemon_keeps_its_resources_while_its_view_with_quorum_is_withheld() {
+    let scenario = Scenario { clone: true, ..Scenario::new(2, Quorum::Ffsplit, Fencing::Sbd) };
+    let mut w = start(scenario, 1, 3000, None).w;
+    w.fencing_works = false;
+    w.split(&[N2]);
+    w.crash(N2);
+    w.run_for(10_000);
+    w.start_outside_cluster(N2, "p");
+    w.boot(N2);
+    w.run_for(10_000);
+    assert!(!w.is_quorate(N2) && !w.awaits_corosync(N2));
+    w.pause_corosync(N1, 60_000);
+    w.run_to("the view is withheld", |w| w.withholds_view(N2));
+    w.run_to("n2 has quorum", |w| w.is_quorate(N2));
+    assert!(w.runs_where("p").contains(&N2));
+}
+
+#[test]
 fn clusters_on_corosync_survive_random_faults() {
     let runs = seeds::run(SEEDS, 10, |seed| life(seed, None));
     let (total, count) = (Coverage::sum(&runs.results), runs.results.len() as u64);

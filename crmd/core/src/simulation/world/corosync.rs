@@ -118,11 +118,16 @@ impl World {
 
     /// Corosync is stopped by a signal, and the daemon above it is not.
     pub fn pause_corosync(&mut self, node: NodeId, time: Ms) {
+        self.trace(node, format_args!("its Corosync is stopped for {time} ms"));
         self.model().unwrap().corosync.pause(node, ms(time));
     }
 
-    pub(super) fn is_corosync_paused(&self, node: NodeId) -> bool {
-        self.corosync.as_ref().is_some_and(|it| it.model.corosync.paused_since(node).is_some())
+    /// Whether the engine delivers nothing to a node until a view change that it has not reported yet.
+    pub fn awaits_corosync(&self, node: NodeId) -> bool {
+        let Some(Engine { model, .. }) = self.corosync.as_deref() else { return false };
+        model.corosync.paused_since(node).is_some()
+            || model.corosync.is_forming(node)
+            || self.withholds_view(node)
     }
 
     /// Corosync dies, and the daemon exits with an error. Its resources keep running.

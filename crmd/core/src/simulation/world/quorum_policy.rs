@@ -8,7 +8,7 @@ use super::*;
 /// daemon, and then a slow stop.
 const STOP_TIME: Ms = 25_000;
 /// How long it may take to synchronize: `join-integration-timeout` and `join-finalization-timeout`. That also covers the
-/// lease after which a daemon orders its messages without a paused Corosync.
+/// time in which Corosync is paused or forms a ring, and in which its adapter withholds a view.
 const SYNC_TIME: Ms = 40_000;
 
 /// What the checks remember.
@@ -100,7 +100,7 @@ impl World {
             let (now, ring) = (self.now, n.inspect().ring());
             let known = self.quorum_policy.obliged.get(&node).copied();
             let (since, in_sync, before) = known.unwrap_or((now, now, ring));
-            let is_ordering = n.controller.is_in_sync() && !self.is_corosync_paused(node);
+            let is_ordering = n.controller.is_in_sync() && !self.awaits_corosync(node);
             let in_sync = if is_ordering && before == ring { in_sync } else { now };
             if now < (since + SYNC_TIME).min(in_sync) + STOP_TIME {
                 obliged.insert(node, (since, in_sync, ring));
@@ -108,7 +108,10 @@ impl World {
             }
             owed.retain(|id| !self.is_unmanaged(node, id));
             let policy = self.policy(node);
-            assert!(owed.is_empty(), "R4: {node} still runs {owed:?} without quorum ({policy})");
+            assert!(
+                owed.is_empty(),
+                "R4: {node} still runs {owed:?} without quorum ({policy}) at {now} ms"
+            );
         }
         self.quorum_policy.obliged = obliged;
     }

@@ -12,7 +12,7 @@ use crm_messaging::proto::peer::{Hello, Position};
 
 use super::capabilities;
 use crate::controller::cib::replica::{Chain, head, links_from_wire, mark_from_wire};
-use crate::replication::{Claim as Copy, NO_ERA, best};
+use crate::replication::{Claim as Copy, Head, NO_ERA, best};
 
 /// What the members of a view conclude from each other's [`Hello`]s.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -59,24 +59,36 @@ fn winner(
     copies: Option<&BTreeMap<NodeId, Copy>>,
 ) -> Option<NodeId> {
     if let Some(copies) = copies.filter(|c| c.values().any(|copy| copy.mark.era != NO_ERA)) {
-        return best(copies).map(|best| active_rival(hellos, copies, best).unwrap_or(best));
+        let newest = best(copies)?;
+        let rival = || lone_rival(copies, newest).or_else(|| active_rival(copies, newest));
+        let all_agree = hellos.values().all(capabilities::is_release_03);
+        return Some(all_agree.then(rival).flatten().unwrap_or(newest));
     }
     let best = hellos.values().map(claim).max();
     hellos.iter().find(|(_, h)| Some(claim(h)) == best).map(|(&node, _)| node)
 }
 
+/// The member that wins instead of `newest`, if it has continued alone, and has acknowledged commits that `newest` lacks as
+/// well as all that any other member has acknowledged. The nodes that were confirmed as off have then started without
+/// reaching it, and have opened an era but changed nothing.
+fn lone_rival(copies: &BTreeMap<NodeId, Copy>, newest: NodeId) -> Option<NodeId> {
+    let newest = Some(&copies[&newest]).filter(|copy| !copy.mark.alone)?;
+    let has_all = |copy: &Copy| {
+        let mut acknowledged = copies.values().map(|other| other.mark.acknowledged);
+        acknowledged.all(|head| head == Head::default() || copy.log.contains(&head))
+    };
+    let mut rivals = copies.clone();
+    rivals.retain(|_, copy| copy.mark.is_last() && newest.excludes(copy) && has_all(copy));
+    best(&rivals)
+}
+
 /// The member that wins instead of `newest`, if that one has just started and lacks a commit that the running cluster has
 /// acknowledged. An operator has then continued without it, and its era says only how often it had formed a ring.
-fn active_rival(
-    hellos: &BTreeMap<NodeId, Hello>,
-    copies: &BTreeMap<NodeId, Copy>,
-    newest: NodeId,
-) -> Option<NodeId> {
+fn active_rival(copies: &BTreeMap<NodeId, Copy>, newest: NodeId) -> Option<NodeId> {
     let mut active = copies.clone();
     active.retain(|_, copy| copy.preference > 0);
     let rival = best(&active)?;
-    let all_agree = hellos.values().all(capabilities::is_release_03);
-    (all_agree && copies[&newest].excludes(&copies[&rival])).then_some(rival)
+    copies[&newest].excludes(&copies[&rival]).then_some(rival)
 }
 
 /// Decides whose replica wins. Nothing is merged: a member with an acknowledged commit that is not in the winner's
@@ -291,6 +303,24 @@ mod tests {
         let r = at_level(capabilities::LEVEL);
         assert_eq!((ids(&r.holders), ids(&r.receivers)), (vec![1], vec![2]));
         assert_eq!(ids(&at_level(2).excluded), [1], "as release 0.2 decides");
+    }
+
+    #[test]
+    fn a_node_that_has_continued_alone_wins_unless_the_others_have_acknowledged_a_change() {
+        let acknowledging = |era, alone, acknowledged: usize, chain: &[(u64, u8)]| {
+            let mut hello = Hello { feature_level: capabilities::LEVEL, ..new(era, chain) };
+            let copy = hello.copy.as_mut().unwrap();
+            (copy.alone, copy.acknowledged) = (alone, Some(hello.links[acknowledged].clone()));
+            hello
+        };
+        let excluded = |alone, acknowledged| {
+            let lone = acknowledging(4, true, 0, &[(1, 1), (2, 8)]);
+            let r = decide(vec![lone, acknowledging(7, alone, acknowledged, &[(1, 1), (2, 2)])]);
+            (ids(&r.holders), ids(&r.excluded))
+        };
+        assert_eq!(excluded(false, 1), (vec![1], vec![]));
+        assert_eq!(excluded(false, 0), (vec![2], vec![1]));
+        assert_eq!(excluded(true, 1), (vec![2], vec![1]), "an operator has given up the first");
     }
 
     #[test]

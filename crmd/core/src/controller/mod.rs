@@ -269,15 +269,16 @@ impl Controller {
 
     /// What the supervisor needs to know to feed the watchdog.
     pub fn health(&self) -> Health {
-        self.watchdogs.health(&self.context, self.fencing.targets_this_node(&self.context))
+        let is_fence_target = self.fencing.targets_this_node(&self.context);
+        self.watchdogs.health(&self.context, &self.execution, is_fence_target)
     }
 
     /// The same while the engine may be holding back a view. One of two nodes has then lost its peer, which may be
     /// fencing it.
     pub fn health_with(&self, is_view_withheld: bool) -> Health {
         let health = self.health();
-        let contested = health.contested || (is_view_withheld && self.context.is_two_node());
-        Health { contested, ..health }
+        let has_lost_peer = is_view_withheld && health.quorate && self.context.is_two_node();
+        Health { contested: health.contested || has_lost_peer, ..health }
     }
 
     /// Whether a node that no device can fence is reset by its own watchdog.

@@ -2,6 +2,7 @@
 
 use crm_core::cib::parse;
 
+use super::chaos::Run;
 use super::edits::set_meta;
 use super::scenario::{Fencing, Quorum, Scenario};
 use super::*;
@@ -69,6 +70,59 @@ fn a_frozen_minority_moves_nothing_to_a_node_that_has_booted_since() {
         w.fencing_works = true;
         w.run_to("the recovery", |w| !w.is_up(N2) && w.running("b") == 1);
     }
+}
+
+/// Five nodes have lost their power. The first two start behind a cut cable, and the first cannot read the sbd disk.
+fn booted_without_sbd_disk(policy: &'static str) -> World {
+    let mut w = Scenario { policy, ..Scenario::new(5, Quorum::Majority, Fencing::Sbd) }.build(1);
+    constrain(&mut w, &[A_ON_N1]);
+    w.listed().into_iter().for_each(|node| w.crash(node));
+    w.self_fencing.no_disk.insert(N1);
+    w.split(&[N1, N2]);
+    [N1, N2].into_iter().for_each(|node| w.boot(node));
+    w
+}
+
+#[test]
+fn a_node_that_has_had_neither_quorum_nor_its_sbd_disk_runs_nothing_and_counts_as_fenced() {
+    let mut w = booted_without_sbd_disk("stop");
+    w.start_all();
+    w.run_for(45_000);
+    let id = w.request_fencing(N3, N1, "reboot");
+    w.run_to("the answer", |w| w.answers.contains_key(&id));
+    assert_eq!((w.acknowledged(id), w.power_losses(N1)), (true, 1));
+    assert!(w.runs_on(N1).iter().all(|id| id == "fence"));
+}
+
+/// The majority cannot tell that the node has missed its message.
+#[test]
+fn a_node_that_ignores_quorum_and_never_read_its_sbd_disk_does_not_keep_resources() {
+    let mut w = booted_without_sbd_disk("ignore");
+    w.run_to("the minority acts", |w| w.runs_where("a") == [N1]);
+    w.start_all();
+    w.run_for(45_000);
+    assert!(w.power_losses(N1) > 1 && w.running("a") == 1);
+}
+
+/// They were confirmed as off, and have a majority when they start.
+#[test]
+fn nodes_that_start_without_the_one_that_has_continued_alone_adopt_its_commits() {
+    let scenario =
+        Scenario { policy: "ignore", ..Scenario::new(3, Quorum::Majority, Fencing::Power) };
+    let mut run = Run::new(scenario, 1);
+    run.w.fencing_works = false;
+    [N2, N3].into_iter().for_each(|node| run.w.crash(node));
+    run.w.run_for(3_000);
+    run.w.confirm_truthfully(N1);
+    let id = run.commit(N1);
+    let w = &mut run.w;
+    w.run_to("the commit", |w| w.acknowledged(id));
+    w.split(&[N1]);
+    w.start_all();
+    w.run_to("the others have quorum", |w| w.is_quorate(N2));
+    w.run_for(1_000);
+    w.heal_and_rest();
+    assert_eq!(w.who_has("k0"), [N1, N2, N3]);
 }
 
 #[test]

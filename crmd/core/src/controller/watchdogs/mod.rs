@@ -19,13 +19,14 @@ use crm_messaging::group::{NodeId, RingId};
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{AttributeChange, FenceOutcome};
 
-use super::Watchdog;
 use super::cib::configuration;
 use super::context::Context;
+use super::execution::Execution;
 use super::facts;
 use super::fencing::WATCHDOG;
 use super::fencing::devices::is_for_other_nodes;
 use super::outbox::Outbox;
+use super::{Service, Watchdog};
 
 /// The attribute with the timeout of a node's watchdog in seconds; 0 if it has none that works.
 const ARMED: &str = "#watchdog";
@@ -43,7 +44,7 @@ pub struct Health {
     pub quorate: bool,
     /// The cluster relies on watchdogs: this one has to be armed.
     pub guarded: bool,
-    /// Another partition may fence this node in spite of its quorum.
+    /// This node has quorum, or runs resources because quorum is ignored, and another partition may still fence it.
     pub contested: bool,
 }
 
@@ -55,9 +56,9 @@ impl Health {
     }
 
     /// Whether the watchdog has to be armed now. A node that has never been able to read its sbd disks needs one as
-    /// well, as soon as it can be given resources.
+    /// well, as soon as it has quorum, or runs resources without it.
     pub fn needs_watchdog(self, has_sbd_disks: bool) -> bool {
-        self.guarded || (has_sbd_disks && self.quorate)
+        self.guarded || (has_sbd_disks && (self.quorate || self.contested))
     }
 }
 
@@ -85,12 +86,16 @@ pub struct Watchdogs {
 
 impl Watchdogs {
     /// What the supervisor needs to know. `is_fence_target`: a device has been ordered to fence this node.
-    pub fn health(&self, cx: &Context, is_fence_target: bool) -> Health {
+    pub fn health(&self, cx: &Context, execution: &Execution, is_fence_target: bool) -> Health {
         // An excluded member is fenced as if it had no quorum.
         let is_active = !cx.membership.is_self_excluded() && !self.is_self_fencing;
         let quorate = is_active && cx.view().is_some_and(|view| view.quorate);
         let guarded = quorate && cx.is_in_sync() && are_wanted(cx);
-        Health { quorate, guarded, contested: cx.may_have_rival() || is_fence_target }
+        let acts = quorate
+            || (cx.is_in_sync()
+                && cx.ignores_quorum()
+                && execution.running().values().any(is_service));
+        Health { quorate, guarded, contested: acts && (cx.may_have_rival() || is_fence_target) }
     }
 
     /// The supervisor has reported the state of this node's watchdog.
@@ -281,6 +286,11 @@ pub fn timeout_for_remote<'a>(cx: &'a Context, node: &str) -> Option<&'a str> {
         params.contains_key("pcmk_host_list") && !crm_lrm::stonith::is_static_host(&params, node)
     });
     cx.properties().text(WATCHDOG_TIMEOUT).map(str::trim).filter(|_| !is_excluded)
+}
+
+/// No process runs for a fence device.
+fn is_service(service: &Service) -> bool {
+    service.agent.as_ref().is_none_or(|agent| agent.class != "stonith")
 }
 
 fn are_wanted(cx: &Context) -> bool {

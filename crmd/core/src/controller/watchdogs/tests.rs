@@ -23,12 +23,12 @@ fn a_lost_node_counts_as_reset_only_if_all_are_armed_and_after_twice_the_longest
 #[test]
 fn a_node_that_fences_itself_stops_feeding_its_watchdog() {
     let (cx, mut watchdogs) = (context(WANTED), Watchdogs::default());
-    assert!(watchdogs.health(&cx, false).permits_feeding(false));
+    assert!(watchdogs.health(&cx, &Execution::default(), false).permits_feeding(false));
     assert!(matches!(
         output(|out| watchdogs.fence_self(&cx, 1, out)).sent()[..],
         [Body::FenceOutcome(_)]
     ));
-    assert!(!watchdogs.health(&cx, false).permits_feeding(false));
+    assert!(!watchdogs.health(&cx, &Execution::default(), false).permits_feeding(false));
 }
 
 /// The other side would write to its slot, take it for reset, and start its resources.
@@ -36,5 +36,6 @@ fn a_node_that_fences_itself_stops_feeding_its_watchdog() {
 fn a_node_that_never_read_its_disks_arms_its_watchdog_also_with_a_contested_quorum() {
     let health = Health { quorate: true, guarded: false, contested: true };
     assert!(health.needs_watchdog(true) && !health.permits_feeding(true));
-    assert!(!Health { quorate: false, ..health }.needs_watchdog(true));
+    assert!(Health { quorate: false, ..health }.needs_watchdog(true));
+    assert!(!Health::default().needs_watchdog(true) && !health.needs_watchdog(false));
 }

@@ -51,7 +51,7 @@ impl Safety {
         self.was_idle(node, now);
     }
 
-    /// A machine has had neither a daemon nor resources until now, so a fencing request has had its effect.
+    /// A machine has neither taken part in the cluster nor had resources until now, so a fencing request has had its effect.
     pub fn was_idle(&mut self, node: NodeId, now: Ms) {
         self.off_at.insert(node, now);
         self.reactivated.remove(&node);

@@ -124,7 +124,14 @@ impl World {
                 fencing.poisoned.remove(&node);
             }
         }
-        let Some((permission, next)) = fencing.feeders.get_mut(&node) else { return true };
+        let Some((permission, next)) = fencing.feeders.get_mut(&node) else {
+            // It has had neither its disk nor quorum since it booted. For sbd, that is a machine whose cluster has not started.
+            let is_unarmed = fencing.sbd && !fencing.deadlines.contains_key(&node);
+            if is_unarmed && self.runs_on(node).iter().all(|id| id == "fence") {
+                self.safety.was_idle(node, self.now);
+            }
+            return true;
+        };
         if let Some(health) = health {
             permission.heard(now, health.permits_feeding(fencing.sbd));
         }

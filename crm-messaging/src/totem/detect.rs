@@ -317,9 +317,12 @@ impl Detector {
         self.peer(node)?.heard.map(|heard| now.since(heard))
     }
 
-    /// The same, including the pauses of this process.
+    /// The time since the last contact with a node in the worse direction, including the pauses of this process. What
+    /// the other node has heard is known here one probe later.
     pub fn real_silence(&self, node: NodeId, now: Time) -> Option<Duration> {
-        self.peer(node)?.heard.map(|heard| self.omitted.real_age(heard, now))
+        let (peer, age) = (self.peer(node)?, |heard| self.omitted.real_age(heard, now));
+        let unheard = peer.hears[self.me].map_or(Duration::ZERO, age);
+        Some(age(peer.heard?).max(unheard.saturating_sub(self.timing.calm_probe())))
     }
 
     /// Whether a node has announced that it leaves.

@@ -54,6 +54,8 @@ pub struct Pulse {
 pub struct Instruction {
     /// They are stopped this long after its end; none: they go on.
     pub stop_after: Option<Duration>,
+    /// The other nodes wait for the failure timeout even if they learn of a crash earlier, so the stops can wait as well.
+    pub awaits_timeout: bool,
     /// The node has no quorum, and has so much time left to get it or to begin to stop them all. Until the daemon
     /// takes this back, its main loop gives a sign of life every [`PULSES`].
     pub lease: Option<Duration>,
@@ -91,6 +93,10 @@ pub struct Watch {
     pulse: Option<Duration>,
     /// How long there may be none.
     patience: Duration,
+    /// When the failure timeout expires if there is no further pulse; none without quorum.
+    member_until: Option<Duration>,
+    /// See [`Instruction::awaits_timeout`].
+    awaits_timeout: bool,
     /// The main loop has said that there is quorum.
     believes: bool,
     /// Since when there is none, and the main loop does not know it.
@@ -142,6 +148,7 @@ impl Watch {
     /// The daemon's process runs.
     pub fn felt(&mut self, now: Duration, pulse: Pulse) {
         self.patience = pulse.patience.max(STILL);
+        self.member_until = pulse.quorate.then(|| now + pulse.patience);
         if self.pulse.replace(now).is_some_and(|before| now > before + PAUSE) {
             self.late_until = now + self.patience + PAUSE;
         }
@@ -158,7 +165,8 @@ impl Watch {
             // There are no pulses without a lease, so the silence until now means nothing.
             (self.pulse, self.unaware, self.asked) = (self.pulse.map(|_| now), None, now);
         }
-        self.stop_after = instruction.stop_after;
+        (self.stop_after, self.awaits_timeout) =
+            (instruction.stop_after, instruction.awaits_timeout);
         self.lease_end = instruction.lease.map(|left| now + left);
         self.release_at = None;
     }
@@ -175,7 +183,10 @@ impl Watch {
             self.restarts = 0;
         }
         (self.heard, self.pulse, self.unaware, self.believes) = (None, None, None, false);
-        self.plan_release(now);
+        // A daemon that exits may have left the ring, which ends its timeout.
+        let has_time = self.awaits_timeout && matches!(end, End::Died(_));
+        let member_until = self.member_until.take().filter(|_| has_time);
+        self.plan_release(now, member_until.map_or(Duration::ZERO, |at| at.saturating_sub(now)));
         match end {
             End::Died(_) if !self.is_ending && self.restarts < RESTARTS => {
                 let pause = match self.restarts {
@@ -194,10 +205,11 @@ impl Watch {
 
     /// No daemon watches over the services from now on. One that ends before it took over has not changed what is
     /// due. At the end of a lease the next one still gets a moment to stop them itself, so that not two do it at once.
-    fn plan_release(&mut self, now: Duration) {
+    /// `timeout` is what is left of the failure timeout.
+    fn plan_release(&mut self, now: Duration, timeout: Duration) {
         let at_most =
             self.lease_end.map_or(Duration::MAX, |end| end.saturating_sub(now).max(HARDLY));
-        let release = self.stop_after.map(|after| now + after.min(at_most));
+        let release = self.stop_after.map(|after| now + after.max(timeout).min(at_most));
         self.release_at = self.release_at.or(release);
     }
 
@@ -240,7 +252,7 @@ impl Watch {
     /// killed again when it has been silent for as long as before.
     fn kill(&mut self, now: Duration) -> Act {
         self.heard = Some(now);
-        self.plan_release(now);
+        self.plan_release(now, Duration::ZERO);
         Act::Kill
     }
 
@@ -288,8 +300,11 @@ mod tests {
     use super::*;
 
     const MS: fn(u64) -> Duration = Duration::from_millis;
-    const HALF: Instruction =
-        Instruction { stop_after: Some(Duration::from_millis(500)), lease: None };
+    const HALF: Instruction = Instruction {
+        stop_after: Some(Duration::from_millis(500)),
+        awaits_timeout: false,
+        lease: None,
+    };
     /// The same from a daemon that has just lost its quorum.
     const LEASED: Instruction = Instruction { lease: HALF.stop_after, ..HALF };
 
@@ -373,7 +388,7 @@ mod tests {
         let exit = |status, release_after| Some(Act::Exit { status, release_after });
         assert_eq!(watch.clone().ended(MS(100), End::Exited(0)), exit(0, None));
         // A restart that was announced, without fencing.
-        watch.instructed(MS(60), Instruction { stop_after: Some(MS(119_000)), lease: None });
+        watch.instructed(MS(60), Instruction { stop_after: Some(MS(119_000)), ..HALF });
         assert_eq!(watch.clone().ended(MS(100), End::Exited(0)), exit(0, Some(MS(119_000))));
         watch.asked_to_end();
         assert_eq!(watch.ended(MS(100), End::Died(143)), exit(143, Some(MS(119_000))));
@@ -497,6 +512,27 @@ mod tests {
             assert_eq!(watch.ended(MS(1_200), End::Died(137)), None);
             assert_eq!(watch.time_left(MS(1_200)), Some(left));
         }
+    }
+
+    #[test]
+    fn a_daemon_that_crashes_with_quorum_gets_what_is_left_of_the_failure_timeout() {
+        let left = |instruction, quorate, patience, end| {
+            let mut watch = started();
+            watch.instructed(MS(1_000), instruction);
+            watch.felt(MS(1_000), Pulse { quorate, patience: MS(patience) });
+            watch.ended(MS(1_100), end);
+            watch.time_left(MS(1_100)).map(|left| left.as_millis())
+        };
+        let (crash, patient) = (End::Died(137), Instruction { awaits_timeout: true, ..HALF });
+        assert_eq!(left(patient, true, 3_300, crash), Some(3_200));
+        assert_eq!(left(patient, true, 200, crash), Some(500), "it has been cut off for long");
+        assert_eq!(left(patient, false, 3_300, crash), Some(500));
+        assert_eq!(left(patient, true, 3_300, End::Exited(0)), Some(500));
+        assert_eq!(
+            left(Instruction { awaits_timeout: true, ..LEASED }, true, 3_300, crash),
+            Some(400)
+        );
+        assert_eq!(left(HALF, true, 3_300, crash), Some(500));
     }
 
     #[test]

@@ -25,6 +25,8 @@ const ALIVE: u32 = 0;
 const INSTRUCT: u32 = 1;
 const LEAVE: u32 = 2;
 const PULSE: u32 = 3;
+/// [`INSTRUCT`] with [`Instruction::awaits_timeout`].
+const INSTRUCT_TO_WAIT: u32 = 4;
 /// A flag in the second number of [`ALIVE`].
 const CONTESTED: u32 = 2;
 const RECORD: usize = 12;
@@ -80,9 +82,10 @@ impl Supervisor {
     }
 
     /// The daemon is there, and this is to become of its services should it end or hang.
-    pub(crate) fn instruct(&self, Instruction { stop_after, lease }: Instruction) {
+    pub(crate) fn instruct(&self, Instruction { stop_after, awaits_timeout, lease }: Instruction) {
         self.is_leased.send_replace(stop_after.is_some());
-        self.say([INSTRUCT, number(stop_after), number(lease)]);
+        let what = if awaits_timeout { INSTRUCT_TO_WAIT } else { INSTRUCT };
+        self.say([what, number(stop_after), number(lease)]);
     }
 
     /// The daemon ends as it should: it has handed everything over, or comes back within this time.
@@ -138,7 +141,11 @@ pub(super) fn hear(mut socket: &UnixStream) -> Option<Said> {
                 patience: Duration::from_millis(second.into()),
             }),
             LEAVE => Said::Leaves(time(first)),
-            _ => Said::Instructed(Instruction { stop_after: time(first), lease: time(second) }),
+            _ => Said::Instructed(Instruction {
+                stop_after: time(first),
+                awaits_timeout: what == INSTRUCT_TO_WAIT,
+                lease: time(second),
+            }),
         });
     }
 }
@@ -174,11 +181,13 @@ mod tests {
         supervisor.alive(health);
         let leased = Instruction {
             stop_after: Some(Duration::from_millis(500)),
+            awaits_timeout: true,
             lease: Some(Duration::from_millis(120)),
         };
         supervisor.instruct(Instruction::default());
         supervisor.instruct(leased);
-        supervisor.instruct(Instruction { stop_after: Some(Duration::MAX), lease: None });
+        supervisor
+            .instruct(Instruction { stop_after: Some(Duration::MAX), ..Instruction::default() });
         supervisor.leaves(Some(Duration::from_secs(120)));
         assert_eq!(hear(&mine), Some(Said::Alive(health)));
         assert_eq!(hear(&mine), Some(Said::Instructed(Instruction::default())));

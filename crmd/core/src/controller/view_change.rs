@@ -21,7 +21,7 @@ impl Controller {
         let cx = &mut self.context;
         membership::log_view(cx, &view, &mut self.out);
         let early = self.suspicions.begin_view(cx, &view, &mut self.out);
-        self.fencing.note_early_exclusions(&view, early);
+        cx.membership.note_early_exclusions(&view, early);
         for (node, _) in &view.departed {
             cx.cib.forget_disk_of(*node);
             self.coordination.forget_load_of(*node);

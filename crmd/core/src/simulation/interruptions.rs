@@ -243,6 +243,101 @@ fn a_node_that_is_cut_off_and_paused_stops_its_resources_in_time() {
     });
 }
 
+fn unfenced(nodes: u32, seed: u64) -> World {
+    cluster(Scenario::new(nodes, Quorum::Majority, Fencing::Off), seed, Timing::default())
+}
+
+/// The supervisor's attempts follow after 0.25, 0.75 and 1.75 s.
+#[test]
+fn a_daemon_that_is_back_within_the_timeout_keeps_its_resources() {
+    for (seed, time) in [(0, 700), (1, 1_700)] {
+        let mut w = unfenced(3, seed);
+        let (home, starts) = (w.location("a"), w.starts("a"));
+        w.kill_daemon_for(home, time);
+        w.run_for(10_000);
+        assert_eq!((w.runs_where("a"), w.starts("a")), (vec![home], starts), "after {time} ms");
+    }
+}
+
+#[test]
+fn beside_an_older_release_a_daemon_has_to_be_back_at_once() {
+    let mut w = Scenario::new(3, Quorum::Majority, Fencing::Off).build_with(0, |w| {
+        w.set_timing(Timing::default());
+        w.before_eras.insert(NodeId(3));
+    });
+    let home = w.location("a");
+    w.kill_daemon_for(home, 700);
+    assert_eq!((home, w.running("a")), (NodeId(1), 0));
+}
+
+#[test]
+fn a_daemon_that_does_not_return_delays_no_failover() {
+    let time = failover_time(&mut unfenced(3, 0), World::kill_only_the_daemon);
+    assert!((TIMEOUT..=TIMEOUT + 1_000 + RECOVERY).contains(&time), "{time} ms");
+}
+
+/// The paths on which a node loses packets: none, all, one link, what it receives, or what it sends.
+fn broken_paths(w: &mut World, node: NodeId) -> Vec<(NodeId, NodeId)> {
+    let others: Vec<NodeId> = w.listed().into_iter().filter(|other| *other != node).collect();
+    let peer = others[usize::try_from(w.random(others.len() as u64)).unwrap()];
+    let (from, to) = (others.iter().map(|it| (node, *it)), others.iter().map(|it| (*it, node)));
+    match w.random(5) {
+        0 => Vec::new(),
+        1 => from.chain(to).collect(),
+        2 => vec![(node, peer), (peer, node)],
+        3 => to.collect(),
+        _ => from.collect(),
+    }
+}
+
+/// The ring excludes a node before its timeout if one of its links has failed or its daemon is new, and new daemons know of
+/// no timeout at all. The world checks that nothing runs twice.
+#[test]
+fn a_lease_begins_only_when_the_timeout_of_its_node_has_expired() {
+    seeds::run(0..200, 40, |seed| {
+        let mut w = unfenced(if seed % 4 == 0 { 5 } else { 3 }, seed);
+        let node = w.location("a");
+        let paths = broken_paths(&mut w, node);
+        w.cut_paths(&paths);
+        let (before, time) = (w.random(TIMEOUT + 300), w.random(2 * TIMEOUT));
+        w.run_for(before);
+        let others: Vec<NodeId> = w.listed().into_iter().filter(|other| *other != node).collect();
+        match w.random(5) {
+            0 => w.stop_process(node, 1 + time),
+            1 => w.kill_daemon_for(node, time),
+            2 => {
+                // The next daemon is heard, and dies before it has joined.
+                w.kill_daemon_for(node, 200);
+                w.run_for(50 + time % 5);
+                w.kill_only_the_daemon(node);
+            }
+            3 => others.into_iter().for_each(|other| w.restart_daemon(other)),
+            _ => {
+                w.kill_only_the_daemon(node);
+                others.into_iter().for_each(|other| w.restart_daemon(other));
+            }
+        }
+        w.run_for(15_000);
+        assert_eq!(w.running("a"), 1, "{:?}", w.states());
+    });
+}
+
+/// All faults of the random simulation, with the default timeout and without fencing. The world checks its invariants.
+#[test]
+fn no_fault_is_unsafe_with_leases_and_the_default_timeout() {
+    seeds::run(0..100, 6, |seed| {
+        let mut run = Run::new(Scenario { fencing: Fencing::Off, ..Scenario::draw(seed) }, seed);
+        run.w.set_timing(Timing::default());
+        for _ in 0..10 {
+            run.work();
+            run.fault();
+            let pause = run.w.random(5_000);
+            run.w.run_for(pause);
+        }
+        run.w.heal_and_rest();
+    });
+}
+
 /// All faults of the random simulation, with the default timeout and changing answers. The world checks its invariants.
 #[test]
 fn no_status_makes_a_fault_unsafe() {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crm_core::model::status::Standing;
 
 use crate::controller::context::Context;
-use crate::controller::leases::{HUNG_MARGIN, MARGIN, longest_lease};
+use crate::controller::leases::{HUNG_MARGIN, longest_lease, stopped_within};
 use crate::controller::membership::Exchange;
 use crate::controller::wire::ring_from_wire;
 
@@ -65,8 +65,8 @@ impl Hold {
             self.until = self.until.max(Some(now + STRAGGLERS));
         }
         if gains_quorum && cx.relies_on_leases() {
-            // An absent node may have had quorum until a moment ago, together with some of these members.
-            self.until = self.until.max(Some(now + longest_lease(cx, absent()) + MARGIN));
+            // An absent node may have been in a quorum with some of these members, and need not have noticed its end yet.
+            self.until = self.until.max(Some(now + stopped_within(cx, absent())));
         }
         if absent().next().is_none() {
             self.until = None;

@@ -267,11 +267,11 @@ impl Job {
 
     /// For how long the target may still have quorum, because a false power status has ended its failure timeout early.
     /// Until then it feeds its watchdog.
-    fn quorum_left(&self, cx: &Context, quorum_until: &BTreeMap<NodeId, Duration>) -> Duration {
+    fn quorum_left(&self, cx: &Context) -> Duration {
         let may_be_early =
             self.attempts.iter().flatten().any(|step| step.device.reports_power_of(&self.target));
-        let until = cx.node_named(&self.target).and_then(|node| quorum_until.get(&node));
-        until.filter(|_| may_be_early).map_or(Duration::ZERO, |at| at.saturating_sub(cx.now.mono))
+        let node = cx.node_named(&self.target).filter(|_| may_be_early);
+        node.map_or(Duration::ZERO, |node| cx.membership.timeout_left(node, cx.now.mono))
     }
 
     /// Marks a step as running, and returns the order for it. Self-fencing counts only from the end of `quorum_left`.
@@ -381,7 +381,6 @@ pub(super) struct Runner<'a> {
     pub(super) jobs: &'a mut Vec<Job>,
     pub(super) orders: &'a mut Orders,
     pub(super) answered: &'a mut Answered,
-    pub(super) quorum_until: &'a BTreeMap<NodeId, Duration>,
     pub(super) cx: &'a Context,
     pub(super) watchdogs: &'a Watchdogs,
     pub(super) out: &'a mut Outbox,
@@ -416,7 +415,7 @@ impl Runner<'_> {
         }
         match (job.step().cloned(), job.executor()) {
             (Some(step), Some(executor)) => {
-                let left = job.quorum_left(self.cx, self.quorum_until);
+                let left = job.quorum_left(self.cx);
                 self.out.send(Body::FenceOrder(job.start_step(self.cx, step, executor, left)))
             }
             (Some(step), None) => self.step_failed(

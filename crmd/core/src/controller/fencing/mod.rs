@@ -8,7 +8,7 @@ mod jobs;
 mod orders;
 mod records;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crm_api::trouble::Trouble;
@@ -79,8 +79,6 @@ pub struct Fencing {
     answered: Answered,
     /// Nodes that were already absent when this partition gained quorum, and until when they may return unfenced.
     grace: Option<(Duration, BTreeSet<NodeId>)>,
-    /// Absent nodes that may have been excluded before their failure timeout, and when it expires.
-    quorum_until: BTreeMap<NodeId, Duration>,
     /// Until then, a loss of contact may be the result of this node's own pause.
     readmission_until: Duration,
 }
@@ -98,7 +96,6 @@ impl Fencing {
             last_job: incarnation.bytes().fold(0xcbf2_9ce4_8422_2325, mix) & !0xf_ffff,
             answered: Answered::default(),
             grace: None,
-            quorum_until: BTreeMap::new(),
             readmission_until: Duration::ZERO,
         }
     }
@@ -185,12 +182,6 @@ impl Fencing {
         if matches!(silence, Silence::Paused { length, timeout } if length >= timeout * 3 / 4) {
             self.readmission_until = cx.now.mono + READMISSION;
         }
-    }
-
-    /// These nodes are absent from `view`, and each may keep its quorum until the given time.
-    pub fn note_early_exclusions(&mut self, view: &View, early: Vec<(NodeId, Duration)>) {
-        self.quorum_until.retain(|node, _| !view.members.contains(node));
-        self.quorum_until.extend(early);
     }
 
     /// This member stops coordinating, at least until the members are in sync again.
@@ -354,8 +345,8 @@ impl Fencing {
 
     /// Advances every job as far as it can go.
     pub fn run_jobs(&mut self, cx: &Context, watchdogs: &Watchdogs, out: &mut Outbox) {
-        let Fencing { jobs, orders, answered, quorum_until, .. } = self;
-        Runner { jobs, orders, answered, quorum_until, cx, watchdogs, out }.run();
+        let Fencing { jobs, orders, answered, .. } = self;
+        Runner { jobs, orders, answered, cx, watchdogs, out }.run();
     }
 
     /// Advances the job that a delivered outcome belongs to.
@@ -367,9 +358,8 @@ impl Fencing {
         outcome: &FenceOutcome,
         out: &mut Outbox,
     ) {
-        let Fencing { jobs, orders, answered, quorum_until, .. } = self;
-        Runner { jobs, orders, answered, quorum_until, cx, watchdogs, out }
-            .on_outcome(from, outcome);
+        let Fencing { jobs, orders, answered, .. } = self;
+        Runner { jobs, orders, answered, cx, watchdogs, out }.on_outcome(from, outcome);
     }
 
     // Orders and outcomes, on every member.

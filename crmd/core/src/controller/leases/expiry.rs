@@ -100,7 +100,7 @@ fn wait_for(cx: &Context, node: NodeId, is_lost: bool) -> Option<Duration> {
         Standing::Leased if is_silent => Some(lease() + HUNG_MARGIN),
         // Under `no-quorum-policy=ignore` an unreachable node stops nothing, so there is nothing to wait for.
         Standing::Leased if !cx.is_member(node) && cx.ignores_quorum() => Some(Duration::ZERO),
-        Standing::Leased if !cx.membership.is_active(node) => Some(lease() + MARGIN),
+        Standing::Leased if !cx.membership.is_active(node) => Some(stopped_within(cx, [&node])),
         Standing::Away if is_lost && cx.is_fencing_enabled() => {
             Some(Duration::from_secs(status::away_seconds(cx.document(), node)?).min(LOST_RESTART))
         }
@@ -112,6 +112,17 @@ fn wait_for(cx: &Context, node: NodeId, is_lost: bool) -> Option<Duration> {
         }
         _ => None,
     }
+}
+
+/// How soon these absent nodes have stopped their resources. A lease begins only when the failure timeout of its node has
+/// expired, even if the ring has excluded the node before.
+pub fn stopped_within<'a>(cx: &Context, nodes: impl IntoIterator<Item = &'a NodeId>) -> Duration {
+    let timeout = |node: &NodeId| match cx.needs_confirmation() {
+        true => Duration::ZERO,
+        false => cx.membership.timeout_left(*node, cx.now.mono),
+    };
+    let times = nodes.into_iter().map(|node| timeout(node) + longest_lease(cx, [node]));
+    times.max().unwrap_or_default() + MARGIN
 }
 
 /// The longest lease of these nodes. The property has no effect where an operator has to confirm every loss.

@@ -20,15 +20,18 @@ use super::context::{Context, StatusWriter};
 use super::events::{Event, ResourceEvent};
 use super::execution::{Execution, StopPolicy};
 use super::lifecycle::Lifecycle;
+use super::membership::Capability;
 use super::outbox::Outbox;
 use super::{Effect, Saved};
 use crate::stops::{Sequence, StopRules};
 use crate::watch::Instruction;
-pub use expiry::{HUNG_MARGIN, MARGIN, clean_up_holds, longest_lease, on_expiry, on_fenced};
+pub use expiry::{
+    HUNG_MARGIN, MARGIN, clean_up_holds, longest_lease, on_expiry, on_fenced, stopped_within,
+};
 
 /// How long the coordinator of a partition without quorum has to stop the resources. After that, each node stops its own.
 const TAKE_OVER: Duration = Duration::from_millis(500);
-/// How long resources keep running after their daemon has died.
+/// How long resources keep running after their daemon has ended, unless the failure timeout is awaited.
 const UNSUPERVISED: Duration = Duration::from_millis(500);
 /// If a daemon does not return from an announced restart, its resources are stopped this long before the announced time.
 const RESTART_MARGIN: Duration = Duration::from_secs(1);
@@ -40,6 +43,8 @@ enum OnExit {
     KeepRunning,
     /// They are stopped, unless another daemon takes over at once.
     Stop,
+    /// The same, but after a crash the next daemon has until the failure timeout expires.
+    AwaitTimeout,
     /// They keep running for the time of an announced restart. The instruction is repeated when the daemon has left.
     AwaitRestart { has_left: bool },
 }
@@ -269,7 +274,7 @@ impl Leases {
         }
         let stop_after = match on_exit {
             OnExit::KeepRunning => None,
-            OnExit::Stop => Some(UNSUPERVISED),
+            OnExit::Stop | OnExit::AwaitTimeout => Some(UNSUPERVISED),
             OnExit::AwaitRestart { .. } => {
                 let timeout =
                     lifecycle.restart_timeout().unwrap_or_default().saturating_sub(RESTART_MARGIN);
@@ -278,6 +283,7 @@ impl Leases {
         };
         out.push(Effect::Guard(Instruction {
             stop_after,
+            awaits_timeout: on_exit == OnExit::AwaitTimeout,
             lease: due.map(|at| at.saturating_sub(now)),
         }));
     }
@@ -331,6 +337,8 @@ fn on_exit(cx: &Context, lifecycle: &Lifecycle) -> OnExit {
     match lifecycle.is_restart_announced() {
         _ if !is_recovered_after_lease(cx) => OnExit::KeepRunning,
         false if has_left => OnExit::KeepRunning,
+        // An older coordinator begins the lease as soon as it has excluded a node.
+        false if cx.has_quorum() && cx.all_support(Capability::Release03) => OnExit::AwaitTimeout,
         false => OnExit::Stop,
         true if is_needed_for_quorum(cx) || lifecycle.may_be_forgotten(cx) => OnExit::Stop,
         true => OnExit::AwaitRestart { has_left },

@@ -20,11 +20,12 @@ fn a_node_without_quorum_stops_its_resources_if_the_coordinator_has_not() {
     assert_eq!(stops, [0, 1]);
 }
 
+/// It was not suspected, so its whole failure timeout of 3.3 s is left.
 #[test]
-fn a_lost_node_is_recovered_after_its_lease_and_the_margin() {
+fn a_lost_node_is_recovered_after_its_timeout_its_lease_and_the_margin() {
     let (mut cx, mut leases) = (context_after_loss(2, NO_FENCING), Leases::default());
     [N1, N2].into_iter().for_each(|node| leases.note_heard(node));
-    let [first, early, due] = [0, 999, 1].map(|ms| {
+    let [first, early, due] = [0, 4_299, 1].map(|ms| {
         pass(&mut cx, ms);
         output(|out| leases.announce_expired(&cx, out)).sent()
     });

@@ -255,7 +255,8 @@ impl Lifecycle {
             return;
         }
         let reboot = cx.properties().panics_when_fenced();
-        out.push(Effect::Guard(Instruction { stop_after: Some(Duration::ZERO), lease: None }));
+        let at_once = Instruction { stop_after: Some(Duration::ZERO), ..Instruction::default() };
+        out.push(Effect::Guard(at_once));
         let what = if reboot { "it restarts" } else { "everything here is stopped" };
         self.abort(
             cx,

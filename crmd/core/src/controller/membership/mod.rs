@@ -107,6 +107,8 @@ pub struct Membership {
     excluded: BTreeSet<NodeId>,
     /// Nodes that have left cleanly since this member was last in sync.
     left: BTreeSet<NodeId>,
+    /// Absent nodes that may have been excluded before their failure timeout, and when it expires.
+    timeouts: BTreeMap<NodeId, Duration>,
     capabilities: Capabilities,
     silence: silence::Silence,
     transfer: transfer::Transfer,
@@ -207,6 +209,17 @@ impl Membership {
 
     pub fn wake_at(&self) -> Option<Duration> {
         self.silence.deadline
+    }
+
+    /// For how long an absent node may still take itself for a member, because its failure timeout has not expired.
+    pub fn timeout_left(&self, node: NodeId, now: Duration) -> Duration {
+        self.timeouts.get(&node).map_or(Duration::ZERO, |at| at.saturating_sub(now))
+    }
+
+    /// These nodes are absent from `view`, and the failure timeout of each expires at the given time.
+    pub fn note_early_exclusions(&mut self, view: &View, early: Vec<(NodeId, Duration)>) {
+        self.timeouts.retain(|node, _| !view.members.contains(node));
+        self.timeouts.extend(early);
     }
 
     /// What a view that is about to be installed requires.

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use crm_api::proto::NodeSuspicions;
 use crm_lrm::{FenceDevice, PowerStatus};
-use crm_messaging::group::{NodeId, Silence, View};
+use crm_messaging::group::{Departure, NodeId, Silence, View};
 use crm_messaging::totem::Timing;
 
 use super::context::Context;
@@ -115,23 +115,30 @@ impl Suspicions {
     }
 
     /// `view` is about to be installed, and ends all suspicions. Returns the absent nodes that may have been excluded
-    /// before their timeout, each with the time until which it may keep its quorum if its device has lied.
+    /// before their timeout, each with the time at which that expires. Until then it may keep its quorum, and its supervisor
+    /// may wait for its daemon.
     pub fn begin_view(
         &mut self,
         cx: &Context,
         view: &View,
         out: &mut Outbox,
     ) -> Vec<(NodeId, Duration)> {
-        let mut early = Vec::new();
+        let conf = &cx.settings().conf;
+        let timeout = Timing::from_conf(&conf.totem, conf.nodes.len()).dead_after.max(self.timeout);
+        let whole = |node: &NodeId| (*node, cx.now.mono + timeout);
+        // A node that is lost without a suspicion was heard a moment ago: one of its links has failed, or it has a new daemon.
+        let is_unsuspected = |(node, how): &&(NodeId, Departure)| {
+            *how == Departure::Lost && !self.suspects.contains_key(node)
+        };
+        let unsuspected = view.departed.iter().filter(is_unsuspected);
+        let mut early: Vec<_> = unsuspected.map(|(node, _)| whole(node)).collect();
         while let Some(&node) = self.suspects.keys().next() {
             early.extend(self.end(node, out).map(|expires_at| (node, expires_at)));
         }
-        if !cx.has_quorum() && view.joined.iter().any(|node| *node != cx.local()) {
-            // The members that this node joins may have excluded another one a moment ago.
-            let conf = &cx.settings().conf;
-            let timeout =
-                Timing::from_conf(&conf.totem, conf.nodes.len()).dead_after.max(self.timeout);
-            early.extend(cx.nodes().keys().map(|node| (*node, cx.now.mono + timeout)));
+        let joins = !cx.has_quorum() && view.joined.iter().any(|node| *node != cx.local());
+        if joins || cx.view().is_none() {
+            // The other members, or the previous daemon, may have been with an absent node a moment ago.
+            early.extend(cx.nodes().keys().map(whole));
         }
         early.retain(|(node, _)| !view.members.contains(node));
         self.records.retain(|node, _| cx.nodes().contains_key(node));

@@ -10,7 +10,7 @@ use crm_lrm::operation::{CallId, ExecutionStatus, ExitCode, Operation, Operation
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::envelope::Body;
 
-use super::{Later, World};
+use super::{Later, Ms, World};
 use crate::controller::{Input, Reply, Request, RequestId, wire};
 use crate::watch::End;
 
@@ -206,6 +206,13 @@ impl World {
         self.supervisors.cannot_start.insert(node);
         self.kill_daemon(node);
         self.daemon_ended(node, End::Died(137));
+    }
+
+    /// The same, but the supervisor's first attempt after this time succeeds. Returns when the time has passed.
+    pub fn kill_daemon_for(&mut self, node: NodeId, time: Ms) {
+        self.kill_only_the_daemon(node);
+        self.run_for(time);
+        self.supervisors.cannot_start.remove(&node);
     }
 
     /// Kills every agent that works but those that stop something. The executor reports them as

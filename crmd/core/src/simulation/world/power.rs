@@ -43,10 +43,11 @@ impl World {
         }
     }
 
-    /// What the daemon of a node reports to its supervisor with each pulse.
+    /// What the daemon of a node reports to its supervisor with each pulse, in whole milliseconds.
     pub(super) fn time_to_exclusion(&self, node: NodeId) -> Duration {
         let ring = self.wires.as_ref().and_then(|rings| rings.nodes.get(&node)?.as_ref());
-        ring.map_or(Duration::ZERO, |it| it.station.ring.time_to_exclusion(it.station.now()))
+        let time = ring.map(|it| it.station.ring.time_to_exclusion(it.station.now()));
+        Duration::from_millis(time.map_or(0, supervisors::ms))
     }
 
     /// The daemon and its supervisor do not run for a time, while the watchdog does.

@@ -1,5 +1,6 @@
 //! The ring: who is with whom, and one order of messages for all of them.
 
+use crm_messaging::group::Silence;
 use crm_messaging::proto::peer::envelope::Body;
 
 use super::*;
@@ -103,6 +104,13 @@ impl World {
                 expected_votes: self.count,
                 members: members.clone(),
             };
+            // This ring loses a node at once, so the failure timeout is zero.
+            let is_lost = |it: &&(NodeId, Departure)| it.1 == Departure::Lost;
+            for &(lost, _) in view.departed.iter().filter(is_lost) {
+                let (length, timeout) = (Duration::ZERO, Duration::ZERO);
+                let began = Silence::Began { node: lost, length, timeout, may_end_early: false };
+                self.feed(node, Input::Silence(began));
+            }
             let n = self.nodes.get_mut(&node).unwrap();
             n.ring = id;
             n.quorate = view.quorate;

@@ -154,6 +154,11 @@ impl World {
         true
     }
 
+    /// Only the packets from the first to the second node of these pairs are lost.
+    pub fn cut_paths(&mut self, paths: &[(NodeId, NodeId)]) {
+        self.cables(|from, to| paths.contains(&(from, to)));
+    }
+
     /// Packets pass except where a cable is cut or a node is isolated by fencing.
     pub(super) fn connect(&mut self) {
         let Some(rings) = &mut self.wires else { return };

@@ -24,7 +24,7 @@ const MAX_WAITING: usize = 4096;
 impl Controller {
     /// The next events of the history follow from something that only this daemon sees.
     pub(super) fn begin_local(&mut self) {
-        self.out.recorder.begin_local(&self.context.settings().incarnation);
+        self.out.recorder.begin_local(&self.context.settings().incarnation, self.context.now.mono);
     }
 
     pub(super) fn route_input(&mut self, input: Input) {

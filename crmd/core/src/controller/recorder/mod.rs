@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::time::Duration;
 
 use crm_api::event::{self, Code};
 use crm_api::proto::Event;
@@ -83,8 +84,10 @@ pub struct Recorder {
     nodes: BTreeMap<String, Trail>,
     /// The changes of the membership since this member was last in sync.
     view: Causes,
-    /// This daemon did not run for longer than the failure timeout, and has seen no view since.
-    pause: Option<u64>,
+    /// This daemon did not run for longer than the failure timeout, and until when a loss can follow from that. If all
+    /// nodes were paused together, none does.
+    pause: Option<(u64, Duration)>,
+    now: Duration,
     quorum_loss: Option<u64>,
 }
 
@@ -96,7 +99,9 @@ impl Recorder {
     }
 
     /// The next events follow from something that only this daemon sees.
-    pub fn begin_local(&mut self, incarnation: &str) {
+    pub fn begin_local(&mut self, incarnation: &str, now: Duration) {
+        self.now = now;
+        self.pause.take_if(|(_, until)| now > *until);
         self.local_inputs += 1;
         let count = self.local_inputs;
         self.begin_shared(format_args!("{incarnation} {count}"));
@@ -135,8 +140,10 @@ impl Recorder {
                 self.view.0.clone()
             }
             Code::Paused => {
-                self.pause =
-                    (event.duration_ms >= event.interval_ms).then_some(event.id).or(self.pause);
+                if event.duration_ms >= event.interval_ms {
+                    self.pause =
+                        Some((event.id, self.now + Duration::from_millis(event.interval_ms)));
+                }
                 Vec::new()
             }
             // Without an order, a node stops resources only because it has no quorum.
@@ -160,6 +167,7 @@ impl Recorder {
         if self.nodes.len() >= MAX_NODES {
             self.nodes.clear();
         }
+        let pause = self.pause.map(|(id, _)| id);
         let (trail, id) = (self.nodes.entry(event.node.clone()).or_default(), Some(event.id));
         match code {
             // An announcement is repeated in each view.
@@ -171,13 +179,13 @@ impl Recorder {
             Code::Attribute if event.action == "shutdown" => vec![trail.intent],
             Code::Suspected => {
                 trail.suspicion = id;
-                vec![trail.fencing_order]
+                vec![trail.fencing_order, pause]
             }
             Code::PowerOn | Code::PowerOff | Code::PowerUnknown => vec![trail.suspicion],
             Code::HeardAgain => vec![trail.suspicion.take()],
             Code::Lost => {
                 trail.departure = id;
-                vec![trail.fencing_order, trail.suspicion.take(), trail.intent.take(), self.pause]
+                vec![trail.fencing_order, trail.suspicion.take(), trail.intent.take(), pause]
             }
             Code::Left => {
                 (trail.departure, trail.suspicion) = (id, None);

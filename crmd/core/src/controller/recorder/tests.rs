@@ -5,7 +5,7 @@ fn record<const N: usize>(codes: [Code; N]) -> [Event; N] {
     let mut recorder = Recorder::default();
     codes.map(|code| {
         let mut event = Event::new(code, "n2", String::new());
-        recorder.begin_local("daemon");
+        recorder.begin_local("daemon", Duration::ZERO);
         recorder.complete(&mut event);
         event
     })
@@ -53,7 +53,23 @@ fn members_give_the_same_id_only_to_what_they_all_see() {
     let view = |recorder: &mut Recorder| recorder.begin_shared(format_args!("view 7"));
     assert_eq!(id(&view), id(&view));
     assert_ne!(
-        id(&|recorder| recorder.begin_local("a")),
-        id(&|recorder| recorder.begin_local("b"))
+        id(&|recorder| recorder.begin_local("a", Duration::ZERO)),
+        id(&|recorder| recorder.begin_local("b", Duration::ZERO))
     );
+}
+
+#[test]
+fn a_long_pause_explains_only_the_losses_that_follow_at_once() {
+    let is_blamed = |duration_ms, later_s| {
+        let mut recorder = Recorder::default();
+        let mut pause = Event {
+            duration_ms,
+            interval_ms: 3300,
+            ..Event::new(Code::Paused, "n1", String::new())
+        };
+        recorder.complete(&mut pause);
+        recorder.begin_local("daemon", Duration::from_secs(later_s));
+        recorder.follow(&Event::new(Code::Lost, "n2", String::new())) == [pause.id]
+    };
+    assert_eq!([is_blamed(8000, 1), is_blamed(8000, 60), is_blamed(1000, 1)], [true, false, false]);
 }

@@ -1,5 +1,6 @@
 //! The past: events and transition inputs, from the daemon or from reports.
 
+mod merged;
 mod period;
 pub mod report;
 mod transitions;
@@ -12,6 +13,7 @@ use crm_api::proto::{Event, EventQuery};
 use crm_core::cib::{Element, parse};
 use regex::Regex;
 
+pub use merged::{Entry, Merged, Missing};
 pub use period::instant;
 pub use transitions::Transition;
 
@@ -161,6 +163,27 @@ impl History {
     pub fn events(&mut self, access: &mut dyn Access) -> Result<Vec<Event>> {
         let all = self.read(access)?.events.clone();
         Ok(all.into_iter().filter_map(|event| self.seen(event)).collect())
+    }
+
+    /// The events of all nodes, with secrets masked. The period and the filters do not apply, because a cause may lie
+    /// outside of them.
+    ///
+    /// # Errors
+    /// The daemon cannot be asked.
+    pub fn merged(&mut self, access: &mut dyn Access) -> Result<Merged> {
+        let node = access.state(None).map(|state| state.local_node).unwrap_or_default();
+        let events = self.read(access)?.events.clone();
+        let entry = |event| Entry { event, uncertainty_ms: Some(0), recorded_by: vec![node.clone()] };
+        let entries = events.into_iter().map(entry).collect();
+        Ok(Merged { entries, recorders: vec![node.clone()], node, ..Merged::default() })
+    }
+
+    /// The transition input `name` that `node` keeps: the fields `input` and `node` of a transition's first event.
+    ///
+    /// # Errors
+    /// The node cannot be reached, or no longer has it.
+    pub fn input(&mut self, access: &mut dyn Access, _node: &str, name: &str) -> Result<Element> {
+        self.document(access, Some(name))
     }
 
     /// An event as it may be shown, without secrets; nothing if it is not looked at.

@@ -9,14 +9,15 @@ use crate::printer::Printer;
 const USAGE: &str = "\
 Usage: crm_report [OPTION ...] [DEST]
 
-Collects this node's configuration, history and log into DEST.tar.gz.
+Collects the configuration, and the history and log of each member, into DEST.tar.gz.
 
   -f, --from TIME        when the problem began ('2026-11-20 14:30', 2h)
   -t, --to TIME          when it ended; now by default
   -d, --as-directory     leave a directory, not an archive
   -p PATTERN             also mask the values of parameters that match PATTERN
       --dest DEST        the same as DEST
-  -S, --single-node      this node only (always the case; run it on each node)
+  -n, --nodes NAMES      of the other members, only these
+  -S, --single-node      this node only
   -v, --version          the version
 
 Accepted for compatibility, and ignored: -V, -M, -C, -c, -l, -L, -D, -u, -e, -T,
@@ -24,8 +25,7 @@ Accepted for compatibility, and ignored: -V, -M, -C, -c, -l, -L, -D, -u, -e, -T,
 ";
 
 /// Options without a value that change nothing.
-const FLAGS: &[&str] =
-    &["-V", "-M", "-S", "--single-node", "-C", "--corosync", "--sos-mode", "--features"];
+const FLAGS: &[&str] = &["-V", "-M", "-C", "--corosync", "--sos-mode", "--features"];
 /// Options with a value that change nothing.
 const VALUES: &[&str] = &[
     "-c",
@@ -48,8 +48,7 @@ const VALUES: &[&str] = &[
 #[derive(Debug, PartialEq)]
 enum Plan {
     Print(String),
-    /// The words, and whether other nodes were asked for.
-    Run(Vec<String>, bool),
+    Run(Vec<String>),
 }
 
 /// Runs `crm_report`.
@@ -60,14 +59,7 @@ pub fn main(arguments: &[String]) -> ExitCode {
             printer.print(&text);
             ExitCode::SUCCESS
         }
-        Ok(Plan::Run(words, others)) => {
-            if others {
-                let text = "crm_report collects from this node only";
-                let help = "run it on the other nodes too, and put the directories side by side";
-                printer.say(&Message::warning(text).help(help));
-            }
-            crate::run(&words, &[])
-        }
+        Ok(Plan::Run(words)) => crate::run(&words, &[]),
         Err(text) => {
             printer.say(&Message::error(text).help("see 'crm_report --help'"));
             ExitCode::from(64)
@@ -77,7 +69,7 @@ pub fn main(arguments: &[String]) -> ExitCode {
 
 fn plan(arguments: &[String]) -> Result<Plan, String> {
     let mut words = vec!["report".to_string()];
-    let (mut masked, mut name, mut others) = (Vec::new(), None, false);
+    let (mut masked, mut name) = (Vec::new(), None);
     let mut rest = arguments.iter();
     while let Some(word) = rest.next() {
         let (option, attached) = match word.split_once('=') {
@@ -97,10 +89,8 @@ fn plan(arguments: &[String]) -> Result<Plan, String> {
             "-t" | "--to" => words.extend(["-t".into(), value()?]),
             "-d" | "--as-directory" => words.push("-d".into()),
             "-p" => masked.push(value()?.replace(".*", "*")),
-            "-n" | "--nodes" => {
-                value()?;
-                others = true;
-            }
+            "-n" | "--nodes" => words.extend(["-n".into(), value()?]),
+            "-S" | "--single-node" => words.push("-S".into()),
             "--dest" => name = Some(value()?),
             flag if FLAGS.contains(&flag) => {}
             ignored if VALUES.contains(&ignored) => drop(value()?),
@@ -117,7 +107,7 @@ fn plan(arguments: &[String]) -> Result<Plan, String> {
         let patterns = format!("core.obscure_pattern=passw* {}", masked.join(" "));
         words.splice(0..0, ["-o".to_string(), patterns]);
     }
-    Ok(Plan::Run(words, others))
+    Ok(Plan::Run(words))
 }
 
 #[cfg(test)]
@@ -128,19 +118,19 @@ mod tests {
         plan(&line.iter().map(ToString::to_string).collect::<Vec<_>>())
     }
 
-    fn run(words: &[&str], others: bool) -> Result<Plan, String> {
-        Ok(Plan::Run(words.iter().map(ToString::to_string).collect(), others))
+    fn run(words: &[&str]) -> Result<Plan, String> {
+        Ok(Plan::Run(words.iter().map(ToString::to_string).collect()))
     }
 
     #[test]
     fn the_line_of_pacemaker_becomes_ours() {
         let line =
             ["--from=2011-12-14 13:05:00", "-n", "a b", "-l", "/var/log/x", "-d", "/tmp/out"];
-        let words = ["report", "-f", "2011-12-14 13:05:00", "-d", "/tmp/out"];
-        assert_eq!(planned(&line), run(&words, true));
+        let words = ["report", "-f", "2011-12-14 13:05:00", "-n", "a b", "-d", "/tmp/out"];
+        assert_eq!(planned(&line), run(&words));
         let line = ["-S", "-p", "token.*", "--dest", "x"];
-        let words = ["-o", "core.obscure_pattern=passw* token*", "report", "x"];
-        assert_eq!(planned(&line), run(&words, false));
+        let words = ["-o", "core.obscure_pattern=passw* token*", "report", "-S", "x"];
+        assert_eq!(planned(&line), run(&words));
         assert!(
             planned(&["-f"]).is_err() && planned(&["-Z"]).is_err() && planned(&["a", "b"]).is_err()
         );

@@ -2,12 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
-use crm_client::history::{self, report};
+use crm_client::history::{self, collect, report};
 use crm_language::message::Message;
 
 use crate::command::Call;
 use crate::failure::{Failure, Outcome};
-use crate::history::collect;
 use crate::session::Session;
 
 /// `report [<name>]`
@@ -26,8 +25,16 @@ pub fn report(session: &mut Session, call: &Call<'_>) -> Outcome {
         let wrong = |text: String| Failure::from(Message::error(text).at(call.place(at)));
         match word.text.as_str() {
             "-d" => wanted.push(Choice::Directory),
-            // A report is always of one node, and says little.
-            "-S" | "-Q" | "-v" => {}
+            "-S" => wanted.push(Choice::Nodes(Vec::new())),
+            "-n" => {
+                let Some((_, names)) = words.next() else {
+                    return Err(wrong("report: -n requires the names of nodes".into()));
+                };
+                let names = names.text.split([' ', ',']).filter(|name| !name.is_empty());
+                wanted.push(Choice::Nodes(names.map(String::from).collect()));
+            }
+            // Collecting is always quick, and prints little.
+            "-Q" | "-v" => {}
             option @ ("-f" | "-t") => {
                 let Some((_, time)) = words.next() else {
                     return Err(wrong(format!("report: {option} requires a time")));
@@ -35,12 +42,10 @@ pub fn report(session: &mut Session, call: &Call<'_>) -> Outcome {
                 let time = history::instant(&time.text, &now).map_err(wrong)?;
                 wanted.push(if option == "-f" { Choice::From(time) } else { Choice::To(time) });
             }
-            "-n" | "-u" | "-X" => {
-                return Err(wrong(
-                    "report: a report covers one node; run 'crm report' on each node (for example with 'crm \
-                     cluster run') and put the directories side by side"
-                        .into(),
-                ));
+            option @ ("-u" | "-X") => {
+                return Err(wrong(format!(
+                    "report: omit {option}: the other nodes are reached through the cluster, not by ssh"
+                )));
             }
             option if option.starts_with('-') => {
                 return Err(wrong(format!("report: no such option: {option}")));
@@ -54,7 +59,7 @@ pub fn report(session: &mut Session, call: &Call<'_>) -> Outcome {
 }
 
 /// A choice of what is written.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Choice {
     /// A directory, not an archive.
     Directory,
@@ -62,6 +67,8 @@ pub enum Choice {
     From(u64),
     /// Events until.
     To(u64),
+    /// Of the other nodes, only these.
+    Nodes(Vec<String>),
 }
 
 /// Writes a report of this name and prints where it is.
@@ -69,16 +76,13 @@ pub enum Choice {
 /// # Errors
 /// Something of this name is there already, or it cannot be written.
 pub fn write(session: &mut Session, name: &str, choices: &[Choice]) -> Outcome {
-    let config = std::env::var_os("CRM_CONFIG").filter(|c| !c.is_empty());
-    let mut wanted = collect::Wanted {
-        hidden: session.options.hidden(),
-        config: config.map_or_else(|| "/etc/crm/cluster.conf".into(), PathBuf::from),
-        ..collect::Wanted::default()
-    };
+    let mut wanted =
+        collect::Wanted { hidden: session.options.hidden(), ..collect::Wanted::default() };
     for choice in choices {
         match choice {
             Choice::From(time) => wanted.from_ms = *time,
             Choice::To(time) => wanted.to_ms = *time,
+            Choice::Nodes(nodes) => wanted.nodes.get_or_insert_default().extend_from_slice(nodes),
             Choice::Directory => {}
         }
     }
@@ -88,7 +92,7 @@ pub fn write(session: &mut Session, name: &str, choices: &[Choice]) -> Outcome {
     let place = Path::new(base);
     let remarks = if choices.contains(&Choice::Directory) {
         vacant(place)?;
-        let remarks = collect::collect(session, place, &wanted)?;
+        let remarks = gather(session, place, &wanted)?;
         session.printer.print(base);
         remarks
     } else {
@@ -98,7 +102,7 @@ pub fn write(session: &mut Session, name: &str, choices: &[Choice]) -> Outcome {
         let temporary = tempfile::tempdir().map_err(failed)?;
         let last = place.file_name().ok_or_else(|| Failure::from("a report needs a name"))?;
         let directory = temporary.path().join(last);
-        let remarks = collect::collect(session, &directory, &wanted)?;
+        let remarks = gather(session, &directory, &wanted)?;
         report::pack(&directory, &archive)?;
         session.printer.print(&archive.display().to_string());
         remarks
@@ -107,6 +111,23 @@ pub fn write(session: &mut Session, name: &str, choices: &[Choice]) -> Outcome {
         session.warn(format!("the report lacks something: {remark}"));
     }
     Ok(())
+}
+
+/// Writes the report into a directory. Returns what it lacks.
+fn gather(
+    session: &mut Session,
+    directory: &Path,
+    wanted: &collect::Wanted,
+) -> Result<Vec<String>, Failure> {
+    let config = std::env::var_os("CRM_CONFIG").filter(|c| !c.is_empty());
+    // A status that cannot be printed is missing from the report, no more.
+    let status = session.text_of(|s| crate::status::print(s, &["ops".to_string()]));
+    let machine = collect::Machine {
+        config: config.map_or_else(|| "/etc/crm/cluster.conf".into(), PathBuf::from),
+        status: status.unwrap_or_default(),
+        agents: session.agents.as_mut(),
+    };
+    Ok(collect::collect(session.access.as_mut(), directory, wanted, Some(machine))?)
 }
 
 fn vacant(path: &Path) -> Outcome {

@@ -31,6 +31,7 @@ use tokio::sync::mpsc;
 use crate::clock;
 use crate::executor::Executor;
 use crate::executor::remote::Remotes;
+use crate::history_fetch::HistoryFetch;
 use crate::running::Running;
 use crate::scores::ScoreFile;
 use alarm::Alarm;
@@ -39,7 +40,7 @@ pub use background::{Background, Completions};
 pub use clients::Clients;
 pub use configuration::Configuration;
 pub use disk::Disk;
-pub use events::EventLog;
+pub use events::{Beginning, EventLog};
 pub use fencer::Fencer;
 pub use group::Group;
 use group::GroupInput;
@@ -89,6 +90,8 @@ pub struct Parts {
     pub configuration: Configuration,
     /// The event history, its watchers and alert agents.
     pub events: EventLog,
+    /// Fetches the events of members that have joined.
+    pub fetch: HistoryFetch,
     /// What failed agents and units have printed.
     pub output: AgentOutput,
     /// The supervisor process and signals.
@@ -121,6 +124,7 @@ pub async fn run(controller: Controller, parts: Parts, cib_directory: PathBuf) -
             break end;
         }
     };
+    driver.parts.events.record_end(&end);
     if end == End::Clean {
         driver.parts.disk.checkpoint(cib_directory).await;
     }
@@ -154,6 +158,7 @@ impl Driver {
                     self.parts.group.engine().set_watchdog(watchdog.armed);
                     Input::Watchdog(watchdog)
                 }
+                SupervisionInput::Stalled(stall) => Input::Share(Box::new(self.parts.events.stalled(stall))),
             }),
             () = self.alarm.rings() => Some(Input::Tick),
         })
@@ -217,6 +222,7 @@ impl Driver {
                 if view.quorate {
                     self.parts.running.stamp_quorum();
                 }
+                self.parts.fetch.on_view(&view);
                 Some(Input::View(view))
             }
             GroupInput::Event(Event::Message { from, data }) => Some(Input::Message { from, data }),

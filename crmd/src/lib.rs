@@ -1,5 +1,6 @@
 //! The cluster daemon: connects the controller of [`crmd_core`] to the engine, the disk, agents and clients.
 
+mod account;
 mod adopt;
 mod agent_survey;
 mod agent_updates;
@@ -12,6 +13,8 @@ mod enroll;
 mod executor;
 mod fence_test;
 mod gate;
+mod history_fetch;
+mod history_reply;
 mod join_service;
 mod journal;
 mod keys;

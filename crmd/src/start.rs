@@ -24,12 +24,15 @@ use crmd_core::storage;
 use tokio::sync::mpsc;
 
 use self::environment::Environment;
+use crate::account::Traces;
 use crate::adopt::Own;
 use crate::driver::{
-    self, AgentOutput, Background, Clients, Configuration, Disk, End, EventLog, Fencer, Group,
-    NodeQueries, Parts, Planner, Supervision,
+    self, AgentOutput, Background, Beginning, Clients, Configuration, Disk, End, EventLog, Fencer,
+    Group, NodeQueries, Parts, Planner, Supervision,
 };
 use crate::engine::corosync_api;
+use crate::history_fetch::HistoryFetch;
+use crate::history_reply::HistorySource;
 use crate::join_service::JoinService;
 use crate::journal::Journal;
 use crate::keys::Keys;
@@ -44,6 +47,8 @@ use crate::{adopt, engine, gate, logging, modes, nodelist, notify, server};
 /// The exit status beside a running Pacemaker. The unit does not retry after it, or the daemon would start unnoticed as
 /// soon as Pacemaker stops.
 const EXIT_CONFLICT: u8 = 78;
+
+const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
 
 /// Results and requests that may wait for the controller.
 const QUEUE: usize = 1024;
@@ -91,6 +96,10 @@ impl Places {
         self.run.join("crm.sock")
     }
 
+    fn history(&self) -> PathBuf {
+        self.state.join("history")
+    }
+
     fn environment(&self) -> Environment {
         if self.are_the_machines() { Environment::read() } else { Environment::default() }
     }
@@ -109,7 +118,9 @@ pub fn run(arguments: &[String], carried: Carried) -> ExitCode {
             }
             take_over(&places);
             let node = node_name(&places).unwrap_or_default();
-            return supervisor::run(&places.run, &node);
+            let boot = kernel_text(BOOT_ID).unwrap_or_default();
+            let running = Running::new(places.run.join("running"), boot);
+            return supervisor::run(&places.run, &node, places.history(), &running);
         }
         [word, parent, score] if word == GUARDED => match supervisor::attach(parent, score) {
             Ok(link) => link,
@@ -179,7 +190,7 @@ fn release(after: &[String], carried: Carried) -> ExitCode {
         let node = &node_name(&places)?;
         let conf = ClusterConf::load(&places.config).ok();
         let log = conf.as_ref().map(|c| &c.logging);
-        let boot = kernel_text("/proc/sys/kernel/random/boot_id")?;
+        let boot = kernel_text(BOOT_ID)?;
         let running = Running::new(places.run.join("running"), boot);
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         runtime.map_err(|e| e.to_string())?.block_on(async {
@@ -271,10 +282,10 @@ fn start(carried: Carried, link: Supervisor) -> Result<End, String> {
     let cib_dir = places.state.join("cib");
     let (replica, remarks) = storage::open(&cib_dir).map_err(|e| e.to_string())?;
     remarks.iter().for_each(|r| tracing::warn!("{r}"));
-    let history = places.state.join("history");
+    let history = places.history();
     let journal = Journal::start(&history)
         .map_err(|e| format!("cannot keep a history in {}: {e}", history.display()))?;
-    let boot = kernel_text("/proc/sys/kernel/random/boot_id")?;
+    let boot = kernel_text(BOOT_ID)?;
     let running = Running::new(places.run.join("running"), boot.clone());
     let Environment { for_agents, start_state, problem } = places.environment();
     if let Some(problem) = problem {
@@ -292,6 +303,12 @@ fn start(carried: Carried, link: Supervisor) -> Result<End, String> {
         last_input: journal.last_input(),
         last_run: running.last_run(),
         ..Settings::new(&conf, local.id)
+    };
+    let beginning = Beginning {
+        node: local.name.clone(),
+        incarnation: settings.incarnation.clone(),
+        boot: settings.boot.clone(),
+        traces: Traces::take(&history, &running, &settings.boot),
     };
     let mut ring =
         EngineConfig::new(&conf, local.id, key, places.state.clone()).map_err(|e| e.to_string())?;
@@ -338,7 +355,7 @@ fn start(carried: Carried, link: Supervisor) -> Result<End, String> {
             .with_unprotected(unprotected)
             .with_start_state(start_state)
             .with_lease(lease);
-        let kept = Kept { running, journal, supervisor: link, device, api };
+        let kept = Kept { running, journal, beginning, supervisor: link, device, api };
         let lrm = executor(&places, &local.name, carried.agents, Some(&agents_log), for_agents);
         serve(&places, &local.name, controller, ring, kept, in_force, lrm).await
     });
@@ -351,6 +368,7 @@ fn start(carried: Carried, link: Supervisor) -> Result<End, String> {
 struct Kept {
     running: Running,
     journal: Journal,
+    beginning: Beginning,
     supervisor: Supervisor,
     device: Option<Follower>,
     api: Option<crm_corosync_api::ipc::Server>,
@@ -361,7 +379,7 @@ async fn serve(
     node: &str,
     controller: Controller,
     ring: EngineConfig,
-    Kept { running, journal, supervisor, device, api }: Kept,
+    Kept { running, journal, beginning, supervisor, device, api }: Kept,
     in_force: InForce,
     lrm: LrmConfig,
 ) -> Result<End, String> {
@@ -407,6 +425,13 @@ async fn serve(
             "agents have no socket for their attributes and call attrd_updater: {error}"
         );
     }
+    let fetch = HistoryFetch::start(local, journal.archive(), ask.clone());
+    let history = HistorySource {
+        node: node.into(),
+        archive: journal.archive(),
+        config: places.config.clone(),
+        run: places.run.clone(),
+    };
     let (proxy, api) = server::start(&socket, ask, watchers.clone(), journal.archive(), node, open)
         .map_err(|e| format!("cannot serve on {}: {e}", socket.display()))?;
     let hosts = RemoteHosts::new(places.state.join("secrets"), api, Arc::new(proxy));
@@ -426,9 +451,10 @@ async fn serve(
         running,
         scores: ScoreFile::new(&places.run, node),
         clients: Clients::new(requests, server::SocketMode::new(socket.clone(), open)),
-        events: EventLog::new(journal, watchers, Alerts::new(&lrm)),
+        events: EventLog::start(journal, watchers, Alerts::new(&lrm), beginning),
+        fetch,
         output: AgentOutput::new(node, places.state.join("secrets"), background.clone()),
-        queries: NodeQueries::new(places.config.clone(), lrm, background.clone()),
+        queries: NodeQueries::new(places.config.clone(), lrm, history, background.clone()),
         configuration: Configuration::new(in_force, keys, state, &peers, engine, background),
         supervision,
         completions,

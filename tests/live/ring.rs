@@ -30,8 +30,10 @@ fn pauses(stage: &Stage) -> Result<(), Failed> {
     for host in &HOSTS[..2] {
         stage.sh(host, &format!("setsid sh -c '{load}' < /dev/null > /dev/null 2>&1 &"))?;
     }
-    let losses =
-        |host| stage.sh(host, "crm history events | grep -o 'contact with . is lost'; true");
+    // The history also gets what e has recorded while it was alone.
+    let own_losses =
+        "crm history events | grep -v '(recorded by e)' | grep -o 'contact with . is lost'; true";
+    let losses = |host| stage.sh(host, own_losses);
     // The supervisor comes first.
     let daemon = *stage.processes("e", "crmd").last().ok_or("e has no daemon")?;
     for seconds in ["0.001", "0.1", "2.3"] {

@@ -55,6 +55,12 @@ const SCENES: &[Scene] = &[
         play: files,
     },
     Scene {
+        name: "after_a_hang_and_a_reset_each_node_has_the_view_of_the_other",
+        needs: &[],
+        users: false,
+        play: merged_histories,
+    },
+    Scene {
         name: "every_node_knows_the_past_after_restarts_and_can_report_it",
         needs: &[DUMMY, "/usr/bin/tar"],
         users: false,
@@ -322,10 +328,10 @@ fn past(s: &Stage) -> Result<(), Failed> {
             format!("{host}: {said}"),
         )?;
     }
-    // The input is where the transition was planned.
-    let planned = |h: &&str| s.sh(h, "crm history transition").is_ok();
-    let coordinators: Vec<&str> = PAIR.into_iter().filter(|h| planned(h)).collect();
-    expect(coordinators.len() == 1, format!("{coordinators:?} have the last input"))?;
+    // Only the coordinator keeps the input. The other node fetches it.
+    for host in PAIR {
+        s.sh(host, "crm history show 0 | grep 'primitive d'")?;
+    }
     for host in PAIR {
         s.sh(host, "crm -F cluster restart")?;
         s.rest(&PAIR)?;
@@ -344,6 +350,35 @@ fn past(s: &Stage) -> Result<(), Failed> {
     s.sh("p2", "cd /var/lib && crm report past.tar.gz")?;
     let said = s.sh("p2", "cd /var/lib && crm -H past.tar.gz history resource d")?;
     expect(said.contains("start d on p2: ok"), said)
+}
+
+fn merged_histories(s: &Stage) -> Result<(), Failed> {
+    s.up(&PAIR)?;
+    s.configure("p1", "property stonith-enabled=false")?;
+    // The supervisor comes first.
+    let daemon = *s.processes("p2", "crmd").last().ok_or("p2 has no daemon")?;
+    s.sh("p2", &format!("kill -STOP {daemon}"))?;
+    let note = "grep -E '\"duration_ms\":[0-9]{4}' /var/lib/crm/history/stall.json";
+    s.until("the supervisor notes the stall", || s.sh("p2", note).is_ok())?;
+    s.lab.power_off("p2")?;
+    s.lab.power_on("p2")?;
+    let events = |host| s.sh(host, "crm history events").unwrap_or_default();
+    let (reset, loss) = ("lost power (recorded by p2)", "contact with p2 is lost (recorded by p1)");
+    s.until("each has the other's events", || {
+        events("p1").contains(reset) && events("p2").contains(loss)
+    })?;
+    let said = events("p1");
+    let (before, _) = said.split_once(reset).unwrap_or_default();
+    expect(before.contains("the daemon of p2 did not respond"), said.clone())?;
+
+    let said = s.sh(
+        "p1",
+        "crm report -n 'p2 p9' -d /tmp/r 2>&1 && ls /tmp/r/p2 && crm -H /tmp/r history log",
+    )?;
+    let wanted = ["p9 could not be reached", "cluster.conf\n", "log.txt\n", reset];
+    expect(wanted.iter().all(|it| said.contains(it)), said)?;
+    s.lab.power_off("p1")?;
+    expect(events("p2").contains(loss), events("p2"))
 }
 
 fn files(s: &Stage) -> Result<(), Failed> {

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use crm_client::history::report::{conceal, log_with};
+use crm_client::history::units;
 use crm_language::configuration::Configuration;
 use crm_language::vocabulary::OPERATIONS;
 
-use super::units;
 use crate::command::Call;
 use crate::failure::Outcome;
 use crate::session::Session;

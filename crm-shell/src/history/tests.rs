@@ -6,8 +6,6 @@ use crm_client::history::*;
 use crm_core::cib::{Element, parse};
 use regex::Regex;
 
-use super::*;
-
 /// A daemon with a past.
 #[derive(Default)]
 struct Daemon {
@@ -121,6 +119,8 @@ fn daemon() -> Daemon {
             begin(9000, 9, "stop db on n1\nfence n2"),
             Event {
                 failed: true,
+                reason: "cannot log in with password=geheim".into(),
+                detail: "trying\npg://db:geheim@host/x".into(),
                 ..event(9100, "operation", "n1", "db", "stop db on n1: error (10 ms)")
             },
         ],
@@ -173,11 +173,11 @@ fn a_report_can_be_read_again_and_has_no_secrets() {
     let place = tempfile::tempdir().unwrap();
     let config = place.path().join("cluster.conf");
     std::fs::write(&config, "totem {\n  version: 2\n  key: topsecret\n}\n").unwrap();
-    let wanted =
-        collect::Wanted { hidden: vec!["passw*".into()], config, ..collect::Wanted::default() };
+    let wanted = collect::Wanted { hidden: vec!["passw*".into()], ..collect::Wanted::default() };
     let directory = place.path().join("r");
-    let mut live = session(daemon());
-    collect::collect(&mut live, &directory, &wanted).unwrap();
+    let agents = &mut crm_language::agents::Installed::new(&[]);
+    let machine = collect::Machine { config, status: String::new(), agents };
+    collect::collect(&mut daemon(), &directory, &wanted, Some(machine)).unwrap();
     let mut files = vec![directory.clone()];
     let mut seen = 0;
     while let Some(path) = files.pop() {

@@ -5,6 +5,7 @@ mod attribute;
 pub mod client;
 pub mod event;
 mod fence;
+pub mod history_query;
 pub mod legacy;
 mod state;
 pub mod topic;

@@ -3,13 +3,14 @@
 //! Release 0.2 names the topics other than files by paths that no file can have. Requests still carry those paths, so
 //! that its daemons answer them and those of release 0.1 reply with an error.
 
-use crate::proto::FileQuery;
+use crate::proto::{FileCopy, FileQuery};
 
 /// The most units or agents that one query may name.
 pub const MAX_NAMES: usize = 1000;
 
 const FENCE_DEVICES_PATH: &str = "fencing devices";
 const AGENTS_PATH: &str = "resource agents";
+const HISTORY_PATH: &str = "event history";
 const UNITS_PATH: &str = "systemd units:";
 
 /// See the module's description.
@@ -23,12 +24,28 @@ pub enum Topic {
     Units(Vec<String>),
     /// What is installed for agents, as [`Agents`](crate::agent_query::Agents) in JSON.
     Agents(Vec<String>),
+    /// A part of one member's history: a [`Part`](crate::history_query::Part) in JSON.
+    History(String),
+}
+
+/// Whether this reply to [`Topic::History`] comes from release 0.1 or 0.2, which takes the request for one of a file.
+pub fn lacks_history(copy: &FileCopy) -> bool {
+    copy.path == HISTORY_PATH
 }
 
 impl Topic {
     /// The topic of a request with these fields. Of too many names, one more than [`MAX_NAMES`] is kept.
-    pub fn of(path: &str, fence_devices: bool, units: &[String], agents: &[String]) -> Topic {
-        if fence_devices {
+    /// A request with `history` is about nothing else, because it needs fewer rights.
+    pub fn of(
+        path: &str,
+        fence_devices: bool,
+        units: &[String],
+        agents: &[String],
+        history: &str,
+    ) -> Topic {
+        if !history.is_empty() {
+            Topic::History(history.into())
+        } else if fence_devices {
             Topic::FenceDevices
         } else if !units.is_empty() {
             Topic::Units(units.iter().take(MAX_NAMES + 1).cloned().collect())
@@ -56,6 +73,7 @@ impl Topic {
                 FileQuery { units, ..at(path) }
             }
             Topic::Agents(agents) => FileQuery { agents, ..at(AGENTS_PATH.into()) },
+            Topic::History(history) => FileQuery { history, ..at(HISTORY_PATH.into()) },
         }
     }
 }
@@ -72,9 +90,10 @@ mod tests {
         {
             let query = topic.clone().query();
             assert_eq!(query.path, path);
-            assert_eq!(Topic::of("", query.fence_devices, &query.units, &[]), topic);
-            assert_eq!(Topic::of(path, false, &[], &[]), topic);
+            assert_eq!(Topic::of("", query.fence_devices, &query.units, &[], ""), topic);
+            assert_eq!(Topic::of(path, false, &[], &[], ""), topic);
         }
-        assert_eq!(Topic::of("/etc/x", false, &[], &[]), Topic::File("/etc/x".into()));
+        assert_eq!(Topic::of("/etc/x", false, &[], &[], ""), Topic::File("/etc/x".into()));
+        assert_eq!(Topic::of("/etc/x", true, &[], &[], "{}"), Topic::History("{}".into()));
     }
 }

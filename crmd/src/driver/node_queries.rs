@@ -1,5 +1,5 @@
 //! Answers the requests that members address to this machine: files, commands, reloads, key rotation, fence device
-//! tests, agents and the settings of units. All of them run in the background.
+//! tests, agents, the settings of units and the history. All of them run in the background.
 
 use std::path::{Path, PathBuf};
 
@@ -13,6 +13,7 @@ use crmd_core::controller::{Controller, Input};
 use crmd_core::files;
 
 use super::background::{Background, Completion};
+use crate::history_reply::HistorySource;
 use crate::keys::Keys;
 use crate::reload::Read;
 use crate::{agent_survey, fence_test, remote, unit_survey};
@@ -22,13 +23,19 @@ pub struct NodeQueries {
     /// The path of cluster.conf.
     config: PathBuf,
     lrm: Lrm,
+    history: HistorySource,
     background: Background,
 }
 
 impl NodeQueries {
     /// `lrm` runs the fence agents for a test.
-    pub fn new(config: PathBuf, lrm: Lrm, background: Background) -> NodeQueries {
-        NodeQueries { config, lrm, background }
+    pub fn new(
+        config: PathBuf,
+        lrm: Lrm,
+        history: HistorySource,
+        background: Background,
+    ) -> NodeQueries {
+        NodeQueries { config, lrm, history, background }
     }
 
     /// Starts on a request of the member `to`. The reply arrives as [`Input::Found`].
@@ -72,7 +79,18 @@ impl NodeQueries {
     }
 
     fn read(&self, wanted: &FileWanted, mut reply: Finding, controller: &Controller) {
-        match Topic::of(&wanted.path, wanted.fence_devices, &wanted.units, &wanted.agents) {
+        let FileWanted { path, fence_devices, units, agents, history, .. } = wanted;
+        match Topic::of(path, *fence_devices, units, agents, history) {
+            Topic::History(part) => {
+                let history = self.history.clone();
+                self.background.spawn(async move {
+                    match history.reply(&part).await {
+                        Ok(content) => reply.content = content.into(),
+                        Err(why) => reply.trouble = why,
+                    }
+                    found(reply)
+                });
+            }
             Topic::FenceDevices => {
                 let (lrm, devices) = (self.lrm.clone(), controller.devices_here());
                 let (levels, watchdog) =

@@ -8,7 +8,8 @@ use crmd_core::watch::{Instruction, PULSES};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::{Interval, MissedTickBehavior, interval};
 
-use crate::supervisor::{Supervisor, Words, reported};
+use crate::account::Stall;
+use crate::supervisor::{Supervisor, Words, reported, told};
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -18,6 +19,8 @@ pub(super) enum SupervisionInput {
     Stop,
     /// The state of the watchdog changed.
     Watchdog(Watchdog),
+    /// This daemon was silent until a moment ago.
+    Stalled(Stall),
 }
 
 /// See the module's description.
@@ -114,6 +117,8 @@ impl Notices {
                 Ok(Some(line)) = self.reports.next_line() => {
                     if let Some(watchdog) = reported(&line) {
                         return SupervisionInput::Watchdog(watchdog);
+                    } else if let Some(stall) = told(&line) {
+                        return SupervisionInput::Stalled(stall);
                     }
                 }
             }

@@ -25,11 +25,20 @@ pub(super) struct Log {
     /// With what is still to be written.
     bytes: u64,
     lines: Vec<u8>,
+    /// How many full files are kept.
+    kept: usize,
+    /// The directory has been synchronized since the file was opened.
+    is_linked: bool,
 }
 
 impl Log {
-    /// Opens it, and ends a line that a crash or a full disk has cut off.
+    /// Opens that of this node's own events.
     pub(super) fn open(directory: &Path) -> std::io::Result<Log> {
+        Log::keeping(directory, KEPT)
+    }
+
+    /// Opens one, and ends a line that a crash or a full disk has cut off.
+    pub(super) fn keeping(directory: &Path, kept: usize) -> std::io::Result<Log> {
         let path = directory.join(FILE);
         let mut file = OpenOptions::new().create(true).read(true).append(true).open(path)?;
         let mut bytes = file.seek(SeekFrom::End(0))?;
@@ -42,15 +51,23 @@ impl Log {
                 bytes += 1;
             }
         }
-        Ok(Log { directory: directory.to_path_buf(), file, bytes, lines: Vec::new() })
+        Ok(Log {
+            directory: directory.to_path_buf(),
+            file,
+            bytes,
+            lines: Vec::new(),
+            kept,
+            is_linked: false,
+        })
     }
 
     /// Adds a line, which is in the file after [`Log::write`].
     pub(super) fn append(&mut self, event: &Event) -> std::io::Result<()> {
         if self.bytes >= MAX_BYTES {
             self.write()?;
-            set_aside(&self.directory)?;
-            *self = Log::open(&self.directory)?;
+            self.file.sync_data()?;
+            set_aside(&self.directory, self.kept)?;
+            *self = Log::keeping(&self.directory, self.kept)?;
         }
         let before = self.lines.len();
         serde_json::to_writer(&mut self.lines, event)?;
@@ -63,14 +80,23 @@ impl Log {
         let lines = std::mem::take(&mut self.lines);
         self.file.write_all(&lines)
     }
+
+    /// Waits until what was written is on the disk.
+    pub(super) fn sync(&mut self) -> std::io::Result<()> {
+        self.file.sync_data()?;
+        if !std::mem::replace(&mut self.is_linked, true) {
+            File::open(&self.directory)?.sync_all()?;
+        }
+        Ok(())
+    }
 }
 
 fn old(directory: &Path, n: usize) -> PathBuf {
     directory.join(format!("events-{n}.jsonl"))
 }
 
-fn set_aside(directory: &Path) -> std::io::Result<()> {
-    for n in (1..KEPT).rev() {
+fn set_aside(directory: &Path, kept: usize) -> std::io::Result<()> {
+    for n in (1..kept).rev() {
         match std::fs::rename(old(directory, n), old(directory, n + 1)) {
             Err(e) if e.kind() != std::io::ErrorKind::NotFound => return Err(e),
             _ => {}

@@ -1,5 +1,6 @@
 //! Transition inputs: the CIB that the scheduler saw, one readable file each.
 
+use std::io::{Read as _, Seek as _, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
@@ -102,11 +103,28 @@ pub(super) fn list(directory: &Path) -> Vec<InputInfo> {
 
 /// The text of one.
 pub(super) fn read(directory: &Path, name: &str) -> Result<String, String> {
+    String::from_utf8(read_part(directory, name, 0, u64::MAX)?).map_err(|e| format!("{name}: {e}"))
+}
+
+/// At most `limit` bytes of one, from `offset` on.
+pub(super) fn read_part(
+    directory: &Path,
+    name: &str,
+    offset: u64,
+    limit: u64,
+) -> Result<Vec<u8>, String> {
     // Only names of inputs: nothing else of the disk can be asked for.
     if Series::parse(name).is_none() {
         return Err(format!("'{name}' is not the name of a transition input (pe-input-12)"));
     }
-    std::fs::read_to_string(path(directory, name)).map_err(|e| match e.kind() {
+    let read = || {
+        let mut file = std::fs::File::open(path(directory, name))?;
+        file.seek(SeekFrom::Start(offset))?;
+        let mut bytes = Vec::new();
+        file.take(limit).read_to_end(&mut bytes)?;
+        Ok(bytes)
+    };
+    read().map_err(|e: std::io::Error| match e.kind() {
         std::io::ErrorKind::NotFound => format!("{name} is not (or no longer) on this node"),
         _ => format!("{name}: {e}"),
     })

@@ -1,8 +1,9 @@
 //! What a node remembers: events, and the documents that its transitions were planned from.
 //!
-//! Both are for people and for nothing else: no decision reads them, so they are written without
-//! waiting for the disk, and a disk that is full or broken costs the record, never the service.
-//! One thread writes; what it cannot take in time is counted and said. Everything is bounded:
+//! Both are for people and for nothing else: no decision reads them, so nothing waits for the disk,
+//! and a disk that is full or broken costs the record, never the service. One thread writes; what it
+//! cannot take in time is counted and said. It synchronizes the file after events that a fencing may
+//! follow. Everything is bounded:
 //! events by the size of their files, inputs by `pe-input-series-max` and the like (as Pacemaker
 //! 2.1 does) and by bytes. `/var/lib/crm/history` has both in forms that people can read:
 //! `events.jsonl` (older: `events-1.jsonl`, ...) and `pe-input-N.xml`, `pe-warn-N.xml`,
@@ -10,22 +11,26 @@
 
 mod backlog;
 mod events;
+mod exchange;
+mod fetched;
 mod inputs;
+mod missed;
 #[cfg(test)]
 mod tests;
 
 use std::collections::VecDeque;
+use std::io::Write as _;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, TrySendError, sync_channel};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use crm_api::proto::{Event, EventQuery, InputInfo};
 use crm_core::cib::Element;
 use crmd_core::controller::Series;
 
+use crate::account::BOOT_FILE;
 use crate::logging::GATHER;
 use backlog::Backlog;
 
@@ -33,6 +38,10 @@ use backlog::Backlog;
 const QUEUE: usize = 4096;
 /// How often, at most, free memory is returned to the kernel.
 const TRIM_INTERVAL: Duration = Duration::from_secs(30);
+/// How often, at most, the events are synchronized to the disk.
+const SYNC_INTERVAL: Duration = Duration::from_millis(250);
+/// How long the daemon's exit waits for the last synchronization.
+const LAST_SYNC: Duration = Duration::from_millis(500);
 /// Events that are kept in memory.
 const RECENT: usize = 1000;
 /// Events that one answer has at most.
@@ -43,6 +52,7 @@ pub(crate) const MAX_TEXT: usize = 4096;
 /// Something to be written.
 enum Job {
     Event(Box<Event>),
+    Boot(String),
     Input { series: Series, number: u64, now_s: u64, cib: Element },
 }
 
@@ -51,7 +61,8 @@ enum Job {
 pub struct Journal {
     /// None once it is being closed.
     jobs: Option<SyncSender<Job>>,
-    thread: Option<JoinHandle<()>>,
+    /// The thread closes this channel when it ends.
+    ended: Receiver<()>,
     archive: Archive,
     next: u64,
     last_input: u64,
@@ -65,6 +76,8 @@ pub struct Archive {
     directory: PathBuf,
     recent: Arc<Mutex<VecDeque<Event>>>,
     backlog: Arc<Backlog>,
+    /// Held while the files are searched for another member.
+    replying: Arc<Mutex<()>>,
 }
 
 impl Journal {
@@ -84,15 +97,16 @@ impl Journal {
         let archive = Archive {
             directory: directory.to_path_buf(),
             recent: Arc::new(Mutex::new(recent)),
-            backlog: Arc::default(),
+            ..Archive::default()
         };
         let (writer, backlog) =
             (Writer::new(directory.to_path_buf()), Arc::clone(&archive.backlog));
-        let thread = std::thread::Builder::new()
-            .name("journal".into())
-            .spawn(move || writer.run(&waiting, &backlog))?;
-        let (jobs, thread) = (Some(jobs), Some(thread));
-        Ok(Journal { jobs, thread, archive, next, last_input, dropped: 0 })
+        let (running, ended) = sync_channel(0);
+        std::thread::Builder::new().name("journal".into()).spawn(move || {
+            writer.run(&waiting, &backlog);
+            drop(running);
+        })?;
+        Ok(Journal { jobs: Some(jobs), ended, archive, next, last_input, dropped: 0 })
     }
 
     /// What reads.
@@ -115,6 +129,11 @@ impl Journal {
         self.archive.remember(event.clone());
         self.push(Job::Event(Box::new(event.clone())));
         event
+    }
+
+    /// Notes the kernel's boot ID for the next daemon.
+    pub fn note_boot(&mut self, boot: String) {
+        self.push(Job::Boot(boot));
     }
 
     /// Keeps the document that transition `number` was planned from, at `now_s`.
@@ -142,10 +161,9 @@ impl Journal {
 impl Drop for Journal {
     fn drop(&mut self) {
         self.jobs = None;
-        if let Some(thread) = self.thread.take() {
-            // It panics only where it would have failed to write.
-            let _ = thread.join();
-        }
+        self.archive.backlog.wait();
+        // Either result means that there is nothing more to wait for.
+        let _ = self.ended.recv_timeout(LAST_SYNC);
     }
 }
 
@@ -194,10 +212,7 @@ impl Archive {
     /// The events that fit, oldest first: the newest of them, if there are too many. Answered
     /// from memory if that has them all; else reads files, so not for an async task.
     pub fn events(&self, query: &EventQuery) -> Vec<Event> {
-        let limit = match query.limit {
-            0 => MAX_ANSWER,
-            n => MAX_ANSWER.min(usize::try_from(n).unwrap_or(MAX_ANSWER)),
-        };
+        let limit = limit_of(query);
         let recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
         let complete = recent.len() < RECENT
             || recent.front().is_some_and(|first| query.since_ms > first.time_ms);
@@ -225,6 +240,22 @@ impl Archive {
     }
 }
 
+fn limit_of(query: &EventQuery) -> usize {
+    match query.limit {
+        0 => MAX_ANSWER,
+        n => MAX_ANSWER.min(usize::try_from(n).unwrap_or(MAX_ANSWER)),
+    }
+}
+
+/// Whether this node may be fenced, or lose power, soon after an event that only it has recorded.
+fn must_survive(event: &Event) -> bool {
+    event.failed
+        || matches!(
+            event.kind.as_str(),
+            "daemon" | "suspicion" | "membership" | "quorum" | "fencing"
+        )
+}
+
 /// Stands for events that a watcher does not get.
 pub fn gap() -> Event {
     let text = "events before this are no longer kept".into();
@@ -244,16 +275,26 @@ struct Writer {
     log: Option<events::Log>,
     /// The last write failed; said once, until one succeeds.
     failing: bool,
+    /// An event that must survive is not on the disk yet.
+    needs_sync: bool,
+    /// The file is not synchronized again before this time.
+    next_sync: Instant,
 }
 
 impl Writer {
     fn new(directory: PathBuf) -> Writer {
-        Writer { directory, log: None, failing: false }
+        Writer {
+            directory,
+            log: None,
+            failing: false,
+            needs_sync: false,
+            next_sync: Instant::now(),
+        }
     }
 
     fn run(mut self, jobs: &Receiver<Job>, backlog: &Backlog) {
         let mut trimmed_at = Instant::now();
-        while let Ok(first) = jobs.recv() {
+        while let Some(first) = self.next_job(jobs) {
             // Lines that have come together are written together.
             let more = jobs.try_iter().take(QUEUE);
             let all: Vec<_> =
@@ -264,13 +305,9 @@ impl Writer {
                 .chain([self.log(events::Log::write)])
                 .collect::<std::io::Result<()>>();
             backlog.note_done(count);
-            match written {
-                Ok(()) => self.failing = false,
-                Err(error) if !self.failing => {
-                    self.failing = true;
-                    tracing::warn!("the history in {}: {error}", self.directory.display());
-                }
-                Err(_) => {}
+            self.note(written);
+            if self.needs_sync && Instant::now() >= self.next_sync {
+                self.sync();
             }
             // This thread runs whenever the cluster has been busy, and nothing urgent waits for it.
             if trimmed_at.elapsed() >= TRIM_INTERVAL {
@@ -281,9 +318,48 @@ impl Writer {
         }
     }
 
+    /// Waits for a job, and synchronizes the file when that falls due. None when the journal is closed.
+    fn next_job(&mut self, jobs: &Receiver<Job>) -> Option<Job> {
+        if self.needs_sync {
+            match jobs.recv_timeout(self.next_sync.saturating_duration_since(Instant::now())) {
+                Ok(job) => return Some(job),
+                Err(RecvTimeoutError::Timeout | RecvTimeoutError::Disconnected) => self.sync(),
+            }
+        }
+        jobs.recv().ok()
+    }
+
+    fn sync(&mut self) {
+        if let Err(error) = self.log(events::Log::sync) {
+            self.note(Err(error));
+        }
+        (self.needs_sync, self.next_sync) = (false, Instant::now() + SYNC_INTERVAL);
+    }
+
+    fn note(&mut self, written: std::io::Result<()>) {
+        match written {
+            Ok(()) => self.failing = false,
+            Err(error) if !self.failing => {
+                self.failing = true;
+                tracing::warn!("the history in {}: {error}", self.directory.display());
+            }
+            Err(_) => {}
+        }
+    }
+
     fn take(&mut self, job: Job) -> std::io::Result<()> {
         match job {
-            Job::Event(event) => self.log(|log| log.append(&event)),
+            Job::Event(event) => {
+                self.needs_sync |= must_survive(&event);
+                self.log(|log| log.append(&event))
+            }
+            Job::Boot(boot) => {
+                let mut file = std::fs::File::create(self.directory.join(BOOT_FILE))?;
+                file.write_all(boot.as_bytes())?;
+                // The events before it should not wait for this disk.
+                self.log(events::Log::write)?;
+                file.sync_data()
+            }
             Job::Input { series, number, now_s, cib } => {
                 inputs::write(&self.directory, series, number, now_s, cib)
             }

@@ -149,3 +149,20 @@ fn a_reader_that_was_away_gets_what_it_missed_or_is_told() {
     let lost = archive.since(newest + 100);
     assert_eq!((lost[0].kind.as_str(), lost[1].seq), ("lagged", 21), "its numbers were others");
 }
+
+#[test]
+fn fetched_events_are_kept_apart_once_each_and_bounded() {
+    let directory = tempfile::tempdir().unwrap();
+    let archive = Journal::start(directory.path()).unwrap().archive();
+    let of_peer = |n: u64| Event { seq: n, id: n, ..event(n, "operation", "") };
+    archive.store_fetched("n2", (2..=3).map(of_peer).collect()).unwrap();
+    archive.store_fetched("n2", (1..=4).map(of_peer).collect()).unwrap();
+    let fetched = archive.fetched(&EventQuery::default());
+    assert_eq!((times(&fetched), fetched[0].recorder.as_str()), (vec![2, 3, 4], "n2"));
+    assert_eq!(archive.request_for("n1", "n2", false).fetched, [4, 3, 2]);
+    assert_eq!(archive.events(&EventQuery::default()), []);
+
+    let large = |n| Event { detail: "d".repeat(128 << 10), ..of_peer(n) };
+    archive.store_fetched("n3", (1..=80).map(large).collect()).unwrap();
+    assert_eq!(std::fs::read_dir(directory.path().join("fetched")).unwrap().count(), 2);
+}

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crm_api::history_query::Part;
 use crm_api::proto::cluster_server::Cluster;
 use crm_api::proto::{self, Event};
 use crm_core::cib::{Element, Version};
@@ -16,6 +17,7 @@ use super::requests::{
 };
 use super::{run_blocking, sanitize};
 use crate::gate::Origin;
+use crate::journal::Archive;
 
 pub(super) struct Service {
     controller: ControllerHandle,
@@ -52,6 +54,14 @@ fn limit(timeout_ms: u64) -> Duration {
 /// To a command on a remote host, the local node is that host.
 fn seen_from(origin: &Origin, state: proto::StateReply) -> proto::StateReply {
     proto::StateReply { local_node: origin.remote_node().unwrap_or(state.local_node), ..state }
+}
+
+/// Whether a query asks only for what `Events` and `Input` show of this node.
+fn is_for_readers(query: &proto::FileQuery) -> bool {
+    match serde_json::from_str(&query.history) {
+        Ok(Part::Missed(_) | Part::Events { .. } | Part::Inputs(_) | Part::Input { .. }) => true,
+        Ok(Part::Logs { .. }) | Err(_) => false,
+    }
 }
 
 fn wire_version(v: Version) -> proto::Version {
@@ -275,7 +285,11 @@ impl Cluster for Service {
         &self,
         request: Request<proto::FileQuery>,
     ) -> Result<Response<proto::FileReply>, Status> {
-        self.access.local_administrator(Origin::of(&request)).await?;
+        let origin = Origin::of(&request);
+        match is_for_readers(request.get_ref()) {
+            true => self.access.reader(origin).await?,
+            false => drop(self.access.local_administrator(origin).await?),
+        }
         match self.controller.ask(Wanted::ReadFile(request.into_inner()), REQUEST_TIMEOUT).await? {
             Reply::Files(copies) => Ok(Response::new(proto::FileReply { copies })),
             other => Err(unexpected(&other)),
@@ -338,7 +352,14 @@ impl Cluster for Service {
     ) -> Result<Response<Self::EventsStream>, Status> {
         self.access.reader(Origin::of(&request)).await?;
         let query = request.into_inner();
-        let events = self.history.read(move |archive| archive.events(&query)).await?;
+        let read = move |archive: &Archive| {
+            let mut events = archive.events(&query);
+            if query.merged {
+                events.extend(archive.fetched(&query));
+            }
+            events
+        };
+        let events = self.history.read(read).await?;
         let answers: Vec<Result<Event, Status>> = events.into_iter().map(Ok).collect();
         Ok(Response::new(tokio_stream::iter(answers)))
     }

@@ -10,12 +10,13 @@
 mod life;
 mod link;
 mod release;
+mod stalls;
 
 use std::fs;
 use std::os::fd::AsFd as _;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
 use std::time::{Duration, Instant};
 
@@ -25,15 +26,20 @@ use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::signal::{SigSet, Signal, kill};
 use nix::sys::signalfd::{SfdFlags, SignalFd};
-use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
+use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid, waitpid};
 use nix::unistd::{Pid, getpid, getppid};
 
 use life::Life;
 use link::{Said, hear, report};
 pub(crate) use link::{Supervisor, Words, reported};
 pub(crate) use release::release;
+pub(crate) use stalls::told;
+use stalls::{Notebook, Silences};
 
+use crate::account::Ending;
+use crate::clock::wall_ms;
 use crate::notify::Heartbeat;
+use crate::running::Running;
 
 /// The argument that makes the executable the daemon itself.
 pub(crate) const GUARDED: &str = "guarded";
@@ -54,12 +60,51 @@ const PASSED_ON: [Signal; 6] = [
 struct Child {
     pid: Pid,
     socket: UnixStream,
+    /// None before its first heartbeat.
+    silences: Option<Silences>,
+    /// It was killed because it hung.
+    is_hung: bool,
 }
 
-/// Watches over the daemon until it has ended.
-pub(crate) fn run(run_directory: &Path, node: &str) -> ExitCode {
+impl Child {
+    fn heard(&mut self, now: Duration) {
+        if let Some(stall) = self.silences.get_or_insert_with(|| Silences::new(now)).heard(now) {
+            stalls::tell(&self.socket, stall);
+        }
+    }
+
+    /// Notes on the disk that the daemon is silent, or no longer is.
+    fn observe(&mut self, now: Duration, notebook: &Notebook) {
+        let changes = WaitPidFlag::WSTOPPED | WaitPidFlag::WCONTINUED | WaitPidFlag::WNOHANG;
+        match (waitid(Id::Pid(self.pid), changes), &mut self.silences) {
+            (Ok(WaitStatus::Stopped(..)), Some(silences)) => silences.stopped(now),
+            (Ok(WaitStatus::Continued(_)), Some(_)) => self.heard(now),
+            _ => {}
+        }
+        if let Some(change) = self.silences.as_mut().and_then(|it| it.look(now, wall_ms())) {
+            notebook.change(change);
+        }
+    }
+
+    /// Tells the next daemon how this one has ended. One that never ran its main loop has recorded nothing.
+    fn note_end(&self, now: Duration, end: End, running: &Running) {
+        let (End::Exited(status) | End::Died(status)) = end;
+        if let Some(silences) = &self.silences {
+            let pause = silences.pause(now, wall_ms()).filter(|_| self.is_hung);
+            Ending { status, was_hung: self.is_hung, stall: silences.stall(), pause }.save(running);
+        }
+    }
+}
+
+/// Watches over the daemon until it has ended. What the next one should record is left in `history` and `running`.
+pub(crate) fn run(
+    run_directory: &Path,
+    node: &str,
+    history: PathBuf,
+    running: &Running,
+) -> ExitCode {
     manager::detach_from_environment();
-    match guard(run_directory, node) {
+    match guard(run_directory, node, history, running) {
         Ok(status) => ExitCode::from(status),
         Err(error) => {
             crate::logging::say(&format!("crmd: the daemon cannot be supervised: {error}"));
@@ -68,7 +113,12 @@ pub(crate) fn run(run_directory: &Path, node: &str) -> ExitCode {
     }
 }
 
-fn guard(run_directory: &Path, node: &str) -> std::io::Result<u8> {
+fn guard(
+    run_directory: &Path,
+    node: &str,
+    history: PathBuf,
+    running: &Running,
+) -> std::io::Result<u8> {
     // Before there is any other thread, which would take them.
     let mut signals: SigSet = PASSED_ON.into_iter().collect();
     signals.add(Signal::SIGCHLD);
@@ -97,6 +147,7 @@ fn guard(run_directory: &Path, node: &str) -> std::io::Result<u8> {
         watch.inherit(left);
     }
     let mut life = Life::new(settings, crm_sbd::Trials::here(), &node, run_directory);
+    let notebook = Notebook::start(history);
     let mut child: Option<Child> = None;
     let mut heart = Heartbeat::asked_for();
     // Set when the daemon has said that it ends as it should.
@@ -113,6 +164,7 @@ fn guard(run_directory: &Path, node: &str) -> std::io::Result<u8> {
                 Act::Kill => {
                     crate::logging::say("crmd: the daemon hangs and is killed");
                     pass_on(&child, Signal::SIGKILL);
+                    child.iter_mut().for_each(|child| child.is_hung = true);
                 }
                 Act::Release => release_after(None),
                 Act::Exit { .. } => {}
@@ -129,18 +181,26 @@ fn guard(run_directory: &Path, node: &str) -> std::io::Result<u8> {
         }
         let now = clock.elapsed();
         heart.beat(now);
-        let wait = watch.wake_at().saturating_sub(now).min(heart.left(now));
+        // A daemon that has announced its exit sends no more heartbeats.
+        let silences =
+            child.as_ref().and_then(|c| c.silences.as_ref()).filter(|_| leaves.is_none());
+        let wake_at = silences.map_or(Duration::MAX, Silences::wake_at).min(watch.wake_at());
+        let wait = wake_at.saturating_sub(now).min(heart.left(now));
         wait_for(&signals, &child, life.interval().map_or(wait, |at_most| wait.min(at_most)));
         while let Some(said) = child.as_ref().and_then(|c| hear(&c.socket)) {
             match said {
                 Said::Alive(health) => {
                     watch.heard(clock.elapsed(), health.quorate);
                     life.heard(clock.elapsed(), health);
+                    child.iter_mut().for_each(|child| child.heard(clock.elapsed()));
                 }
                 Said::Pulse(pulse) => watch.felt(clock.elapsed(), pulse),
                 Said::Leaves(back_within) => leaves = Some(back_within),
                 Said::Instructed(instruction) => watch.instructed(clock.elapsed(), instruction),
             }
+        }
+        if let Some(child) = child.as_mut().filter(|_| leaves.is_none()) {
+            child.observe(clock.elapsed(), &notebook);
         }
         while let Ok(Some(signal)) = signals.read_signal() {
             let signal = i32::try_from(signal.ssi_signo).ok().and_then(|s| s.try_into().ok());
@@ -166,7 +226,9 @@ fn guard(run_directory: &Path, node: &str) -> std::io::Result<u8> {
                     Said::Alive(_) | Said::Pulse(_) => {}
                 }
             }
-            child = None;
+            if let Some(child) = child.take() {
+                child.note_end(clock.elapsed(), end, running);
+            }
             let now = clock.elapsed();
             if let Some(Act::Exit { status, release_after: after }) = watch.ended(now, end) {
                 after.into_iter().for_each(|after| {
@@ -209,7 +271,7 @@ fn start(score: &str) -> std::io::Result<Child> {
         .stdin(Stdio::from(std::os::fd::OwnedFd::from(other)))
         .spawn()?;
     let pid = Pid::from_raw(i32::try_from(child.id()).unwrap_or_default());
-    Ok(Child { pid, socket: own })
+    Ok(Child { pid, socket: own, silences: None, is_hung: false })
 }
 
 fn pass_on(child: &Option<Child>, signal: Signal) {

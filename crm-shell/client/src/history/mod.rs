@@ -1,27 +1,28 @@
 //! The past: events and transition inputs, from the daemon or from reports.
 
-mod merged;
+pub mod collect;
+mod members;
+mod merge;
 mod period;
+mod read;
 pub mod report;
 mod transitions;
+pub mod units;
 
 use std::collections::BTreeSet;
-use std::io::BufRead as _;
 use std::path::{Path, PathBuf};
 
-use crm_api::proto::{Event, EventQuery};
+use crm_api::proto::Event;
 use crm_core::cib::{Element, parse};
 use regex::Regex;
 
-pub use merged::{Entry, Merged, Missing};
+pub use merge::{Entry, Merged, Missing, Recorded, merge};
 pub use period::instant;
+use read::Read;
 pub use transitions::Transition;
 
-use crate::access::Access;
-use crate::error::{Error, Result};
-
-/// Lines of events that one file of a report may have.
-const MAX_EVENTS: usize = 200_000;
+use crate::access::{Access, AccessError};
+use crate::error::{Error, Reason, Result};
 
 /// The daemon returns at most this many events, the newest ones.
 pub const MAX_ANSWER: usize = 100_000;
@@ -50,16 +51,6 @@ pub struct Kept {
     pub bytes: u64,
     /// Where it is; none: the daemon has it.
     file: Option<PathBuf>,
-}
-
-/// What was read.
-#[derive(Clone, Debug, Default)]
-struct Read {
-    events: Vec<Event>,
-    inputs: Vec<Kept>,
-    nodes: BTreeSet<String>,
-    /// The period that was asked for, if the daemon has more events than one answer holds.
-    period: Option<(Option<u64>, Option<u64>)>,
 }
 
 /// The past, and which part of it is looked at.
@@ -138,8 +129,8 @@ impl History {
         let read = match self.read.take().filter(|read| read.period.is_none_or(|p| p == period)) {
             Some(read) => read,
             None => match &self.source {
-                Source::Live => live(access, period)?,
-                Source::Reports(directory) => reports(directory),
+                Source::Live => read::live(access, period)?,
+                Source::Reports(directory) => read::reports(directory),
             },
         };
         Ok(self.read.insert(read))
@@ -147,22 +138,20 @@ impl History {
 
     /// Whether the daemon may have older events in the period than those that were read.
     pub fn is_truncated(&self) -> bool {
-        self.read
-            .as_ref()
-            .is_some_and(|read| read.period.is_some() && read.events.len() >= MAX_ANSWER)
+        self.read.as_ref().is_some_and(|read| read.merged.is_truncated)
     }
 
     fn in_period(&self, time_ms: u64) -> bool {
         self.from_ms.is_none_or(|f| time_ms >= f) && self.to_ms.is_none_or(|t| time_ms <= t)
     }
 
-    /// The events that are looked at, oldest first.
+    /// The events of all nodes that are looked at, oldest first.
     ///
     /// # Errors
     /// The daemon cannot be asked.
     pub fn events(&mut self, access: &mut dyn Access) -> Result<Vec<Event>> {
-        let all = self.read(access)?.events.clone();
-        Ok(all.into_iter().filter_map(|event| self.seen(event)).collect())
+        let all = self.read(access)?.merged.entries.iter().map(|entry| entry.event.clone());
+        Ok(Vec::from_iter(all).into_iter().filter_map(|event| self.seen(event)).collect())
     }
 
     /// The events of all nodes, with secrets masked. The period and the filters do not apply, because a cause may lie
@@ -171,25 +160,52 @@ impl History {
     /// # Errors
     /// The daemon cannot be asked.
     pub fn merged(&mut self, access: &mut dyn Access) -> Result<Merged> {
-        let node = access.state(None).map(|state| state.local_node).unwrap_or_default();
-        let events = self.read(access)?.events.clone();
-        let entry = |event| Entry { event, uncertainty_ms: Some(0), recorded_by: vec![node.clone()] };
-        let entries = events.into_iter().map(entry).collect();
-        Ok(Merged { entries, recorders: vec![node.clone()], node, ..Merged::default() })
+        let mut merged = self.read(access)?.merged.clone();
+        if let Some(secrets) = &self.secrets {
+            merged
+                .entries
+                .iter_mut()
+                .for_each(|entry| report::conceal_event(secrets, &mut entry.event));
+        }
+        Ok(merged)
     }
 
     /// The transition input `name` that `node` keeps: the fields `input` and `node` of a transition's first event.
     ///
     /// # Errors
     /// The node cannot be reached, or no longer has it.
-    pub fn input(&mut self, access: &mut dyn Access, _node: &str, name: &str) -> Result<Element> {
-        self.document(access, Some(name))
+    pub fn input(&mut self, access: &mut dyn Access, node: &str, name: &str) -> Result<Element> {
+        if self.source != Source::Live {
+            let kept =
+                self.read(access)?.inputs.iter().find(|it| it.node == node && it.name == name);
+            let missing = || {
+                Error::invalid(format!(
+                    "the report does not have the input {name}, which {node} keeps"
+                ))
+            };
+            return read_document(kept.and_then(|it| it.file.as_deref()).ok_or_else(missing)?);
+        }
+        let local = match &self.read {
+            Some(read) => read.merged.node.clone(),
+            None => access.inputs()?.node,
+        };
+        if node == local {
+            return Ok(access.input(name)?);
+        }
+        members::input(access, node, name).map_err(|error| match error {
+            AccessError::Refused(why) | AccessError::Invalid(why) | AccessError::NotFound(why) => {
+                Reason::new(format!("the input {name} cannot be fetched from {node}: {why}"))
+                    .help(format!("only {node} keeps it: ask there, or read a report of that node ('history source')"))
+                    .into()
+            }
+            other => other.into(),
+        })
     }
 
     /// An event as it may be shown, without secrets; nothing if it is not looked at.
     pub fn seen(&self, mut event: Event) -> Option<Event> {
         if let Some(secrets) = &self.secrets {
-            event.text = report::conceal(secrets, &event.text).into_owned();
+            report::conceal_event(secrets, &mut event);
         }
         let of_nodes =
             self.nodes.is_empty() || event.node.is_empty() || self.nodes.contains(&event.node);
@@ -221,8 +237,9 @@ impl History {
     /// # Errors
     /// The daemon cannot be asked.
     pub fn transitions(&mut self, access: &mut dyn Access) -> Result<Vec<Transition>> {
-        let read = self.read(access)?.clone();
-        let all = transitions::gather(&read.events, &read.inputs);
+        let read = self.read(access)?;
+        let all =
+            transitions::gather(read.merged.entries.iter().map(|entry| &entry.event), &read.inputs);
         Ok(all.into_iter().filter(|t| self.in_period(t.begun_ms)).collect())
     }
 
@@ -259,7 +276,7 @@ impl History {
     /// The document a transition was planned from; also `live`, and the path of a file.
     ///
     /// # Errors
-    /// It is not kept here, or cannot be read.
+    /// The node that keeps it cannot be reached, or no longer has it.
     pub fn document(&mut self, access: &mut dyn Access, name: Option<&str>) -> Result<Element> {
         match name {
             Some("live") => return Ok(access.cib()?),
@@ -269,20 +286,7 @@ impl History {
             _ => {}
         }
         let transition = self.transition(access, name)?;
-        let kept = self.read(access)?.inputs.iter().rev();
-        let kept = kept.filter(|k| k.name == transition.input).max_by_key(|k| {
-            // Nodes count on from each other, but one that was away may have used a number again.
-            (k.node == transition.node, k.time_ms)
-        });
-        match kept.cloned() {
-            Some(Kept { file: Some(file), .. }) => read_document(&file),
-            Some(Kept { name, .. }) => Ok(access.input(&name)?),
-            None => Err(Error::invalid(format!(
-                "the input of transition {} is kept on {}; ask there, or read a report of that \
-                 node ('history source')",
-                transition.number, transition.node
-            ))),
-        }
+        self.input(access, &transition.node, &transition.input)
     }
 }
 
@@ -292,73 +296,19 @@ fn read_document(path: &Path) -> Result<Element> {
     parse(&text).map_err(|e| Error::invalid(format!("{}: {e}", path.display())))
 }
 
-fn live(access: &mut dyn Access, period: (Option<u64>, Option<u64>)) -> Result<Read> {
-    let mut events = access.events(&EventQuery::default())?;
-    let period = (events.len() >= MAX_ANSWER).then_some(period);
-    if let Some((from, to)) = period.filter(|period| *period != (None, None)) {
-        let (since_ms, until_ms) = (from.unwrap_or(0), to.unwrap_or(0));
-        events = access.events(&EventQuery { since_ms, until_ms, ..EventQuery::default() })?;
-    }
-    let list = access.inputs()?;
-    let mut nodes: BTreeSet<String> =
-        events.iter().filter(|e| !e.node.is_empty()).map(|e| e.node.clone()).collect();
-    nodes.insert(list.node.clone());
-    let inputs = list.inputs.into_iter().map(|i| Kept {
-        name: i.name,
-        number: i.number,
-        time_ms: i.time_ms,
-        node: list.node.clone(),
-        bytes: i.bytes,
-        file: None,
-    });
-    Ok(Read { inputs: inputs.collect(), events, nodes, period })
-}
-
-/// Everything in all reports of a directory. What two nodes have both recorded is there once.
-fn reports(directory: &Path) -> Read {
-    let mut read = Read::default();
-    for (node, place) in report::node_directories(directory) {
-        read.events.extend(read_events(&place.join(report::EVENTS)));
-        read.inputs.extend(report::kept_inputs(&place.join(report::INPUTS), &node));
-        read.nodes.insert(node);
-    }
-    read.events.sort_by_key(|e| e.time_ms);
-    read.events = merged(std::mem::take(&mut read.events));
-    read.inputs.sort_by_key(|i| (i.number, i.time_ms));
-    read
-}
-
-/// Members record an event at the same place of their sequence, so within moments of each other.
-fn merged(events: Vec<Event>) -> Vec<Event> {
-    const MOMENT_MS: u64 = 2000;
-    let mut out: Vec<Event> = Vec::new();
-    for event in events {
-        let recent = out.iter().rev().take_while(|e| e.time_ms + MOMENT_MS >= event.time_ms);
-        let same = |e: &Event| {
-            (&e.kind, &e.node, &e.resource, &e.text)
-                == (&event.kind, &event.node, &event.resource, &event.text)
-        };
-        if !recent.into_iter().any(same) {
-            out.push(event);
-        }
-    }
-    out
-}
-
-fn read_events(path: &Path) -> Vec<Event> {
-    let Ok(file) = std::fs::File::open(path) else { return Vec::new() };
-    let lines =
-        std::io::BufReader::new(file).lines().map_while(std::io::Result::ok).take(MAX_EVENTS);
-    lines.filter_map(|l| serde_json::from_str(&l).ok()).collect()
-}
-
 /// An event as a line for people.
 pub fn line(event: &Event) -> String {
     let mark = if event.failed { '!' } else { ' ' };
     let time = period::local(event.time_ms);
     // Older releases recorded line breaks as they came.
     let text = crm_core::redact::one_line(&event.text, usize::MAX);
-    format!("{time} {mark} {:<11} {text}", event.kind)
+    match event.recorder.as_str() {
+        "" => format!("{time} {mark} {:<11} {text}", event.kind),
+        recorder => {
+            let recorder = crm_core::redact::one_line(recorder, usize::MAX);
+            format!("{time} {mark} {:<11} {text} (recorded by {recorder})", event.kind)
+        }
+    }
 }
 
 /// The time of the epoch as people here read it.

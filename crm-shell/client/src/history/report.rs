@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command as Process, Stdio};
 use std::time::UNIX_EPOCH;
 
+use crm_api::proto::Event;
 use crm_core::cib::Element;
 use crm_core::redact::without_url_passwords;
 use crm_language::{MASK, matches_glob};
@@ -17,6 +18,12 @@ use crate::error::{Error, Result};
 
 /// The events of a node, as the daemon keeps them.
 pub const EVENTS: &str = "events.jsonl";
+/// The events of other nodes that it had fetched, if those nodes could not be reached.
+pub const FETCHED: &str = "fetched.jsonl";
+/// The nodes that it could not reach for the report, with the reasons, as a JSON object.
+pub const UNREACHED: &str = "unreached.json";
+/// The CIB, which only the directory of the node that has made the report has.
+pub const CIB: &str = "cib.xml";
 /// The directory of its transition inputs.
 pub const INPUTS: &str = "inputs";
 /// The end of a log that is taken along.
@@ -28,6 +35,18 @@ pub fn conceal<'a>(secrets: &Regex, text: &'a str) -> Cow<'a, str> {
     match without_url_passwords(text) {
         Cow::Borrowed(text) => secrets.replace_all(text, mask),
         Cow::Owned(text) => secrets.replace_all(&text, mask).into_owned().into(),
+    }
+}
+
+/// Masks the secrets in every field of an event that has free text.
+pub fn conceal_event(secrets: &Regex, event: &mut Event) {
+    for text in [&mut event.text, &mut event.detail, &mut event.reason] {
+        // A secret follows `=`, or precedes the `@` of a URL. Most events have neither.
+        if (text.contains('=') || text.contains('@'))
+            && let Cow::Owned(masked) = conceal(secrets, text)
+        {
+            *text = masked;
+        }
     }
 }
 

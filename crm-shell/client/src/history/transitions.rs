@@ -54,9 +54,12 @@ impl Transition {
 }
 
 /// All transitions, oldest first.
-pub(super) fn gather(events: &[Event], inputs: &[Kept]) -> Vec<Transition> {
+pub(super) fn gather<'a>(
+    events: impl IntoIterator<Item = &'a Event>,
+    inputs: &[Kept],
+) -> Vec<Transition> {
     let mut all: Vec<Transition> = Vec::new();
-    for event in events.iter().filter(|e| e.kind == "transition" && e.transition > 0) {
+    for event in events.into_iter().filter(|e| e.kind == "transition" && e.transition > 0) {
         if !event.input.is_empty() {
             let Event { action_count, fenced, .. } = event.clone().completed();
             all.push(Transition {

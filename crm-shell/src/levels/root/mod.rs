@@ -228,8 +228,8 @@ pub const COMMANDS: &[Command] = &[
     ),
     Command::new(
         "report",
-        "report [-f <from>] [-t <to>] [-d] [<name>]",
-        "collect this node's diagnostic data, for support and for 'history source'",
+        "report [-f <from>] [-t <to>] [-S|-n <nodes>] [-d] [<name>]",
+        "collect diagnostic data from all members, for support and for 'history source'",
         (0, None),
         &[Argument::File],
         Action::Run(report::report),
@@ -237,7 +237,7 @@ pub const COMMANDS: &[Command] = &[
     .help(
         "Makes NAME.tar.gz (another ending, such as .tar.xz, packs otherwise; -d makes a directory): configuration\n\
          and status, events, transition inputs, cluster.conf, the log, versions and agents. Passwords are masked, the\n\
-         key is never in it. Of this node only: run it on each, and put the directories side by side.\n\
+         key is never in it. Members that cannot be reached are named. -S selects this node only, -n also the named ones.\n\
          Times as in 'history limit': '2026-11-20 14:30', '14:30', 2h, 3d.",
     ),
 ];

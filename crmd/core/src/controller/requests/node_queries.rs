@@ -26,6 +26,10 @@ use crate::files;
 const TIMEOUT: Duration = Duration::from_secs(15);
 /// Queries of local clients that may be in progress. Each reply may carry a whole file.
 const MAX_OPEN: usize = 4;
+/// Queries for histories, which are counted separately. One of them may be the daemon's own.
+const MAX_OPEN_HISTORIES: usize = 8;
+/// The most bytes of a query for a history.
+const MAX_HISTORY_QUERY: usize = 64 << 10;
 
 /// How long members may take to test their fence devices.
 const FENCE_TEST_TIMEOUT: Duration = Duration::from_secs(25);
@@ -51,23 +55,33 @@ fn invalid(why: String) -> Box<Reply> {
 }
 
 pub fn read_file(query: proto::FileQuery) -> Result<Query, Box<Reply>> {
-    let topic = Topic::of(&query.path, query.fence_devices, &query.units, &query.agents);
+    let topic =
+        Topic::of(&query.path, query.fence_devices, &query.units, &query.agents, &query.history);
     match &topic {
         Topic::File(path) if !path.is_empty() => files::may_be_shown(path).map_err(invalid)?,
         Topic::Units(names) | Topic::Agents(names) if names.len() > MAX_NAMES => {
             return Err(invalid(format!("a query may name at most {MAX_NAMES} units or agents")));
         }
-        Topic::File(_) | Topic::FenceDevices | Topic::Units(_) | Topic::Agents(_) => {}
+        Topic::History(part) if query.nodes.len() != 1 || part.len() > MAX_HISTORY_QUERY => {
+            return Err(invalid(format!(
+                "a query for a history must name one node, and have at most {MAX_HISTORY_QUERY} bytes"
+            )));
+        }
+        Topic::File(_)
+        | Topic::FenceDevices
+        | Topic::Units(_)
+        | Topic::Agents(_)
+        | Topic::History(_) => {}
     }
     // Both forms are sent, whichever the client has used.
-    let proto::FileQuery { path, fence_devices, units, agents, .. } = topic.query();
+    let proto::FileQuery { path, fence_devices, units, agents, history, .. } = topic.query();
     let what = inquiry::What::File(FileWanted {
         path,
         digest_only: query.digest_only,
         fence_devices,
         units,
         agents,
-        history: String::new(),
+        history,
     });
     Ok(Query { nodes: query.nodes, what, author: String::new() })
 }
@@ -109,6 +123,7 @@ pub fn reload(request: proto::ReloadRequest) -> Result<Query, Box<Reply>> {
 struct Open {
     client: RequestId,
     is_reload: bool,
+    is_history: bool,
     missing: BTreeSet<NodeId>,
     replies: BTreeMap<NodeId, Finding>,
     deadline: Duration,
@@ -151,7 +166,9 @@ impl NodeQueries {
         if !cx.is_in_sync() {
             return out.refuse(client, Refusal::NotNow, "this node has not joined the cluster yet");
         }
-        if self.len() >= MAX_OPEN {
+        let is_history = matches!(&what, inquiry::What::File(file) if !file.history.is_empty());
+        let alike = self.0.values().filter(|open| open.is_history == is_history).count();
+        if alike >= if is_history { MAX_OPEN_HISTORIES } else { MAX_OPEN } {
             return out.refuse(
                 client,
                 Refusal::NotNow,
@@ -169,7 +186,7 @@ impl NodeQueries {
         let deadline = cx.now.mono + timeout;
         self.0.insert(
             request,
-            Open { client, is_reload, missing, replies: BTreeMap::new(), deadline },
+            Open { client, is_reload, is_history, missing, replies: BTreeMap::new(), deadline },
         );
         out.send(Body::Inquiry(Inquiry { request, nodes, what: Some(what), author }));
         self.finish(cx, out);

@@ -1,15 +1,16 @@
 //! The journal of the systemd units that resources manage. No agent logs for them.
 
-use crm_client::history::report::output;
 use crm_language::Kind;
 use crm_language::configuration::Configuration;
 use crm_language::units::Unit;
+
+use super::report::output;
 
 /// The newest lines of a unit that are read.
 const MAX_LINES: &str = "--lines=5000";
 
 /// The name of each primitive that manages a unit, and the name of that unit.
-pub(super) fn managed(configuration: &Configuration) -> Vec<(String, String)> {
+pub fn managed(configuration: &Configuration) -> Vec<(String, String)> {
     let primitives = configuration.objects().into_iter().filter(|o| o.kind == Kind::Primitive);
     primitives
         .filter_map(|o| {
@@ -20,7 +21,7 @@ pub(super) fn managed(configuration: &Configuration) -> Vec<(String, String)> {
 
 /// What a unit, and systemd about it, have logged on this node between two times, in milliseconds of the epoch. 0 is
 /// no limit. None if there are no such lines.
-pub(super) fn journal(unit: &str, from_ms: u64, to_ms: u64) -> Option<String> {
+pub fn journal(unit: &str, from_ms: u64, to_ms: u64) -> Option<String> {
     // The journal knows a unit only by its primary name.
     let id = crm_language::units::settings(unit).map(|settings| settings.id);
     let mut options = vec![format!("--unit={}", id.as_deref().unwrap_or(unit))];

@@ -55,7 +55,7 @@ const SCENES: &[Scene] = &[
         play: files,
     },
     Scene {
-        name: "after_a_hang_and_a_reset_each_node_has_the_view_of_the_other",
+        name: "after_a_crash_and_a_reset_each_node_has_the_view_of_the_other",
         needs: &[],
         users: false,
         play: merged_histories,
@@ -355,21 +355,35 @@ fn past(s: &Stage) -> Result<(), Failed> {
 fn merged_histories(s: &Stage) -> Result<(), Failed> {
     s.up(&PAIR)?;
     s.configure("p1", "property stonith-enabled=false")?;
-    // The supervisor comes first.
-    let daemon = *s.processes("p2", "crmd").last().ok_or("p2 has no daemon")?;
-    s.sh("p2", &format!("kill -STOP {daemon}"))?;
-    let note = "grep -E '\"duration_ms\":[0-9]{4}' /var/lib/crm/history/stall.json";
-    s.until("the supervisor notes the stall", || s.sh("p2", note).is_ok())?;
+    let events = |host| s.sh(host, "crm history events").unwrap_or_default();
+    let stalls = |said: &str| said.matches("the daemon of p2 did not respond").count();
+    let signal = |name: &str| {
+        let daemon = *s.processes("p2", "crmd guarded").last().ok_or("p2 has no daemon")?;
+        s.sh("p2", &format!("kill -{name} {daemon}"))
+    };
+    let stall = || {
+        let note = "/var/lib/crm/history/stall.json";
+        s.until("no stall is noted", || s.sh("p2", &format!("test ! -e {note}")).is_ok())?;
+        signal("STOP")?;
+        let is_long = format!("grep -E '\"duration_ms\":[0-9]{{4}}' {note}");
+        s.until("the supervisor notes the stall", || s.sh("p2", &is_long).is_ok())
+    };
+    stall()?;
+    signal("KILL")?;
+    s.until("p1 knows of the crash", || events("p1").contains("SIGKILL (recorded by p2)"))?;
+    let earlier = stalls(&events("p1"));
+    expect(earlier > 0, events("p1"))?;
+
+    stall()?;
     s.lab.power_off("p2")?;
     s.lab.power_on("p2")?;
-    let events = |host| s.sh(host, "crm history events").unwrap_or_default();
     let (reset, loss) = ("lost power (recorded by p2)", "contact with p2 is lost (recorded by p1)");
     s.until("each has the other's events", || {
         events("p1").contains(reset) && events("p2").contains(loss)
     })?;
     let said = events("p1");
     let (before, _) = said.split_once(reset).unwrap_or_default();
-    expect(before.contains("the daemon of p2 did not respond"), said.clone())?;
+    expect(stalls(before) > earlier, said.clone())?;
 
     let said = s.sh(
         "p1",

@@ -74,8 +74,8 @@ pub(super) fn select(events: &[Event], local: &str, wanted: &Missed) -> Events {
         let known = (apart.start.saturating_sub(LONGEST_LEAD)..apart.start)
             .rfind(|at| wanted.known.contains(&events[*at].id));
         let start = known.map_or(apart.start.saturating_sub(LEAD), |at| at + 1);
-        for at in start..apart.end {
-            ranks[at] = ranks[at].or_else(|| rank(&events[at], local, wanted.is_brief));
+        for (given, event) in ranks.iter_mut().zip(events).take(apart.end).skip(start) {
+            *given = given.or_else(|| rank(event, local, wanted.is_brief));
         }
         ranks[start.saturating_sub(OVERLAP)..start].fill(Some(Rank::Essential));
         ranks[apart.start] = Some(Rank::Essential);

@@ -1,18 +1,20 @@
 //! Chains of reasons: from a reason that the scheduler noted back to something named.
 
+use crate::model::status::history::base;
 use crate::scheduler::Plan;
 use std::sync::Arc;
 
 use serde::Serialize;
 
 use crate::scheduler::model::{
-    ActionIx, Fact, HistoryIx, HistoryOp, Key, NodeIx, NotifyKind, OrderOrigin, Reason, Relation,
-    Remark, RscIx, Task,
+    ActionIx, Fact, HistoryIx, HistoryOp, Key, NodeFact, NodeIx, NotifyKind, OrderOrigin, Reason,
+    Relation, Remark, RscIx, Task,
 };
 
-use super::clause::{Clause, attribute};
-use super::facts::{self, named};
-use super::source::Origin;
+use super::clause::{Clause, attribute, of_node};
+use super::facts::{self, Step, named};
+use super::names::{name, place};
+use super::source::{Origin, cleanup, within};
 
 /// An action, and why it is done or what keeps it from being done.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
@@ -33,7 +35,12 @@ pub struct ActionReport {
 pub fn action(plan: &Plan, ix: ActionIx) -> ActionReport {
     let held = !plan.run.journal.is_in_graph(ix);
     let reason = if held { plan.run.journal.of_held(ix) } else { plan.run.journal.of_action(ix) };
-    let because = chain(plan, reason, held);
+    let because = match fenced(plan, ix) {
+        Some(node) if reason == Some(Reason::Node(node, NodeFact::Unclean)) => {
+            behind(plan, node, NodeFact::Unclean)
+        }
+        _ => chain(plan, reason, held),
+    };
     let node = plan[ix].node.map(|n| plan[n].name.clone());
     ActionReport { id: ix.0 + 1, action: describe(plan, ix), node, held, because }
 }
@@ -53,6 +60,30 @@ pub(super) fn concerns(plan: &Plan, ix: ActionIx) -> bool {
         || (action.marks.required() && !action.marks.runnable() && managed)
 }
 
+/// The node that an action fences.
+fn fenced(plan: &Plan, ix: ActionIx) -> Option<NodeIx> {
+    match &plan[ix].key {
+        Key::Fence(node, how) if &**how != "on" => Some(*node),
+        _ => None,
+    }
+}
+
+/// Why a fact about a node holds, without that fact itself.
+pub(super) fn behind(plan: &Plan, node: NodeIx, fact: NodeFact) -> Vec<Clause> {
+    continued(plan, facts::behind(plan, node, fact))
+}
+
+/// A first reason, and those that it follows from.
+fn continued(plan: &Plan, (first, next): Step) -> Vec<Clause> {
+    let mut clauses = Vec::from_iter(first);
+    let mut rest = chain(plan, next, false);
+    if rest.first().is_some_and(|first| !is_news(clauses.last(), first)) {
+        rest.remove(0);
+    }
+    clauses.append(&mut rest);
+    clauses
+}
+
 /// How many reasons a chain may have.
 const LONGEST: usize = 100;
 
@@ -65,11 +96,20 @@ pub(super) fn chain(plan: &Plan, start: Option<Reason>, held: bool) -> Vec<Claus
         if seen.contains(&reason) || seen.len() == LONGEST {
             break;
         }
+        let (clause, further) = match (seen.last(), reason) {
+            // That a node is fenced has just been said.
+            (Some(&Reason::Action(ix, _)), Reason::Node(node, fact @ NodeFact::Unclean))
+                if fenced(plan, ix) == Some(node) =>
+            {
+                facts::behind(plan, node, fact)
+            }
+            _ => step(plan, reason, held),
+        };
         seen.push(reason);
-        let (clause, further) = step(plan, reason, held);
         let silent = further.is_some() && is_silent(plan, reason);
         if let Some(clause) = clause.filter(|_| !silent)
             && is_news(clauses.last(), &clause)
+            && !clauses.contains(&clause)
         {
             clauses.push(clause);
         }
@@ -112,7 +152,7 @@ fn is_silent(plan: &Plan, reason: Reason) -> bool {
 }
 
 /// A reason in words, and what it follows from.
-fn step(plan: &Plan, reason: Reason, held: bool) -> (Option<Clause>, Option<Reason>) {
+fn step(plan: &Plan, reason: Reason, held: bool) -> Step {
     let journal = &plan.run.journal;
     let end = |clause: Clause| (Some(clause), None);
     match reason {
@@ -136,15 +176,13 @@ fn step(plan: &Plan, reason: Reason, held: bool) -> (Option<Clause>, Option<Reas
         Reason::History(history, remark) => end(whole_history(plan, history, remark)),
         Reason::Recurs(rsc, at) => end(recurs(plan, rsc, at as usize)),
         Reason::Unknown(rsc, node) => {
-            let name = &plan[node].name;
-            let text = format!("{} has not been probed on {name} yet", plan[rsc].id);
-            end(Clause::new(text, Origin::Node { node: name.clone() }))
+            let text =
+                format!("{} has not been probed on {} yet", name(plan, rsc), place(plan, node));
+            end(Clause::new(text, of_node(&plan[node].name)))
         }
         Reason::Attribute(node, name) => end(attribute(plan, node, name)),
         Reason::Membership(node, text) => {
-            let name = &plan[node].name;
-            let text = format!("{name}: {text}");
-            end(Clause::new(text, Origin::Node { node: name.clone() }))
+            end(Clause::new(text, of_node(&plan[node].name)).after(&place(plan, node)))
         }
         Reason::Setting(name, text) => {
             end(Clause::new(format!("{text} ({name})"), Origin::Option { name }))
@@ -152,15 +190,14 @@ fn step(plan: &Plan, reason: Reason, held: bool) -> (Option<Clause>, Option<Reas
         Reason::Ticket(ticket) => {
             let text = format!("ticket '{}' is not granted", plan[ticket].id);
             let dependency = plan.ticket_dependencies.iter().find(|d| d.ticket == ticket);
-            end(match dependency {
-                Some(d) => Clause::new(text, Origin::Cib { id: d.id.clone() }),
-                None => Clause::new(text, Origin::Rule { rule: "P-59" }),
-            })
+            let origin = dependency
+                .map_or(Origin::Rule { rule: "P-59" }, |d| Origin::Cib { id: d.id.clone() });
+            end(Clause::new(text, origin).citing(true).remedied_by("grant the ticket to this site"))
         }
         Reason::Devices(node) => {
-            let name = &plan[node].name;
+            let name = place(plan, node);
             let text = format!("the fence devices have changed since {name} was unfenced");
-            end(Clause::new(text, Origin::Node { node: name.clone() }))
+            end(Clause::new(text, of_node(&plan[node].name)))
         }
     }
 }
@@ -179,7 +216,12 @@ fn related(plan: &Plan, relation: Relation) -> (String, Origin) {
         Relation::Colocation(ix) => {
             let colocation = &plan[ix];
             match colocation.internal {
-                Some(rule) => (format!("colocation {}", colocation.id), Origin::Rule { rule }),
+                Some(rule) => {
+                    let [first, then] =
+                        [colocation.primary, colocation.dependent].map(|r| name(plan, r));
+                    let within = within(plan, colocation.dependent);
+                    (format!("{then} follows {first}{within}"), Origin::Rule { rule })
+                }
                 None => {
                     let id = colocation.id.clone();
                     (format!("colocation '{id}'"), Origin::Cib { id })
@@ -192,15 +234,20 @@ fn related(plan: &Plan, relation: Relation) -> (String, Origin) {
 /// An action in words: `stop of A on n1`.
 pub(super) fn describe(plan: &Plan, ix: ActionIx) -> String {
     let action = &plan[ix];
-    let node = action.node.map(|n| &*plan[n].name);
-    let rsc = action.rsc.map(|r| &*plan[r].id);
+    let (node, rsc) = (action.node.map(|n| place(plan, n)), action.rsc.map(|r| name(plan, r)));
     match (&action.task, &action.key, rsc, node) {
         (Task::Fence, Key::Fence(node, how), _, _) if &**how == "on" => {
-            format!("unfencing of {}", plan[*node].name)
+            format!("unfencing of {}", place(plan, *node))
         }
         (Task::Fence, Key::Fence(node, how), _, _) => {
-            format!("fencing of {} ({how})", plan[*node].name)
+            format!("fencing of {} ({how})", place(plan, *node))
         }
+        (_, Key::LoadStopped(node), ..) => format!("release of capacity on {}", place(plan, *node)),
+        (_, Key::Named(key), ..) if &**key == "maintenance_nodes" => {
+            "notification of remote nodes about maintenance".into()
+        }
+        (_, Key::Named(_), _, Some(node)) => format!("repetition of the probes on {node}"),
+        (_, Key::Named(_), ..) => "the wait for enough of the preceding resources".into(),
         (Task::Shutdown, _, _, Some(node)) => format!("shutdown of {node}"),
         (Task::ClearFailcount, _, Some(rsc), Some(node)) => {
             format!("clearing of the failures of {rsc} on {node}")
@@ -217,7 +264,7 @@ pub(super) fn describe(plan: &Plan, ix: ActionIx) -> String {
                 NotifyKind::Post | NotifyKind::ConfirmedPost => "after",
             };
             let place = node.map_or_else(String::new, |n| format!(" on {n}"));
-            format!("notification of {rsc}{place} {when} {about}")
+            format!("notification of {rsc}{place} {when} {}", task_name(about))
         }
         (Task::Monitor, Key::Op(_, 0), Some(rsc), Some(node)) => {
             format!("probe of {rsc} on {node}")
@@ -228,13 +275,34 @@ pub(super) fn describe(plan: &Plan, ix: ActionIx) -> String {
                 ms => format!(" every {}", seconds(*ms)),
             };
             let place = node.map_or_else(String::new, |n| format!(" on {n}"));
-            format!("{task}{every} of {rsc}{place}")
+            format!("{}{every} of {rsc}{place}", task_name(task))
         }
         (task, _, _, node) => {
             let place = node.map_or_else(String::new, |n| format!(" on {n}"));
-            format!("{task}{place}")
+            format!("{}{place}", task_name(task))
         }
     }
+}
+
+/// A task as a noun.
+fn task_name(task: &Task) -> &str {
+    match task {
+        Task::Running => "completion of the start",
+        Task::Stopped => "completion of the stop",
+        Task::Promoted => "completion of the promotion",
+        Task::Demoted => "completion of the demotion",
+        Task::Fence => "fencing",
+        Task::Reload => "reload",
+        // A failure that was reported from outside.
+        Task::Other(word) if &***word == "asyncmon" => "monitor",
+        other => other.as_str(),
+    }
+}
+
+/// The resource of a history.
+fn owner(plan: &Plan, history: HistoryIx) -> String {
+    let recorded = &plan[history];
+    recorded.rsc.map_or_else(|| base(&recorded.id).to_string(), |rsc| name(plan, rsc))
 }
 
 fn seconds(ms: u32) -> String {
@@ -244,10 +312,12 @@ fn seconds(ms: u32) -> String {
 /// A recorded operation, and what is to be said of it.
 fn operation(plan: &Plan, history: HistoryIx, at: usize, remark: Remark) -> Clause {
     let recorded = &plan[history];
-    let node = &plan[recorded.node].name;
-    let rsc = recorded.rsc.map_or(&recorded.id, |r| &plan[r].id);
+    let (rsc, node) = (owner(plan, history), place(plan, recorded.node));
     let Some(op) = recorded.ops.get(at) else { return whole_history(plan, history, remark) };
-    let task = op.task.as_ref().map_or("operation", Task::as_str);
+    let task = match &op.task {
+        Some(Task::Monitor) if op.interval == 0 => "probe",
+        task => task.as_ref().map_or("operation", task_name),
+    };
     let every = match op.interval {
         0 => String::new(),
         ms => format!(" every {}", seconds(ms)),
@@ -265,44 +335,52 @@ fn operation(plan: &Plan, history: HistoryIx, at: usize, remark: Remark) -> Clau
         Remark::Orphan => "belongs to a resource that is no longer configured".into(),
         Remark::Unlocked => "was locked to its node for longer than allowed".into(),
     };
-    let origin = Origin::Operation { id: op.id.clone(), node: node.clone() };
-    Clause::new(format!("{task}{every} of {rsc} on {node} {what}"), origin)
+    let origin = Origin::Operation { id: op.id.clone(), node: plan[recorded.node].name.clone() };
+    let mut clause = Clause::new(format!("{task}{every} of {rsc} on {node} {what}"), origin);
+    let failed = recorded.rsc.filter(|_| remark == Remark::Failed);
+    clause.remedy = failed.map(|rsc| cleanup(plan, rsc, recorded.node));
+    clause
 }
 
-/// The result of an operation: exit code and what the agent said.
+/// The executor's status of an operation that has timed out.
+const TIMED_OUT: i64 = 2;
+
+/// The result of an operation: how it has ended, and what the agent said.
 fn result(op: &HistoryOp) -> String {
+    let end = match i64::from(op.status) {
+        TIMED_OUT => "timeout".into(),
+        status if op.rc == 0 && status != 0 => "the agent could not be run".into(),
+        _ => format!("exit code {}", op.rc),
+    };
     match op.rare().exit_reason.as_deref().filter(|r| !r.is_empty()) {
-        Some(clause) => format!("rc {}: {clause}", op.rc),
-        None if op.rc == 0 && op.status != 0 => format!("status {}", op.status),
-        None => format!("rc {}", op.rc),
+        Some(reason) => format!("{end}: {reason}"),
+        None => end,
     }
 }
 
 fn whole_history(plan: &Plan, history: HistoryIx, remark: Remark) -> Clause {
     let recorded = &plan[history];
-    let node = &plan[recorded.node].name;
-    let rsc = recorded.rsc.map_or(&recorded.id, |r| &plan[r].id);
+    let (rsc, node) = (owner(plan, history), place(plan, recorded.node));
     let text = match remark {
         Remark::Orphan => format!("{rsc} has a history on {node} but is no longer configured"),
         Remark::OtherAgent => format!("{rsc} was run on {node} by another agent"),
         Remark::Unlocked => format!("the shutdown lock of {rsc} on {node} has expired"),
         _ => format!("{rsc} is recorded as active on {node}"),
     };
-    Clause::new(text, Origin::Operation { id: recorded.id.clone(), node: node.clone() })
+    let node = plan[recorded.node].name.clone();
+    Clause::new(text, Origin::Operation { id: recorded.id.clone(), node })
 }
 
 fn recurs(plan: &Plan, rsc: RscIx, at: usize) -> Clause {
-    let name = &plan[rsc].id;
+    let name = name(plan, rsc);
     match plan[rsc].ops.get(at) {
-        Some(op) if plan[rsc].internal || plan.bundle_of(rsc).is_some() => {
-            let text = format!("the cluster monitors {name} implicitly ({})", op.name);
-            Clause::new(text, named(plan, rsc))
-        }
         Some(op) => {
-            let text = format!("operation '{}' is configured and does not run there", op.id);
-            Clause::new(text, Origin::Cib { id: op.id.clone() })
+            let text = format!("{name} has a recurring {}, which does not run there yet", op.name);
+            let is_implicit = plan[rsc].internal || plan.bundle_of(rsc).is_some();
+            let configured = || Origin::Cib { id: op.id.clone() };
+            Clause::new(text, if is_implicit { named(plan, rsc) } else { configured() })
         }
-        None => Clause::new(format!("{name} is watched"), named(plan, rsc)),
+        None => Clause::new(format!("{name} has a recurring operation"), named(plan, rsc)),
     }
 }
 
@@ -317,14 +395,7 @@ pub(super) fn held(plan: &Plan, rsc: RscIx) -> Vec<Clause> {
 
 /// What keeps a leaf that gets no node from this one.
 pub(super) fn of_obstacle(plan: &Plan, rsc: RscIx, node: NodeIx) -> Vec<Clause> {
-    let (first, next) = facts::obstacle(plan, rsc, node);
-    let mut clauses: Vec<Clause> = first.into_iter().collect();
-    let mut rest = chain(plan, next, false);
-    if rest.first().is_some_and(|first| !is_news(clauses.last(), first)) {
-        rest.remove(0);
-    }
-    clauses.append(&mut rest);
-    clauses
+    continued(plan, facts::obstacle(plan, rsc, node))
 }
 
 /// The reports about the actions of one resource, or on one node that belong to none.

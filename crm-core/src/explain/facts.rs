@@ -2,16 +2,19 @@
 
 use crate::Score;
 use crate::model::properties::name;
+use crate::scalar::parse_bool;
 use crate::scheduler::Plan;
 use crate::scheduler::model::{
-    Cause, Contribution, Fact, HistoryIx, NodeFact, NodeIx, Reason, Remark, Role, RscIx, View,
+    Cause, Contribution, Fact, HistoryIx, NEVER_SEEN, NodeFact, NodeIx, Reason, Remark, Role,
+    RscIx, View,
 };
 
-use super::clause::{Clause, attribute, of_node};
-use super::source::{Origin, Source, meta};
+use super::clause::{Clause, of_node};
+use super::names::{self, configured, place, replica_node, subject};
+use super::source::{self, Meta, Origin, Source, meta};
 
 /// A reason, and what it follows from.
-type Step = (Option<Clause>, Option<Reason>);
+pub(super) type Step = (Option<Clause>, Option<Reason>);
 
 /// What names a resource: its element, the bundle or container that implies it, or, for an
 /// orphan, its history.
@@ -35,7 +38,7 @@ pub(super) fn named(plan: &Plan, rsc: RscIx) -> Origin {
 
 /// A fact about a resource.
 pub(super) fn resource(plan: &Plan, rsc: RscIx, fact: Fact) -> Step {
-    let name = &plan[rsc].id;
+    let name = subject(plan, rsc);
     let reason = plan.run.journal.of_resource(rsc, fact);
     let end = |text: String| (Some(Clause::new(text, named(plan, rsc))), None);
     match fact {
@@ -47,17 +50,9 @@ pub(super) fn resource(plan: &Plan, rsc: RscIx, fact: Fact) -> Step {
             ))),
             reason,
         ),
-        Fact::NextRole if reason.is_none() => match meta(plan, rsc, "target-role") {
-            Some(id) => {
-                let role = plan[rsc].goal.unwrap_or(Role::Stopped).as_str();
-                let text = format!("target-role of {name} is {role}");
-                (Some(Clause::new(text, Origin::Cib { id })), None)
-            }
-            None if plan[rsc].orphan => end(format!("{name} is no longer configured")),
-            None => end(format!("{name} is to be {}", plan[rsc].next_role.as_str())),
-        },
+        Fact::NextRole if reason.is_none() => (Some(limited(plan, rsc)), None),
         Fact::MultiplyActive => {
-            let nodes: Vec<&str> = plan[rsc].active_on.iter().map(|&n| &*plan[n].name).collect();
+            let nodes: Vec<String> = plan[rsc].active_on.iter().map(|&n| place(plan, n)).collect();
             end(format!("{name} is active on more than one node ({})", nodes.join(", ")))
         }
         Fact::Locked => end(format!("{name} is active although it was locked elsewhere")),
@@ -75,107 +70,179 @@ pub(super) fn resource(plan: &Plan, rsc: RscIx, fact: Fact) -> Step {
     }
 }
 
-/// Why a resource is not managed.
-fn unmanaged(plan: &Plan, rsc: RscIx) -> Clause {
-    let r = &plan[rsc];
-    let name = &r.id;
-    for option in ["maintenance", "is-managed"] {
-        if meta(plan, rsc, option).is_some() || r.meta.get(option).is_some() {
-            let text = format!("{name} is not managed ({option})");
-            let id = meta(plan, rsc, option).map(|id| Origin::Cib { id });
-            return Clause::new(text, id.unwrap_or_else(|| named(plan, rsc)));
+/// That a meta attribute has a value, on the resource on which it is set.
+fn setting(plan: &Plan, meta: Meta, option: &str, value: &str) -> Clause {
+    let holder = meta.holder.map_or("rsc_defaults", |holder| configured(plan, holder));
+    let text = format!("{option} of {holder} is {value}");
+    Clause::new(text, Origin::Cib { id: meta.block }).citing(meta.holder.is_none())
+}
+
+/// What limits the role of a resource that has not failed.
+fn limited(plan: &Plan, rsc: RscIx) -> Clause {
+    let (r, role) = (&plan[rsc], plan[rsc].goal.unwrap_or(Role::Stopped));
+    if r.orphan && r.goal.is_none() {
+        return Clause::new(unconfigured(plan, rsc), named(plan, rsc));
+    }
+    // The connection to a guest inherits the role of its container.
+    let of_container = || meta(plan, r.container.filter(|_| r.internal)?, "target-role");
+    match meta(plan, rsc, "target-role").or_else(of_container).filter(|_| r.goal.is_some()) {
+        Some(meta) => {
+            let id = configured(plan, meta.holder.unwrap_or(rsc));
+            let verb = if role == Role::Stopped { "start" } else { "promote" };
+            let remedy = format!("run 'crm resource {verb} {id}'");
+            setting(plan, meta, "target-role", role.as_str()).remedied_by(remedy)
+        }
+        None if r.orphan => Clause::new(unconfigured(plan, rsc), named(plan, rsc)),
+        None => {
+            let name = subject(plan, rsc);
+            let text = match r.remote_node.filter(|&node| plan[node].shutdown) {
+                _ if r.goal.is_some() => format!("target-role of {name} is {role}"),
+                Some(node) => format!("{} is shutting down", place(plan, node)),
+                None => format!("no node was found for {name}"),
+            };
+            Clause::new(text, named(plan, rsc))
         }
     }
-    if let Some(&node) = r.active_on.iter().find(|&&n| plan[n].maintenance) {
-        return attribute(plan, node, "maintenance");
+}
+
+fn unconfigured(plan: &Plan, rsc: RscIx) -> String {
+    match plan[rsc].instance {
+        Some(_) => format!("{} has more instances than are configured", configured(plan, rsc)),
+        None => format!("{} is no longer configured", names::name(plan, rsc)),
     }
-    let options = &plan.options;
+}
+
+/// Why a resource is not managed.
+fn unmanaged(plan: &Plan, rsc: RscIx) -> Clause {
+    let (r, options) = (&plan[rsc], &plan.options);
+    if options.maintenance {
+        let text = "the property maintenance-mode is true";
+        return Clause::new(text, Origin::Option { name: name::MAINTENANCE });
+    }
+    for (option, value) in [("maintenance", true), ("is-managed", false)] {
+        if r.meta.get(option).and_then(parse_bool) != Some(value) {
+            continue;
+        }
+        let value = value.to_string();
+        return match meta(plan, rsc, option) {
+            Some(meta) => setting(plan, meta, option, &value),
+            None => {
+                let text = format!("{option} of {} is {value}", configured(plan, rsc));
+                Clause::new(text, named(plan, rsc))
+            }
+        };
+    }
+    if let Some(&node) = r.active_on.iter().find(|&&n| plan[n].maintenance) {
+        let text = format!("{} is in maintenance", place(plan, node));
+        return Clause::new(text, of_node(&plan[node].name));
+    }
     if options.fencing && !options.have_fence_device {
         let text = "no resource starts without a fence device (stonith-enabled)";
         return Clause::new(text, Origin::Option { name: name::FENCING });
     }
-    let text = format!("{name} is not managed (maintenance-mode or stop-orphan-resources)");
-    Clause::new(text, Origin::Option { name: name::MAINTENANCE })
+    let text = match r.orphan && !options.stop_orphans {
+        true => format!("{}, and stop-orphan-resources is false", unconfigured(plan, rsc)),
+        false => format!("{} or something that it depends on is blocked", subject(plan, rsc)),
+    };
+    Clause::new(text, named(plan, rsc))
 }
 
 /// A fact about a node.
 pub(super) fn node(plan: &Plan, node: NodeIx, fact: NodeFact) -> Step {
     let n = &plan[node];
-    let name = &n.name;
-    let reason = plan.run.journal.of_node(node, fact);
-    let end = |text: String| (Some(Clause::new(text, of_node(name))), None);
+    let name = place(plan, node);
+    let said = |text: String| Some(Clause::said(text));
+    let end = |text: String| (Some(Clause::new(text, of_node(&n.name))), None);
     match fact {
-        NodeFact::Unclean => match reason {
-            Some(Reason::Membership(_, text)) => end(format!("{name} has to be fenced: {text}")),
-            Some(reason) => {
-                (Some(Clause::said(format!("{name} has to be fenced first"))), Some(reason))
+        NodeFact::Unclean => {
+            let statement = match plan.options.fencing {
+                true => format!("{name} has to be fenced"),
+                false => format!("{name} may still run resources"),
+            };
+            match behind(plan, node, fact) {
+                (Some(cause), further) => (Some(cause.after(&statement)), further),
+                (None, further) => (said(statement), further),
             }
-            None => end(format!("{name} has to be fenced: it was never seen (startup-fencing)")),
-        },
+        }
         NodeFact::Reset => {
-            let text = format!("guest {name} is recovered by restarting its container");
-            let container = plan.guest_container(node);
-            let host = container.and_then(|k| {
-                let active = &plan[k].active_on;
-                active.iter().copied().find(|&h| plan[h].unclean)
-            });
-            let host = host.map(|h| Reason::Node(h, NodeFact::Unclean));
-            let failed = container.map(|k| Reason::Resource(k, Fact::Failed));
-            let further = host.or(reason).or(failed);
-            (Some(Clause::new(text, of_node(name))), further)
+            let text = format!("the container of {name} has to be restarted");
+            (Some(Clause::new(text, of_node(&n.name))), behind(plan, node, fact).1)
         }
         NodeFact::Unavailable => unavailable(plan, node),
         NodeFact::Shutdown => match (n.attr("shutdown").filter(|v| *v != "0"), n.connection) {
-            (None, Some(connection)) => {
-                let text = format!("{name} goes down with its connection");
-                (Some(Clause::said(text)), Some(Reason::Resource(connection, Fact::Change)))
-            }
-            _ => end(format!("{name} was asked to shut down")),
+            (None, Some(connection)) => (
+                said(format!("{name} goes down with its connection")),
+                Some(Reason::Resource(connection, Fact::Change)),
+            ),
+            _ => end(format!("the daemon of {name} was asked to stop")),
         },
         NodeFact::Standby => {
-            (Some(Clause::said(format!("{name} is in standby after a failure"))), reason)
+            (said(format!("{name} is in standby after a failure")), behind(plan, node, fact).1)
         }
         NodeFact::Maintenance if n.maintenance => end(format!("{name} enters maintenance")),
         NodeFact::Maintenance => end(format!("{name} leaves maintenance")),
     }
 }
 
+/// Why a fact about a node holds, where it has just been stated. Nothing if the scheduler does not know.
+pub(super) fn behind(plan: &Plan, ix: NodeIx, fact: NodeFact) -> Step {
+    let n = &plan[ix];
+    let reason = plan.run.journal.of_node(ix, fact);
+    let end = |text: &str| (Some(Clause::new(text, of_node(&n.name))), None);
+    match (fact, reason) {
+        (NodeFact::Unclean, Some(Reason::Membership(_, text))) => end(text),
+        (NodeFact::Unclean, None) => end(NEVER_SEEN),
+        (NodeFact::Unclean | NodeFact::Standby, _) => (None, reason),
+        (NodeFact::Reset, _) => {
+            let container = plan.guest_container(ix);
+            let host = container
+                .and_then(|k| plan[k].active_on.iter().copied().find(|&h| plan[h].unclean));
+            let host = host.map(|h| Reason::Node(h, NodeFact::Unclean));
+            let failed = container.map(|k| Reason::Resource(k, Fact::Failed));
+            (None, host.or(reason).or(failed))
+        }
+        (NodeFact::Unavailable, _) => match deeper(plan, ix) {
+            Some(fact @ (NodeFact::Unclean | NodeFact::Standby)) => behind(plan, ix, fact),
+            Some(fact) => node(plan, ix, fact),
+            None if !n.online => (None, n.connection.map(|it| Reason::Resource(it, Fact::Change))),
+            None if n.pending => end("its daemon has not synchronized with the cluster yet"),
+            None => (None, None),
+        },
+        (NodeFact::Shutdown | NodeFact::Maintenance, _) => node(plan, ix, fact),
+    }
+}
+
+/// The fact that makes a node unavailable, unless that is just its state.
+fn deeper(plan: &Plan, node: NodeIx) -> Option<NodeFact> {
+    let n = &plan[node];
+    let facts = [
+        (n.unclean, NodeFact::Unclean),
+        (n.remote_requires_reset, NodeFact::Reset),
+        (n.shutdown, NodeFact::Shutdown),
+        (n.online && n.standby_on_fail, NodeFact::Standby),
+    ];
+    facts.into_iter().find_map(|(holds, fact)| holds.then_some(fact))
+}
+
 /// Why a node can take nothing now.
 fn unavailable(plan: &Plan, node: NodeIx) -> Step {
-    let n = &plan[node];
-    let name = &n.name;
-    let on = |fact: NodeFact| (None, Some(Reason::Node(node, fact)));
-    if n.unclean {
-        return on(NodeFact::Unclean);
+    if let Some(fact) = deeper(plan, node) {
+        return (None, Some(Reason::Node(node, fact)));
     }
-    if n.remote_requires_reset {
-        return on(NodeFact::Reset);
-    }
-    if n.shutdown {
-        return on(NodeFact::Shutdown);
-    }
-    if !n.online {
-        let text = format!("{name} is offline");
-        return match n.connection {
-            Some(connection) => {
-                (Some(Clause::said(text)), Some(Reason::Resource(connection, Fact::Change)))
-            }
-            None => (Some(Clause::new(text, of_node(name))), None),
-        };
-    }
-    if n.standby_on_fail {
-        return on(NodeFact::Standby);
-    }
-    let text = if n.pending {
-        format!("{name} has not joined completely yet")
-    } else if n.standby {
-        format!("{name} is in standby")
-    } else if n.maintenance {
-        format!("{name} is in maintenance")
-    } else {
-        format!("{name} cannot be fenced now")
+    let (n, name) = (&plan[node], place(plan, node));
+    let clause = |state: &str| Clause::new(format!("{name} {state}"), of_node(&n.name));
+    let clause = match n.connection {
+        Some(connection) if !n.online => {
+            let further = Reason::Resource(connection, Fact::Change);
+            return (Some(Clause::said(format!("{name} is offline"))), Some(further));
+        }
+        _ if !n.online => clause("is offline"),
+        _ if n.pending => clause("has not joined completely yet"),
+        _ if n.standby => clause("is in standby"),
+        _ if n.maintenance => clause("is in maintenance"),
+        _ => clause("cannot be fenced now"),
     };
-    (Some(Clause::new(text, of_node(name))), None)
+    (Some(clause), None)
 }
 
 /// The first leaf below a resource that something happens to, else the first.
@@ -192,7 +259,7 @@ fn moving_leaf(plan: &Plan, rsc: RscIx) -> Option<RscIx> {
 /// Why a resource goes from where and what it is to where and what it will be.
 fn change(plan: &Plan, rsc: RscIx) -> Step {
     let r = &plan[rsc];
-    let name = &r.id;
+    let name = subject(plan, rsc);
     if !r.is_primitive() {
         let leaf = moving_leaf(plan, rsc).map(|l| Reason::Resource(l, Fact::Change));
         let clause = Clause::new(format!("{name} changes"), named(plan, rsc));
@@ -208,10 +275,9 @@ fn change(plan: &Plan, rsc: RscIx) -> Step {
         );
     }
     let Some(assigned) = r.assigned else { return stopped(plan, rsc) };
-    let place = &plan[assigned].name;
     let failed = r.failed.then_some(Reason::Resource(rsc, Fact::Failed));
     if r.active_on.is_empty() {
-        let text = format!("{name} runs nowhere and is to run on {place}");
+        let text = format!("{name} is enabled but not running");
         return (Some(Clause::new(text, named(plan, rsc))), failed);
     }
     if !r.active_on.contains(&assigned) {
@@ -224,7 +290,8 @@ fn change(plan: &Plan, rsc: RscIx) -> Step {
         _ if r.start_pending => (None, Some(Reason::Resource(rsc, Fact::StartPending))),
         _ if r.active_on.len() > 1 => (None, Some(Reason::Resource(rsc, Fact::MultiplyActive))),
         _ => {
-            let text = format!("{name} keeps running on {place}");
+            let text =
+                format!("{} keeps running on {}", names::name(plan, rsc), place(plan, assigned));
             (Some(Clause::new(text, named(plan, rsc))), None)
         }
     }
@@ -233,17 +300,14 @@ fn change(plan: &Plan, rsc: RscIx) -> Step {
 fn moves(plan: &Plan, rsc: RscIx, to: NodeIx) -> Step {
     let r = &plan[rsc];
     let Some(&from) = r.active_on.first() else { return (None, None) };
-    let (here, there) = (&plan[from].name, &plan[to].name);
-    let text = format!("{} moves from {here} to {there}", r.id);
-    let origin = named(plan, rsc);
+    let (name, here, there) = (names::name(plan, rsc), place(plan, from), place(plan, to));
     let table = &r.allowed;
     if !plan[from].available() {
-        return (Some(Clause::said(text)), Some(Reason::Node(from, NodeFact::Unavailable)));
+        return (None, Some(Reason::Node(from, NodeFact::Unavailable)));
     }
     if let Some(step) = ban(plan, rsc, from) {
         let (clause, further) = banned(plan, rsc, from, step.cause);
-        let text = format!("{text}: not on {here}: {}", clause.text);
-        return (Some(Clause { text, origin: clause.origin }), further);
+        return (Some(clause.after(&format!("{name} cannot stay on {here}"))), further);
     }
     // The step that made the greatest difference between the two.
     let steps = table.contributions().iter().filter(|c| c.node == to || c.node == from);
@@ -251,30 +315,53 @@ fn moves(plan: &Plan, rsc: RscIx, to: NodeIx) -> Step {
         let value = i64::from(c.score.value());
         if c.node == to { value } else { -value }
     };
-    match steps.max_by_key(weight).filter(|c| weight(c) > 0) {
+    let differs = table.score(to) != table.score(from);
+    match steps.max_by_key(weight).filter(|c| weight(c) > 0 && differs) {
         Some(step) => {
-            let source = Source::of(plan, rsc, step.node, step.cause);
-            let (a, b) = (table.score(to), table.score(from));
-            let score = |s: Option<Score>| s.map_or("none".into(), |s| s.to_string());
-            let text = format!("{text} ({} against {}): {source}", score(a), score(b));
-            (Some(Clause::new(text, source.origin)), None)
+            let score = |node| table.score(node).map_or("none".into(), |s| s.to_string());
+            let (a, b) = (score(to), score(from));
+            let text = format!("{name} scores {a} on {there} against {b} on {here}");
+            (Some(scored(plan, rsc, step).after(&text)), None)
         }
-        None => (Some(Clause::new(format!("{text}, which has more free capacity"), origin)), None),
+        None => {
+            let text = format!("{there} is as good for {name} as {here}, and less loaded");
+            (Some(Clause::new(text, named(plan, rsc))), None)
+        }
     }
 }
 
-fn promoted(plan: &Plan, rsc: RscIx) -> Step {
-    let name = &plan[rsc].id;
-    let text = format!("{name} is to be promoted");
-    let promotion = instance_promotion(plan, rsc);
-    let best = promotion.and_then(|p| p.own.iter().chain(&p.shared).max_by_key(|c| c.score));
-    match best {
-        Some(step) => {
-            let source = Source::of(plan, rsc, step.node, step.cause);
-            (Some(Clause::new(format!("{text}: {source}"), source.origin)), None)
+/// The cause of a step towards a score.
+fn scored(plan: &Plan, rsc: RscIx, step: &Contribution) -> Clause {
+    let source = Source::of(plan, rsc, step.node, step.cause);
+    Clause::new(source.to_string(), source.origin)
+}
+
+/// The promotion score of an instance, with the step that `decisive` selects.
+fn promotion_score(
+    plan: &Plan,
+    rsc: RscIx,
+    decisive: impl FnOnce(Vec<&Contribution>) -> Option<&Contribution>,
+) -> Step {
+    let name = names::name(plan, rsc);
+    let on = plan[rsc].assigned.map(|node| format!(" on {}", place(plan, node)));
+    let on = on.unwrap_or_default();
+    let Some(promotion) = instance_promotion(plan, rsc) else {
+        let text = format!("{name} has no promotion score{on}");
+        return (Some(Clause::new(text, named(plan, rsc))), None);
+    };
+    let text = format!("{name} has the promotion score {}{on}", promotion.score);
+    let clause = match decisive(promotion.own.iter().chain(&promotion.shared).collect()) {
+        Some(step) if step.cause == Cause::PromotionIndex => {
+            Clause { text, ..scored(plan, rsc, step) }
         }
-        None => (Some(Clause::new(text, named(plan, rsc))), None),
-    }
+        Some(step) => scored(plan, rsc, step).after(&text),
+        None => Clause::new(text, named(plan, rsc)),
+    };
+    (Some(clause), None)
+}
+
+fn promoted(plan: &Plan, rsc: RscIx) -> Step {
+    promotion_score(plan, rsc, |steps| steps.into_iter().max_by_key(|step| step.score))
 }
 
 /// The record of the instance that a resource is, or is in.
@@ -285,7 +372,7 @@ fn instance_promotion(plan: &Plan, rsc: RscIx) -> Option<&crate::scheduler::mode
 
 fn demoted(plan: &Plan, rsc: RscIx) -> Step {
     let r = &plan[rsc];
-    let name = &r.id;
+    let name = subject(plan, rsc);
     if plan.run.journal.of_resource(rsc, Fact::NextRole).is_some() || r.goal.is_some() {
         return (None, Some(Reason::Resource(rsc, Fact::NextRole)));
     }
@@ -300,43 +387,35 @@ fn demoted(plan: &Plan, rsc: RscIx) -> Step {
         .filter(|&l| l != rsc && plan[l].next_role == Role::Promoted)
         .find(|&l| plan[l].role != Role::Promoted && plan[l].assigned.is_some());
     if let Some(other) = instead {
-        let text = format!("{} is promoted instead of {name}", plan[other].id);
+        let on = plan[other].assigned.map(|node| place(plan, node)).unwrap_or_default();
+        let text = format!("{} is promoted on {on} instead", names::name(plan, other));
         return (Some(Clause::said(text)), Some(Reason::Resource(other, Fact::Change)));
     }
-    let promotion = instance_promotion(plan, rsc);
-    let worst = promotion.and_then(|p| p.own.iter().chain(&p.shared).min_by_key(|c| c.score));
-    let text = format!("{name} is no longer to be promoted");
-    match worst {
-        Some(step) => {
-            let source = Source::of(plan, rsc, step.node, step.cause);
-            (Some(Clause::new(format!("{text}: {source}"), source.origin)), None)
-        }
-        None => (Some(Clause::new(text, named(plan, rsc))), None),
-    }
+    promotion_score(plan, rsc, |steps| steps.into_iter().min_by_key(|step| step.score))
 }
 
 /// Why a managed leaf gets no node.
 fn stopped(plan: &Plan, rsc: RscIx) -> Step {
     let r = &plan[rsc];
-    let name = &r.id;
+    let name = subject(plan, rsc);
     if plan.options.stop_all {
-        let text = "everything is to be stopped (stop-all-resources)";
+        let text = "the property stop-all-resources is true";
         return (Some(Clause::new(text, Origin::Option { name: name::STOP_ALL })), None);
     }
-    if is_to_stop(plan, rsc) {
+    // Placement also stops what it has found no node for in an earlier attempt.
+    let is_told = r.goal.is_some() || r.orphan || r.is_remote_connection;
+    let has_failed = plan.run.journal.of_resource(rsc, Fact::NextRole).is_some();
+    if is_to_stop(plan, rsc) && (is_told || has_failed) {
         return (None, Some(Reason::Resource(rsc, Fact::NextRole)));
     }
     let outside = |n: &&NodeIx| !is_inside(plan, rsc, **n);
     let at = r.active_on.iter().find(outside).or_else(|| main_obstacle(plan, rsc));
     let Some(&node) = at.or_else(|| plan.node_order.first()) else {
-        return (Some(Clause::new(format!("{name} has no node"), named(plan, rsc))), None);
+        return (Some(Clause::new("the cluster has no nodes", named(plan, rsc))), None);
     };
-    let not = format!("{name} cannot run on {}", plan[node].name);
+    let not = format!("{name} cannot run on {}", place(plan, node));
     match obstacle(plan, rsc, node) {
-        (Some(clause), further) => {
-            let text = format!("{not}: {}", clause.text);
-            (Some(Clause { text, origin: clause.origin }), further)
-        }
+        (Some(clause), further) => (Some(clause.after(&not)), further),
         (None, further) => (Some(Clause::said(not)), further),
     }
 }
@@ -371,6 +450,14 @@ pub(super) fn obstacle(plan: &Plan, rsc: RscIx, node: NodeIx) -> Step {
         return (None, Some(Reason::Node(node, NodeFact::Unavailable)));
     }
     if own.is_none() && plan[rsc].allowed.get(node).is_none() {
+        let is_in_container = plan.bundle_of(rsc).is_some() && plan[rsc].instance.is_some();
+        let text = match replica_node(plan, node) {
+            _ if is_in_container => Some("it runs only in its own container".into()),
+            replica => replica.map(|it| format!("{it} runs only the service of its bundle")),
+        };
+        if let Some(text) = text {
+            return (Some(Clause::new(text, Origin::Rule { rule: "P-129" })), None);
+        }
         let text = "nothing allows it there, and symmetric-cluster is false";
         return (Some(Clause::new(text, Origin::Option { name: name::SYMMETRIC })), None);
     }
@@ -402,13 +489,11 @@ pub(super) fn ban(plan: &Plan, rsc: RscIx, node: NodeIx) -> Option<Contribution>
 /// A cause that rules a node out, and what it follows from.
 fn banned(plan: &Plan, rsc: RscIx, node: NodeIx, cause: Cause) -> (Clause, Option<Reason>) {
     let source = Source::of(plan, rsc, node, cause);
-    let clause = Clause::new(source.to_string(), source.origin);
+    let mut clause = Clause::new(source.to_string(), source.origin);
+    clause.remedy = source::remedy(plan, rsc, node, cause);
     let further = match cause {
         Cause::Failure => failure(plan, rsc, node),
-        Cause::FailureThreshold => Some(
-            failed_operation(plan, rsc, node)
-                .unwrap_or(Reason::Membership(node, "failures are recorded there (fail-count)")),
-        ),
+        Cause::FailureThreshold => failed_operation(plan, rsc, node),
         Cause::Colocation(_, other) => {
             let leaf = plan.leaves(other).into_iter().find(|&l| plan[l].assigned.is_none());
             leaf.map(|l| Reason::Resource(l, Fact::Change))
@@ -455,13 +540,16 @@ fn failed_operation(plan: &Plan, rsc: RscIx, node: NodeIx) -> Option<Reason> {
 }
 
 /// What a person can do about the end of a chain that keeps something from running.
-pub(super) fn remedy(chain: &[Clause]) -> Option<String> {
-    let end = chain.iter().rev().find_map(|r| r.origin.as_ref())?;
-    Some(match end {
-        Origin::Operation { id, node } => {
-            format!("find out why '{id}' failed on {node}, then clean it up")
+pub(super) fn remedy(plan: &Plan, chain: &[Clause]) -> Option<String> {
+    let end = chain.iter().rfind(|clause| clause.origin.is_some())?;
+    if end.remedy.is_some() {
+        return end.remedy.clone();
+    }
+    Some(match end.origin.as_ref()? {
+        Origin::Node { node } => {
+            let place = plan.node_named(node).map_or_else(|| node.to_string(), |n| place(plan, n));
+            format!("make {place} available")
         }
-        Origin::Node { node } => format!("make {node} available"),
         Origin::Option { name: name::QUORUM_POLICY } => {
             "bring enough nodes online to regain quorum".into()
         }
@@ -472,6 +560,6 @@ pub(super) fn remedy(chain: &[Clause]) -> Option<String> {
         }
         Origin::Option { name } => format!("check the option {name}"),
         Origin::Cib { id } => format!("check '{id}'"),
-        Origin::Rule { .. } => return None,
+        Origin::Rule { .. } | Origin::Operation { .. } => return None,
     })
 }

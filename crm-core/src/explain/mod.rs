@@ -10,6 +10,7 @@
 mod chain;
 mod clause;
 mod facts;
+mod names;
 mod node;
 mod resource;
 mod source;
@@ -25,6 +26,7 @@ use crate::scheduler::model::{self, NodeIx, RscIx};
 
 pub use chain::{ActionReport, action, actions};
 pub use clause::Clause as Reason;
+pub use names::{name, place};
 pub use node::{FencingReport, NodeReport, node};
 pub use resource::{Obstacle, PromotionReport, ResourceReport, Verdict, resource};
 pub use source::{Origin, Source};

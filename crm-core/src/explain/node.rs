@@ -10,17 +10,20 @@ use crate::scheduler::model::{ActionIx, Key, NodeFact, NodeIx, QuorumPolicy, Rea
 
 use super::chain::{self, ActionReport, chain};
 use super::clause::Clause;
+use super::names::{Labels, place};
 
 /// What is to be known about a node.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct NodeReport {
     /// Its name.
     pub node: Arc<str>,
+    /// What it is called in a sentence.
+    pub label: String,
     /// Whether the cluster can talk to it.
     pub online: bool,
     /// Why it can take no resources now, if so.
     pub unavailable: Option<&'static str>,
-    /// Why it can take none, back to the event.
+    /// Why that is so, back to the event. Empty if the scheduler knows only the state itself.
     pub because: Vec<Clause>,
     /// That it has to be fenced, if so.
     pub fencing: Option<FencingReport>,
@@ -30,6 +33,9 @@ pub struct NodeReport {
     pub active: Vec<Arc<str>>,
     /// What will run there.
     pub assigned: Vec<Arc<str>>,
+    /// For what is in `active` and `assigned`.
+    #[serde(skip)]
+    pub(super) resources: Labels,
 }
 
 /// Why a node is to be fenced, and what that waits for.
@@ -51,10 +57,11 @@ pub fn node(plan: &Plan, node: NodeIx) -> NodeReport {
     };
     NodeReport {
         node: n.name.clone(),
+        label: place(plan, node),
         online: n.online,
         unavailable: unavailable(plan, node),
         because: if unavailable(plan, node).is_some() {
-            chain(plan, Some(Reason::Node(node, NodeFact::Unavailable)), false)
+            chain::behind(plan, node, NodeFact::Unavailable)
         } else {
             Vec::new()
         },
@@ -62,16 +69,21 @@ pub fn node(plan: &Plan, node: NodeIx) -> NodeReport {
         actions: chain::of(plan, &own_actions(plan, node)),
         active: ids(&n.running),
         assigned: ids(&n.assigned),
+        resources: Labels::of_resources(plan, n.running.iter().chain(&n.assigned).copied()),
     }
 }
+
+pub(super) const OFFLINE: &str = "it is offline";
 
 /// Why a node can take nothing now (P-13).
 pub(super) fn unavailable(plan: &Plan, node: NodeIx) -> Option<&'static str> {
     let n = &plan[node];
-    if n.unclean {
+    if n.unclean && !plan.options.fencing {
+        Some("it may still run what was active there")
+    } else if n.unclean {
         Some("it has to be fenced first")
     } else if !n.online {
-        Some("it is offline")
+        Some(OFFLINE)
     } else if n.shutdown {
         Some("it is shutting down")
     } else if n.pending {
@@ -107,7 +119,10 @@ fn fencing(plan: &Plan, node: NodeIx) -> Option<FencingReport> {
     } else {
         return None;
     };
-    let because = chain(plan, Some(Reason::Node(node, fact)), false);
+    let because = match fact {
+        NodeFact::Unclean => chain::behind(plan, node, fact),
+        _ => chain(plan, Some(Reason::Node(node, fact)), false),
+    };
     let own = own_actions(plan, node).into_iter();
     let down = |key: &Key| matches!(key, Key::Fence(_, how) if &**how != "on");
     let fencings: Vec<ActionIx> = own
@@ -141,7 +156,10 @@ fn impossible(plan: &Plan, node: NodeIx) -> Vec<String> {
     if let container @ Some(_) = plan.guest_container(node) {
         let hosts = container.map_or(&[][..], |k| &plan[k].active_on);
         for &host in hosts.iter().filter(|&&h| !can_fence(plan, h)) {
-            list.push(format!("its host {} has to be fenced first and cannot be", plan[host].name));
+            list.push(format!(
+                "its host {} has to be fenced first and cannot be",
+                place(plan, host)
+            ));
         }
     }
     if !options.fencing {

@@ -11,6 +11,7 @@ use crate::scheduler::model::{Fact, NodeIx, Reason, Role, RscIx};
 use super::chain::{self, ActionReport};
 use super::clause::Clause;
 use super::facts::is_to_stop;
+use super::names::{self, Labels};
 use super::{Contribution, NodeScore, facts, score_as_text, scores, steps};
 
 /// What is to be known about a resource.
@@ -18,6 +19,8 @@ use super::{Contribution, NodeScore, facts, score_as_text, scores, steps};
 pub struct ResourceReport {
     /// Its id.
     pub resource: Arc<str>,
+    /// What it is called in a sentence. The ID of an instance, or of a part of a bundle, is generated.
+    pub label: String,
     /// Its role now.
     pub role: &'static str,
     /// Its role after the transition.
@@ -44,6 +47,14 @@ pub struct ResourceReport {
     pub promotion: Option<PromotionReport>,
     /// Reports about what is inside, for groups, clones and bundles.
     pub parts: Vec<ResourceReport>,
+    /// What all its instances are called.
+    #[serde(skip)]
+    pub(super) member: String,
+    /// It is an instance of a bundle's service, so the nodes that it is active on are not hosts.
+    #[serde(skip)]
+    pub(super) is_in_container: bool,
+    #[serde(skip)]
+    pub(super) nodes: Arc<Labels>,
 }
 
 /// What keeps a resource from a node, and what would help.
@@ -114,6 +125,10 @@ impl ResourceReport {
 
 /// Reports about a resource and everything inside.
 pub fn resource(plan: &Plan, rsc: RscIx) -> ResourceReport {
+    report(plan, rsc, &Arc::new(Labels::of_nodes(plan)))
+}
+
+fn report(plan: &Plan, rsc: RscIx, nodes: &Arc<Labels>) -> ResourceReport {
     let r = &plan[rsc];
     let scores = scores(plan, rsc);
     let runs = r.assigned.is_some_and(|n| r.active_on.contains(&n)) || !r.managed;
@@ -127,12 +142,16 @@ pub fn resource(plan: &Plan, rsc: RscIx) -> ResourceReport {
     };
     let stopped = r.is_primitive() && r.managed && r.assigned.is_none();
     let remedy = if !held.is_empty() {
-        facts::remedy(&held)
+        facts::remedy(plan, &held)
     } else {
-        facts::remedy(&because).filter(|_| stopped)
+        facts::remedy(plan, &because).filter(|_| stopped)
     };
     ResourceReport {
         resource: r.id.clone(),
+        label: match r.assigned {
+            Some(_) => names::name(plan, rsc),
+            None => names::subject(plan, rsc),
+        },
         role: r.role.as_str(),
         next_role: r.next_role.as_str(),
         active: r.active_on.iter().map(|&n| plan[n].name.clone()).collect(),
@@ -145,7 +164,13 @@ pub fn resource(plan: &Plan, rsc: RscIx) -> ResourceReport {
         actions: chain::of(plan, &r.actions),
         scores,
         promotion: promotion(plan, rsc),
-        parts: r.children.iter().map(|&child| resource(plan, child)).collect(),
+        parts: r.children.iter().map(|&child| report(plan, child, nodes)).collect(),
+        member: match r.instance {
+            Some(_) => names::configured(plan, rsc).into(),
+            None => names::name(plan, rsc),
+        },
+        is_in_container: r.instance.is_some() && plan.bundle_of(rsc).is_some(),
+        nodes: nodes.clone(),
     }
 }
 
@@ -186,8 +211,8 @@ fn obstacles(plan: &Plan, rsc: RscIx) -> Vec<Obstacle> {
     let obstacle = |&node: &NodeIx| {
         let because = chain::of_obstacle(plan, rsc, node);
         let cause = facts::ban(plan, rsc, node).map(|step| step.cause);
-        let by_cause = cause.and_then(super::source::remedy).map(Into::into);
-        let remedy = by_cause.or_else(|| facts::remedy(&because));
+        let by_cause = cause.and_then(|cause| super::source::remedy(plan, rsc, node, cause));
+        let remedy = by_cause.or_else(|| facts::remedy(plan, &because));
         Obstacle { node: plan[node].name.clone(), because, remedy }
     };
     plan.node_order.iter().map(obstacle).collect()

@@ -7,6 +7,8 @@ use serde::Serialize;
 
 use crate::scheduler::model::{Block, Cause, ColocationIx, NodeIx, RscIx};
 
+use super::names::{configured, name, place, replica_node};
+
 /// What is named as the end of an explanation: something in the CIB, or a documented rule.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 #[serde(rename_all = "lowercase", tag = "kind")]
@@ -49,6 +51,9 @@ pub struct Source {
     pub text: String,
     /// The other resource, if it is about one.
     pub resource: Option<Arc<str>>,
+    /// The ID of its origin is shown after the text, because it is not obvious where to look.
+    #[serde(skip)]
+    pub(super) cites: bool,
 }
 
 impl Source {
@@ -64,7 +69,7 @@ impl Source {
                 let text = format!("location '{}'", location.id);
                 Source::cib(location.id.clone(), text)
             }
-            Cause::Colocation(ix, other) => colocation(plan, ix, other),
+            Cause::Colocation(ix, other) => colocation(plan, ix, rsc, other),
             Cause::Ticket(ix) => {
                 let ticket = &plan[ix];
                 let state = if ticket.granted { "in standby" } else { "not granted" };
@@ -74,7 +79,9 @@ impl Source {
                     .iter()
                     .filter(|d| d.ticket == ix && (d.rsc == rsc || plan.is_ancestor(d.rsc, rsc)));
                 match dependencies.next() {
-                    Some(dependency) => Source::cib(dependency.id.clone(), text),
+                    Some(dependency) => {
+                        Source { cites: true, ..Source::cib(dependency.id.clone(), text) }
+                    }
                     None => Source::rule("P-59", text),
                 }
             }
@@ -85,22 +92,28 @@ impl Source {
                 Source::rule("P-63", text)
             }
             Cause::NodeScore => node_score(plan, node),
+            Cause::Orphan if plan[rsc].instance.is_some() => {
+                Source::rule("P-30", "it is an instance beyond those that are configured")
+            }
             other => by_rule(other),
         }
     }
 
     fn rule(rule: &'static str, text: impl Into<String>) -> Source {
-        Source { origin: Origin::Rule { rule }, text: text.into(), resource: None }
+        Source { origin: Origin::Rule { rule }, text: text.into(), resource: None, cites: false }
     }
 
     fn cib(id: Arc<str>, text: String) -> Source {
-        Source { origin: Origin::Cib { id }, text, resource: None }
+        Source { origin: Origin::Cib { id }, text, resource: None, cites: false }
     }
 }
 
 /// The score that entries for a node start with. Guest and bundle nodes have no element.
 fn node_score(plan: &Plan, node: NodeIx) -> Source {
-    let text = format!("score of node {} itself", plan[node].name);
+    let text = match replica_node(plan, node) {
+        Some(replica) => format!("{replica} runs only the service of its bundle"),
+        None => format!("initial score of {}", place(plan, node)),
+    };
     let connection = plan[node].connection;
     if connection.is_some_and(|c| plan.bundle_of(c).is_some()) {
         Source::rule("P-129", text)
@@ -112,13 +125,14 @@ fn node_score(plan: &Plan, node: NodeIx) -> Source {
 }
 
 /// What a person can do about a cause that rules a node out.
-pub(super) fn remedy(cause: Cause) -> Option<&'static str> {
-    Some(match cause {
+pub(super) fn remedy(plan: &Plan, rsc: RscIx, node: NodeIx, cause: Cause) -> Option<String> {
+    let text = match cause {
+        Cause::FailureThreshold | Cause::Failure => return Some(cleanup(plan, rsc, node)),
+        Cause::NodeFull | Cause::EnoughInstances if plan.bundle_of(rsc).is_some() => {
+            "add a node, or raise replicas-per-host"
+        }
         Cause::Location(_) => "change or remove the location constraint",
         Cause::Colocation(..) => "let the other resource run there, or change the colocation",
-        Cause::FailureThreshold | Cause::Failure => {
-            "find out why it failed there, then clean up its failures"
-        }
         Cause::Ticket(_) => "grant the ticket to this site",
         Cause::MultiplyActive => "stop the extra instances manually, then clean up",
         Cause::NextRoleStopped => "set target-role to Started, or clean up the failure",
@@ -130,7 +144,17 @@ pub(super) fn remedy(cause: Cause) -> Option<&'static str> {
         Cause::NodeUnavailable => "make the node available",
         Cause::Orphan => "configure it again",
         _ => return None,
-    })
+    };
+    Some(text.into())
+}
+
+/// What to do about a failure.
+pub(super) fn cleanup(plan: &Plan, rsc: RscIx, node: NodeIx) -> String {
+    let (id, place) = (configured(plan, rsc), place(plan, node));
+    format!(
+        "fix the failure on {place} ('crm history agents {id}' there has the agent's output), then run \
+         'crm resource cleanup {id}'"
+    )
 }
 
 /// The causes that a fixed sentence describes.
@@ -168,42 +192,71 @@ fn by_rule(cause: Cause) -> Source {
     Source::rule(rule, text)
 }
 
-/// The id of the block that sets a meta attribute of a resource.
-pub(super) fn meta(plan: &Plan, rsc: RscIx, name: &str) -> Option<Arc<str>> {
+/// Where a meta attribute of a resource is set.
+pub(super) struct Meta {
+    /// The ID of the block.
+    pub(super) block: Arc<str>,
+    /// The resource itself or what it is in; none for `rsc_defaults`.
+    pub(super) holder: Option<RscIx>,
+}
+
+pub(super) fn meta(plan: &Plan, rsc: RscIx, name: &str) -> Option<Meta> {
     // What the cluster adds itself has no block in the document, and so no id.
-    let has = |b: &Block| !b.id.is_empty() && b.pairs.iter().any(|(n, _)| &**n == name);
-    let mut holder = Some(rsc);
-    while let Some(r) = holder {
-        if let Some(block) = plan[r].meta_blocks.iter().find(|b| has(b)) {
-            return Some(block.id.clone());
-        }
-        holder = plan[r].parent;
-    }
-    plan.rsc_defaults.iter().find(|b| has(b)).map(|b| b.id.clone())
+    let has = |b: &&Block| !b.id.is_empty() && b.pairs.iter().any(|(n, _)| &**n == name);
+    let own = |r: RscIx| {
+        let block = plan[r].meta_blocks.iter().find(has)?;
+        Some(Meta { block: block.id.clone(), holder: Some(r) })
+    };
+    let default = || {
+        let block = plan.rsc_defaults.iter().find(has)?;
+        Some(Meta { block: block.id.clone(), holder: None })
+    };
+    std::iter::successors(Some(rsc), |&r| plan[r].parent).find_map(own).or_else(default)
 }
 
 fn stickiness(plan: &Plan, rsc: RscIx) -> Source {
     let name = "resource-stickiness";
     match meta(plan, rsc, name) {
-        Some(id) => Source::cib(id, format!("{name}, as it is active there")),
+        Some(Meta { block, holder }) => Source {
+            cites: holder.is_none(),
+            ..Source::cib(block, format!("{name}, as it is active there"))
+        },
         None => Source::rule("P-62", format!("{name} (default for clones), as it is active there")),
     }
 }
 
-/// A colocation, and the resource whose place or preference counts.
-fn colocation(plan: &Plan, ix: ColocationIx, other: RscIx) -> Source {
+/// A colocation, and the resource whose place or preference counts for `rsc`.
+fn colocation(plan: &Plan, ix: ColocationIx, rsc: RscIx, other: RscIx) -> Source {
     let colocation = &plan[ix];
-    let name = plan[other].id.clone();
+    let partner = name(plan, other);
     let primary_side = colocation.primary == other || plan.is_ancestor(colocation.primary, other);
-    let relation =
-        if primary_side { format!("where {name} is") } else { format!("preference of {name}") };
+    let called = |it: RscIx| if it == rsc { "it".to_string() } else { name(plan, it) };
     let mut source = match colocation.internal {
-        Some(rule) => Source::rule(rule, format!("{}, {relation}", colocation.id)),
-        None => Source::cib(
-            colocation.id.clone(),
-            format!("colocation '{}', {relation}", colocation.id),
-        ),
+        Some(rule) => {
+            let within = within(plan, colocation.dependent);
+            let text = match primary_side {
+                true => format!("{} follows {partner}{within}", called(colocation.dependent)),
+                false => {
+                    let primary = called(colocation.primary);
+                    format!("preference of {partner}, which follows {primary}{within}")
+                }
+            };
+            Source::rule(rule, text)
+        }
+        None => {
+            let text = match primary_side {
+                true => format!("colocation '{}', where {partner} is", colocation.id),
+                false => format!("colocation '{}', preference of {partner}", colocation.id),
+            };
+            Source::cib(colocation.id.clone(), text)
+        }
     };
-    source.resource = Some(name);
+    source.resource = Some(plan[other].id.clone());
     source
+}
+
+/// ` in the group web`, for a member of that group.
+pub(super) fn within(plan: &Plan, rsc: RscIx) -> String {
+    let group = plan[rsc].parent.filter(|&parent| plan[parent].group_data().is_some());
+    group.map(|group| format!(" in the group {}", plan[group].xml_id)).unwrap_or_default()
 }

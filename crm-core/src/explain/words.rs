@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use super::clause::Clause;
+use super::names::Labels;
+use super::node::OFFLINE;
 use super::{
     ActionReport, Contribution, NodeReport, NodeScore, Origin, PromotionReport, ResourceReport,
     Source, Verdict,
@@ -11,15 +13,15 @@ use super::{
 
 impl fmt::Display for Source {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.origin {
-            Origin::Cib { id } if self.text.contains(&**id) => f.write_str(&self.text),
-            Origin::Cib { id } => write!(f, "{} [{id}]", self.text),
-            // The number of a rule is for programs and for us.
-            Origin::Rule { .. }
-            | Origin::Operation { .. }
-            | Origin::Node { .. }
-            | Origin::Option { .. } => f.write_str(&self.text),
-        }
+        cited(f, &self.text, Some(&self.origin).filter(|_| self.cites))
+    }
+}
+
+/// A text, with the ID of the element that it comes from. Other origins are for programs.
+fn cited(f: &mut fmt::Formatter<'_>, text: &str, origin: Option<&Origin>) -> fmt::Result {
+    match origin {
+        Some(Origin::Cib { id }) => write!(f, "{text} [{id}]"),
+        _ => f.write_str(text),
     }
 }
 
@@ -30,34 +32,26 @@ impl fmt::Display for Contribution {
     }
 }
 
-impl fmt::Display for NodeScore {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.node, self.score)?;
-        if let Some(clause) = self.unavailable {
-            write!(f, " (not available: {clause})")?;
-        }
-        for step in &self.contributions {
-            write!(f, "\n  {step}")?;
-        }
-        Ok(())
-    }
+fn steps(f: &mut fmt::Formatter<'_>, steps: &[Contribution]) -> fmt::Result {
+    steps.iter().try_for_each(|step| write!(f, "\n    {step}"))
 }
 
-impl fmt::Display for PromotionReport {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let node = self.node.as_deref().unwrap_or("none");
-        write!(f, "promotion on {node}: {}", self.score)?;
-        for step in &self.own {
-            write!(f, "\n  {step}")?;
-        }
-        if !self.shared.is_empty() {
-            write!(f, "\n  together with what the clone has there:")?;
-        }
-        for step in &self.shared {
-            write!(f, "\n  {step}")?;
-        }
-        Ok(())
+fn score(f: &mut fmt::Formatter<'_>, score: &NodeScore, nodes: &Labels) -> fmt::Result {
+    write!(f, "\n  {}: {}", nodes.get(&score.node), score.score)?;
+    if let Some(clause) = score.unavailable {
+        write!(f, " (not available: {clause})")?;
     }
+    steps(f, &score.contributions)
+}
+
+fn promotion(f: &mut fmt::Formatter<'_>, report: &PromotionReport, nodes: &Labels) -> fmt::Result {
+    let Some(node) = &report.node else { return Ok(()) };
+    write!(f, "\n  promotion on {}: {}", nodes.get(node), report.score)?;
+    steps(f, &report.own)?;
+    if !report.shared.is_empty() {
+        write!(f, "\n    together with what the clone has there:")?;
+    }
+    steps(f, &report.shared)
 }
 
 impl fmt::Display for Verdict {
@@ -70,7 +64,7 @@ impl fmt::Display for Verdict {
             }
             Verdict::NotManaged => "it is not managed and is left where it is",
             Verdict::NextRoleStopped => "it is to be stopped",
-            Verdict::StopAll => "stop-all-resources is set",
+            Verdict::StopAll => "all resources are to be stopped",
             Verdict::NoUsableNode => "no available node may run it",
             Verdict::SeeParts => "its parts are placed one by one",
         })
@@ -84,13 +78,7 @@ fn indented(f: &mut fmt::Formatter<'_>, part: &impl fmt::Display) -> fmt::Result
 
 impl fmt::Display for Clause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.origin {
-            Some(Origin::Cib { id }) if !self.text.contains(&**id) => {
-                write!(f, "{} [{id}]", self.text)
-            }
-            Some(Origin::Operation { id, .. }) => write!(f, "{} [{id}]", self.text),
-            _ => f.write_str(&self.text),
-        }
+        cited(f, &self.text, self.origin.as_ref().filter(|_| self.cites))
     }
 }
 
@@ -138,10 +126,7 @@ impl ResourceReport {
     /// For a group, clone or bundle: where it runs, and which of its members run nowhere.
     fn summary(&self) -> String {
         let leaves = self.leaves();
-        // Instances of a clone count as one member.
-        let member = |leaf: &'_ ResourceReport| {
-            leaf.resource.split(':').next().unwrap_or_default().to_string()
-        };
+        let member = |leaf: &'_ ResourceReport| leaf.member.clone();
         let running: BTreeSet<String> =
             leaves.iter().filter(|leaf| !leaf.active.is_empty()).map(|leaf| member(leaf)).collect();
         let mut stopped: Vec<String> = Vec::new();
@@ -150,7 +135,11 @@ impl ResourceReport {
                 stopped.push(name);
             }
         }
-        let nodes: BTreeSet<&str> = leaves.iter().flat_map(|l| &l.active).map(|n| &**n).collect();
+        // The containers of a bundle tell where it runs.
+        let has_hosts = leaves.iter().any(|leaf| !leaf.is_in_container);
+        let on_hosts = leaves.iter().filter(|leaf| !(has_hosts && leaf.is_in_container));
+        let nodes: BTreeSet<&str> =
+            on_hosts.flat_map(|leaf| &leaf.active).map(|node| self.nodes.get(node)).collect();
         let nodes = nodes.into_iter().collect::<Vec<_>>().join(", ");
         match stopped.as_slice() {
             _ if nodes.is_empty() => "it does not run".to_string(),
@@ -163,12 +152,13 @@ impl ResourceReport {
 
 impl fmt::Display for ResourceReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let name = &self.resource;
-        match &self.assigned {
+        let name = &self.label;
+        let stays = self.assigned.as_ref().is_some_and(|node| self.active.contains(node));
+        match self.assigned.as_ref().map(|node| self.nodes.get(node)) {
             Some(node) if !self.held.is_empty() => {
                 write!(f, "{name} is to run on {node} and cannot start there now")?;
             }
-            Some(node) if self.active.contains(node) => {
+            Some(node) if stays => {
                 write!(f, "{name} runs on {node}: {}", self.verdict)?;
             }
             Some(node) => write!(f, "{name} will run on {node}: {}", self.verdict)?,
@@ -181,19 +171,18 @@ impl fmt::Display for ResourceReport {
             write!(f, "\n  what would help: {remedy}")?;
         }
         for obstacle in &self.obstacles {
-            write!(f, "\n  not on {}", obstacle.node)?;
+            write!(f, "\n  not on {}", self.nodes.get(&obstacle.node))?;
             because(f, "    ", &obstacle.because)?;
             if let Some(remedy) = &obstacle.remedy {
                 write!(f, "\n    what would help: {remedy}")?;
             }
         }
-        actions(f, &self.actions)?;
-        for score in &self.scores {
-            indented(f, score)?;
+        // The actions of a group, clone or bundle only synchronize those of its parts.
+        if self.verdict != Verdict::SeeParts {
+            actions(f, &self.actions)?;
         }
-        if let Some(promotion) = &self.promotion {
-            indented(f, promotion)?;
-        }
+        self.scores.iter().try_for_each(|it| score(f, it, &self.nodes))?;
+        self.promotion.iter().try_for_each(|it| promotion(f, it, &self.nodes))?;
         for part in &self.parts {
             indented(f, part)?;
         }
@@ -203,23 +192,30 @@ impl fmt::Display for ResourceReport {
 
 impl fmt::Display for NodeReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} is {}", self.node, if self.online { "online" } else { "offline" })?;
-        if let Some(clause) = self.unavailable {
-            write!(f, "\n  it takes no resources: {clause}")?;
+        write!(f, "{} is {}", self.label, if self.online { "online" } else { "offline" })?;
+        match self.unavailable {
+            Some(clause) if clause != OFFLINE => {
+                write!(f, "\n  it takes no resources: {clause}")?;
+                because(f, "    ", &self.because)?;
+            }
+            _ => because(f, "  ", &self.because)?,
         }
-        because(f, "    ", &self.because)?;
         if let Some(fencing) = &self.fencing {
             let state = if fencing.possible { "it will be fenced" } else { "it cannot be fenced" };
-            write!(f, "\n  {state}")?;
             if fencing.because != self.because {
+                write!(f, "\n  its resources have to be recovered")?;
                 because(f, "    ", &fencing.because)?;
             }
+            write!(f, "\n  {state}")?;
             for waits in &fencing.waits_for {
-                write!(f, "\n    it waits: {waits}")?;
+                let word = if fencing.possible { "it waits:" } else { "because" };
+                write!(f, "\n    {word} {waits}")?;
             }
         }
         actions(f, &self.actions)?;
-        let list = |ids: &[std::sync::Arc<str>]| ids.join(" ");
+        let list = |ids: &[std::sync::Arc<str>]| {
+            ids.iter().map(|id| self.resources.get(id)).collect::<Vec<_>>().join(", ")
+        };
         if !self.active.is_empty() {
             write!(f, "\n  active: {}", list(&self.active))?;
         }

@@ -93,20 +93,11 @@ fn stopped_partner(plan: &Plan, rsc: RscIx) -> Option<(Vec<RscIx>, bool)> {
     })
 }
 
-/// The scheduler's rule for `migration-threshold`.
-const THRESHOLD: Origin = Origin::Rule { rule: "P-63" };
-
 /// The nearest reason and the root of a chain.
 fn summary(chain: &[Reason]) -> String {
     match chain {
         [] => String::new(),
         [only] => only.text.clone(),
-        // The threshold already implies a fail count.
-        [first, Reason { origin: Some(Origin::Node { .. }), .. }]
-            if first.origin == Some(THRESHOLD) =>
-        {
-            first.text.clone()
-        }
         [first, .., last] => format!("{}, because {}", first.text, last.text),
     }
 }

@@ -61,7 +61,7 @@ fn trouble_stands_first_and_unclean_has_its_reason() {
     assert!(at("Problems:") < at("Nodes:") && at("Nodes:") < at("Resources:"), "{plain}");
     assert!(at("db does not run: ") < at("Nodes:"));
     for line in plain.lines().filter(|l| l.contains("UNCLEAN")) {
-        assert!(line.contains(": peer is no longer part"), "no reason: {line}");
+        assert!(line.contains(": contact with it was lost"), "no reason: {line}");
     }
     assert!(plain.contains("n2 is UNCLEAN: "), "{plain}");
     // What is meant to be down is no trouble.

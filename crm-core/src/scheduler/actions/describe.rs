@@ -44,7 +44,10 @@ pub(super) fn describe(plan: &Plan, ix: ActionIx, mark: Mark) -> Action {
         downed: place.map_or_else(Vec::new, |n| downed(plan, ix, n)),
         maintenance: maintenance(plan, ix),
         priority: rsc_priority.max(action.priority),
-        reason: action.reason.as_ref().map(|r| r.to_string()),
+        reason: action.reason.as_ref().map(|text| match &action.key {
+            Key::Fence(node, how) if &**how != "on" => super::fencing::reason(plan, *node),
+            _ => text.to_string(),
+        }),
     }
 }
 

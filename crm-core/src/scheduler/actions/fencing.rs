@@ -3,11 +3,12 @@
 
 use std::sync::Arc;
 
+use crate::model::status::history::base;
 use crate::scheduler::input::demands::devices;
 use crate::scheduler::input::fencing::{self as nodes, can_fence};
 use crate::scheduler::model::{
-    ActionIx, Devices, Key, Marks, Needs, Node, NodeFact, NodeIx, NodeKind, OrderFlags, OrderRule,
-    Reason, RscIx, Severity, Subject, Task, View,
+    ActionIx, Devices, HistoryIx, Key, Marks, NEVER_SEEN, Needs, Node, NodeFact, NodeIx, NodeKind,
+    OrderFlags, OrderRule, Reason, RscIx, Severity, Subject, Task, View,
 };
 
 use super::orderings::link_by;
@@ -103,6 +104,36 @@ pub(super) fn note_request(
     }
     if let Some(text) = text {
         plan[fence].set_reason(text, false);
+    }
+}
+
+/// Why a node is fenced, for users. The reason of the action itself is in the words of Pacemaker.
+pub(super) fn reason(plan: &Plan, node: NodeIx) -> String {
+    let name = |rsc: RscIx| {
+        let implied_by = plan.bundle_of(rsc).filter(|_| plan[rsc].instance.is_none());
+        base(&plan[implied_by.unwrap_or(rsc)].xml_id)
+    };
+    let owner = |history: HistoryIx| plan[history].rsc.map_or(base(&plan[history].id), name);
+    match plan[node].fencing_reason {
+        _ if plan.is_guest(node) => "its container has to be restarted".into(),
+        Some(Reason::Membership(_, text)) => text.into(),
+        Some(Reason::Setting(option, text)) => format!("{text} ({option})"),
+        Some(Reason::Resource(rsc, _)) if plan[node].connection == Some(rsc) => {
+            "its connection has failed and cannot be recovered".into()
+        }
+        Some(Reason::Resource(rsc, _)) => format!("{} failed there", name(rsc)),
+        Some(Reason::Operation(history, ..)) => format!("{} failed there", owner(history)),
+        Some(Reason::History(history, _)) => {
+            format!("it cannot be reached, and {} may still run there", owner(history))
+        }
+        Some(Reason::Unknown(..)) => {
+            "it is not connected, and may run resources that were not probed there".into()
+        }
+        Some(Reason::Ticket(ticket)) => {
+            format!("ticket '{}' was lost (loss-policy=fence)", plan[ticket].id)
+        }
+        None if plan[node].unseen => NEVER_SEEN.into(),
+        _ => "the state of its resources is unknown".into(),
     }
 }
 

@@ -77,7 +77,7 @@ pub fn reach(view: &impl View, node: NodeIx, task: &Task) -> Reach {
 /// Something that has to stop on a node that is offline can only be stopped by fencing.
 pub fn fence_if_lost(step: &mut impl Marks, rsc: RscIx, node: NodeIx, reach: Reach) {
     if reach == Reach::Offline && step.is_managed(rsc) && !step.node(node).unclean {
-        let reason = Reason::Membership(node, "it is offline and something has to stop there");
+        let reason = Reason::Membership(node, "it cannot be reached to stop its resources");
         mark_for_fencing(step, node, reason, "stop is unrunnable", false);
     }
 }

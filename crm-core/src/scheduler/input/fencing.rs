@@ -66,7 +66,8 @@ fn may_be_elsewhere(view: &impl View, node: NodeIx) -> bool {
     nodes.any(|&other| !view.node(other).online && view.knows(connection, other))
 }
 
-/// Marks a node for fencing (I-56, A-106). Guests are recovered through their container instead.
+/// Marks a node for fencing (I-56, A-106). Guests are recovered through their container instead. `text` is the
+/// reason in the words of Pacemaker, for its tools.
 pub fn mark_for_fencing(
     step: &mut impl Marks,
     node: NodeIx,
@@ -95,6 +96,7 @@ pub fn mark_for_fencing(
             step.node_mut(node).remote_requires_reset = true;
         }
         step.node_mut(node).unclean = true;
+        step.node_mut(node).fencing_reason.get_or_insert(reason);
         step.run().journal.node(node, NodeFact::Unclean, reason);
         step.ask_for_fencing(node, Some(text), delay && !remote);
     }

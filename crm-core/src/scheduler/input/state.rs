@@ -3,8 +3,8 @@
 use crate::Score;
 use crate::model::status::{self, Join, Membership, NodeState};
 use crate::scheduler::model::{
-    Cluster, Fact, NO_QUORUM, NodeFact, NodeIx, NodeKind, QuorumPolicy, Reason, Role, RscIx,
-    Severity, Subject, Ticket, TicketIx,
+    Cluster, Fact, NEVER_SEEN, NO_QUORUM, NodeFact, NodeIx, NodeKind, QuorumPolicy, Reason, Role,
+    RscIx, Severity, Subject, Ticket, TicketIx,
 };
 
 use super::doc::Document;
@@ -91,16 +91,22 @@ fn with_fencing(cluster: &mut Cluster, node: NodeIx, peer: &Membership) -> bool 
     let expects_down = matches!(peer.expected, None | Some(Join::Down));
     let new = cluster.release.joining_may_time_out();
     let is_gone = peer.join == Join::Down && !is_present && !peer.has_daemon;
-    let (text, delay) = if cluster[node].shutdown {
+    let mut delay = false;
+    let terminated = (cluster.release.termination(), "its node attribute terminate is set");
+    // In the words of Pacemaker, and in ours.
+    let (text, words) = if cluster[node].shutdown {
         return peer.has_daemon;
     } else if peer.is_present.is_none() {
-        ("peer has not been seen by the cluster", false)
+        ("peer has not been seen by the cluster", NEVER_SEEN)
     } else if peer.join == Join::Banned {
-        ("peer failed Pacemaker membership criteria", false)
+        ("peer failed Pacemaker membership criteria", "it was refused as a member")
     } else if new && terminate && !is_gone {
-        (cluster.release.termination(), false)
+        terminated
     } else if new && !terminate && expects_down && joins_too_long(cluster, peer) {
-        ("peer pending timed out on joining the process group", false)
+        (
+            "peer pending timed out on joining the process group",
+            "its daemon has not joined within node-pending-timeout",
+        )
     } else if !terminate && expects_down {
         if is_present || peer.has_daemon {
             set_pending(cluster, node);
@@ -109,20 +115,21 @@ fn with_fencing(cluster: &mut Cluster, node: NodeIx, peer: &Membership) -> bool 
     } else if terminate && is_gone {
         return false;
     } else if !is_present {
-        ("peer is no longer part of the cluster", true)
+        delay = true;
+        ("peer is no longer part of the cluster", "contact with it was lost")
     } else if !peer.has_daemon {
-        ("peer process is no longer available", false)
+        ("peer process is no longer available", "its daemon has stopped or does not respond")
     } else if terminate {
-        (cluster.release.termination(), false)
+        terminated
     } else if peer.join == Join::Member {
         return is_present;
     } else if peer.join == Join::Pending || peer.join == Join::Down {
         set_pending(cluster, node);
         return is_present;
     } else {
-        ("peer was in an unknown state", false)
+        ("peer was in an unknown state", "its membership state is unknown")
     };
-    let reason = Reason::Membership(node, text);
+    let reason = Reason::Membership(node, words);
     mark_for_fencing(cluster, node, reason, text, delay);
     is_present
 }
@@ -158,7 +165,7 @@ fn without_fencing(cluster: &mut Cluster, node: NodeIx, peer: &Membership) -> bo
     }
     if cluster[node].expected_up {
         let text = "peer is unexpectedly down";
-        let reason = Reason::Membership(node, text);
+        let reason = Reason::Membership(node, "contact with its daemon was lost");
         mark_for_fencing(cluster, node, reason, text, false);
     }
     false

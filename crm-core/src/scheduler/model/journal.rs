@@ -41,6 +41,10 @@ pub enum Reason {
 /// What a partition without quorum is told.
 pub(crate) const NO_QUORUM: Reason = Reason::Setting("no-quorum-policy", "there is no quorum");
 
+/// Why a node is fenced of which the status says nothing.
+pub(crate) const NEVER_SEEN: &str =
+    "it has not been seen since the cluster started (startup-fencing)";
+
 /// What is to be said of something recorded.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Remark {

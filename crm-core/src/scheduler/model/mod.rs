@@ -53,8 +53,8 @@ pub use ids::{
     ActionIx, ColocationIx, HistoryIx, LinkIx, LocationIx, NodeIx, OrderingIx, RscIx, TicketIx,
 };
 pub(crate) use index::{earlier_tables, own_tables};
-pub(crate) use journal::NO_QUORUM;
 pub use journal::{Fact, Journal, NodeFact, OrderRule, Reason, Relation, Remark};
+pub(crate) use journal::{NEVER_SEEN, NO_QUORUM};
 pub use message::{Message, Note, Severity, Subject};
 pub use node::{Attributes, Node, NodeKind};
 pub(crate) use node_index::NodeIndex;

@@ -44,6 +44,8 @@ pub struct Node {
     pub pending: bool,
     /// Must be fenced before anything of it is recovered.
     pub unclean: bool,
+    /// The first reason for which it was marked for fencing.
+    pub fencing_reason: Option<super::Reason>,
     /// No state was seen yet.
     pub unseen: bool,
     /// Is being shut down.
@@ -98,6 +100,7 @@ impl Node {
             standby_on_fail: false,
             pending: false,
             unclean: false,
+            fencing_reason: None,
             unseen: false,
             shutdown: false,
             expected_up: false,

@@ -2,6 +2,7 @@
 
 use crm_api::proto::TroubleReport;
 use crm_api::trouble::Trouble;
+use crm_client::access::Access;
 use crm_client::resources::places::Places;
 use crm_language::is_member;
 use crm_language::message::Message;
@@ -28,18 +29,19 @@ fn explain(session: &mut Session, call: &Call<'_>, of_node: bool) -> Outcome {
     session.editor = None;
     let name = call.arguments[0].text.clone();
     let on = call.arguments.get(1).map(|a| a.text.as_str());
-    let predictor = predictor(session)?;
-    let report = predictor.why(&name, on, of_node);
+    let (access, cib) = snapshot(session)?;
+    let report = predict::why(access, cib, &name, on, of_node);
     let checks =
         session.asked_about.as_ref().map(|cib| crate::import::why::explanations(cib, &name, on));
     let checks = checks.unwrap_or_default();
     let reports = troubles_about(session, &name);
     let troubles: Vec<&str> = reports.iter().map(|report| &*report.text).collect();
-    let (mut text, mut json) = match report {
-        Ok(report) => (report.text, report.json),
+    let (mut text, mut json, awaited) = match report {
+        Ok(report) => (report.text, report.json, report.awaited),
+        Err(error @ predict::Error::Access(_)) => return Err(error.into()),
         // The daemon knows of nodes that have never come into the cluster, and of resources that it ignores.
         Err(_) if on.is_none() && reports.iter().any(|report| report.trouble().mentions(&name)) => {
-            (String::new(), serde_json::json!({}))
+            (String::new(), serde_json::json!({}), Vec::new())
         }
         Err(error) => return Err(Message::error(error.to_string()).at(call.place(0)).into()),
     };
@@ -54,10 +56,12 @@ fn explain(session: &mut Session, call: &Call<'_>, of_node: bool) -> Outcome {
     if !checks.is_empty() {
         text = format!("{}\n{}", text.trim_end(), crate::import::why::render(&checks));
     }
-    if !troubles.is_empty() && !text.is_empty() && !text.ends_with('\n') {
-        text.push('\n');
+    for report in reports.iter().filter(|report| !awaited.contains(&report.trouble())) {
+        if !text.is_empty() && !text.ends_with('\n') {
+            text.push('\n');
+        }
+        text.push_str(&format!("The daemon reports: {}\n", report.text));
     }
-    text.extend(troubles.iter().map(|trouble| format!("The daemon reports: {trouble}\n")));
     session.printer.print(&text);
     Ok(())
 }
@@ -75,10 +79,16 @@ fn troubles_about(session: &mut Session, name: &str) -> Vec<TroubleReport> {
 
 /// A predictor for the CIB as it is now. While that stays the same, further questions reuse what was read of it.
 pub(crate) fn predictor(session: &mut Session) -> Result<Predictor<'_>, Failure> {
+    let (access, cib) = snapshot(session)?;
+    Ok(Predictor::new(access, cib)?)
+}
+
+/// The present CIB, and the access from which it has just been read.
+fn snapshot(session: &mut Session) -> Result<(&mut dyn Access, &Snapshot), Failure> {
     let cib = session.access.cib()?;
     session.asked_about.take_if(|known| **known != cib);
     let cib = session.asked_about.get_or_insert_with(|| Snapshot::new(cib));
-    Ok(Predictor::new(session.access.as_mut(), cib)?)
+    Ok((session.access.as_mut(), cib))
 }
 
 /// `simulate`

@@ -149,12 +149,12 @@ fn values_have_the_documented_fields_and_no_others() {
         (
             "why",
             "why p",
-            "resource role next_role active assigned verdict because held remedy obstacles actions scores parts",
+            "resource label role next_role active assigned verdict because held remedy obstacles actions scores parts",
         ),
         (
             "node why",
             "node why n1",
-            "node online unavailable because fencing actions active assigned",
+            "node label online unavailable because fencing actions active assigned",
         ),
         ("resource constraints", "resource constraints p", "kind id text"),
         (

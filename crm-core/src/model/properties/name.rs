@@ -18,6 +18,14 @@ pub const STOP_ALL: &str = "stop-all-resources";
 pub const SYMMETRIC: &str = "symmetric-cluster";
 /// How utilization affects placement.
 pub const PLACEMENT: &str = "placement-strategy";
+/// How many actions may run at a time in the cluster.
+pub const BATCH_LIMIT: &str = "batch-limit";
+/// How many operations may run at a time on a node.
+pub const NODE_ACTION_LIMIT: &str = "node-action-limit";
+/// How many live migrations a node may take part in at a time.
+pub const MIGRATION_LIMIT: &str = "migration-limit";
+/// The load from which a node gets fewer operations at a time.
+pub const LOAD_THRESHOLD: &str = "load-threshold";
 /// How long a remote node may be silent. A meta attribute of the same name overrides it.
 pub const REMOTE_FAILURE_TIMEOUT: &str = "remote-failure-timeout";
 /// The name of the cluster.

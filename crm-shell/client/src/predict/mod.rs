@@ -22,7 +22,7 @@ pub use crm_assess::{Fault, Place, Question};
 pub use document::{Snapshot, Trial, agents, as_it_is, document, now};
 pub use effect::Effect;
 pub use outlook::{Instance, Outlook, Placement, Step};
-pub use why::Explanation;
+pub use why::{Explanation, why};
 
 /// Why there is no prediction.
 #[derive(Debug, thiserror::Error)]

@@ -41,10 +41,21 @@ struct Promotion {
     score: String,
 }
 
+#[derive(JsonSchema)]
+struct Wait {
+    kind: String,
+    nodes: Vec<String>,
+    text: String,
+    until: String,
+    left_ms: Option<u64>,
+}
+
 /// The output of `crm --json resource why`.
 #[derive(JsonSchema)]
 pub struct ResourceReport {
     resource: String,
+    /// What it is called in a sentence.
+    label: String,
     role: String,
     next_role: String,
     active: Vec<String>,
@@ -59,6 +70,9 @@ pub struct ResourceReport {
     /// The problems of the resource that come before its placement.
     #[schemars(skip_serializing_if = "Vec::is_empty")]
     problems: Vec<Problem>,
+    /// What the cluster is waiting for before it can act on the resource.
+    #[schemars(skip_serializing_if = "Vec::is_empty")]
+    waits: Vec<Wait>,
     #[schemars(skip_serializing_if = "Vec::is_empty")]
     notes: Vec<String>,
     parts: Vec<ResourceReport>,

@@ -2,7 +2,7 @@
 
 use crm_client::access::Access;
 use crm_client::describe::result_text;
-use crm_client::predict::{Predictor, Snapshot, shapes};
+use crm_client::predict::{self, Snapshot, shapes};
 use crm_client::resources::{constraints, operations};
 use crm_core::cib::Element;
 use crm_core::model::status::{self, failures};
@@ -77,7 +77,10 @@ fn why(
     let kind = if of_node { "node" } else { "resource" };
     // The connection that has read the CIB knows whether a part of it is hidden.
     let cib = Snapshot::new(cib.clone());
-    let report = Predictor::new(access, &cib)?.why(name, None, of_node).ok();
+    let report = match predict::why(access, &cib, name, None, of_node) {
+        Err(error @ predict::Error::Access(_)) => return Err(error.into()),
+        report => report.ok(),
+    };
     let report = report.map(|explanation| (explanation.text, explanation.json));
     let report = report.filter(|(_, report)| report.get(kind).is_some());
     report.ok_or_else(|| Error::not_found(format!("there is no {kind} {name}")))

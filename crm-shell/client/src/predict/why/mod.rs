@@ -1,0 +1,394 @@
+//! Why a resource is where it is, or a node in its state, and what the cluster is waiting for.
+
+mod fenced;
+#[cfg(test)]
+mod tests;
+mod waits;
+mod work;
+
+use std::collections::BTreeMap;
+
+use crm_api::proto::{Event, EventQuery, StateReply};
+use crm_api::trouble::Trouble;
+use crm_core::cib::Element;
+use crm_core::explain::{self, NodeReport, Origin, Reason, ResourceReport};
+use crm_core::model::properties::Properties;
+use crm_core::model::status::{self, Standing, planning};
+use crm_core::scheduler::model::{Cluster, NodeIx, NodeKind, Role, RscIx, View as _};
+use crm_core::scheduler::{self, Input, Plan, Schedule};
+use serde_json::{Value, json};
+
+use self::fenced::Fenced;
+use self::waits::{Kind, Reported, Wait};
+use self::work::{Subject, Work};
+use super::document::upgraded;
+use super::{Error, Predictor, Question, Snapshot};
+use crate::access::Access;
+use crate::acl_filter::Filter;
+use crate::problems::{Assessment, Attachment, Code, Daemon, Problem, Scope};
+
+/// The newest events of awaited nodes that are read.
+const RECENT: u32 = 256;
+
+/// An explanation for people and for programs.
+#[derive(Clone, Debug)]
+pub struct Explanation {
+    /// The decisive reason comes first.
+    pub text: String,
+    /// The same as an object.
+    pub json: Value,
+    /// The daemon's problems that the text explains as waits.
+    pub awaited: Vec<Trouble>,
+}
+
+/// The events that an explanation draws on. There are none for a file, or for a user who may not read them.
+#[derive(Default)]
+struct Past {
+    /// What has led to the last fencing of the node in question.
+    fencing: Vec<Event>,
+    /// This member's own, about the nodes that the cluster waits for.
+    recent: Vec<Event>,
+}
+
+/// As [`Predictor::why`], with what the events tell about a past fencing and the time left of a wait. `cib` has just
+/// been read from `access`.
+///
+/// # Errors
+/// Nothing has that name, the schema is unknown, or the daemon has gone meanwhile.
+pub fn why(
+    access: &mut dyn Access,
+    cib: &Snapshot,
+    name: &str,
+    on: Option<&str>,
+    of_node: bool,
+) -> Result<Explanation, Error> {
+    let predictor = Predictor::new(access, cib)?;
+    let mut past = Past::default();
+    if let Some(state) = predictor.state().filter(|_| matches!(predictor.filter, Filter::Open)) {
+        if status::node_named(cib, name).is_some() {
+            past.fencing = fenced::recall(access, name);
+        }
+        let nodes = waits::awaited_nodes(state);
+        if !nodes.is_empty() {
+            let kinds = vec!["membership".into(), "fencing".into()];
+            let query = EventQuery { kinds, nodes, limit: RECENT, ..EventQuery::default() };
+            past.recent = access.events(&query).unwrap_or_default();
+        }
+    }
+    predictor.explain(name, on, of_node, &past)
+}
+
+impl Predictor<'_> {
+    /// Explains a resource, on all nodes or on one, or a node. A connection and its node have one name: `of_node` asks
+    /// for the node.
+    ///
+    /// # Errors
+    /// Nothing has that name, or the schema is unknown.
+    pub fn why(&self, name: &str, on: Option<&str>, of_node: bool) -> Result<Explanation, Error> {
+        self.explain(name, on, of_node, &Past::default())
+    }
+
+    fn state(&self) -> Option<&StateReply> {
+        self.daemon.as_ref().and_then(Daemon::state)
+    }
+
+    fn explain(
+        &self,
+        name: &str,
+        on: Option<&str>,
+        of_node: bool,
+        past: &Past,
+    ) -> Result<Explanation, Error> {
+        let mut cib = self.prepared(self.base())?;
+        // The connection of an awaited node is not disabled, so it is explained as it will be once the node answers.
+        let is_awaited = planning::awaited(&cib).any(|node| node == name);
+        if !is_awaited {
+            planning::keep_awaited_stopped(&mut cib);
+        }
+        let schedule = self.schedule(&cib);
+        let plan = &schedule.plan;
+        let node = find_node(plan, name);
+        let resource = find_resource(plan, name).filter(|_| !of_node && self.filter.shows(name));
+        let subject = match (resource, node) {
+            (Some(rsc), _) => Subject::Resource(rsc),
+            (None, Some(node)) => Subject::Node(node),
+            (None, None) => {
+                let kind = if of_node { "node" } else { "resource or node" };
+                return Err(Error::NotFound(format!(
+                    "why: {name} not found: there is no such {kind}"
+                )));
+            }
+        };
+        let (waits, awaited) = self.waits(&Work::new(&schedule, subject), &past.recent);
+        let fenced = node.and_then(|_| self.last_fencing(name, &past.fencing));
+        let mut explanation = match subject {
+            Subject::Resource(rsc) => self.of_resource(&schedule, rsc, on, &waits)?,
+            Subject::Node(node) => self.of_node(plan, node, &waits, fenced.as_ref()),
+        };
+        explanation.awaited = awaited;
+        if !waits.is_empty() {
+            explanation.json["waits"] = json!(waits);
+        }
+        if let Some(fenced) = fenced {
+            explanation.text = format!("{}\n{fenced}", explanation.text);
+            explanation.json["last_fencing"] = json!(fenced);
+        }
+        // For a remote node, how it is attached comes first.
+        if let Some((node, attachment)) =
+            node.and_then(|node| Some((node, Attachment::of(plan, node)?)))
+        {
+            let awaited = match (is_awaited, plan[node].remote_was_fenced) {
+                (true, true) => {
+                    "It has been fenced, and is connected again as soon as it answers. The plan for then:\n"
+                }
+                (true, false) => {
+                    "It is connected again once it is known to be clean and answers. The plan for then:\n"
+                }
+                (false, _) => "",
+            };
+            let attached = plain(plan, &format!("{name} is {attachment}"));
+            explanation.text = format!("{attached}\n{awaited}{}", explanation.text);
+            explanation.json["remote"] = json!(attachment);
+        }
+        explanation.note(self.filter.note());
+        Ok(explanation)
+    }
+
+    fn schedule(&self, cib: &Element) -> Schedule {
+        let recorded = Some(self.base().recorded());
+        scheduler::schedule(&Input {
+            recorded,
+            record: true,
+            show_scores: false,
+            ..Input::new(cib, self.settings.now)
+        })
+    }
+
+    /// What holds the work up, and the daemon's problems among that.
+    fn waits(&self, work: &Work<'_>, events: &[Event]) -> (Vec<Wait>, Vec<Trouble>) {
+        let now_ms = u64::try_from(self.settings.now.epoch).unwrap_or(0).saturating_mul(1000);
+        let (mut waits, mut troubles) = (Vec::new(), Vec::new());
+        if let Some(state) = self.state() {
+            let reported = Reported { state, cib: self.seen, events, now_ms };
+            for trouble in state.typed_troubles() {
+                let wait = reported.wait(&trouble);
+                if let Some((wait, _)) = wait.filter(|(wait, reach)| work.is_held_by(wait, reach)) {
+                    // A fencing under way is reported twice.
+                    waits.extend(Some(wait).filter(|wait| !waits.contains(wait)));
+                    troubles.push(trouble);
+                }
+            }
+        }
+        if self.filter.shows_reasons() {
+            let (limits, none) =
+                (Properties::in_force(self.base()).action_limits(), BTreeMap::new());
+            waits.extend(work.limits(limits, self.state().map_or(&none, |it| &it.load_limits)));
+            waits.extend(work.operations(now_ms));
+        }
+        waits.retain(|wait| self.filter.shows_text(&wait.to_string()));
+        (waits, troubles)
+    }
+
+    fn last_fencing(&self, node: &str, events: &[Event]) -> Option<Fenced> {
+        let mut fenced = Fenced::last(self.seen, events, node)?;
+        fenced.device.take_if(|device| !self.filter.shows(device));
+        Some(fenced)
+    }
+
+    fn of_node(
+        &self,
+        plan: &Plan,
+        node: NodeIx,
+        waits: &[Wait],
+        fenced: Option<&Fenced>,
+    ) -> Explanation {
+        let mut report = explain::node(plan, node);
+        if !report.online && !plan[node].unclean && plan[node].kind == NodeKind::Member {
+            self.explain_absence(&mut report, fenced);
+        }
+        if !self.filter.shows_reasons() {
+            (report.because, report.actions, report.fencing) = Default::default();
+            report.active.retain(|id| self.filter.shows(id));
+            report.assigned.retain(|id| self.filter.shows(id));
+        }
+        let json = json!(report);
+        // A lease or a confirmation takes the place of the fencing that the scheduler misses.
+        report.fencing.take_if(|_| !plan.options.fencing && replaces_fencing(waits));
+        let lines: Vec<String> =
+            [report.to_string()].into_iter().chain(waits.iter().map(Wait::to_string)).collect();
+        Explanation::new(lines.join("\n"), json)
+    }
+
+    /// Adds why a member is offline, which is of no concern to the scheduler.
+    fn explain_absence(&self, report: &mut NodeReport, fenced: Option<&Fenced>) {
+        let state = status::node_named(self.base(), &report.node);
+        let text = match state.map(|state| (state.was_fenced(), state.standing())) {
+            Some((true, _)) if fenced.is_some_and(|it| it.confirmed) => {
+                "it was confirmed to be off, and has not rejoined"
+            }
+            Some((true, _)) => "it was fenced, and has not rejoined",
+            _ if !report.because.is_empty() => return,
+            Some((_, Standing::Lost | Standing::Leased)) => "contact with it was lost",
+            Some((_, Standing::Away)) => "its daemon is restarting",
+            Some((_, Standing::Pending)) => "its daemon has not synchronized with the cluster yet",
+            _ => "its daemon was stopped, or has not reached this node since it started",
+        };
+        report.because = vec![Reason::new(text, Origin::Node { node: report.node.clone() })];
+    }
+
+    fn of_resource(
+        &self,
+        schedule: &Schedule,
+        rsc: RscIx,
+        on: Option<&str>,
+        waits: &[Wait],
+    ) -> Result<Explanation, Error> {
+        let plan = &schedule.plan;
+        let mut report = explain::resource(plan, rsc);
+        if let Some(name) = on {
+            let node = find_node(plan, name)
+                .ok_or_else(|| Error::NotFound(format!("why: there is no node {name}")))?;
+            report = report.on_node(&plan[node].name);
+        }
+        if !self.filter.shows_reasons() {
+            self.remove_reasons(&mut report);
+        }
+        let mut explanation = Explanation::new(report.to_string(), json!(report));
+        let has_work = schedule.graph.work() > 0;
+        let mut problems = Vec::new();
+        if has_work || !plan.failed_ops.is_empty() || lacks_promotion(plan, rsc) {
+            problems = self.problems_of(plan, rsc)?;
+        }
+        let is_unfenced = !plan.options.fencing && replaces_fencing(waits);
+        problems.retain(|problem| !(is_unfenced && problem.code == Code::ResourceUnclean));
+        explanation.lead_with(&problems, waits);
+        let is_affected = |leaf: &RscIx| {
+            let resource = &plan[*leaf];
+            resource.role != resource.next_role
+                || resource.assigned != resource.active_on.first().copied()
+        };
+        if has_work && plan.leaves(rsc).iter().any(is_affected) {
+            let notes = self.ask(self.base(), &Question::default())?.notes;
+            notes
+                .iter()
+                .filter(|note| self.filter.shows_text(note))
+                .for_each(|note| explanation.note(Some(&plain(plan, note))));
+        }
+        Ok(explanation)
+    }
+
+    fn remove_reasons(&self, report: &mut ResourceReport) {
+        (report.because, report.held, report.remedy, report.obstacles) = Default::default();
+        (report.actions, report.scores, report.promotion) = Default::default();
+        report.parts.retain(|part| self.filter.shows(&part.resource));
+        report.parts.iter_mut().for_each(|part| self.remove_reasons(part));
+    }
+
+    /// The problems of a resource that the scheduler's report lacks, or has only among the details of a member.
+    fn problems_of(&self, plan: &Plan, rsc: RscIx) -> Result<Vec<Problem>, Error> {
+        let all =
+            Assessment::new(&upgraded(self.base())?, self.daemon.as_ref(), self.settings.now.epoch)
+                .problems;
+        let is_waiting = all.iter().any(|problem| problem.code == Code::FencingUnconfirmed);
+        let parts: Vec<RscIx> = plan.descendants(rsc).into_iter().chain([rsc]).collect();
+        let is_own = |problem: &Problem| {
+            let names = parts.iter().flat_map(|&part| [&plan[part].id, &plan[part].xml_id]);
+            names.into_iter().any(|name| problem.is_about(Scope::Resource, name))
+        };
+        // Otherwise the report begins with the part that does not run.
+        let runs = plan.leaves(rsc).iter().all(|&leaf| plan[leaf].assigned.is_some());
+        let is_news = |problem: &Problem| match problem.code {
+            Code::ResourceUnclean | Code::ResourceNotPromoted => true,
+            Code::ResourceStopped => is_waiting,
+            Code::OperationFailed => runs && !plan[rsc].is_primitive(),
+            _ => false,
+        };
+        let mut problems: Vec<Problem> =
+            all.into_iter().filter(|it| is_own(it) && is_news(it)).collect();
+        problems.retain(|problem| self.filter.shows_text(&problem.text));
+        for problem in &mut problems {
+            // The other advice is to ask this question.
+            if problem.code == Code::ResourceNotPromoted && self.filter.shows_reasons() {
+                let cause = crm_assess::explain(plan, plan.leaves(rsc), true);
+                problem
+                    .text
+                    .extend(cause.reasons.iter().map(|reason| format!("\n  because {reason}")));
+                problem.help = cause.remedies.join("; ");
+            } else if !(is_waiting && problem.code == Code::ResourceStopped) {
+                problem.help.clear();
+            }
+            problem.text = plain(plan, &problem.text);
+        }
+        Ok(problems)
+    }
+}
+
+impl Explanation {
+    fn new(text: String, json: Value) -> Explanation {
+        Explanation { text, json, awaited: Vec::new() }
+    }
+
+    fn lead_with(&mut self, problems: &[Problem], waits: &[Wait]) {
+        if problems.is_empty() && waits.is_empty() {
+            return;
+        }
+        let mut lead = String::new();
+        for (at, Problem { text, help, .. }) in problems.iter().enumerate() {
+            lead.push_str(&format!("{text}\n"));
+            if !help.is_empty() && problems.get(at + 1).is_none_or(|next| next.help != *help) {
+                lead.push_str(&format!("  what would help: {help}\n"));
+            }
+        }
+        lead.extend(waits.iter().map(|wait| format!("{wait}\n")));
+        self.text = format!("{lead}The scheduler's plan:\n{}", self.text);
+        if !problems.is_empty() {
+            self.json["problems"] = json!(problems);
+        }
+    }
+
+    fn note(&mut self, note: Option<&str>) {
+        let Some(note) = note else { return };
+        self.text = format!("{}\nNote: {note}", self.text.trim_end());
+        let mut notes = self.json["notes"].as_array().cloned().unwrap_or_default();
+        notes.push(note.into());
+        self.json["notes"] = notes.into();
+    }
+}
+
+fn replaces_fencing(waits: &[Wait]) -> bool {
+    waits.iter().any(|wait| matches!(wait.kind, Kind::Lease | Kind::Confirmation))
+}
+
+/// A problem or a note, with words in place of the IDs that the scheduler has generated.
+fn plain(cluster: &Cluster, text: &str) -> String {
+    let is_in_id = |c: char| c.is_alphanumeric() || "_-.:".contains(c);
+    let is_generated =
+        |&rsc: &RscIx| cluster[rsc].instance.is_some() || cluster.bundle_of(rsc).is_some();
+    let mut plain = String::new();
+    for piece in text.split_inclusive(|c| !is_in_id(c)) {
+        let id = piece.trim_end_matches(|c| !is_in_id(c)).trim_end_matches(['.', ':']);
+        let node = find_node(cluster, id).map(|node| explain::place(cluster, node));
+        let resource = || Some(explain::name(cluster, cluster.resource(id).filter(is_generated)?));
+        plain.push_str(node.or_else(resource).as_deref().unwrap_or(id));
+        plain.push_str(&piece[id.len()..]);
+    }
+    plain
+}
+
+fn lacks_promotion(plan: &Plan, rsc: RscIx) -> bool {
+    let leaves = plan.leaves(rsc);
+    leaves.iter().any(|&leaf| plan[leaf].promotable)
+        && leaves.iter().all(|&leaf| plan[leaf].role != Role::Promoted)
+}
+
+/// A resource by its id. What is configured in a clone or bundle has only instances: it is the whole.
+fn find_resource(cluster: &Cluster, name: &str) -> Option<RscIx> {
+    cluster.resource(name).or_else(|| {
+        let instance = cluster.all_resources().find(|r| *cluster[*r].xml_id == *name)?;
+        std::iter::successors(Some(instance), |r| cluster[*r].parent).last()
+    })
+}
+
+fn find_node(cluster: &Cluster, name: &str) -> Option<NodeIx> {
+    cluster.node_order.iter().copied().find(|&n| &*cluster[n].name == name)
+}

@@ -19,6 +19,7 @@ fn main() -> ExitCode {
         ("scheduler_differential", suites::scheduler_differential::tests()),
         ("schema_verdicts", suites::schema_verdicts::tests()),
         ("explanations", suites::explanations::tests()),
+        ("why", suites::why::tests()),
         ("edits", suites::edits::tests()),
         ("shell_conformance", suites::shell_conformance::tests()),
         ("scheduler_conformance", suites::scheduler_conformance::tests()),

@@ -14,3 +14,4 @@ pub mod schema_verdicts;
 pub mod shell_conformance;
 pub mod simulator_conformance;
 pub mod tools;
+pub mod why;

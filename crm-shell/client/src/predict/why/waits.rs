@@ -7,6 +7,8 @@ use crm_api::proto::{Event, StateReply};
 use crm_api::trouble::{Trouble, clearstate};
 use crm_core::cib::Element;
 use crm_core::model::status::{self, holds};
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
 use serde::Serialize;
 
 use crate::describe::ago;
@@ -61,8 +63,9 @@ impl fmt::Display for Wait {
 
 /// A local time. The status records no fractions of a second.
 pub(super) fn time(time_ms: u64) -> String {
-    let exact = crate::history::time(time_ms);
-    exact.split('.').next().unwrap_or_default().to_string()
+    let stamp = i64::try_from(time_ms).ok().and_then(|ms| Timestamp::from_millisecond(ms).ok());
+    let local = |it: Timestamp| it.to_zoned(TimeZone::system()).strftime("%F %T").to_string();
+    stamp.map_or_else(|| "an unknown time".into(), local)
 }
 
 /// A duration, rounded up to seconds.

@@ -15,6 +15,7 @@ pub mod failure;
 pub mod help;
 pub mod history;
 mod import;
+mod incident;
 pub mod level;
 pub mod levels;
 mod lifecycle;

@@ -14,7 +14,10 @@ type Commands = &'static [(Level, &'static [&'static str])];
 
 /// Commands that change nothing outside this run of the shell. Any other command is assumed to.
 const HARMLESS: Commands = &[
-    (Level::Root, &["status", "why", "simulate", "assess", "lint", "verify", "metrics"]),
+    (
+        Level::Root,
+        &["status", "why", "incident", "simulate", "assess", "lint", "verify", "metrics"],
+    ),
     (Level::Resource, &["status", "locate", "constraints", "why", "operations", "scores"]),
     (Level::Node, &["status", "show", "why", "server"]),
     (Level::Cluster, &["status", "wait", "wait_for_startup", "health", "diff"]),

@@ -6,7 +6,7 @@
 //! | to | call |
 //! | --- | --- |
 //! | connect to the local daemon, or to the file in `CIB_file` | [`access::open`], [`Client::new`] |
-//! | read the state | [`Client::overview`], [`Client::cib`], [`history`], [`revisions`] |
+//! | read the state | [`Client::overview`], [`Client::cib`], [`history`], [`incident`], [`revisions`] |
 //! | predict or carry out an [`Action`] | [`Client::preview`], [`Client::apply`] |
 //! | edit the configuration | [`Client::changeset`], [`Client::preview_changeset`], [`Client::commit_changeset`] |
 //! | load a CIB of Pacemaker | [`Client::import`], [`Client::resume_import`] |
@@ -51,6 +51,7 @@ pub mod fence_test;
 pub mod files;
 pub mod history;
 pub mod import;
+pub mod incident;
 pub mod neighbours;
 mod outcome;
 pub mod overview;

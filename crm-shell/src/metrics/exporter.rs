@@ -10,7 +10,7 @@ use std::time::Duration;
 use crm_messaging::accept_queue::AcceptQueue;
 
 use crate::failure::{Failure, Outcome};
-use crate::metrics;
+use crate::metrics::{self, availability::Cache};
 use crate::session::Session;
 
 /// How long a client may leave its response unread.
@@ -38,11 +38,12 @@ pub(crate) fn listen(session: &mut Session, place: &str) -> Outcome {
     let mut queue = AcceptQueue::new(listener, LONGEST, is_complete)
         .map_err(|e| format!("cannot listen on {address}: {e}"))?;
     let mut sending: Vec<JoinHandle<std::io::Result<()>>> = Vec::new();
+    let mut availability = Cache::default();
     loop {
         let client = queue.wait();
         sending.retain(|thread| !thread.is_finished());
         if sending.len() < MAX_SENDING {
-            let response = respond(session, &client.received);
+            let response = respond(session, &mut availability, &client.received);
             sending
                 .extend(std::thread::Builder::new().spawn(move || send(client.stream, &response)));
         }
@@ -54,9 +55,9 @@ fn send(mut client: TcpStream, response: &str) -> std::io::Result<()> {
     client.write_all(response.as_bytes())
 }
 
-fn respond(session: &mut Session, request: &[u8]) -> String {
-    let page = |session: &mut Session| match metrics::page(session) {
-        Ok(page) => ("200 OK", page),
+fn respond(session: &mut Session, availability: &mut Cache, request: &[u8]) -> String {
+    let mut page = |session: &mut Session| match metrics::page(session) {
+        Ok(page) => ("200 OK", page + availability.get(session.access.as_mut())),
         Err(failure) => ("503 Service Unavailable", format!("{}\n", reason(&failure))),
     };
     let (status, text) = match wanted(request) {
@@ -107,7 +108,8 @@ mod tests {
         let access = Box::new(crm_client::access::FileAccess::new(file.path().into()));
         let agents = Box::new(crm_language::agents::Installed::new(&[]));
         let mut session = Session::new(access, agents, crate::session::Options::default());
-        let mut ask = |request: &str| respond(&mut session, request.as_bytes());
+        let mut ask =
+            |request: &str| respond(&mut session, &mut Cache::default(), request.as_bytes());
         let answer = ask("GET /metrics HTTP/1.1\r\n\r\n");
         assert!(
             answer.starts_with("HTTP/1.1 503 ") && answer.contains("running cluster"),

@@ -1,5 +1,6 @@
 //! `metrics`: the cluster and this node's ring in numbers, as text for Prometheus.
 
+mod availability;
 mod exporter;
 mod lvs_metrics;
 mod prometheus;
@@ -22,7 +23,7 @@ use crate::status;
 pub fn metrics(session: &mut Session, call: &Call<'_>) -> Outcome {
     match (call.get(0), call.get(1)) {
         (None, _) => {
-            let page = page(session)?;
+            let page = page(session)? + &availability::read(session.access.as_mut());
             session.printer.print(&page);
             Ok(())
         }
@@ -31,7 +32,7 @@ pub fn metrics(session: &mut Session, call: &Call<'_>) -> Outcome {
     }
 }
 
-/// Everything in numbers.
+/// The present state in numbers.
 ///
 /// # Errors
 /// The daemon does not answer.

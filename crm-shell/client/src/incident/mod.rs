@@ -1,19 +1,146 @@
 //! Incidents: what has happened, why, and for how long services were down.
 //!
-//! INTERFACE, implementation follows:
+//! [`Analysis::new`] is a pure function of a merged history and a CIB. [`read`] fetches both, and [`complete`] adds what
+//! only a single incident is worth: the scheduler's explanation and the current problems.
 //!
-//! pub struct Analysis { pub incidents: Vec<Incident> /* oldest first */, pub notes: Vec<String> /* limits of the history */, .. }
-//! pub fn read(history: &mut History, access: &mut dyn Access) -> Result<Analysis>;   // masks with history.secrets; Denied under ACLs
-//! impl Analysis {
-//!     pub fn find(&self, name: &str) -> Result<&Incident>;                           // "last", or a prefix of an ID
-//!     pub fn between(&self, from_ms: Option<u64>, to_ms: Option<u64>) -> impl Iterator<Item = &Incident>;
-//!     pub fn availability(&self, from_ms: Option<u64>, to_ms: Option<u64>) -> Availability;
-//! }
-//! pub fn complete(incident: &Incident, history: &mut History, access: &mut dyn Access) -> Incident; // adds placements[].why, to_do
-//! pub fn text(incident: &Incident) -> String;      // one screen
-//! pub fn line(incident: &Incident) -> String;
-//! pub fn markdown(incident: &Incident) -> String;
+//! | stage | module |
+//! | --- | --- |
+//! | index the events and the configuration | `log`, `services` |
+//! | follow each event's causes back to a first cause | `threads`, `contact` |
+//! | decide what has happened to a lost node | `loss` |
+//! | replay the operations, and find outages | `lives`, `outages`, `phases`, `spans` |
+//! | put it into words | `compose`, `steps`, `words`, `advice`, `choice`, `render` |
 
+mod advice;
+mod availability;
+mod choice;
+mod compose;
+mod contact;
+mod lives;
+mod log;
+mod loss;
+mod outages;
+mod phases;
+mod render;
+mod services;
+mod source;
+mod spans;
+mod steps;
+#[cfg(test)]
+mod tests;
+mod threads;
 mod types;
+mod words;
 
-pub use types::*;
+use crm_core::cib::Element;
+
+pub use render::{availability_markdown, availability_text, line, list_markdown, markdown, text};
+pub use source::{complete, read};
+pub use types::{
+    Availability, Bounds, Cause, Class, Incident, Loss, Outage, OutageKind, Phases, Placement,
+    ServiceAvailability, Step,
+};
+
+use crate::error::{Reason, Result};
+use crate::history::{self, Merged};
+
+/// All incidents of a history.
+#[derive(Clone, Debug, Default)]
+pub struct Analysis {
+    /// Oldest first.
+    pub incidents: Vec<Incident>,
+    /// What limits the history as a whole.
+    pub notes: Vec<String>,
+    coverage: availability::Coverage,
+}
+
+impl Analysis {
+    /// `cib` tells which primitives form a service, and what runs although the history does not mention it. Without it,
+    /// each primitive is a service. An outage that has not ended lasts until `now_ms`.
+    pub fn new(merged: &Merged, cib: Option<&Element>, now_ms: u64) -> Analysis {
+        let log = log::Log::new(merged, now_ms);
+        let catalog = services::Catalog::new(cib, &log);
+        let mut threads = threads::Threads::trace(&log, &catalog);
+        let verdicts = loss::judge_all(&log, &threads);
+        let replay = lives::Replay::run(&log, &catalog, &mut threads, &verdicts);
+        let outages = outages::find(&log, &catalog, &threads, &replay);
+        let coverage = availability::Coverage::new(&log, &catalog, &replay);
+        let incidents = compose::incidents(&log, &catalog, &threads, &verdicts, outages);
+        Analysis { incidents, notes: notes(&log, cib.is_some()), coverage }
+    }
+
+    /// The incident with an ID that begins with `name`. `last` is the newest one that is not minor, if there is one.
+    ///
+    /// # Errors
+    /// There is none, or there are several.
+    pub fn find(&self, name: &str) -> Result<&Incident> {
+        let all = &self.incidents;
+        if name == "last" {
+            let last = all.iter().rfind(|it| it.class != Class::Minor).or(all.last());
+            return last.ok_or_else(|| Reason::new("the history has no incident").into());
+        }
+        let prefix = name.to_ascii_lowercase();
+        let fits = |id: &String| !prefix.is_empty() && id.starts_with(&prefix);
+        let mut found: Vec<&Incident> = all.iter().filter(|it| fits(&it.id)).collect();
+        if found.is_empty() {
+            found.extend(all.iter().filter(|it| it.aliases.iter().any(fits)));
+        }
+        let reason = match found[..] {
+            [one] => return Ok(one),
+            [] => Reason::new(format!("there is no incident '{name}'"))
+                .help("'crm incident' lists them with their IDs"),
+            _ => Reason::new(format!("'{name}' is the beginning of {} IDs", found.len()))
+                .help(format!("choose one: {}", words::some(found.iter().map(|it| &it.id)))),
+        };
+        Err(reason.into())
+    }
+
+    /// The incidents that reach into a period.
+    pub fn between(
+        &self,
+        from_ms: Option<u64>,
+        to_ms: Option<u64>,
+    ) -> impl Iterator<Item = &Incident> {
+        self.incidents.iter().filter(move |it| {
+            to_ms.is_none_or(|to| it.began_ms <= to)
+                && from_ms.zip(it.ended_ms).is_none_or(|(from, ended)| ended >= from)
+        })
+    }
+
+    /// The availability of the configured services. By default, the period is the whole history.
+    pub fn availability(&self, from_ms: Option<u64>, to_ms: Option<u64>) -> Availability {
+        self.coverage.availability(&self.incidents, from_ms, to_ms)
+    }
+}
+
+fn notes(log: &log::Log<'_>, has_cib: bool) -> Vec<String> {
+    let mut notes = Vec::new();
+    let old = || log.facts.iter().filter(|fact| fact.id == 0 && fact.what.is_none());
+    if let Some(last) = old().next_back() {
+        notes.push(format!(
+            "{} events until {} were recorded by a release before 0.3, without causes, and are not analyzed; \
+             'crm history events' shows them",
+            old().count(),
+            history::time(last.time)
+        ));
+    }
+    if let Some(first) = log.facts.first().filter(|_| log.merged.is_truncated) {
+        notes.push(format!("events before {} were not read", history::time(first.time)));
+    }
+    let missing = &log.merged.missing;
+    match &missing[..] {
+        [] => {}
+        [one] => notes.push(format!("the history of {} is incomplete: {}", one.node, one.reason)),
+        [first, ..] => notes.push(format!(
+            "the histories of {} are incomplete ({}: {})",
+            words::some(missing.iter().map(|it| &it.node)),
+            first.node,
+            first.reason
+        )),
+    }
+    if !has_cib {
+        notes
+            .push("the configuration is unavailable, so each primitive counts as a service".into());
+    }
+    notes
+}

@@ -38,16 +38,18 @@ pub struct Incident {
     pub advice: Vec<String>,
     /// What is not known, and what would tell.
     pub unknown: Vec<String>,
-    /// The IDs of its events.
-    #[serde(skip)]
-    pub events: Vec<u64>,
+    /// The nodes that have failed in it.
+    pub nodes: Vec<String>,
+    /// The primitives that it has affected, without instance numbers, and their services.
+    pub resources: Vec<String>,
 }
 
 /// How serious an incident is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
+#[schemars(rename = "IncidentClass")]
 pub enum Class {
-    /// A short silence, or a problem of a daemon that has disturbed nothing.
+    /// A short silence, a degraded resource, or a problem of a daemon that has disturbed nothing.
     Minor,
     /// An administrator's action has interrupted a service, or fenced a node.
     Planned,
@@ -58,6 +60,7 @@ pub enum Class {
 /// The first cause of an incident.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(tag = "kind", rename_all = "kebab-case")]
+#[schemars(rename = "IncidentCause")]
 pub enum Cause {
     /// An operation of a resource has failed.
     OperationFailed {
@@ -131,6 +134,8 @@ pub enum Cause {
         node: String,
         /// The lost nodes. In a partition, the side without quorum, or else the side that was fenced.
         nodes: Vec<String>,
+        /// The nodes that are known to have lost contact with them.
+        others: Vec<String>,
         /// What has happened to them.
         how: Loss,
         /// What a fence device reported before the node was fenced.
@@ -178,6 +183,7 @@ pub enum Cause {
 /// What has happened to a node that was lost or silent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
+#[schemars(rename = "NodeLoss")]
 pub enum Loss {
     /// There is not enough evidence.
     Unknown,
@@ -187,14 +193,15 @@ pub enum Loss {
     Crashed,
     /// The whole machine did not run for a while.
     Paused,
-    /// It kept running, alone.
+    /// It kept running, but could not reach any of the other nodes, which stayed together.
     CutOff,
-    /// Several nodes kept running together, apart from the others.
+    /// Both sides kept running. Several nodes were lost, or only one remained.
     Partitioned,
 }
 
 /// Something that has happened during an incident. Similar operations are one step.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[schemars(rename = "IncidentStep")]
 pub struct Step {
     /// When it was complete.
     pub time_ms: u64,
@@ -202,10 +209,13 @@ pub struct Step {
     pub text: String,
     /// It reports a failure.
     pub failed: bool,
+    /// The last lines of the output of a failed operation.
+    pub output: Vec<String>,
 }
 
 /// The limits of a time that is not known exactly.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
+#[schemars(rename = "TimeBounds")]
 pub struct Bounds {
     /// Not before this time.
     pub earliest_ms: u64,
@@ -215,6 +225,7 @@ pub struct Bounds {
 
 /// A period in which a service, which is a top-level resource, was down or ran twice.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[schemars(rename = "ServiceOutage")]
 pub struct Outage {
     /// The primitive, group, clone or bundle.
     pub service: String,
@@ -250,6 +261,7 @@ pub enum OutageKind {
 
 /// How the time of an outage was spent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
+#[schemars(rename = "OutagePhases")]
 pub struct Phases {
     /// Until the cluster noticed the failure.
     pub detection_ms: u64,
@@ -267,6 +279,7 @@ pub struct Phases {
 
 /// The node that the scheduler has chosen for a service.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[schemars(rename = "IncidentPlacement")]
 pub struct Placement {
     /// The service.
     pub service: String,

@@ -383,7 +383,7 @@ fn failed_operations(it: &Assessment, all: &mut Vec<Problem>) {
         let name = failed_resource(op);
         let (node, id) = (&it.cluster[history.node].name, base(name));
         let help = format!(
-            "see 'crm history agents {id}' on {node}; fix the cause, then 'crm resource cleanup {id}'"
+            "'crm incident' shows the agent's output; fix the cause, then 'crm resource cleanup {id}'"
         );
         let text = describe::failure_text(&it.cluster, op, node);
         all.push(Problem::new(Code::OperationFailed, name, text, help));

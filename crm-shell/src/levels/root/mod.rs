@@ -163,6 +163,16 @@ pub const COMMANDS: &[Command] = &[
         Action::Run(what_if::why),
     ),
     Command::new(
+        "incident",
+        "incident [list | last | <id> | availability] [--since <time>] [--until <time>] [--markdown] [--from <report>]",
+        "what has happened, why, and for how long services were down",
+        (0, None),
+        &[Argument::OneOf(&["last", "list", "availability", "--since", "--until", "--markdown", "--from"])],
+        Action::Run(crate::incident::incident),
+    )
+    .aliases(&["incidents"])
+    .help(crate::incident::HELP),
+    Command::new(
         "simulate",
         "simulate {node-loss <node> ... | node-up <node> ... | failure <rsc> [<node>] | quorum-loss}",
         "predict the actions and the resource placement after an event",

@@ -1,0 +1,298 @@
+//! Turns threads, verdicts and outages into incidents.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use crm_api::event::Code;
+use crm_core::model::status::history::base;
+
+use super::log::{Fact, Log};
+use super::loss::{Verdict, Verdicts};
+use super::outages::Found;
+use super::services::Catalog;
+use super::threads::{Kind, Threads};
+use super::types::{Cause, Class, Incident, OutageKind, Placement};
+use super::{advice, steps, words};
+
+/// The most aliases of one incident.
+const MAX_ALIASES: usize = 64;
+/// Attributes that administrators set, unlike those with which agents report a state.
+const COMMANDS: [&str; 4] = ["standby", "maintenance", "terminate", "shutdown"];
+
+/// The first 32 of an event ID's 48 bits.
+fn id(fact: &Fact<'_>) -> String {
+    format!("{:08x}", (fact.id >> 16) & 0xffff_ffff)
+}
+
+/// All incidents, oldest first. A thread that is no failure and has disturbed nothing is none.
+pub fn incidents(
+    log: &Log<'_>,
+    catalog: &Catalog,
+    threads: &Threads<'_>,
+    verdicts: &Verdicts<'_>,
+    mut outages: BTreeMap<usize, Vec<Found>>,
+) -> Vec<Incident> {
+    let mut events: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
+    for at in 0..log.facts.len() {
+        threads
+            .of_event(at)
+            .into_iter()
+            .for_each(|it| events.entry(threads.incident(it)).or_default().push(at));
+    }
+    let mut all = Vec::new();
+    for (thread, events) in events {
+        let found = outages.remove(&thread).unwrap_or_default();
+        let is_fencing =
+            |at: &usize| matches!(log.facts[*at].what, Some(Code::Fenced | Code::FencingFailed));
+        if threads.is_failure(thread) || !found.is_empty() || events.iter().any(is_fencing) {
+            let parts =
+                Parts { log, catalog, threads, thread, events, verdict: verdicts.get(&thread) };
+            all.push(parts.compose(found));
+        }
+    }
+    all.sort_by_key(|it| it.began_ms);
+    all
+}
+
+/// The cause for which an event stands.
+fn cause_of(log: &Log<'_>, at: usize) -> Cause {
+    let fact = &log.facts[at];
+    let (node, resource, author, reason) =
+        (fact.node.clone(), fact.resource.clone(), fact.author.clone(), fact.reason.clone());
+    match fact.what {
+        Some(Code::Result) if fact.failed => Cause::OperationFailed {
+            node,
+            resource,
+            action: fact.action.clone(),
+            interval_ms: fact.interval,
+            exit_code: fact.exit_code,
+            timed_out: fact.timed_out,
+            reason,
+            output: log.output(at),
+        },
+        Some(Code::Commit) => Cause::Commit {
+            node,
+            author,
+            command: fact.detail.clone(),
+            reason,
+            revision: fact.revision.clone(),
+        },
+        Some(Code::StopRequested | Code::Left) => Cause::CleanStop { node },
+        Some(Code::RestartAnnounced) => Cause::Restart { node },
+        Some(Code::FencingRequested | Code::ConfirmedOff) => {
+            Cause::RequestedFencing { node, author }
+        }
+        Some(Code::DiskFailed) => Cause::DiskFailed { node, reason },
+        Some(Code::QuorumLost) if fact.failed => Cause::QuorumLost,
+        Some(Code::MultiplyActive) => Cause::MultiplyActive { resource },
+        Some(Code::Joined | Code::Started) => Cause::NodeJoined { node },
+        Some(Code::Attribute) => Cause::Attribute { node, name: fact.action.clone() },
+        Some(Code::Cleanup) => Cause::Cleanup { resource },
+        Some(Code::TicketChanged) => Cause::Ticket,
+        _ => Cause::Unknown,
+    }
+}
+
+struct Parts<'p, 'a> {
+    log: &'p Log<'a>,
+    catalog: &'p Catalog,
+    threads: &'p Threads<'a>,
+    thread: usize,
+    events: Vec<usize>,
+    verdict: Option<&'p Verdict<'a>>,
+}
+
+impl<'a> Parts<'_, 'a> {
+    fn facts(&self) -> impl Iterator<Item = &Fact<'a>> {
+        self.events.iter().map(|at| &self.log.facts[*at])
+    }
+
+    fn compose(&self, mut found: Vec<Found>) -> Incident {
+        let (log, root) = (self.log, self.threads.get(self.thread).root);
+        let anchor = &log.facts[self.verdict.map_or(root, |it| it.anchor)];
+        let cause = self.verdict.map_or_else(|| cause_of(log, root), |it| it.cause.clone());
+        if self.verdict.is_some_and(|it| it.is_one_sided) {
+            for Found { outage, .. } in &mut found {
+                outage.at_least_ms = 0;
+                outage.began.latest_ms = outage.began.earliest_ms + outage.at_most_ms;
+                outage.ended.iter_mut().for_each(|it| it.earliest_ms = outage.began.earliest_ms);
+            }
+        }
+        found.sort_by_key(|Found { outage, .. }| {
+            (outage.kind, outage.ended.is_some(), Reverse(outage.at_most_ms))
+        });
+        let placements = found.iter().filter_map(|it| self.placement(it)).collect();
+        let outages: Vec<_> = found.into_iter().map(|it| it.outage).collect();
+        let nodes = self.nodes();
+        let steps = steps::steps(log, &self.events, self.verdict, &nodes);
+        let began_ms = if self.verdict.is_some_and(|it| !it.lost.is_empty()) {
+            anchor.time
+        } else {
+            log.facts[root].time
+        };
+        let began_ms = steps.first().map_or(began_ms, |it| it.time_ms.min(began_ms));
+        let is_open =
+            outages.iter().any(|it| it.ended.is_none() && it.kind != OutageKind::Disabled);
+        let ends = outages.iter().filter_map(|it| it.ended).map(|it| it.latest_ms);
+        let last = ends.chain(steps.last().map(|it| it.time_ms)).max().unwrap_or(began_ms);
+        let (evidence, unknown) = self.findings(&cause, root);
+        let mut incident = Incident {
+            id: id(anchor),
+            aliases: self.aliases(anchor),
+            class: self.class(&cause, !outages.is_empty()),
+            began_ms,
+            ended_ms: (!is_open).then_some(last),
+            title: words::title(&cause),
+            impact: words::impact(&outages),
+            resources: self
+                .resources()
+                .into_iter()
+                .chain(outages.iter().map(|it| it.service.as_str()))
+                .collect::<BTreeSet<_>>()
+                .into_iter()
+                .map(str::to_string)
+                .collect(),
+            nodes: nodes.into_iter().map(str::to_string).collect(),
+            cause,
+            evidence,
+            steps,
+            outages,
+            placements,
+            to_do: Vec::new(),
+            advice: Vec::new(),
+            unknown,
+        };
+        incident.advice = advice::advice(&incident, &self.facts().collect::<Vec<_>>());
+        incident
+    }
+
+    /// The IDs that it has had on the other side of a partition, or before the histories were merged.
+    fn aliases(&self, anchor: &Fact<'_>) -> Vec<String> {
+        let has_loss = self.facts().any(|it| it.is(Code::Lost));
+        let candidates = self.facts().filter(|it| match it.what {
+            Some(
+                Code::Lost | Code::Unresponsive | Code::Aborted | Code::Started | Code::Paused,
+            ) => true,
+            Some(Code::Suspected | Code::Stalled) => !has_loss,
+            _ => false,
+        });
+        candidates
+            .filter(|it| self.verdict.is_some() && it.id != anchor.id)
+            .take(MAX_ALIASES)
+            .map(id)
+            .collect()
+    }
+
+    fn class(&self, cause: &Cause, has_outage: bool) -> Class {
+        let has_recovery = self.facts().any(|it| match it.what {
+            Some(Code::Result) => {
+                matches!(it.action.as_str(), "start" | "stop" | "promote" | "demote")
+            }
+            Some(Code::FencingNeeded | Code::LeaseExpired) => true,
+            _ => false,
+        });
+        let is_degraded = self.log.facts[self.threads.get(self.thread).root].is_degraded();
+        match cause {
+            Cause::Silence { .. } | Cause::DaemonCrash { .. } | Cause::DaemonHang { .. }
+                if !has_outage && !has_recovery =>
+            {
+                Class::Minor
+            }
+            Cause::OperationFailed { .. } if is_degraded && !has_outage => Class::Minor,
+            Cause::Attribute { name, .. } if !COMMANDS.contains(&name.as_str()) => Class::Failure,
+            Cause::Unknown => Class::Failure,
+            _ if self.threads.is_failure(self.thread) => Class::Failure,
+            _ => Class::Planned,
+        }
+    }
+
+    fn nodes(&self) -> BTreeSet<&'a str> {
+        let is_about_node = |it: &&Fact<'a>| {
+            matches!(
+                it.what,
+                Some(
+                    Code::Fenced
+                        | Code::FencingNeeded
+                        | Code::FencingRequested
+                        | Code::FencingFailed
+                        | Code::DiskFailed
+                        | Code::Left
+                        | Code::StopRequested
+                )
+            )
+        };
+        let lost = self.verdict.into_iter().flat_map(|it| &it.lost).copied();
+        // The side that has lost a fencing race had wanted to fence the other.
+        let is_wish_of_lost = |it: &Fact<'a>| {
+            self.verdict.is_some_and(|verdict| {
+                it.recorders.iter().all(|node| verdict.lost.contains(&node.as_str()))
+            })
+        };
+        self.facts()
+            .filter(is_about_node)
+            .filter(|it| !is_wish_of_lost(it))
+            .map(Fact::subject)
+            .chain(lost)
+            .collect()
+    }
+
+    fn resources(&self) -> BTreeSet<&str> {
+        let results = self.facts().filter(|it| {
+            it.is(Code::Result) && (it.is_failed_operation() || it.action != "monitor")
+        });
+        let primitives = results.map(|it| base(&it.event.resource));
+        let with_service = |name| {
+            [
+                Some(name),
+                self.catalog.service_of(name).map(|it| self.catalog.services[it].name.as_str()),
+            ]
+        };
+        primitives.flat_map(with_service).flatten().collect()
+    }
+
+    /// The evidence, and what is unknown.
+    fn findings(&self, cause: &Cause, root: usize) -> (Vec<String>, Vec<String>) {
+        let (mut evidence, mut unknown) =
+            self.verdict.map(|it| (it.evidence.clone(), it.unknown.clone())).unwrap_or_default();
+        let (fact, thread) = (&self.log.facts[root], self.threads.get(self.thread));
+        match cause {
+            Cause::Commit { node, reason, revision, .. } => {
+                let reason = if reason.is_empty() { String::new() } else { format!(" Reason: {reason}") };
+                evidence.push(format!("It was committed on {node} as revision {revision}.{reason}"));
+            }
+            Cause::OperationFailed { node, resource, output, reason, .. } => {
+                let order = thread.ordered_by.map(|it| self.threads.get(it)).filter(|it| it.kind == Kind::Request);
+                evidence.extend(order.map(|it| format!("It was ordered because {}.", words::title(&cause_of(self.log, it.root)))));
+                if output.is_empty() && reason.is_empty() {
+                    unknown.push(format!("Why {resource} failed: the history has no output of its agent. See the service's own log on {node}."));
+                }
+            }
+            Cause::Attribute { .. } | Cause::Ticket => evidence.push(format!("{}.", fact.text)),
+            Cause::Unknown if fact.is(Code::TransitionBegun) && fact.causes.is_empty() => {
+                evidence.push(format!("Transition {} began without a recorded event ({}).", fact.transition, fact.reason));
+                unknown.push(format!("What changed; it may be a time-based rule or an expired failure. 'crm history transition {}' replays the decision.", fact.transition));
+            }
+            Cause::Unknown => unknown.push(
+                "The first cause is older than the history, is in the history of an absent node, or was recorded by an older release.".into(),
+            ),
+            _ => {}
+        }
+        (evidence, unknown)
+    }
+
+    fn placement(&self, found: &Found) -> Option<Placement> {
+        let result = &self.log.facts[found.recovered_by?];
+        let transition =
+            &self.log.facts[self.log.cause(found.recovered_by?, Code::TransitionBegun)?];
+        Some(Placement {
+            service: found.outage.service.clone(),
+            resource: base(&result.resource).into(),
+            node: result.node.clone(),
+            promoted: result.action == "promote",
+            transition: transition.transition,
+            input: transition.input.clone(),
+            coordinator: transition.node.clone(),
+            why: None,
+        })
+    }
+}

@@ -1,0 +1,238 @@
+//! Which primitives form a service, according to the current configuration.
+
+use std::collections::HashMap;
+
+use crm_api::event::Code;
+use crm_core::cib::{Element, remote};
+use crm_core::model::status::history::base;
+use crm_core::model::status::{self, Standing};
+
+use super::log::Log;
+
+/// A top-level resource.
+pub struct Service {
+    pub name: String,
+    /// It is the same for services that constraints connect, so that one may have to wait for another.
+    pub circle: usize,
+    /// Only promoted instances provide it.
+    pub is_promotable: bool,
+    /// More instances than this are a split brain.
+    pub limit: Option<usize>,
+    /// Otherwise only the history mentions it.
+    pub is_configured: bool,
+}
+
+/// A primitive, with all of its instances.
+#[derive(Clone, Copy)]
+pub struct Part {
+    pub service: usize,
+    /// The service needs an instance of it. Fence devices and connections serve only the cluster.
+    pub is_needed: bool,
+    /// The configuration wants it stopped.
+    pub is_disabled: bool,
+}
+
+/// An instance that the status shows as active on an online node.
+pub struct Running {
+    pub node: String,
+    pub resource: String,
+    pub is_promoted: bool,
+}
+
+/// See the module.
+#[derive(Default)]
+pub struct Catalog {
+    pub services: Vec<Service>,
+    pub parts: Vec<Part>,
+    pub running: Vec<Running>,
+    by_name: HashMap<String, usize>,
+    /// The guest node in each container.
+    guests: HashMap<String, String>,
+    /// The part that stands for all containers of a bundle.
+    bundles: HashMap<String, usize>,
+}
+
+fn meta<'a>(resource: &'a Element, name: &str) -> Option<&'a str> {
+    let mut pairs = resource.children_named("meta_attributes").flat_map(Element::children);
+    pairs.find(|pair| pair.attr("name") == Some(name))?.attr("value")
+}
+
+fn is_stopped(resource: &Element) -> bool {
+    meta(resource, "target-role").is_some_and(|role| role.eq_ignore_ascii_case("stopped"))
+}
+
+/// Whether a top-level resource is promotable, and how many instances may provide it.
+fn shape(top: &Element) -> (bool, Option<usize>) {
+    let number = |text: Option<&str>| text?.parse::<usize>().ok();
+    let promoted_max = match top.name() {
+        "primitive" | "group" => return (false, Some(1)),
+        "bundle" => top
+            .children()
+            .find_map(|it| number(it.attr("promoted-max").or(it.attr("masters"))))
+            .filter(|max| *max > 0),
+        kind => {
+            let flag = meta(top, "promotable").and_then(crm_core::scalar::parse_bool);
+            let max = number(meta(top, "promoted-max").or(meta(top, "master-max")));
+            (kind == "master" || flag == Some(true)).then_some(max.unwrap_or(1))
+        }
+    };
+    (promoted_max.is_some(), promoted_max)
+}
+
+impl Catalog {
+    pub fn new(cib: Option<&Element>, log: &Log<'_>) -> Catalog {
+        let mut catalog = Catalog::default();
+        if let Some(cib) = cib {
+            catalog.read_configuration(cib);
+            catalog.read_status(cib);
+        }
+        for fact in &log.facts {
+            let is_result = fact.is(Code::Result);
+            let named = (is_result || fact.is(Code::FencingOrdered)).then_some(&fact.resource);
+            for name in named.into_iter().chain(&fact.active) {
+                let part = catalog.part_of(name).unwrap_or_else(|| catalog.add_unknown(base(name)));
+                let service = &mut catalog.services[catalog.parts[part].service];
+                if !service.is_configured {
+                    service.is_promotable |= is_result && fact.action == "promote";
+                    catalog.parts[part].is_needed &= !fact.is(Code::FencingOrdered);
+                }
+            }
+        }
+        catalog
+    }
+
+    /// The part of a resource or of an instance.
+    pub fn part_of(&self, resource: &str) -> Option<usize> {
+        self.by_name.get(base(resource)).copied()
+    }
+
+    /// The service of a resource or of an instance.
+    pub fn service_of(&self, resource: &str) -> Option<usize> {
+        self.part_of(resource).map(|part| self.parts[part].service)
+    }
+
+    /// The guest node that runs in a container.
+    pub fn guest_in(&self, resource: &str) -> Option<&str> {
+        self.guests.get(resource).map(String::as_str)
+    }
+
+    /// Whether the instances of a part count only while they are promoted.
+    pub fn needs_promotion(&self, part: usize) -> bool {
+        let service = &self.services[self.parts[part].service];
+        service.is_promotable && self.bundles.get(&service.name) != Some(&part)
+    }
+
+    /// How many instances of a part may run.
+    pub fn limit(&self, part: usize) -> Option<usize> {
+        let service = &self.services[self.parts[part].service];
+        service.limit.filter(|_| self.bundles.get(&service.name) != Some(&part))
+    }
+
+    fn add_service(&mut self, name: &str, shape: (bool, Option<usize>), is_configured: bool) {
+        let (circle, (is_promotable, limit)) = (self.services.len(), shape);
+        let name = name.into();
+        self.services.push(Service { name, circle, is_promotable, limit, is_configured });
+    }
+
+    fn add_part(&mut self, name: &str, part: Part) -> usize {
+        self.by_name.insert(name.into(), self.parts.len());
+        self.parts.push(part);
+        self.parts.len() - 1
+    }
+
+    /// A resource that was deleted, or that the scheduler creates for a bundle or a guest node.
+    fn add_unknown(&mut self, name: &str) -> usize {
+        if let Some((stem, number)) = name.rsplit_once('-') {
+            let container =
+                ["-docker", "-podman", "-rkt"].iter().find_map(|it| stem.strip_suffix(it));
+            if let Some((bundle, &part)) = container.and_then(|it| self.bundles.get_key_value(it)) {
+                self.guests.insert(name.into(), format!("{bundle}-{number}"));
+                self.by_name.insert(name.into(), part);
+                return part;
+            }
+            if let Some(&part) = self.bundles.get(stem.strip_suffix("-ip").unwrap_or(stem)) {
+                return self.add_part(name, Part { is_needed: false, ..self.parts[part] });
+            }
+        }
+        let is_needed = !self.guests.values().any(|guest| guest == name);
+        let part = Part { service: self.services.len(), is_needed, is_disabled: true };
+        self.add_service(name, (false, None), false);
+        self.add_part(name, part)
+    }
+
+    fn read_configuration(&mut self, cib: &Element) {
+        let Some(resources) = cib.at(&["configuration", "resources"]) else { return };
+        let mut owners: HashMap<&str, usize> = HashMap::new();
+        for top in resources.children().filter(|it| it.name() != "template") {
+            let (Some(name), service) = (top.id(), self.services.len()) else { continue };
+            self.add_service(name, shape(top), true);
+            let mut is_disabled = is_stopped(top);
+            if top.name() == "bundle" {
+                let part = self.add_part(name, Part { service, is_needed: true, is_disabled });
+                self.bundles.insert(name.into(), part);
+            }
+            owners.insert(name, service);
+            for inner in top.descendants().filter(|it| matches!(it.name(), "primitive" | "group")) {
+                let Some(id) = inner.id() else { continue };
+                owners.insert(id, service);
+                // The members of a group after a disabled one are stopped with it.
+                is_disabled |= is_stopped(inner);
+                if inner.name() == "primitive" {
+                    let is_template = |it: &&Element| it.id() == inner.attr("template");
+                    let template =
+                        inner.attr("template").and_then(|_| resources.children().find(is_template));
+                    let agent = template.unwrap_or(inner);
+                    let is_needed =
+                        agent.attr("class") != Some("stonith") && !remote::names_connection(agent);
+                    self.add_part(id, Part { service, is_needed, is_disabled });
+                    self.guests.extend(meta(inner, "remote-node").map(|it| (id.into(), it.into())));
+                }
+            }
+        }
+        for constraint in
+            cib.at(&["configuration", "constraints"]).into_iter().flat_map(Element::children)
+        {
+            let direct = ["rsc", "with-rsc", "first", "then"].map(|name| constraint.attr(name));
+            let listed = constraint.descendants().filter(|it| it.name() == "resource_ref");
+            let named = direct.into_iter().flatten().chain(listed.filter_map(Element::id));
+            let services: Vec<usize> = named.filter_map(|id| owners.get(id).copied()).collect();
+            if matches!(constraint.name(), "rsc_colocation" | "rsc_order") {
+                services.windows(2).for_each(|pair| self.connect(pair[0], pair[1]));
+            }
+        }
+        for at in 0..self.services.len() {
+            self.services[at].circle = self.services[self.services[at].circle].circle;
+        }
+    }
+
+    /// Each `circle` names the service itself or an earlier one.
+    fn connect(&mut self, one: usize, other: usize) {
+        let [one, other] = [one, other].map(|mut at| {
+            while self.services[at].circle != at {
+                at = self.services[at].circle;
+            }
+            at
+        });
+        self.services[one.max(other)].circle = one.min(other);
+    }
+
+    fn read_status(&mut self, cib: &Element) {
+        for state in status::node_states(cib).filter(|it| it.standing() == Standing::Member) {
+            let Some(node) = state.name() else { continue };
+            for history in state.resources() {
+                let is_settled = history.last().is_some_and(|op| {
+                    !op.is_pending()
+                        && op.name() != "migrate_to"
+                        && matches!(op.exit_code(), Some(0 | 8))
+                });
+                self.running.extend(history.activity().filter(|_| is_settled).map(|activity| {
+                    Running {
+                        node: node.into(),
+                        resource: history.id().into(),
+                        is_promoted: activity.is_promoted,
+                    }
+                }));
+            }
+        }
+    }
+}

@@ -1,0 +1,124 @@
+//! Fetches the inputs of the analysis from the daemon or from a report.
+
+use std::collections::HashMap;
+
+use crm_core::cib::{Element, parse, upgrade};
+use crm_core::model::status::history::base;
+
+use super::types::{Class, Incident};
+use super::{Analysis, choice};
+use crate::access::Access;
+use crate::error::Result;
+use crate::history::{History, Source, report};
+use crate::problems::{self, Assessment, Problem, Scope};
+
+/// The most transition inputs that are fetched and replayed for one incident.
+const MAX_INPUTS: usize = 4;
+
+/// The CIB in a report, preferably that of `node`.
+fn reported_cib(history: &History, node: &str) -> Option<Element> {
+    let Source::Reports(directory) = &history.source else { return None };
+    let mut places = report::node_directories(directory);
+    places.sort_by_key(|(name, _)| name != node);
+    places
+        .iter()
+        .find_map(|(_, place)| parse(&std::fs::read_to_string(place.join("cib.xml")).ok()?).ok())
+}
+
+/// Analyzes the history of all nodes. Its secrets are masked as `history` says.
+///
+/// # Errors
+/// The daemon cannot be asked, or the user may not read the whole CIB.
+pub fn read(history: &mut History, access: &mut dyn Access) -> Result<Analysis> {
+    let merged = history.merged(access)?;
+    Ok(match history.source {
+        Source::Live => {
+            let now = u64::try_from(jiff::Timestamp::now().as_millisecond()).unwrap_or(0);
+            Analysis::new(&merged, access.cib().ok().as_ref(), now)
+        }
+        // A report ends with its last event.
+        Source::Reports(_) => {
+            Analysis::new(&merged, reported_cib(history, &merged.node).as_ref(), 0)
+        }
+    })
+}
+
+/// Adds why nodes were chosen, and what is still to be done. What cannot be fetched is listed as unknown.
+pub fn complete(incident: &Incident, history: &mut History, access: &mut dyn Access) -> Incident {
+    let mut incident = incident.clone();
+    explain(&mut incident, history, access);
+    match current_problems(history, access) {
+        Ok(problems) => incident.to_do = to_do(&incident, &problems),
+        Err(reason) => incident.unknown.push(format!("What is still to be done: {reason}.")),
+    }
+    if let Some(secrets) = &history.secrets {
+        let reasons = incident.placements.iter_mut().filter_map(|it| it.why.as_mut());
+        reasons
+            .chain(&mut incident.to_do)
+            .for_each(|text| *text = report::conceal(secrets, text).into_owned());
+    }
+    incident
+}
+
+fn explain(incident: &mut Incident, history: &mut History, access: &mut dyn Access) {
+    let mut plans = HashMap::new();
+    for placement in &mut incident.placements {
+        let key = (placement.coordinator.clone(), placement.input.clone());
+        if plans.len() >= MAX_INPUTS && !plans.contains_key(&key) {
+            continue;
+        }
+        let plan = plans.entry(key).or_insert_with(|| {
+            let input = history.input(access, &placement.coordinator, &placement.input);
+            let plan = input.map_err(|error| error.to_string()).and_then(|input| {
+                choice::replay(&input)
+                    .ok_or_else(|| format!("{} has an unknown schema", placement.input))
+            });
+            plan.map_err(|reason| {
+                incident.unknown.push(format!(
+                    "Why {} was chosen for {}: {reason}.",
+                    placement.node, placement.service
+                ))
+            })
+            .ok()
+        });
+        placement.why = plan.as_ref().and_then(|plan| choice::explain(plan, placement));
+    }
+}
+
+fn current_problems(
+    history: &History,
+    access: &mut dyn Access,
+) -> std::result::Result<Vec<Problem>, String> {
+    if history.source == Source::Live {
+        return problems::ask(access).map_err(|error| error.to_string());
+    }
+    let cib = reported_cib(history, "").ok_or("the report has no cib.xml")?;
+    let cib = upgrade(&cib).map_err(|error| error.to_string())?;
+    Ok(Assessment::new(&cib, None, crate::predict::now()).problems)
+}
+
+fn to_do(incident: &Incident, problems: &[Problem]) -> Vec<String> {
+    let is_own = |problem: &&Problem| match (problem.scope, &problem.subject) {
+        (Scope::Node, Some(node)) => incident.nodes.contains(node),
+        (Scope::Resource, Some(resource)) => {
+            incident.resources.iter().any(|it| it == base(resource))
+        }
+        _ => incident.ended_ms.is_none() && incident.class == Class::Failure,
+    };
+    let own = || problems.iter().filter(is_own);
+    // A consequence ends with its cause.
+    let is_consequence = |problem: &Problem| {
+        problem.cause.as_ref().is_some_and(|cause| {
+            own().any(|it| (it.code, &it.subject) == (cause.code, &cause.subject))
+        })
+    };
+    let line = |problem: &Problem| {
+        // The reader has followed that advice already.
+        let steps = problem.help.split("; ").filter(|it| !it.contains("'crm incident"));
+        match steps.collect::<Vec<_>>().join("; ") {
+            help if help.is_empty() => problem.text.clone(),
+            help => format!("{}: {help}", problem.text),
+        }
+    };
+    own().filter(|it| !is_consequence(it)).map(line).collect()
+}

@@ -1,0 +1,56 @@
+//! Sets of periods.
+
+/// From the first time to the second.
+pub type Span = (u64, u64);
+
+/// The end of a period that has not ended.
+pub const OPEN: u64 = u64::MAX;
+
+/// The same times as ordered periods that neither touch nor are empty.
+pub fn union(spans: impl IntoIterator<Item = Span>) -> Vec<Span> {
+    let mut all: Vec<Span> = spans.into_iter().filter(|(from, to)| from < to).collect();
+    all.sort_unstable();
+    all.dedup_by(|next, kept| {
+        let touches = next.0 <= kept.1;
+        if touches {
+            kept.1 = kept.1.max(next.1);
+        }
+        touches
+    });
+    all
+}
+
+/// The parts of a [`union`] that are within a period.
+pub fn within(spans: &[Span], (from, to): Span) -> impl Iterator<Item = Span> {
+    let first = spans.partition_point(|span| span.1 <= from);
+    let touched = spans[first..].iter().take_while(move |span| span.0 < to);
+    touched.map(move |span| (span.0.max(from), span.1.min(to))).filter(|(from, to)| from < to)
+}
+
+/// The times after the beginning of a [`union`] that it does not contain.
+pub fn gaps(spans: &[Span]) -> Vec<Span> {
+    let next = spans.iter().skip(1).map(|span| span.0).chain([OPEN]);
+    spans.iter().map(|span| span.1).zip(next).filter(|(from, to)| from < to).collect()
+}
+
+/// The times that more than `limit` of the periods contain, as a [`union`].
+pub fn crowded(spans: impl IntoIterator<Item = Span>, limit: usize) -> Vec<Span> {
+    let real = spans.into_iter().filter(|(from, to)| from < to);
+    let mut edges: Vec<(u64, bool)> =
+        real.flat_map(|(from, to)| [(from, true), (to, false)]).collect();
+    edges.sort_unstable();
+    let (mut count, mut last, mut found) = (0_usize, 0, Vec::new());
+    for (time, begins) in edges {
+        if count > limit {
+            found.push((last, time));
+        }
+        count = if begins { count + 1 } else { count.saturating_sub(1) };
+        last = time;
+    }
+    union(found)
+}
+
+/// The sum of their durations.
+pub fn total(spans: impl IntoIterator<Item = Span>) -> u64 {
+    spans.into_iter().fold(0, |sum, (from, to)| sum.saturating_add(to.saturating_sub(from)))
+}

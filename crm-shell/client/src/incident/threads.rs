@@ -1,0 +1,439 @@
+//! Assigns each event to a *thread*: a first cause with everything that has followed from it.
+//!
+//! A transition answers everything that has made it due, so it may continue several threads. Each of its actions goes to
+//! the thread that concerns its service or node most closely.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeSet, HashMap};
+
+use crm_api::event::{Code, PreviousEnd};
+
+use super::contact::Contacts;
+use super::log::{Fact, Log};
+use super::services::Catalog;
+
+/// The most threads that one transition continues. Further ones replace the least important.
+const MAX_ORIGINS: usize = 16;
+/// Events without a known cause, and the reports of a failed disk, form one thread while they are at most this far apart.
+const REPETITION_MS: u64 = 60_000;
+
+/// What has begun a thread, from the least to the most important.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Kind {
+    /// Something that the history does not have.
+    Unknown,
+    /// An attribute, an orderly start or a join.
+    Routine,
+    /// An administrator or another client.
+    Request,
+    /// The failure of an operation, a disk or the quorum device.
+    Failure,
+    /// The silence or the end of a daemon.
+    Node,
+}
+
+/// See the module.
+pub struct Thread<'a> {
+    /// Its first event.
+    pub root: usize,
+    pub kind: Kind,
+    /// For a failed operation: the unrelated thread that has ordered it.
+    pub ordered_by: Option<usize>,
+    /// The earlier thread with which it has turned out to be identical, or else itself.
+    same_as: usize,
+    /// An earlier thread to whose incident it belongs, like the return of a lost node. Its failures are incidents of their own.
+    sequel_of: Option<usize>,
+    nodes: BTreeSet<&'a str>,
+    services: BTreeSet<usize>,
+    circles: BTreeSet<usize>,
+}
+
+/// How closely a thread concerns an action.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Relation {
+    None,
+    OtherFailure,
+    Request,
+    SameNode,
+    ConnectedService,
+    SameService,
+}
+
+/// All threads of a log.
+#[derive(Default)]
+pub struct Threads<'a> {
+    all: Vec<Thread<'a>>,
+    of_event: Vec<Option<usize>>,
+    /// The threads that each transition continues.
+    origins: HashMap<usize, Vec<usize>>,
+}
+
+impl<'a> Threads<'a> {
+    pub fn trace(log: &Log<'a>, catalog: &Catalog) -> Threads<'a> {
+        let mut tracer = Tracer {
+            log,
+            catalog,
+            threads: Threads::default(),
+            contacts: Contacts::default(),
+            last_loss: None,
+            unknown: None,
+            disks: HashMap::new(),
+            failures: HashMap::new(),
+        };
+        for (at, fact) in log.facts.iter().enumerate() {
+            let thread = fact.what.and_then(|code| tracer.assign(at, code));
+            thread.into_iter().for_each(|thread| tracer.contacts.note(fact, thread));
+            tracer.threads.of_event.push(thread);
+        }
+        let mut threads = tracer.threads;
+        (0..threads.all.len())
+            .for_each(|at| threads.all[at].same_as = threads.all[threads.all[at].same_as].same_as);
+        threads
+    }
+
+    pub fn get(&self, thread: usize) -> &Thread<'a> {
+        &self.all[self.resolve(thread)]
+    }
+
+    /// The number that all identical threads share.
+    pub fn resolve(&self, mut thread: usize) -> usize {
+        while self.all[thread].same_as != thread {
+            thread = self.all[thread].same_as;
+        }
+        thread
+    }
+
+    pub fn of_event(&self, at: usize) -> Option<usize> {
+        self.of_event.get(at).copied().flatten().map(|thread| self.resolve(thread))
+    }
+
+    /// The first thread of the incident to which a thread belongs.
+    pub fn incident(&self, thread: usize) -> usize {
+        let mut thread = self.resolve(thread);
+        while let Some(earlier) = self.all[thread].sequel_of {
+            thread = self.resolve(earlier);
+        }
+        thread
+    }
+
+    pub fn is_failure(&self, thread: usize) -> bool {
+        self.get(thread).kind >= Kind::Failure
+    }
+
+    pub fn reassign(&mut self, at: usize, thread: usize) {
+        self.of_event[at] = Some(thread);
+    }
+
+    /// Makes a thread part of the incident of an earlier one.
+    pub fn append(&mut self, thread: usize, to: usize) {
+        let (thread, to) = (self.resolve(thread), self.incident(to));
+        if to < thread {
+            self.all[thread].sequel_of = Some(to);
+        }
+    }
+
+    fn unite(&mut self, one: usize, other: usize) -> usize {
+        let (one, other) = (self.resolve(one), self.resolve(other));
+        let (first, second) = (one.min(other), one.max(other));
+        if let [kept, .., gone] = &mut self.all[first..=second] {
+            gone.same_as = first;
+            kept.nodes.append(&mut gone.nodes);
+            kept.services.append(&mut gone.services);
+            kept.circles.append(&mut gone.circles);
+            // A node can fail right after an orderly start.
+            if kept.kind < Kind::Request {
+                kept.kind = kept.kind.max(gone.kind);
+            }
+        }
+        first
+    }
+}
+
+struct Tracer<'l, 'a> {
+    log: &'l Log<'a>,
+    catalog: &'l Catalog,
+    threads: Threads<'a>,
+    contacts: Contacts<'a>,
+    last_loss: Option<usize>,
+    /// The newest thread without a known cause, and when it was last continued.
+    unknown: Option<(usize, u64)>,
+    disks: HashMap<&'a str, (usize, u64)>,
+    /// The newest failure of each resource.
+    failures: HashMap<&'a str, usize>,
+}
+
+impl<'a> Tracer<'_, 'a> {
+    fn assign(&mut self, at: usize, code: Code) -> Option<usize> {
+        let fact = &self.log.facts[at];
+        let inherited = self.log.causes(at).find_map(|cause| self.threads.of_event(cause));
+        Some(match code {
+            Code::TransitionBegun => {
+                let mut origins = self.origins(at);
+                if origins.is_empty() {
+                    origins.push(self.unknown(at));
+                }
+                self.threads.origins.insert(at, origins);
+                return None;
+            }
+            Code::TransitionEnded | Code::Output | Code::Stopped => return None,
+            Code::Result => return self.result(at),
+            Code::Suspected | Code::Lost | Code::Unresponsive => self.silence(at),
+            Code::Paused | Code::Stalled | Code::Started => {
+                let is_orderly = code == Code::Started
+                    && matches!(
+                        PreviousEnd::named(&fact.action),
+                        PreviousEnd::Orderly | PreviousEnd::Unknown
+                    );
+                let related = self.contacts.of_account(fact);
+                self.join(at, related, if is_orderly { Kind::Routine } else { Kind::Node })
+            }
+            Code::Joined => {
+                let thread = self.begin(at, Kind::Routine);
+                let earlier = inherited.or_else(|| self.contacts.of_join(fact));
+                earlier.into_iter().for_each(|earlier| self.threads.append(thread, earlier));
+                thread
+            }
+            Code::FencingNeeded => self.fencing(at),
+            Code::MultiplyActive => {
+                let origins = self.origins(at).into_iter();
+                let split = origins
+                    .map(|it| self.threads.incident(it))
+                    .find(|it| self.threads.get(*it).kind == Kind::Node);
+                split.unwrap_or_else(|| self.begin(at, Kind::Failure))
+            }
+            Code::DiskFailed => {
+                let known = self
+                    .disks
+                    .get(fact.subject())
+                    .filter(|(_, last)| last + REPETITION_MS >= fact.time);
+                let thread = known.map(|it| it.0).unwrap_or_else(|| self.begin(at, Kind::Failure));
+                self.disks.insert(fact.subject(), (thread, fact.time));
+                thread
+            }
+            Code::FencingRequested | Code::ConfirmedOff | Code::FencingOrdered | Code::Fenced => {
+                let is_request = matches!(code, Code::FencingRequested | Code::ConfirmedOff);
+                match inherited.or_else(|| self.contacts.of_absent(fact.subject())) {
+                    Some(thread) => thread,
+                    None if is_request => self.begin(at, Kind::Request),
+                    None => self.unknown(at),
+                }
+            }
+            Code::Commit | Code::Cleanup | Code::TicketChanged => self.begin(at, Kind::Request),
+            Code::StopRequested | Code::RestartAnnounced | Code::Left => {
+                inherited.unwrap_or_else(|| self.begin(at, Kind::Request))
+            }
+            Code::QuorumLost | Code::QuorumGained | Code::Attribute => {
+                let kind = if fact.failed { Kind::Failure } else { Kind::Routine };
+                // A view in which some nodes join and others are lost costs quorum through the loss.
+                let causes = self.log.causes(at).filter_map(|cause| self.threads.of_event(cause));
+                causes
+                    .max_by_key(|it| self.threads.get(*it).kind)
+                    .unwrap_or_else(|| self.begin(at, kind))
+            }
+            Code::Aborted => inherited.unwrap_or_else(|| {
+                let loss =
+                    self.last_loss.filter(|loss| self.log.facts[*loss].is_recorded_by(&fact.node));
+                let recent =
+                    loss.filter(|loss| self.log.facts[*loss].time + REPETITION_MS >= fact.time);
+                recent
+                    .and_then(|loss| self.threads.of_event(loss))
+                    .unwrap_or_else(|| self.begin(at, Kind::Node))
+            }),
+            Code::LeaseExpired | Code::FencingFailed => {
+                inherited.or_else(|| self.contacts.of_absent(fact.subject()))?
+            }
+            Code::HeardAgain
+            | Code::PowerOn
+            | Code::PowerOff
+            | Code::PowerUnknown
+            | Code::LeaseOverrun => inherited?,
+        })
+    }
+
+    fn begin(&mut self, at: usize, kind: Kind) -> usize {
+        let (fact, number) = (&self.log.facts[at], self.threads.all.len());
+        // The node of a commit is only where it was typed.
+        let is_about_node = kind >= Kind::Request && !fact.is(Code::Commit);
+        self.threads.all.push(Thread {
+            root: at,
+            kind,
+            ordered_by: None,
+            same_as: number,
+            sequel_of: None,
+            nodes: is_about_node.then(|| fact.subject()).into_iter().collect(),
+            services: BTreeSet::new(),
+            circles: BTreeSet::new(),
+        });
+        number
+    }
+
+    fn unknown(&mut self, at: usize) -> usize {
+        let time = self.log.facts[at].time;
+        let known = self.unknown.filter(|(_, last)| last + REPETITION_MS >= time);
+        let thread = known.map(|it| it.0).unwrap_or_else(|| self.begin(at, Kind::Unknown));
+        self.unknown = Some((thread, time));
+        thread
+    }
+
+    /// Unites the threads that an event belongs to, or begins one.
+    fn join(&mut self, at: usize, related: Vec<usize>, kind: Kind) -> usize {
+        let own = self.begin(at, kind);
+        related.into_iter().fold(own, |thread, other| self.threads.unite(thread, other))
+    }
+
+    fn concern(&mut self, thread: usize, resource: &str) {
+        let thread = self.threads.resolve(thread);
+        if let Some(service) = self.catalog.service_of(resource) {
+            self.threads.all[thread].services.insert(service);
+            self.threads.all[thread].circles.insert(self.catalog.services[service].circle);
+        }
+    }
+
+    /// The threads of an event's causes, the most important first.
+    fn origins(&self, at: usize) -> Vec<usize> {
+        let mut all: Vec<usize> = Vec::new();
+        for cause in self.log.causes(at) {
+            all.extend(self.threads.of_event(cause));
+            all.extend(
+                self.threads
+                    .origins
+                    .get(&cause)
+                    .into_iter()
+                    .flatten()
+                    .map(|it| self.threads.resolve(*it)),
+            );
+        }
+        all.sort_by_key(|it| {
+            Reverse((self.threads.get(*it).kind, self.threads.incident(*it) != *it, *it))
+        });
+        all.dedup();
+        all.truncate(MAX_ORIGINS);
+        all
+    }
+
+    fn relation(&self, thread: usize, fact: &Fact<'_>) -> Relation {
+        let thread = self.threads.get(thread);
+        let service = self.catalog.service_of(&fact.resource);
+        let circle = service.map(|it| self.catalog.services[it].circle);
+        // The failure of one resource says nothing about the others on its node, but may have that node fenced.
+        let is_about_node = thread.kind != Kind::Failure || service.is_none();
+        match thread.kind {
+            _ if service.is_some_and(|it| thread.services.contains(&it)) => Relation::SameService,
+            _ if circle.is_some_and(|it| thread.circles.contains(&it)) => {
+                Relation::ConnectedService
+            }
+            _ if is_about_node && thread.nodes.contains(fact.subject()) => Relation::SameNode,
+            Kind::Request => Relation::Request,
+            Kind::Failure | Kind::Node => Relation::OtherFailure,
+            Kind::Routine | Kind::Unknown => Relation::None,
+        }
+    }
+
+    /// The thread among the origins of an action that concerns it most closely.
+    fn closest(&self, at: usize) -> Option<(usize, Relation)> {
+        let fact = &self.log.facts[at];
+        let rated = self.origins(at).into_iter().map(|it| (it, self.relation(it, fact)));
+        rated.max_by_key(|(it, relation)| {
+            let is_sequel = self.threads.incident(*it) != *it;
+            (
+                *relation,
+                self.threads.is_failure(*it),
+                is_sequel,
+                self.threads.get(*it).kind,
+                Reverse(*it),
+            )
+        })
+    }
+
+    fn result(&mut self, at: usize) -> Option<usize> {
+        let fact = &self.log.facts[at];
+        let (closest, transition) = (self.closest(at), self.log.cause(at, Code::TransitionBegun));
+        if !fact.is_failed_operation() {
+            let is_ordered = !fact.causes.is_empty() || fact.action != "monitor";
+            return closest.map(|it| it.0).or_else(|| is_ordered.then(|| self.unknown(at)));
+        }
+        let consequence = closest.filter(|(thread, relation)| {
+            self.threads.is_failure(*thread)
+                && (transition.is_none() || *relation >= Relation::ConnectedService)
+        });
+        // The connection to a remote node has the name of that node.
+        let known = consequence.map(|it| it.0).or_else(|| {
+            self.contacts.of_absent(&fact.resource).filter(|it| self.threads.is_failure(*it))
+        });
+        let thread = known.unwrap_or_else(|| {
+            let thread = self.begin(at, Kind::Failure);
+            self.threads.all[thread].ordered_by = closest.map(|it| it.0);
+            // Other instances may fail in the same transition.
+            let origins = transition.and_then(|it| self.threads.origins.get_mut(&it));
+            origins
+                .into_iter()
+                .filter(|it| it.len() < 2 * MAX_ORIGINS)
+                .for_each(|it| it.push(thread));
+            thread
+        });
+        self.concern(thread, &fact.resource);
+        let resolved = self.threads.resolve(thread);
+        self.threads.all[resolved].nodes.insert(fact.subject());
+        self.failures.insert(&fact.event.resource, at);
+        Some(thread)
+    }
+
+    fn silence(&mut self, at: usize) -> usize {
+        let (log, fact) = (self.log, &self.log.facts[at]);
+        let mut related = self.contacts.of_silence(fact);
+        // A node that falls silent during a clean stop has failed nevertheless.
+        let was_silent = log.cause(at, Code::Suspected).is_some();
+        let is_intent = |cause: usize| {
+            matches!(log.facts[cause].what, Some(Code::StopRequested | Code::RestartAnnounced))
+        };
+        let causes = log.causes(at).filter(|cause| !(was_silent && is_intent(*cause)));
+        related.extend(causes.filter_map(|cause| self.threads.of_event(cause)));
+        let mut connection = None;
+        if fact.is(Code::Lost) {
+            let is_same_view = |other: &usize| {
+                let other = &log.facts[*other];
+                other.recorder == fact.recorder && other.seq.checked_add(1) == Some(fact.seq)
+            };
+            related.extend(
+                self.last_loss
+                    .replace(at)
+                    .filter(is_same_view)
+                    .and_then(|it| self.threads.of_event(it)),
+            );
+            let failure = self
+                .failures
+                .remove(fact.subject())
+                .filter(|it| log.facts[*it].time + REPETITION_MS >= fact.time);
+            connection =
+                failure.filter(|_| fact.interval == 0).and_then(|it| self.threads.of_event(it));
+        }
+        related.extend(connection);
+        let thread = self.join(at, related, Kind::Node);
+        if connection == Some(thread) {
+            self.threads.all[thread].kind = Kind::Node;
+        }
+        fact.active.iter().for_each(|resource| self.concern(thread, resource));
+        thread
+    }
+
+    fn fencing(&mut self, at: usize) -> usize {
+        let node = self.log.facts[at].subject();
+        match (self.closest(at), self.contacts.of_absent(node)) {
+            (Some((thread, Relation::SameNode)), _) | (_, Some(thread)) => thread,
+            (Some((thread, _)), None) if self.is_reason_to_fence(thread) => thread,
+            // A node that has not joined after a cold start is fenced, although nobody has seen it fail.
+            _ => self.begin(at, Kind::Node),
+        }
+    }
+
+    fn is_reason_to_fence(&self, thread: usize) -> bool {
+        let root = &self.log.facts[self.threads.get(thread).root];
+        match root.what {
+            Some(Code::Attribute) => root.action == "terminate",
+            // A cold start begins with a commit that changes nothing.
+            Some(Code::Commit) => !root.detail.is_empty(),
+            Some(Code::TicketChanged) => true,
+            _ => self.threads.is_failure(thread),
+        }
+    }
+}

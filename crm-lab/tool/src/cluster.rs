@@ -50,6 +50,8 @@ impl Cluster {
         let lab = layout.build(&[node::BOOT], |_, switch| {
             vec![
                 (node::BOOT.into(), 0o755, include_bytes!("files/boot.sh").to_vec()),
+                // This gives the node its own /usr/sbin, for the stand-ins of fence agents.
+                ("/usr/sbin/.keep".into(), 0o644, Vec::new()),
                 ("/opt/lab/switch".into(), 0o644, switch.to_string().into_bytes()),
                 ("/opt/lab/nodes".into(), 0o644, (nodes.join("\n") + "\n").into_bytes()),
             ]

@@ -10,6 +10,7 @@ use crm_client::predict::environment::local_settings;
 use crm_client::resources::places::Places;
 use crm_core::cib::Element;
 use crm_core::cib::remote::names_connection;
+use crm_core::devices::is_sbd;
 use crm_core::model::properties::name::{self, WATCHDOG_TIMEOUT};
 use crm_core::model::properties::{Properties, names_of, written};
 use crm_core::model::status::failures;
@@ -25,12 +26,15 @@ use crate::secrets::is_secret;
 
 /// What the providers and plug-ins of stand-ins begin with.
 pub const PREFIX: &str = "lab-";
+/// What the stand-ins of fence agents begin with. The daemon asks only `fence_*` agents for a node's power status.
+const FENCE_PREFIX: &str = "fence_lab_";
 /// The directory of the resources' durations and promotion scores.
 pub const PROFILES: &str = "/opt/lab/profiles";
 const ALERT: &str = "/opt/lab/alert";
 /// The actions that can take time.
 pub const ACTIONS: [&str; 8] =
     ["start", "stop", "monitor", "promote", "demote", "notify", "migrate_to", "migrate_from"];
+const FENCE_ACTIONS: [&str; 7] = ["on", "off", "reboot", "status", "list", "monitor", "metadata"];
 /// Properties that describe the production daemons or their hardware.
 pub const DROPPED_PROPERTIES: [&str; 5] = [
     name::VERSION,
@@ -229,12 +233,16 @@ impl Translation<'_> {
             parameters.entry((provider.unwrap_or_default(), kind)).or_default().extend(names);
         }
         for ((provider, kind), names) in parameters {
-            let (path, script, metadata) = if provider.is_empty() {
+            let (path, script, metadata) = if provider.is_empty() && kind.starts_with(FENCE_PREFIX)
+            {
+                let path = format!("/usr/sbin/{kind}");
+                (path, include_str!("files/fence.sh"), describe_agent(kind, &names, &FENCE_ACTIONS))
+            } else if provider.is_empty() {
                 let path = format!("/usr/lib/stonith/plugins/{kind}");
                 (path, include_str!("files/device.sh"), describe_parameters(&names))
             } else {
                 let path = format!("/usr/lib/ocf/resource.d/{provider}/{kind}");
-                (path, include_str!("files/agent.sh"), describe_agent(kind, &names))
+                (path, include_str!("files/agent.sh"), describe_agent(kind, &names, &ACTIONS))
             };
             // On one line, so that no name can end the script's here-document.
             let metadata = metadata.to_string().replace('\n', " ");
@@ -334,18 +342,25 @@ fn replace(element: &mut Element, has_parameters: bool) {
     element.children_mut().for_each(|child| replace(child, has_parameters));
 }
 
-/// `ocf:heartbeat:X` becomes `ocf:lab-heartbeat:X`, `systemd:X` becomes `ocf:lab-systemd:X`, and `stonith:X` becomes
-/// `stonith:external/lab-X`. A configuration that was saved from a lab keeps its names.
+/// `ocf:heartbeat:X` becomes `ocf:lab-heartbeat:X`, `systemd:X` becomes `ocf:lab-systemd:X`, and `stonith:fence_X` becomes
+/// `stonith:fence_lab_X`. Other fence devices become `stonith:external/lab-X`. A configuration that was saved from a lab
+/// keeps its names.
 fn rename_agent(element: &mut Element) {
     let prefixed = |name: &str| format!("{PREFIX}{}", file_name(name.trim_start_matches(PREFIX)));
     let own = |name| element.attr(name).map(str::to_owned);
     let (class, provider, kind) = (own("class"), own("provider"), own("type"));
     if class.as_deref() == Some("stonith") {
         element.remove_attr("provider");
-        if let Some(kind) = kind {
-            let name = prefixed(kind.trim_start_matches("external/"));
-            element.set_attr("type", format!("external/{name}"));
-        }
+        let Some(kind) = kind else { return };
+        // This parameter would replace the name of the target, which is all that the stand-in reads.
+        let hides_target = element.descendants().any(|it| it.attr("name") == Some("nodename"));
+        let name = match kind.strip_prefix("fence_") {
+            Some(name) if name != "kdump" && !is_sbd(name) && !hides_target => {
+                format!("{FENCE_PREFIX}{}", file_name(name.trim_start_matches("lab_")))
+            }
+            _ => format!("external/{}", prefixed(kind.trim_start_matches("external/"))),
+        };
+        element.set_attr("type", name);
         return;
     }
     // A rule that names no provider matches all of them.
@@ -378,8 +393,8 @@ fn describe_parameters(names: &BTreeSet<&str>) -> Element {
     })
 }
 
-fn describe_agent(kind: &str, parameters: &BTreeSet<&str>) -> Element {
-    let actions = ACTIONS.iter().fold(Element::new("actions"), |all, name| {
+fn describe_agent(kind: &str, parameters: &BTreeSet<&str>, actions: &[&str]) -> Element {
+    let actions = actions.iter().fold(Element::new("actions"), |all, name| {
         all.with_child(Element::new("action").with("name", name).with("timeout", "1s"))
     });
     let about = format!("The lab's stand-in for {kind}");
@@ -405,6 +420,7 @@ mod tests {
             "rsc_template t ocf:linbit:drbd\nprimitive d @t params drbd_resource=r0\n\
              primitive ip IPaddr2 params ip=192.0.2.1\nprimitive unit systemd:getty@tty1\n\
              primitive f stonith:fence_ipmilan params password=hunter2 ip=lrm://\n\
+             primitive k stonith:fence_kdump\n\
              alert mail /usr/bin/mail attributes token=hunter2 to root",
         )
         .unwrap();
@@ -418,7 +434,8 @@ mod tests {
                 "/usr/lib/ocf/resource.d/lab-heartbeat/IPaddr2",
                 "/usr/lib/ocf/resource.d/lab-linbit/drbd",
                 "/usr/lib/ocf/resource.d/lab-systemd/getty@tty1",
-                "/usr/lib/stonith/plugins/external/lab-fence_ipmilan",
+                "/usr/lib/stonith/plugins/external/lab-fence_kdump",
+                "/usr/sbin/fence_lab_ipmilan",
             ]
         );
         assert!(

@@ -15,8 +15,9 @@ use crate::failures::Unnoticed;
 use crate::protocol::{Fencing, HeldRole, NodeStatus, Rehearsal, Setup, Status};
 use crate::{Result, changes, lock, node};
 
-/// The size of a node's state directory. It is a file system of its own, so that chaos can fill it.
-const STATE_DISK: u64 = 64 << 20;
+/// The size of a node's state directory. It is a file system of its own, so that chaos can fill it. A daemon keeps
+/// scheduler inputs only while 64 MiB are free.
+const STATE_DISK: u64 = 128 << 20;
 /// The machine's own cluster settings, such as its SBD disks, which nodes must not see.
 const HIDDEN: [&str; 4] = ["etc/default", "etc/sysconfig", "etc/corosync", "etc/pacemaker"];
 /// How long a command on a node may take, in seconds.

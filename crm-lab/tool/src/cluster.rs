@@ -24,6 +24,7 @@ const HIDDEN: [&str; 4] = ["etc/default", "etc/sysconfig", "etc/corosync", "etc/
 pub const COMMAND_LIMIT: u32 = 120;
 /// How long the cluster may take to settle, in seconds.
 pub const SETTLE_LIMIT: u64 = 300;
+const DEFAULT_TOKEN: u32 = 3300;
 /// How often a wait reports progress.
 const PROGRESS: Duration = Duration::from_secs(10);
 
@@ -78,6 +79,11 @@ impl Cluster {
 
     pub fn nodes(&self) -> impl Iterator<Item = &str> {
         self.setup.nodes.iter().map(String::as_str)
+    }
+
+    /// The failure detection timeout.
+    pub fn token(&self) -> Duration {
+        Duration::from_millis(self.setup.token.unwrap_or(DEFAULT_TOKEN).into())
     }
 
     /// Fails unless all of `names` are nodes of the lab.

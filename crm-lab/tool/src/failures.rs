@@ -11,6 +11,7 @@ use crm_core::model::status::{self, NodeState};
 
 use crate::chaos::faults;
 use crate::cluster::{COMMAND_LIMIT, Cluster, Progress};
+use crate::node::Role;
 use crate::production::value;
 use crate::protocol::Action;
 use crate::stand_ins::stand_ins;
@@ -25,8 +26,7 @@ const RECORD_LIMIT: Duration = Duration::from_secs(30);
 /// A failure that the cluster has yet to record.
 pub struct Unnoticed {
     node: String,
-    resource: String,
-    promoted: bool,
+    role: Role,
     /// The node's root directory, which identifies its boot.
     root: PathBuf,
     /// The resource's operation history before the failure.
@@ -70,19 +70,21 @@ pub fn fail(
         let cib = own.as_ref().unwrap_or(&cib);
         let failure = Unnoticed {
             node: name.to_owned(),
-            resource: resource.to_owned(),
-            promoted: roles.iter().any(|(role, _)| role.promoted),
+            role: Role {
+                resource: resource.to_owned(),
+                promoted: roles.iter().any(|(role, _)| role.promoted),
+            },
             root,
             history: history(cib, name, resource),
             monitored: None,
         };
         faults::fail(&cluster.lab, name, resource);
-        let outlook = match failure.obstacle(cib) {
+        let outlook = match obstacle(cib, name, &failure.role) {
             Some(obstacle) => format!("{obstacle}, so the cluster will not notice"),
             None => "its next monitor will notice".to_owned(),
         };
         let mut all = lock(&cluster.unnoticed);
-        all.retain(|other| (&*other.node, &*other.resource) != (name, resource));
+        all.retain(|other| (&*other.node, &*other.role.resource) != (name, resource));
         all.push(failure);
         drop(all);
         say(format!("{resource} has failed on {name}; {outlook}"))?;
@@ -133,11 +135,11 @@ pub fn are_noticed(cluster: &Cluster) -> bool {
             is_waiting = true;
             return true;
         };
-        if failure.root.join(FAULTS).join(format!("{}.monitor", failure.resource)).exists() {
-            is_waiting |= failure.obstacle(&cib).is_none();
+        if failure.root.join(FAULTS).join(format!("{}.monitor", failure.role.resource)).exists() {
+            is_waiting |= obstacle(&cib, &failure.node, &failure.role).is_none();
             return true;
         }
-        let is_pending = history(&cib, &failure.node, &failure.resource) == failure.history
+        let is_pending = history(&cib, &failure.node, &failure.role.resource) == failure.history
             && failure.monitored.get_or_insert_with(Instant::now).elapsed() < RECORD_LIMIT;
         is_waiting |= is_pending;
         is_pending
@@ -151,43 +153,40 @@ fn history(cib: &Element, node: &str, resource: &str) -> String {
     own.map(|recorded| recorded.to_string()).collect()
 }
 
-impl Unnoticed {
-    /// Why no monitor will run, if that is so.
-    fn obstacle(&self, cib: &Element) -> Option<&'static str> {
-        let section = |name| cib.at(&["configuration", name]);
-        let flag = |text: Option<&str>| text.and_then(crm_scalar::parse_bool);
-        let is_set = |owner: &Element, set, name| flag(value(owner, set, name)) == Some(true);
-        let resources = section("resources")?;
-        let Some(primitive) = resources.find_id(&self.resource) else {
-            return Some("it is not configured");
-        };
-        let owners = resources.descendants().filter(|it| it.find_id(&self.resource).is_some());
-        let nodes = section("nodes").into_iter().flat_map(Element::children);
-        let mut node = nodes.filter(|node| node.attr("uname") == Some(&self.node));
-        if Properties::in_force(cib).is_in_maintenance()
-            || node.any(|node| is_set(node, "instance_attributes", "maintenance"))
-            || owners
-                .chain(section("rsc_defaults"))
-                .any(|it| is_set(it, "meta_attributes", "maintenance"))
-        {
-            return Some("it is in maintenance mode");
-        }
-        let referenced = |element: &Element, name| resources.find_id(element.attr(name)?);
-        let definitions = [Some(primitive), referenced(primitive, "template")];
-        let lists = definitions.into_iter().flatten().filter_map(|it| it.child("operations"));
-        let lists = lists.map(|list| referenced(list, "id-ref").unwrap_or(list));
-        let is_monitored = lists.flat_map(Element::children).any(|op| {
-            op.attr("name") == Some("monitor")
-                && op.attr("interval").and_then(crm_scalar::milliseconds).is_some_and(|ms| ms > 0)
-                && flag(op.attr("enabled").or(value(op, "meta_attributes", "enabled")))
-                    != Some(false)
-                && op.attr("role") != Some("Stopped")
-                && matches!(op.attr("role"), Some("Promoted" | "Master")) == self.promoted
-        });
-        match (is_monitored, self.promoted) {
-            (true, _) => None,
-            (false, true) => Some("it has no monitor for the Promoted role"),
-            (false, false) => Some("it has no monitor"),
-        }
+/// Why no monitor will notice that the stand-in with this role has failed on `host`, if that is so.
+pub fn obstacle(cib: &Element, host: &str, role: &Role) -> Option<&'static str> {
+    let section = |name| cib.at(&["configuration", name]);
+    let flag = |text: Option<&str>| text.and_then(crm_scalar::parse_bool);
+    let is_set = |owner: &Element, set, name| flag(value(owner, set, name)) == Some(true);
+    let resources = section("resources")?;
+    let Some(primitive) = resources.find_id(&role.resource) else {
+        return Some("it is not configured");
+    };
+    let owners = resources.descendants().filter(|it| it.find_id(&role.resource).is_some());
+    let nodes = section("nodes").into_iter().flat_map(Element::children);
+    let mut node = nodes.filter(|node| node.attr("uname") == Some(host));
+    if Properties::in_force(cib).is_in_maintenance()
+        || node.any(|node| is_set(node, "instance_attributes", "maintenance"))
+        || owners
+            .chain(section("rsc_defaults"))
+            .any(|it| is_set(it, "meta_attributes", "maintenance"))
+    {
+        return Some("it is in maintenance mode");
+    }
+    let referenced = |element: &Element, name| resources.find_id(element.attr(name)?);
+    let definitions = [Some(primitive), referenced(primitive, "template")];
+    let lists = definitions.into_iter().flatten().filter_map(|it| it.child("operations"));
+    let lists = lists.map(|list| referenced(list, "id-ref").unwrap_or(list));
+    let is_monitored = lists.flat_map(Element::children).any(|op| {
+        op.attr("name") == Some("monitor")
+            && op.attr("interval").and_then(crm_scalar::milliseconds).is_some_and(|ms| ms > 0)
+            && flag(op.attr("enabled").or(value(op, "meta_attributes", "enabled"))) != Some(false)
+            && op.attr("role") != Some("Stopped")
+            && matches!(op.attr("role"), Some("Promoted" | "Master")) == role.promoted
+    });
+    match (is_monitored, role.promoted) {
+        (true, _) => None,
+        (false, true) => Some("it has no monitor for the Promoted role"),
+        (false, false) => Some("it has no monitor"),
     }
 }

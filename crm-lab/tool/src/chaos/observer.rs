@@ -1,6 +1,6 @@
 //! Watches the stand-ins' state files from outside the nodes, and records when each role was held.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -13,9 +13,40 @@ use crate::lock;
 use crate::node::{self, Role};
 
 const INTERVAL: Duration = Duration::from_millis(20);
+/// Far more than one fault causes.
+const MAX_STRETCHES: usize = 4096;
+
+/// A role that a stand-in has on a host.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Sighting {
+    pub role: Role,
+    pub host: String,
+    pub condition: Condition,
+}
+
+/// What the lab is doing to a host.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Condition {
+    Normal,
+    /// Its cable is pulled, or there is a partition.
+    Separated,
+    Paused,
+}
+
+/// Consecutive scans of all hosts that saw the same.
+#[derive(Clone, Debug)]
+pub struct Stretch {
+    pub sightings: Vec<Sighting>,
+    /// The end of the first scan.
+    pub first: Duration,
+    /// The beginning of the last scan. It precedes `first` if there was only one.
+    pub last: Duration,
+}
 
 #[derive(Default)]
 struct Record {
+    /// The newest stretches, oldest first.
+    stretches: VecDeque<Stretch>,
     /// For each role, the lives by boot and state file.
     lives: BTreeMap<Role, BTreeMap<(PathBuf, u64), Life>>,
     longest_stall: Duration,
@@ -34,7 +65,7 @@ impl Observer {
         let (record, stop) = (observer.record.clone(), observer.stop.clone());
         std::thread::spawn(move || {
             while !stop.load(Ordering::Relaxed) {
-                lab.names().iter().for_each(|host| look(&lab, host, start, &record));
+                scan(&lab, start, &record);
                 let asleep = Instant::now();
                 std::thread::sleep(INTERVAL);
                 let stall = asleep.elapsed().saturating_sub(INTERVAL);
@@ -51,6 +82,10 @@ impl Observer {
         all.filter(|life| life.first <= life.last).cloned().collect()
     }
 
+    pub fn stretches(&self) -> Vec<Stretch> {
+        lock(&self.record).stretches.iter().cloned().collect()
+    }
+
     /// The longest time for which the machine did not run the observer when it was due.
     pub fn longest_stall(&self) -> Duration {
         lock(&self.record).longest_stall
@@ -63,17 +98,43 @@ impl Drop for Observer {
     }
 }
 
+fn scan(lab: &Lab, start: Instant, record: &Mutex<Record>) {
+    let (before, names) = (start.elapsed(), lab.names());
+    let is_partitioned = names.iter().any(|host| lab.partition(host) != 0);
+    let mut sightings = Vec::new();
+    for host in &names {
+        let condition = match (lab.is_paused(host), is_partitioned || lab.is_cut(host)) {
+            (true, _) => Condition::Paused,
+            (false, true) => Condition::Separated,
+            (false, false) => Condition::Normal,
+        };
+        let roles = look(lab, host, start, record).into_iter();
+        sightings.extend(roles.map(|role| Sighting { role, host: host.clone(), condition }));
+    }
+    sightings.sort();
+    let after = start.elapsed();
+    let stretches = &mut lock(record).stretches;
+    match stretches.back_mut().filter(|stretch| stretch.sightings == sightings) {
+        Some(stretch) => stretch.last = before,
+        None => stretches.push_back(Stretch { sightings, first: after, last: before }),
+    }
+    if stretches.len() > MAX_STRETCHES {
+        stretches.pop_front();
+    }
+}
+
 /// A life counts from the end of the first look to the beginning of the last, so a slow machine cannot make two
 /// lives appear to overlap.
-fn look(lab: &Lab, host: &str, start: Instant, record: &Mutex<Record>) {
-    let Some(root) = lab.root(host) else { return };
+fn look(lab: &Lab, host: &str, start: Instant, record: &Mutex<Record>) -> Vec<Role> {
+    let Some(root) = lab.root(host) else { return Vec::new() };
     let before = start.elapsed();
     let roles = node::roles(&root);
     let after = start.elapsed();
     let mut record = lock(record);
-    for (role, file) in roles {
-        let life = record.lives.entry(role).or_default().entry((root.clone(), file));
+    for (role, file) in &roles {
+        let life = record.lives.entry(role.clone()).or_default().entry((root.clone(), *file));
         life.or_insert_with(|| Life { host: host.to_owned(), first: after, last: before }).last =
             before;
     }
+    roles.into_iter().map(|(role, _)| role).collect()
 }

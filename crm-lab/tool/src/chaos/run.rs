@@ -1,22 +1,23 @@
 //! `crm lab chaos`: rounds of faults, with a repair and a check after every few.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use crm_core::cib::Element;
 use crm_core::model::properties::Properties;
 
 use super::clients::{Clients, properties};
-use super::faults::{Fault, Random, repair};
+use super::faults::{Fault, Random};
 use super::footprint::Footprint;
 use super::history::at_most;
 use super::observer::Observer;
-use crate::cluster::{Cluster, Progress, SETTLE_LIMIT};
-use crate::node::{self, Role};
-use crate::production::value;
-use crate::protocol::{Chaos, Fencing};
-use crate::stand_ins::stand_ins;
-use crate::{Result, failures, lock};
+use super::upkeep::{
+    await_recovery, counted, describe, limits, prepare, repair_all, replay, run_when_writable,
+};
+use crate::Result;
+use crate::cluster::{Cluster, Progress};
+use crate::node::Role;
+use crate::protocol::Chaos;
 
 /// The number of faults between two repairs.
 const ROUNDS_PER_CHECK: u64 = 4;
@@ -26,7 +27,6 @@ const COMMIT_ROUNDS: u64 = 2 * ROUNDS_PER_CHECK;
 const PROPERTY: &str = "lab-chaos-";
 /// When this many faults in a row are impossible, the lab is repaired early.
 const ATTEMPTS: usize = 8;
-const DEFAULT_TOKEN: u32 = 3300;
 
 /// Runs chaos and reports on it. Returns whether all invariants held.
 pub fn run(
@@ -41,16 +41,8 @@ pub fn run(
     if targets.is_empty() {
         return Err("--spare leaves no node to inject faults on".into());
     }
-    cluster.set_fencing(Fencing::Works);
-    failures::cancel(cluster);
-    repair_all(cluster, say)?;
+    let baseline = prepare(cluster, say)?;
     let cib = cluster.cib()?;
-    let baseline = active(cluster);
-    if baseline.is_empty() {
-        return Err("no stand-in resource is running, so there is nothing to check; \
-                    see 'crm lab status', or use --load"
-            .into());
-    }
     let start = Instant::now();
     let mut run = Run {
         cluster,
@@ -107,10 +99,6 @@ impl Run<'_> {
         (self.say)(format!("{:7.1} s  {text}", self.start.elapsed().as_secs_f64()))
     }
 
-    fn token(&self) -> Duration {
-        Duration::from_millis(self.cluster.setup.token.unwrap_or(DEFAULT_TOKEN).into())
-    }
-
     fn play(&mut self, is_interrupted: &dyn Fn() -> bool) -> Result {
         loop {
             self.round += 1;
@@ -157,7 +145,7 @@ impl Run<'_> {
             ]),
         };
         // From well below the failure detection time to beyond fencing.
-        let pause = self.token().mul_f64(self.random.pick(&[0.0, 0.5, 1.5, 4.0]));
+        let pause = self.cluster.token().mul_f64(self.random.pick(&[0.0, 0.5, 1.5, 4.0]));
         let client = self.random.pick(&nodes);
         let at = self.start.elapsed().as_secs_f64();
         if fault == Fault::Reconnect {
@@ -215,17 +203,9 @@ impl Run<'_> {
     fn check(&mut self) -> Result {
         let (cluster, say) = (self.cluster, self.say);
         self.restore(say)?;
-        let mut missing = Vec::new();
-        let recovered = cluster.wait_for("all resources to run again", SETTLE_LIMIT, say, || {
-            self.check_overlaps()?;
-            let is_settled = is_whole(cluster, say)?;
-            let now = active(cluster);
-            let short = self.baseline.iter().filter(|(role, count)| now.get(role) < Some(count));
-            missing = short.map(|(role, _)| describe(role)).collect();
-            Ok(is_settled && missing.is_empty())
-        });
+        let recovered = await_recovery(cluster, &self.baseline, say, || self.check_overlaps());
         self.check_overlaps()?;
-        recovered.map_err(|error| format!("not recovered: {}; {error}", missing.join(", ")))?;
+        recovered?;
         self.clients.check(&cluster.lab, &Vec::from_iter(cluster.nodes()))?;
         self.delete_commits(self.round.saturating_sub(COMMIT_ROUNDS))?;
         let spared =
@@ -269,7 +249,7 @@ impl Run<'_> {
             counted(self.commits, "acknowledged commit"),
             stall.as_millis()
         ))?;
-        if stall > self.token() / 2 {
+        if stall > self.cluster.token() / 2 {
             say("WARNING: this machine is too busy for the failure detection timeout, so healthy nodes \
                  may have been fenced; raise --token"
                 .into())?;
@@ -288,96 +268,7 @@ impl Run<'_> {
 
     /// The command that repeats this run in a new lab.
     fn replay(&self) -> String {
-        let setup = &self.cluster.setup;
-        let mut words = vec![
-            format!("--seed={}", self.options.seed),
-            format!("--rounds={}", self.round),
-            format!("--nodes={}", setup.nodes.join(",")),
-        ];
-        words.extend(setup.token.map(|ms| format!("--token={ms}")));
-        words
-            .extend(setup.executable.iter().map(|path| format!("--executable={}", path.display())));
-        words.extend(self.options.spare.iter().map(|name| format!("--spare={name}")));
-        words.extend(lock(&self.cluster.source).iter().flatten().cloned());
-        let words: Vec<String> = words.iter().map(|word| quoted(word)).collect();
-        format!("crm lab chaos --name=replay {}", words.join(" "))
+        let spare = self.options.spare.iter().map(|name| format!("--spare={name}"));
+        replay(self.cluster, self.options.seed, self.round, spare)
     }
-}
-
-fn counted(count: u64, noun: &str) -> String {
-    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
-}
-
-/// A word as sh reads it.
-fn quoted(word: &str) -> String {
-    let is_plain = word.chars().all(|c| c.is_ascii_alphanumeric() || "-_=,.:/".contains(c));
-    if is_plain { word.to_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }
-}
-
-/// Undoes all faults, and waits until all nodes are members and idle.
-fn repair_all(cluster: &Cluster, say: Progress<'_>) -> Result {
-    for name in cluster.nodes() {
-        cluster.wait_for("a node to stay on", SETTLE_LIMIT, say, || repair(&cluster.lab, name))?;
-    }
-    cluster.wait_for("all nodes to rejoin", SETTLE_LIMIT, say, || is_whole(cluster, say))
-}
-
-/// Whether all nodes are members and idle. Boots those that have been fenced or whose daemon has exited.
-fn is_whole(cluster: &Cluster, say: Progress<'_>) -> Result<bool> {
-    let (lab, nodes) = (&*cluster.lab, Vec::from_iter(cluster.nodes()));
-    for name in &nodes {
-        let boot = lab.root(name);
-        if boot.is_some() && !node::has_daemon(lab, name) && lab.root(name) == boot {
-            let log = node::log(lab, name);
-            let line = log.lines().next_back().unwrap_or("nothing");
-            say(format!(
-                "starting the daemon of {name}, which has exited; it last logged: {line}"
-            ))?;
-            // If this fails, the next call tries again.
-            drop(node::run(lab, name, 20, &["crm", "cluster", "start"]));
-        }
-        lab.power_on(name)?;
-    }
-    Ok(nodes.iter().all(|name| node::is_settled(lab, name, &nodes)))
-}
-
-/// Runs a command that commits. A daemon takes a moment to notice that its disk has room again.
-fn run_when_writable(cluster: &Cluster, command: &[&str], say: Progress<'_>) -> Result {
-    let mut last = Ok(String::new());
-    let waited = cluster.wait_for("a commit to succeed", SETTLE_LIMIT, say, || {
-        last = cluster.run(command);
-        Ok(last.is_ok())
-    });
-    last.and(waited)
-}
-
-/// How many instances have each role now.
-fn active(cluster: &Cluster) -> BTreeMap<Role, usize> {
-    let mut counts = BTreeMap::new();
-    let roots = cluster.nodes().filter_map(|name| cluster.lab.root(name));
-    for (role, _) in roots.flat_map(|root| node::roles(&root)) {
-        *counts.entry(role).or_default() += 1;
-    }
-    counts
-}
-
-/// A primitive may run once; in a clone it may be promoted `promoted-max` times.
-fn limits(cib: &Element) -> BTreeMap<Role, usize> {
-    let clones =
-        Vec::from_iter(cib.descendants().filter(|e| matches!(e.name(), "clone" | "master")));
-    let defaults = cib.at(&["configuration", "rsc_defaults"]);
-    let limit = |id: &str| {
-        let clone = clones.iter().copied().find(|clone| clone.find_id(id).is_some());
-        let owners = clone.into_iter().flat_map(|clone| [Some(clone), defaults]).flatten();
-        let mut values = owners.flat_map(|owner| {
-            ["promoted-max", "master-max"].map(|name| value(owner, "meta_attributes", name))
-        });
-        let limit = values.find_map(|text| text?.parse().ok()).unwrap_or(1);
-        (Role { resource: id.to_owned(), promoted: clone.is_some() }, limit)
-    };
-    stand_ins(cib).into_iter().filter_map(Element::id).map(limit).collect()
-}
-
-fn describe(role: &Role) -> String {
-    format!("{}{}", role.resource, if role.promoted { " (promoted)" } else { "" })
 }

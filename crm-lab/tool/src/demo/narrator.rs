@@ -69,6 +69,13 @@ impl Narrator {
         self.line(Style::new(), "|", &format!("{source}: {text}"));
     }
 
+    /// Repeats the whole output of a command.
+    pub(super) fn screen(&mut self, text: &str) {
+        for line in text.lines() {
+            self.say(format!("           | {line}").trim_end());
+        }
+    }
+
     /// Something measured, said now and repeated at the end.
     pub(super) fn figure(&mut self, name: &str, text: &str) {
         self.seen(text);

@@ -1,13 +1,13 @@
 //! The scenes: each does something to the cluster and tells what was observed from outside.
 
 use std::process::Stdio;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use crm_lab::PowerMode;
 
 use super::files;
 use super::narrator::Narrator;
-use super::stage::{NODES, Outcome, SERVICE, Stage};
+use super::stage::{Crash, NODES, Outcome, SERVICE, Stage};
 
 /// How long anything may take before a scene gives up.
 const LONG: Duration = Duration::from_secs(60);
@@ -73,6 +73,12 @@ pub(super) const SCENES: &[Scene] = &[
         title: "Power cut",
         about: "All nodes are killed at once and powered on again: nothing that was committed is lost.",
         play: power_cut,
+    },
+    Scene {
+        title: "The incident of the crash",
+        about: "Any node that survived can explain the crash: its cause, what the cluster did, and how long the service \
+                was down.",
+        play: incident,
     },
 ];
 
@@ -301,7 +307,7 @@ fn reason<'a>(status: &'a str, node: &str) -> Option<&'a str> {
 
 fn crash(stage: &Stage, tell: &mut Narrator) -> Outcome {
     let old = active(stage)?;
-    let begin = Instant::now();
+    let (began, begin) = (SystemTime::now(), Instant::now());
     stage.lab.set_cut(old, true).map_err(text)?;
     stage.lab.power_off(old).map_err(text)?;
     tell.did(&format!("killed everything on {old} and pulled its cable"));
@@ -315,8 +321,46 @@ fn crash(stage: &Stage, tell: &mut Narrator) -> Outcome {
     if let Some(at) = stage.gained(new, begin) {
         tell.seen(&format!("{new} has the address: {}", tell.between(begin, at)));
     }
-    tell.outage("crash", &format!("the page comes from {new}"), &stage.client.since(begin));
+    let (report, ended) = (stage.client.since(begin), SystemTime::now());
+    tell.outage("crash", &format!("the page comes from {new}"), &report);
+    stage.crash.set(Some(Crash {
+        node: old,
+        survivor: new,
+        began,
+        ended,
+        outage: report.outage(),
+    }));
     rejoin(stage, tell, old, new)
+}
+
+/// It checks only what holds on a machine of any speed: the incident exists, and begins with the loss of that node.
+fn incident(stage: &Stage, tell: &mut Narrator) -> Outcome {
+    if stage.crash.get().is_none() {
+        crash(stage, tell)?;
+    }
+    let Crash { node, survivor, began, ended, outage } =
+        stage.crash.take().ok_or("no node has crashed")?;
+    let listed = stage.crm(survivor, &["--json", "incident"])?;
+    let incidents: Vec<serde_json::Value> = serde_json::from_str(&listed).map_err(text)?;
+    let time =
+        |ms: &serde_json::Value| Some(SystemTime::UNIX_EPOCH + Duration::from_millis(ms.as_u64()?));
+    let is_the_crash = |incident: &&serde_json::Value| {
+        incident["cause"]["kind"] == "node-lost"
+            && incident["cause"]["node"] == node
+            && time(&incident["began_ms"]).is_some_and(|at| at <= ended)
+            && time(&incident["ended_ms"]).is_none_or(|at| at >= began)
+    };
+    let Some(id) = incidents.iter().rfind(is_the_crash).and_then(|it| it["id"].as_str()) else {
+        let list = stage.crm(survivor, &["incident"])?;
+        return Err(format!("{survivor} lists no incident for the crash of {node}:\n{list}"));
+    };
+    tell.did(&format!("crm incident {id}    (on {survivor})"));
+    tell.screen(&stage.crm(survivor, &["incident", id])?);
+    tell.seen(&format!(
+        "the first cause is the loss of {node}; the client missed the page for {} ms",
+        outage.as_millis()
+    ));
+    Ok(())
 }
 
 fn minority(stage: &Stage, tell: &mut Narrator) -> Outcome {

@@ -1,10 +1,11 @@
 //! The stage: three nodes, a client, and a watcher that sees everything from outside.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 use std::process::{Output, Stdio};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use crm_core::cib::parse;
 use crm_lab::cluster::Layout;
@@ -40,10 +41,25 @@ struct Sightings {
     trouble: Option<String>,
 }
 
+/// A crash that the demo has caused.
+#[derive(Clone, Copy)]
+pub(super) struct Crash {
+    pub(super) node: &'static str,
+    /// The node that took over.
+    pub(super) survivor: &'static str,
+    /// Just before the crash, and just after the takeover.
+    pub(super) began: SystemTime,
+    pub(super) ended: SystemTime,
+    /// How long the client missed the page.
+    pub(super) outage: Duration,
+}
+
 /// The running demo.
 pub(super) struct Stage {
     pub(super) lab: Arc<Lab>,
     pub(super) client: Client,
+    /// The last crash, until its incident has been shown.
+    pub(super) crash: Cell<Option<Crash>>,
     seen: Arc<Mutex<Sightings>>,
 }
 
@@ -60,7 +76,7 @@ impl Stage {
             .name("watcher".into())
             .spawn(move || watch(&watched, &notes))
             .map_err(|source| LabError::System { what: "starting the watcher".into(), source })?;
-        Ok(Stage { lab, client, seen })
+        Ok(Stage { lab, client, crash: Cell::new(None), seen })
     }
 
     fn seen(&self) -> MutexGuard<'_, Sightings> {
@@ -168,7 +184,7 @@ impl Stage {
 
     /// Waits until all three daemons agree that all three are members and nothing is to be done.
     pub(super) fn until_settled(&self) -> Outcome {
-        let looked = std::cell::Cell::new(Instant::now() - SETTLE_LOOK);
+        let looked = Cell::new(Instant::now() - SETTLE_LOOK);
         self.until(Duration::from_secs(60), "three members and nothing to do", || {
             // Asking starts programs, and those would disturb what is being measured.
             if looked.get().elapsed() < SETTLE_LOOK {

@@ -4,7 +4,7 @@ use crm_core::Score;
 use crm_core::cib::{Element, upgrade};
 use crm_core::explain::{self, Contribution, NodeScore, Verdict};
 use crm_core::rules::Moment;
-use crm_core::scheduler::model::{Role, RscIx, View as _};
+use crm_core::scheduler::model::{Role, RscIx};
 use crm_core::scheduler::{self, Input, Plan};
 
 use super::types::Placement;
